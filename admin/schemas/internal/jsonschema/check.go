@@ -3,8 +3,7 @@ package jsonschema
 import (
 	"errors"
 	"fmt"
-	"reflect"
-	"time"
+	"slices"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
@@ -16,8 +15,8 @@ const (
 	maxDepth = 2000
 	// Validating a value evaluates at most maxTries subschemas, plus triesPerByte for each byte of JSON.
 	maxTries, triesPerByte = 1 << 20, 20
-	// timeout limits compilation and validation if the individual steps are slow.
-	timeout = 10 * time.Second
+	// The budget is counted in bytes read, so that large values and keywords cost more. An evaluation costs tryBytes, and an item costs itemBytes.
+	tryBytes, itemBytes = 256, 16
 	// maxFailures limits the failures that are retained for the parts of one value.
 	maxFailures = 1000
 	// A successful evaluation is cached if it took more than minCachedTries.
@@ -25,9 +24,8 @@ const (
 )
 
 var (
-	errDeep    = errors.New("the schema or the value is nested too deeply")
-	errTries   = errors.New("the schema has too many alternatives to evaluate")
-	errTimeout = fmt.Errorf("evaluating the schema takes more than %v", timeout)
+	errDeep  = errors.New("the schema or the value is nested too deeply")
+	errTries = errors.New("the schema has too many alternatives to evaluate")
 )
 
 // abort is the panic value that stops the library. An ordinary error would only fail one alternative.
@@ -35,9 +33,8 @@ type abort struct{ err error }
 
 // validation is the state of one call to Check.
 type validation struct {
-	deadline time.Time
-	left     int // remaining budget of subschemas to evaluate
-	frame    frame
+	left  int64 // remaining budget
+	frame frame
 	// valid caches successes. The library continues after a keyword fails, so it descends into a value once for each branch of a oneOf.
 	valid map[evaluation]bool
 }
@@ -47,6 +44,12 @@ type frame struct {
 	depth    int // nesting of subschemas
 	level    int // nesting of the value
 	failures int
+	active   []*subschema // the subschemas that are being evaluated for this value
+	scope    []*resource  // the resources with dynamic anchors that validation has entered, outermost first
+	// unusable is set if the subschema has an unsupported pattern or an unresolved reference. The subschema then fails, but another alternative can match.
+	unusable error
+	// negated is set below not, if and contains. A failure can make the value valid there, so an unusable subschema also makes its parent unusable.
+	negated bool
 }
 
 type evaluation struct {
@@ -62,7 +65,7 @@ func (s *Schema) Check(text []byte) (err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.run = validation{deadline: time.Now().Add(s.timeout), left: maxTries + triesPerByte*len(text), valid: map[evaluation]bool{}}
+	s.run = validation{left: tryBytes * int64(maxTries+triesPerByte*len(text)), valid: map[evaluation]bool{}}
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -72,47 +75,32 @@ func (s *Schema) Check(text []byte) (err error) {
 			panic(p)
 		}
 	}()
-	return new(guard).explain(s.root.Validate(clampNumbers(v)), v)
+	root := jsonschema.Schema{Extensions: []jsonschema.SchemaExt{&guard{schema: s, node: s.root.node}}}
+	return new(subschema).explain(root.Validate(clampNumbers(v)), v)
 }
 
-func (r *validation) checkDeadline() {
-	if time.Until(r.deadline) < 0 {
-		panic(abort{errTimeout})
+func (r *validation) spend(bytes int) {
+	if r.left -= int64(bytes); r.left < 0 {
+		panic(abort{errTries})
 	}
 }
 
-// guard evaluates one subschema within the limits. It reduces the library's tree of errors, which can grow exponentially, to one error.
+// guard evaluates a nested or referenced subschema within the limits. It reduces the library's tree of errors, which can grow exponentially, to one
+// error.
 type guard struct {
-	schema   *Schema
-	inner    jsonschema.Schema
-	keywords map[string]any
-	unique   bool  // the uniqueItems keyword
-	unusable error // set if the subschema refers to a missing document
-}
-
-// wrap moves the keywords of s into the guard, and makes the guard the only keyword of s. The unexported fields remain, for dynamic references.
-func (g *guard) wrap(s *jsonschema.Schema) {
-	g.inner = *s
-	for _, field := range reflect.ValueOf(s).Elem().Fields() {
-		if field.CanSet() {
-			field.SetZero()
-		}
-	}
-	s.DraftVersion, s.Location, s.RecursiveAnchor, s.DynamicAnchor = g.inner.DraftVersion, g.inner.Location, g.inner.RecursiveAnchor, g.inner.DynamicAnchor
-	s.Extensions = []jsonschema.SchemaExt{g}
+	schema      *Schema
+	keyword     string // the keyword that applies the subschema
+	node        any    // the subschema as JSON
+	ref, anchor string // the reference and its fragment, if any
+	dynamic     bool   // whether an outer resource can override the anchor
 }
 
 // Validate implements jsonschema.SchemaExt.
 func (g *guard) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	run, path := &g.schema.run, ctx.ValueLocation()
-	run.checkDeadline()
-	switch run.left--; {
-	case run.left < 0:
-		panic(abort{errTries})
-	case run.frame.depth >= maxDepth:
+	run.spend(tryBytes + shallowSize(v) + run.frame.depth)
+	if run.frame.depth >= maxDepth {
 		panic(abort{errDeep})
-	case g.unusable != nil:
-		panic(abort{g.unusable})
 	}
 	parent, before, key := run.frame, run.left, evaluation{g, identity(v)}
 	// If the parent evaluates the same value, it also needs the evaluated properties, which the cache does not hold.
@@ -121,15 +109,21 @@ func (g *guard) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	if cacheable && run.valid[key] {
 		return
 	}
-	run.frame = frame{depth: parent.depth + 1, level: len(path)}
-	err := g.explain(ctx.Validate(&g.inner, v, nil), v)
-	run.frame = parent
-	if items, ok := v.([]any); ok && g.unique && err == nil {
-		err = checkUnique(items)
+	negated := parent.negated || g.keyword == "not" || g.keyword == "if" || g.keyword == "contains"
+	run.frame = frame{depth: parent.depth + 1, level: len(path), scope: parent.scope, negated: negated}
+	if !nested && g.keyword != "propertyNames" {
+		run.frame.active = parent.active
 	}
+	err := g.evaluate(ctx, v)
+	if run.frame.unusable != nil {
+		if err = run.frame.unusable; negated {
+			parent.unusable = err
+		}
+	}
+	run.frame = parent
 	switch {
 	case err == nil:
-		if cacheable && before-run.left > minCachedTries {
+		if cacheable && before-run.left > minCachedTries*tryBytes {
 			run.valid[key] = true
 		}
 	case !nested:
@@ -140,4 +134,49 @@ func (g *guard) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	default:
 		ctx.AddErr(omitted)
 	}
+}
+
+func (g *guard) evaluate(ctx *jsonschema.ValidatorContext, v any) error {
+	run, node := &g.schema.run, g.node
+	if i := slices.IndexFunc(run.frame.scope, func(r *resource) bool { return g.dynamic && r.dynamicAnchors[g.anchor] != nil }); i >= 0 {
+		node = run.frame.scope[i].dynamicAnchors[g.anchor]
+	}
+	sub := g.schema.subschemas[identity(node)]
+	switch {
+	case node == false && (g.keyword == "additionalProperties" || g.keyword == "unevaluatedProperties"):
+		return jsonvalue.Errorf("the schema does not allow this property")
+	case node == false:
+		return jsonvalue.Errorf("the schema allows no value here")
+	case sub == nil:
+		if g.ref != "" && node != true {
+			run.frame.unusable = fmt.Errorf("schema reference %.1000s cannot be resolved", g.ref)
+		}
+		return nil
+	case slices.Contains(run.frame.active, sub): // The library panics if it finds a cycle through an extension.
+		run.frame.unusable = errDeep
+		return nil
+	case sub.compiled == nil:
+		if err := g.schema.compile(sub); err != nil {
+			panic(abort{fmt.Errorf("invalid JSON schema: %w", err)})
+		}
+	}
+	if len(sub.resource.dynamicAnchors) > 0 {
+		run.frame.scope = append(run.frame.scope, sub.resource)
+	}
+	run.frame.active = append(run.frame.active, sub)
+	run.spend(sub.weight)
+	if name, ok := sub.keywords["type"].(string); ok && sub.compiled.Types == nil { // The library ignores a misspelled type.
+		return jsonvalue.Mismatch(v, "type "+name)
+	}
+	if err := sub.explain(ctx.Validate(sub.compiled, v, nil), v); err != nil {
+		return err
+	}
+	// The library compares each value with every member of an enum, which takes quadratic time for a list of values.
+	if sub.enum != nil && !sub.enum[run.canonical(v)] {
+		return jsonvalue.Mismatch(v, sub.enumText)
+	}
+	if items, ok := v.([]any); ok && sub.keywords["uniqueItems"] == true {
+		return run.checkUnique(items)
+	}
+	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,8 +27,8 @@ type failure struct {
 // omitted replaces the failures beyond maxFailures.
 var omitted = &jsonschema.ValidationError{}
 
-// explain converts the result of evaluating the guard's subschema for v to one error with a path.
-func (g *guard) explain(result error, v any) error {
+// explain converts the result of evaluating the subschema for v to one error with a path.
+func (s *subschema) explain(result error, v any) error {
 	e, failed := errors.AsType[*jsonschema.ValidationError](result)
 	if !failed {
 		return nil
@@ -43,14 +43,12 @@ func (g *guard) explain(result error, v any) error {
 			return jsonvalue.At(i, k.err)
 		}
 		return jsonvalue.In(k.step, k.err)
-	case *kind.RefCycle:
-		panic(abort{errDeep})
-	case *kind.Schema, *kind.Reference, *kind.AllOf:
-		return g.explain(e.Causes[0], v)
+	case *kind.Schema, *kind.AllOf:
+		return s.explain(e.Causes[0], v)
 	case *kind.PropertyNames:
-		return jsonvalue.In(k.Property, g.explain(e.Causes[0], k.Property))
+		return jsonvalue.In(k.Property, s.explain(e.Causes[0], k.Property))
 	case *kind.Group:
-		return g.explain(slices.MinFunc(e.Causes, func(a, b *jsonschema.ValidationError) int {
+		return s.explain(slices.MinFunc(e.Causes, func(a, b *jsonschema.ValidationError) int {
 			rankA, nameA := priority(a, v)
 			rankB, nameB := priority(b, v)
 			return cmp.Or(rankA-rankB, strings.Compare(nameA, nameB))
@@ -61,17 +59,17 @@ func (g *guard) explain(result error, v any) error {
 		}
 		var best error
 		for _, cause := range e.Causes {
-			best = jsonvalue.Deeper(best, g.explain(cause, v))
+			best = jsonvalue.Deeper(best, s.explain(cause, v))
 		}
 		return best
 	}
-	return g.describe(e.ErrorKind, v)
+	return s.describe(e.ErrorKind, v)
 }
 
 // priority orders the errors of one subschema, because the library visits properties in random order.
 func priority(e *jsonschema.ValidationError, v any) (rank int, name string) {
 	switch k := e.ErrorKind.(type) {
-	case *kind.Reference, *kind.AllOf, *kind.AnyOf, *kind.OneOf, *kind.Not:
+	case *kind.AllOf, *kind.AnyOf, *kind.OneOf, *kind.Not:
 		return 0, ""
 	case *failure:
 		if !k.nested {
@@ -94,7 +92,7 @@ func priority(e *jsonschema.ValidationError, v any) (rank int, name string) {
 }
 
 // describe returns the error for a keyword that failed.
-func (g *guard) describe(keyword jsonschema.ErrorKind, v any) error {
+func (s *subschema) describe(keyword jsonschema.ErrorKind, v any) error {
 	missing := func(names []string) error {
 		return jsonvalue.In(names[0], jsonvalue.Errorf("missing required property"))
 	}
@@ -105,14 +103,6 @@ func (g *guard) describe(keyword jsonschema.ErrorKind, v any) error {
 		return missing(k.Missing)
 	case *kind.DependentRequired:
 		return missing(k.Missing)
-	case *kind.MinItems:
-		return jsonvalue.Errorf("expected at least %d items, got %d", k.Want, k.Got)
-	case *kind.MaxItems:
-		return jsonvalue.Errorf("expected at most %d items, got %d", k.Want, k.Got)
-	case *kind.MinProperties:
-		return jsonvalue.Errorf("expected at least %d properties, got %d", k.Want, k.Got)
-	case *kind.MaxProperties:
-		return jsonvalue.Errorf("expected at most %d properties, got %d", k.Want, k.Got)
 	case *kind.Contains:
 		return containsError(nil)
 	case *kind.MinContains:
@@ -120,80 +110,36 @@ func (g *guard) describe(keyword jsonschema.ErrorKind, v any) error {
 	case *kind.MaxContains:
 		return containsError(k.Got)
 	case *kind.Not:
-		if g.inner.Not.Bool == nil {
-			return jsonvalue.Errorf("the schema forbids the value %s", jsonvalue.Brief(v))
-		}
-		if name := path.Base(g.inner.Location); name == "additionalProperties" || name == "unevaluatedProperties" {
-			return jsonvalue.Errorf("the schema does not allow this property")
-		}
-		return jsonvalue.Errorf("the schema allows no value here")
+		return jsonvalue.Errorf("the schema forbids the value %s", jsonvalue.Brief(v))
+	case *kind.Type:
+		declared, _ := s.keywords["type"].([]any)
+		slices.SortFunc(k.Want, func(a, b string) int { return slices.Index(declared, any(a)) - slices.Index(declared, any(b)) })
+		return jsonvalue.Mismatch(v, "type "+strings.Join(k.Want, " or "))
+	case *kind.Const:
+		return jsonvalue.Mismatch(v, jsonvalue.Brief(k.Want))
+	case nil: // The library omits the reason if it needs only the result.
+		return jsonvalue.Errorf("the value does not match the schema")
+	case *kind.MinItems, *kind.MaxItems, *kind.MinProperties, *kind.MaxProperties:
+		v = json.Number(strconv.Itoa(reflect.ValueOf(v).Len()))
 	}
-	return jsonvalue.Mismatch(v, g.expected(keyword))
+	name := strings.Join(keyword.KeywordPath(), "/")
+	limit := s.keywords[name]
+	if limit == true { // In draft 4, exclusiveMinimum and exclusiveMaximum are flags.
+		limit = s.keywords[strings.ToLower(strings.TrimPrefix(name, "exclusive"))]
+	}
+	return jsonvalue.Mismatch(v, fmt.Sprintf(cmp.Or(expectations[name], name+" %v"), limit))
+}
+
+// expectations describes the values that each keyword accepts. The library's messages round numbers and quote strings of any length.
+var expectations = map[string]string{
+	"minItems": "at least %v items", "maxItems": "at most %v items",
+	"minProperties": "at least %v properties", "maxProperties": "at most %v properties",
+	"minLength": "at least %v characters", "maxLength": "at most %v characters",
+	"minimum": "at least %v", "maximum": "at most %v",
+	"exclusiveMinimum": "at least %v (exclusive)", "exclusiveMaximum": "at most %v (exclusive)",
+	"multipleOf": "a multiple of %v", "pattern": "a string matching %.1000s",
 }
 
 func containsError(matches []int) error {
 	return jsonvalue.Errorf("%d items match the contains schema, which is outside the allowed range", len(matches))
-}
-
-// expected describes the values that a keyword accepts.
-func (g *guard) expected(keyword jsonschema.ErrorKind) string {
-	switch k := keyword.(type) {
-	case *kind.Type:
-		declared, _ := g.keywords["type"].([]any)
-		slices.SortFunc(k.Want, func(a, b string) int { return slices.Index(declared, any(a)) - slices.Index(declared, any(b)) })
-		return "type " + strings.Join(k.Want, " or ")
-	case *kind.Const:
-		return jsonvalue.Brief(k.Want)
-	case *kind.Enum:
-		var names []string
-		for _, want := range k.Want {
-			names = append(names, jsonvalue.Brief(want))
-		}
-		return jsonvalue.OneOf(names)
-	case *kind.MinLength:
-		return fmt.Sprintf("at least %d characters", k.Want)
-	case *kind.MaxLength:
-		return fmt.Sprintf("at most %d characters", k.Want)
-	case *kind.Pattern:
-		return fmt.Sprintf("a string matching %.1000s", k.Want)
-	case *kind.Minimum:
-		return "at least " + g.number("minimum")
-	case *kind.Maximum:
-		return "at most " + g.number("maximum")
-	case *kind.ExclusiveMinimum:
-		return "at least " + cmp.Or(g.number("exclusiveMinimum"), g.number("minimum")) + " (exclusive)"
-	case *kind.ExclusiveMaximum:
-		return "at most " + cmp.Or(g.number("exclusiveMaximum"), g.number("maximum")) + " (exclusive)"
-	case *kind.MultipleOf:
-		return "a multiple of " + g.number("multipleOf")
-	}
-	return "a value that matches the schema"
-}
-
-// number returns the value of a numeric keyword as the schema specifies it.
-func (g *guard) number(keyword string) string {
-	n, _ := g.keywords[keyword].(json.Number)
-	return string(n)
-}
-
-// describeSchemaError reduces the violations of the metaschema, which the library prints as a tree, to one.
-func describeSchemaError(err error) error {
-	if missing, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
-		return fmt.Errorf("schema reference %s cannot be resolved", strings.TrimPrefix(missing.URL, defaultBase))
-	}
-	invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err)
-	if !ok {
-		return err
-	}
-	e, ok := errors.AsType[*jsonschema.ValidationError](invalid.Err)
-	if !ok {
-		return err
-	}
-	for len(e.Causes) > 0 {
-		e = e.Causes[0]
-	}
-	if name := strings.TrimSuffix(strings.TrimPrefix(invalid.URL, defaultBase), "#"); name != "" {
-		return fmt.Errorf("%s: %w", name, e)
-	}
-	return e
 }

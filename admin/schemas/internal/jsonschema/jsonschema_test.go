@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestCheck(t *testing.T) {
@@ -60,6 +59,25 @@ func TestCheck(t *testing.T) {
 		{`{"items":false}`, "[" + strings.Repeat("1,", 2*maxFailures) + "1]", "[0]: the schema allows no"},
 		{`{"maximum":1e999999999,"minimum":0}`, `-1e-999999999`, "at least 0"},
 		{`{"type":"integer","minimum":1}`, strings.Repeat("7", 100_000), ""},
+		{`{"$ref":"#/const","const":{"items":false}}`, `1`, "cannot be resolved"},
+		{`{"not":{"pattern":"(?=a)"}}`, `"a"`, "unsupported pattern"},
+		{`{"patternProperties":{"(?=a)":false}}`, `{"a":1}`, "unsupported pattern"},
+		{`{"maxItems":1}`, `[1,2]`, "expected at most 1 items, got 2"},
+		{`{"anyOf":[{"$ref":"#"},{"type":"null"}]}`, `null`, ""},
+		{`{"not":{"$ref":"#"}}`, `null`, "too deeply"},
+		{`{"maxLength":1,"propertyNames":{"$ref":"#"}}`, `{"a":1}`, ""},
+		{`{"type":"text"}`, `1`, "expected type text"},
+		{`{"anyOf":[{"not":{"pattern":"(?=a)"}},{"type":"string"}]}`, `"a"`, ""},
+		// Keywords apply regardless of the declared draft.
+		{`{"prefixItems":[{"type":"string"}],"items":false}`, `["a"]`, ""},
+		{`{"$schema":"draft-04","oneOf":[{"const":1},{"const":2}]}`, `1`, ""},
+		{`{"dependentRequired":{"a":["b"]}}`, `{"a":1}`, "b: missing"},
+		{`{"unevaluatedProperties":{"$ref":"#a"},"$defs":{"a":{"$anchor":"a","type":"null"}}}`, `{"a":1}`, "a: expected type null"},
+		// The outermost dynamic anchor applies.
+		{`{` + draft2020 + `"$dynamicAnchor":"a","maxItems":1,"$ref":"b","$defs":{"b":{"$id":"b","$dynamicAnchor":"a","items":{"$dynamicRef":"#a"}}}}`,
+			`[[1,2]]`, "[0]: expected at most 1"},
+		{`{"$schema":"2019-09","$recursiveAnchor":true,"maxItems":1,"$ref":"b","$defs":{"b":{"$id":"b","$recursiveAnchor":true,"items":{"$recursiveRef":"#"}}}}`,
+			`[[1,2]]`, "[0]: expected at most 1"},
 		{`{"type":"object"}`, `{"a":`, "unexpected end of input"},
 	} {
 		s, err := Parse(c.schema, others)
@@ -85,7 +103,6 @@ func TestRecursiveSchemaTerminates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.timeout = time.Hour // The result must not depend on the speed of the machine.
 		if err := s.Check([]byte(strings.Repeat(`{"a":`, 40) + "1" + strings.Repeat("}", 40))); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", schema, err, want)
 		}

@@ -73,10 +73,10 @@ func appendCanonical(to []byte, value any) []byte {
 }
 
 // checkUnique implements uniqueItems. The library's hash ignores signs, so it takes quadratic time for items that differ only in signs.
-func checkUnique(items []any) error {
+func (r *validation) checkUnique(items []any) error {
 	seen := map[string]int{}
 	for i, item := range items {
-		text := string(appendCanonical(nil, item))
+		text := r.canonical(item)
 		if before, duplicate := seen[text]; duplicate {
 			return jsonvalue.At(i, jsonvalue.Errorf("duplicate of item %d: items must be unique", before))
 		}
@@ -85,15 +85,21 @@ func checkUnique(items []any) error {
 	return nil
 }
 
-// distinct removes the duplicates from a list of names. It also removes other values, which are invalid there.
-func distinct(names []any) []any {
-	seen := map[string]bool{}
-	return slices.DeleteFunc(names, func(item any) bool {
-		name, ok := item.(string)
-		duplicate := seen[name]
-		seen[name] = true
-		return duplicate || !ok
-	})
+func (r *validation) canonical(value any) string {
+	text := appendCanonical(nil, value)
+	r.spend(itemBytes + len(text))
+	return string(text)
+}
+
+// shallowSize returns the cost of reading a value without its nested values.
+func shallowSize(value any) int {
+	switch v := reflect.ValueOf(value); v.Kind() {
+	case reflect.String:
+		return v.Len()
+	case reflect.Map, reflect.Slice:
+		return itemBytes * v.Len()
+	}
+	return 0
 }
 
 // identity returns the address of an object or list, and 0 for other values.
