@@ -157,7 +157,7 @@ func (d *decoder) value(f *field, v protoreflect.Value, depth int) error {
 		return d.message(f.message, x, depth-1)
 	case protoreflect.EnumNumber:
 		if symbol := f.Enum().Values().ByNumber(x); symbol != nil {
-			d.String(string(symbol.Name()))
+			d.String(symbolName(symbol))
 		} else {
 			d.Int(int64(x))
 		}

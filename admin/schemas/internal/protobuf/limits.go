@@ -2,7 +2,6 @@ package protobuf
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -12,9 +11,9 @@ import (
 const (
 	// maxNested limits the nesting of definitions and option values. The parser needs kilobytes of memory for each level.
 	maxNested = 50
-	// maxSourceBytes limits a source file without its comments and strings, because the syntax tree is up to several hundred times larger.
+	// maxTokens limits the definitions in a source file, because the syntax tree needs up to several hundred bytes for each token.
 	// maxTotalBytes limits the size of a file together with its imports.
-	maxSourceBytes, maxTotalBytes = 1 << 20, 16 << 20
+	maxTokens, maxTotalBytes = 1 << 20, 16 << 20
 	// maxNameBytes limits the full name of a type. The descriptor of each field has a copy of it.
 	maxNameBytes = 1024
 	// maxDepth limits the nesting of messages, as in Google's libraries.
@@ -27,29 +26,6 @@ var (
 	errDeep   = fmt.Errorf("messages are nested more than %d levels deep", maxDepth)
 	errMemory = fmt.Errorf("decoding the record would need more than %d MiB of memory", maxMemory>>20)
 )
-
-// commentOrString matches the parts of a source file in which brackets have no meaning, even if they are unterminated.
-var commentOrString = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?(?:\*/|$)|"(?:\\.|[^"\\])*"?|'(?:\\.|[^'\\])*'?`)
-
-// checkSource rejects a source file that is too large or nested too deeply.
-func checkSource(text string) error {
-	text = commentOrString.ReplaceAllLiteralString(text, " ")
-	depth := 0
-	for _, c := range text {
-		switch c {
-		case '{', '[', '<':
-			if depth++; depth > maxNested {
-				return fmt.Errorf("definitions are nested more than %d levels deep", maxNested)
-			}
-		case '}', ']', '>':
-			depth = max(depth-1, 0)
-		}
-	}
-	if len(text) > maxSourceBytes {
-		return fmt.Errorf("the file exceeds the limit of %d MiB without comments", maxSourceBytes>>20)
-	}
-	return nil
-}
 
 // qualify returns the full name of a type.
 func qualify(scope protoreflect.FullName, name string) (protoreflect.FullName, error) {

@@ -23,6 +23,7 @@ type linker struct {
 	// messages and enums hold the top-level definitions.
 	messages map[protoreflect.FullName]*descriptorpb.DescriptorProto
 	enums    map[protoreflect.FullName]*descriptorpb.EnumDescriptorProto
+	isEnum   map[protoreflect.FullName]bool // includes nested enums
 	// googleNames lists the types in google.protobuf that fields refer to.
 	googleNames []protoreflect.FullName
 	// proto3 and source describe the file that is being added.
@@ -34,6 +35,7 @@ func newLinker() *linker {
 		schema:   &Schema{byName: map[protoreflect.FullName]*message{}},
 		messages: map[protoreflect.FullName]*descriptorpb.DescriptorProto{},
 		enums:    map[protoreflect.FullName]*descriptorpb.EnumDescriptorProto{},
+		isEnum:   map[protoreflect.FullName]bool{},
 	}
 }
 
@@ -54,13 +56,13 @@ func (l *linker) addFile(file *descriptorpb.FileDescriptorProto, source bool) (t
 	l.schema.edition = l.schema.edition || file.GetSyntax() == "editions"
 	scope := protoreflect.FullName(file.GetPackage())
 	for _, e := range file.EnumType {
-		name, err := addEnum(scope, e)
+		name, err := l.addEnum(scope, e)
 		if err != nil {
 			return nil, err
 		}
 		l.enums[name] = e
 	}
-	seen, hidden := map[protoreflect.FullName]bool{}, l.extensionGroups(file.Extension)
+	seen := map[protoreflect.FullName]bool{}
 	for _, d := range file.MessageType {
 		name, err := l.addMessage(scope, d)
 		if err != nil {
@@ -70,22 +72,9 @@ func (l *linker) addFile(file *descriptorpb.FileDescriptorProto, source bool) (t
 			return nil, fmt.Errorf("message %s is defined twice", name)
 		}
 		l.messages[name], seen[name] = d, true
-		if !hidden[d.GetName()] {
-			top = append(top, name)
-		}
+		top = append(top, name)
 	}
 	return top, nil
-}
-
-// extensionGroups returns the names of the messages that the parser generates for groups in extend blocks. They have no message index.
-func (l *linker) extensionGroups(extensions []*descriptorpb.FieldDescriptorProto) map[string]bool {
-	names := map[string]bool{}
-	for _, f := range extensions {
-		if l.source && f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
-			names[f.GetTypeName()] = true
-		}
-	}
-	return names
 }
 
 // addMessage records the properties of a message, and reduces d to its wire format.
@@ -100,14 +89,13 @@ func (l *linker) addMessage(scope protoreflect.FullName, d *descriptorpb.Descrip
 		m.fields = append(m.fields, l.addField(f))
 	}
 	for _, e := range d.EnumType {
-		if _, err := addEnum(name, e); err != nil {
+		if _, err := l.addEnum(name, e); err != nil {
 			return "", err
 		}
 	}
-	hidden := l.extensionGroups(d.Extension)
 	for _, nested := range d.NestedType {
 		// Message indexes count only the messages that the source declares, not the entries that the parser generates for maps.
-		generated := l.source && nested.Options.GetMapEntry() || hidden[nested.GetName()]
+		generated := l.source && nested.Options.GetMapEntry()
 		inner, err := l.addMessage(name, nested)
 		if err != nil {
 			return "", err
@@ -143,19 +131,45 @@ func (l *linker) addField(d *descriptorpb.FieldDescriptorProto) *field {
 }
 
 // addEnum reduces e to its values. Aliases are allowed even if the option is missing.
-func addEnum(scope protoreflect.FullName, e *descriptorpb.EnumDescriptorProto) (protoreflect.FullName, error) {
+func (l *linker) addEnum(scope protoreflect.FullName, e *descriptorpb.EnumDescriptorProto) (protoreflect.FullName, error) {
+	name, err := qualify(scope, e.GetName())
+	if err != nil {
+		return "", err
+	}
+	l.isEnum[name] = true
 	numbers := map[int32]bool{}
 	for _, v := range e.Value {
-		numbers[v.GetNumber()], v.Options = true, nil
+		numbers[v.GetNumber()], v.Options, v.Name = true, nil, new(symbolPrefix(protoreflect.Name(e.GetName()))+v.GetName())
 	}
 	*e = descriptorpb.EnumDescriptorProto{Name: e.Name, Value: e.Value, Options: &descriptorpb.EnumOptions{AllowAlias: new(len(numbers) < len(e.Value))}}
-	return qualify(scope, e.GetName())
+	return name, nil
+}
+
+// symbolPrefix precedes the name of each value in the descriptor of an enum. Java scopes these names by enum, so two enums can both have UNKNOWN.
+// protodesc scopes them by the parent of the enum.
+func symbolPrefix(enum protoreflect.Name) string { return "_" + string(enum) + "__" }
+
+// qualifyTypes makes the type names in d absolute. protodesc would resolve the type in "Address Address = 1" to the field.
+func (l *linker) qualifyTypes(name protoreflect.FullName, d *descriptorpb.DescriptorProto) {
+	for _, f := range d.Field {
+		for scope := name; f.TypeName != nil && !strings.HasPrefix(*f.TypeName, "."); scope = scope.Parent() {
+			if full := scope.Append(protoreflect.Name(*f.TypeName)); l.schema.byName[full] != nil || l.isEnum[full] || scope == "" {
+				f.TypeName = new("." + string(full))
+			}
+		}
+	}
+	for _, nested := range d.NestedType {
+		l.qualifyTypes(name.Append(protoreflect.Name(nested.GetName())), nested)
+	}
 }
 
 // link resolves all type names and completes the schema, whose own messages are top.
 func (l *linker) link(top []protoreflect.FullName) error {
 	if err := l.addWellKnownTypes(); err != nil {
 		return err
+	}
+	for name, d := range l.messages {
+		l.qualifyTypes(name, d)
 	}
 	root := &descriptorpb.DescriptorProto{}
 	packages := map[protoreflect.FullName]*descriptorpb.DescriptorProto{"": root}

@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/bufbuild/protocompile/ast"
@@ -14,9 +13,6 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// optionImport matches an import of edition 2024 that provides only options. The parser does not support the modifier.
-var optionImport = regexp.MustCompile(`\bimport[ \t]+option([ \t]*["'])`)
-
 // parseFile returns the unlinked descriptor of a file, and whether the file is source rather than a base64 FileDescriptorProto.
 func parseFile(text string) (file *descriptorpb.FileDescriptorProto, source bool, err error) {
 	// Source always contains a space, a brace or a semicolon, and base64 never does.
@@ -24,7 +20,7 @@ func parseFile(text string) (file *descriptorpb.FileDescriptorProto, source bool
 		file = &descriptorpb.FileDescriptorProto{}
 		return file, false, libraryError(proto.UnmarshalOptions{RecursionLimit: maxNested, AllowPartial: true}.Unmarshal(data, file))
 	}
-	file, err = parseSource(optionImport.ReplaceAllString(strings.ReplaceAll(text, "\ufeff", " "), "import $1"))
+	file, err = parseSource(text)
 	if located, ok := errors.AsType[reporter.ErrorWithPos](err); ok {
 		err = fmt.Errorf("line %d, column %d: %w", located.GetPosition().Line, located.GetPosition().Col, located.Unwrap())
 	}
@@ -32,7 +28,7 @@ func parseFile(text string) (file *descriptorpb.FileDescriptorProto, source bool
 }
 
 func parseSource(text string) (_ *descriptorpb.FileDescriptorProto, err error) {
-	if err := checkSource(text); err != nil {
+	if text, err = reduceSource(text); err != nil {
 		return nil, err
 	}
 	defer func() { // Like protocompile.Compiler, report a panic in the parser as an error.
@@ -40,8 +36,7 @@ func parseSource(text string) (_ *descriptorpb.FileDescriptorProto, err error) {
 			err = fmt.Errorf("invalid syntax: the parser failed with %v", p)
 		}
 	}()
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse("", strings.NewReader(text), handler)
+	tree, err := parser.Parse("", strings.NewReader(text), reporter.NewHandler(nil))
 	if err != nil {
 		return nil, err
 	}
@@ -49,11 +44,19 @@ func parseSource(text string) (_ *descriptorpb.FileDescriptorProto, err error) {
 		tree.Edition.Edition = ast.NewStringLiteralNode("2023", tree.Edition.Edition.Start())
 	}
 	// Validation would reject files that registries serve, such as those with an explicit map_entry option.
-	result, err := parser.ResultFromAST(tree, false, handler)
-	if err != nil {
+	result, err := parser.ResultFromAST(tree, false, reporter.NewHandler(reporter.NewReporter(tolerate, nil)))
+	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // ErrInvalidSource means that all errors were tolerated.
 		return nil, err
 	}
 	return result.FileDescriptorProto(), nil
+}
+
+// tolerate ignores the violations of protoc's rules that leave the wire format clear.
+func tolerate(err reporter.ErrorWithPos) error {
+	if text := err.Error(); strings.Contains(text, "disallowed reserved range") || strings.Contains(text, "oneof must contain") {
+		return nil
+	}
+	return err
 }
 
 // option returns the value of a standard option in a source file, or an empty string if the option is not set.

@@ -1,8 +1,9 @@
 // Package protobuf converts between JSON and Protobuf records for package schemas. bufbuild/protocompile parses .proto files, protodesc links them,
-// and dynamicpb reads and writes the wire format. Files and records are untrusted, so limits.go checks them first. Imports are never opened.
+// and dynamicpb reads and writes the wire format. Files and records are untrusted, so they are checked first. Imports are never opened.
 //
 // The mapping between messages and JSON is in this package, and protojson parses only times and durations. protojson cannot limit the size of its
-// output, and it rejects a whole record if the type of one Any is unknown. library_test.go shows both.
+// output, rejects a whole record for one unknown Any or invalid timestamp, and differs from kvorum's stable input and output formats.
+// library_test.go shows each case.
 //
 //kvorum:pure
 package protobuf

@@ -23,13 +23,17 @@ func (f *field) expected() string {
 	case protoreflect.EnumKind:
 		symbols := make([]string, f.Enum().Values().Len())
 		for i := range symbols {
-			symbols[i] = string(f.Enum().Values().Get(i).Name())
+			symbols[i] = symbolName(f.Enum().Values().Get(i))
 		}
 		return jsonvalue.OneOf(symbols)
 	case protoreflect.BytesKind:
 		return "bytes in base64"
 	}
 	return strings.Replace("a "+f.Kind().String(), "a int", "an int", 1)
+}
+
+func symbolName(v protoreflect.EnumValueDescriptor) string {
+	return strings.TrimPrefix(string(v.Name()), symbolPrefix(v.Parent().Name()))
 }
 
 // scalar converts a JSON value to the Go type of the field.
@@ -49,7 +53,7 @@ func (f *field) scalar(v any) (any, bool) {
 		b, ok := v.(bool)
 		return b, ok
 	case protoreflect.EnumKind:
-		if symbol := f.Enum().Values().ByName(protoreflect.Name(text)); symbol != nil {
+		if symbol := f.Enum().Values().ByName(protoreflect.Name(symbolPrefix(f.Enum().Name()) + text)); symbol != nil {
 			return symbol.Number(), true
 		}
 		n, ok := jsonvalue.Int(number, 32)
