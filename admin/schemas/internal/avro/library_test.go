@@ -6,8 +6,9 @@ import (
 	"errors"
 	"runtime"
 	"strconv"
-	"strings"
 	"testing"
+
+	"kvorum/admin/schemas/internal/jsonvalue"
 
 	"github.com/twmb/avro"
 	"pgregory.net/rapid"
@@ -57,7 +58,7 @@ func TestLibraryDecoderExceedsMemoryBound(t *testing.T) {
 	}
 }
 
-// TestLibraryEncoderIsNotDeterministic shows why encode.go writes the bytes itself.
+// TestLibraryEncoderIsNotDeterministic shows that the library would assign equal keys to different partitions.
 func TestLibraryEncoderIsNotDeterministic(t *testing.T) {
 	library, value, results := avro.MustParse(`{"type":"map","values":"int"}`), map[string]any{}, map[string]bool{}
 	for i := range 100 {
@@ -83,14 +84,49 @@ func TestLenientSchemasRemainReadable(t *testing.T) {
 	}
 }
 
+// TestLibraryRejectsInvalidSchemas shows why parse.go exists. These schemas violate the specification, but their records have a clear meaning.
 func TestLibraryRejectsInvalidSchemas(t *testing.T) {
-	for schema, want := range map[string]string{
-		`["int","int"]`: "duplicate union type",
-		`{"type":"record","name":"R","fields":[{"name":"a","type":"int"},{"name":"a","type":"int"}]}`: "duplicate record field",
-		strings.Repeat(`{"type":"array","items":`, 5000) + `"int"` + strings.Repeat("}", 5000):        "nests deeper",
+	const enum = `{"type":"enum","name":"E","symbols":["A"]}`
+	for field, want := range map[string]string{
+		`"string","default":null`: `""`,
+		`{"type":"bytes","logicalType":"decimal","precision":1,"scale":2}`:   `0.00`,
+		`["null","long",{"type":"long","logicalType":"timestamp-millis"}]`:   `null`,
+		`["null",` + enum + `,{"type":"array","items":` + enum + `}]`:        `null`,
+		`{"type":"enum","name":"E","namespace":"db..table","symbols":["A"]}`: `"A"`,
+		`{"type":"enum","name":"E","symbols":["","A"]}`:                      `""`,
 	} {
-		if _, err := Parse(schema); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.80s: %v, want %q", schema, err, want)
+		schema := `{"type":"record","name":"R","fields":[{"name":"a","type":` + field + `}]}`
+		if got, err := mustParse(t, schema).JSON([]byte{0}); err != nil || string(got) != `{"a":`+want+`}` {
+			t.Errorf("%s: got %s, %v; want %s", field, got, err, want)
+		}
+		if _, err := avro.Parse(schema, avro.WithLaxNames(nil)); err == nil {
+			t.Errorf("%s: the library accepts the schema: consider using its parser", field)
+		}
+	}
+}
+
+// TestLibraryEncoderChangesInput shows why encode.go exists. The library rejects each value or writes other bytes, both with its own JSON parser and
+// with a generic one.
+func TestLibraryEncoderChangesInput(t *testing.T) {
+	for schema, text := range map[string]string{
+		`["float","double"]`:                                     `0.1`,
+		`["double","long"]`:                                      `9007199254740993`,
+		`{"type":"int","logicalType":"time-millis"}`:             `"00:00:01.500"`,
+		`{"type":"long","logicalType":"local-timestamp-millis"}`: `"2026-01-31T12:00:00.000"`,
+	} {
+		want, err := mustParse(t, schema).Encode([]byte(text))
+		generic, parseErr := jsonvalue.Parse([]byte(text))
+		if err := errors.Join(err, parseErr); err != nil {
+			t.Fatal(err)
+		}
+		library, values := avro.MustParse(schema), []any{generic}
+		if v := new(any); library.DecodeJSON([]byte(text), v, avro.TaggedUnions()) == nil {
+			values = append(values, *v)
+		}
+		for _, v := range values {
+			if got, err := library.Encode(v); err == nil && bytes.Equal(got, want) {
+				t.Errorf("%s: the library encodes %s correctly: consider using its encoder", schema, text)
+			}
 		}
 	}
 }

@@ -1,14 +1,9 @@
 package avro
 
 import (
-	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-
-	"github.com/twmb/avro"
 
 	"kvorum/admin/schemas/internal/jsonvalue"
 )
@@ -27,194 +22,134 @@ func Parse(text string, references ...string) (*Schema, error) {
 	return p.parse(text)
 }
 
-type parser struct {
-	named map[string]*Schema // by full name; a later schema replaces the definitions of an earlier one
-	local map[string]bool    // full names that the library sees in the current schema
-	// sources holds the original JSON objects. The sourceProperty of a stripped object is an index into it.
-	sources []map[string]any
-	err     error // set by strip
-}
-
-const sourceProperty = "source"
+// parser tracks the named schemas by full name.
+type parser struct{ named map[string]*Schema }
 
 func (p *parser) parse(text string) (*Schema, error) {
-	root, err := p.validate(text)
+	tree, err := jsonvalue.Parse([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("parse the Avro schema: %w", err)
 	}
-	return p.link(root, "")
+	return p.schema(tree, "")
 }
 
-func (p *parser) validate(text string) (*avro.SchemaNode, error) {
-	tree, err := jsonvalue.Parse([]byte(text))
-	if err != nil {
-		return nil, err
-	}
-	p.local, p.sources = map[string]bool{}, nil
-	stripped, err := json.Marshal(p.strip(tree, ""))
-	if err := cmp.Or(p.err, err); err != nil {
-		return nil, err
-	}
-	parsed, err := avro.Parse(string(stripped), avro.WithLaxNames(nil))
-	if err != nil {
-		return nil, err
-	}
-	return parsed.Root(), nil
-}
-
-// strip returns the parts of a schema that determine the binary encoding. The library rejects invalid defaults, aliases and decimals, but the records
-// of such a schema must remain readable. A type from a referenced schema becomes a placeholder.
-func (p *parser) strip(tree any, namespace string) any {
+// schema parses a type name, union or object. Names without a dot are relative to namespace.
+func (p *parser) schema(tree any, namespace string) (*Schema, error) {
 	switch v := tree.(type) {
 	case string:
-		if s := p.lookup(v, namespace); s == nil {
-			p.fail("undefined type %q", v)
-		} else if s.name != "" && !p.local[s.name] {
-			p.local[s.name] = true
-			return map[string]any{"type": "fixed", "name": s.name, "namespace": "", "size": 0}
-		}
+		return p.byName(v, namespace)
 	case []any:
-		for i, branch := range v {
-			v[i] = p.strip(branch, namespace)
-		}
-	case map[string]any:
-		what, _ := v["type"].(string)
-		switch what {
-		case "array":
-			return map[string]any{"type": what, "items": p.strip(v["items"], namespace)}
-		case "map":
-			return map[string]any{"type": what, "values": p.strip(v["values"], namespace)}
-		case "record", "error", "enum", "fixed":
-			return p.stripNamed(v, namespace)
-		}
-		if _, ok := primitives[what]; ok {
-			return p.keep(v, "type")
-		}
-		return p.strip(v["type"], namespace)
-	default:
-		p.fail("%s is not an Avro schema", jsonvalue.Brief(v))
-	}
-	return tree
-}
-
-// fail records the first error that strip finds. The library would not report the field in which it occurs.
-func (p *parser) fail(format string, args ...any) { p.err = cmp.Or(p.err, fmt.Errorf(format, args...)) }
-
-func (p *parser) stripNamed(v map[string]any, namespace string) any {
-	if own, ok := v["namespace"].(string); ok {
-		namespace = own
-	}
-	name, _ := v["name"].(string)
-	if name == "" || len(namespace)+len(name) > maxNameBytes {
-		p.fail("found a %s without a name, or with a name of more than %d bytes", v["type"], maxNameBytes)
-		return nil
-	}
-	name = fullName(name, namespace)
-	p.named[name], p.local[name] = &Schema{name: name}, true
-	stripped := p.keep(v, "type")
-	stripped["name"], stripped["namespace"] = name, ""
-	fields, ok := v["fields"].([]any)
-	switch v["type"] {
-	case "enum":
-		stripped["symbols"] = v["symbols"]
-		return stripped
-	case "fixed":
-		if stripped["size"], ok = size(v["size"], maxFixed); !ok {
-			p.fail("fixed type %s has an invalid size", name)
-		}
-		return stripped
-	}
-	if stripped["fields"] = fields; !ok {
-		p.fail("%s has no fields", name)
-	}
-	for i := range fields {
-		if f, ok := fields[i].(map[string]any); ok && p.err == nil {
-			if f["type"] = p.strip(f["type"], namespaceOf(name)); p.err != nil {
-				p.err = fmt.Errorf("%s.%v: %.1000s", name, f["name"], p.err.Error())
-			}
-			fields[i] = p.keep(f, "name", "type")
-		}
-	}
-	return stripped
-}
-
-// keep returns a copy of v with only the given keys, and records v as its source.
-func (p *parser) keep(v map[string]any, keys ...string) map[string]any {
-	kept := maps.Clone(v)
-	maps.DeleteFunc(kept, func(key string, _ any) bool { return !slices.Contains(keys, key) })
-	kept[sourceProperty], p.sources = len(p.sources), append(p.sources, v)
-	return kept
-}
-
-func (p *parser) source(properties map[string]any) map[string]any {
-	if i, ok := properties[sourceProperty].(int64); ok {
-		return p.sources[i]
-	}
-	return nil
-}
-
-// link converts the library's tree, in which types refer to each other by name, to a graph.
-func (p *parser) link(n *avro.SchemaNode, namespace string) (*Schema, error) {
-	switch {
-	case n.Items != nil:
-		return p.container(kindArray, namespace, *n.Items)
-	case n.Values != nil:
-		return p.container(kindMap, namespace, *n.Values)
-	case n.Branches != nil:
-		return p.container(kindUnion, namespace, n.Branches...)
-	case n.Name != "":
-		namespace = ""
-	}
-	s, source := p.lookup(cmp.Or(n.Name, n.Type), namespace), p.source(n.Props)
-	if s == nil {
-		return nil, fmt.Errorf("the Avro schema uses the undefined type %q", cmp.Or(n.Name, n.Type))
-	}
-	if source == nil { // n is a type name or a placeholder.
-		return s, nil
-	}
-	switch n.Type {
-	case "enum":
-		s.kind, s.symbols = kindEnum, n.Symbols
-	case "fixed":
-		s.kind, s.size = kindFixed, n.Size
-	case "record", "error":
-		s.kind = kindRecord
-		for _, f := range n.Fields {
-			of, err := p.link(&f.Type, namespaceOf(s.name))
+		union := &Schema{kind: kindUnion}
+		for _, branch := range v {
+			s, err := p.schema(branch, namespace)
 			if err != nil {
 				return nil, err
 			}
-			fallback, ok := p.source(f.Props)["default"]
-			s.fields = append(s.fields, field{f.Name, of, fallback, ok})
+			union.of = append(union.of, s)
 		}
+		return union, nil
+	case map[string]any:
+		return p.object(v, namespace)
 	}
-	s.describe(source)
-	return s, nil
+	return nil, fmt.Errorf("%s is not an Avro schema", jsonvalue.Brief(tree))
 }
 
-func (p *parser) container(k kind, namespace string, of ...avro.SchemaNode) (_ *Schema, err error) {
-	s := &Schema{kind: k, of: make([]*Schema, len(of))}
-	for i := range of {
-		if s.of[i], err = p.link(&of[i], namespace); err != nil {
-			return nil, err
-		}
-	}
-	return s, nil
-}
-
-// lookup returns a primitive or named type, or nil if the name is undefined.
-func (p *parser) lookup(name, namespace string) *Schema {
+func (p *parser) byName(name, namespace string) (*Schema, error) {
 	if k, ok := primitives[name]; ok {
-		return &Schema{kind: k}
+		return &Schema{kind: k}, nil
 	}
-	return cmp.Or(p.named[fullName(name, namespace)], p.named[name])
+	for _, full := range []string{fullName(name, namespace), name} {
+		if s := p.named[full]; s != nil {
+			return s, nil
+		}
+	}
+	return nil, fmt.Errorf("the Avro schema uses the undefined type %q", name)
 }
-
-func namespaceOf(name string) string { return name[:max(strings.LastIndexByte(name, '.'), 0)] }
 
 func fullName(name, namespace string) string {
 	if namespace == "" || strings.Contains(name, ".") {
 		return name
 	}
 	return namespace + "." + name
+}
+
+func (p *parser) object(v map[string]any, namespace string) (*Schema, error) {
+	name, ok := v["type"].(string)
+	if !ok {
+		return p.schema(v["type"], namespace)
+	}
+	switch name {
+	case "array":
+		return p.container(kindArray, v["items"], namespace)
+	case "map":
+		return p.container(kindMap, v["values"], namespace)
+	case "record", "error", "enum", "fixed":
+		return p.define(name, v, namespace)
+	}
+	s, err := p.byName(name, namespace)
+	if _, ok := primitives[name]; ok {
+		s.describe(v)
+	}
+	return s, err
+}
+
+func (p *parser) container(k kind, of any, namespace string) (*Schema, error) {
+	inner, err := p.schema(of, namespace)
+	return &Schema{kind: k, of: []*Schema{inner}}, err
+}
+
+// define parses a named schema. It registers the name before parsing the fields, which may refer to it.
+func (p *parser) define(what string, v map[string]any, namespace string) (*Schema, error) {
+	name, _ := v["name"].(string)
+	if name == "" {
+		return nil, errors.New("the Avro schema has a " + what + " without a name")
+	}
+	if own, ok := v["namespace"].(string); ok {
+		namespace = own
+	}
+	if name = fullName(name, namespace); len(name) > maxNameBytes {
+		return nil, fmt.Errorf("the type name %.40q exceeds the limit of %d bytes", name, maxNameBytes)
+	}
+	if dot := strings.LastIndexByte(name, '.'); dot >= 0 {
+		namespace = name[:dot]
+	}
+	s := &Schema{kind: kindRecord, name: name}
+	p.named[name] = s
+	switch what {
+	case "enum":
+		s.kind = kindEnum
+		symbols, _ := v["symbols"].([]any)
+		for _, symbol := range symbols {
+			text, _ := symbol.(string)
+			s.symbols = append(s.symbols, text)
+		}
+		return s, nil
+	case "fixed":
+		s.kind = kindFixed
+		var ok bool
+		if s.size, ok = size(v["size"], maxFixed); !ok {
+			return nil, fmt.Errorf("fixed type %s has an invalid size", name)
+		}
+		s.describe(v)
+		return s, nil
+	}
+	return s, p.fields(s, v, name, namespace)
+}
+
+func (p *parser) fields(s *Schema, v map[string]any, name, namespace string) error {
+	fields, ok := v["fields"].([]any)
+	if !ok {
+		return fmt.Errorf("%s has no fields", name)
+	}
+	for _, f := range fields {
+		described, _ := f.(map[string]any)
+		named, _ := described["name"].(string)
+		of, err := p.schema(described["type"], namespace)
+		if err != nil {
+			return fmt.Errorf("%s.%s: %.1000s", name, named, err.Error())
+		}
+		fallback, ok := described["default"]
+		s.fields = append(s.fields, field{named, of, fallback, ok})
+	}
+	return nil
 }

@@ -1,12 +1,13 @@
 // Package avro converts between JSON and the Avro 1.12 binary encoding for package schemas. It treats schemas and data as untrusted: time and memory
 // use are bounded by the size of the input.
 //
-// twmb/avro parses and validates schemas. It limits recursion and exposes the parsed schema. hamba/avro and linkedin/goavro have no depth limit, and
-// goavro is no longer in active development.
+// The tests check this package against twmb/avro, and library_test.go shows why that library does not replace it:
+//   - Its parser rejects schemas that producers use. A pass that repairs them is longer than parse.go.
+//   - Its decoder can allocate thousands of times the size of a record. A scan in front of it and a printer behind it are longer than decode.go.
+//   - Its encoder rejects or changes values that kvorum accepts. Converting them is nearly all that encode.go does.
 //
-// This package reads and writes records itself, for reasons that library_test.go shows. The library's decoder can allocate thousands of times the size
-// of a record, and a check in front of it would be a complete decoder. Its encoder writes maps in random order, so equal keys would be assigned to
-// different partitions. TestRoundTrip checks generated records against the library.
+// hamba/avro 2.31 and linkedin/goavro 2.15 also reject such schemas and allocate as much. Both recurse without a limit on a recursive type, and
+// hamba/avro accepts a truncated record.
 //
 //kvorum:pure
 package avro
