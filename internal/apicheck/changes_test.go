@@ -74,6 +74,7 @@ func Describe() []inner.Details { panic(0) }`
 		{"Name string;", "", "kvorum/admin: Topic.Name: removed"},
 		{"Name string", "Name int", "Topic.Name: changed from string to int"},
 		{"Close", "Stop", "(*Topic).Close: removed"},
+		{"Name string", "Name string `json:\"name\"`", "Topic.Name: tag changed"},
 		{"Close()", "Close(bool)", "(*Topic).Close: changed"},
 		{"{ Config;", "{ Key string;", "Topic.Config: removed"},
 		{"Key string", "Key string; hidden []int", "Config: old is comparable, new is not"},

@@ -1,6 +1,6 @@
 // Package apicheck tests that Go programs written against a release still compile. It runs apidiff on the public packages, admin and
 // broker/kvorumtest, and on every type of another kvorum package that they expose, directly or through other exposed types. A type may move
-// to another package if an alias remains; its fields and methods are still compared.
+// to another package if an alias remains; its fields, struct tags and methods are still compared.
 //
 // It is a separate module so that programs which import kvorum do not depend on golang.org/x/tools. To run it in a clone:
 //

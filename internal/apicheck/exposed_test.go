@@ -1,6 +1,7 @@
 package apicheck
 
 import (
+	"fmt"
 	"go/types"
 	"maps"
 	"regexp"
@@ -105,8 +106,37 @@ func incompatibleChanges(exposed names, released, current tree) []string {
 				changes = append(changes, path+": "+change.Message)
 			}
 		}
+		for _, name := range slices.Sorted(maps.Keys(exposed[path])) {
+			changes = append(changes, changedTags(released[path].Scope().Lookup(name), current[path].Scope().Lookup(name))...)
+		}
 	}
 	return changes
+}
+
+// changedTags compares struct tags, which apidiff ignores. They define the JSON output of the commands.
+func changedTags(released, current types.Object) (changes []string) {
+	before, after := tagsOf(released), tagsOf(current)
+	for _, field := range slices.Sorted(maps.Keys(before)) {
+		if tag, ok := after[field]; ok && tag != before[field] {
+			changes = append(changes, fmt.Sprintf("%s: %s.%s: tag changed from %#q to %#q", released.Pkg().Path(), released.Name(), field, before[field], tag))
+		}
+	}
+	return changes
+}
+
+// tagsOf returns the tag of each exported field if object is a struct type.
+func tagsOf(object types.Object) map[string]string {
+	tags := map[string]string{}
+	if name, ok := object.(*types.TypeName); ok {
+		if s, ok := name.Type().Underlying().(*types.Struct); ok {
+			for i := range s.NumFields() {
+				if s.Field(i).Exported() {
+					tags[s.Field(i).Name()] = s.Tag(i)
+				}
+			}
+		}
+	}
+	return tags
 }
 
 // subject matches the package-level name with which an apidiff message starts, as in "T.Field: removed" and "(*T).Method: removed".
