@@ -89,7 +89,3 @@ type Advising = advice.Advising
 // Failures is the error of a bulk operation that failed for some resources. It maps the name of each failed resource to its error. The operation
 // succeeded for all other resources. See [failure.Failures].
 type Failures = failure.Failures
-
-// BrokerMessage returns the broker's unedited message for the *kerr.Error that errors.As finds in err. It returns "" if the response had no message
-// or the method does not retain it.
-func BrokerMessage(err error) string { return failure.BrokerMessage(err) }

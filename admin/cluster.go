@@ -5,8 +5,6 @@ package admin
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/admin/internal/cluster"
 )
 
@@ -97,10 +95,4 @@ func (c *Cluster) LogDirs(ctx context.Context, wanted []int32) ([]LogDir, error)
 // responds, because the broker would register again, and if the broker still has replicas.
 func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
 	return cluster.Unregister(ctx, c.conn, id, dryRun)
-}
-
-// AlterConfigs sets and removes configs of any resource, such as a group or a client metrics subscription. A broker's name is its ID, or "" for the
-// cluster-wide defaults. If dryRun is set, AlterConfigs only validates the change.
-func (c *Cluster) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, name string, set map[string]string, remove []string, dryRun bool) error {
-	return cluster.AlterConfigs(ctx, c.conn, kind, name, set, remove, dryRun)
 }

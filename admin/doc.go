@@ -16,5 +16,5 @@
 //	go doc kvorum/admin/storage.Format
 //
 // The offline, recovery and migration tools are in [kvorum/admin/metadata], [kvorum/admin/storage] and [kvorum/admin/migrate]. All other subjects
-// are in admin/internal. Applications only need to import admin.
+// are in admin/internal. Applications should import only admin, because the packages below it can change in any release.
 package admin

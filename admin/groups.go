@@ -101,27 +101,3 @@ const (
 func (c *Cluster) WatchGroup(ctx context.Context, name string, each func(GroupEvent) error) error {
 	return groups.Watch(ctx, c.conn, name, each)
 }
-
-// CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group. Unlike Seek, it neither looks up the group's type nor
-// checks its current offsets.
-func (c *Cluster) CommitOffsets(ctx context.Context, group string, plan []Seek) error {
-	return groups.CommitOffsets(ctx, c.conn, group, plan)
-}
-
-// ShareOffset is a share group's position in one partition. See [groups.ShareOffset].
-type ShareOffset = groups.ShareOffset
-
-// ShareOffsets returns the offsets of the partitions that a share group has started to consume. A group that does not exist has none.
-func (c *Cluster) ShareOffsets(ctx context.Context, group string) ([]ShareOffset, error) {
-	return groups.ShareOffsets(ctx, c.conn, group)
-}
-
-// AlterShareOffsets is like CommitOffsets for a share group. It creates the group if necessary.
-func (c *Cluster) AlterShareOffsets(ctx context.Context, group string, plan []Seek) error {
-	return groups.AlterShareOffsets(ctx, c.conn, group, plan)
-}
-
-// DeleteShareOffsets deletes a share group's offsets for whole topics. If only some deletions fail, the error is Failures, keyed by topic.
-func (c *Cluster) DeleteShareOffsets(ctx context.Context, group string, topics ...string) error {
-	return groups.DeleteShareOffsets(ctx, c.conn, group, topics...)
-}

@@ -184,26 +184,3 @@ func (c *Cluster) Unthrottle(ctx context.Context, topics []string) error {
 // UnthrottleAll ends all replication throttling, even for reassignments in progress. It removes the brokers' rates and the list entries that Throttle
 // added. Entries from other tools remain, but have no effect without rates.
 func (c *Cluster) UnthrottleAll(ctx context.Context) error { return c.moves.UnthrottleAll(ctx) }
-
-// ReplaceThrottles throttles moves as Apache Kafka's kafka-reassign-partitions does. Unlike Throttle, it overwrites the topics' lists of throttled
-// replicas, so moves must include the reassignments in progress. The throttles last until ClearThrottles or that tool removes them.
-func (c *Cluster) ReplaceThrottles(ctx context.Context, moves []Move, bytesPerSecond int64) error {
-	return reassign.ReplaceThrottles(ctx, c.conn, moves, bytesPerSecond)
-}
-
-// ThrottleLogDirs limits the rate at which brokers move replicas between their log directories. It skips brokers that are not live.
-func (c *Cluster) ThrottleLogDirs(ctx context.Context, brokers []int32, bytesPerSecond int64) error {
-	return reassign.ThrottleLogDirs(ctx, c.conn, brokers, bytesPerSecond)
-}
-
-// ClearThrottles removes all throttle rates from the live brokers, and the lists of throttled replicas from the given topics. Unlike Unthrottle, it
-// removes them regardless of which tool or operator set them.
-func (c *Cluster) ClearThrottles(ctx context.Context, topics []string) error {
-	return reassign.ClearThrottles(ctx, c.conn, topics)
-}
-
-// SaveThrottles reads the throttles of the given topics and of the live brokers, and returns a function that restores them. It skips the topics and
-// brokers whose configs it cannot read, so it does not require the DESCRIBE_CONFIGS permission.
-func (c *Cluster) SaveThrottles(ctx context.Context, topics []string) (restore func(context.Context) error) {
-	return reassign.SaveThrottles(ctx, c.conn, topics)
-}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/internal/offsets"
@@ -176,9 +175,3 @@ type Span = offsets.Span
 // ParseSpan parses one position, as ParseOffsetAt does, or a range A:B of two positions. The form :B starts at the beginning of the partition. Colons
 // within a timestamp need no escaping.
 func ParseSpan(text string, now time.Time) (Span, error) { return offsets.ParseSpan(text, now) }
-
-// ListOffsets returns each partition's first offset at or after a timestamp, or -1 if there is no such record. The timestamp is in Unix milliseconds,
-// or is one of Kafka's special values, such as -2 for the start offset and -1 for the end offset.
-func (c *Cluster) ListOffsets(ctx context.Context, partitions kadm.TopicsSet, timestamp int64) (map[string]map[int32]int64, error) {
-	return offsets.List(ctx, c.conn, partitions, timestamp)
-}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -66,16 +67,18 @@ func TestReplacedThrottlesCanBeRestored(t *testing.T) {
 		wantThrottles(ctx, t, c, when, want...)
 	}
 	moves := []admin.Move{{Topic: "a", From: []int32{1, 2}, To: []int32{1, 3}}, {Topic: "a", Partition: 1, From: []int32{1, 2}, To: []int32{2, 1}}}
-	restore := c.SaveThrottles(ctx, []string{"a"})
-	want("set", c.ReplaceThrottles(ctx, moves, 1000), leaders+"0:1,0:2,1:1,1:2", followers+"0:3", rate+"1000")
-	want("replaced", c.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
+	client, _ := c.Admin()
+	tools := kafkatools.NewCluster(client, admin.Access{Timeout: time.Minute})
+	restore := tools.SaveThrottles(ctx, []string{"a"})
+	want("set", tools.ReplaceThrottles(ctx, moves, 1000), leaders+"0:1,0:2,1:1,1:2", followers+"0:3", rate+"1000")
+	want("replaced", tools.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
 	want("restored", restore(ctx))
-	want("set again", c.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
-	want("cleared", c.ClearThrottles(ctx, []string{"a"}))
+	want("set again", tools.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
+	want("cleared", tools.ClearThrottles(ctx, []string{"a"}))
 
-	err := c.ClearThrottles(ctx, []string{"missing"})
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) || admin.BrokerMessage(err) != "The topic 'missing' does not exist." {
-		t.Errorf("missing topic: got %v with broker message %q", err, admin.BrokerMessage(err))
+	err := tools.ClearThrottles(ctx, []string{"missing"})
+	if !errors.Is(err, kerr.UnknownTopicOrPartition) || kafkatools.BrokerMessage(err) != "The topic 'missing' does not exist." {
+		t.Errorf("missing topic: got %v with broker message %q", err, kafkatools.BrokerMessage(err))
 	}
 }
 

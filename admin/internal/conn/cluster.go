@@ -41,10 +41,9 @@ const ClientID = "kvorum-cli"
 
 // Cluster is a client for the brokers of a cluster. Create it with Connect and release it with Close.
 //
-// Package topics uses kafka-go to delete topics and to add partitions. Everything else uses franz-go.
-// kafka-go lacks some requests (DeleteRecords, DescribeLogDirs, the state
-// filter of ListGroups) and an idempotent producer, does not follow leader and coordinator changes (offsets and groups), and omits the IDs of offline
-// brokers (metadata).
+// Package topics uses kafka-go to delete topics and to add partitions. Everything else uses franz-go, because kafka-go lacks some requests
+// (DeleteRecords, DescribeLogDirs, the state filter of ListGroups) and an idempotent producer, does not follow leader and coordinator changes
+// (offsets and groups), and omits the IDs of offline brokers (metadata).
 type Cluster struct {
 	Access Access // Brokers holds only the broker that responded first
 	Client *kgo.Client

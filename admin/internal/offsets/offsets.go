@@ -65,6 +65,9 @@ func List(ctx context.Context, c *conn.Cluster, partitions kadm.TopicsSet, times
 // ListAt returns each partition's first offset at or after its timestamp, or -1 if there is no such record. It does not use kadm, which queries only
 // whole topics and replaces -1 with the end offset.
 func ListAt(ctx context.Context, c *conn.Cluster, timestamps map[string]map[int32]int64) (map[string]map[int32]int64, error) {
+	if len(timestamps) == 0 {
+		return map[string]map[int32]int64{}, nil
+	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	for _, name := range slices.Sorted(maps.Keys(timestamps)) {
 		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
@@ -129,23 +132,45 @@ func Resolve(ctx context.Context, c *conn.Cluster, b Bounds, at Position) (map[s
 	}
 	found := map[string]map[int32]int64{}
 	b.Start.Each(func(s kadm.ListedOffset) {
-		first, end := s.Offset, b.End[s.Topic][s.Partition].Offset
-		var offset int64
-		switch at.from {
-		case fromStart:
-			offset = first + at.n
-		case fromEnd:
-			offset = end - at.n
-		case fromZero:
-			offset = at.n
-		case fromTime:
-			if offset = timed[s.Topic][s.Partition]; offset < 0 {
-				offset = end // the timestamp is after the last record
-			}
-		}
-		topicpart.Put(found, s.Topic, s.Partition, max(first, min(offset, end)))
+		topicpart.Put(found, s.Topic, s.Partition, at.offset(s.Offset, b.End[s.Topic][s.Partition].Offset, timed[s.Topic][s.Partition]))
 	})
 	return found, nil
+}
+
+// ResolveEach is like Resolve, with a position for each partition. It queries only those partitions, so others may be offline. pastEnd holds the
+// partitions whose timestamp is after the last record.
+func ResolveEach(ctx context.Context, c *conn.Cluster, positions map[string]map[int32]Position) (
+	found map[string]map[int32]int64, pastEnd kadm.TopicsSet, err error,
+) {
+	var partitions kadm.TopicsSet
+	timestamps := map[string]map[int32]int64{}
+	for topic := range positions {
+		for p, at := range positions[topic] {
+			if partitions.Add(topic, p); at.from == fromTime {
+				topicpart.Put(timestamps, topic, p, at.n)
+			}
+		}
+	}
+	start, err := List(ctx, c, partitions, EarliestTimestamp)
+	if err != nil {
+		return nil, nil, err
+	}
+	end, err := List(ctx, c, partitions, LatestTimestamp)
+	if err != nil {
+		return nil, nil, err
+	}
+	timed, err := ListAt(ctx, c, timestamps)
+	if err != nil {
+		return nil, nil, err
+	}
+	found = map[string]map[int32]int64{}
+	partitions.Each(func(topic string, p int32) {
+		topicpart.Put(found, topic, p, positions[topic][p].offset(start[topic][p], end[topic][p], timed[topic][p]))
+		if timed[topic][p] < 0 {
+			pastEnd.Add(topic, p)
+		}
+	})
+	return found, pastEnd, nil
 }
 
 // Clamp limits offsets to the bounds of their partitions.

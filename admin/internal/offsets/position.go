@@ -110,6 +110,28 @@ func ParseSpan(text string, now time.Time) (Span, error) {
 // BeforeEnd returns the position n offsets before the end of a partition.
 func BeforeEnd(n int64) Position { return Position{from: fromEnd, n: n} }
 
+// AtOffset returns the position of an absolute offset.
+func AtOffset(offset int64) Position { return Position{fromZero, offset} }
+
+// AtTime returns the position of the first record at or after t.
+func AtTime(t time.Time) Position { return Position{fromTime, t.UnixMilli()} }
+
+// offset returns the position's offset, clamped to a partition's start and end offsets. timed is the result of ListAt if the position is a timestamp.
+func (at Position) offset(start, end, timed int64) int64 {
+	offset := at.n
+	switch at.from {
+	case fromStart:
+		offset = start + at.n
+	case fromEnd:
+		offset = end - at.n
+	case fromTime:
+		if offset = timed; timed < 0 {
+			offset = end // the timestamp is after the last record
+		}
+	}
+	return max(start, min(offset, end))
+}
+
 // ClientOffset converts a position for a franz-go consumer, which resolves the position itself.
 func ClientOffset(at Position) kgo.Offset {
 	switch at.from {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -285,7 +285,7 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 		}
 	}
 	if err := t.Cluster.AlterConfigs(ctx, kind, name, set, remove, false); errors.As(err, new(*kerr.Error)) {
-		return configsFailed(stderr, err, admin.BrokerMessage(err))
+		return configsFailed(stderr, err, kafkatools.BrokerMessage(err))
 	} else if err != nil {
 		return err
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/cmd/group"
 	"kvorum/cmd/kvorum/internal/compat/java"
-	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/printable"
@@ -143,74 +143,53 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 	return offsets, err
 }
 
-// newOffsets returns the group's new offsets, clamped to the range of the log. It cannot use admin's PlanSeek, which queries whole topics, cannot
-// shift offsets, and does not clamp the offsets from a file.
-func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) ([]admin.Seek, error) {
-	places := resetTargets{committed: committed}
-	var err error
+// newOffsets returns the group's new offsets.
+func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) (plan []admin.Seek, err error) {
+	var listed map[string]map[int32]int64
 	if t.reset.fromFile != "" {
-		if places.listed, err = group.ReadOffsets(t.reset.fromFile, groupID); err != nil {
+		if listed, err = group.ReadOffsets(t.reset.fromFile, groupID); err != nil {
 			return nil, err
 		}
 	}
-	partitions, err := t.resetPartitions(ctx, committed, places.listed)
+	partitions, err := t.resetPartitions(ctx, committed, listed)
 	if err != nil || len(partitions) == 0 {
 		return nil, err
 	}
-	if places.start, err = t.Cluster.ListOffsets(ctx, partitions, tool.OffsetTimes["earliest"]); err != nil {
+	at, err := t.reset.position(cmd)
+	if err != nil {
 		return nil, err
 	}
-	if places.end, err = t.Cluster.ListOffsets(ctx, partitions, tool.OffsetTimes["latest"]); err != nil {
-		return nil, err
-	}
-	if places.timed, err = t.resetTimes(ctx, partitions); err != nil {
-		return nil, err
-	}
-	var plan []admin.Seek
+	positions := map[string]map[int32]admin.OffsetAt{}
 	for _, topic := range partitions.Sorted() {
+		positions[topic.Topic] = map[int32]admin.OffsetAt{}
 		for _, p := range topic.Partitions {
-			at, err := t.newOffset(cmd, &places, topic.Topic, p)
-			if err != nil {
-				return nil, err
+			if listed != nil {
+				at = kafkatools.AtOffset(listed[topic.Topic][p])
+			} else if cmd.Flags().Changed("shift-by") {
+				current, ok := committed.Lookup(topic.Topic, p)
+				if !ok {
+					return nil, exit.UsageError(fmt.Sprintf("Cannot shift offset for partition %s since there is no current committed offset",
+						output.PartitionName(topic.Topic, p)))
+				}
+				at = kafkatools.AtOffset(current.At + t.reset.shiftBy)
 			}
-			plan = append(plan, admin.Seek{Topic: topic.Topic, Partition: p, New: at})
+			positions[topic.Topic][p] = at
 		}
 	}
+	offsets, pastEnd, err := t.Cluster.ResolveOffsets(ctx, positions)
+	if err != nil {
+		return nil, err
+	}
+	partitions.Sorted().Each(func(topic string, p int32) {
+		if pastEnd.Lookup(topic, p) {
+			output.Fprintf(t.Out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", p, topic)
+		}
+		if current, ok := committed.Lookup(topic, p); ok && t.reset.toCurrent {
+			offsets[topic][p] = current.At // Apache Kafka's tool keeps the offset even if it is out of range.
+		}
+		plan = append(plan, admin.Seek{Topic: topic, Partition: p, New: offsets[topic][p]})
+	})
 	return plan, nil
-}
-
-// resetTargets holds the offsets that a reset can choose from. listed (--from-file) and timed (--to-datetime, --by-duration) are nil unless requested.
-type resetTargets struct {
-	committed                 kadm.OffsetResponses
-	start, end, listed, timed map[string]map[int32]int64
-}
-
-func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetTargets, topic string, partition int32) (int64, error) {
-	first, last := places.start[topic][partition], places.end[topic][partition]
-	now, has := places.committed.Lookup(topic, partition)
-	at := last // for --to-latest, and for --to-current without a committed offset
-	switch {
-	case t.reset.toEarliest:
-		at = first
-	case cmd.Flags().Changed("to-offset"):
-		at = t.reset.toOffset
-	case cmd.Flags().Changed("shift-by"):
-		if !has {
-			return 0, exit.UsageError(fmt.Sprintf("Cannot shift offset for partition %s since there is no current committed offset",
-				output.PartitionName(topic, partition)))
-		}
-		at = now.At + t.reset.shiftBy
-	case places.listed != nil:
-		at = places.listed[topic][partition]
-	case t.reset.toCurrent && has:
-		return now.At, nil // not clamped
-	case places.timed != nil:
-		if at = places.timed[topic][partition]; at < 0 {
-			output.Fprintf(t.Out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", partition, topic)
-			at = last
-		}
-	}
-	return max(first, min(at, last)), nil
 }
 
 // resetPartitions returns the partitions to reset. All of them must exist.
@@ -273,14 +252,18 @@ func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []in
 // isoDuration matches the commonly used subset of the java.time.Duration syntax.
 var isoDuration = regexp.MustCompile(`^(?i)P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
-// resetTimes returns the offsets at the requested time, with -1 for a partition that has no later record. It returns nil if no time is requested.
-func (t *groupsTool) resetTimes(ctx context.Context, partitions kadm.TopicsSet) (map[string]map[int32]int64, error) {
+// position parses the options that select the same position in every partition. The default is the end of the partition.
+func (r *offsetsReset) position(cmd *cobra.Command) (admin.OffsetAt, error) {
 	var at time.Time
 	switch {
-	case t.reset.byDuration != "":
-		m := isoDuration.FindStringSubmatch(t.reset.byDuration)
+	case r.toEarliest:
+		return admin.StartOfPartition, nil
+	case cmd.Flags().Changed("to-offset"):
+		return kafkatools.AtOffset(r.toOffset), nil
+	case r.byDuration != "":
+		m := isoDuration.FindStringSubmatch(r.byDuration)
 		if m == nil {
-			return nil, exit.UsageError("--by-duration " + t.reset.byDuration + " is not PnDTnHnMnS")
+			return admin.OffsetAt{}, exit.UsageError("--by-duration " + r.byDuration + " is not PnDTnHnMnS")
 		}
 		seconds := 0.0
 		for i, unit := range []float64{24 * 3600, 3600, 60, 1} {
@@ -288,20 +271,20 @@ func (t *groupsTool) resetTimes(ctx context.Context, partitions kadm.TopicsSet) 
 			seconds += n * unit
 		}
 		at = time.Now().Add(-time.Duration(seconds * float64(time.Second)))
-	case t.reset.toDatetime != "":
+	case r.toDatetime != "":
 		var err error
 		for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"} {
-			if at, err = time.Parse(layout, t.reset.toDatetime); err == nil {
+			if at, err = time.Parse(layout, r.toDatetime); err == nil {
 				break
 			}
 		}
 		if err != nil {
-			return nil, exit.UsageError("--to-datetime " + t.reset.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
+			return admin.OffsetAt{}, exit.UsageError("--to-datetime " + r.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
 		}
 	default:
-		return nil, nil
+		return admin.EndOfPartition, nil
 	}
-	return t.Cluster.ListOffsets(ctx, partitions, at.UnixMilli())
+	return kafkatools.AtTime(at), nil
 }
 
 // runDeleteOffsets deletes one group's committed offsets for the given topics.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -206,12 +207,12 @@ func (t *shareGroupsTool) memberRows(g *kmsg.ShareGroupDescribeResponseGroup) []
 	return rows
 }
 
-func (t *shareGroupsTool) offsetRows(group string, offsets []admin.ShareOffset) [][]string {
+func (t *shareGroupsTool) offsetRows(group string, offsets []kafkatools.ShareOffset) [][]string {
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "START-OFFSET", "LAG"}}
 	if t.verbose {
 		rows[0] = slices.Insert(rows[0], 3, "LEADER-EPOCH")
 	}
-	slices.SortFunc(offsets, func(a, b admin.ShareOffset) int {
+	slices.SortFunc(offsets, func(a, b kafkatools.ShareOffset) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for _, p := range offsets {
@@ -318,7 +319,7 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 		if !errors.As(err, new(*kerr.Error)) {
 			return err
 		}
-		output.Fprintf(t.Out, "\nError: %s\n", java.Message(err, new(admin.BrokerMessage(err))))
+		output.Fprintf(t.Out, "\nError: %s\n", java.Message(err, new(kafkatools.BrokerMessage(err))))
 	}
 	rows := [][]string{{"TOPIC", "STATUS"}}
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(t.reset.topics))) {
@@ -327,7 +328,7 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 		}
 		status := "Successful"
 		if err != nil {
-			status = "Error: " + java.Message(err, new(admin.BrokerMessage(err)))
+			status = "Error: " + java.Message(err, new(kafkatools.BrokerMessage(err)))
 		}
 		rows = append(rows, []string{topic, status})
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/protocol/errcode"
 )
@@ -85,7 +85,7 @@ func ResponseException(err error) string {
 	if errors.As(err, &answered) {
 		return Exception(answered.Err, answered.Message)
 	}
-	return Exception(err, new(admin.BrokerMessage(err)))
+	return Exception(err, new(kafkatools.BrokerMessage(err)))
 }
 
 // ResponseError is an error from a broker's response. The tools print its message and log its exception class.

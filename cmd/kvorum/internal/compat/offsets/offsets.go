@@ -46,7 +46,7 @@ func GetCommand() *cobra.Command {
 }
 
 func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
-	at, ok := tool.OffsetTimes[t.time]
+	at, ok := offsetTimes[t.time]
 	if !ok {
 		var err error
 		if at, err = strconv.ParseInt(t.time, 10, 64); err != nil {
@@ -197,3 +197,6 @@ func (t *recordsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	return nil
 }
+
+// offsetTimes maps names to the special timestamps of ListOffsetsRequest.
+var offsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5, "earliest-pending-upload": -6}

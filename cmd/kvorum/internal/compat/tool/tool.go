@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -30,7 +31,7 @@ type Base struct {
 	Properties    map[string]string // from --command-config
 	Before        func() error      // processes the tool's own options before connecting; may be nil
 	Access        admin.Access
-	Cluster       *admin.Cluster // uses Client
+	Cluster       *kafkatools.Cluster // uses Client
 	Client        *kgo.Client
 	Admin         *kadm.Client
 	Out           io.Writer // the tool's standard output
@@ -73,7 +74,7 @@ func (t *Base) Command(name, short, instead, example string, run func(context.Co
 				return err
 			}
 			defer t.Client.Close()
-			t.Cluster, t.Admin = admin.NewCluster(t.Client, t.Access), kadm.NewClient(t.Client)
+			t.Cluster, t.Admin = kafkatools.NewCluster(t.Client, t.Access), kadm.NewClient(t.Client)
 			return run(ctx, cmd)
 		},
 	}
@@ -128,6 +129,3 @@ func ParseBroker(name string) ([]int32, error) {
 	}
 	return []int32{int32(id)}, nil
 }
-
-// OffsetTimes maps names to the special timestamps of ListOffsetsRequest.
-var OffsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5, "earliest-pending-upload": -6}
