@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/admin/kafkatools"
@@ -79,6 +80,23 @@ func TestReplacedThrottlesCanBeRestored(t *testing.T) {
 	err := tools.ClearThrottles(ctx, []string{"missing"})
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) || kafkatools.BrokerMessage(err) != "The topic 'missing' does not exist." {
 		t.Errorf("missing topic: got %v with broker message %q", err, kafkatools.BrokerMessage(err))
+	}
+}
+
+func TestMoveKeepsItsThrottleIfTheRequestMayTakeEffect(t *testing.T) {
+	ctx, brokers, c := twoTopics(t, 1, 2)
+	moves := plan(ctx, t, c, "a", 0, 1, 3)
+	timeouts := brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.AlterPartitionAssignments}, Error: kerr.RequestTimedOut})
+	removals := brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.IncrementalAlterConfigs}, Delay: 1, Match: func(r kmsg.Request) bool {
+		return r.(*kmsg.IncrementalAlterConfigsRequest).Resources[0].Configs[0].Op == kmsg.IncrementalAlterConfigOpDelete
+	}})
+	if _, err := c.Move(ctx, moves, 0, 1000); !errors.Is(err, kerr.RequestTimedOut) || removals.Count() > 0 {
+		t.Errorf("timed out: got %v and %d throttle removals", err, removals.Count())
+	}
+	timeouts.Remove()
+	brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.AlterPartitionAssignments}, Error: kerr.ClusterAuthorizationFailed})
+	if _, err := c.Move(ctx, moves, 0, 1000); !errors.Is(err, kerr.ClusterAuthorizationFailed) || removals.Count() == 0 {
+		t.Errorf("rejected: got %v and %d throttle removals", err, removals.Count())
 	}
 }
 

@@ -30,6 +30,9 @@ func NewCluster(client *kgo.Client, a admin.Access) *Cluster {
 	return &Cluster{admin.NewCluster(client, a), conn.Wrap(client, conn.Access{Timeout: a.Timeout, Security: a.Security})}
 }
 
+// ErrLookupDenied is the error of DeleteGroups for a group whose FindCoordinator request was not authorized.
+var ErrLookupDenied = groups.ErrLookupDenied
+
 // BrokerMessage returns the broker's unedited message for the *kerr.Error that errors.As finds in err. It returns "" if the response had no message
 // or the method does not retain it.
 func BrokerMessage(err error) string { return failure.BrokerMessage(err) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
@@ -234,6 +235,33 @@ func Delete(ctx context.Context, c *conn.Cluster, names ...string) error {
 	return failed.Err()
 }
 
+// ErrLookupDenied is the error of Delete for a group that the principal may not even describe.
+var ErrLookupDenied = fmt.Errorf("find the coordinator: %w", kerr.GroupAuthorizationFailed)
+
+// addUnauthorized adds a result for each group whose coordinator lookup was denied, and returns the remaining error. kadm reports such a group as a
+// failure of the whole request, although it has deleted the other groups.
+func addUnauthorized(results kadm.DeleteGroupResponses, err error) error {
+	shards, ok := errors.AsType[*kadm.ShardErrors](err)
+	if !ok {
+		return err
+	}
+	remaining := &kadm.ShardErrors{Name: shards.Name, AllFailed: shards.AllFailed}
+	for _, shard := range shards.Errs {
+		req, ok := shard.Req.(*kmsg.DeleteGroupsRequest)
+		if !ok || !errors.Is(shard.Err, kerr.GroupAuthorizationFailed) {
+			remaining.Errs = append(remaining.Errs, shard)
+			continue
+		}
+		for _, group := range req.Groups {
+			results[group] = kadm.DeleteGroupResponse{Group: group, Err: ErrLookupDenied}
+		}
+	}
+	if len(remaining.Errs) == 0 {
+		return nil
+	}
+	return remaining
+}
+
 // deleteEach deletes groups and retries only the groups that have no result yet. The other groups may already be deleted, and a retry would report
 // them as not found.
 func deleteEach(
@@ -243,6 +271,7 @@ func deleteEach(
 	return conn.Retry(ctx, func() (kadm.DeleteGroupResponses, error) {
 		responses, err := send(ctx, left...)
 		maps.Copy(all, responses)
+		err = addUnauthorized(all, err)
 		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
 		return all, err
 	})

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
@@ -185,7 +186,7 @@ func (c *Client) Move(ctx context.Context, moves []Move, maxConcurrent int, byte
 	if err == nil {
 		err = c.Begin(ctx, now)
 	}
-	if err != nil && bytesPerSecond > 0 {
+	if err != nil && bytesPerSecond > 0 && !errors.Is(err, errUncertain) {
 		err = errors.Join(err, c.Unthrottle(context.WithoutCancel(ctx), partitionsOf(moves).Topics()))
 	}
 	return later, err
@@ -220,11 +221,17 @@ func (c *Client) begin(ctx context.Context, moves, begun []Move) error {
 	return nil
 }
 
+// errUncertain marks a request that timed out or was interrupted. Its throttle must remain, because the controller may yet apply the request.
+var errUncertain = errors.New("the request may still take effect")
+
 func reassign(ctx context.Context, c *conn.Cluster, req kadm.AlterPartitionAssignmentsReq) error {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	responses, err := c.Admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
+		if kerr.IsRetriable(err) || !errors.As(err, new(*kerr.Error)) {
+			err = fmt.Errorf("%w; %w", err, errUncertain)
+		}
 		return fmt.Errorf("reassign partitions: %w", err)
 	}
 	var all []error

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/broker/coordinator/group/core/consumer"
 	"kvorum/cmd/kvorum/internal/cmd/group"
 	"kvorum/cmd/kvorum/internal/compat/java"
@@ -203,7 +204,7 @@ func (t *groupsTool) runDelete(ctx context.Context) error {
 	var deleted, failed []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
 		if err := rejected[name]; err != nil {
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, java.Exception(err, nil)))
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, deleteException(name, err)))
 		} else {
 			deleted = append(deleted, "'"+name+"'")
 		}
@@ -219,4 +220,13 @@ func (t *groupsTool) runDelete(ctx context.Context) error {
 		output.Fprintf(t.Out, "\nThese consumer groups were deleted successfully: %s\n", strings.Join(deleted, ", "))
 	}
 	return nil
+}
+
+// deleteException formats the error of a group's deletion as the Java admin client does.
+func deleteException(group string, err error) string {
+	message := ""
+	if errors.Is(err, kafkatools.ErrLookupDenied) {
+		message = "FindCoordinator request for groupId `CoordinatorKey(idValue='" + group + "', type=GROUP)` failed due to authorization failure"
+	}
+	return java.Exception(err, &message)
 }

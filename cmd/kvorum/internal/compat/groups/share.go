@@ -253,7 +253,7 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 	}
 	for _, name := range wanted {
 		if err := rejected[name]; err != nil {
-			failed[name] = java.Exception(err, nil)
+			failed[name] = deleteException(name, err)
 		} else {
 			deleted[name] = "'" + name + "'"
 		}

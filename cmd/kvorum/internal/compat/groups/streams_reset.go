@@ -124,7 +124,7 @@ func (t *streamsGroupsTool) runDelete(ctx context.Context) error {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
 		own, err := t.deleteGroup(ctx, all, name)
 		if err != nil {
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, java.Exception(err, nil)))
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, deleteException(name, err)))
 			continue
 		}
 		deleted, internal = append(deleted, "'"+name+"'"), append(internal, own...)

@@ -59,8 +59,9 @@ func (t *reassignTool) replicasNow(ctx context.Context, plan *reassignment) ([]p
 	return now, nil
 }
 
-// reassign starts the reassignment of partitions or, if back is true, cancels it. It returns the error messages of the rejected partitions.
-func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartition, revert bool) []string {
+// reassign starts the reassignment of partitions or, if revert is true, cancels it. It returns the error messages of the rejected partitions.
+// uncertain is set if the request failed but may still take effect.
+func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartition, revert bool) (rejected []string, uncertain bool) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = int32(tool.Timeout.Milliseconds())
 	req.AllowReplicationFactorChange = !t.sameSize
@@ -81,9 +82,8 @@ func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartitio
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return []string{java.Message(err, nil)}
+		return []string{java.Message(err, nil)}, kerr.IsRetriable(err) || !errors.As(err, new(*kerr.Error))
 	}
-	var rejected []string
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
@@ -92,7 +92,7 @@ func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartitio
 		}
 	}
 	slices.Sort(rejected)
-	return rejected
+	return rejected, false
 }
 
 // dirsOf returns the current and future log directory of each replica. Replicas on a broker that does not respond are omitted.

@@ -252,10 +252,13 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 	return t.moveDirs(ctx, plan.dirs)
 }
 
-// begin sets the throttles for a plan and starts its reassignments. If no reassignment starts, it restores the previous throttles.
+// begin sets the throttles for a plan and starts its reassignments. It restores the previous throttles only if it is certain that no reassignment
+// starts. The controller can still apply a request after a timeout or interrupt, and the replicas would then be copied without a throttle.
 func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
+	uncertain := false
 	start := func() error {
-		if errs := t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
+		var errs []string
+		if errs, uncertain = t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
 			return output.MultilineError("Error reassigning partition(s):", errs...)
 		}
 		return nil
@@ -268,7 +271,7 @@ func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []a
 	if err == nil {
 		err = start()
 	}
-	if err != nil {
+	if err != nil && !uncertain {
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
 		defer cancel()
 		if moving, failed := t.Cluster.Moves(cleanup); failed == nil && len(moving) == 0 {
@@ -343,7 +346,7 @@ func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error 
 	if len(active) == 0 {
 		output.Fprintln(t.Out, "None of the specified partition reassignments are active.")
 	} else {
-		if errs := t.reassign(ctx, active, true); len(errs) > 0 {
+		if errs, _ := t.reassign(ctx, active, true); len(errs) > 0 {
 			return output.MultilineError("Error cancelling partition reassignment"+plural(len(errs))+" for:", errs...)
 		}
 		names := make([]string, len(active))
