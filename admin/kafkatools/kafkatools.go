@@ -1,4 +1,4 @@
-// Package kafkatools extends package admin with the operations that `kvorum compat` needs to behave like Apache Kafka's command-line tools. They
+// Package kafkatools extends package admin with the operations that the compat commands need to behave like Apache Kafka's command-line tools. They
 // share admin's implementation, but omit its safety checks. Unlike admin, this package can change in any release.
 package kafkatools
 
