@@ -16,7 +16,7 @@ func TestLargeTransfersAvoidRawSyscalls(t *testing.T) {
 	}
 	sent := make(chan error, 1)
 	go func() {
-		_, err := far.Write(much)
+		_, err := far.Write(make([]byte, len(much)))
 		sent <- err
 	}()
 	for left := much; len(left) > 0; {
