@@ -75,7 +75,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	var unhealthy exit.UnhealthyError
 	var failed admin.Failures
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, cli.ErrVersionPrinted):
 		return exit.OK
 	case errors.As(err, new(exit.SilentError)):
 		return exit.Failure

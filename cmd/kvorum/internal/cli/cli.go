@@ -27,10 +27,3 @@ func Must(err error) {
 	}
 }
 
-// AddVersionFlag adds --version, which prints line and needs no other flag.
-func AddVersionFlag(cmd *cobra.Command, line string) {
-	cmd.Version = line
-	cmd.SetVersionTemplate("{{.Version}}\n")
-	// Cobra would define the flag only when the command runs, but the compat tools look up their flags before that.
-	cmd.Flags().BoolP("version", "v", false, "version for "+cmd.Name())
-}
