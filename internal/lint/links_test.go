@@ -7,10 +7,12 @@ import (
 	"testing/fstest"
 
 	"kvorum/internal/lint"
+	"kvorum/internal/testtier"
 )
 
 // TestNoBrokenLinks checks that this repository has no broken links.
 func TestNoBrokenLinks(t *testing.T) {
+	testtier.Sequential(t)
 	found, err := lint.Links(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)

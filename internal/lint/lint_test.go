@@ -11,10 +11,12 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kvorum/internal/lint"
+	"kvorum/internal/testtier"
 )
 
 // TestTree applies the rules to this repository.
 func TestTree(t *testing.T) {
+	testtier.Sequential(t)
 	for _, v := range check(t, os.DirFS("../..")) {
 		t.Error(v)
 	}
