@@ -49,7 +49,12 @@ func (d *decoder) unmarshal(m *message, data []byte, depth int) (protoreflect.Me
 	return decoded, libraryError(proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, Merge: true}.Unmarshal(data, decoded))
 }
 
-func (f *field) get(v protoreflect.Message) protoreflect.Value { return v.Get(f.FieldDescriptor) }
+func (f *field) get(v protoreflect.Message) protoreflect.Value {
+	if f.Enum() != nil && !f.IsList() && !v.Has(f.FieldDescriptor) {
+		return protoreflect.ValueOfEnum(0) // A producer omits zero, even if the schema declares another value first.
+	}
+	return v.Get(f.FieldDescriptor)
+}
 
 func (d *decoder) message(m *message, v protoreflect.Message, depth int) error {
 	if depth == 0 {

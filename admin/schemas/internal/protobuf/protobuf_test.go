@@ -169,3 +169,15 @@ func FuzzJSON(f *testing.F) {
 		}
 	})
 }
+
+func TestAbsentEnumIsZeroWhicheverValueComesFirst(t *testing.T) {
+	s, err := Parse(`syntax = "proto3"; enum E { ONE = 1; } message M { E e = 1; map<string, E> m = 2; }`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := s.JSON([]int{0}, []byte("\x12\x03\x0a\x01k"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	same(t, got, `{"e":0,"m":{"k":0}}`)
+}
