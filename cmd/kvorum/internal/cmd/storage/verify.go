@@ -44,8 +44,8 @@ func verifyCommand() *cobra.Command {
 				output.Fprintln(cmd.OutOrStdout(), "a broker is running on this directory: data that it is still writing was not checked")
 			}
 			if len(v.Findings) > 0 {
-				return exit.UnhealthyError(fmt.Sprintf("%d problems in %s: a broker truncates a corrupt log tail automatically at startup; for corruption elsewhere, stop "+
-					"the broker and delete the partition's directory, so that it is replicated again from another replica",
+				return exit.UnhealthyError(fmt.Sprintf("%d problems in %s: at startup, a broker truncates a corrupt log tail and rebuilds missing indexes; "+
+					"for other corruption, check that another replica is in sync, then stop the broker and delete the partition's directory to replicate it again",
 					len(v.Findings), args[0]))
 			}
 			return nil
