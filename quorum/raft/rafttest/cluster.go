@@ -157,7 +157,7 @@ func (l *Log) run() {
 func (l *Log) apply() {
 	batches, _ := l.node.Apply()
 	if err := l.store.Append(metadatalog.Append{Batches: batches, AppliedIndex: uint64(l.node.Applied())}); err != nil {
-		panic(fmt.Sprintf("testlog: node %d applies command %d: %v", l.node.ID, l.node.Applied(), err))
+		panic(fmt.Sprintf("rafttest: node %d applies command %d: %v", l.node.ID, l.node.Applied(), err))
 	}
 }
 

@@ -27,7 +27,7 @@ func (m *Machine) End() kafka.Offset { return m.end.Offset }
 func (m *Machine) Apply(c rules.Command) (o raft.Outcome, appended []byte) {
 	d, err := rules.Apply(m.State, m.end, c)
 	if err != nil {
-		panic("testlog: " + err.Error()) // only an unknown level fails, and no test uses one
+		panic("rafttest: " + err.Error()) // only an unknown level fails, and no test uses one
 	}
 	m.State = d.State
 	for v := range batch.All(d.Batches) {

@@ -26,4 +26,3 @@ func Must(err error) {
 		panic(err)
 	}
 }
-
