@@ -200,6 +200,11 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 	if err := may(e); err != nil {
 		return l, fmt.Errorf("finish the move of %s: %w", p, err)
 	}
+	if l != nil && !l.DirCreated() { // A new log gets its directory in the background, and renaming a missing one would look like a disk failure.
+		if err := l.CreateDir(); err != nil {
+			return l, fmt.Errorf("finish the move of %s: %w", p, err)
+		}
+	}
 	if err := d.completeFuture(f); err != nil {
 		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.parent.Path, err)
 	}

@@ -308,3 +308,15 @@ func TestRetriesAreRecognizedAfterAMove(t *testing.T) {
 	mustSucceed(t, err)
 	checkRetriesAreRecognized(t, l)
 }
+
+func TestMoveBeforeTheDirectoryIsCreated(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"))
+	p := part("new", 0)
+	_, err := d.Create(p, topicA, defaultConfig(), dirA)
+	mustSucceed(t, err, d.BeginMove(p, dirB))
+	l, err := d.FinishMove(p)
+	if offline := offlineIDs(d); err != nil || len(offline) > 0 {
+		t.Fatalf("finish the move: %v; offline directories: %v", err, offline)
+	}
+	appendN(t, l, 1, 1, 10, 0)
+}

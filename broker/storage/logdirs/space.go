@@ -72,7 +72,7 @@ const (
 	freeShare = 8
 )
 
-// canReopen reports whether a log that ran out of disk space can be reopened. DirCreated is true if the log has a directory. Such a log is reopened
+// canReopen reports whether a log that ran out of disk space can be reopened. dirExists is true if the log has a directory. Such a log is reopened
 // for reads on a monitored disk that is still low on space, because writers are rejected there until space is available.
 func (d *Dirs) canReopen(dir *directory, dirExists bool) bool {
 	if !dirExists && !dir.hasInodes() {
