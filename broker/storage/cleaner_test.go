@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sort"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/vfstest"
 	"kvorum/protocol/batch"
 )
 
@@ -387,39 +387,11 @@ func TestDirtyRange(t *testing.T) {
 	}
 }
 
-// crashing is a file system that takes crash images at every rename and removal, as a power loss at that point would leave the disk.
-type crashing struct {
-	vfs.FS
-	mem    *pebblevfs.MemFS
-	images []*pebblevfs.MemFS
-	at     []string
-}
-
-func (c *crashing) takeImages(what string) {
-	for percent := range 3 {
-		seed := rand.New(rand.NewPCG(uint64(len(c.images)), 7))
-		c.images = append(c.images, c.mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: 50 * percent, RNG: seed}))
-		c.at = append(c.at, fmt.Sprintf("%s, %d%% of unsynced data", what, 50*percent))
-	}
-}
-
-func (c *crashing) Rename(from, to string) error {
-	c.takeImages("before " + to)
-	err := c.FS.Rename(from, to)
-	c.takeImages("after " + to)
-	return err
-}
-
-func (c *crashing) Remove(name string) error {
-	c.takeImages("before the removal of " + name)
-	return c.FS.Remove(name)
-}
-
 // TestCompactionSurvivesACrash crashes a compaction at every rename and removal. The recovered log must have the last value of every key, and either
 // all original offsets or the subset that compaction leaves.
 func TestCompactionSurvivesACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
-	disk := &crashing{FS: mem, mem: mem}
+	disk := vfstest.NewCrashing(mem)
 	if err := mem.MkdirAll("/log", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -441,19 +413,19 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 	if err := c.l.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	disk.images, disk.at = nil, nil
+	disk.Images, disk.At = nil, nil
 	before := c.l.LogEnd()
 	c.clean(t, 1<<20)
-	disk.takeImages("the end")
-	if len(disk.images) < 12 {
-		t.Fatalf("got %d crash images, want at least 12", len(disk.images))
+	disk.TakeImages("the end")
+	if len(disk.Images) < 12 {
+		t.Fatalf("got %d crash images, want at least 12", len(disk.Images))
 	}
-	for i, image := range disk.images {
+	for i, image := range disk.Images {
 		o := c.l.options
 		o.Files, o.Clean, o.RecoveryPoint = NewFiles(image, 8), false, before
 		l, err := Open(o)
 		if err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 		records, _ := stored(t, l)
 		got := map[string]string{}
@@ -461,10 +433,10 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 			got[r.key] = r.value
 		}
 		if !maps.Equal(got, want) || l.LogEnd() != before {
-			t.Fatalf("%s: end %d, %v", disk.at[i], l.LogEnd(), got)
+			t.Fatalf("%s: end %d, %v", disk.At[i], l.LogEnd(), got)
 		}
 		if !sort.SliceIsSorted(records, func(a, b int) bool { return records[a].at < records[b].at }) {
-			t.Fatalf("%s: %s", disk.at[i], describe(records))
+			t.Fatalf("%s: %s", disk.At[i], describe(records))
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -473,7 +445,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		if slices.ContainsFunc(names, func(n string) bool {
 			return strings.HasSuffix(n, cleanedSuffix) || strings.HasSuffix(n, swapSuffix) || strings.HasSuffix(n, deletedSuffix)
 		}) {
-			t.Fatalf("%s: temporary files remain in %v", disk.at[i], names)
+			t.Fatalf("%s: temporary files remain in %v", disk.At[i], names)
 		}
 	}
 }

@@ -8,20 +8,21 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/vfs/vfstest"
 )
 
 // TestDirsSurviveACrash simulates a power loss at every rename and removal while logs are created, written, deleted and marked as strays. After
 // recovery, no flushed log may lose records or its topic ID, and no deleted log may reappear.
 func TestDirsSurviveACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
-	disk := &crashing{FS: mem, mem: mem}
+	disk := vfstest.NewCrashing(mem)
 	o := dirsOptions(t, disk, "/a")
 	d := mustOpenDirs(t, o)
 	flushed := appendN(t, mustCreate(t, d, part("kept", 0)), 5, 2, 50, 0)
 	if err := mustGet(t, d, part("kept", 0)).Flush(); err != nil {
 		t.Fatal(err)
 	}
-	disk.images, disk.at = nil, nil
+	disk.Images, disk.At = nil, nil
 	if err := mustCreate(t, d, part("made", 0)).CreateDir(); err != nil {
 		t.Fatal(err)
 	}
@@ -29,12 +30,12 @@ func TestDirsSurviveACrash(t *testing.T) {
 	if err := mustGet(t, d, part("made", 0)).Flush(); err != nil {
 		t.Fatal(err)
 	}
-	created := len(disk.images)
+	created := len(disk.Images)
 	appendN(t, mustCreate(t, d, part("gone", 0)), 1, 1, 50, 0)
 	if err := d.Delete(part("gone", 0)); err != nil {
 		t.Fatal(err)
 	}
-	gone := len(disk.images)
+	gone := len(disk.Images)
 	appendN(t, mustCreate(t, d, part("aside", 0)), 1, 1, 50, 0)
 	if err := d.Stray(part("aside", 0)); err != nil {
 		t.Fatal(err)
@@ -43,21 +44,21 @@ func TestDirsSurviveACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.checkpointAll("recovery-point-offset-checkpoint")
-	disk.takeImages("the end")
-	truncated := len(disk.images) - 3 // The last three images follow the truncation.
+	disk.TakeImages("the end")
+	truncated := len(disk.Images) - 3 // The last three images follow the truncation.
 	if created < 3 || gone <= created || truncated <= gone {
 		t.Fatal("too few images", created, gone, truncated)
 	}
-	for i, image := range disk.images {
+	for i, image := range disk.Images {
 		crashed := o
 		crashed.FS = image
 		again, err := Open(crashed)
 		if err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
-		checkImage(t, again, flushed, disk.at[i], i >= created, i >= gone, i >= truncated)
+		checkImage(t, again, flushed, disk.At[i], i >= created, i >= gone, i >= truncated)
 		if err := again.Close(1); err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 	}
 	if err := d.Close(1); err != nil {

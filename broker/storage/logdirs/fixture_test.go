@@ -2,12 +2,8 @@ package logdirs
 
 import (
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"os"
 	"testing"
-
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/internal/storagetest"
@@ -72,34 +68,6 @@ func removeOld(l *storage.Log) error {
 		err = errors.Join(err, os.Remove(path))
 	}
 	return err
-}
-
-// crashing is a file system that takes crash images at every rename and removal, as a power loss at that point would leave the disk.
-type crashing struct {
-	vfs.FS
-	mem    *pebblevfs.MemFS
-	images []*pebblevfs.MemFS
-	at     []string
-}
-
-func (c *crashing) takeImages(what string) {
-	for percent := range 3 {
-		seed := rand.New(rand.NewPCG(uint64(len(c.images)), 7))
-		c.images = append(c.images, c.mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: 50 * percent, RNG: seed}))
-		c.at = append(c.at, fmt.Sprintf("%s, %d%% of unsynced data", what, 50*percent))
-	}
-}
-
-func (c *crashing) Rename(from, to string) error {
-	c.takeImages("before " + to)
-	err := c.FS.Rename(from, to)
-	c.takeImages("after " + to)
-	return err
-}
-
-func (c *crashing) Remove(name string) error {
-	c.takeImages("before the removal of " + name)
-	return c.FS.Remove(name)
 }
 
 // corruptBatch corrupts the length field of the batch at an offset, and reads the batch so that the log detects it.

@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs/vfstest"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -72,11 +73,11 @@ func mustFuture(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 // all flushed records, from the old log, the new log, or a complete future log alone. There must never be two current logs.
 func TestMoveSurvivesACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
-	disk := &crashing{FS: mem, mem: mem}
+	disk := vfstest.NewCrashing(mem)
 	o := dirsOptions(t, disk, "/a", "/b")
 	d := mustOpenDirs(t, o)
 	p, data := moving(t, d)
-	disk.images, disk.at = nil, nil
+	disk.Images, disk.At = nil, nil
 	l := mustGet(t, d, p)
 	l.SetHighWatermark(11)
 	if _, err := l.DeleteRecordsTo(4); err != nil {
@@ -89,32 +90,32 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	if at, _ := d.DirectoryOf(p); at != dirB || !strings.HasPrefix(moved.Dir(), "/b/moved-0") || moved.HighWatermark() != 11 {
 		t.Fatal(at, moved.Dir(), moved.HighWatermark())
 	}
-	disk.takeImages("the end")
+	disk.TakeImages("the end")
 	seen := map[string]int{}
-	for i, image := range disk.images {
+	for i, image := range disk.Images {
 		crashed := o
 		crashed.FS = image
 		again, err := Open(crashed)
 		if err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 		state := "old"
 		if adopted, err := again.Adopt(p, topicA, dirB); err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		} else if adopted {
 			state = "adopted"
 		} else if at, ok := again.DirectoryOf(p); !ok {
-			t.Fatalf("%s: partition is missing", disk.at[i])
+			t.Fatalf("%s: partition is missing", disk.At[i])
 		} else if at == dirB {
 			state = "new"
 		}
 		seen[state]++
 		got := mustGet(t, again, p)
 		if got.LogEnd() != 18 || got.TopicID() != topicA || !bytes.HasSuffix(data, storagetest.ReadAll(t, got, 1<<20)) {
-			t.Fatalf("%s, %s: log does not match, log end offset %d", disk.at[i], state, got.LogEnd())
+			t.Fatalf("%s, %s: log does not match, log end offset %d", disk.At[i], state, got.LogEnd())
 		}
 		if err := again.Close(1); err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 	}
 	if seen["old"] == 0 || seen["adopted"] == 0 || seen["new"] == 0 {

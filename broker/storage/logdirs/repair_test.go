@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/vfstest"
 )
 
 // corruptPartition creates a partition with flushed records and corrupts a batch in the middle. If closed is true, it corrupts the topic ID instead,
@@ -46,31 +47,31 @@ func beginRepairCopy(t *testing.T, d *Dirs, p kafka.TopicPartition, data []byte)
 
 // crashes opens each crash image like a broker and counts the resulting states. The partition must be either the corrupt log, at its full length, or
 // the repaired log.
-func crashes(t *testing.T, disk *crashing, o Options, p kafka.TopicPartition, data []byte, where kafka.DirectoryID) map[string]int {
+func crashes(t *testing.T, disk *vfstest.Crashing, o Options, p kafka.TopicPartition, data []byte, where kafka.DirectoryID) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
-	for i, image := range disk.images {
+	for i, image := range disk.Images {
 		crashed := o
 		crashed.FS = image
 		again, err := Open(crashed)
 		if err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 		adopted, err := again.Adopt(p, topicA, where)
 		if err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 		l, err := again.Get(p)
 		state := "damaged"
 		switch {
 		case errors.Is(err, ErrNoLog):
-			t.Fatalf("%s: partition is missing", disk.at[i])
+			t.Fatalf("%s: partition is missing", disk.At[i])
 		case err != nil:
 			if again.CorruptionIn(p) == nil {
-				t.Fatalf("%s: %v, but no corruption is reported", disk.at[i], err)
+				t.Fatalf("%s: %v, but no corruption is reported", disk.At[i], err)
 			}
 		case l.LogEnd() != 18 || l.TopicID() != topicA:
-			t.Fatalf("%s: got log end offset %d, want 18", disk.at[i], l.LogEnd())
+			t.Fatalf("%s: got log end offset %d, want 18", disk.At[i], l.LogEnd())
 		case bytes.Equal(readIntact(t, l), data):
 			if state = "whole"; adopted {
 				state = "adopted"
@@ -79,11 +80,11 @@ func crashes(t *testing.T, disk *crashing, o Options, p kafka.TopicPartition, da
 		seen[state]++
 		if again.Repairing(p) {
 			if _, err := again.Future(p); err != nil {
-				t.Fatalf("%s: open the repair copy: %v", disk.at[i], err)
+				t.Fatalf("%s: open the repair copy: %v", disk.At[i], err)
 			}
 		}
 		if err := again.Close(1); err != nil {
-			t.Fatalf("%s: %v", disk.at[i], err)
+			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 	}
 	return seen
@@ -119,7 +120,7 @@ func TestRepairSurvivesACrash(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewCrashableMem()
-			disk := &crashing{FS: mem, mem: mem}
+			disk := vfstest.NewCrashing(mem)
 			o := dirsOptions(t, disk, "/a")
 			d := mustOpenDirs(t, o)
 			p, data := corruptPartition(t, d, disk, c.closed)
@@ -132,7 +133,7 @@ func TestRepairSurvivesACrash(t *testing.T) {
 					t.Fatal("log with a corrupt topic ID was opened", err)
 				}
 			}
-			disk.images, disk.at = nil, nil
+			disk.Images, disk.At = nil, nil
 			beginRepairCopy(t, d, p, data)
 			d.checkpointAll("recovery-point-offset-checkpoint")
 			finish := d.FinishMove
@@ -143,7 +144,7 @@ func TestRepairSurvivesACrash(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			disk.takeImages("the end")
+			disk.TakeImages("the end")
 			if at, _ := d.DirectoryOf(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Repairing(p) ||
 				d.CorruptionIn(p) != nil {
 				t.Fatal(at, l.Dir(), l.LogEnd(), d.CorruptionIn(p))

@@ -9,13 +9,14 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs/vfstest"
 )
 
 // TestRetainedLogsSurviveACrash simulates a kill and a power loss at every rename and removal while a log is deleted and restored. After a kill, the
 // log must exist or be restorable. After a power loss, the same holds once the log has been synced.
 func TestRetainedLogsSurviveACrash(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
-	disk := &crashing{FS: mem, mem: mem}
+	disk := vfstest.NewCrashing(mem)
 	o := dirsOptions(t, disk, "/a")
 	d := mustOpenDirs(t, o)
 	p := part("t", 0)
@@ -23,22 +24,22 @@ func TestRetainedLogsSurviveACrash(t *testing.T) {
 	if err := mustGet(t, d, p).Flush(); err != nil {
 		t.Fatal(err)
 	}
-	disk.images, disk.at = nil, nil
+	disk.Images, disk.At = nil, nil
 	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
 	d.maintainRetained()
-	disk.takeImages("synced")
-	safe := len(disk.images) - 3
+	disk.TakeImages("synced")
+	safe := len(disk.Images) - 3
 	if was, err := d.Restore(p, topicA); !was || err != nil {
 		t.Fatal(was, err)
 	}
-	disk.takeImages("restored")
-	if safe < 6 || len(disk.images) < safe+9 {
-		t.Fatal("too few images", safe, len(disk.images))
+	disk.TakeImages("restored")
+	if safe < 6 || len(disk.Images) < safe+9 {
+		t.Fatal("too few images", safe, len(disk.Images))
 	}
-	for i, image := range disk.images {
-		crashed, at := o, disk.at[i]
+	for i, image := range disk.Images {
+		crashed, at := o, disk.At[i]
 		crashed.FS = image
 		again := mustOpenDirs(t, crashed)
 		_, exists := again.DirectoryOf(p)
