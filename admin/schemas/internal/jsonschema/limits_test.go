@@ -50,7 +50,8 @@ func TestFlawedSchemasRemainUsable(t *testing.T) {
 			value = `{"a":1,"s":"x"}`
 		}
 		s := mustParse(t, schema)
-		if valid, invalid := s.Check([]byte(value)), s.Check([]byte(`{}`)); valid != nil || !jsonvalue.IsMismatch(invalid) {
+		valid, invalid := s.Check([]byte(value)), s.Check([]byte(`{}`))
+		if _, mismatch := invalid.(*jsonvalue.Error); valid != nil || !mismatch {
 			t.Errorf("%s: got %v for a valid value and %v for an invalid value", flaw, valid, invalid)
 		}
 		if _, err := compileWhole(t, jsonschema.NewCompiler(), schema); err == nil {

@@ -98,9 +98,6 @@ func In(name string, err error) error {
 // At prepends a list index to the path of err.
 func At(i int, err error) error { return within("["+strconv.Itoa(i)+"]", err) }
 
-// IsMismatch reports whether err is a schema mismatch, as opposed to a fatal error such as an exceeded limit.
-func IsMismatch(err error) bool { _, ok := err.(*Error); return ok }
-
 // Deeper returns the more informative of two errors from alternative interpretations of a value. It prefers a fatal error, and otherwise the mismatch
 // with the longer path. If a is nil, it returns b.
 func Deeper(a, b error) error {
