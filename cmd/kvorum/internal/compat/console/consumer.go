@@ -241,7 +241,7 @@ func newFormatter(class, keyClass, valueClass string, p map[string]string) (form
 	case "NoOpMessageFormatter":
 		return func(*kgo.Record) ([]byte, error) { return nil, nil }, nil
 	default:
-		return nil, exit.UsageError("--formatter " + class + ": classes of Java do not run here; `kvorum topic consume --format` prints records in any form")
+		return nil, exit.UsageError("--formatter " + class + ": kvorum cannot load Java classes; `kvorum topic consume --format` prints records in any form")
 	}
 	return defaultFormatter(p, key, value), nil
 }
@@ -351,5 +351,5 @@ func deserializer(class string) (deserialize, error) {
 	case "FloatDeserializer":
 		return number(4, func(n uint64) string { return java.Float(float64(math.Float32frombits(uint32(n))), 32) }), nil
 	}
-	return nil, exit.UsageError(class + ": classes of Java do not run here; those of strings, bytes and numbers are known")
+	return nil, exit.UsageError(class + ": kvorum cannot load Java classes; use a built-in deserializer for strings, bytes or numbers")
 }
