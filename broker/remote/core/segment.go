@@ -1,0 +1,47 @@
+// Package core makes the decisions of tiered storage (KIP-405). It folds the records of __remote_log_metadata into a catalog, determines which remote
+// segments belong to a replica's log, and selects the segments to copy and to delete.
+package core
+
+import "kvorum/internal/kafka"
+
+// Partition identifies a partition across deletions of its topic.
+type Partition struct {
+	kafka.TopicPartition
+	TopicID kafka.TopicID
+}
+
+// SegmentID identifies one attempt to copy a segment. A retry gets a new ID, so a delayed upload cannot overwrite the objects of a later one.
+type SegmentID kafka.UUID
+
+// String returns the 22 characters that Apache Kafka prints for the ID.
+func (id SegmentID) String() string { return kafka.UUID(id).String() }
+
+// State is the stage of a remote segment's life cycle. The values are stored in __remote_log_metadata.
+type State int8
+
+// The states of a remote segment. Only a segment in CopyFinished may be read.
+const (
+	CopyStarted State = iota
+	CopyFinished
+	DeleteStarted
+	DeleteFinished
+)
+
+// Segment describes a remote segment (RemoteLogSegmentMetadata in Apache Kafka). Its slices are never modified.
+type Segment struct {
+	ID SegmentID
+	// Start is the base offset. Last is the last offset, which Apache Kafka calls the end offset.
+	Start, Last kafka.Offset
+	// MaxTimestampMs is the largest record timestamp. EventMs is the time of the latest change of State, and Broker is the broker that made that change.
+	MaxTimestampMs, EventMs int64
+	// Epochs lists the leader epochs of the segment in ascending order. The first one begins at Start.
+	Epochs []kafka.EpochStart
+	// Custom is the storage plugin's own metadata, or nil.
+	Custom []byte
+	// Size is the size in bytes before compression and encryption.
+	Size   int32
+	Broker kafka.BrokerID
+	State  State
+	// TxnIndexEmpty is true if the segment is known to contain no abort marker. Apache Kafka 3.9 never sets it.
+	TxnIndexEmpty bool
+}
