@@ -1,0 +1,192 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"kvorum/internal/kafka"
+)
+
+// epochs builds a list from pairs of epoch and start offset.
+func epochs(pairs ...int) (all []kafka.EpochStart) {
+	for p := range slices.Chunk(pairs, 2) {
+		all = append(all, kafka.EpochStart{Epoch: kafka.LeaderEpoch(p[0]), Start: kafka.Offset(p[1])})
+	}
+	return all
+}
+
+// local returns segments in which every record has one byte. The active segment is empty.
+func local(bases ...kafka.Offset) (all []LocalSegment) {
+	for i, base := range bases {
+		end := bases[min(i+1, len(bases)-1)]
+		all = append(all, LocalSegment{Base: base, Size: int64(end - base), MaxTimestampMs: int64(end - 1)})
+	}
+	return all
+}
+
+// remote returns a segment in which every record has one byte, and its offset as the timestamp.
+func remote(id byte, start, last kafka.Offset, epochPairs ...int) Segment {
+	return Segment{ID: SegmentID{id}, Start: start, Last: last, Size: int32(last - start + 1), MaxTimestampMs: int64(last), Epochs: epochs(epochPairs...)}
+}
+
+func add(t testing.TB, c *Catalog, s Segment, states ...State) {
+	t.Helper()
+	if err := c.Apply(Record{Segment: s}); err != nil {
+		t.Fatal(err)
+	}
+	advance(t, c, s.ID, states...)
+}
+
+func advance(t testing.TB, c *Catalog, id SegmentID, states ...State) {
+	t.Helper()
+	for _, state := range states {
+		if err := c.Apply(Record{Type: SegmentUpdated, Segment: Segment{ID: id, State: state}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// leaderWith returns the leader of a log with offsets 0 to 399 in epoch 0, of which 200 and later are local.
+func leaderWith(t testing.TB, finished ...Segment) Leader {
+	l := Leader{
+		Log:     Log{LastStable: 400, End: 400, Epochs: epochs(0, 0), Segments: local(200, 300, 400)},
+		Catalog: new(Catalog), CatalogCurrent: true, Confirmed: true,
+		Policy: Policy{RetentionMs: Unlimited, RetentionBytes: Unlimited, CopyLagBytes: Unlimited},
+	}
+	for _, s := range finished {
+		add(t, l.Catalog, s, CopyFinished)
+	}
+	return l
+}
+
+var first, second, third = remote(1, 0, 99, 0, 0), remote(2, 100, 199, 0, 100), remote(3, 200, 299, 0, 200)
+
+func TestOnlyApacheKafkasTransitionsAreApplied(t *testing.T) {
+	allowed := map[State][]State{
+		CopyStarted: {CopyFinished, DeleteStarted}, CopyFinished: {CopyFinished, DeleteStarted}, DeleteStarted: {DeleteStarted, DeleteFinished},
+	}
+	for from, states := range allowed {
+		for to := CopyFinished; to <= DeleteFinished; to++ {
+			l := leaderWith(t)
+			add(t, l.Catalog, first, []State{CopyFinished, DeleteStarted}[:from]...)
+			add(t, l.Catalog, first) // a producer's retry
+			err := l.Catalog.Apply(Record{Type: SegmentUpdated, Segment: Segment{ID: first.ID, State: to}})
+			want := from
+			if slices.Contains(states, to) {
+				want = to
+			}
+			s, known := l.Catalog.Segment(first.ID)
+			_, readable := l.Catalog.Find(l.Log, 0)
+			if (err == nil) != (want == to) || known != (want != DeleteFinished) || known && s.State != want || readable != (want == CopyFinished) {
+				t.Errorf("from %d to %d: error %v, state %d, known %t, readable %t", from, to, err, s.State, known, readable)
+			}
+		}
+	}
+}
+
+func TestReadsStopWhereHistoriesDiverge(t *testing.T) {
+	l := leaderWith(t, first, second, remote(9, 150, 199, 2, 150))
+	l.Log.Epochs = epochs(0, 0, 1, 150)
+	if e, ok := l.Catalog.Find(l.Log, 120); !ok || e.Segment.ID != second.ID || e.End != 150 {
+		t.Errorf("offset 120 is in %+v (%t), want the second segment up to offset 150", e, ok)
+	}
+	if e, ok := l.Catalog.Find(l.Log, 150); ok {
+		t.Errorf("offset 150 is in %+v, which belongs to another history", e)
+	}
+	l.Log.Segments = local(100, 140, 400)
+	if end := l.Catalog.CopiedEnd(l.Log); end != 100 {
+		t.Errorf("the copied range ends at %d, want 100: no follower could start from the diverged segment", end)
+	}
+}
+
+func TestNextCopy(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*Leader)
+		want   string
+	}{
+		{"oldest segment first", func(*Leader) {}, "200 299 [{0 200}]"},
+		{"after the copied range", func(l *Leader) { add(t, l.Catalog, third, CopyFinished) }, "300 399 [{0 300}]"},
+		{"unfinished copy is repeated", func(l *Leader) { add(t, l.Catalog, third) }, "200 299 [{0 200}]"},
+		{"partly copied segment", func(l *Leader) { add(t, l.Catalog, remote(9, 150, 249, 0, 150), CopyFinished) }, "200 299 [{0 200}]"},
+		{"hole is filled", func(l *Leader) { add(t, l.Catalog, remote(9, 300, 399, 0, 300), CopyFinished) }, "200 299 [{0 200}]"},
+		{"never the active segment", func(l *Leader) { l.Log.Segments = local(200) }, ""},
+		{"open transaction", func(l *Leader) { l.Log.LastStable = 299 }, ""},
+		{"below the log start offset", func(l *Leader) { l.Log.Start, l.Log.Epochs = 310, epochs(0, 310) }, "300 399 [{0 310}]"},
+		{"several epochs", func(l *Leader) { l.Log.Epochs = epochs(0, 0, 1, 250, 2, 250, 3, 300) }, "200 299 [{0 200} {2 250}]"},
+		{"incomplete catalog", func(l *Leader) { l.CatalogCurrent = false }, ""},
+		{"disabled", func(l *Leader) { l.Policy.CopyDisabled = true }, ""},
+		{"younger than the lag", func(l *Leader) { l.Policy.CopyLagMs = 102 }, ""},
+		{"as old as the lag", func(l *Leader) { l.Policy.CopyLagMs = 101 }, "200 299 [{0 200}]"},
+		{"too little newer data", func(l *Leader) { l.Policy.CopyLagMs, l.Policy.CopyLagBytes = 102, 101 }, ""},
+		{"enough newer data", func(l *Leader) { l.Policy.CopyLagMs, l.Policy.CopyLagBytes = 102, 100 }, "200 299 [{0 200}]"},
+	} {
+		l, got := leaderWith(t, first, second), ""
+		c.change(&l)
+		if s, ok := l.NextCopy(400); ok {
+			got = fmt.Sprint(s.Start, s.Last, s.Epochs)
+		}
+		if got != c.want {
+			t.Errorf("%s: copied %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestNextStart(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*Leader)
+		want   kafka.Offset
+	}{
+		{"unlimited", func(*Leader) {}, 0},
+		{"by time", func(l *Leader) { l.Policy.RetentionMs = 201 }, 100},
+		{"only copied records", func(l *Leader) { l.Policy.RetentionMs = 0 }, 300},
+		{"by size", func(l *Leader) { l.Policy.RetentionBytes = 300 }, 100},
+		{"KAFKA-20732: a copied segment counts once", func(l *Leader) { l.Policy.RetentionBytes = 301 }, 0},
+		{"KAFKA-20732: incomplete catalog", func(l *Leader) { l.Policy.RetentionMs, l.CatalogCurrent = 0, false }, 0},
+		{"unconfirmed leader", func(l *Leader) { l.Policy.RetentionMs, l.Confirmed = 0, false }, 0},
+		{"KAFKA-15351: an empty catalog proves nothing", func(l *Leader) { l.Catalog = new(Catalog) }, 0},
+		{"deleted by an earlier leader", func(l *Leader) { advance(t, l.Catalog, first.ID, DeleteStarted, DeleteFinished) }, 100},
+		{"a deletion does not skip readable records", func(l *Leader) {
+			advance(t, l.Catalog, first.ID, DeleteStarted)
+			advance(t, l.Catalog, third.ID, DeleteStarted)
+		}, 100},
+	} {
+		l := leaderWith(t, first, second, third)
+		c.change(&l)
+		if got := l.NextStart(400); got != c.want {
+			t.Errorf("%s: the log starts at %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestDeletable(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*Leader)
+		want   []byte
+	}{
+		{"nothing within the log", func(*Leader) {}, nil},
+		{"below the log start offset", func(l *Leader) { l.Log.Start = 199 }, []byte{1}},
+		{"incomplete catalog", func(l *Leader) { l.Log.Start, l.CatalogCurrent = 199, false }, nil},
+		{"unconfirmed leader", func(l *Leader) { l.Log.Start, l.Confirmed = 199, false }, nil},
+		{"lost lineage", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(4, 200), 4 }, nil},
+		{"interrupted deletion", func(l *Leader) { advance(t, l.Catalog, second.ID, DeleteStarted) }, []byte{2}},
+		{"unfinished copy that may be needed", func(l *Leader) { add(t, l.Catalog, remote(9, 150, 200, 0, 150)) }, nil},
+		{"unfinished copy that is redundant", func(l *Leader) { add(t, l.Catalog, remote(9, 150, 199, 0, 150)) }, []byte{9}},
+		{"segment of a later leader", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished) }, nil},
+		{"another history within retention", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1 }, nil},
+		{"another history before the first epoch", func(l *Leader) { l.Log.Start, l.Log.Epochs, l.Epoch = 50, epochs(1, 50), 1 }, []byte{1, 2}},
+	} {
+		l := leaderWith(t, first, second)
+		c.change(&l)
+		var got []byte
+		for _, s := range l.Deletable() {
+			got = append(got, s.ID[0])
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: deleted segments %v, want %v", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package core
+
+import "kvorum/internal/kafka"
+
+// Unlimited disables a retention limit or a copy lag.
+const Unlimited = -1
+
+// Policy holds a topic's effective configs. The caller has replaced the values that refer to other configs, such as a copy lag of -1.
+type Policy struct {
+	RetentionMs, RetentionBytes int64
+	// CopyLagMs and CopyLagBytes delay a copy until either one is reached.
+	CopyLagMs, CopyLagBytes int64
+	// CopyDisabled is remote.log.copy.disable. Remote segments are still read and expired.
+	CopyDisabled bool
+}
+
+// Leader holds the inputs of the decisions that only a partition's leader makes.
+type Leader struct {
+	Log     Log
+	Epoch   kafka.LeaderEpoch
+	Catalog *Catalog
+	Policy  Policy
+	// CatalogCurrent is true if the catalog was read to the end of its metadata partition after this broker became the leader. An incomplete catalog
+	// would cause duplicate copies and a wrong size for retention (KAFKA-20732).
+	CatalogCurrent bool
+	// Confirmed is true if a controller has recently confirmed this broker's metadata image. The records in __remote_log_metadata are not fenced, so
+	// nothing else stops a deposed leader. Its copies are harmless, but its deletions are not.
+	Confirmed bool
+}
+
+// mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to its start has lost part of its lineage,
+// and its own segments would look like those of another history.
+func (l Leader) mayDelete() bool {
+	return l.CatalogCurrent && l.Confirmed && epochAt(l.Log.Epochs, l.Log.Start) >= 0
+}

@@ -1,0 +1,106 @@
+package core
+
+import (
+	"iter"
+	"sort"
+
+	"kvorum/internal/kafka"
+)
+
+// Log describes a replica's log. Its leader epochs are its lineage: they determine which remote segments hold its records.
+type Log struct {
+	// Start is the log start offset, which may be below the first local segment. End is the log end offset.
+	Start, LastStable, End kafka.Offset
+	// Epochs lists the leader epochs from Start on, in ascending order.
+	Epochs []kafka.EpochStart
+	// Segments lists the local segments in ascending order. The last one is the active segment, so the list is never empty.
+	Segments []LocalSegment
+}
+
+// LocalSegment describes a segment on a replica's disk.
+type LocalSegment struct {
+	Base                 kafka.Offset
+	Size, MaxTimestampMs int64
+}
+
+// LocalStart returns the first offset that the replica can read from its own disk.
+func (l Log) LocalStart() kafka.Offset { return max(l.Start, l.Segments[0].Base) }
+
+// Extent is the range of a log's offsets that one remote segment holds. After an unclean election, the segment may continue past End with records of
+// another history. A reader must ignore those records and their aborted transactions.
+type Extent struct {
+	Segment   Segment
+	From, End kafka.Offset
+}
+
+// Find returns the longest extent that begins at an offset. A false result does not mean that the offset is out of range: the catalog may be behind.
+func (c *Catalog) Find(l Log, offset kafka.Offset) (Extent, bool) {
+	return c.longest(l, offset, func(Extent) bool { return true })
+}
+
+// Extents yields consecutive extents from an offset on, until it reaches an offset that no remote segment holds.
+func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
+	return func(yield func(Extent) bool) {
+		for e, ok := c.Find(l, from); ok && yield(e); {
+			e, ok = c.Find(l, e.End)
+		}
+	}
+}
+
+// CopiedEnd returns the first local offset that is not in remote storage. A replica may delete the local segments that end at or before it.
+//
+// Apache Kafka uses the highest remote offset instead, which assumes that the catalog has no hole below that offset. Here a hole ends the range, so the
+// replicas retain the missing records and the leader copies them again.
+func (c *Catalog) CopiedEnd(l Log) kafka.Offset { return c.coveredEnd(l, l.LocalStart(), l.End) }
+
+// coveredEnd returns the first offset from the given one that has no usable remote copy, or stops at or after limit. A segment is usable only if it ends
+// within the log's lineage, because a new follower starts from the producer snapshot at the end of a remote segment.
+func (c *Catalog) coveredEnd(l Log, from, limit kafka.Offset) kafka.Offset {
+	for from < limit {
+		e, ok := c.longest(l, from, func(e Extent) bool { return e.End == e.Segment.Last+1 })
+		if !ok {
+			break
+		}
+		from = e.End
+	}
+	return from
+}
+
+// longest returns the longest accepted extent that begins at an offset.
+func (c *Catalog) longest(l Log, offset kafka.Offset, accept func(Extent) bool) (best Extent, found bool) {
+	i := epochAt(l.Epochs, offset)
+	if i < 0 || offset < l.Start || offset >= l.End {
+		return Extent{}, false
+	}
+	for s := range c.holding(l.Epochs[i].Epoch, offset) {
+		if e := (Extent{*s, offset, l.agreesUntil(s, offset)}); e.End > best.End && accept(e) {
+			best, found = e, true
+		}
+	}
+	return best, found
+}
+
+// agreesUntil returns the first offset from the given one at which the segment and the log have different leader epochs, or at which either ends.
+func (l Log) agreesUntil(s *Segment, from kafka.Offset) kafka.Offset {
+	for end := min(s.Last+1, l.End); from < end; {
+		i, j := epochAt(l.Epochs, from), epochAt(s.Epochs, from)
+		if i < 0 || j < 0 || l.Epochs[i].Epoch != s.Epochs[j].Epoch {
+			break
+		}
+		from = min(epochEnd(l.Epochs, i, end), epochEnd(s.Epochs, j, end))
+	}
+	return from
+}
+
+// epochAt returns the position of the epoch that contains an offset, or -1 if the first epoch starts later. It skips epochs without records.
+func epochAt(epochs []kafka.EpochStart, offset kafka.Offset) int {
+	return sort.Search(len(epochs), func(i int) bool { return epochs[i].Start > offset }) - 1
+}
+
+// epochEnd returns the end offset of the epoch at position i, but at most limit.
+func epochEnd(epochs []kafka.EpochStart, i int, limit kafka.Offset) kafka.Offset {
+	if i+1 < len(epochs) {
+		return min(epochs[i+1].Start, limit)
+	}
+	return limit
+}
