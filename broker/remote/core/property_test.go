@@ -35,7 +35,10 @@ type model struct {
 	epoch            kafka.LeaderEpoch
 	catalog          Catalog
 	bucket           map[SegmentID][]kafka.LeaderEpoch // the records up to the segment's end
-	copying          []SegmentID
+	// copying and deleting list the operations whose records have yet to reach the catalog, which can happen after an election.
+	copying, deleting []SegmentID
+	// expired is the highest log start offset that retention has chosen.
+	expired kafka.Offset
 }
 
 const modelRetentionBytes = 25
@@ -105,14 +108,23 @@ func (m *model) deleteLocal(t *rapid.T) {
 func (m *model) expire(t *rapid.T) {
 	l := m.decisions()
 	m.leader.start = l.NextStart(0)
-	if m.leader.start > l.skipDeleted() && m.leader.end()-m.leader.start < modelRetentionBytes {
-		t.Fatalf("retention left only offsets %d to %d", m.leader.start, m.leader.end())
-	}
-	for _, s := range m.decisions().Deletable() {
-		if m.update(s.ID, DeleteStarted); rapid.Bool().Draw(t, "finish") {
-			m.update(s.ID, DeleteFinished)
+	if m.leader.start > l.skipDeleted() {
+		if m.expired = max(m.expired, m.leader.start); m.leader.end()-m.leader.start < modelRetentionBytes {
+			t.Fatalf("retention left only offsets %d to %d", m.leader.start, m.leader.end())
 		}
 	}
+	for _, s := range m.decisions().Deletable() {
+		m.deleting = append(m.deleting, s.ID)
+	}
+}
+
+func (m *model) deleteRemote(t *rapid.T) {
+	for _, id := range m.deleting {
+		if m.update(id, DeleteStarted); rapid.Bool().Draw(t, "finish") {
+			m.update(id, DeleteFinished)
+		}
+	}
+	m.deleting = nil
 }
 
 // check reads the leader's log from the offset at which the leader would start it.
@@ -120,6 +132,9 @@ func (m *model) check(t *rapid.T) {
 	l := m.decisions()
 	l.Policy.RetentionBytes = Unlimited
 	next := l.NextStart(0)
+	if next > m.expired {
+		t.Fatalf("the log starts at offset %d, but retention has deleted only the offsets below %d", next, m.expired)
+	}
 	for e := range m.catalog.Extents(l.Log, next) {
 		if got, want := m.bucket[e.Segment.ID][e.From:e.End], m.leader.records[e.From:e.End]; !slices.Equal(got, want) {
 			t.Fatalf("offsets %d to %d have epochs %v in remote storage, but %v in the log", e.From, e.End, got, want)
@@ -137,7 +152,7 @@ func TestEveryRetainedRecordIsReadable(t *testing.T) {
 		for range 4 { // One sequence of actions is too short to reach the retention limit.
 			t.Repeat(map[string]func(*rapid.T){
 				"produce": m.produce, "elect": m.elect, "electUnclean": m.electUnclean, "startCopy": m.startCopy, "finishCopy": m.finishCopy,
-				"copyAll": m.copyAll, "deleteLocal": m.deleteLocal, "expire": m.expire, "": m.check,
+				"copyAll": m.copyAll, "deleteLocal": m.deleteLocal, "expire": m.expire, "deleteRemote": m.deleteRemote, "": m.check,
 			})
 		}
 	})
