@@ -12,25 +12,44 @@ import (
 // Segments are copied oldest first. A segment must end at or below the last stable offset, so that remote storage holds only committed records of
 // completed transactions.
 func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
-	if !l.CatalogCurrent || l.Policy.CopyDisabled {
+	if !l.CatalogCurrent || l.Policy.CopyDisabled || len(l.Log.Epochs) == 0 {
 		return Segment{}, false
 	}
-	copied, local := l.Catalog.CopiedEnd(l.Log), l.Log.Segments
-	next := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > copied })
+	from, local := l.nextOffsetToCopy(), l.Log.Segments
+	next := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > from })
 	if next < 0 || local[next].Base > l.Log.LastStable {
 		return Segment{}, false
 	}
 	s, end := local[next-1], local[next].Base
-	epochs := l.Log.epochsOf(s.Base, end)
-	if len(epochs) == 0 || epochs[0].Start > copied || s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.MaxTimestampMs, sizeFrom(local, end)) {
+	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.lastWrittenMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}
-	return Segment{Start: s.Base, Last: end - 1, MaxTimestampMs: s.MaxTimestampMs, Epochs: epochs, Size: int32(s.Size)}, true
+	return Segment{Start: s.Base, Last: end - 1, MaxTimestampMs: s.lastWrittenMs(), Epochs: l.Log.epochsOf(s.Base, end), Size: int32(s.Size)}, true
+}
+
+// nextOffsetToCopy returns an offset in the local segment to copy next. It skips records without a leader epoch, which no reader could find.
+//
+// The order is reversed in a range that only a diverged segment holds. Apache Kafka reads an offset from the closest preceding segment of its epoch, so a
+// copy of the range's first part would hide the rest.
+func (l Leader) nextOffsetToCopy() kafka.Offset {
+	from := l.Catalog.coveredEnd(l.Log, max(l.Log.LocalStart(), l.Log.Epochs[0].Start), l.Log.End)
+	diverged, ok := l.Catalog.Find(l.Log, from)
+	if !ok {
+		return from
+	}
+	end := l.Log.End
+	for _, s := range slices.Backward(l.Log.Segments) {
+		if from < s.Base && s.Base < diverged.End && l.Catalog.coveredEnd(l.Log, s.Base, end) < end {
+			return s.Base
+		}
+		end = s.Base
+	}
+	return from
 }
 
 // lagReached reports whether a segment has waited long enough. A timestamp in the future does not delay the copy, because the disk would fill meanwhile.
 func (p Policy) lagReached(ageMs, newerBytes int64) bool {
-	return p.CopyLagMs != Unlimited && (ageMs < 0 || ageMs >= p.CopyLagMs) || p.CopyLagBytes != Unlimited && newerBytes >= p.CopyLagBytes
+	return p.CopyLagMs >= 0 && (ageMs < 0 || ageMs >= p.CopyLagMs) || p.CopyLagBytes >= 0 && newerBytes >= p.CopyLagBytes
 }
 
 // epochsOf returns the leader epochs that have records in the range [from, end). The first epoch starts after from if the log start offset does.

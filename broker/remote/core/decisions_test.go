@@ -52,7 +52,7 @@ func leaderWith(t testing.TB, finished ...Segment) Leader {
 	l := Leader{
 		Log:     Log{LastStable: 400, End: 400, Epochs: epochs(0, 0), Segments: local(200, 300, 400)},
 		Catalog: new(Catalog), CatalogCurrent: true, Confirmed: true,
-		Policy: Policy{RetentionMs: Unlimited, RetentionBytes: Unlimited, CopyLagBytes: Unlimited},
+		Policy: Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagBytes: -1},
 	}
 	for _, s := range finished {
 		add(t, l.Catalog, s, CopyFinished)
@@ -117,6 +117,8 @@ func TestNextCopy(t *testing.T) {
 		{"several epochs", func(l *Leader) { l.Log.Epochs = epochs(0, 0, 1, 250, 2, 250, 3, 300) }, "200 299 [{0 200} {2 250}]"},
 		{"incomplete catalog", func(l *Leader) { l.CatalogCurrent = false }, ""},
 		{"disabled", func(l *Leader) { l.Policy.CopyDisabled = true }, ""},
+		{"first epoch after the log start offset", func(l *Leader) { l.Log.Epochs = epochs(0, 250) }, "200 299 [{0 250}]"},
+		{"any negative lag", func(l *Leader) { l.Policy.CopyLagMs, l.Policy.CopyLagBytes = 102, -2 }, ""},
 		{"younger than the lag", func(l *Leader) { l.Policy.CopyLagMs = 102 }, ""},
 		{"as old as the lag", func(l *Leader) { l.Policy.CopyLagMs = 101 }, "200 299 [{0 200}]"},
 		{"too little newer data", func(l *Leader) { l.Policy.CopyLagMs, l.Policy.CopyLagBytes = 102, 101 }, ""},
@@ -133,6 +135,37 @@ func TestNextCopy(t *testing.T) {
 	}
 }
 
+func TestSegmentWithoutTimestampsIsCopiedWithItsModificationTime(t *testing.T) {
+	l := leaderWith(t, first, second)
+	l.Log.Segments[0].MaxTimestampMs, l.Log.Segments[0].ModifiedMs = -1, 350
+	if s, ok := l.NextCopy(400); !ok || s.MaxTimestampMs != 350 {
+		t.Errorf("copied %+v (%t), want the timestamp 350", s, ok)
+	}
+}
+
+func TestDivergedRangeIsCopiedNewestFirst(t *testing.T) {
+	l := leaderWith(t, first, second)
+	l.Log.Epochs, l.Log.Segments = epochs(0, 0, 1, 150), local(100, 120, 140, 160, 400)
+	var got []kafka.Offset
+	for s, ok := l.NextCopy(400); ok && len(got) < 10; s, ok = l.NextCopy(400) {
+		s.ID, got = SegmentID{9, byte(len(got))}, append(got, s.Start)
+		add(t, l.Catalog, s, CopyFinished)
+	}
+	if want := []kafka.Offset{140, 120, 100, 160}; !slices.Equal(got, want) {
+		t.Errorf("copied the segments at %v, want %v", got, want)
+	}
+}
+
+func TestMissingOffsetsAreReported(t *testing.T) {
+	complete, hole, noEpoch := leaderWith(t, first, second), leaderWith(t, first, third), leaderWith(t)
+	noEpoch.Log.Start, noEpoch.Log.Epochs = 200, epochs(0, 250)
+	for want, l := range map[kafka.Offset]Leader{kafka.NoOffset: complete, 100: hole, 200: noEpoch} {
+		if got, missing := l.Catalog.FirstMissing(l.Log); missing != (want != kafka.NoOffset) || missing && got != want {
+			t.Errorf("offset %d is missing: %t, want offset %d", got, missing, want)
+		}
+	}
+}
+
 func TestNextStart(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -140,6 +173,10 @@ func TestNextStart(t *testing.T) {
 		want   kafka.Offset
 	}{
 		{"unlimited", func(*Leader) {}, 0},
+		{"any negative limit", func(l *Leader) { l.Policy.RetentionMs, l.Policy.RetentionBytes = -2, -2 }, 0},
+		{"copying disabled", func(l *Leader) { l.Policy.RetentionMs, l.Policy.CopyDisabled = 0, true }, 400},
+		{"copying disabled, within retention", func(l *Leader) { l.Policy.RetentionMs, l.Policy.CopyDisabled = 1, true }, 300},
+		{"copying disabled, with a hole", func(l *Leader) { l.Policy.RetentionMs, l.Policy.CopyDisabled, l.Catalog = 0, true, new(Catalog) }, 0},
 		{"by time", func(l *Leader) { l.Policy.RetentionMs = 201 }, 100},
 		{"only copied records", func(l *Leader) { l.Policy.RetentionMs = 0 }, 300},
 		{"by size", func(l *Leader) { l.Policy.RetentionBytes = 300 }, 100},
@@ -173,8 +210,9 @@ func TestDeletable(t *testing.T) {
 		{"unconfirmed leader", func(l *Leader) { l.Log.Start, l.Confirmed = 199, false }, nil},
 		{"lost lineage", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(4, 200), 4 }, nil},
 		{"interrupted deletion", func(l *Leader) { advance(t, l.Catalog, second.ID, DeleteStarted) }, []byte{2}},
-		{"unfinished copy that may be needed", func(l *Leader) { add(t, l.Catalog, remote(9, 150, 200, 0, 150)) }, nil},
-		{"unfinished copy that is redundant", func(l *Leader) { add(t, l.Catalog, remote(9, 150, 199, 0, 150)) }, []byte{9}},
+		{"unfinished copy within retention", func(l *Leader) { add(t, l.Catalog, remote(9, 100, 199, 0, 100)) }, nil},
+		{"unfinished copy below the start", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 49, 0, 0)) }, []byte{9}},
+		{"running upload", func(l *Leader) { l.Log.Start, l.Copying = 50, SegmentID{9}; add(t, l.Catalog, remote(9, 0, 49, 0, 0)) }, nil},
 		{"segment of a later leader", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished) }, nil},
 		{"another history within retention", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1 }, nil},
 		{"another history before the first epoch", func(l *Leader) { l.Log.Start, l.Log.Epochs, l.Epoch = 50, epochs(1, 50), 1 }, []byte{1, 2}},

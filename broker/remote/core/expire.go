@@ -23,14 +23,29 @@ func (l Leader) NextStart(nowMs int64) kafka.Offset {
 	}
 	for e := range l.Catalog.Extents(l.Log, start) {
 		remoteOnly -= l.remoteOnlySize(e)
-		tooOld := l.Policy.RetentionMs != Unlimited && e.Segment.MaxTimestampMs < nowMs-l.Policy.RetentionMs
-		tooLarge := l.Policy.RetentionBytes != Unlimited && remoteOnly+sizeFrom(l.Log.Segments, e.End) >= l.Policy.RetentionBytes
-		if !tooOld && !tooLarge || e.End > l.Log.LastStable {
-			break
+		if !l.expires(e.End, e.Segment.MaxTimestampMs, remoteOnly, nowMs) {
+			return start
 		}
 		start = e.End
 	}
+	if !l.Policy.CopyDisabled || start < l.Log.LocalStart() {
+		return start
+	}
+	// These segments will never be copied, so they expire from the local tier.
+	for i, next := range l.Log.Segments[1:] {
+		if next.Base > start && !l.expires(next.Base, l.Log.Segments[i].lastWrittenMs(), 0, nowMs) {
+			break
+		}
+		start = max(start, next.Base)
+	}
 	return start
+}
+
+// expires reports whether retention deletes a segment that ends at end. remoteOnly is the size of the later records that are not on the local disk.
+func (l Leader) expires(end kafka.Offset, lastWrittenMs, remoteOnly, nowMs int64) bool {
+	tooOld := l.Policy.RetentionMs >= 0 && lastWrittenMs < nowMs-l.Policy.RetentionMs
+	tooLarge := l.Policy.RetentionBytes >= 0 && remoteOnly+sizeFrom(l.Log.Segments, end) >= l.Policy.RetentionBytes
+	return (tooOld || tooLarge) && end <= l.Log.LastStable
 }
 
 // remoteOnlySize returns the number of bytes that an extent is known to add to the local segments. The size of a part of a segment is unknown and counts
@@ -90,20 +105,18 @@ func (l Leader) Deletable() []Segment {
 	return found
 }
 
+// deletable spares two kinds of segments until retention has passed them. A segment of another history may be the only copy of its records. An unfinished
+// copy may finish before its deletion is recorded, and Apache Kafka then replaces any other copy of those offsets with it.
 func (l Leader) deletable(s *Segment) bool {
 	last := s.Epochs[len(s.Epochs)-1].Epoch
 	switch {
+	case s.ID == l.Copying:
+		return false
 	case s.State == DeleteStarted:
 		return true
 	case last > l.Epoch:
 		return false // A later leader wrote the segment, so this broker has been deposed.
-	case s.Last < l.Log.Start || last < l.Log.Epochs[0].Epoch:
-		return true
-	case s.State == CopyStarted:
-		// The copy may still finish before the deletion is recorded, and a replica may then delete its local records. The deletion is therefore safe
-		// only if other segments hold those offsets.
-		return l.Catalog.coveredEnd(l.Log, max(s.Start, l.Log.Start), s.Last+1) > s.Last
 	default:
-		return false // This includes the segments of another history, which may be the only copy of their records.
+		return s.Last < l.Log.Start || last < l.Log.Epochs[0].Epoch
 	}
 }

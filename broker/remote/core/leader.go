@@ -2,10 +2,8 @@ package core
 
 import "kvorum/internal/kafka"
 
-// Unlimited disables a retention limit or a copy lag.
-const Unlimited = -1
-
-// Policy holds a topic's effective configs. The caller has replaced the values that refer to other configs, such as a copy lag of -1.
+// Policy holds a topic's effective configs. The caller has replaced the values that refer to other configs, such as a copy lag of -1. Any negative
+// value then means no limit.
 type Policy struct {
 	RetentionMs, RetentionBytes int64
 	// CopyLagMs and CopyLagBytes delay a copy until either one is reached.
@@ -26,6 +24,8 @@ type Leader struct {
 	// Confirmed is true if a controller has recently confirmed this broker's metadata image. The records in __remote_log_metadata are not fenced, so
 	// nothing else stops a deposed leader. Its copies are harmless, but its deletions are not.
 	Confirmed bool
+	// Copying is the segment that this leader is uploading, if any. Deleting it now would leave behind the objects that the upload writes later.
+	Copying SegmentID
 }
 
 // mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to its start has lost part of its lineage,

@@ -19,8 +19,18 @@ type Log struct {
 
 // LocalSegment describes a segment on a replica's disk.
 type LocalSegment struct {
-	Base                 kafka.Offset
-	Size, MaxTimestampMs int64
+	Base kafka.Offset
+	Size int64
+	// MaxTimestampMs is negative if the records have no timestamps. ModifiedMs is the file's modification time.
+	MaxTimestampMs, ModifiedMs int64
+}
+
+// lastWrittenMs returns the time by which retention judges the segment (LogSegment.largestTimestamp in Apache Kafka).
+func (s LocalSegment) lastWrittenMs() int64 {
+	if s.MaxTimestampMs < 0 {
+		return s.ModifiedMs
+	}
+	return s.MaxTimestampMs
 }
 
 // LocalStart returns the first offset that the replica can read from its own disk.
@@ -45,6 +55,16 @@ func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
 			e, ok = c.Find(l, e.End)
 		}
 	}
+}
+
+// FirstMissing returns the first offset of the log that is in neither tier or has no known leader epoch. Remote retention stops there until an operator
+// restores the catalog or deletes the records, so the caller must report it.
+func (c *Catalog) FirstMissing(l Log) (kafka.Offset, bool) {
+	next := l.Start
+	for e := range c.Extents(l, next) {
+		next = e.End
+	}
+	return next, next < l.LocalStart() || next < l.End && epochAt(l.Epochs, next) < 0
 }
 
 // CopiedEnd returns the first local offset that is not in remote storage. A replica may delete the local segments that end at or before it.

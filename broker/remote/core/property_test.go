@@ -44,7 +44,7 @@ type model struct {
 const modelRetentionBytes = 25
 
 func (m *model) decisions() Leader {
-	policy := Policy{RetentionMs: Unlimited, RetentionBytes: modelRetentionBytes}
+	policy := Policy{RetentionMs: -1, RetentionBytes: modelRetentionBytes}
 	return Leader{Log: m.leader.log(), Epoch: m.epoch, Catalog: &m.catalog, Policy: policy, CatalogCurrent: true, Confirmed: true}
 }
 
@@ -76,7 +76,7 @@ func (m *model) electUnclean(t *rapid.T) {
 
 func (m *model) startCopy(*rapid.T) {
 	if s, ok := m.decisions().NextCopy(0); ok {
-		s.ID = SegmentID{byte(len(m.bucket)), byte(len(m.bucket) >> 8)}
+		s.ID = SegmentID{1, byte(len(m.bucket)), byte(len(m.bucket) >> 8)}
 		m.bucket[s.ID], m.copying = slices.Clone(m.leader.records[:s.Last+1]), append(m.copying, s.ID)
 		_ = m.catalog.Apply(Record{Segment: s}) // An added segment is never dropped.
 	}
@@ -130,7 +130,7 @@ func (m *model) deleteRemote(t *rapid.T) {
 // check reads the leader's log from the offset at which the leader would start it.
 func (m *model) check(t *rapid.T) {
 	l := m.decisions()
-	l.Policy.RetentionBytes = Unlimited
+	l.Policy.RetentionBytes = -1
 	next := l.NextStart(0)
 	if next > m.expired {
 		t.Fatalf("the log starts at offset %d, but retention has deleted only the offsets below %d", next, m.expired)
