@@ -33,7 +33,8 @@ type Directory struct {
 
 var _ Store = (*Directory)(nil)
 
-// OpenDirectory returns the store in an existing directory.
+// OpenDirectory returns the store in an existing directory. It cannot tell an empty store from the mount point of a file system that is not mounted, so
+// root should be a subdirectory of the mount point.
 func OpenDirectory(root string) (*Directory, error) {
 	info, err := os.Stat(root)
 	if err != nil {
@@ -55,7 +56,7 @@ func (d *Directory) checkRoot() error {
 		return fmt.Errorf("the root directory is unavailable: %w", err)
 	}
 	if !os.SameFile(info, d.identity) {
-		return errors.New("the root directory was unmounted or replaced: restore it, and restart the broker if this error persists")
+		return errors.New("the root directory was unmounted or replaced: mount or restore the original directory before you restart the broker")
 	}
 	return nil
 }

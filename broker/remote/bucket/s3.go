@@ -95,7 +95,7 @@ func openS3(config S3Config) (*S3, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // The stall timeout replaces it.
-	options.Transport = stallTransport{transport, config.StallTimeout}
+	options.Transport = proxyPageTransport{stallTransport{transport, config.StallTimeout}}
 	options.Creds = credentials.NewChainCredentials(config.providers())
 	if config.PathStyle {
 		options.BucketLookup = minio.BucketLookupPath

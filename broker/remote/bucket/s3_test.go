@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"kvorum/internal/testtier"
 )
@@ -87,11 +88,18 @@ func serve(t *testing.T, handle func(w http.ResponseWriter, r *http.Request, rel
 	return server.URL
 }
 
+// healthyResponseTime is a stall timeout that MinIO meets on a loaded machine.
+const healthyResponseTime = 10 * time.Second
+
 func TestS3WithMinIO(t *testing.T) {
 	testtier.Peers(t)
 	config := testConfig(startMinIO(t))
 	direct := newS3(t, config)
-	check(t, direct.core.MakeBucket(t.Context(), config.Bucket, minio.MakeBucketOptions{}))
+	// The store never creates buckets, and its transport rejects the response because it has no ETag.
+	options := &minio.Options{Creds: credentials.NewChainCredentials(config.providers()), Transport: direct.transport}
+	owner, err := minio.New(direct.core.EndpointURL().Host, options)
+	check(t, err)
+	check(t, owner.MakeBucket(t.Context(), config.Bucket, minio.MakeBucketOptions{}))
 	uploads := func(key string) int {
 		page, err := direct.core.ListMultipartUploads(t.Context(), config.Bucket, key, "", "", "", 1000)
 		if err != nil {
@@ -133,6 +141,7 @@ func TestS3WithMinIO(t *testing.T) {
 		}
 	})
 	t.Run("stalled upload is aborted", func(t *testing.T) {
+		t.Parallel()
 		var aborted atomic.Bool
 		config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, released <-chan struct{}) {
 			if r.URL.Query().Get("partNumber") == "1" {
@@ -143,18 +152,19 @@ func TestS3WithMinIO(t *testing.T) {
 			aborted.Store(r.Method == http.MethodDelete)
 			proxy.ServeHTTP(w, r)
 		}))
-		config.StallTimeout = 3 * time.Second
+		config.StallTimeout = healthyResponseTime
 		if err := newS3(t, config).Put(t.Context(), "stalled", bytes.NewReader(data), -1); !errors.Is(err, errStalled) || !aborted.Load() {
 			t.Errorf("got %v, aborted: %v", err, aborted.Load())
 		}
 		wantKeys(t, direct, "stalled")
 	})
 	t.Run("stalled download fails", func(t *testing.T) {
+		t.Parallel()
 		put(t, direct, "download", data)
 		config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, released <-chan struct{}) {
 			proxy.ServeHTTP(truncatingWriter{w, released}, r)
 		}))
-		config.StallTimeout = 2 * time.Second
+		config.StallTimeout = healthyResponseTime
 		if got, err := get(t.Context(), newS3(t, config), "download", 0, -1); !errors.Is(err, errStalled) || len(got) == 0 {
 			t.Errorf("got %d bytes, %v", len(got), err)
 		}
@@ -201,6 +211,23 @@ func TestEveryS3OperationDetectsStall(t *testing.T) {
 		if !errors.Is(err, errStalled) {
 			t.Errorf("%s: got %v", operation, err)
 		}
+	}
+}
+
+func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
+	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
+		t.Run(http.StatusText(status), func(t *testing.T) {
+			t.Parallel()
+			config := testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
+				w.WriteHeader(status)
+				io.WriteString(w, "<html><body>Maintenance</body></html>")
+			}))
+			for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
+				if err == nil || !strings.Contains(err.Error(), "not from an S3 service") {
+					t.Errorf("%s: got %v", operation, err)
+				}
+			}
+		})
 	}
 }
 
