@@ -24,7 +24,8 @@ const (
 
 // count returns the number of chunks. It fails if the index exceeds a limit.
 func (c *chunkIndex) count() (int, error) {
-	if c.ChunkSize < 1 || c.ChunkSize > MaxChunkSize {
+	// The plugin stores the configured chunk size, even if the whole segment is smaller.
+	if c.ChunkSize < 1 || c.ChunkSize > math.MaxInt32 || min(c.ChunkSize, c.FileSize) > MaxChunkSize {
 		return 0, corrupt("the chunk size %d is not between 1 and %d", c.ChunkSize, MaxChunkSize)
 	}
 	if c.FileSize < 0 || c.FileSize > math.MaxInt32 {

@@ -35,7 +35,7 @@ func TestInvalidManifestIsRejected(t *testing.T) {
 		{`"version":"1"`, `"version":"2"`},
 		{`"fixed"`, `"other"`},
 		{`"originalChunkSize":262144`, `"originalChunkSize":0`},
-		{`"originalChunkSize":262144`, `"originalChunkSize":268435457`},
+		{`"originalChunkSize":262144`, `"originalChunkSize":2147483648`},
 		{`262144,"originalFileSize":1033345`, `1,"originalFileSize":2000000000`},
 		{`1033345`, `-1`},
 		{`246913`, `246914`},
@@ -49,6 +49,15 @@ func TestInvalidManifestIsRejected(t *testing.T) {
 		if _, err := ParseManifest([]byte(data)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("with %.60q: got error %v, want ErrCorrupt", edit[1], err)
 		}
+	}
+}
+
+func TestChunkLimitAppliesToTheStoredChunks(t *testing.T) {
+	if n, err := (&chunkIndex{ChunkSize: 512 << 20, FileSize: 1 << 20}).count(); n != 1 || err != nil {
+		t.Errorf("a small segment with a large chunk.size has %d chunks (%v), want 1", n, err)
+	}
+	if _, err := (&chunkIndex{ChunkSize: 512 << 20, FileSize: MaxChunkSize + 1}).count(); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got error %v, want ErrCorrupt", err)
 	}
 }
 
