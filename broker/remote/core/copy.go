@@ -47,7 +47,7 @@ func (l Leader) nextOffsetToCopy() kafka.Offset {
 	return from
 }
 
-// lagReached reports whether a segment has waited long enough. A timestamp in the future does not delay the copy, because the disk would fill meanwhile.
+// lagReached reports whether a segment has waited long enough. A timestamp in the future does not delay the copy, because the disk would fill up.
 func (p Policy) lagReached(ageMs, newerBytes int64) bool {
 	return p.CopyLagMs >= 0 && (ageMs < 0 || ageMs >= p.CopyLagMs) || p.CopyLagBytes >= 0 && newerBytes >= p.CopyLagBytes
 }

@@ -143,7 +143,7 @@ func TestSegmentWithoutTimestampsIsCopiedWithItsModificationTime(t *testing.T) {
 	}
 }
 
-func TestDivergedRangeIsCopiedNewestFirst(t *testing.T) {
+func TestDivergedRangeIsCopiedLatestFirst(t *testing.T) {
 	l := leaderWith(t, first, second)
 	l.Log.Epochs, l.Log.Segments = epochs(0, 0, 1, 150), local(100, 120, 140, 160, 400)
 	var got []kafka.Offset

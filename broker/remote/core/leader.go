@@ -29,7 +29,7 @@ type Leader struct {
 }
 
 // mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to its start has lost part of its lineage,
-// and its own segments would look like those of another history.
+// and its own segments would appear to belong to another history.
 func (l Leader) mayDelete() bool {
 	return l.CatalogCurrent && l.Confirmed && epochAt(l.Log.Epochs, l.Log.Start) >= 0
 }
