@@ -17,7 +17,7 @@ import (
 func (s *shares) franz(ctx context.Context, member int) {
 	random := rand.New(rand.NewPCG(uint64(member), 932))
 	for life := 0; ctx.Err() == nil; life++ {
-		m := &shareMember{shares: s, name: fmt.Sprintf("franz%d-%d", member, life)}
+		m := &shareMember{shares: s, name: fmt.Sprintf("franz%d-%d", member, life), accepted: map[int32]bool{}}
 		m.runSession(ctx, time.Duration(3000+random.IntN(9000))*time.Millisecond)
 	}
 }
@@ -65,7 +65,7 @@ func (m *shareMember) flush() map[int32]bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(m.ctx), operationTimeout)
 	defer cancel()
 	m.mu.Lock()
-	m.accepted = map[int32]bool{}
+	clear(m.accepted)
 	m.mu.Unlock()
 	if m.client.FlushAcks(ctx) != nil {
 		return nil
