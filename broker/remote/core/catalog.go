@@ -74,6 +74,20 @@ func (c *Catalog) Segment(id SegmentID) (Segment, bool) {
 	return Segment{}, false
 }
 
+// All yields the segments in any state before DeleteFinished, in no particular order.
+func (c *Catalog) All() iter.Seq[Segment] {
+	return func(yield func(Segment) bool) {
+		for _, s := range c.segments {
+			if !yield(*s) {
+				return
+			}
+		}
+	}
+}
+
+// Len returns the number of segments that All yields.
+func (c *Catalog) Len() int { return len(c.segments) }
+
 // spans yields the leader epochs in which the segment has records.
 func (s *Segment) spans() iter.Seq2[kafka.LeaderEpoch, span] {
 	return func(yield func(kafka.LeaderEpoch, span) bool) {
