@@ -53,6 +53,18 @@ func (ps *Partitions) RecordControllerContact(sent time.Time, end kafka.Offset) 
 	ps.lease.update(func() { ps.lease.core.RecordContact(ps.steady.Ms(sent), ps.nowMs(), end) })
 }
 
+// ConfirmedAt returns the latest time at which the applied image is known to have been the active controller's latest, or the zero time if there is
+// none. It also works if the lease is disabled.
+func (ps *Partitions) ConfirmedAt() time.Time {
+	ps.lease.mu.Lock()
+	ms, ok := ps.lease.core.ConfirmedMs()
+	ps.lease.mu.Unlock()
+	if !ok || ps.unconfirmed.Load() {
+		return time.Time{}
+	}
+	return ps.started.Add(time.Duration(ms-ps.steady.Ms(ps.started)) * time.Millisecond)
+}
+
 // LeaseExpired reports whether acks=1 writes currently wait for the in-sync followers.
 func (ps *Partitions) LeaseExpired() bool { return ps.lease.expired(ps.nowMs()) != nil }
 

@@ -116,3 +116,23 @@ func TestLeaderWithoutLeaseDoesNotResetAConsumerThatIsAhead(t *testing.T) {
 		wantCode(t, consume(), errcode.OffsetOutOfRange)
 	})
 }
+
+func TestConfirmedAtCountsOnlyAppliedContacts(t *testing.T) {
+	for _, duration := range []time.Duration{0, time.Hour} {
+		w := newWorld(t)
+		w.ps.lease.core.DurationMs = duration.Milliseconds()
+		want := func(at time.Time) {
+			t.Helper()
+			if got := w.ps.ConfirmedAt(); !got.Equal(at) {
+				t.Fatalf("lease of %v: confirmed at %v, want %v", duration, got, at)
+			}
+		}
+		want(time.Time{})
+		first, second := w.ps.started, w.ps.started.Add(time.Millisecond)
+		w.ps.RecordControllerContact(first, w.image.At().Offset+1)
+		w.ps.RecordControllerContact(second, w.image.At().Offset+2)
+		want(first)
+		w.publish(topic("orders"))
+		want(second)
+	}
+}

@@ -70,6 +70,7 @@ type Partitions struct {
 	resolver   *config.Resolver
 	static     map[string]string
 	clock      clock.Clock
+	started    time.Time // the origin of steady
 	steady     clock.Steady
 	logger     *slog.Logger
 	lagMaxMs   int64
@@ -115,8 +116,9 @@ type Partitions struct {
 
 // New returns a Partitions that hosts nothing until the first Publish.
 func New(c Config) *Partitions {
+	now := c.Clock.Now()
 	ps := &Partitions{
-		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
+		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, started: now, steady: clock.SteadyFrom(now), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,

@@ -24,7 +24,7 @@ const (
 // The lease starts when the broker sends a request to the active controller, and takes effect once the broker has applied everything that was committed
 // at the time of the response. A Lease is not safe for concurrent use.
 type Lease struct {
-	// DurationMs is the length of the lease.
+	// DurationMs is the length of the lease. If it is 0, the lease is disabled and only ConfirmedMs is meaningful.
 	DurationMs int64
 
 	untilMs    int64
@@ -41,7 +41,7 @@ type contact struct {
 
 // RecordContact records that the active controller responded to a request that was sent at sentMs, and that its committed log ended at end.
 func (l *Lease) RecordContact(sentMs, nowMs int64, end kafka.Offset) {
-	if l.lastSentMs > 0 && nowMs >= l.lastSentMs+l.DurationMs {
+	if l.DurationMs > 0 && l.lastSentMs > 0 && nowMs >= l.lastSentMs+l.DurationMs {
 		l.settledMs = nowMs + leaseSettleMs
 	}
 	if l.lastSentMs = max(l.lastSentMs, sentMs); sentMs >= l.settledMs {
@@ -61,6 +61,9 @@ func (l *Lease) RecordApplied(end kafka.Offset) {
 
 // UntilMs returns the time at which the lease expires.
 func (l *Lease) UntilMs() int64 { return l.untilMs }
+
+// ConfirmedMs returns the latest time at which the applied metadata is known to have been current. It returns false if there is no such time.
+func (l *Lease) ConfirmedMs() (int64, bool) { return l.untilMs - l.DurationMs, l.untilMs > 0 }
 
 // Replicated reports whether a leader without a lease may acknowledge the acks=1 records below upTo. Every in-sync follower must have fetched them, except
 // for the stopped brokers. A follower that has become the leader no longer fetches, so a deposed leader acknowledges nothing. Unlike the high watermark,
