@@ -38,6 +38,18 @@ const (
 	BrokerDemoted Kind = "broker-demoted"
 	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
 	ConfigUnresolved Kind = "config-unresolved"
+	// RemoteStorageUnavailable is a broker that cannot reach the bucket of tiered storage.
+	RemoteStorageUnavailable Kind = "remote-storage-unavailable"
+	// RemoteStorageDenied is a broker whose credentials the bucket rejects.
+	RemoteStorageDenied Kind = "remote-storage-denied"
+	// RemoteCopyFailing is a partition whose leader repeatedly fails to upload a segment although the bucket is available.
+	RemoteCopyFailing Kind = "remote-copy-failing"
+	// RemoteDeletionFailing is a partition whose remote segments repeatedly cannot be deleted although the bucket is available.
+	RemoteDeletionFailing Kind = "remote-deletion-failing"
+	// RemoteRecordsMissing is a tiered partition with offsets that are neither local nor in a known remote segment.
+	RemoteRecordsMissing Kind = "remote-records-missing"
+	// RemoteTopicUnknown is a topic that has remote segments but is not in the metadata, although the broker did not see its deletion.
+	RemoteTopicUnknown Kind = "remote-topic-unknown"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a

@@ -12,7 +12,7 @@ import (
 // Segments are copied oldest first. A segment must end at or below the last stable offset, so that remote storage holds only committed records of
 // completed transactions.
 func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
-	if !l.CatalogCurrent || l.Policy.CopyDisabled || len(l.Log.Epochs) == 0 {
+	if !l.CatalogCurrent || l.Mode != Tiered || l.Policy.CopyDisabled || len(l.Log.Epochs) == 0 {
 		return Segment{}, false
 	}
 	from, local := l.nextOffsetToCopy(), l.Log.Segments

@@ -206,6 +206,9 @@ func TestDeletable(t *testing.T) {
 	}{
 		{"nothing within the log", func(*Leader) {}, nil},
 		{"below the log start offset", func(l *Leader) { l.Log.Start = 199 }, []byte{1}},
+		{"tiering disabled with deletion", func(l *Leader) { l.Mode = Discarding }, []byte{1, 2}},
+		{"tiering disabled on an unconfirmed leader", func(l *Leader) { l.Mode, l.Confirmed = Discarding, false }, nil},
+		{"tiering disabled without deletion", func(l *Leader) { l.Mode, l.Log.Start = Untiered, 100 }, []byte{1}},
 		{"incomplete catalog", func(l *Leader) { l.Log.Start, l.CatalogCurrent = 199, false }, nil},
 		{"unconfirmed leader", func(l *Leader) { l.Log.Start, l.Confirmed = 199, false }, nil},
 		{"lost lineage", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(4, 200), 4 }, nil},
@@ -226,5 +229,56 @@ func TestDeletable(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: deleted segments %v, want %v", c.name, got, c.want)
 		}
+	}
+}
+
+func TestUntieredLogIsNeitherCopiedNorExpired(t *testing.T) {
+	for _, mode := range []Mode{Discarding, Untiered} {
+		l := leaderWith(t, first, second)
+		l.Mode, l.Policy.RetentionMs = mode, 1
+		if _, copies := l.NextCopy(1000); copies || l.NextStart(1000) != 0 {
+			t.Errorf("mode %d: copies is %v and the next start is %d", mode, copies, l.NextStart(1000))
+		}
+	}
+}
+
+func TestUnfinishedCopyIsDeletedOnlyAfterItWasReplaced(t *testing.T) {
+	unfinished := remote(9, 200, 299, 0, 200)
+	unfinished.Broker = 1
+	for _, c := range []struct {
+		name     string
+		finished []Segment
+		by       Uploader
+		nowMs    int64
+		want     bool
+	}{
+		{"own copy that was replaced", []Segment{third}, Uploader{Broker: 1}, 0, true},
+		{"own copy that was replaced in part", []Segment{remote(3, 200, 298, 0, 200)}, Uploader{Broker: 1}, 0, false},
+		{"the only copy", nil, Uploader{Broker: 1, Leads: true}, abandonedAfterMs, false},
+		{"running upload", []Segment{third}, Uploader{Broker: 1, Copying: unfinished.ID}, 0, false},
+		{"recent copy of another broker", []Segment{third}, Uploader{Broker: 2, Leads: true}, abandonedAfterMs - 1, false},
+		{"old copy of another broker", []Segment{third}, Uploader{Broker: 2, Leads: true}, abandonedAfterMs, true},
+		{"old copy of another broker, on a follower", []Segment{third}, Uploader{Broker: 2}, abandonedAfterMs, false},
+	} {
+		l := leaderWith(t, c.finished...)
+		add(t, l.Catalog, unfinished)
+		if got := l.Catalog.Abandoned(l.Log, c.by, c.nowMs); (len(got) == 1 && got[0].ID == unfinished.ID) != c.want || len(got) > 1 {
+			t.Errorf("%s: abandoned segments are %v", c.name, got)
+		}
+	}
+}
+
+func TestUsageCountsBothTiers(t *testing.T) {
+	l := leaderWith(t, first, second, third)
+	l.Log.Start = 100
+	want := Usage{
+		RemoteBytes: 300, RemoteSegments: 3, TotalBytes: 300, CopyLagBytes: 100, CopyLagSegments: 1, OldestUncopiedMs: 399,
+		DeleteLagBytes: 100, DeleteLagSegments: 1,
+	}
+	if got := l.Catalog.Usage(l.Log); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if got := l.Catalog.LastCopied(l.Log); got != (kafka.EpochOffset{Offset: 300, Epoch: 0}) {
+		t.Errorf("the copies end at %+v", got)
 	}
 }

@@ -13,16 +13,13 @@ import (
 //
 // Retention stops at the first segment that it retains, and at a hole.
 func (l Leader) NextStart(nowMs int64) kafka.Offset {
-	if !l.mayDelete() {
+	if !l.mayDelete() || l.Mode != Tiered {
 		return l.Log.Start
 	}
 	start := l.skipDeleted()
-	var remoteOnly int64
+	remoteOnly := l.Log.remoteOnlySizeFrom(l.Catalog, start)
 	for e := range l.Catalog.Extents(l.Log, start) {
-		remoteOnly += l.remoteOnlySize(e)
-	}
-	for e := range l.Catalog.Extents(l.Log, start) {
-		remoteOnly -= l.remoteOnlySize(e)
+		remoteOnly -= l.Log.remoteOnlySize(e)
 		if !l.expires(e.End, e.Segment.MaxTimestampMs, remoteOnly, nowMs) {
 			return start
 		}
@@ -50,11 +47,19 @@ func (l Leader) expires(end kafka.Offset, lastWrittenMs, remoteOnly, nowMs int64
 
 // remoteOnlySize returns the number of bytes that an extent is known to add to the local segments. The size of a part of a segment is unknown and counts
 // as zero. The log's size is thus never overestimated, and retention never deletes records that are within retention.bytes.
-func (l Leader) remoteOnlySize(e Extent) int64 {
-	if e.From != e.Segment.Start || e.End != e.Segment.Last+1 || e.End > l.Log.Segments[0].Base {
+func (l Log) remoteOnlySize(e Extent) int64 {
+	if e.From != e.Segment.Start || e.End != e.Segment.Last+1 || e.End > l.Segments[0].Base {
 		return 0
 	}
 	return int64(e.Segment.Size)
+}
+
+// remoteOnlySizeFrom returns the sum of remoteOnlySize over the extents from an offset on.
+func (l Log) remoteOnlySizeFrom(c *Catalog, from kafka.Offset) (size int64) {
+	for e := range c.Extents(l, from) {
+		size += l.remoteOnlySize(e)
+	}
+	return size
 }
 
 // skipDeleted returns the log start offset after the records that an earlier leader deleted before this replica learned of it. It requires the evidence
@@ -95,10 +100,15 @@ func (l Leader) Deletable() []Segment {
 	if !l.mayDelete() {
 		return nil
 	}
+	return l.Catalog.selected(l.deletable)
+}
+
+// selected returns the accepted segments by ascending start offset.
+func (c *Catalog) selected(accept func(Segment) bool) []Segment {
 	var found []Segment
-	for _, s := range l.Catalog.segments {
-		if l.deletable(s) {
-			found = append(found, *s)
+	for s := range c.All() {
+		if accept(s) {
+			found = append(found, s)
 		}
 	}
 	slices.SortFunc(found, func(a, b Segment) int { return cmp.Or(cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:])) })
@@ -107,7 +117,7 @@ func (l Leader) Deletable() []Segment {
 
 // deletable spares two kinds of segments until retention has passed them. A segment of another history may be the only copy of its records. An unfinished
 // copy may finish before its deletion is recorded, and Apache Kafka then replaces any other copy of those offsets with it.
-func (l Leader) deletable(s *Segment) bool {
+func (l Leader) deletable(s Segment) bool {
 	last := s.Epochs[len(s.Epochs)-1].Epoch
 	switch {
 	case s.ID == l.Copying:
@@ -117,6 +127,9 @@ func (l Leader) deletable(s *Segment) bool {
 	case last > l.Epoch:
 		return false // A later leader wrote the segment, so this broker has been deposed.
 	default:
-		return s.Last < l.Log.Start || last < l.Log.Epochs[0].Epoch
+		return l.Mode == Discarding || s.Last < l.Log.Start || last < l.Log.Epochs[0].Epoch
 	}
 }
+
+// Sorted returns all segments by ascending start offset. Deleting them in that order leaves no hole in a topic that is restored in the meantime.
+func (c *Catalog) Sorted() []Segment { return c.selected(func(Segment) bool { return true }) }

@@ -12,12 +12,25 @@ type Policy struct {
 	CopyDisabled bool
 }
 
+// Mode specifies what happens to the remote segments of a partition.
+type Mode int8
+
+const (
+	// Tiered means that the topic uses tiered storage.
+	Tiered Mode = iota
+	// Discarding means that tiered storage was disabled with remote.log.delete.on.disable, so all remote segments are deleted.
+	Discarding
+	// Untiered means that the topic has neither config. Its remaining remote segments are deleted only when the log start offset passes them.
+	Untiered
+)
+
 // Leader holds the inputs of the decisions that only a partition's leader makes.
 type Leader struct {
 	Log     Log
 	Epoch   kafka.LeaderEpoch
 	Catalog *Catalog
 	Policy  Policy
+	Mode    Mode
 	// CatalogCurrent is true if the catalog was read to the end of its metadata partition after this broker became the leader. An incomplete catalog
 	// would cause duplicate copies and a wrong size for retention (KAFKA-20732).
 	CatalogCurrent bool

@@ -1,0 +1,26 @@
+package core
+
+import "kvorum/internal/kafka"
+
+// abandonedAfterMs is the age at which a leader deletes another broker's unfinished copy. A deposed leader stops its upload within seconds, and a
+// restarted broker deletes its own copies, so this applies only to Apache Kafka brokers and to brokers that no longer host the partition.
+const abandonedAfterMs = 3_600_000
+
+// Uploader describes the broker that looks for abandoned copies.
+type Uploader struct {
+	Broker kafka.BrokerID
+	Leads  bool
+	// Copying is the segment that the broker is uploading, if any.
+	Copying SegmentID
+}
+
+// Abandoned returns the unfinished copies that a replica may delete, by ascending start offset.
+//
+// The record that finishes a copy may still be in flight, and replicas delete their local segments as soon as it arrives. A copy is therefore deleted
+// only after other segments hold all of its offsets.
+func (c *Catalog) Abandoned(l Log, u Uploader, nowMs int64) []Segment {
+	return c.selected(func(s Segment) bool {
+		givenUp := s.Broker == u.Broker || u.Leads && nowMs-s.EventMs >= abandonedAfterMs
+		return s.State == CopyStarted && s.ID != u.Copying && givenUp && c.coveredEnd(l, max(s.Start, l.Start), s.Last+1) > s.Last
+	})
+}
