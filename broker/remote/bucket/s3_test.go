@@ -5,29 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testminio"
 )
 
 func testConfig(endpoint string) S3Config {
 	return S3Config{
-		Bucket: "tiered", Region: "us-east-1", Endpoint: endpoint, PathStyle: true, PartSize: minPartSize,
-		AccessKeyID: "kvorum", SecretAccessKey: "kvorum-secret",
+		Bucket: testminio.Bucket, Region: testminio.Region, Endpoint: endpoint, PathStyle: true, PartSize: minPartSize,
+		AccessKeyID: testminio.AccessKeyID, SecretAccessKey: testminio.SecretAccessKey,
 	}
 }
 
@@ -36,49 +31,6 @@ func newS3(t *testing.T, config S3Config) *S3 {
 	check(t, err)
 	t.Cleanup(func() { store.Close() })
 	return store
-}
-
-// startMinIO starts a server on the loopback interface and returns its URL.
-func startMinIO(t *testing.T) string {
-	program, err := exec.LookPath("minio")
-	if err != nil {
-		cache, _ := os.UserCacheDir()
-		program, err = exec.LookPath(filepath.Join(cache, "kvorum-minio", "bin", "minio"))
-	}
-	if err != nil && os.Getenv("KVORUM_PEERS") == "required" {
-		t.Fatal("minio not found: run .ci/run tools")
-	} else if err != nil {
-		t.Skip("minio not found: run .ci/run tools")
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	address, dir := listener.Addr().String(), t.TempDir()
-	listener.Close()
-	server := exec.CommandContext(t.Context(), program, "server", "--quiet", "--certs-dir", dir+"/certs", "--address", address, dir+"/data")
-	server.Env = []string{
-		"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "MINIO_ROOT_USER=kvorum", "MINIO_ROOT_PASSWORD=kvorum-secret",
-		"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off",
-	}
-	server.Stdout, server.Stderr = t.Output(), t.Output()
-	check(t, server.Start())
-	exited := make(chan struct{})
-	go func() { server.Wait(); close(exited) }()
-	t.Cleanup(func() { <-exited })
-	client, deadline := http.Client{Timeout: 5 * time.Second}, time.After(2*time.Minute)
-	for {
-		if response, err := client.Get("http://" + address + "/minio/health/cluster"); err == nil {
-			if response.Body.Close(); response.StatusCode == http.StatusOK {
-				return "http://" + address
-			}
-		}
-		select {
-		case <-exited:
-			t.Fatal("minio exited")
-		case <-deadline:
-			t.Fatal("minio did not become ready")
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }
 
 // serve starts a server whose handler can hang by receiving from released.
@@ -92,14 +44,8 @@ func serve(t *testing.T, handle func(w http.ResponseWriter, r *http.Request, rel
 const healthyResponseTime = 10 * time.Second
 
 func TestS3WithMinIO(t *testing.T) {
-	testtier.Peers(t)
-	config := testConfig(startMinIO(t))
+	config := testConfig(testminio.Start(t))
 	direct := newS3(t, config)
-	// The store never creates buckets, and its transport rejects the response because it has no ETag.
-	options := &minio.Options{Creds: credentials.NewChainCredentials(config.providers()), Transport: direct.transport}
-	owner, err := minio.New(direct.core.EndpointURL().Host, options)
-	check(t, err)
-	check(t, owner.MakeBucket(t.Context(), config.Bucket, minio.MakeBucketOptions{}))
 	uploads := func(key string) int {
 		page, err := direct.core.ListMultipartUploads(t.Context(), config.Bucket, key, "", "", "", 1000)
 		if err != nil {
