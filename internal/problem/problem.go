@@ -50,6 +50,14 @@ const (
 	RemoteRecordsMissing Kind = "remote-records-missing"
 	// RemoteTopicUnknown is a topic that has remote segments but is not in the metadata, although the broker did not see its deletion.
 	RemoteTopicUnknown Kind = "remote-topic-unknown"
+	// RemoteObjectMissing is a remote segment that is in the catalog, but one of whose objects is not in the bucket.
+	RemoteObjectMissing Kind = "remote-object-missing"
+	// RemoteObjectCorrupt is a remote segment with an object that is truncated, is malformed or fails a checksum.
+	RemoteObjectCorrupt Kind = "remote-object-corrupt"
+	// RemoteKeyMissing is an encrypted remote segment whose key pair the broker lacks.
+	RemoteKeyMissing Kind = "remote-key-missing"
+	// RemoteReadDenied is a remote segment that the broker is not permitted to read.
+	RemoteReadDenied Kind = "remote-read-denied"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a
