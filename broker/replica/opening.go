@@ -53,7 +53,7 @@ func (p *Partition) openAndApply(c *pendingState) {
 	if l != nil {
 		l.SetConfig(setting.log)
 	}
-	if setting.log.Tiered {
+	if setting.log.TieringUnavailable {
 		p.refuseTiered(c.assignment, c.image)
 		return
 	}

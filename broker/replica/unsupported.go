@@ -42,7 +42,7 @@ func (p *Partition) endRefusal() {
 // applyTiering takes an open replica offline if its topic has become tiered, and brings a replica back if its topic no
 // longer is.
 func (ps *Partitions) applyTiering(p *Partition, im *image.Image, set *settings) {
-	tiered := set.of(p.name.Topic).log.Tiered
+	tiered := set.of(p.name.Topic).log.TieringUnavailable
 	if tiered == p.refused() {
 		return
 	}

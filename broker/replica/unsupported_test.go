@@ -174,7 +174,7 @@ func TestEveryTopicConfigHasAVerdict(t *testing.T) {
 		configs[k.Name] = want.value
 		after, got := newSetting(config.Layers{}, configs), elsewhere
 		switch {
-		case after.log.Tiered:
+		case after.log.TieringUnavailable:
 			got = refused
 		case !reflect.DeepEqual(before, after):
 			got = applied

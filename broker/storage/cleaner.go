@@ -55,6 +55,9 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 	if start := l.LogStart(); r.First < start || r.First > l.LogEnd() {
 		r.First = start
 	}
+	if l.savedStart() != kafka.NoOffset { // The log is tiered, and its config may be out of date.
+		return r, nil
+	}
 	closed := all[:len(all)-1]
 	limit := min(l.LastStable(), all[len(all)-1].base)
 	oldest := int64(math.MaxInt64)

@@ -38,8 +38,16 @@ type LogConfig struct {
 	TimestampBeforeMs int64
 	TimestampAfterMs  int64
 
-	// Tiered is true if the topic uses tiered storage. Package logdirs does not open such a log.
+	// Tiered is true if the log uses tiered storage. Log.Config reports false for an internal topic, regardless of its configs.
 	Tiered bool
+	// TieringUnavailable is true if the topic is tiered but this broker has tiered storage disabled. Package logdirs does not open such a log.
+	TieringUnavailable bool
+	DeleteOnDisable    bool // remote.log.delete.on.disable
+	CopyDisabled       bool // remote.log.copy.disable
+	// In the remaining fields, values that refer to other configs have been resolved, and a negative value means no limit.
+	LocalRetentionMs, LocalRetentionBytes int64
+	CopyLagMs, CopyLagBytes               int64
+	MaxUncopiedMs                         int64 // kvorum.remote.copy.max.age.ms
 }
 
 // rollMs returns the maximum age of the active segment. The active segment is never compacted, so max.compaction.lag.ms limits its age just as
@@ -85,7 +93,8 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 		c.Delete = c.Delete || policy == "delete"
 	}
 	support := config.CheckTopicSupport(topic)
-	if c.Tiered = support.Tiered; c.Tiered || len(support.InvalidCleanup) > 0 {
+	c.resolveTiering(layers, topic, support.Tiered)
+	if c.TieringUnavailable || len(support.InvalidCleanup) > 0 {
 		c.Compact, c.Delete = false, false
 	}
 	switch c.CompressionType {

@@ -10,6 +10,7 @@
 //	00000000000000000000.txnindex   aborted transactions, if any (34 bytes per entry)
 //	00000000000000000042.snapshot   producer state at offset 42
 //	00000000000000000042.batches    the last five batches of those producers (kvorum only)
+//	00000000000000000007.logstart.deleted  an empty file that records the log start offset of a tiered log (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
 // A partition directory may contain only partition.metadata. The first segment file is created with the first record. Its index files are created
@@ -20,14 +21,19 @@
 // the name of the partition directory and its topic ID durable. Indexes are derived from the segment and may lag behind it on disk. After an unclean
 // shutdown, recovery reads, validates and reindexes everything past the recovery point.
 //
+// # Tiered storage
+//
+// A tiered log has two start offsets. The records from LogStart up to LocalStart are only in remote storage, but the log retains their leader epochs
+// and their producer state. Local retention advances only LocalStart, and never past CopiedEnd.
+//
 // # Ownership
 //
 // A Log starts no goroutine and knows nothing about other logs. Its owner, which in a broker is package logdirs, supplies the checkpointed offsets
 // and receives events through the callbacks in Options. Only the owner uses these parts of the API:
 //
 //	Life cycle   Open, NewEmpty, CreateDir, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
-//	Checkpoints  FirstSegmentBase, EverTruncated, DirCreated
-//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten
+//	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
+//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, OldestCopied, DeleteOldestCopied
 //	Compaction   DirtyRange, Compact, InactiveSegments
 //	Failures     FaultOf, IsExhausted, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile
 //

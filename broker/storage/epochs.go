@@ -36,14 +36,18 @@ func (l *Log) assign(epoch kafka.LeaderEpoch, start kafka.Offset) {
 }
 
 // suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
-// truncated records.
-func (l *Log) suspendEpochs() {
+// truncated records. The epochs of remote records are retained, because they were durable before their segments were deleted.
+func (l *Log) suspendEpochs(all []*segment) {
+	from := l.options.RecoveryPoint
+	if l.hasRemotePrefix(all) {
+		from = max(from, all[0].base)
+	}
 	for _, e := range l.epochs.All() {
-		if e.Start >= l.options.RecoveryPoint {
+		if e.Start >= from {
 			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
 		}
 	}
-	l.newEpochs = l.epochs.TruncateEnd(l.options.RecoveryPoint) || l.newEpochs
+	l.newEpochs = l.epochs.TruncateEnd(from) || l.newEpochs
 }
 
 // deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch. Past the recovery

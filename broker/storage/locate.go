@@ -24,7 +24,7 @@ type Location struct {
 }
 
 // Locate returns the location of the batch that contains an offset. If compaction removed that batch, it returns the next one. It returns
-// OFFSET_OUT_OF_RANGE if there is none.
+// OFFSET_OUT_OF_RANGE if there is none, and OFFSET_MOVED_TO_TIERED_STORAGE if the batch is only in remote storage.
 func (l *Log) Locate(at kafka.Offset) (Location, error) {
 	if err := l.check(); err != nil {
 		return Location{}, err
@@ -36,7 +36,10 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 		return Location{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", at, l.options.Partition, l.LogStart(),
 			l.LogEnd())
 	}
-	for _, s := range all[max(floor(all, at), 0):] {
+	if at < all[0].base {
+		return Location{}, l.errMoved(at)
+	}
+	for _, s := range all[floor(all, at):] {
 		where, found, err := s.locate(at)
 		if err != nil {
 			return Location{}, l.searchFailed(err)

@@ -37,6 +37,11 @@ type Options struct {
 
 	// LogStart and RecoveryPoint come from the log directory's checkpoints. They are 0 if the partition has no entry there.
 	LogStart, RecoveryPoint kafka.Offset
+	// HasLogStart is true if LogStart is 0 because the checkpoint specifies that value, as it does for a tiered log.
+	HasLogStart bool
+	// ConfigCurrent reports whether the broker's configs are known to be up to date. Until then, a log that has been tiered retains its log start offset
+	// even if its config disables tiered storage. It may be called with the log's locks held. If it is nil, the configs are up to date.
+	ConfigCurrent func() bool
 	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.
 	Clean bool
 
@@ -96,6 +101,9 @@ type Log struct {
 	start, end, high atomic.Int64
 	// unstable is the first unstable offset, or noUnstable.
 	unstable atomic.Int64
+	// startFile is the offset in the name of the start file, or NoOffset. copied is the offset below which the local records are also remote, or 0.
+	// Both change only with appending held.
+	startFile, copied atomic.Int64
 
 	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment
@@ -143,7 +151,7 @@ func (l *Log) TopicID() kafka.TopicID { return l.options.TopicID }
 // Dir returns the path of the partition directory.
 func (l *Log) Dir() string { return l.dir }
 
-// LogStart returns the log start offset, which is the first readable offset.
+// LogStart returns the log start offset, which is the first offset of the partition. See also LocalStart.
 func (l *Log) LogStart() kafka.Offset { return kafka.Offset(l.start.Load()) }
 
 // LogEnd returns the log end offset, which is the offset of the next record.
@@ -166,8 +174,26 @@ func (l *Log) RecoveryPoint() kafka.Offset { return kafka.Offset(l.recoveryPoint
 // Config returns the current config.
 func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
-// SetConfig replaces the config, effective from the next append.
+// SetConfig replaces the config, effective from the next append. If the config disables tiered storage with DeleteOnDisable, the log start offset
+// advances to the local start offset.
 func (l *Log) SetConfig(c LogConfig) {
+	wasTiered := l.MayBeTiered()
+	l.storeConfig(c)
+	if !wasTiered || l.config.Load().usesRemote() {
+		return
+	}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.check() != nil {
+		return
+	}
+	if err := l.leaveTiering(); err != nil {
+		_ = l.fail(err) // The owner is notified.
+	}
+}
+
+func (l *Log) storeConfig(c LogConfig) {
+	c.Tiered = c.Tiered && canTier(l.options.Partition.Topic)
 	l.config.Store(newSettings(c))
 	if c.FlushesByTime() && l.options.FlushedByTime != nil {
 		l.options.FlushedByTime()
@@ -188,7 +214,7 @@ func sizeOf(all []*segment) (n int64) {
 func (l *Log) SetHighWatermark(hw kafka.Offset) kafka.Offset {
 	l.producing.Lock()
 	defer l.producing.Unlock()
-	hw = min(max(hw, l.LogStart()), l.LogEnd())
+	hw = min(max(hw, l.LocalStart()), l.LogEnd())
 	l.high.Store(int64(hw))
 	l.producers.HighWatermark(hw)
 	l.publishUnstable()

@@ -28,6 +28,9 @@ func Open(o Options) (*Log, error) {
 	if err == nil {
 		err = l.flushTruncation()
 	}
+	if err == nil {
+		err = l.leaveTiering()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
 	}
@@ -44,7 +47,8 @@ func newLog(o Options) *Log {
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
-	l.SetConfig(o.Config)
+	l.startFile.Store(int64(kafka.NoOffset))
+	l.storeConfig(o.Config)
 	l.producers = producer.New(o.LogStart, o.ProducerExpirationMs)
 	return l
 }
@@ -86,12 +90,23 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
+	if err := l.loadStart(names, all); err != nil {
+		return err
+	}
+	lacksRemoteEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
+	if lacksRemoteEpochs { // Rebuild the epochs of the local records.
+		l.options.Clean, l.options.RecoveryPoint = false, 0
+	}
 	l.findSnapshots(names)
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}
 	if err := l.readList(names, all); err != nil {
 		return err
+	}
+	if lacksRemoteEpochs && l.options.Lost != nil { // The replica cannot locate its remote records, so it must be replaced if another one is intact.
+		l.list.lowerGap(l.options.LogStart)
+		l.list.gapUnsaved = true
 	}
 	end, err := l.findLog(all, names)
 	if err != nil {
@@ -144,13 +159,16 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 
 // initOffsets initializes the offsets of a log whose segments have been loaded.
 func (l *Log) initOffsets(end kafka.Offset) error {
-	start := max(l.options.LogStart, (*l.segments.Load())[0].base)
+	start, local := l.options.LogStart, max(l.options.LogStart, l.FirstSegmentBase())
+	if !l.hasRemotePrefix(*l.segments.Load()) {
+		start = local
+	}
 	if start > end {
 		return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", start, end)
 	}
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
-	l.high.Store(int64(start))
+	l.high.Store(int64(local))
 	point := min(l.options.RecoveryPoint, end)
 	if l.options.Clean {
 		point = end
@@ -161,7 +179,7 @@ func (l *Log) initOffsets(end kafka.Offset) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.LogStart(start)
-	l.producers.HighWatermark(start)
+	l.producers.HighWatermark(local)
 	l.publishUnstable()
 	return nil
 }

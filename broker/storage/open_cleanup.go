@@ -48,7 +48,7 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 	for _, name := range names {
 		base, suffix, ok := parseName(name)
 		switch {
-		case name == segmentListFile && l.options.Lost != nil:
+		case name == segmentListFile && l.options.Lost != nil, ok && suffix == startSuffix:
 			continue
 		case strings.HasSuffix(name, tmpSuffix):
 		case ok && strings.HasSuffix(suffix, deletedSuffix):

@@ -1,10 +1,16 @@
 package storage
 
-import "kvorum/broker/storage/producer"
+import (
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+)
 
 // InheritProducers takes over the verification guards of the log that l replaces. Verification requests may be in flight for batches that will be appended
-// with those guards.
+// with those guards. It also takes over the copied end, so that local retention continues.
 func (l *Log) InheritProducers(old *Log) {
+	if copied := kafka.Offset(old.copied.Load()); copied > 0 {
+		l.SetCopiedEnd(copied, old.EpochAt(copied-1))
+	}
 	old.producing.Lock()
 	defer old.producing.Unlock()
 	l.producing.Lock()

@@ -14,7 +14,8 @@ import (
 // to read yet. Otherwise the caller must release it.
 //
 // upTo is the high watermark or the last stable offset for a consumer, and the log end offset for a follower. An offset outside the log causes
-// OFFSET_OUT_OF_RANGE. A batch with an invalid header is never returned and causes CORRUPT_MESSAGE.
+// OFFSET_OUT_OF_RANGE, and an offset from LogStart up to LocalStart causes OFFSET_MOVED_TO_TIERED_STORAGE. A batch with an invalid header is never
+// returned and causes CORRUPT_MESSAGE.
 func (l *Log) Read(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOne bool) (Slice, error) {
 	s, _, err := l.readWith(from, maxBytes, upTo, minOne, false)
 	return s, err
@@ -69,6 +70,9 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		}
 		end := l.LogEnd()
 		if start := l.LogStart(); from < start || from > end || i < 0 {
+			if from >= start && from <= end && l.MayBeTiered() {
+				return Slice{}, l.errMoved(from)
+			}
 			return Slice{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)
 		}
 		if from >= min(end, upTo) {

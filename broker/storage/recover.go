@@ -15,7 +15,7 @@ import (
 // recover returns the log end offset after an unclean shutdown (LogLoader.recoverLog). It trusts the segments that lie entirely below the recovery
 // point. In the other segments it validates the data past the recovery point, and truncates the log before the first torn or corrupt batch.
 func (l *Log) recover(all []*segment) (kafka.Offset, error) {
-	l.suspendEpochs()
+	l.suspendEpochs(all)
 	defer func() { l.unverifiedEpochs = nil }()
 	first := max(floor(all, l.options.RecoveryPoint), 0)
 	for _, s := range all[:first] {

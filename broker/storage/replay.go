@@ -31,7 +31,7 @@ func (l *Log) rewindProducers(end kafka.Offset) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.LogStart(l.LogStart())
-	l.high.Store(min(max(l.high.Load(), l.start.Load()), int64(end)))
+	l.high.Store(min(max(l.high.Load(), int64(l.LocalStart())), int64(end)))
 	l.producers.HighWatermark(l.HighWatermark())
 	l.publishUnstable()
 	return nil

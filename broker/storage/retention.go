@@ -12,13 +12,23 @@ import (
 //
 // A crash may bring segments back, and the next retention check removes them again. The oldest segments are removed first, so that the log never has
 // a gap.
+//
+// A tiered log applies the local limits instead, removes only segments below its copied end or its log start offset, and retains its log start offset.
 func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
+	l.flushCopied()
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if l.check() != nil {
 		return nil, nil // The failure has already been reported.
 	}
-	n, err := l.countOld(nowMs)
+	if err := l.leaveTiering(); err != nil {
+		return nil, l.fail(err)
+	}
+	c := l.Config() // SetConfig may enable tiered storage concurrently, and its limits must not apply to the local segments.
+	if c.usesRemote() || l.MayBeTiered() {
+		return l.applyLocalRetention(nowMs)
+	}
+	n, err := l.countOld(c, nowMs)
 	if err != nil {
 		return nil, l.searchFailed(err)
 	}
@@ -30,7 +40,7 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
 		}
 	}
-	paths, err := l.deleteFirst(n)
+	paths, err := l.deleteFirst(n, true)
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("delete segments of %s: %w", l.options.Partition, err))
 	}
@@ -39,8 +49,8 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 
 // countOld returns the number of segments to delete from the start of the log. It applies the log start offset, then the size limit, then the time
 // limit. Each rule considers only the segments that the earlier rules leave.
-func (l *Log) countOld(nowMs int64) (int, error) {
-	all, c := *l.segments.Load(), l.Config()
+func (l *Log) countOld(c LogConfig, nowMs int64) (int, error) {
+	all := *l.segments.Load()
 	maximum, n := l.countCommitted(all), 0
 	for start := l.LogStart(); n < min(maximum, len(all)-1) && all[n+1].base <= start; {
 		n++
@@ -87,14 +97,17 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 	return max(t.Timestamp, s.modified), nil
 }
 
-// deleteFirst removes the first n segments from the log. At least one segment must remain. l.appending must be held.
-func (l *Log) deleteFirst(n int) ([]string, error) {
+// deleteFirst removes the first n segments from the log. At least one segment must remain. If advance is false, only the local start
+// offset changes. l.appending must be held.
+func (l *Log) deleteFirst(n int, advance bool) ([]string, error) {
 	all := *l.segments.Load()
 	if err := l.unlist(all[:n]); err != nil {
 		return nil, err
 	}
 	kept := slices.Clone(all[n:])
-	l.moveStart(kept[0].base)
+	if advance {
+		l.moveStart(kept[0].base)
+	}
 	l.segments.Store(&kept)
 	paths, err := markDeleted(all[:n])
 	if err != nil {

@@ -29,6 +29,8 @@ type segmentList struct {
 	bases  []kafka.Offset // ascending; empty if the log has never had two segments
 	gap    kafka.Offset
 	hasGap bool
+	// gapUnsaved is true if Open found a gap that does not change bases, so that relist must write the file regardless.
+	gapUnsaved bool
 }
 
 func (s *segmentList) lowerGap(at kafka.Offset) {
@@ -91,6 +93,10 @@ func (l *Log) relist() error {
 	}
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
+	if l.list.gapUnsaved {
+		l.list.bases, l.list.gapUnsaved = bases, false
+		return l.replaceList()
+	}
 	before := l.list.bases
 	if len(before) == 0 && len(bases) < 2 || slices.Equal(before, bases) {
 		return nil

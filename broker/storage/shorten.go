@@ -32,8 +32,12 @@ type Excess struct {
 func (x Excess) worthwhile() bool { return x.Bytes >= max(minFreed, x.Rest) }
 
 // FindExcess returns the prefix of the first segment that retention no longer covers. ok is false if the prefix is too small to be worth deleting, or
-// cannot be determined now. To delete the prefix, call PrepareShorten and then Shorten, or DeleteOldSegments if x.Rest is 0.
+// cannot be determined now. To delete the prefix, call PrepareShorten and then Shorten, or DeleteOldSegments if x.Rest is 0. A tiered log has no
+// excess, because only the leader's remote retention may advance its log start offset.
 func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
+	if l.MayBeTiered() {
+		return Excess{}, false
+	}
 	x, err := l.measureExcess(nowMs)
 	if errors.Is(err, index.ErrCorrupt) {
 		err = l.reindex(x.segment, err) // The next check uses the rebuilt index.
@@ -123,7 +127,7 @@ func (l *Log) PrepareShorten(x Excess, nowMs int64) error {
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if l.truncations.Load() != x.truncations {
+	if l.truncations.Load() != x.truncations || l.MayBeTiered() {
 		return ErrRewriteAborted
 	}
 	l.moveStart(x.start)

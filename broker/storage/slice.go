@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 )
 
 // Slice refers to consecutive, complete batches in a segment file. It does not buffer them. It keeps the file open until Release, even if the segment
@@ -17,6 +18,7 @@ import (
 type Slice struct {
 	file     *filecache.File
 	f        vfs.File
+	memory   *[]byte // replaces the file in a MemorySlice
 	position int64
 	length   int64
 
@@ -24,11 +26,26 @@ type Slice struct {
 	Base kafka.Offset
 }
 
+// MemorySlice returns a Slice of complete batches that are in memory. The caller must not modify them afterwards.
+func MemorySlice(batches []byte) Slice {
+	if len(batches) == 0 {
+		return Slice{}
+	}
+	s := Slice{memory: &batches, length: int64(len(batches))}
+	if v, _, err := batch.Next(batches); err == nil { // Otherwise, Next reports the error.
+		s.Base = v.BaseOffset()
+	}
+	return s
+}
+
 // Len returns the length in bytes.
 func (s Slice) Len() int { return int(s.length) }
 
 // Next returns the offset after the last batch. It reads every batch header. The Slice must not be empty.
 func (s Slice) Next() (kafka.Offset, error) {
+	if s.memory != nil {
+		return nextInMemory(*s.memory, s.Base)
+	}
 	w := batchscan.Headers(s.f, s.file.Name())
 	defer w.Release()
 	next, limit := s.Base, s.position+s.length
@@ -42,10 +59,23 @@ func (s Slice) Next() (kafka.Offset, error) {
 	return next, nil
 }
 
+func nextInMemory(batches []byte, next kafka.Offset) (kafka.Offset, error) {
+	for v, err := range batch.All(batches) {
+		if err != nil {
+			return next, err
+		}
+		next = v.EndOffset()
+	}
+	return next, nil
+}
+
 // AppendTo appends the bytes to dst.
 func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	if s.length == 0 {
 		return dst, nil
+	}
+	if s.memory != nil {
+		return append(dst, *s.memory...), nil
 	}
 	n := len(dst)
 	if cap(dst)-n < int(s.length) {
@@ -68,6 +98,10 @@ var copyBuffers = sync.Pool{New: func() any { b := make([]byte, copyChunk); retu
 func (s Slice) WriteTo(w io.Writer) (int64, error) {
 	if s.length == 0 {
 		return 0, nil
+	}
+	if s.memory != nil {
+		n, err := w.Write(*s.memory)
+		return int64(n), err
 	}
 	if conn, ok := w.(syscall.Conn); ok {
 		if n, done, err := vfs.SendFile(conn, s.f, s.position, s.length); done {

@@ -57,12 +57,12 @@ func (t Tail) copyTo(w io.Writer) error {
 }
 
 // Tail returns the batches that TruncateTo would remove for the same offset, without those
-// that were already deleted by moving the log start offset.
+// that were already deleted by moving the log start offset or by local retention.
 func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	t := Tail{
-		Partition: l.options.Partition, TopicID: l.options.TopicID, Start: max(from, l.LogStart()), End: l.LogEnd(),
+		Partition: l.options.Partition, TopicID: l.options.TopicID, Start: max(from, l.LocalStart()), End: l.LogEnd(),
 		HighWatermark: l.HighWatermark(), logDir: l.fs().PathDir(l.dir), disk: l.options.Disk,
 	}
 	if err := l.check(); err != nil || t.Start >= t.End {

@@ -82,7 +82,7 @@ func (l *Log) lookupFailed(err error) error {
 	if err == nil || errcode.CodeOf(err) != errcode.UnknownServerError {
 		return err
 	}
-	return l.readFailed(err, l.LogStart())
+	return l.readFailed(err, l.LocalStart())
 }
 
 // largestTimestamp returns the largest timestamp of a segment. If batches are corrupt, it relies on the time index, as Apache Kafka does. If that

@@ -12,7 +12,8 @@ import (
 
 // TruncateTo removes every batch that has records at or after offset to. The log then ends at to, or earlier if to is inside a batch or a gap. If to
 // is at or after the log end offset, only the leader epochs that start at or after to are removed. The high watermark is capped at the new log end
-// offset.
+// offset. If to is below the first segment, the log becomes empty and ends at to or at its log start offset, whichever is lower. The follower of a tiered
+// partition then starts from remote storage again.
 //
 // The truncation is durable when TruncateTo returns, but the remaining records may not be. TruncateTo requests a Flush and does not wait for it (see
 // truncationMarker).
@@ -35,9 +36,13 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		return nil
 	}
 	l.truncations.Add(1)
+	restart := to < l.FirstSegmentBase()
+	if restart {
+		to = min(to, l.LogStart())
+	}
 	err := l.lowerRecoveryPoint(to)
 	if err == nil {
-		if to < (*l.segments.Load())[0].base {
+		if restart {
 			err = l.startAt(to)
 		} else {
 			err = l.truncate(to)
@@ -105,7 +110,13 @@ func (l *Log) truncate(to kafka.Offset) error {
 		return err
 	}
 	l.end.Store(int64(end))
-	l.start.Store(min(l.start.Load(), int64(end)))
+	l.copied.Store(min(l.copied.Load(), int64(end)))
+	if end < l.LogStart() {
+		if err := l.saveStartIfTiered(end); err != nil {
+			return err
+		}
+		l.start.Store(int64(end))
+	}
 	l.truncateEpochs(end)
 	if err := l.rewindProducers(end); err != nil {
 		return err
@@ -158,25 +169,15 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 
 // startAt removes all segments and creates an empty one with base offset at.
 func (l *Log) startAt(at kafka.Offset) error {
-	if err := l.persistTopicID(); err != nil {
+	if err := l.dropAll(); err != nil {
 		return err
 	}
-	old := *l.segments.Load()
-	if err := l.drop(old); err != nil {
+	if err := l.saveStartIfTiered(at); err != nil {
 		return err
 	}
-	if err := l.removeTruncationMarker(); err != nil {
+	if err := l.createOnlySegment(at, at); err != nil {
 		return err
 	}
-	s, err := createSegment(l.files, l.dir, at, "", l.options.NowMs)
-	if err != nil {
-		return err
-	}
-	l.newFiles = true
-	l.segments.Store(&[]*segment{s})
-	l.segmentCreated()
-	l.start.Store(int64(at))
-	l.end.Store(int64(at))
 	l.epochLock.Lock()
 	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
 	l.epochs.Clear()
@@ -192,10 +193,41 @@ func (l *Log) startAt(at kafka.Offset) error {
 	return nil
 }
 
+// dropAll durably removes the files of all segments. The caller must then call createOnlySegment.
+func (l *Log) dropAll() error {
+	if err := l.persistTopicID(); err != nil {
+		return err
+	}
+	l.copied.Store(0)
+	if err := l.drop(*l.segments.Load()); err != nil {
+		return err
+	}
+	return l.removeTruncationMarker()
+}
+
+// createOnlySegment makes an empty segment at offset end the only segment, and sets the log start offset and the log end offset.
+func (l *Log) createOnlySegment(start, end kafka.Offset) error {
+	s, err := createSegment(l.files, l.dir, end, "", l.options.NowMs)
+	if err != nil {
+		return err
+	}
+	l.newFiles = true
+	l.segments.Store(&[]*segment{s})
+	l.segmentCreated()
+	l.start.Store(int64(start))
+	l.end.Store(int64(end))
+	return nil
+}
+
 // DeleteRecordsTo advances the log start offset and returns the resulting value. Earlier records can no longer be read, and retention removes the
 // segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE, and an offset below the log start
-// offset has no effect. The change survives a crash only after the log start offset checkpoint has been written.
+// offset has no effect. Unless the log is tiered, the change survives a crash only after the log start offset checkpoint has been written.
 func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
+	return l.deleteRecords(to, false)
+}
+
+// deleteRecords implements DeleteRecordsTo. If durable is true, it writes the start file even if the log is not tiered or its start does not change.
+func (l *Log) deleteRecords(to kafka.Offset, durable bool) (kafka.Offset, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
@@ -203,6 +235,11 @@ func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 	}
 	if hw := l.HighWatermark(); to > hw {
 		return 0, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
+	}
+	if durable && !l.fresh() || to > l.LogStart() && l.MayBeTiered() {
+		if err := l.saveStart(max(to, l.LogStart())); err != nil {
+			return 0, l.fail(err)
+		}
 	}
 	l.moveStart(to)
 	return l.LogStart(), nil

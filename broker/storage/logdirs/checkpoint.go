@@ -97,14 +97,15 @@ func (e *logEntry) offset(name string) kafka.Offset {
 		}
 		return e.high
 	}
-	// If the log starts at the base offset of its first segment, the file name already records the log start offset.
+	// If the log starts at the base offset of its first segment, the file name already records the log start offset. A tiered log always has an
+	// entry, as in Apache Kafka.
 	if l == nil {
-		if e.start > 0 {
+		if e.start > 0 || e.hasStart {
 			return e.start
 		}
 		return kafka.NoOffset
 	}
-	if start := l.LogStart(); start > l.FirstSegmentBase() {
+	if start := l.LogStart(); start > l.FirstSegmentBase() || l.MayBeTiered() {
 		return start
 	}
 	return kafka.NoOffset

@@ -23,7 +23,7 @@ func (e *logEntry) corruption() *storage.Corruption {
 		if d, err := l.Corruption(), l.Err(); d != nil || err == nil || storage.FaultOf(err) != storage.CorruptionFault {
 			return d
 		}
-		return storage.CorruptionOf(e.partition, l.Err(), l.LogStart()) // The corruption took the log offline.
+		return storage.CorruptionOf(e.partition, l.Err(), l.LocalStart()) // The corruption took the log offline.
 	}
 	if !e.mu.TryLock() {
 		return nil // The log is being opened.

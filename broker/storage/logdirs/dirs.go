@@ -37,9 +37,11 @@ type Options struct {
 	OpenFiles int
 	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
 	Config func(topic string) storage.LogConfig
-	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because opening the log of
-	// a tiered topic would change it. It may be nil.
+	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
+	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.
 	AwaitConfig func(ctx context.Context)
+	// ConfigCurrent is passed to each log (see storage.Options). It may be nil.
+	ConfigCurrent func() bool
 	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
 	//
 	// Tune can change RecoveryThreads, ProducerExpirationMs and Cleaner at run time.
@@ -178,6 +180,7 @@ type logEntry struct {
 
 	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
+	hasStart              bool // the log start offset needs a checkpoint even if it is 0
 	clean                 bool
 	restored              bool         // restored after its topic was deleted
 	killed                bool         // found after an unclean shutdown, and not opened since
@@ -265,6 +268,7 @@ func (d *Dirs) scan(dir *directory) error {
 	for _, name := range names {
 		p, kind := parseDirName(name)
 		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
+		_, e.hasStart = start[p]
 		if hw, ok := high[p]; ok {
 			e.high = hw
 		}
@@ -309,7 +313,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 }
 
 // readOffsets reads a checkpoint file of a directory. A corrupt file is treated as missing. The logs are then recovered from the beginning, start at
-// their first segment, and get a high watermark once they have a leader.
+// their first segment unless they are tiered, and get a high watermark once they have a leader.
 func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
 	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
 	if errors.Is(err, checkpoint.ErrCorrupt) {
@@ -355,8 +359,8 @@ func (d *Dirs) open(e *logEntry) (*storage.Log, error) {
 	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
-	if d.o.Config(e.partition.Topic).Tiered {
-		return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s: its topic uses tiered storage", e.partition)
+	if d.o.Config(e.partition.Topic).TieringUnavailable {
+		return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s: its topic uses tiered storage, which is disabled on this broker", e.partition)
 	}
 	if e.err == nil {
 		l, err := d.openLog(e)
@@ -402,7 +406,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
 	return d.watchLoss(e, storage.Options{
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
-		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
+		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfigCurrent: d.o.ConfigCurrent,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, OnCorruption: d.markCorruptionSeen,
 		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },

@@ -58,8 +58,8 @@ func CanMove(p kafka.TopicPartition) error {
 }
 
 // BeginMove creates the future log of a partition in another log directory. The partition must not have a future log yet. The new log starts at the
-// log start offset of the current log. It is not durable before its first Flush, and does not need to be, because the current log still has all
-// records.
+// log start offset of the current log, and ends at its local start offset. It is not durable before its first Flush, and does not need to be, because
+// the current log still has all records.
 //
 // BeginMove returns KAFKA_STORAGE_ERROR if any directory is offline, because that directory may contain another future log of the partition. It also
 // returns the errors of CanMove.
@@ -75,20 +75,31 @@ func (d *Dirs) BeginMove(p kafka.TopicPartition, to kafka.DirectoryID) error {
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, parent, current.TopicID(), current.Config(), current.LogStart())
+	return d.beginFuture(p, parent, current.TopicID(), current.Config(), current)
 }
 
-// beginFuture creates the future log of a partition.
-func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafka.TopicID, config storage.LogConfig, start kafka.Offset) error {
+// beginFuture creates the future log of a partition. It starts like source, or at offset 0 if source is nil.
+func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafka.TopicID, config storage.LogConfig, source *storage.Log) error {
 	id, err := kafka.RandomUUID(d.o.Random)
 	if err != nil {
 		return fmt.Errorf("generate a future directory name for %s: %w", p, err)
 	}
-	f := &logEntry{partition: p, parent: parent, name: dirName(p, future, id), future: true, start: start, high: kafka.NoOffset, clean: true}
+	f := &logEntry{partition: p, parent: parent, name: dirName(p, future, id), future: true, high: kafka.NoOffset, clean: true}
+	if source != nil {
+		f.start = source.LogStart()
+	}
 	l := storage.NewEmpty(d.logOptions(f, topic, config))
-	// Create a segment file, so that its name records the log start offset.
-	if err := errors.Join(l.CreateDir(), l.TruncateFullyAndStartAt(f.start)); err != nil {
+	if err := l.CreateDir(); err != nil {
 		return err
+	}
+	// Create a segment file, so that its name records the log start offset.
+	if source != nil {
+		err = l.RestartAtStartOf(source)
+	} else {
+		err = l.TruncateFullyAndStartAt(0)
+	}
+	if err != nil {
+		return errors.Join(err, l.Abandon(), d.o.FS.RemoveAll(l.Dir()))
 	}
 	f.log.Store(l)
 	d.mu.Lock()
@@ -205,6 +216,10 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 			return l, fmt.Errorf("finish the move of %s: %w", p, err)
 		}
 	}
+	if copied := f.log.Load(); l != nil && copied != nil && e.parent != f.parent && l.MayBeTiered() && copied.LogStart() > l.LogStart() {
+		return l, fmt.Errorf("finish the move of %s: the future log starts at offset %d, which would delete the remote records from offset %d",
+			p, copied.LogStart(), l.LogStart())
+	}
 	if err := d.completeFuture(f); err != nil {
 		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.parent.Path, err)
 	}
@@ -254,6 +269,7 @@ func (d *Dirs) completeFuture(f *logEntry) error {
 		return err
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
+	f.hasStart = l.MayBeTiered()
 	d.clearPending(l)
 	f.log.Store(nil)
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart} {
@@ -315,7 +331,9 @@ func (d *Dirs) install(f *logEntry) (*logEntry, error) {
 		return nil, err
 	}
 	f.gone = true
-	e := &logEntry{partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, high: f.high, clean: f.clean}
+	e := &logEntry{
+		partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, hasStart: f.hasStart, high: f.high, clean: f.clean,
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.futures, f.partition)

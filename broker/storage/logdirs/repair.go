@@ -32,7 +32,7 @@ func (d *Dirs) isRepairCopy(e *logEntry) bool {
 func (d *Dirs) checkCopies(dir *directory) {
 	for _, f := range d.futures {
 		if f.parent == dir && d.isRepairCopy(f) {
-			f.recovery, f.start, f.high = 0, 0, kafka.NoOffset
+			f.recovery, f.start, f.hasStart, f.high = 0, 0, false, kafka.NoOffset
 			d.markCorruptionSeen()
 		}
 	}
@@ -84,7 +84,7 @@ func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), 0)
+	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), nil)
 }
 
 // checkRepairSpace returns an error if a copy as large as the log of e would leave so little disk space that produce requests are rejected.

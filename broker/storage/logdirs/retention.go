@@ -67,7 +67,7 @@ func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
 		return // logFailed handles an error.
 	}
 	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
-		"files", len(paths))
+		"local_start", int64(l.LocalStart()), "files", len(paths))
 	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
 }
 

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -88,9 +87,7 @@ func (x *Offset) HasEntryAfter(position int64) bool {
 
 // LookupIn is like Offset.Lookup for the content of an index file. It does not validate the entry.
 func LookupIn(data []byte, base, at kafka.Offset) OffsetEntry {
-	// Apache Kafka preallocates an index and fills it from the front. The first batch never has an entry, so no valid entry is all zeros.
-	n := (len(bytes.TrimRight(data, "\x00")) + OffsetEntrySize - 1) / OffsetEntrySize
-	if n = min(n, len(data)/OffsetEntrySize); n > 0 {
+	if n := used(data, OffsetEntrySize); n > 0 { // The first batch never has an entry, so no valid entry is all zeros.
 		i := search(data, OffsetEntrySize, n, columnOffset, int64(at-base))
 		if e := DecodeOffsetEntry(data[i*OffsetEntrySize:], base); e.Last <= at {
 			return e

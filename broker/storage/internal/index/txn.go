@@ -189,11 +189,7 @@ var ErrCorruptTxn = errors.New("cannot read the aborted transactions")
 func (x *Txn) Replace(list []AbortedTransaction) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	var data []byte
-	for _, a := range list {
-		data = appendAborted(data, a)
-	}
-	if err := vfs.Replace(x.file.FS(), x.file.Name(), data); err != nil {
+	if err := vfs.Replace(x.file.FS(), x.file.Name(), EncodeAborted(list)); err != nil {
 		return fmt.Errorf("rebuild %s: %w", x.file.Name(), err)
 	}
 	x.loaded, x.lost, x.list, x.dirty = true, nil, list, false

@@ -1,0 +1,66 @@
+package storage
+
+import (
+	"kvorum/broker/remote/core"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+)
+
+const (
+	// sameAsRetention is the value of local.retention.ms and local.retention.bytes that refers to the limit of the whole log.
+	sameAsRetention = -2
+	// remoteMetadataTopic holds the catalog of remote segments, so its own segments must stay local.
+	remoteMetadataTopic = "__remote_log_metadata"
+)
+
+// resolveTiering sets the tiered storage configs. wanted is true if the topic has remote.storage.enable=true.
+func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string, wanted bool) {
+	value := func(name string) config.Value { v, _ := layers.Topic(topic, name); return v }
+	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool, value("remote.log.copy.disable").Bool
+	c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes, c.MaxUncopiedMs = -1, -1, -1, -1, -1
+	if !wanted {
+		return
+	}
+	if layers.Static["remote.log.storage.system.enable"] != "true" {
+		c.TieringUnavailable = true
+		return
+	}
+	c.Tiered = !c.Compact
+	resolve := func(name string, reference, referred int64) int64 {
+		if n := value(name).Int; n != reference {
+			return n
+		}
+		return referred
+	}
+	c.LocalRetentionMs = resolve("local.retention.ms", sameAsRetention, c.RetentionMs)
+	c.LocalRetentionBytes = resolve("local.retention.bytes", sameAsRetention, c.RetentionBytes)
+	c.CopyLagMs = resolve("remote.copy.lag.ms", -1, c.LocalRetentionMs)
+	c.CopyLagBytes = resolve("remote.copy.lag.bytes", -1, c.LocalRetentionBytes)
+	if _, explicit := topic["remote.copy.lag.ms"]; !explicit && c.MaxUncopiedMs >= 0 && (c.CopyLagMs < 0 || c.CopyLagMs > c.MaxUncopiedMs) {
+		c.CopyLagMs = c.MaxUncopiedMs
+	}
+}
+
+// canTier reports whether a topic may use tiered storage.
+func canTier(topic string) bool { return !kafka.InternalTopic(topic) && topic != remoteMetadataTopic }
+
+// usesRemote reports whether the topic is tiered, whether or not this broker can reach remote storage.
+func (c *LogConfig) usesRemote() bool { return c.Tiered || c.TieringUnavailable }
+
+// RemotePolicy returns the configs by which the leader copies and expires remote segments.
+func (c LogConfig) RemotePolicy() core.Policy {
+	p := core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagMs: c.CopyLagMs, CopyLagBytes: c.CopyLagBytes, CopyDisabled: c.CopyDisabled}
+	if c.Delete {
+		p.RetentionMs, p.RetentionBytes = c.RetentionMs, c.RetentionBytes
+	}
+	return p
+}
+
+// localLimits returns the retention limits of the local segments of a tiered log. A negative value means no limit.
+func (c LogConfig) localLimits() (ms, bytes int64) {
+	if c.CopyDisabled {
+		p := c.RemotePolicy()
+		return p.RetentionMs, p.RetentionBytes
+	}
+	return c.LocalRetentionMs, c.LocalRetentionBytes
+}

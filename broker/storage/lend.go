@@ -1,0 +1,195 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// ErrSegmentGone means that a segment is not, or is no longer, a sealed segment of the log, because of retention or a truncation.
+var ErrSegmentGone = errors.New("segment is not a sealed segment of the log")
+
+// Layout returns a consistent description of the log for the decisions of tiered storage. The caller owns the result.
+func (l *Log) Layout() core.Log {
+	// The first use of a segment's timestamp reads its files. Appends can run between two segments.
+	for _, s := range *l.segments.Load() {
+		_, _ = l.largestTimestamp(s) // A segment whose timestamp cannot be read is described by its modification time.
+	}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	all := *l.segments.Load()
+	layout := core.Log{Start: l.LogStart(), LastStable: l.LastStable(), End: l.LogEnd(), Segments: make([]core.LocalSegment, len(all))}
+	for i, s := range all {
+		t, err := l.timeOf(s)
+		if err != nil || s.unread != nil {
+			t.Timestamp = max(t.Timestamp, s.modified)
+		}
+		layout.Segments[i] = core.LocalSegment{Base: s.base, Size: s.size.Load(), MaxTimestampMs: t.Timestamp, ModifiedMs: s.modified}
+	}
+	l.epochLock.Lock()
+	defer l.epochLock.Unlock()
+	layout.Epochs = l.epochs.All()
+	return layout
+}
+
+// SealedSegment is a segment that is lent for a copy to remote storage. All bytes are in Apache Kafka's formats.
+type SealedSegment struct {
+	// ReaderAt reads the batches, even after retention has deleted the segment. It returns ErrSegmentGone once the log has been truncated.
+	io.ReaderAt
+	Size int64
+	// End is the base offset of the next segment.
+	End                    kafka.Offset
+	OffsetIndex, TimeIndex []byte
+	// ProducerSnapshot is the producer state at End. LeaderEpochs covers the offsets from the log start offset to End.
+	ProducerSnapshot, LeaderEpochs []byte
+	// TransactionIndex is nil if the segment has no abort marker.
+	TransactionIndex []byte
+
+	segment *segment
+}
+
+// Release releases the file. It must be called exactly once.
+func (s *SealedSegment) Release() { s.segment.log.Release() }
+
+// lentFile reads the file of a lent segment.
+type lentFile struct {
+	log         *Log
+	file        vfs.File
+	truncations int64
+}
+
+// ReadAt implements io.ReaderAt. A truncation changes the file in place, so bytes that were read after one may belong to other records.
+func (f *lentFile) ReadAt(p []byte, position int64) (int, error) {
+	n, err := f.file.ReadAt(p, position)
+	if f.truncated() {
+		return 0, fmt.Errorf("log %s was truncated: %w", f.log.options.Partition, ErrSegmentGone)
+	}
+	return n, err
+}
+
+func (f *lentFile) truncated() bool { return f.log.truncations.Load() != f.truncations }
+
+// LendSegment returns the sealed segment with the given base offset, or ErrSegmentGone. It fails if the segment is known to be corrupt. The caller must
+// release the result.
+func (l *Log) LendSegment(base kafka.Offset) (*SealedSegment, error) {
+	sealed, file, err := l.acquireSealed(base)
+	if err == nil {
+		err = l.readSealed(sealed)
+		if file.truncated() || errors.Is(err, filecache.ErrGone) {
+			err = ErrSegmentGone
+		}
+		if err != nil {
+			sealed.Release()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lend segment %d of %s: %w", base, l.options.Partition, err)
+	}
+	return sealed, nil
+}
+
+// acquireSealed does the part of LendSegment that needs l.appending.
+func (l *Log) acquireSealed(base kafka.Offset) (*SealedSegment, *lentFile, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return nil, nil, err
+	}
+	all := *l.segments.Load()
+	i := floor(all, base)
+	if i < 0 || i == len(all)-1 || all[i].base != base {
+		return nil, nil, ErrSegmentGone
+	}
+	s, end := all[i], all[i+1].base
+	if _, err := l.timeOf(s); err != nil { // This verifies the time index.
+		return nil, nil, err
+	}
+	f, err := s.log.Acquire()
+	if err != nil {
+		return nil, nil, err
+	}
+	file := &lentFile{log: l, file: f, truncations: l.truncations.Load()}
+	return &SealedSegment{ReaderAt: file, Size: s.size.Load(), End: end, LeaderEpochs: l.epochsBefore(end), segment: s}, file, nil
+}
+
+// readSealed reads the indexes and the producer snapshot of a lent segment, and rebuilds those that are corrupt.
+func (l *Log) readSealed(sealed *SealedSegment) (err error) {
+	s := sealed.segment
+	if err = sealed.readIndexes(); errors.Is(err, index.ErrCorrupt) {
+		if err = l.reindex(s, err); err == nil {
+			err = sealed.readIndexes()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if d := s.corruption.Load(); d != nil {
+		return d.Err
+	}
+	aborted, err := s.aborted.All()
+	if errors.Is(err, index.ErrCorruptTxn) {
+		if err = l.repairAborted(); err == nil {
+			aborted, err = s.aborted.All()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	sealed.TransactionIndex = index.EncodeAborted(aborted)
+	sealed.ProducerSnapshot, err = l.snapshotAt(sealed.End)
+	return err
+}
+
+func (s *SealedSegment) readIndexes() (err error) {
+	if s.OffsetIndex, err = s.segment.offsets.Export(s.End, s.Size); err != nil {
+		return err
+	}
+	s.TimeIndex, err = s.segment.times.Export(s.End)
+	return err
+}
+
+// epochsBefore returns the content of a leader epoch checkpoint for the records below end.
+func (l *Log) epochsBefore(end kafka.Offset) []byte {
+	l.epochLock.Lock()
+	defer l.epochLock.Unlock()
+	var epochs checkpoint.Epochs
+	for _, e := range l.epochs.All() {
+		if e.Start < end {
+			epochs.Assign(e.Epoch, e.Start)
+		}
+	}
+	return epochs.Append(nil)
+}
+
+// snapshotAt returns the producer snapshot at the base offset of a segment. If that file is missing or corrupt, it replays the batches since the
+// previous snapshot. l.appending must not be held, and is not held during the replay.
+func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
+	data, err := readFile(l.fs(), l.at(fileName(base, snapshotSuffix)))
+	if err == nil {
+		_, err = producer.ParseSnapshot(data)
+	}
+	if !errors.Is(err, errNotExist) && !errors.Is(err, producer.ErrCorrupt) {
+		return data, err
+	}
+	l.appending.Lock()
+	all := *l.segments.Load()
+	states, from := l.statesBefore(all[0].base, base)
+	l.appending.Unlock()
+	if base < all[0].base {
+		return nil, ErrSegmentGone
+	}
+	for _, s := range all[floor(all, from):floor(all, base)] {
+		if _, err := s.replay(states, 0, from, base); err != nil {
+			return nil, fmt.Errorf("rebuild the producer snapshot at offset %d: %w", base, err)
+		}
+	}
+	return states.Snapshot(), nil
+}

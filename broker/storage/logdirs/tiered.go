@@ -1,0 +1,64 @@
+package logdirs
+
+import (
+	"cmp"
+	"slices"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
+)
+
+// copiedShortfall returns how many bytes of copied segments to delete from a disk. Deletion starts at twice the free space that producers need, so that it
+// is ahead of them.
+func copiedShortfall(s diskspace.Status) int64 { return 2*s.NeedFree - s.Free }
+
+// evictCopied frees space on the disks that are nearly full. It deletes local segments that are in remote storage, regardless of local retention and
+// file.delete.delay.ms.
+func (d *Dirs) evictCopied() {
+	for _, dir := range d.dirs {
+		if dir.disk != nil && dir.offline() == nil && copiedShortfall(dir.disk.Status()) > 0 {
+			d.evictCopiedFrom(dir.disk)
+		}
+	}
+}
+
+// copiedSegment is the first segment of a log, which is also in remote storage.
+type copiedSegment struct {
+	parent          *directory
+	log             *storage.Log
+	writtenMs, size int64
+}
+
+// evictCopiedFrom deletes the copied segments of all logs on a disk, oldest first, until the disk has enough free space.
+func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
+	var queue []copiedSegment // sorted by writtenMs
+	enqueue := func(parent *directory, l *storage.Log) {
+		if writtenMs, size, ok := l.OldestCopied(); ok {
+			i, _ := slices.BinarySearchFunc(queue, writtenMs, func(s copiedSegment, ms int64) int { return cmp.Compare(s.writtenMs, ms) })
+			queue = slices.Insert(queue, i, copiedSegment{parent, l, writtenMs, size})
+		}
+	}
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return e.parent.disk == disk && l != nil && l.MayBeTiered() }) {
+		if l := e.log.Load(); l != nil {
+			enqueue(e.parent, l)
+		}
+	}
+	if len(queue) == 0 {
+		return
+	}
+	var segments, freed int64
+	for missing := copiedShortfall(disk.Refresh()); freed < missing && len(queue) > 0; {
+		s := queue[0]
+		queue = queue[1:]
+		paths, err := s.log.DeleteOldestCopied()
+		d.scheduleFileDeletes(s.parent, paths, 0)
+		if err == nil && len(paths) > 0 { // logFailed handles an error.
+			segments, freed = segments+1, freed+s.size
+			enqueue(s.parent, s.log)
+		}
+	}
+	if segments > 0 {
+		d.runPendingDeletes()
+		d.o.Logger.Info("deleted local copies of remote segments to free disk space", "path", disk.Refresh().Directory, "segments", segments, "bytes", freed)
+	}
+}

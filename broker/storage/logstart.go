@@ -1,0 +1,185 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/errcode"
+)
+
+// The leader of a tiered partition deletes the remote segments below its log start offset, and followers adopt that offset. One replica that wrongly
+// raises it can therefore delete records for the whole cluster. A tiered log never derives the offset from its first segment. It records the offset in
+// the name of an empty file, the start file (docs/internals/formats/log-start.md), which also marks the log as tiered if the config is out of date.
+//
+// The start file is durable before the first segment moves past the log start offset, and before leader epochs are removed.
+
+// startSuffix is the suffix of the start file. Apache Kafka and earlier releases remove a file that ends in .deleted, so they cannot leave it stale.
+const startSuffix = ".logstart" + deletedSuffix
+
+// LocalStart returns the first offset that can be read from this log's segments. The records from LogStart up to it are in remote storage.
+func (l *Log) LocalStart() kafka.Offset { return max(l.LogStart(), l.FirstSegmentBase()) }
+
+// ActiveBase returns the base offset of the active segment. It acquires no lock.
+func (l *Log) ActiveBase() kafka.Offset { return l.active().base }
+
+// MayBeTiered reports whether the config or the files show that the log may have records in remote storage. The log start offset of such a log does
+// not follow its first segment.
+func (l *Log) MayBeTiered() bool {
+	return l.config.Load().usesRemote() || l.savedStart() != kafka.NoOffset
+}
+
+// savedStart returns the offset in the name of the start file, or NoOffset if the log has none.
+func (l *Log) savedStart() kafka.Offset { return kafka.Offset(l.startFile.Load()) }
+
+// AdvanceStartDurably is like DeleteRecordsTo, but the log start offset survives a crash once it returns, even if it did not change. It does no I/O if
+// that offset is already durable.
+func (l *Log) AdvanceStartDurably(to kafka.Offset) error {
+	if l.RecoveryPoint() < to { // A log that ends before its start offset counts as lost.
+		if err := l.Flush(); err != nil {
+			return err
+		}
+	}
+	_, err := l.deleteRecords(to, true)
+	return err
+}
+
+// saveStart makes the start file durably record an offset. Only the first call needs disk space. l.appending must be held.
+func (l *Log) saveStart(start kafka.Offset) error {
+	old, path := l.savedStart(), l.at(fileName(start, startSuffix))
+	if old == start {
+		return nil
+	}
+	err := errNotExist
+	if old != kafka.NoOffset {
+		err = l.fs().Rename(l.at(fileName(old, startSuffix)), path)
+	}
+	if errors.Is(err, errNotExist) {
+		err = createEmpty(l.fs(), path)
+	}
+	if err == nil {
+		err = vfs.SyncDir(l.fs(), l.dir)
+	}
+	if err != nil {
+		return fmt.Errorf("save log start offset %d of %s: %w", start, l.options.Partition, err)
+	}
+	l.startFile.Store(int64(start))
+	return nil
+}
+
+// saveStartIfTiered calls saveStart if the log may be tiered.
+func (l *Log) saveStartIfTiered(start kafka.Offset) error {
+	if !l.MayBeTiered() {
+		return nil
+	}
+	return l.saveStart(start)
+}
+
+// loadStart sets l.options.LogStart for a tiered log that is being opened. Without a start file, the log comes from Apache Kafka or has just become
+// tiered. If the evidence is incomplete, loadStart prefers an offset that is too low, which deletes nothing.
+func (l *Log) loadStart(names []string, all []*segment) error {
+	if err := l.findStartFile(names); err != nil {
+		return err
+	}
+	o := &l.options
+	if saved := l.savedStart(); saved != kafka.NoOffset {
+		o.LogStart = saved
+		return nil
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	first, epochs := all[0].base, l.epochs.All()
+	checkpointed := o.HasLogStart || o.LogStart > 0
+	switch {
+	case !l.MayBeTiered():
+		// Only a tiered log has a checkpoint of 0, or one below its first segment after a clean shutdown.
+		if !checkpointed || o.LogStart > 0 && !o.Clean || len(epochs) == 0 || epochs[0].Start >= first {
+			return nil
+		}
+	case checkpointed:
+	case len(epochs) > 0:
+		o.LogStart = min(first, epochs[0].Start)
+	case !l.epochFileLost(names):
+		o.LogStart = first
+	}
+	if o.LogStart >= first {
+		return nil
+	}
+	return l.saveStart(o.LogStart)
+}
+
+// hasRemotePrefix reports whether a log that is being opened starts before the first of its segments.
+func (l *Log) hasRemotePrefix(all []*segment) bool {
+	return l.savedStart() != kafka.NoOffset && len(all) > 0 && l.options.LogStart < all[0].base
+}
+
+// findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
+func (l *Log) findStartFile(names []string) error {
+	var found []kafka.Offset
+	for _, name := range names {
+		if at, suffix, ok := parseName(name); ok && suffix == startSuffix {
+			found = append(found, at)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	slices.Sort(found)
+	l.startFile.Store(int64(found[0]))
+	for _, at := range found[1:] {
+		if err := l.fs().Remove(l.at(fileName(at, startSuffix))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// epochFileLost reports whether the leader epoch checkpoint was missing or corrupt when the log was opened.
+func (l *Log) epochFileLost(names []string) bool {
+	return l.epochSum == 0 || !slices.Contains(names, checkpoint.EpochsFile)
+}
+
+// configCurrent reports whether the config is known not to come from an outdated metadata image.
+func (l *Log) configCurrent() bool {
+	return l.options.ConfigCurrent == nil || l.options.ConfigCurrent()
+}
+
+// leaveTiering makes a log whose topic is no longer tiered an ordinary log. If the log has records that are only remote, that requires
+// remote.log.delete.on.disable, and the log start offset advances to the local start offset (KIP-950). l.appending must be held.
+func (l *Log) leaveTiering() error {
+	c := l.config.Load()
+	if c.usesRemote() {
+		return nil
+	}
+	l.copied.Store(0)
+	saved, local := l.savedStart(), l.LocalStart()
+	if saved == kafka.NoOffset || !l.configCurrent() || local > l.LogStart() && !c.DeleteOnDisable {
+		return nil
+	}
+	if local > l.LogStart() {
+		l.logger.Info("tiered storage was disabled, advancing the log start offset", "partition", l.options.Partition.String(),
+			"from", int64(l.LogStart()), "to", int64(local))
+		if err := l.saveStart(local); err != nil {
+			return err
+		}
+		l.moveStart(local)
+	}
+	if err := l.fs().Remove(l.at(fileName(l.savedStart(), startSuffix))); err != nil && !errors.Is(err, errNotExist) {
+		return err
+	}
+	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+		return err
+	}
+	l.startFile.Store(int64(kafka.NoOffset))
+	return nil
+}
+
+// errMoved returns the error for a read of an offset that is only in remote storage.
+func (l *Log) errMoved(at kafka.Offset) error {
+	return errcode.New(errcode.OffsetMovedToTieredStorage, "offset %d of %s is in remote storage; the local log starts at offset %d",
+		at, l.options.Partition, l.LocalStart())
+}

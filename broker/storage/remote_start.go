@@ -1,0 +1,127 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// ErrInvalidRemoteStart means that RestartFromRemote rejected its input. The log is unchanged.
+var ErrInvalidRemoteStart = errors.New("invalid remote log state")
+
+// RemoteStart is the state from which a replica continues a log whose records from LogStart up to End are in remote storage.
+type RemoteStart struct {
+	LogStart, End kafka.Offset
+	// LeaderEpochs is the content of a leader epoch checkpoint that covers the offsets up to End. ProducerSnapshot is the producer snapshot at End.
+	LeaderEpochs, ProducerSnapshot []byte
+}
+
+// parse validates r and returns the leader epochs from LogStart up to End.
+func (r RemoteStart) parse() (*checkpoint.Epochs, error) {
+	if r.LogStart < 0 || r.End < r.LogStart || r.End > math.MaxInt64-math.MaxInt32 {
+		return nil, fmt.Errorf("invalid offset range %d to %d", r.LogStart, r.End)
+	}
+	epochs, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, r.LeaderEpochs)
+	if err != nil {
+		return nil, err
+	}
+	epochs.TruncateStart(r.LogStart)
+	epochs.TruncateEnd(r.End)
+	if epochs.Len() == 0 && r.LogStart < r.End {
+		return nil, fmt.Errorf("no leader epoch starts before offset %d", r.End)
+	}
+	entries, err := producer.ParseSnapshot(r.ProducerSnapshot)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if last, _ := e.Last(); max(last.LastOffset, e.TransactionFirst) >= r.End {
+			return nil, fmt.Errorf("the snapshot at offset %d has later records of producer %d", r.End, e.ID)
+		}
+	}
+	return epochs, nil
+}
+
+// RestartFromRemote removes all local records and continues the log at r.End with the given leader epochs and producer state. r is untrusted, and is
+// validated before anything is removed. After a crash the log is a prefix of the old log, an empty log at its log start offset, or the new log. It
+// never ends at r.End without the epochs and the producer state.
+func (l *Log) RestartFromRemote(r RemoteStart) error {
+	epochs, err := r.parse()
+	if err != nil {
+		return fmt.Errorf("restart log %s at offset %d: %w: %v", l.options.Partition, r.End, ErrInvalidRemoteStart, err)
+	}
+	l.flushing.Lock()
+	defer l.flushing.Unlock()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return err
+	}
+	l.truncations.Add(1)
+	if err := l.restartFrom(r, epochs); err != nil {
+		return l.fail(fmt.Errorf("restart log %s at offset %d: %w", l.options.Partition, r.End, err))
+	}
+	l.wantFlush()
+	return nil
+}
+
+// restartFrom creates the segment last. Without a segment, Open discards the leader epochs and the snapshot.
+func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
+	if err := l.lowerRecoveryPoint(r.LogStart); err != nil {
+		return err
+	}
+	if err := l.dropAll(); err != nil {
+		return err
+	}
+	if err := l.dropSnapshots(0); err != nil {
+		return err
+	}
+	if err := l.saveStart(r.LogStart); err != nil {
+		return err
+	}
+	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+		return err
+	}
+	if err := vfs.Replace(l.fs(), l.at(fileName(r.End, snapshotSuffix)), r.ProducerSnapshot); err != nil {
+		return err
+	}
+	l.snapshots = append(l.snapshots, r.End)
+	l.epochLock.Lock()
+	l.epochs, l.epochSum, l.newEpochs = epochs, sumOf(epochs), false
+	l.epochLock.Unlock()
+	if err := l.createOnlySegment(r.LogStart, r.End); err != nil {
+		return err
+	}
+	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+		return err
+	}
+	l.high.Store(int64(r.End))
+	return l.rewindProducers(r.End)
+}
+
+// RestartAtStartOf empties l so that it can become a copy of source. The caller then appends the batches of source from l.LogEnd() on. If source has
+// records that are only in remote storage, l receives their leader epochs and their producer state. source must not be truncated during the call.
+func (l *Log) RestartAtStartOf(source *Log) error {
+	for {
+		source.appending.Lock()
+		r := RemoteStart{LogStart: source.LogStart(), End: source.LocalStart()}
+		r.LeaderEpochs = source.epochsBefore(r.End)
+		source.appending.Unlock()
+		if r.LogStart == r.End {
+			return l.TruncateFullyAndStartAt(r.End)
+		}
+		var err error
+		if r.ProducerSnapshot, err = source.snapshotAt(r.End); errors.Is(err, ErrSegmentGone) {
+			continue // Local retention ran concurrently.
+		}
+		if err != nil {
+			return fmt.Errorf("read the producer state of %s at offset %d: %w", source.options.Partition, r.End, err)
+		}
+		return l.RestartFromRemote(r)
+	}
+}

@@ -1,0 +1,148 @@
+package storage
+
+import (
+	"fmt"
+
+	"kvorum/internal/kafka"
+)
+
+// SetCopiedEnd records that the local records below end are in remote storage, so that local retention may delete them. lastEpoch is the leader epoch
+// of the record before end. If the log has another epoch there, it was truncated after the caller examined it, and the call has no effect. An end at
+// or below LocalStart means that no local record is remote.
+func (l *Log) SetCopiedEnd(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	switch {
+	case end <= l.LocalStart() || !l.config.Load().Tiered:
+		l.copied.Store(0)
+	case end <= l.LogEnd() && lastEpoch != kafka.NoEpoch && l.EpochAt(end-1) == lastEpoch:
+		l.copied.Store(int64(end))
+	}
+}
+
+// CopiedEnd returns the first local offset that is not known to be in remote storage. It is at least LocalStart.
+func (l *Log) CopiedEnd() kafka.Offset { return max(kafka.Offset(l.copied.Load()), l.LocalStart()) }
+
+// flushCopied flushes the log if it has copied records that are not durable. A segment may be deleted only after a flush, because recovery could no
+// longer derive its leader epochs and its producer state. l.appending must not be held.
+func (l *Log) flushCopied() {
+	if kafka.Offset(l.copied.Load()) > l.RecoveryPoint() {
+		_ = l.Flush() // A failure takes the log offline and is reported there.
+	}
+}
+
+// countCopied returns the number of leading segments that a tiered log can do without. l.appending must be held.
+func (l *Log) countCopied(all []*segment) int {
+	end := max(l.LogStart(), min(kafka.Offset(l.copied.Load()), l.RecoveryPoint(), l.HighWatermark()))
+	return max(floor(all, end), 0)
+}
+
+// applyLocalRetention is DeleteOldSegments for a log that may be tiered. It never changes the log start offset. l.appending must be held.
+func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
+	due, err := l.remoteRollDue(nowMs)
+	if err != nil {
+		return nil, l.searchFailed(err)
+	}
+	if due {
+		if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
+			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
+		}
+	}
+	n, err := l.countOldLocal(nowMs)
+	if err != nil {
+		return nil, l.searchFailed(err)
+	}
+	return l.deleteLocal(n)
+}
+
+// countOldLocal is like countOld, but applies the local limits and counts only segments that are remote or below the log start offset.
+func (l *Log) countOldLocal(nowMs int64) (int, error) {
+	all := *l.segments.Load()
+	maximum, n := l.countCopied(all), max(floor(all, l.LogStart()), 0)
+	limitMs, limitBytes := l.Config().localLimits()
+	if limitBytes >= 0 {
+		for excess := sizeOf(all[n:]) - limitBytes; n < maximum && excess >= all[n].size.Load(); n++ {
+			excess -= all[n].size.Load()
+		}
+	}
+	for ; limitMs >= 0 && n < maximum; n++ {
+		if age, err := l.localAge(all[n], nowMs); err != nil || age <= limitMs {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+// localAge returns the time since a segment's last record. A timestamp in the future would keep all later segments on disk, so the file's modification
+// time replaces it.
+func (l *Log) localAge(s *segment, nowMs int64) (int64, error) {
+	t, err := l.lastWritten(s)
+	if t > nowMs {
+		t = s.modified
+	}
+	return nowMs - t, err
+}
+
+// remoteRollDue reports whether the active segment must be rolled, because only sealed segments are copied and expired. l.appending must be held.
+func (l *Log) remoteRollDue(nowMs int64) (bool, error) {
+	s, c := l.active(), l.Config()
+	if !c.Tiered || s.size.Load() == 0 {
+		return false, nil
+	}
+	limitMs, limitBytes := c.localLimits()
+	if limitBytes >= 0 && s.size.Load() > limitBytes {
+		return true, nil
+	}
+	if limitMs >= 0 {
+		if age, err := l.localAge(s, nowMs); err != nil || age > limitMs {
+			return err == nil, err
+		}
+	}
+	if c.CopyDisabled || c.MaxUncopiedMs < 0 {
+		return false, nil
+	}
+	first, err := l.firstWritten(s)
+	if first < 0 || first > nowMs {
+		first = s.createdMs
+	}
+	return err == nil && nowMs-first > c.MaxUncopiedMs, err
+}
+
+// deleteLocal removes the first n segments of a log that may be tiered, and returns the paths of their files. l.appending must be held.
+func (l *Log) deleteLocal(n int) (paths []string, err error) {
+	if !l.fresh() { // Also without a deletion, so that a log that has just become tiered stops relying on its checkpoints.
+		err = l.saveStart(l.LogStart())
+	}
+	if err == nil && n > 0 {
+		paths, err = l.deleteFirst(n, false)
+	}
+	if err != nil {
+		return paths, l.fail(fmt.Errorf("delete local segments of %s: %w", l.options.Partition, err))
+	}
+	return paths, nil
+}
+
+// OldestCopied returns the time of the last write to the first segment, and the segment's size. ok is false unless DeleteOldestCopied would delete that
+// segment.
+func (l *Log) OldestCopied() (writtenMs, size int64, ok bool) {
+	l.flushCopied()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	all := *l.segments.Load()
+	return all[0].modified, all[0].size.Load(), l.canDeleteCopied(all)
+}
+
+func (l *Log) canDeleteCopied(all []*segment) bool {
+	return l.check() == nil && l.config.Load().Tiered && l.countCopied(all) > 0
+}
+
+// DeleteOldestCopied removes the first segment if it is in remote storage, regardless of local retention. Like DeleteOldSegments, it returns the paths of
+// the files to delete.
+func (l *Log) DeleteOldestCopied() ([]string, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.canDeleteCopied(*l.segments.Load()) {
+		return nil, nil
+	}
+	return l.deleteLocal(1)
+}
