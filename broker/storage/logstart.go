@@ -13,7 +13,7 @@ import (
 
 // The leader of a tiered partition deletes the remote segments below its log start offset, and followers adopt that offset. One replica that wrongly
 // raises it can therefore delete records for the whole cluster. A tiered log never derives the offset from its first segment. It records the offset in
-// the name of an empty file, the start file (docs/internals/formats/log-start.md), which also marks the log as tiered if the config is out of date.
+// the name of an empty file, the start file (docs/internals/formats/partition-directory.md), which also marks the log as tiered if the config is out of date.
 //
 // The start file is durable before the first segment moves past the log start offset, and before leader epochs are removed.
 
