@@ -20,6 +20,7 @@ const (
 	KeyReadMetadataLog
 	KeySetAsideRecords
 	KeyReportFaults
+	KeyDescribeRemoteStorage
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -63,6 +64,7 @@ var own = [...]API{
 	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers, Audit: AuditChange,
 		OnBroker: byHandler("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
 	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
+	{Key: KeyDescribeRemoteStorage, Name: "DescribeRemoteStorage", Listeners: brokers, Audit: AuditDenials, OnBroker: byHandler("DESCRIBE on each TOPIC")},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -77,6 +79,7 @@ const ownShapes = `20000 0-0 T
 20008 0-0 cdT
 20009 0-0 cdT
 20010 0-0 cdT
+20011 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -88,7 +91,8 @@ func NewRequest(k Key) kmsg.Request {
 		return new(AlterMigrationRequest)
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults:
+	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
+		KeyDescribeRemoteStorage:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

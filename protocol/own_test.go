@@ -27,6 +27,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyReadMetadataLog, "", []byte(`{}`)),
 		NewDocumentRequest(KeySetAsideRecords, "", []byte(`{}`)),
 		FaultReport{Broker: 1}.Request(),
+		NewDocumentRequest(KeyDescribeRemoteStorage, "", []byte(`{}`)),
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/remotestatus"
 )
 
 // Config holds the configuration and dependencies of one broker's handlers.
@@ -69,6 +70,8 @@ type Config struct {
 	Recover func(quorumrecovery.Request) (a quorumrecovery.Response, data []byte, err error)
 	// Problems returns what this node reports to health checks.
 	Problems func() []problem.Problem
+	// RemoteStatus reports on the tiered partitions that this broker leads. If it is nil, there are none.
+	RemoteStatus func() []remotestatus.Partition
 
 	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
 	Authorizer Authorizer
@@ -168,6 +171,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyRecoverQuorum, h.guard(kind, reply(h.recoverQuorum)))
 	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, reply(h.deletedTopics)))
 	out.Bind(protocol.KeySetAsideRecords, h.guard(kind, reply(h.setAsideRecords)))
+	out.Bind(protocol.KeyDescribeRemoteStorage, h.guard(kind, reply(h.describeRemoteStorage)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
