@@ -1,0 +1,52 @@
+package reader
+
+import (
+	"context"
+	"fmt"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// Bootstrap returns a segment that holds the record with the given leader epoch and offset, and the state with which a follower continues after that
+// segment. The caller sets LogStart, and must not modify the slices.
+func (r *Reader) Bootstrap(ctx context.Context, p core.Partition, epoch kafka.LeaderEpoch, offset kafka.Offset) (core.Segment, storage.RemoteStart, error) {
+	var chosen core.Segment
+	var start storage.RemoteStart
+	err := r.blocking(ctx, p, core.Log{}, func(t *task) (err error) {
+		var candidates []core.Segment
+		r.config.Catalogs.View(p, func(c *core.Catalog) { candidates = c.StartingPoints(epoch, offset) })
+		if len(candidates) == 0 {
+			return fmt.Errorf("%w in leader epoch %d", t.notInCatalog(offset), epoch)
+		}
+		chosen, err = firstUsable(t, candidates, func(s core.Segment) (err error) {
+			start, err = t.stateAfter(s)
+			return err
+		})
+		return err
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	counts := r.countsOf(p.Topic)
+	counts.BootstrapRequests++
+	if err != nil {
+		counts.BootstrapErrors++
+		return core.Segment{}, storage.RemoteStart{}, err
+	}
+	return chosen, start, nil
+}
+
+func (t *task) stateAfter(in core.Segment) (storage.RemoteStart, error) {
+	s, err := t.open(in)
+	if err != nil {
+		return storage.RemoteStart{}, err
+	}
+	state, err := getIndex[*snapshot](t, s, object.ProducerSnapshot, object.LeaderEpochIndex)
+	if err != nil {
+		return storage.RemoteStart{}, err
+	}
+	epochs, err := getIndex[[]byte](t, s, object.LeaderEpochIndex)
+	return storage.RemoteStart{End: s.Last + 1, LeaderEpochs: epochs, ProducerSnapshot: state.data}, err
+}

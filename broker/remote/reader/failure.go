@@ -1,0 +1,110 @@
+package reader
+
+import (
+	"errors"
+	"time"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
+)
+
+const (
+	// After a failure, an item is not downloaded again for a time that doubles from minBackoff to maxBackoff.
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// maxFailures limits the failures that are remembered.
+	maxFailures = 1024
+)
+
+// failure is the latest error of an item. It is removed when the item has been read or its segment has been deleted.
+type failure struct {
+	item
+	err     error
+	backoff time.Duration
+	retryAt time.Time
+	// offset is the offset at which an invalid batch should have begun.
+	offset kafka.Offset
+}
+
+// permanent reports whether an error lasts until an operator repairs an object.
+func permanent(err error) bool {
+	return errors.Is(err, bucket.ErrNotFound) || errors.Is(err, object.ErrCorrupt)
+}
+
+// recordFailure starts or extends the backoff of an item. c.mu must be held.
+func (c *cache) recordFailure(it item, err error) *failure {
+	f := c.failures[it.key]
+	if f == nil {
+		if len(c.failures) >= maxFailures {
+			c.forgetOldestFailure()
+		}
+		it.objects = nil
+		f = &failure{item: it}
+		c.failures[it.key] = f
+	}
+	f.err, f.backoff = err, min(max(2*f.backoff, minBackoff), maxBackoff)
+	f.retryAt = c.config.Clock.Now().Add(f.backoff)
+	return f
+}
+
+func (c *cache) forgetOldestFailure() {
+	var oldest *failure
+	for _, f := range c.failures {
+		if oldest == nil || f.retryAt.Before(oldest.retryAt) {
+			oldest = f
+		}
+	}
+	delete(c.failures, oldest.key)
+}
+
+func (c *cache) logFailure(it item, err error) {
+	c.config.Logger.Warn("cannot read remote segment", "partition", it.partition.TopicPartition.String(), "segment", it.id.String(), "error", err)
+}
+
+// rejectBatch records an invalid batch, and evicts the chunks from the batch's start to number lastChunk so that the next read downloads them again. It
+// does so once in each backoff period, which limits both the downloads and the time for which the invalid bytes remain cached.
+func (c *cache) rejectBatch(it item, offset kafka.Offset, lastChunk int64, err error) {
+	c.mu.Lock()
+	if f := c.failures[it.key]; f != nil && c.config.Clock.Now().Before(f.retryAt) {
+		c.mu.Unlock()
+		return
+	}
+	c.recordFailure(it, err).offset = offset
+	for k := (key{it.partition, it.id, chunkPart, it.n / it.objects.ChunkSize()}); k.n <= lastChunk; k.n++ {
+		if e := c.entries[k]; e != nil && e.ready {
+			c.remove(e)
+		}
+	}
+	c.mu.Unlock()
+	c.signal()
+	c.logFailure(it, err)
+}
+
+// acceptBatches forgets the failures of the batches from first up to position end, which a read has verified.
+func (c *cache) acceptBatches(first key, end int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for k := range c.failures {
+		if k.part == batchPart && k.id == first.id && k.n >= first.n && k.n < end && k.partition == first.partition {
+			delete(c.failures, k)
+		}
+	}
+}
+
+// listFailures returns a copy of all failures.
+func (c *cache) listFailures() []failure {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := make([]failure, 0, len(c.failures))
+	for _, f := range c.failures {
+		all = append(all, *f)
+	}
+	return all
+}
+
+func (c *cache) forgetFailure(k key) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.failures, k)
+}

@@ -1,0 +1,111 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/internal/problem"
+)
+
+const (
+	// maxNamedErrors limits the errors that one problem quotes.
+	maxNamedErrors = 3
+	// maxRechecks limits the failures that are checked again in each maintenance interval.
+	maxRechecks = 8
+)
+
+const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify` lists all affected " +
+	"segments. If the objects are lost, delete the records up to the end of the segment, or reset the consumers' offsets past it"
+
+// conditions lists the failures that need an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
+var conditions = []struct {
+	cause           error
+	kind            problem.Kind
+	summary, remedy string
+}{
+	{bucket.ErrNotFound, problem.RemoteObjectMissing, "objects of remote segments are missing",
+		"check that no lifecycle rule of the bucket deletes objects and that the key prefix has not changed, then " + restoreRemedy},
+	{object.ErrCorrupt, problem.RemoteObjectCorrupt, "objects of remote segments are corrupt", restoreRemedy},
+	{object.ErrKey, problem.RemoteKeyMissing, "remote segments cannot be decrypted",
+		"add the original key pair to rsm.config.encryption.key.pairs and restart the broker"},
+	{bucket.ErrDenied, problem.RemoteReadDenied, "the bucket denies access to remote segments",
+		"check that the broker's credentials are valid and permit reading and listing these objects"},
+}
+
+// Problems reports the objects that reads have found to be missing, corrupt or inaccessible. A problem ends when the object has been read or its segment
+// has been deleted.
+func (r *Reader) Problems() []problem.Problem {
+	failures := r.currentFailures()
+	var problems []problem.Problem
+	for _, c := range conditions {
+		var messages, partitions []string
+		for _, f := range failures {
+			if errors.Is(f.err, c.cause) {
+				messages, partitions = append(messages, f.err.Error()), append(partitions, f.partition.TopicPartition.String())
+			}
+		}
+		if len(messages) == 0 {
+			continue
+		}
+		slices.Sort(messages)
+		slices.Sort(partitions)
+		if more := len(messages) - maxNamedErrors; more > 0 {
+			messages = append(messages[:maxNamedErrors], fmt.Sprintf("and %d more in the broker's log", more))
+		}
+		problems = append(problems, problem.Problem{
+			Kind: c.kind, Summary: c.summary + ": " + strings.Join(messages, "; "), Remedy: c.remedy, Partitions: slices.Compact(partitions),
+			Impact: "consumers and new replicas that need these objects retry without progress, unless another segment holds the same records",
+		})
+	}
+	return problems
+}
+
+// currentFailures returns the failures of the segments that are still in the catalog, and forgets the others.
+func (r *Reader) currentFailures() []failure {
+	return slices.DeleteFunc(r.cache.listFailures(), func(f failure) bool {
+		deleted := true
+		r.config.Catalogs.View(f.partition, func(c *core.Catalog) {
+			s, ok := c.Segment(f.id)
+			deleted = !ok || s.State != core.CopyFinished
+		})
+		if deleted {
+			r.cache.forgetFailure(f.key)
+		}
+		return deleted
+	})
+}
+
+// recheck reads the items that failed longest ago, so that a problem ends after a repair even if no consumer reads the object again.
+func (r *Reader) recheck(ctx context.Context) {
+	failures := r.currentFailures()
+	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
+	for _, f := range failures[:min(len(failures), maxRechecks)] {
+		// The cache records and logs the outcome.
+		_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
+	}
+}
+
+func (t *task) reread(f failure) error {
+	s, err := t.open(f.segment)
+	if err != nil || f.part == manifestPart {
+		return err
+	}
+	if f.part != batchPart {
+		it := t.item(s, f.part, f.n)
+		_, err = get[any](t, it, nil)
+		t.cache.release(it.key, it.n+1)
+		return err
+	}
+	c := t.newCursor(s, place{f.n, f.offset})
+	defer c.close(s.manifest.Size())
+	if _, err = c.nextIn(core.Extent{Segment: s.Segment, From: f.offset, End: s.Last + 1}, f.offset); err == nil {
+		t.cache.forgetFailure(f.key)
+	}
+	return err
+}

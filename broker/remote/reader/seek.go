@@ -1,0 +1,74 @@
+package reader
+
+import (
+	"errors"
+	"io"
+	"sync"
+
+	"kvorum/broker/remote/object"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// bookmarks remembers where the latest reads of a segment ended, so that a sequential consumer needs no offset index.
+type bookmarks struct {
+	mu     sync.Mutex
+	places [64]place
+	count  int
+}
+
+func (b *bookmarks) add(at place) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.places[b.count%len(b.places)] = at
+	b.count++
+}
+
+func (b *bookmarks) find(offset kafka.Offset) (place, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, at := range b.places[:min(b.count, len(b.places))] {
+		if at.offset == offset {
+			return at, true
+		}
+	}
+	return place{}, false
+}
+
+// seek returns a cursor at or before the batch that contains an offset. sequential is true if the offset is where the segment starts or where a recent
+// read ended.
+func (t *task) seek(s segment, offset kafka.Offset) (c *cursor, sequential bool, err error) {
+	start := place{0, s.Start}
+	if offset <= s.Start {
+		return t.newCursor(s, start), true, nil
+	}
+	if at, ok := s.manifest.bookmarks.find(offset); ok {
+		return t.newCursor(s, at), true, nil
+	}
+	index, err := getIndex[[]byte](t, s, object.OffsetIndex)
+	if err != nil && !permanent(err) {
+		return nil, false, err
+	}
+	// The index is asked for an earlier offset, so the batch that it points to is never returned, and only proves that the position is right. If that
+	// batch is invalid, either the index or the batch is corrupt. The search then moves back until it finds a valid batch to start from.
+	tried := int64(-1)
+	for distance := kafka.Offset(1); distance > 0 && distance <= offset-s.Start; distance *= 4 {
+		position, err := storage.SearchOffsetIndex(index, s.Start, offset-distance)
+		if err != nil || position <= 0 {
+			break
+		}
+		if position == tried || position >= s.manifest.Size() {
+			continue
+		}
+		tried, c = position, t.newCursor(s, place{position, s.Start})
+		_, err = c.next()
+		if err == nil && c.offset <= offset {
+			return c, false, nil
+		}
+		c.close(s.manifest.Size())
+		if _, bad := errors.AsType[*invalidBatch](err); err != nil && !bad && !errors.Is(err, io.EOF) {
+			return nil, false, err
+		}
+	}
+	return t.newCursor(s, start), false, nil
+}
