@@ -73,17 +73,24 @@ func variableKey(variable string) string {
 func ReadEnvironment(variables []string) (Environment, error) {
 	var e Environment
 	p := &nodeParser{}
+	prefixes := map[string]string{}
+	for _, variable := range variables {
+		if name, value, _ := strings.Cut(variable, "="); strings.HasPrefix(name, variablePrefix) && strings.HasSuffix(name, "_IMPL_PREFIX") {
+			prefixes[variableKey(name)] = value
+		}
+	}
 	for _, variable := range slices.Sorted(slices.Values(variables)) {
 		name, value, _ := strings.Cut(variable, "=")
+		_, plugin := PluginName(prefixes, variableKey(name))
 		switch {
 		case name == ClusterVariable && quoted(value):
 			p.failVariable(name, quotedValueMessage)
 		case name == ClusterVariable:
 			e.ClusterID = strings.TrimSpace(value)
 		case !strings.HasPrefix(name, variablePrefix) || slices.Contains(imageVariables, name) || serviceLink(name, value):
-		case strings.TrimSpace(value) == "" && !mayBeEmpty(variableKey(name)): // e.g. an unset ${VAR} in a Compose file
+		case strings.TrimSpace(value) == "" && (plugin || !mayBeEmpty(variableKey(name))): // e.g. an unset ${VAR} in a Compose file
 			e.Ignored = append(e.Ignored, IgnoredVariable{Name: name})
-		case settable(variableKey(name)):
+		case plugin || settable(variableKey(name)):
 			property := Property{Name: variableKey(name), Value: value, From: name}
 			if i := slices.IndexFunc(e.Properties, func(other Property) bool { return other.Name == property.Name }); i >= 0 {
 				p.failVariable(name, "%s sets the same config", e.Properties[i].From)

@@ -8,9 +8,9 @@ import (
 // A config that kvorum does not apply is ignored with a warning. It is rejected only if its absence would weaken security or durability, or change
 // results. An unknown name is rejected too, because it can be a misspelling of such a config.
 
-// tieredPrefixes are the prefixes of tiered storage configs and their plugins. They have no effect without remote.log.storage.system.enable=true,
-// which is rejected.
-var tieredPrefixes = []string{"rsm.config.", "rlmm.config.", "remote.log."}
+// tieredPrefixes are the prefixes of tiered storage configs and their plugins. The plugins ignore names that they do not know, so a file that
+// was written for them may contain any such name.
+var tieredPrefixes = []string{rsm, rlmm, "remote.log."}
 
 // ignoredName reports whether a name that is not in the registry is known to be harmless in server.properties.
 func ignoredName(name string) bool {
@@ -32,6 +32,9 @@ func (k *Key) isBuiltIn(v Value) bool {
 func Replacement(name string) string {
 	if k := nodeIndex[name]; k != nil {
 		return k.Instead
+	}
+	if strings.HasSuffix(name, "fetch.chunk.cache.size") {
+		return "kvorum.remote.storage.cache.bytes"
 	}
 	return ""
 }

@@ -50,6 +50,8 @@ type Broker struct {
 	ShareState ShareStateRules
 	// Logs configures the background tasks of the log directories.
 	Logs LogRules
+	// Remote configures tiered storage.
+	Remote RemoteStorage
 	// RestoreWindow is how long the logs and offsets of deleted topics are retained. Zero means that they are not retained.
 	RestoreWindow time.Duration
 	// RestoreFreePercent is the percentage of a disk that must be free to retain deleted topics.

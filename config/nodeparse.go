@@ -59,6 +59,7 @@ func parseNodeWith(properties Properties, jaasFile jaas.File) (*Node, error) {
 	if n.Broker != nil {
 		p.broker(n)
 	}
+	p.remote(n)
 	p.metrics(n)
 	p.peers(n)
 	p.unusedSecurity(n)
@@ -151,6 +152,13 @@ func (p *nodeParser) property(n *Node, property Property) {
 	if base := baseName(name); base != name && (isListenerKey(base) || base == "principal.builder.class") {
 		k = listenerKey(base)
 		ok = k != nil
+	}
+	if standard, plugin := PluginName(p.layers.Static, name); !ok && plugin && !isProviderConfig(name) {
+		// As in Apache Kafka, the value is validated only if tiered storage is enabled.
+		if n.Broker == nil || !isAppliedPluginName(standard) {
+			n.WithoutEffect = append(n.WithoutEffect, name)
+		}
+		return
 	}
 	if !ok && ignoredName(name) {
 		n.WithoutEffect = append(n.WithoutEffect, name)

@@ -91,7 +91,7 @@ func IsSecret(name string) bool {
 	if base := baseName(name); k == nil && isListenerKey(base) {
 		k = listenerKey(base)
 	}
-	return k != nil && k.Sensitive()
+	return k != nil && k.Sensitive() || k == nil && isPluginSecret(name)
 }
 
 const listenerPrefix = "listener.name."

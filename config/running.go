@@ -30,6 +30,8 @@ type Running struct {
 	ConnectionRate           float64
 	// CordonedDirs lists the entries of log.dirs that cordoned.log.dirs selects.
 	CordonedDirs []string
+
+	remote RemoteTuning
 }
 
 // Running returns the current values of the dynamic broker configs.
@@ -43,6 +45,7 @@ func (l Layers) Running() Running {
 		DeadLetterPrefix:  l.value(nodeIndex["errors.deadletterqueue.topic.name.prefix"]).Text,
 		CreateDeadLetters: l.flag("errors.deadletterqueue.auto.create.topics.enable"),
 		CordonedDirs:      l.cordonedDirs(),
+		remote:            l.remoteTuning(),
 	}
 	r.Hosts, _ = parseHostLimits(l.value(nodeIndex[hostLimitsKey]).Text) // invalid entries were already rejected or ignored
 	if !l.flag("log.cleaner.enable") {                                   // a static config
@@ -142,8 +145,11 @@ func (l Layers) WithoutEffect() []string {
 }
 
 // threadPoolKeys lists, in sorted order, the configs whose updates Apache Kafka limits relative to the current value
-// (DynamicThreadPool.RECONFIGURABLE_CONFIGS).
-var threadPoolKeys = []string{"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers"}
+// (DynamicThreadPool.RECONFIGURABLE_CONFIGS and DynamicRemoteLogConfig).
+var threadPoolKeys = []string{
+	"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers", "remote.log.manager.copier.thread.pool.size",
+	"remote.log.manager.expiration.thread.pool.size", "remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads",
+}
 
 // ValidateRunning checks a dynamic update from the current layers to the next ones. A thread pool can at most double or halve in one update
 // (DynamicThreadPool, LogCleaner.validateReconfiguration). Conflicting values are also rejected.

@@ -43,8 +43,11 @@ func ValidateTopicChange(current, proposed map[string]string, defaults Layers) e
 	if low, high := values["min.compaction.lag.ms"].Int, values["max.compaction.lag.ms"].Int; low > high {
 		return invalid("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", low, high)
 	}
-	return checkRemote(current, values, defaults.flag("remote.log.storage.system.enable"))
+	return checkRemote(current, values, defaults.RemoteStorageEnabled())
 }
+
+// remoteDisabledAdvice follows Apache Kafka's message, which blames the broker although the active controller performs the check.
+const remoteDisabledAdvice = " Set remote.log.storage.system.enable=true on the controllers as well as on the brokers."
 
 // checkRemote corresponds to LogConfig.validateTopicLogConfigValues. It checks the constraints that tiered storage puts on other configs, and the
 // rules for disabling it.
@@ -59,13 +62,18 @@ func checkRemote(current map[string]string, values map[string]Value, systemEnabl
 		return nil
 	}
 	if !systemEnabled {
-		return invalid("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
+		return invalid("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage." + remoteDisabledAdvice)
 	}
 	if policy := values["cleanup.policy"].List; len(policy) > 0 && (len(policy) > 1 || policy[0] != "delete") {
 		return invalid("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
 	}
 	for _, what := range []string{"bytes", "ms"} {
 		if err := checkLocalRetention(values, what); err != nil {
+			return err
+		}
+	}
+	for _, what := range []string{"bytes", "ms"} {
+		if err := checkCopyLag(values, what); err != nil {
 			return err
 		}
 	}
@@ -94,6 +102,19 @@ func checkLocalRetention(values map[string]Value, what string) error {
 		return invalid("Invalid value -1 for configuration %s: Value must not be -1 as retention.%s value is set as %d.", name, what, whole)
 	case local > whole:
 		return invalid("Invalid value %d for configuration %s: Value must not be more than retention.%s property value: %d", local, name, what, whole)
+	}
+	return nil
+}
+
+// checkCopyLag checks that a segment is due for copying no later than local retention would delete it (KIP-1241).
+func checkCopyLag(values map[string]Value, what string) error {
+	lag, local := values["remote.copy.lag."+what].Int, values["local.retention."+what].Int
+	if local == -2 {
+		local = values["retention."+what].Int
+	}
+	if local >= 0 && lag > local {
+		return invalid("Invalid value %d for configuration remote.copy.lag.%s: Value must not exceed local.retention.%s (effective value: %d)",
+			lag, what, what, local)
 	}
 	return nil
 }

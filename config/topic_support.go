@@ -8,8 +8,8 @@ import (
 // TopicSupport describes the configs of a topic that a kvorum broker cannot apply. kvorum's controllers reject such configs,
 // but a broker can receive them from Apache Kafka's controllers or from a migrated cluster.
 type TopicSupport struct {
-	// Tiered is true if the topic uses tiered storage. The broker must neither open nor follow its partitions: it would
-	// take the first local offset for the log start offset, and Apache Kafka would then delete the remote segments.
+	// Tiered is true if the topic uses tiered storage. A broker on which tiered storage is disabled must neither open nor follow its
+	// partitions: it would take the first local offset for the log start offset, and another broker would then delete the remote segments.
 	Tiered bool
 	// InvalidCleanup lists the configs that control deletion and have a value that kvorum cannot parse. Their defaults could
 	// delete records that the topic retains, so the broker suspends retention and compaction.

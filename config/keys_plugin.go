@@ -1,0 +1,111 @@
+package config
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+)
+
+// The default prefixes of the configs of the remote storage manager and the remote log metadata manager.
+const (
+	rsm  = "rsm.config."
+	rlmm = "rlmm.config."
+)
+
+// pluginKeys defines the configs of Aiven's plugin and of Apache Kafka's topic-based metadata manager that kvorum applies. They are not in the registry,
+// because their prefixes are configurable. As in Apache Kafka, DescribeConfigs therefore hides all of their values.
+var pluginKeys = table(ScopeNode, []Key{
+	{Name: rsm + "storage.backend.class", Type: String, Effect: OnBroker, Doc: "`" + s3Backend + "` or `" + directoryBackend + "`."},
+	{Name: rsm + "storage.root", Type: String, Valid: nonEmpty{}, Effect: OnBroker, Doc: "Root directory of the file system backend."},
+	{Name: rsm + "storage.s3.bucket.name", Type: String, Valid: nonEmpty{}, Effect: OnBroker, Doc: "Name of the S3 bucket."},
+	{Name: rsm + "storage.s3.region", Type: String, Effect: OnBroker, Doc: "Region of the bucket. If it is not set, the broker requests it from the service."},
+	{Name: rsm + "storage.s3.endpoint.url", Type: String, Effect: OnBroker, Doc: "URL of an S3-compatible service. The default is Amazon S3."},
+	{Name: rsm + "storage.s3.path.style.access.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker,
+		Doc: "Always puts the bucket name in the path of a request instead of the host name."},
+	{Name: rsm + "storage.s3.multipart.upload.part.size", Type: Int, Default: is("26214400"), Valid: between(5<<20, math.MaxInt32), Effect: OnBroker,
+		Doc: "Size of each part of an upload. Each running upload buffers one part in memory."},
+	{Name: rsm + "storage.s3.storage.class", Type: String, Effect: OnBroker, Doc: "Storage class of new objects."},
+	{Name: rsm + "storage.aws.access.key.id", Type: Password, Effect: OnBroker, Doc: "Access key ID of static credentials."},
+	{Name: rsm + "storage.aws.secret.access.key", Type: Password, Effect: OnBroker, Doc: "Secret access key of static credentials."},
+	{Name: rsm + "storage.aws.session.token", Type: Password, Effect: OnBroker, Doc: "Session token of static credentials."},
+	{Name: rsm + "storage.aws.credentials.file", Type: String, Effect: OnBroker,
+		Doc: "Properties file with aws.access.key.id, aws.secret.access.key and optionally aws.session.token. Changes apply without a restart."},
+	{Name: rsm + "storage.aws.credentials.provider.class", Type: String, Effect: OnBroker,
+		Doc: "The AWS SDK's default, environment variable, profile, web identity, container or instance profile credentials provider."},
+	{Name: rsm + "storage.aws.certificate.check.enabled", Type: Boolean, Default: is("true"), Effect: OnBroker,
+		Doc: "Verifies the TLS certificate of the service. To trust a private CA, set the environment variable SSL_CERT_FILE instead of disabling this check."},
+	{Name: rsm + "key.prefix", Type: String, Default: is(""), Effect: OnBroker, Doc: "Prefix of all object keys. No slash is added to it."},
+	{Name: rsm + "chunk.size", Type: Int, Default: is("4194304"), Valid: between(1, math.MaxInt32/2), Effect: OnBroker,
+		Doc: "Size of the unit of compression, encryption and download."},
+	{Name: rsm + "segment.format", Type: String, Default: is("kafka"), Effect: OnBroker, Doc: "Must be kafka. The iceberg format is not supported."},
+	{Name: rsm + "compression.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker, Doc: "Compresses new segments with zstd."},
+	{Name: rsm + "compression.heuristic.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker,
+		Doc: "Skips compression for a segment whose first batch is already compressed."},
+	{Name: rsm + "encryption.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker,
+		Doc: "Encrypts new segments with AES-256-GCM. It is also required to read encrypted segments."},
+	{Name: rsm + "encryption.key.pair.id", Type: String, Effect: OnBroker, Doc: "ID of the RSA key pair that protects new segments."},
+	{Name: keyPairsKey, Type: List, Default: is(""), Effect: OnBroker,
+		Doc: "IDs of all key pairs. For each ID, set the PEM files " + keyPairsKey + ".ID.public.key.file and .private.key.file."},
+	{Name: rsm + "custom.metadata.fields.include", Type: List, Default: is(""), Valid: listOf(emptyAllowed, "REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY"),
+		Effect: OnBroker, Doc: "Fields to record in the custom metadata of each segment."},
+	{Name: rsm + "upload.rate.limit.bytes.per.second", Type: Int, Valid: between(1<<20, 1e9), Effect: OnBroker,
+		Doc: "Maximum upload rate, in addition to remote.log.manager.copy.max.bytes.per.second."},
+	{Name: rsm + "fetch.chunk.cache.prefetch.max.size", Type: Int, Default: is("33554432"), Valid: atLeast(0), Effect: OnBroker,
+		Doc: "Number of bytes to download ahead of a consumer. At most a quarter of kvorum.remote.storage.cache.bytes is used."},
+	{Name: rlmm + "remote.log.metadata.topic.num.partitions", Type: Int, Default: is("50"), Valid: atLeast(1), Effect: OnBroker,
+		Doc: "Number of partitions with which __remote_log_metadata is created."},
+	{Name: rlmm + "remote.log.metadata.topic.replication.factor", Type: Short, Valid: atLeast(1), Effect: OnBroker,
+		Doc: "Replication factor with which __remote_log_metadata is created."},
+	{Name: rlmm + "remote.log.metadata.topic.min.isr", Type: Short, Valid: atLeast(1), Effect: OnBroker,
+		Doc: "Value of min.insync.replicas with which __remote_log_metadata is created."},
+	{Name: rlmm + "remote.log.metadata.topic.retention.ms", Type: Long, Default: is("-1"), Effect: OnBroker,
+		Doc: "Retention with which __remote_log_metadata is created. It must exceed the retention of every tiered topic. -1 means no limit."},
+})
+
+const keyPairsKey = rsm + "encryption.key.pairs"
+
+var pluginIndex = index(pluginKeys)
+
+// pluginPrefixKeys maps each default prefix to the config that replaces it.
+var pluginPrefixKeys = map[string]string{rsm: "remote.log.storage.manager.impl.prefix", rlmm: "remote.log.metadata.manager.impl.prefix"}
+
+// pluginPrefix returns the prefix that a node's configs use in place of a default prefix.
+func pluginPrefix(static map[string]string, standard string) string {
+	return cmp.Or(strings.TrimSpace(static[pluginPrefixKeys[standard]]), standard)
+}
+
+// PluginName returns the name that a config of a tiered storage plugin has with the default prefix, rsm.config. or rlmm.config., given all configs of
+// the node. It returns false if name is not a plugin's config.
+func PluginName(static map[string]string, name string) (standard string, ok bool) {
+	if nodeIndex[name] != nil {
+		return "", false
+	}
+	for _, prefix := range []string{rsm, rlmm} {
+		// One custom prefix may start with the other, so a known name takes precedence.
+		if rest, has := strings.CutPrefix(name, pluginPrefix(static, prefix)); has && (!ok || isAppliedPluginName(prefix+rest)) {
+			standard, ok = prefix+rest, true
+		}
+	}
+	return standard, ok
+}
+
+func isAppliedPluginName(standard string) bool {
+	return pluginIndex[standard] != nil || strings.HasPrefix(standard, keyPairsKey+".") && strings.HasSuffix(standard, ".key.file")
+}
+
+// pluginSecrets lists the endings of the names of the plugins' secrets, including the secrets that kvorum does not use.
+var pluginSecrets = []string{
+	"aws.access.key.id", "aws.secret.access.key", "aws.session.token", "gcs.credentials.json", "azure.account.key", "azure.sas.token", "azure.connection.string",
+}
+
+// isPluginSecret reports whether name is a secret of a tiered storage plugin, whatever its prefix.
+func isPluginSecret(name string) bool {
+	for _, client := range []string{"common.client.", "producer.", "consumer.", "admin."} {
+		if _, base, ok := strings.Cut(name, "remote.log.metadata."+client); ok {
+			return IsSecret(base) || base == jaasKey
+		}
+	}
+	_, rest, _ := strings.Cut(name, "storage.")
+	return slices.ContainsFunc(pluginSecrets, func(ending string) bool { return strings.HasSuffix(rest, ending) })
+}
