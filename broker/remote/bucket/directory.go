@@ -11,8 +11,8 @@ import (
 	"math"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -28,7 +28,7 @@ const (
 // FileSystemStorage. A Directory holds no open files between calls.
 type Directory struct {
 	root     string
-	identity fs.FileInfo
+	identity atomic.Pointer[fs.FileInfo]
 }
 
 var _ Store = (*Directory)(nil)
@@ -36,26 +36,27 @@ var _ Store = (*Directory)(nil)
 // OpenDirectory returns the store in an existing directory. It cannot tell an empty store from the mount point of a file system that is not mounted, so
 // root should be a subdirectory of the mount point.
 func OpenDirectory(root string) (*Directory, error) {
-	info, err := os.Stat(root)
-	if err != nil {
-		return nil, fmt.Errorf("open the remote storage directory: %w", err)
+	d := &Directory{root: root}
+	if err := d.checkRoot(); err != nil {
+		return nil, fmt.Errorf("open the remote storage directory %s: %w", root, err)
 	}
-	if !info.IsDir() {
-		return nil, fmt.Errorf("open the remote storage directory: %s is not a directory", root)
-	}
-	if root, err = filepath.Abs(root); err != nil {
-		return nil, err
-	}
-	return &Directory{root: root, identity: info}, nil
+	return d, nil
 }
 
-// checkRoot fails if the root has vanished. An unmounted file system leaves an empty mount point, in which every object would appear to be deleted.
+// Close implements Store.
+func (d *Directory) Close() error { return nil }
+
+// checkRoot fails if the root is missing, or is not the directory that the first successful check found. An unmounted file system leaves an empty mount
+// point, in which every object would appear to be deleted. For the same reason, the store never creates its root.
 func (d *Directory) checkRoot() error {
 	info, err := os.Stat(d.root)
 	if err != nil {
-		return fmt.Errorf("the root directory is unavailable: %w", err)
+		return fmt.Errorf("the root directory is unavailable; create or mount it: %w", err)
 	}
-	if !os.SameFile(info, d.identity) {
+	if !info.IsDir() {
+		return errors.New("the root is not a directory")
+	}
+	if !d.identity.CompareAndSwap(nil, &info) && !os.SameFile(info, *d.identity.Load()) {
 		return errors.New("the root directory was unmounted or replaced: mount or restore the original directory before you restart the broker")
 	}
 	return nil

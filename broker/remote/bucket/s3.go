@@ -12,13 +12,14 @@ import (
 	"iter"
 	"math"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"kvorum/config"
 )
 
 const (
@@ -28,35 +29,21 @@ const (
 	defaultStallTimeout = time.Minute
 	// requestAttempts limits how often a request is sent after temporary errors, such as status 503.
 	requestAttempts = 5
-	// credentialsTimeout limits each request of the IAM provider.
-	credentialsTimeout = 10 * time.Second
 )
 
 // S3Config configures an S3 store. Only Bucket is required.
 type S3Config struct {
-	Bucket string
-	// Region is the bucket's region. If it is empty, the store requests the bucket's location.
-	Region string
-	// Endpoint is the URL of an S3-compatible service. The default is Amazon S3.
-	Endpoint string
-	// PathStyle forces the bucket name into the URL's path. Otherwise, the name is part of the host name for services that are known to support that.
-	PathStyle bool
-	// PartSize is the size of each part of a multipart upload, and the size of an upload's buffer. The default is 25 MiB.
-	PartSize int64
-	// StorageClass is the storage class of new objects. The default is the service's default.
-	StorageClass string
-	// AccessKeyID, SecretAccessKey and SessionToken are static credentials. Without them, the store tries the AWS environment variables, the shared
-	// credentials file, and, if Endpoint is empty, the IAM role.
-	AccessKeyID, SecretAccessKey, SessionToken string
+	config.S3Store
 	// StallTimeout is how long a call waits for the service to make progress. The default is one minute.
 	StallTimeout time.Duration
 }
 
 // S3 is a Store in a bucket of Amazon S3 or a compatible service.
 type S3 struct {
-	config    S3Config
-	core      *minio.Core
-	transport *http.Transport
+	config      S3Config
+	core        *minio.Core
+	transport   *http.Transport
+	credentials *credentialChain
 }
 
 var _ Store = (*S3)(nil)
@@ -73,12 +60,10 @@ func OpenS3(config S3Config) (*S3, error) {
 func openS3(config S3Config) (*S3, error) {
 	config.PartSize = cmp.Or(config.PartSize, defaultPartSize)
 	config.StallTimeout = cmp.Or(config.StallTimeout, defaultStallTimeout)
-	endpoint, err := url.Parse(cmp.Or(config.Endpoint, "https://s3.amazonaws.com"))
+	endpoint, err := config.EndpointURL()
 	switch {
-	case err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" ||
-		endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" || endpoint.RawQuery != "":
-		// The error omits the URL, which may contain a password.
-		return nil, errors.New("invalid endpoint: must have the form http://host[:port] or https://host[:port]")
+	case err != nil:
+		return nil, err
 	case config.PartSize < minPartSize || config.PartSize > maxPartSize:
 		return nil, fmt.Errorf("invalid part size %d: must be between %d and %d bytes", config.PartSize, minPartSize, maxPartSize)
 	case config.StallTimeout < 0:
@@ -96,7 +81,11 @@ func openS3(config S3Config) (*S3, error) {
 	}
 	transport.ResponseHeaderTimeout = 0 // The stall timeout replaces it.
 	options.Transport = proxyPageTransport{stallTransport{transport, config.StallTimeout}}
-	options.Creds = credentials.NewChainCredentials(config.providers())
+	if options.Secure {
+		transport.TLSClientConfig.InsecureSkipVerify = config.SkipCertificateCheck
+	}
+	source := &credentialChain{providers: config.providers(endpoint.Hostname()), now: time.Now}
+	options.Creds = credentials.New(source)
 	if config.PathStyle {
 		options.BucketLookup = minio.BucketLookupPath
 	}
@@ -106,24 +95,10 @@ func openS3(config S3Config) (*S3, error) {
 	}
 	// A dual-stack host name would bypass the interface endpoints of a VPC.
 	core.SetS3EnableDualstack(false)
-	return &S3{config: config, core: core, transport: transport}, nil
+	return &S3{config: config, core: core, transport: transport, credentials: source}, nil
 }
 
-// providers returns the sources of credentials in order of precedence.
-func (c S3Config) providers() []credentials.Provider {
-	if c.AccessKeyID != "" {
-		return []credentials.Provider{&credentials.Static{Value: credentials.Value{
-			AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken, SignerType: credentials.SignatureV4,
-		}}}
-	}
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if c.Endpoint == "" {
-		providers = append(providers, &credentials.IAM{Client: &http.Client{Timeout: min(c.StallTimeout, credentialsTimeout)}})
-	}
-	return providers
-}
-
-// Close closes idle connections.
+// Close implements Store.
 func (s *S3) Close() error {
 	s.transport.CloseIdleConnections()
 	return nil
@@ -141,12 +116,7 @@ func (s *S3) describe(ctx context.Context, operation, key string, err error) err
 	}
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		// A service may quote the rejected credentials in its message.
-		message := response.Error()
-		for _, secret := range []string{s.config.SecretAccessKey, s.config.SessionToken} {
-			if secret != "" {
-				message = strings.ReplaceAll(message, secret, "[hidden]")
-			}
-		}
+		message := s.credentials.redact(response.Error())
 		err = fmt.Errorf("%s (status %d): %s", response.Code, response.StatusCode, message)
 		switch code := response.Code; {
 		case code == "NoSuchKey":

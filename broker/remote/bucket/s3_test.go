@@ -16,14 +16,15 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"kvorum/config/objectstore"
 	"kvorum/internal/testminio"
 )
 
 func testConfig(endpoint string) S3Config {
-	return S3Config{
+	return S3Config{S3Store: objectstore.S3{
 		Bucket: testminio.Bucket, Region: testminio.Region, Endpoint: endpoint, PathStyle: true, PartSize: minPartSize,
 		AccessKeyID: testminio.AccessKeyID, SecretAccessKey: testminio.SecretAccessKey,
-	}
+	}}
 }
 
 func newS3(t *testing.T, config S3Config) *S3 {
@@ -201,14 +202,6 @@ func TestInvalidS3ConfigIsRejected(t *testing.T) {
 		change(&config)
 		if _, err := OpenS3(config); err == nil || strings.Contains(err.Error(), "-secret") {
 			t.Errorf("case %d: got %v", i, err)
-		}
-	}
-}
-
-func TestCustomEndpointExcludesIAM(t *testing.T) {
-	for _, provider := range (S3Config{Endpoint: "http://127.0.0.1"}).providers() {
-		if name := fmt.Sprintf("%T", provider); strings.Contains(name, "IAM") {
-			t.Errorf("the chain contains %s", name)
 		}
 	}
 }

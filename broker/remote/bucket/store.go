@@ -8,6 +8,8 @@ import (
 	"io"
 	"iter"
 	"time"
+
+	"kvorum/config"
 )
 
 // Errors that callers distinguish with errors.Is. Any other error may be temporary.
@@ -38,4 +40,19 @@ type Store interface {
 	Delete(ctx context.Context, key string) error
 	// AbortUploads removes the remains of interrupted uploads whose keys start with prefix and that began before the given time.
 	AbortUploads(ctx context.Context, prefix string, before time.Time) error
+	// Close releases idle connections.
+	Close() error
+}
+
+// Open returns the store at a location. It does not apply the location's prefix, which is part of the keys. It sends no request and accepts a missing
+// directory, so a broker can start while the store is unavailable.
+func Open(location config.RemoteStore) (Store, error) {
+	if location.Directory != "" {
+		return &Directory{root: location.Directory}, nil
+	}
+	store, err := OpenS3(S3Config{S3Store: location.S3})
+	if err != nil {
+		return nil, err
+	}
+	return store, nil
 }

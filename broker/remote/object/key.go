@@ -3,7 +3,6 @@
 package object
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
@@ -80,51 +79,4 @@ func ParseKey(prefix, key string) (Name, Kind, bool) {
 		return Name{}, "", false
 	}
 	return name, kind, true
-}
-
-// Tags of the plugin's custom metadata. Tag 0 holds the stored size, which a reader does not need.
-const (
-	tagPrefix = 1
-	tagKey    = 2
-)
-
-// Locate returns where an existing segment is stored. A prefix or key in the segment's custom metadata overrides the default.
-func Locate(prefix string, p core.Partition, s core.Segment) (Location, error) {
-	name := string(Name{Partition: p, Start: s.Start, ID: s.ID}.Location(""))
-	if len(s.Custom) == 0 {
-		return Location(prefix + name), nil
-	}
-	malformed := func() (Location, error) {
-		return "", corrupt("the custom metadata of segment %s is not a section of tagged fields", prefix+name)
-	}
-	count, n := binary.Uvarint(s.Custom)
-	if n <= 0 {
-		return malformed()
-	}
-	rest, storedPrefix, storedName := s.Custom[n:], prefix, name
-	for range count {
-		tag, n := binary.Uvarint(rest)
-		if n <= 0 {
-			return malformed()
-		}
-		size, m := binary.Uvarint(rest[n:])
-		if m <= 0 || size > uint64(len(rest)-n-m) {
-			return malformed()
-		}
-		field := rest[n+m:][:size]
-		rest = rest[n+m+len(field):]
-		if tag != tagPrefix && tag != tagKey {
-			continue
-		}
-		length, n := binary.Uvarint(field)
-		if n <= 0 || length != uint64(len(field)-n)+1 {
-			return malformed()
-		}
-		if tag == tagPrefix {
-			storedPrefix = string(field[n:])
-		} else {
-			storedName = string(field[n:])
-		}
-	}
-	return Location(storedPrefix + storedName), nil
 }

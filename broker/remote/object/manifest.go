@@ -119,6 +119,8 @@ func newMetadata(p core.Partition, s core.Segment) metadata {
 
 // Manifest is a validated manifest. It is immutable.
 type Manifest struct {
+	// ownSize is the size of the manifest object in bytes.
+	ownSize   int64
 	doc       document
 	positions []int64
 }
@@ -128,7 +130,7 @@ func ParseManifest(data []byte) (*Manifest, error) {
 	if len(data) > MaxManifestSize {
 		return nil, corrupt("the manifest exceeds the limit of %d bytes", MaxManifestSize)
 	}
-	m := new(Manifest)
+	m := &Manifest{ownSize: int64(len(data))}
 	err := json.Unmarshal(data, &m.doc)
 	if err != nil {
 		return nil, corrupt("parse the manifest: %.200s", err.Error())
@@ -163,6 +165,17 @@ func (m *Manifest) Size() int64 { return m.doc.Chunks.FileSize }
 
 // StoredSize returns the size of the log object in bytes.
 func (m *Manifest) StoredSize() int64 { return m.positions[m.Chunks()] }
+
+// totalSize returns the combined size in bytes of the segment's three objects.
+func (m *Manifest) totalSize() int64 {
+	size := m.StoredSize() + m.ownSize
+	for _, s := range m.doc.Indexes.byIndex() {
+		if s != nil {
+			size += s.Size
+		}
+	}
+	return size
+}
 
 // ChunkSize returns the original size of every chunk but the last. Chunk i starts at position i*ChunkSize of the segment.
 func (m *Manifest) ChunkSize() int64 { return m.doc.Chunks.ChunkSize }

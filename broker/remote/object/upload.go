@@ -15,18 +15,6 @@ import (
 	"kvorum/broker/remote/core"
 )
 
-// Options determines how a segment is written.
-type Options struct {
-	// Prefix is prepended to the keys.
-	Prefix string
-	// ChunkSize is the size in bytes of the unit of compression, encryption and download.
-	ChunkSize int
-	Compress  bool
-	// KeyID selects the key pair in Keys that wraps the data key. If it is empty, the segment is not encrypted.
-	KeyID string
-	Keys  Keyring
-}
-
 // Source is a local segment to upload.
 type Source struct {
 	Partition core.Partition
@@ -73,7 +61,7 @@ type upload struct {
 
 func (u *upload) prepare(options Options) (err error) {
 	s := u.source.Segment
-	u.doc = document{Version: manifestVersion, Compressed: options.Compress, Metadata: newMetadata(u.source.Partition, s)}
+	u.doc = document{Version: manifestVersion, Compressed: options.compresses(u.source.Log), Metadata: newMetadata(u.source.Partition, s)}
 	u.doc.Chunks = chunkIndex{ChunkSize: int64(options.ChunkSize), FileSize: int64(s.Size)}
 	u.doc.Metadata.Checksums = new(checksums)
 	if u.count, err = u.doc.Chunks.count(); err != nil || u.count == 0 {
