@@ -1,0 +1,209 @@
+package reader
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/protocol/errcode"
+)
+
+// bubble runs a subtest with simulated time.
+func bubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+func wantRetriable(t *testing.T, err error) {
+	t.Helper()
+	if errcode.CodeOf(err) != errcode.ReplicaNotAvailable {
+		t.Fatalf("got error %v, want REPLICA_NOT_AVAILABLE", err)
+	}
+}
+
+func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
+	// flip changes a byte of the sixth batch.
+	flip := func(position int, bits byte) func([]byte) []byte {
+		return func(data []byte) []byte {
+			data[len(data)/20*5+position] ^= bits
+			return data
+		}
+	}
+	remove := func([]byte) []byte { return nil }
+	halve := func(data []byte) []byte { return data[:len(data)/2] }
+	for name, c := range map[string]struct {
+		kind   object.Kind
+		change func([]byte) []byte
+		want   problem.Kind
+	}{
+		"missing log":        {object.LogObject, remove, problem.RemoteObjectMissing},
+		"missing manifest":   {object.ManifestObject, remove, problem.RemoteObjectMissing},
+		"truncated log":      {object.LogObject, halve, problem.RemoteObjectCorrupt},
+		"truncated manifest": {object.ManifestObject, halve, problem.RemoteObjectCorrupt},
+		"record":             {object.LogObject, flip(90, 1), problem.RemoteObjectCorrupt},
+		"raised base offset": {object.LogObject, flip(7, 2), problem.RemoteObjectCorrupt},
+		"lower base offset":  {object.LogObject, flip(7, 1), problem.RemoteObjectCorrupt},
+		"length":             {object.LogObject, flip(10, 1), problem.RemoteObjectCorrupt},
+		"leader epoch":       {object.LogObject, flip(15, 1), problem.RemoteObjectCorrupt},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			f := newFixture(t)
+			f.fill(1, 20, 100)
+			l := f.upload(object.Options{ChunkSize: 1000})
+			f.dropChecksums(0)
+			restore := f.edit(0, c.kind, c.change)
+			r, stop := f.start(Config{CacheBytes: 1 << 20})
+			defer stop()
+			want := f.local(0, 20)
+			for range 200 {
+				got, err := consume(r, l, 0, 20, 500)
+				if wantRetriable(t, err); !bytes.HasPrefix(want, got) {
+					t.Fatal("corrupt records were returned")
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+			if n := f.requests.Load(); n > 20 {
+				t.Errorf("200 retries caused %d requests", n)
+			}
+			if p := r.Problems(); len(p) != 1 || p[0].Kind != c.want || !strings.Contains(p[0].Summary, filepath.Base(f.path(0, c.kind))) {
+				t.Fatalf("got problems %v, want one of kind %s that names the object", p, c.want)
+			}
+			restore()
+			time.Sleep(3 * maintenanceInterval)
+			if p := r.Problems(); len(p) > 0 {
+				t.Errorf("got problems %v after the repair", p)
+			}
+			if !bytes.Equal(must(consume(r, l, 0, 20, 500)), want) {
+				t.Error("the records differ after the repair")
+			}
+		})
+	}
+}
+
+func TestAnotherCopyReplacesAMissingSegment(t *testing.T) {
+	f := newFixture(t)
+	f.fill(1, 20, 100)
+	f.upload(object.Options{ChunkSize: 1000})
+	l := f.upload(object.Options{ChunkSize: 1000})
+	f.edit(1, object.ManifestObject, func([]byte) []byte { return nil })
+	r, stop := f.start(Config{CacheBytes: 1 << 20})
+	defer stop()
+	if !bytes.Equal(must(consume(r, l, 0, 20, 500)), f.local(0, 20)) {
+		t.Error("the records differ")
+	}
+	s, start, err := r.Bootstrap(t.Context(), testPartition, 0, 7)
+	if err != nil || s.ID != f.segments[0].ID || start.End != 20 {
+		t.Fatalf("Bootstrap = %v, %v, %v", s, start, err)
+	}
+	if len(r.Problems()) != 1 {
+		t.Errorf("got problems %v, want the missing manifest", r.Problems())
+	}
+	if f.setState(f.segments[1], core.DeleteStarted); len(r.Problems()) > 0 {
+		t.Errorf("got problems %v after the deletion", r.Problems())
+	}
+}
+
+func TestMissingKey(t *testing.T) {
+	f := newFixture(t)
+	f.fill(1, 2, 100)
+	l := f.upload(object.Options{ChunkSize: 1000, KeyID: "test", Keys: testKeys()})
+	r, stop := f.start(Config{CacheBytes: 1 << 20})
+	defer stop()
+	_, err := consume(r, l, 0, 2, 500)
+	if wantRetriable(t, err); len(r.Problems()) != 1 || r.Problems()[0].Kind != problem.RemoteKeyMissing {
+		t.Errorf("got problems %v, want a missing key", r.Problems())
+	}
+}
+
+func TestWrongIndexesDoNotChangeResults(t *testing.T) {
+	// change adds to the last four bytes of each entry, which are the position in the offset index and the offset in the time index.
+	change := func(index []byte, entrySize int, by uint32) {
+		for at := entrySize - 4; at < len(index); at += entrySize {
+			binary.BigEndian.PutUint32(index[at:], binary.BigEndian.Uint32(index[at:])+by)
+		}
+	}
+	for name, damage := range map[string]func(offsets, times []byte, batchSize uint32){
+		"later batches":   func(offsets, _ []byte, batchSize uint32) { change(offsets, 8, 3*batchSize) },
+		"inside batches":  func(offsets, _ []byte, _ uint32) { change(offsets, 8, 7) },
+		"beyond the end":  func(offsets, _ []byte, _ uint32) { change(offsets, 8, 1<<20) },
+		"later timestamp": func(_, times []byte, _ uint32) { change(times, 12, 4) },
+	} {
+		bubble(t, name, func(t *testing.T) {
+			f := newFixture(t)
+			f.fill(1, 30, 100)
+			l := f.upload(object.Options{ChunkSize: 1000})
+			f.dropChecksums(0)
+			sealed := must(f.log.LendSegment(0))
+			defer sealed.Release()
+			f.edit(0, object.IndexesObject, func(data []byte) []byte {
+				damage(data[:len(sealed.OffsetIndex)], data[len(sealed.OffsetIndex):][:len(sealed.TimeIndex)], uint32(sealed.Size/30))
+				return data
+			})
+			r, stop := f.start(Config{CacheBytes: 1 << 20})
+			defer stop()
+			for offset := kafka.Offset(29); offset >= 0; offset-- {
+				if !bytes.Equal(must(consume(r, l, offset, offset+1, 1)), f.local(offset, offset+1)) {
+					t.Errorf("offset %d differs", offset)
+				}
+				if got, _, err := r.OffsetForTimestamp(t.Context(), testPartition, l, testNow+int64(offset)); got.Offset != offset {
+					t.Errorf("got %v, %v for the timestamp of offset %d", got, err, offset)
+				}
+			}
+		})
+	}
+}
+
+func TestHangingBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(1, 5, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		var healthy atomic.Bool
+		f.beforeGet = func(ctx context.Context, _ string) error {
+			if !healthy.Load() {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+		r, stop := f.start(Config{CacheBytes: 1 << 20})
+		defer stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _, err := r.OffsetForTimestamp(ctx, testPartition, l, 0)
+		wantRetriable(t, err)
+		_, err = consume(r, l, 0, 5, 500)
+		if wantRetriable(t, err); f.requests.Load() != 1 {
+			t.Errorf("got %d requests, want one shared download", f.requests.Load())
+		}
+		healthy.Store(true)
+		time.Sleep(maxBackoff)
+		must(consume(r, l, 0, 5, 500))
+	})
+}
+
+func TestHoleInTheCatalog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(3, 5, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		f.setState(f.segments[1], core.DeleteStarted)
+		r, stop := f.start(Config{CacheBytes: 1 << 20})
+		defer stop()
+		if !must(r.Read(testPartition, l, Request{Offset: 7, MaxBytes: 500})).Pending {
+			t.Error("the first read is not pending")
+		}
+		_, err := consume(r, l, 7, 15, 500)
+		wantRetriable(t, err)
+		_, _, err = r.OffsetForTimestamp(t.Context(), testPartition, l, testNow+7)
+		wantRetriable(t, err)
+	})
+}
