@@ -45,7 +45,7 @@ var confined = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"metadatalog", "internal/vfs", "integration/sim"}, // The simulator uses its file systems.
 	"github.com/segmentio/kafka-go":     {"admin"},
 	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit"},
-	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage},
+	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit"},
 	"github.com/minio/minio-go/v7":      {"broker/remote/bucket"},
 	"github.com/spf13/cobra":            {"cmd"},
 	"github.com/go-zookeeper/zk":        {"migration/zk"},

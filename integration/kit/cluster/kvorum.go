@@ -229,6 +229,21 @@ func (n *Node) Format(ctx context.Context, t testing.TB, clusterID string, optio
 	}
 }
 
+// AddProperties appends configs to the server.properties of a formatted node. They override earlier values, and take effect at the next start.
+func (n *Node) AddProperties(t testing.TB, properties map[string]string) {
+	t.Helper()
+	text, err := os.ReadFile(n.PropertiesFile())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		text = fmt.Appendf(text, "%s=%s\n", key, properties[key])
+	}
+	if err := os.WriteFile(n.PropertiesFile(), text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Start starts `kvorum server`. Use WaitReady to wait until it serves requests.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()

@@ -47,7 +47,7 @@ type Kit struct {
 	small     []string // smallJVM plus the class archive options
 }
 
-//go:embed pom.xml streams.xml clustertests.xml java/*.java
+//go:embed pom.xml streams.xml tiered.xml clustertests.xml java/*.java
 var sources embed.FS
 
 // Require returns the kit for a release. The test is skipped if peers are not enabled, if Java is missing, or if the jars cannot be downloaded with
