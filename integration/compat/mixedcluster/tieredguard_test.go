@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/problem"
 )
 
-// TestTieredTopicIsNotOpened assigns a tiered topic of an Apache Kafka controller to a kvorum broker. A replica that led
+// TestTieredTopicIsNotOpened assigns a tiered topic to a kvorum broker on which tiered storage is disabled. A replica that led
 // it would report its local start offset as the log start offset, and Apache Kafka would delete the remote segments.
 func TestTieredTopicIsNotOpened(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
