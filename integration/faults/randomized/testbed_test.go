@@ -64,7 +64,8 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 	if m.reference {
 		hosts, start = numBrokers, (*testbed).startReference
 	}
-	s := &testbed{t: t, ctx: t.Context(), network: network.New(t, hosts), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
+	s := newTestbed(t)
+	s.network = network.New(t, hosts)
 	var places []cluster.Place
 	for host := range hosts {
 		prefix := s.network.Wrap(host)
@@ -77,10 +78,20 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 		m.binary = cluster.Binary(t)
 	}
 	start(s, m, places)
-	s.load = startNodeLoad(s.ctx, t, s.addresses[s.firstBroker():]...)
-	s.load.awaitAcksAfter(t, time.Now())
-	s.began = time.Now()
+	s.startLoad()
 	return s
+}
+
+func newTestbed(t *testing.T) *testbed {
+	return &testbed{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
+}
+
+// startLoad starts the clients and waits until they are served.
+func (s *testbed) startLoad() {
+	s.t.Helper()
+	s.load = startNodeLoad(s.ctx, s.t, s.addresses[s.firstBroker():]...)
+	s.load.awaitAcksAfter(s.t, time.Now())
+	s.began = time.Now()
 }
 
 // firstBroker returns the index of the first broker in nodes. The brokers are the last nodes.
@@ -88,7 +99,11 @@ func (s *testbed) firstBroker() int { return len(s.nodes) - numBrokers }
 
 func (s *testbed) startReference(m testbedOptions, places []cluster.Place) {
 	s.t.Helper()
-	d := cluster.FormatReference(s.ctx, s.t, m.binary, places)
+	s.startDeployment(cluster.FormatReference(s.ctx, s.t, m.binary, places))
+}
+
+func (s *testbed) startDeployment(d *cluster.Deployment) {
+	s.t.Helper()
 	d.Start(s.ctx)
 	s.ctx, s.addresses = d.Context(s.ctx), d.Bootstrap()
 	for _, n := range d.Nodes {
