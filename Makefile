@@ -1,7 +1,7 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
 .PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
-.PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
+.PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
@@ -23,7 +23,7 @@ lint:
 
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
-bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
+bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 
 BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
 
@@ -64,6 +64,10 @@ bench-groups:
 # CPU time per small request, with 32 busy connections and with 1,000 connections.
 bench-requests:
 	$(BENCH) -run '^TestNodeRequests$$'
+
+# Uploads, cold reads and new replicas with tiered storage. Needs 30 GB of disk space; KVORUM_BENCH_TIERED_MIB (default 2048) scales the data.
+bench-tiered:
+	$(BENCH) -run '^TestTieredStorage(OnMinIO)?$$'
 
 # Topic creation and failover on a controller quorum.
 bench-controllers:

@@ -208,6 +208,12 @@ func consumeBytes(t *testing.T, bootstrap, topic string, records int, more ...kg
 // steady produces 1 KiB records at a fixed rate and returns the latency of each acknowledgement.
 func steady(t *testing.T, bootstrap, topic string, rate int, length time.Duration) []time.Duration {
 	t.Helper()
+	return steadyWhile(t, bootstrap, topic, rate, func(elapsed time.Duration) bool { return elapsed < length })
+}
+
+// steadyWhile is like steady, but continues as long as more returns true.
+func steadyWhile(t *testing.T, bootstrap, topic string, rate int, more func(elapsed time.Duration) bool) []time.Duration {
+	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
@@ -218,7 +224,7 @@ func steady(t *testing.T, bootstrap, topic string, rate int, length time.Duratio
 	var mu sync.Mutex
 	var took []time.Duration
 	started, sent := time.Now(), 0
-	for elapsed := time.Duration(0); elapsed < length; elapsed = time.Since(started) {
+	for elapsed := time.Duration(0); more(elapsed); elapsed = time.Since(started) {
 		for due := int(elapsed.Seconds() * float64(rate)); sent < due; sent++ {
 			at := time.Now()
 			client.Produce(t.Context(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {

@@ -33,6 +33,7 @@ var tables = []table{
 	{"memory", "bench-memory", []string{"TestNodeMemory"}},
 	{"groups", "bench-groups", []string{"TestNodeGroups", "TestNodeShares"}},
 	{"requests", "bench-requests", []string{"TestNodeRequests"}},
+	{"tiered", "bench-tiered", []string{"TestTieredStorage", "TestTieredStorageOnMinIO"}},
 	{"controllers", "bench-controllers", []string{"TestControllers", "TestOneController"}},
 	{"scale", "bench-scale",
 		[]string{"TestReplicationPartitions", "TestNodeManyTopics", "TestImage", "TestFailoverWithLongestLogTail", "TestAddController"}},
@@ -96,7 +97,7 @@ func (of table) describeRun(started time.Time, commit string) string {
 	if !full {
 		command = "go test ./integration/bench"
 	}
-	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD"} {
+	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD", historyVariable} {
 		if value := os.Getenv(variable); value != "" {
 			command = variable + "=" + value + " " + command
 		}
