@@ -21,11 +21,11 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 	if !wanted {
 		return
 	}
-	if layers.Static["remote.log.storage.system.enable"] != "true" {
+	if !layers.RemoteStorageEnabled() {
 		c.TieringUnavailable = true
 		return
 	}
-	c.Tiered = !c.Compact
+	c.Tiered, c.MaxUncopiedMs = !c.Compact, layers.Number("kvorum.remote.copy.max.age.ms")
 	resolve := func(name string, reference, referred int64) int64 {
 		if n := value(name).Int; n != reference {
 			return n
