@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvorum/broker/remote/bucket"
+	"kvorum/config"
 	"kvorum/internal/testminio"
 )
 
@@ -44,10 +45,10 @@ func NewDirectory(t testing.TB) *Store {
 func StartMinIO(t testing.TB) *Store {
 	t.Helper()
 	url := testminio.Start(t)
-	store, err := bucket.OpenS3(bucket.S3Config{
+	store, err := bucket.OpenS3(bucket.S3Config{S3Store: config.S3Store{
 		Bucket: testminio.Bucket, Region: testminio.Region, Endpoint: url, PathStyle: true,
 		AccessKeyID: testminio.AccessKeyID, SecretAccessKey: testminio.SecretAccessKey,
-	})
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
