@@ -89,6 +89,7 @@ type FeatureProbe interface {
 
 // Replicas provides access to this broker's partitions. It is implemented by replica.Partitions.
 type Replicas interface {
+	ListRemoteOffsets(ctx context.Context, timeout time.Duration, lookups []replica.OffsetLookup)
 	Lookup(kafka.TopicPartition) (*replica.Partition, error)
 	Produce(context.Context, replica.ProduceOptions, []replica.ProducePartition, []replica.ProduceResult) []replica.ProduceResult
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult

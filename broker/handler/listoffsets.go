@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,24 +11,21 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// earliestPending requests the first offset that has not been uploaded to remote storage (KIP-1023). kvorum has no remote storage, so no such offset
-// exists.
-const earliestPending int64 = -6
-
 // debuggingReplica is the replica ID used by tools that compare replicas.
 const debuggingReplica int32 = -2
 
 // listOffsets handles ListOffsets (key 2, versions 1 to 11; KafkaApis.handleListOffsetRequest).
 //
 // v2 adds the isolation level, v4 leader epochs, v7 the max timestamp query, and v8 the earliest local offset. v9 and v11 add queries for remote
-// storage, which kvorum does not have. An offset that is uncertain after a leader election gets OFFSET_NOT_AVAILABLE from v5, and
+// storage, and v10 a timeout for it. An offset that is uncertain after a leader election gets OFFSET_NOT_AVAILABLE from v5, and
 // LEADER_NOT_AVAILABLE in earlier versions. A partition that is listed more than once gets a single INVALID_REQUEST.
 //
 // A follower also sends this request, to find the leader's log start offset when its own log ends before it. Apache Kafka requires DESCRIBE on the
 // topic for that, but kvorum also accepts the permission to replicate.
-func (h *Handlers) listOffsets(_ context.Context, c *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
+func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
+	var remote []replica.OffsetLookup
 	duplicate, reported := duplicatePartitions(req), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		requested := &req.Topics[i]
@@ -49,11 +47,32 @@ func (h *Handlers) listOffsets(_ context.Context, c *call, req *kmsg.ListOffsets
 			case !timestampServed(req.Version, p.Timestamp):
 				err = errcode.UnsupportedVersion.Err()
 			default:
-				result, err = h.offsetOf(req, tp, p)
+				var local *replica.Partition
+				if local, err = h.cfg.Replicas.Lookup(tp); err != nil {
+					break
+				}
+				q := offsetQuery(req, p)
+				if !local.NeedsRemote(q) {
+					result, err = local.ListOffset(ctx, q)
+					break
+				}
+				topic, at, id := i, len(out.Partitions), p.Partition
+				remote = append(remote, replica.OffsetLookup{Partition: local, Query: q, Done: func(r replica.OffsetResult, err error) {
+					res.Topics[topic].Partitions[at] = listedOffset(req.Version, id, r, err)
+				}})
 			}
 			out.Partitions = append(out.Partitions, listedOffset(req.Version, p.Partition, result, err))
 		}
 		res.Topics = append(res.Topics, out)
+	}
+	if len(remote) > 0 {
+		var timeout time.Duration
+		if req.Version >= 10 {
+			timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
+		}
+		start := h.cfg.Clock.Now()
+		h.cfg.Replicas.ListRemoteOffsets(ctx, timeout, remote)
+		c.Waited(h.cfg.Clock.Now().Sub(start))
 	}
 	return res
 }
@@ -87,20 +106,14 @@ func timestampServed(version int16, timestamp int64) bool {
 		return version >= 8
 	case replica.LatestTiered:
 		return version >= 9
-	case earliestPending:
+	case replica.EarliestPendingUpload:
 		return version >= 11
 	default:
 		return timestamp >= replica.Earliest
 	}
 }
 
-func (h *Handlers) offsetOf(
-	req *kmsg.ListOffsetsRequest, tp kafka.TopicPartition, p kmsg.ListOffsetsRequestTopicPartition,
-) (replica.OffsetResult, error) {
-	local, err := h.cfg.Replicas.Lookup(tp)
-	if err != nil {
-		return replica.OffsetResult{}, err
-	}
+func offsetQuery(req *kmsg.ListOffsetsRequest, p kmsg.ListOffsetsRequestTopicPartition) replica.OffsetQuery {
 	q := replica.OffsetQuery{
 		TimestampMs: p.Timestamp, Consumer: req.ReplicaID == int32(replica.Consumer),
 		Isolation: replica.Isolation(req.IsolationLevel), LeaderEpoch: kafka.NoEpoch, AllowFollower: req.ReplicaID == debuggingReplica,
@@ -108,10 +121,7 @@ func (h *Handlers) offsetOf(
 	if req.Version >= 4 {
 		q.LeaderEpoch = kafka.LeaderEpoch(p.CurrentLeaderEpoch)
 	}
-	if q.TimestampMs == earliestPending {
-		q.TimestampMs = replica.LatestTiered
-	}
-	return local.ListOffset(q)
+	return q
 }
 
 func listedOffset(version int16, partition int32, a replica.OffsetResult, err error) kmsg.ListOffsetsResponseTopicPartition {

@@ -38,6 +38,8 @@ type FetchOptions struct {
 	MinBytes, MaxBytes int
 	HardMaxBytes       bool
 	MaxWait            time.Duration
+	// AwaitRemote extends MaxWait to remote.fetch.max.wait.ms if the response would be empty because of a remote read.
+	AwaitRemote bool
 	// Waited, if not nil, is called with the duration of each wait.
 	Waited func(time.Duration)
 	// AllowFollower is true if the consumer may fetch from a follower and may be redirected to one (Fetch v11, KIP-392). Rack is the consumer's rack, or
@@ -82,6 +84,8 @@ type FetchResult struct {
 	Preferred kafka.BrokerID
 	// Leader is the current leader. It is set if Err indicates that this broker is not the leader.
 	Leader CurrentLeader
+	// Remote is true if the offset is only in remote storage. Records is empty while the download is in progress.
+	Remote bool
 
 	partition *Partition
 	changes   uint64
@@ -113,6 +117,9 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 	}
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
+	if pass.remote && pass.bytes == 0 && o.AwaitRemote {
+		o.MinBytes, o.MaxWait = max(o.MinBytes, 1), max(o.MaxWait, ps.remoteTuning.Load().FetchMaxWait)
+	}
 	mayWait := o.MaxWait > 0 && (len(in) > 0 || o.Idle != nil) && ctx.Err() == nil
 	if mayWait && pass.bytes < o.MinBytes && !pass.urgent && !behind(out[first:], pass.bytes) {
 		ps.awaitBytes(ctx, &o, in, out[first:], pass.bytes)
@@ -145,6 +152,7 @@ type readPass struct {
 	remaining int  // bytes of records that still fit in the response
 	minOne    bool // return the first batch regardless of its size
 	bytes     int
+	remote    bool // a partition is read from remote storage
 	urgent    bool // the response must be sent immediately
 }
 
@@ -191,7 +199,9 @@ func (pass *readPass) found(r *FetchResult) {
 		pass.remaining = max(0, pass.remaining-n)
 		pass.bytes += n
 	}
-	pass.urgent = pass.urgent || r.Err != nil || r.Diverging.Epoch != kafka.NoEpoch || r.Preferred != kafka.NoLeader
+	// The error of a remote read waits like an empty result, because clients retry it without a pause (KAFKA-19599).
+	pass.remote = pass.remote || r.Remote
+	pass.urgent = pass.urgent || r.Err != nil && !r.Remote || r.Diverging.Epoch != kafka.NoEpoch || r.Preferred != kafka.NoLeader
 }
 
 func (ps *Partitions) readOne(o *FetchOptions, in *FetchPartition, pass *readPass) FetchResult {
@@ -211,7 +221,11 @@ func (ps *Partitions) readPartition(o *FetchOptions, in *FetchPartition, maxByte
 	r, err := p.read(o, in, maxBytes, minOne)
 	if err != nil {
 		r.Records.Release()
-		return failedFetch(ps.failed(p, err))
+		failed := failedFetch(ps.failed(p, err))
+		if r.Remote && !o.isFollower() {
+			failed.Remote, failed.partition, failed.changes = true, p, r.changes
+		}
+		return failed
 	}
 	return r
 }
@@ -248,12 +262,7 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 	}
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
-		if o.readLimit() == toLastStable {
-			r.Records, r.Aborted, err = p.Log().ReadCommitted(in.Offset, maxBytes, upTo, minOne)
-		} else {
-			r.Records, err = p.Log().Read(in.Offset, maxBytes, upTo, minOne)
-		}
-		if err != nil {
+		if err := p.readRecords(o, &r, maxBytes, minOne); err != nil {
 			return r, err
 		}
 	}

@@ -38,6 +38,7 @@ type fetcher struct {
 
 	// The loop owns the remaining fields.
 	link          Link
+	bootstraps    sync.WaitGroup
 	session       session
 	states        map[partitionKey]*fetchState
 	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
@@ -56,6 +57,9 @@ type fetchState struct {
 	changed      bool
 	delayedUntil time.Time // zero unless the partition is delayed
 	failures     int       // consecutive failures
+	// bootstrap is nil unless the partition waits for remote storage. copiesAll is true if an optional bootstrap has failed or found nothing to skip.
+	bootstrap *bootstrap
+	copiesAll bool
 }
 
 func (l *fetchState) key() partitionKey {
@@ -103,6 +107,7 @@ func (f *fetcher) interrupt() {
 
 // run fetches until ctx is done.
 func (f *fetcher) run(ctx context.Context) {
+	defer f.bootstraps.Wait()
 	for ctx.Err() == nil {
 		attempt, abort := context.WithCancel(ctx)
 		f.mu.Lock()
@@ -176,6 +181,7 @@ func (f *fetcher) receive() {
 			f.session.touch(f.states[key])
 		case fetch:
 			l.partition = p
+			l.cancelBootstrap()
 			f.resume(l)
 			l.failures = 0
 		case l != nil && l.partition == p:
@@ -186,6 +192,7 @@ func (f *fetcher) receive() {
 
 // drop stops fetching a partition.
 func (f *fetcher) drop(key partitionKey, l *fetchState) {
+	l.cancelBootstrap()
 	delete(f.states, key)
 	delete(f.delayed, l)
 	f.session.forget(key, l)
@@ -227,7 +234,11 @@ func (f *fetcher) throttleDelay(l *fetchState) time.Duration {
 func (f *fetcher) resumeDue() {
 	now := f.ps.clock.Now()
 	for l := range f.delayed {
-		if !now.Before(l.delayedUntil) {
+		switch {
+		case now.Before(l.delayedUntil):
+		case l.bootstrap != nil:
+			f.checkBootstrap(l)
+		default:
 			f.resume(l)
 		}
 	}

@@ -32,7 +32,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				outside = append(outside, l)
 			default:
-				f.processPartition(l, p)
+				f.processPartition(ctx, l, p)
 			}
 		}
 	}
@@ -46,9 +46,14 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 
 // processPartition passes one partition's response to its replica (AbstractFetcherThread.processFetchRequest in Apache Kafka). An error delays only
 // that partition.
-func (f *fetcher) processPartition(l *fetchState, p *kmsg.FetchResponseTopicPartition) {
+func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.FetchResponseTopicPartition) {
 	a := toCoreResponse(p)
-	switch code := errcode.Code(p.ErrorCode); code {
+	code := errcode.Code(p.ErrorCode)
+	if reason := f.bootstrapReason(l, a, code == errcode.OffsetMovedToTieredStorage); reason != core.NoBootstrap {
+		f.startBootstrap(ctx, l, reason)
+		return
+	}
+	switch code {
 	case errcode.None:
 	case errcode.FencedLeaderEpoch:
 		a.Fenced = true
@@ -129,7 +134,7 @@ func (ps *Partitions) leaderOffsets(tp kafka.TopicPartition, epoch kafka.LeaderE
 	if err != nil || !ok {
 		return a, err
 	}
-	a.OutOfRange, a.LogStart, a.LogEnd = true, start, end
+	a.OutOfRange, a.LogStart, a.LogEnd = true, start.Offset, end.Offset
 	return a, nil
 }
 
@@ -138,7 +143,7 @@ type sendFunc func(kmsg.Request) (kmsg.Response, error)
 
 func (ps *Partitions) listOffset(
 	tp kafka.TopicPartition, epoch kafka.LeaderEpoch, timestamp int64, send sendFunc,
-) (kafka.Offset, bool, error) {
+) (kafka.EpochOffset, bool, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = int32(ps.self)
 	t := kmsg.NewListOffsetsRequestTopic()
@@ -149,12 +154,15 @@ func (ps *Partitions) listOffset(
 	req.Topics = append(req.Topics, t)
 	resp, err := send(req)
 	if err != nil {
-		return 0, false, err
+		return noDivergence, false, err
 	}
 	response, ok := resp.(*kmsg.ListOffsetsResponse)
 	if !ok || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return 0, false, fmt.Errorf("the ListOffsets response does not contain exactly one partition")
+		return noDivergence, false, fmt.Errorf("the ListOffsets response does not contain exactly one partition")
 	}
 	found := &response.Topics[0].Partitions[0]
-	return kafka.Offset(found.Offset), found.ErrorCode == 0 && found.Offset >= 0, nil
+	if found.ErrorCode != 0 || found.Offset < 0 {
+		return noDivergence, false, nil
+	}
+	return kafka.EpochOffset{Epoch: kafka.LeaderEpoch(found.LeaderEpoch), Offset: kafka.Offset(found.Offset)}, true, nil
 }

@@ -39,11 +39,11 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 
 // behind reports whether a response of the given size omits records that already exist. A read stops at the end of its segment and at the last
 // complete batch that fits, and waiting would not add the omitted records. It returns false for an empty response, which would otherwise cause a busy
-// loop of fetches.
+// loop of fetches. More records always follow a remote offset, so local records never wait for a remote read.
 func behind(out []FetchResult, bytes int) bool {
 	for i := 0; i < len(out) && bytes > 0; i++ {
 		r := &out[i]
-		if r.from < r.upTo && r.omitsLastBatch() {
+		if r.Remote || r.from < r.upTo && r.omitsLastBatch() {
 			return true
 		}
 		r.from = r.upTo // check only once per read
@@ -68,7 +68,7 @@ func (w *wait) watchFetch(r *FetchResult, readLimit visibility) {
 		return
 	}
 	entry := w.add(r.partition)
-	entry.readLimit = readLimit
+	entry.readLimit, entry.remote = readLimit, r.Remote
 	r.partition.mu.Lock()
 	defer r.partition.mu.Unlock()
 	if r.partition.changes != r.changes {

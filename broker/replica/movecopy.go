@@ -38,8 +38,8 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 		return 0, err
 	}
 	start := l.LogStart()
-	if future.LogEnd() < start { // retention has overtaken the copy
-		if err := future.TruncateFullyAndStartAt(start); err != nil {
+	if future.LogEnd() < l.LocalStart() { // retention has overtaken the copy
+		if err := future.RestartAtStartOf(l); err != nil {
 			return 0, err
 		}
 	}
@@ -106,13 +106,13 @@ func (g *TruncationGuard) truncateFutureLog(l, future *storage.Log) error {
 		if err := g.preserve(future, l.LogStart(), core.PossiblyCommitted); err != nil {
 			return err
 		}
-		return future.TruncateFullyAndStartAt(l.LogStart())
+		return future.RestartAtStartOf(l)
 	}
 	for {
 		latest := future.LatestEpoch()
 		known := min(latest, l.LatestEpoch()) // the current log may have lost more in a crash
 		if known == kafka.NoEpoch {
-			if future.LogEnd() == future.LogStart() && future.LogEnd() <= l.LogEnd() {
+			if future.LogEnd() == future.LocalStart() && future.LogEnd() <= l.LogEnd() {
 				return nil // the future log is empty
 			}
 			return restart()

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"context"
+
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -9,11 +11,12 @@ import (
 
 // Special timestamps in a ListOffsets request (ListOffsetsRequest in Apache Kafka).
 const (
-	Latest        int64 = -1
-	Earliest      int64 = -2
-	MaxTimestamp  int64 = -3
-	EarliestLocal int64 = -4
-	LatestTiered  int64 = -5
+	Latest                int64 = -1
+	Earliest              int64 = -2
+	MaxTimestamp          int64 = -3
+	EarliestLocal         int64 = -4
+	LatestTiered          int64 = -5
+	EarliestPendingUpload int64 = -6
 )
 
 // noTimestamp is the timestamp of a result that has none.
@@ -44,7 +47,7 @@ var noOffsetResult = OffsetResult{Offset: kafka.NoOffset, TimestampMs: noTimesta
 // ListOffset looks up an offset by timestamp (Partition.fetchOffsetForTimestamp in Apache Kafka). After an election, the previous leader may have
 // returned offsets above the new leader's high watermark, until that reaches the start of the new epoch. During that time ListOffset returns
 // OFFSET_NOT_AVAILABLE rather than an offset that moves backward (KIP-207).
-func (p *Partition) ListOffset(q OffsetQuery) (OffsetResult, error) {
+func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult, error) {
 	epoch, epochStart, err := p.listOffsetEpoch(q)
 	if err != nil {
 		return noOffsetResult, err
@@ -66,13 +69,14 @@ func (p *Partition) ListOffset(q OffsetQuery) (OffsetResult, error) {
 			return noOffsetResult, unavailable()
 		}
 		return OffsetResult{Offset: end, TimestampMs: noTimestamp, Epoch: epoch}, nil
-	case Earliest, EarliestLocal:
-		start := p.Log().LogStart()
-		return OffsetResult{Offset: start, TimestampMs: noTimestamp, Epoch: p.Log().EpochAt(start)}, nil
-	case LatestTiered:
-		return noOffsetResult, nil // nothing is in remote storage
+	case Earliest:
+		return offsetIn(p.Log(), p.Log().LogStart()), nil
+	case EarliestLocal:
+		return offsetIn(p.Log(), p.Log().LocalStart()), nil
+	case LatestTiered, EarliestPendingUpload:
+		return p.tieredOffset(q.TimestampMs), nil
 	}
-	found, err := search(p.Log(), q.TimestampMs)
+	found, err := p.searchTiers(ctx, q.TimestampMs)
 	switch {
 	case err != nil:
 		return noOffsetResult, p.owner.failed(p, err)
@@ -83,6 +87,11 @@ func (p *Partition) ListOffset(q OffsetQuery) (OffsetResult, error) {
 	default:
 		return noOffsetResult, nil
 	}
+}
+
+// offsetIn returns an offset with its leader epoch.
+func offsetIn(l *storage.Log, offset kafka.Offset) OffsetResult {
+	return OffsetResult{Offset: offset, TimestampMs: noTimestamp, Epoch: l.EpochAt(offset)}
 }
 
 // listOffsetEpoch returns the leader epoch in which the partition serves q and, if this replica is the leader, the start offset of that epoch.

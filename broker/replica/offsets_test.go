@@ -38,7 +38,7 @@ func TestListOffset(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.query.LeaderEpoch = kafka.NoEpoch
-			got, err := p.ListOffset(c.query)
+			got, err := p.ListOffset(t.Context(), c.query)
 			if err != nil || got != c.want {
 				t.Fatalf("got %+v and %v, want %+v", got, err, c.want)
 			}
@@ -53,10 +53,10 @@ func TestLatestOffsetUnavailableAfterElection(t *testing.T) {
 	w.publish(elect("orders", 0, self))
 	p := w.partition("orders")
 	latest := OffsetQuery{TimestampMs: Latest, Consumer: true, LeaderEpoch: kafka.NoEpoch}
-	_, err := p.ListOffset(latest)
+	_, err := p.ListOffset(t.Context(), latest)
 	wantCode(t, err, errcode.OffsetNotAvailable)
 	w.follow(other, from("orders", 0, 3))
-	if got, err := p.ListOffset(latest); err != nil || got.Offset != 3 || got.Epoch != 1 {
+	if got, err := p.ListOffset(t.Context(), latest); err != nil || got.Offset != 3 || got.Epoch != 1 {
 		t.Fatalf("got %+v and %v", got, err)
 	}
 }
@@ -70,11 +70,11 @@ func TestLastStableOffsetAvailableWithOlderOpenTransaction(t *testing.T) {
 	w.publish(elect("orders", 0, self))
 	for isolation, want := range map[Isolation]kafka.Offset{ReadCommitted: 1, ReadUncommitted: 2} {
 		q := OffsetQuery{TimestampMs: Latest, Consumer: true, Isolation: isolation, LeaderEpoch: kafka.NoEpoch}
-		if got, err := w.partition("orders").ListOffset(q); err != nil || got.Offset != want {
+		if got, err := w.partition("orders").ListOffset(t.Context(), q); err != nil || got.Offset != want {
 			t.Errorf("isolation %d: %+v, %v; want %d", isolation, got, err, want)
 		}
 		q.TimestampMs = 2000
-		if got, err := w.partition("orders").ListOffset(q); err != nil || got != noOffsetResult {
+		if got, err := w.partition("orders").ListOffset(t.Context(), q); err != nil || got != noOffsetResult {
 			t.Errorf("isolation %d, future timestamp: %+v, %v", isolation, got, err)
 		}
 	}

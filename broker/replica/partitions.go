@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/remote/reader"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -54,6 +55,8 @@ type Config struct {
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
 	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
+	// Remote reads from remote storage. It is nil if tiered storage is disabled.
+	Remote *reader.Reader
 }
 
 // FaultMonitor is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
@@ -80,6 +83,10 @@ type Partitions struct {
 	faults         FaultMonitor
 	slowFollowerMs int64
 	sampled        sampledPartitions
+
+	remote         *reader.Reader
+	remoteTuning   atomic.Pointer[config.RemoteTuning]
+	bootstrapSlots chan struct{} // holds one element for each running bootstrap
 
 	incarnations Incarnations
 	losses       losses
@@ -130,6 +137,8 @@ func New(c Config) *Partitions {
 	ps.leaderThrottle = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.lease.update(func() { ps.lease.core.DurationMs = c.Lease.Milliseconds() })
+	ps.remote, ps.bootstrapSlots = c.Remote, make(chan struct{}, maxBootstraps)
+	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)

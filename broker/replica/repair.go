@@ -148,6 +148,9 @@ func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Repa
 		return err
 	}
 	defer c.link.Close()
+	if err := c.skipRemote(ctx); err != nil {
+		return err
+	}
 	for attempts := 0; attempts < maxSwapAttempts; {
 		ps.paceMoves(ctx, 0, nil) // a rate of 0 also stops repairs
 		if err := c.wait(ctx); err != nil {

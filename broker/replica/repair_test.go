@@ -73,7 +73,7 @@ func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsR
 	p, err := r.leader.ps.Lookup(tp(req.Topics[0].Topic, int(requested.Partition)))
 	found := noOffsetResult
 	if err == nil {
-		found, err = p.ListOffset(OffsetQuery{TimestampMs: requested.Timestamp, LeaderEpoch: kafka.LeaderEpoch(requested.CurrentLeaderEpoch)})
+		found, err = p.ListOffset(context.Background(), OffsetQuery{TimestampMs: requested.Timestamp, LeaderEpoch: kafka.LeaderEpoch(requested.CurrentLeaderEpoch)})
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{

@@ -78,6 +78,25 @@ func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	return c.link.Do(ctx, req)
 }
 
+// skipRemote restarts the copy of a tiered log after a remote segment, so that the copy does not download the records that are only remote.
+func (c *repairCopy) skipRemote(ctx context.Context) error {
+	requested, ok := c.follower.NextFetch(positionOf(c.log))
+	if !ok || !c.ps.tiered(c.log) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.ps.rules.Timeout)
+	defer cancel()
+	start, required, err := remoteStartQuery{c.p, requested, func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) }}.find(ctx)
+	switch {
+	case start != nil:
+		return c.log.RestartFromRemote(*start)
+	case required:
+		return err
+	default:
+		return nil // The leader's disk has the next records. If the connection has failed, the next fetch reports that.
+	}
+}
+
 // fetch sends one fetch, applies the response, and returns the number of record bytes received.
 func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	requested, ok := c.follower.NextFetch(positionOf(c.log))
@@ -195,7 +214,7 @@ func (c *repairCopy) updateTarget(ctx context.Context) error {
 	end, ok, err := c.ps.listOffset(c.p.name, c.follower.Epoch(), Latest,
 		func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
 	if err == nil && ok {
-		c.progress.LeaderEnd(end)
+		c.progress.LeaderEnd(end.Offset)
 	}
 	return err
 }

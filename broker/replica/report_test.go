@@ -175,13 +175,13 @@ func TestRestartedLeaderWithholdsLatestOffset(t *testing.T) {
 		t.Fatal(err)
 	}
 	latest := OffsetQuery{TimestampMs: Latest, Consumer: true, LeaderEpoch: kafka.NoEpoch}
-	_, err = p.ListOffset(latest)
+	_, err = p.ListOffset(t.Context(), latest)
 	wantCode(t, err, errcode.OffsetNotAvailable)
 	if got := w.fetch(consume(0), from("orders", 0, 2))[0]; got.Err != nil || got.Records.Len() != 0 {
 		t.Fatalf("above the high watermark: %+v", got)
 	}
 	w.follow(other, from("orders", 0, 3))
-	if got, err := p.ListOffset(latest); err != nil || got.Offset != 3 {
+	if got, err := p.ListOffset(t.Context(), latest); err != nil || got.Offset != 3 {
 		t.Fatalf("got latest offset %d, %v; want 3", got.Offset, err)
 	}
 }

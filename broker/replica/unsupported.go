@@ -10,8 +10,8 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// errTiered is the response to every request for a replica of a tiered topic (config.TopicSupport).
-var errTiered = errcode.New(errcode.KafkaStorageError, "the topic has remote.storage.enable=true, and kvorum does not support tiered storage")
+// errTiered is the response to every request for a replica of a tiered topic while this broker has tiered storage disabled.
+var errTiered = errcode.New(errcode.KafkaStorageError, "the topic has remote.storage.enable=true, but tiered storage is disabled on this broker")
 
 // refuseTiered takes a replica of a tiered topic offline without changing its files. It assigns the replica to the lost directory, so that the
 // controllers remove it from the ISR and elect another leader immediately. The caller must hold openMu.
@@ -21,7 +21,7 @@ func (p *Partition) refuseTiered(a assignment, im *image.Image) {
 	}
 	p.stop(errTiered)
 	p.wasRefused = true
-	p.owner.logger.Error("replica is offline; reassign it to an Apache Kafka broker", "partition", p.name, "error", errTiered)
+	p.owner.logger.Error("replica is offline; set kvorum.remote.storage.url and restart the broker", "partition", p.name, "error", errTiered)
 	if a.state.Directory(p.owner.self) != kafka.DirectoryLost && !im.MetadataVersion().Before(image.MV37IV2) {
 		p.owner.dirAssignments.assign(p, kafka.DirectoryLost)
 	}
@@ -65,11 +65,10 @@ func (ps *Partitions) SupportProblems() []problem.Problem {
 			})
 		}
 		switch s := set.of(p.name.Topic).support; {
-		case s.Tiered:
-			report(false, "replicas of topics with remote.storage.enable=true are offline, because kvorum does not support tiered storage",
+		case set.of(p.name.Topic).log.TieringUnavailable:
+			report(false, "replicas of topics with remote.storage.enable=true are offline, because tiered storage is disabled on this broker",
 				"This broker neither leads nor follows these partitions. Their local and remote segments are unchanged.",
-				"Reassign the replicas to Apache Kafka brokers with `kvorum partitions move`. If this broker has the only replica, start "+
-					"Apache Kafka on its log directories, or disable tiered storage for the topic.")
+				"Set kvorum.remote.storage.url to the cluster's bucket and restart this broker, or reassign the replicas with `kvorum partitions move`.")
 		case len(s.InvalidCleanup) > 0:
 			report(true, fmt.Sprintf("kvorum cannot parse the value of the topic config %s", strings.Join(s.InvalidCleanup, ", ")),
 				"Retention and compaction are suspended on this broker, so these partitions continue to grow.",

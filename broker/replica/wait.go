@@ -38,6 +38,7 @@ type watch struct {
 	list       *watchList
 	prev, next *watch
 
+	remote    bool         // used in the fetches list; the fetch waits for a remote read
 	readLimit visibility   // used in the fetches list
 	offset    kafka.Offset // used in the commits list; the high watermark at which to wake
 }
@@ -72,6 +73,15 @@ func (w *watch) unlink() {
 func (l *watchList) moved(readLimit visibility, bytes int64) {
 	for w := l.head; w != nil; w = w.next {
 		if w.readLimit == readLimit && w.wait.got.Add(bytes) >= w.wait.min {
+			w.wait.fire()
+		}
+	}
+}
+
+// remoteProgressed wakes the watches that wait for a remote read.
+func (l *watchList) remoteProgressed() {
+	for w := l.head; w != nil; w = w.next {
+		if w.remote {
 			w.wait.fire()
 		}
 	}

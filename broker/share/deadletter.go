@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/batcher"
+	"kvorum/broker/replica"
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -79,7 +80,7 @@ const (
 // WriteDeadLetter implements DeadLetterWriter.
 func (d *DeadLetters) WriteDeadLetter(ctx context.Context, k Key, from kafka.TopicPartition, letter core.DeadLetter) {
 	for next := letter.First; next <= letter.Last; {
-		records, after := d.compose(k, from, letter, next)
+		records, after := d.compose(ctx, k, from, letter, next)
 		if err := d.deliver(ctx, k, from.Partition, records); ctx.Err() != nil {
 			return // the partition's next leader writes them
 		} else if err != nil {
@@ -206,12 +207,12 @@ var reasons = map[core.Cause]string{
 }
 
 // compose builds a batch of as many dead letters as fit, starting at offset next. It also returns the first offset that is not in the batch.
-func (d *DeadLetters) compose(k Key, from kafka.TopicPartition, letter core.DeadLetter, next kafka.Offset) ([]byte, kafka.Offset) {
+func (d *DeadLetters) compose(ctx context.Context, k Key, from kafka.TopicPartition, letter core.DeadLetter, next kafka.Offset) ([]byte, kafka.Offset) {
 	to := d.Target(k.Group)
 	_, maxBytes := d.Accepts(to.Topic)
 	copies := map[kafka.Offset]batch.Record{}
 	if to.CopyRecords {
-		letter.Last = d.copy(from, next, letter.Last, maxBytes, copies)
+		letter.Last = d.copy(ctx, from, next, letter.Last, maxBytes, copies)
 	}
 	return write(k.Group, from, letter, next, copies, maxBytes, d.Clock.Now().UnixMilli())
 }
@@ -249,14 +250,18 @@ func write(
 const (
 	// copyBytes is the number of log bytes read to build one batch of copies.
 	copyBytes = 1 << 20
+	// copyWait limits the wait for records in remote storage.
+	copyWait = 10 * time.Second
 	// copyInflated limits the decompressed size of a source batch. Records in a larger batch are not copied.
 	copyInflated = 32 << 20
 )
 
 // copy reads records starting at offset next and returns the last offset that it examined. As in Apache Kafka, a record that cannot be read is not
 // copied, and only the headers identify it.
-func (d *DeadLetters) copy(from kafka.TopicPartition, next, last kafka.Offset, maxBytes int, out map[kafka.Offset]batch.Record) kafka.Offset {
-	data, err := d.readLog(from, next)
+func (d *DeadLetters) copy(
+	ctx context.Context, from kafka.TopicPartition, next, last kafka.Offset, maxBytes int, out map[kafka.Offset]batch.Record,
+) kafka.Offset {
+	data, err := d.readLog(ctx, from, next)
 	if err != nil {
 		d.Logger.Warn("failed to read source records; writing dead letters without keys and values", "partition", from, "offset", next, "error", err)
 		return last
@@ -296,12 +301,20 @@ func extract(data []byte, next, last kafka.Offset, maxBytes int, out map[kafka.O
 	return min(last, looked)
 }
 
-func (d *DeadLetters) readLog(from kafka.TopicPartition, next kafka.Offset) ([]byte, error) {
+func (d *DeadLetters) readLog(ctx context.Context, from kafka.TopicPartition, next kafka.Offset) ([]byte, error) {
 	p, err := d.Replicas.Lookup(from)
 	if err != nil {
 		return nil, err
 	}
 	s, err := p.ReadLog(next, copyBytes)
+	if errcode.CodeOf(err) == errcode.OffsetOutOfRange { // The record may be in remote storage.
+		r := d.Replicas.Fetch(ctx,
+			replica.FetchOptions{Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, MinBytes: 1, MaxBytes: copyBytes, MaxWait: copyWait},
+			[]replica.FetchPartition{{
+				TopicPartition: from, Offset: next, LogStart: kafka.NoOffset, MaxBytes: copyBytes, LeaderEpoch: kafka.NoEpoch, LastEpoch: kafka.NoEpoch,
+			}}, nil)[0]
+		s, err = r.Records, r.Err
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -129,6 +129,9 @@ func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Resul
 			}
 			break // an unclean leader election truncated the log below the group's position
 		}
+		if read.Remote && read.Err != nil {
+			break // The member would retry an error without a pause, so it waits as it does for a download.
+		}
 		if read.Err != nil || read.Records.Len() == 0 {
 			return Result{Err: read.Err}
 		}

@@ -180,7 +180,7 @@ func (p *partition) initialOffset() (kafka.Offset, error) {
 }
 
 func (p *partition) offsetOf(timestampMs int64) (kafka.Offset, error) {
-	found, err := p.replica.ListOffset(replica.OffsetQuery{TimestampMs: timestampMs, Consumer: true, LeaderEpoch: p.epoch})
+	found, err := p.replica.ListOffset(p.ctx, replica.OffsetQuery{TimestampMs: timestampMs, Consumer: true, LeaderEpoch: p.epoch})
 	return found.Offset, err
 }
 

@@ -36,6 +36,8 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 // Position describes the end of a follower's log.
 type Position struct {
 	End, HighWatermark kafka.Offset
+	// LogStart is the log start offset, which may be in remote storage.
+	LogStart kafka.Offset
 	// LastEpoch is the epoch of the last record, or kafka.NoEpoch if the log is empty.
 	LastEpoch kafka.LeaderEpoch
 }

@@ -1,0 +1,138 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// remoteStartQuery finds the point in remote storage from which a log continues to follow the leader of one epoch.
+type remoteStartQuery struct {
+	p *Partition
+	// at is the fetch that the log would send next.
+	at   core.FetchRequest
+	send sendFunc
+}
+
+// find returns the state after a remote segment of the leader's history, or nil if the log should continue to fetch where it is. required is true if
+// the leader no longer has the next records on its disk.
+func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart, required bool, err error) {
+	logStart, err := q.offset(Earliest)
+	if err != nil {
+		return nil, false, err
+	}
+	local, err := q.offset(EarliestLocal)
+	if err != nil {
+		return nil, false, err
+	}
+	// KIP-1023 uses EarliestPendingUpload, which is the next offset. Apache Kafka 3.9 supports only LatestTiered, which also has the epoch that is needed.
+	last, _, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, LatestTiered, q.send)
+	if err != nil {
+		return nil, false, err
+	}
+	tiers := core.LeaderTiers{LogStart: logStart.Offset, LocalStart: local.Offset, LastTiered: last.Offset}
+	required = tiers.Required(q.at.Offset)
+	for _, offset := range tiers.Candidates(q.at.Offset, q.p.owner.remoteTuning.Load().FollowerFromLastTiered) {
+		record := last
+		if offset != last.Offset {
+			if record, err = q.recordBefore(local); err != nil {
+				return nil, required, err
+			}
+		}
+		if start, err = q.after(ctx, record); err == nil {
+			start.LogStart = logStart.Offset
+			break
+		}
+	}
+	return start, required, err
+}
+
+func (q remoteStartQuery) offset(which int64) (kafka.EpochOffset, error) {
+	found, ok, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, which, q.send)
+	if err == nil && !ok {
+		err = fmt.Errorf("the leader did not report the start offsets of %s", q.p.name)
+	}
+	return found, err
+}
+
+// recordBefore returns the offset and epoch of the leader's record before the given one.
+func (q remoteStartQuery) recordBefore(next kafka.EpochOffset) (kafka.EpochOffset, error) {
+	record := kafka.EpochOffset{Epoch: next.Epoch, Offset: next.Offset - 1}
+	if next.Epoch <= 0 {
+		return record, nil
+	}
+	previous, err := q.epochEnd(next.Epoch - 1)
+	if previous.Offset > record.Offset {
+		record.Epoch = previous.Epoch
+	}
+	return record, err
+}
+
+// after returns the state at the end of the remote segment that holds a record of the leader.
+func (q remoteStartQuery) after(ctx context.Context, record kafka.EpochOffset) (*storage.RemoteStart, error) {
+	segment, start, err := q.p.owner.remote.Bootstrap(ctx, q.p.remoteID(), record.Epoch, record.Offset)
+	if err != nil {
+		return nil, err
+	}
+	end := kafka.EpochOffset{Epoch: record.Epoch, Offset: start.End}
+	for _, e := range segment.Epochs {
+		if e.Start <= segment.Last {
+			end.Epoch = e.Epoch
+		}
+	}
+	leader, err := q.epochEnd(end.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	if !core.InHistory(end, leader) {
+		return nil, fmt.Errorf("remote segment %s of %s ends at offset %d in leader epoch %d, which is not in the leader's history",
+			segment.ID, q.p.name, end.Offset, end.Epoch)
+	}
+	return &start, nil
+}
+
+// epochEnd sends OffsetForLeaderEpoch to the leader.
+func (q remoteStartQuery) epochEnd(epoch kafka.LeaderEpoch) (kafka.EpochOffset, error) {
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.ReplicaID = int32(q.p.owner.self)
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: q.p.name.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
+		{Partition: int32(q.p.name.Partition), CurrentLeaderEpoch: int32(q.at.LeaderEpoch), LeaderEpoch: int32(epoch)},
+	}}}
+	resp, err := q.send(req)
+	if err != nil {
+		return noDivergence, err
+	}
+	response, ok := resp.(*kmsg.OffsetForLeaderEpochResponse)
+	if !ok || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return noDivergence, errors.New("the OffsetForLeaderEpoch response does not contain exactly one partition")
+	}
+	found := &response.Topics[0].Partitions[0]
+	return kafka.EpochOffset{Epoch: kafka.LeaderEpoch(found.LeaderEpoch), Offset: kafka.Offset(found.EndOffset)}, errcode.Code(found.ErrorCode).Err()
+}
+
+// restartFromRemote restarts a follower's log, unless the epoch or the log has changed since the fetch request. Nothing is set aside, because the
+// records that it removes from the disk are in remote storage.
+func (p *Partition) restartFromRemote(requested core.FetchRequest, start storage.RemoteStart) error {
+	p.role.Lock()
+	defer p.role.Unlock()
+	p.mu.Lock()
+	ok := p.follower != nil && p.gone == nil && p.follower.MayRestartAt(requested, p.position(), start.End)
+	p.mu.Unlock()
+	if !ok {
+		return nil
+	}
+	if err := p.Log().RestartFromRemote(start); err != nil {
+		return err
+	}
+	p.owner.moves.markTruncated(p)
+	p.followerLogChanged(0, start.End, true)
+	p.owner.logger.Info("follower restarted its log after a remote segment", "partition", p.name, "log_start", start.LogStart, "local_start", start.End)
+	return nil
+}
