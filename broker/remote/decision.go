@@ -1,0 +1,127 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// catalogTimeout limits each wait for __remote_log_metadata, so that a task whose metadata partition is offline frees its slot.
+const catalogTimeout = 30 * time.Second
+
+// errNoWork is the result of a task whose work disappeared while it waited.
+var errNoWork = errors.New("nothing to do")
+
+// inFlight holds the ID of the segment that is being uploaded.
+type inFlight struct {
+	id atomic.Pointer[core.SegmentID]
+}
+
+func (f *inFlight) load() core.SegmentID {
+	if id := f.id.Load(); id != nil {
+		return *id
+	}
+	return core.SegmentID{}
+}
+
+// decision applies the core's rules to one state of a replica and its catalog. It is valid only within Catalogs.View.
+type decision struct {
+	service *Service
+	name    core.Partition
+	leader  core.Leader
+	leads   bool
+	nowMs   int64
+}
+
+// decide treats the catalog as current. A caller that acts on the result must have synchronized it.
+func (s *Service) decide(t *tracked, c *core.Catalog, r replicaState) decision {
+	return decision{service: s, name: t.name, leads: r.leads, nowMs: time.Now().UnixMilli(), leader: core.Leader{
+		Log: r.layout, Epoch: r.epoch, Catalog: c, Policy: r.config.RemotePolicy(), Mode: modeOf(r.config), CatalogCurrent: r.leads,
+		Confirmed: r.confirmed, Copying: t.copying.load(),
+	}}
+}
+
+func (d decision) nextCopy() (core.Segment, bool) { return d.leader.NextCopy(d.nowMs) }
+
+func (d decision) nextStart() kafka.Offset { return d.leader.NextStart(d.nowMs) }
+
+// deletable returns the segments that the leader deletes, or else the copies that this broker has abandoned.
+func (d decision) deletable() []core.Segment {
+	l := d.leader
+	if all := d.service.withoutInherited(d.name, l.Deletable()); len(all) > 0 {
+		return all
+	}
+	return l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs)
+}
+
+// withoutInherited removes the segments that belong to the cluster that this one was restored from, until the operator allows their deletion.
+func (s *Service) withoutInherited(p core.Partition, segments []core.Segment) []core.Segment {
+	if s.tuning.Load().DeleteInherited {
+		return segments
+	}
+	return slices.DeleteFunc(segments, func(segment core.Segment) bool {
+		location, err := s.locate(p, segment)
+		return err == nil && location != s.ownLocation(p, segment)
+	})
+}
+
+// replicaState is what the decisions need from a replica. It is read before Catalogs.View, so that no log is locked while the catalog is.
+type replicaState struct {
+	log              *storage.Log
+	layout           core.Log
+	config           storage.LogConfig
+	epoch            kafka.LeaderEpoch
+	leads, confirmed bool
+}
+
+// stateOf returns false if the replica has no usable log.
+func (s *Service) stateOf(t *tracked) (replicaState, bool) {
+	r := replicaState{log: t.replica.Log(), confirmed: s.cfg.Confirmed()}
+	if r.log == nil || r.log.Err() != nil {
+		return r, false
+	}
+	r.epoch, r.leads = t.replica.LeaderEpoch()
+	r.config, r.layout = r.log.Config(), r.log.Layout()
+	return r, true
+}
+
+// synchronize reads the catalog to its end and returns the replica's state. It fails if the leader epoch changed in the meantime, because the catalog is
+// current only if it was read after the election.
+func (s *Service) synchronize(ctx context.Context, t *tracked) (replicaState, error) {
+	epoch, _ := t.replica.LeaderEpoch()
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if err := s.cfg.Catalogs.Sync(ctx, t.name); err != nil {
+		return replicaState{}, fmt.Errorf("read the list of remote segments: %w", err)
+	}
+	r, ok := s.stateOf(t)
+	if !ok || r.epoch != epoch {
+		return r, errNoWork
+	}
+	return r, nil
+}
+
+// record appends a record for each segment, in the given state, and waits until the catalog has applied them.
+func (s *Service) record(ctx context.Context, p core.Partition, state core.State, segments ...core.Segment) error {
+	records := make([]core.Record, len(segments))
+	for i, segment := range segments {
+		segment.State, segment.Broker, segment.EventMs = state, s.cfg.Self, time.Now().UnixMilli()
+		records[i] = core.Record{Type: core.SegmentUpdated, Partition: p, Segment: segment}
+		if state == core.CopyStarted {
+			records[i].Type = core.SegmentAdded
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if err := s.cfg.Catalogs.Append(ctx, records...); err != nil {
+		return fmt.Errorf("update the list of remote segments: %w", err)
+	}
+	return nil
+}

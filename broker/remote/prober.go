@@ -1,0 +1,125 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"kvorum/internal/clock"
+)
+
+const (
+	// probeInterval is the longest time between two checks of an available bucket, and retryInterval the time between checks of an unavailable one.
+	probeInterval = 10 * time.Second
+	retryInterval = time.Second
+	// probeTimeout is how long a check may take before the bucket counts as unavailable.
+	probeTimeout = 15 * time.Second
+	probeContent = "kvorum writes and reads this object to check the bucket.\n"
+)
+
+var errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
+
+// prober checks whether the bucket is available, so that health checks also detect an outage or expired credentials while there is nothing to copy. It
+// writes its object only at startup and after a failure, because writes cost more than reads and accumulate in a versioned bucket.
+type prober struct {
+	cfg   Config
+	key   string
+	wake  chan struct{}
+	state atomic.Pointer[probeState]
+}
+
+// probeState is the result of the latest check.
+type probeState struct {
+	// checked is false until the first check has ended.
+	checked bool
+	err     error
+	// deadline is the time by which the running check must end, or zero. A hung network mount ignores the check's context.
+	deadline time.Time
+}
+
+func newProber(cfg Config) *prober {
+	p := &prober{cfg: cfg, key: fmt.Sprintf("%skvorum/probe/%d", cfg.Objects.Prefix, cfg.Self), wake: make(chan struct{}, 1)}
+	p.state.Store(new(probeState))
+	return p
+}
+
+// err returns why the bucket is unavailable, or nil if it is available or has not been checked yet.
+func (p *prober) err() error {
+	s := p.state.Load()
+	if !s.deadline.IsZero() && time.Now().After(s.deadline) {
+		return errProbeTimeout
+	}
+	return s.err
+}
+
+func (p *prober) up() bool { return p.state.Load().checked && p.err() == nil }
+
+// checkNow requests a check that includes a write.
+func (p *prober) checkNow() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (p *prober) run(ctx context.Context) {
+	for write := true; ; {
+		before := *p.state.Load()
+		p.state.Store(&probeState{checked: before.checked, err: before.err, deadline: time.Now().Add(probeTimeout)})
+		err := p.check(ctx, write)
+		if ctx.Err() != nil {
+			return
+		}
+		p.state.Store(&probeState{checked: true, err: err})
+		switch {
+		case err != nil && before.err == nil:
+			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
+		case err == nil && (before.err != nil || !before.checked):
+			p.cfg.Logger.Info("remote storage is available", "bucket", p.cfg.StoreName)
+		}
+		if write = err != nil; !clock.Sleep(ctx, retryInterval) {
+			return
+		}
+		if err == nil {
+			select {
+			case <-p.wake:
+				write = true
+			case <-time.After(min(p.cfg.Interval, probeInterval) - retryInterval):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// check reads the probe object, and writes it if requested or if the read fails.
+func (p *prober) check(ctx context.Context, write bool) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if !write && p.read(ctx) == nil {
+		return nil
+	}
+	err := p.cfg.Store.Put(ctx, p.key, strings.NewReader(probeContent), int64(len(probeContent)))
+	if err == nil {
+		err = p.read(ctx)
+	}
+	if err != nil && ctx.Err() != nil {
+		return errProbeTimeout
+	}
+	return err
+}
+
+func (p *prober) read(ctx context.Context) error {
+	body, err := p.cfg.Store.Get(ctx, p.key, 0, int64(len(probeContent)))
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	content, err := io.ReadAll(body)
+	if err == nil && string(content) != probeContent {
+		return fmt.Errorf("object %s does not have the content that was written to it", p.key)
+	}
+	return err
+}

@@ -1,0 +1,96 @@
+package remote
+
+import (
+	"errors"
+	"fmt"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/internal/problem"
+)
+
+// reportAfterFailures is the number of consecutive failures from which a task is a problem. A single failure is common during an election.
+const reportAfterFailures = 3
+
+// Problems reports what keeps tiered storage from working. It does not block.
+func (s *Service) Problems() []problem.Problem {
+	s.report.mu.Lock()
+	filling := "local retention cannot delete segments that are not uploaded; " + s.report.fullIn.String()
+	s.report.mu.Unlock()
+	var all []problem.Problem
+	bucketErr := s.prober.err()
+	if bucketErr != nil {
+		all = append(all, s.bucketProblem(bucketErr, filling))
+	}
+	for _, p := range s.report.statuses() {
+		if p.Leader && p.tiered && p.missing {
+			all = append(all, missingProblem(p))
+		}
+		if bucketErr == nil { // Otherwise the bucket explains the failures.
+			all = append(all, s.taskProblems(p, filling)...)
+		}
+	}
+	if swept := s.report.swept.Load(); swept != nil {
+		all = append(all, s.sweepProblems(swept)...)
+	}
+	return all
+}
+
+func (s *Service) bucketProblem(err error, filling string) problem.Problem {
+	p := problem.Problem{
+		Kind: problem.RemoteStorageUnavailable, Summary: fmt.Sprintf("broker %d cannot use remote storage %s: %v", s.cfg.Self, s.cfg.StoreName, err),
+		Impact: "consumers of remote records wait; " + filling,
+		Remedy: "restore the broker's access to the bucket; uploads and reads then resume automatically",
+	}
+	if errors.Is(err, bucket.ErrDenied) {
+		p.Kind = problem.RemoteStorageDenied
+		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)
+		p.Remedy = "renew the broker's credentials, or allow them to read, write, list and delete the objects under the prefix"
+	}
+	return p
+}
+
+func missingProblem(p PartitionStatus) problem.Problem {
+	name := p.Partition.TopicPartition.String()
+	return problem.Problem{
+		Kind: problem.RemoteRecordsMissing, Partitions: []string{name},
+		Summary: fmt.Sprintf("offset %d of partition %s is neither on the leader's disk nor in a known remote segment", p.missingFrom, name),
+		Impact:  "consumers cannot read past that offset, and remote retention stops there",
+		Remedy:  "run `kvorum storage remote verify` to find the missing range; if the records are lost, skip them with DeleteRecords",
+	}
+}
+
+func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem.Problem) {
+	name := p.Partition.TopicPartition.String()
+	if f := p.failures[copyTask]; f.count >= reportAfterFailures {
+		all = append(all, problem.Problem{
+			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
+			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, f.err),
+		})
+	}
+	if f := p.failures[expireTask]; f.count >= reportAfterFailures {
+		all = append(all, s.deletionProblem([]string{name}, f.err))
+	}
+	return all
+}
+
+func (s *Service) deletionProblem(partitions []string, err error) problem.Problem {
+	return problem.Problem{
+		Kind: problem.RemoteDeletionFailing, Partitions: partitions, Summary: fmt.Sprintf("broker %d cannot delete remote segments: %v", s.cfg.Self, err),
+		Impact: "expired or deleted records remain in the bucket", Remedy: "fix the cause; the broker keeps retrying",
+	}
+}
+
+func (s *Service) sweepProblems(swept *sweepResult) (all []problem.Problem) {
+	for _, p := range swept.failed {
+		all = append(all, s.deletionProblem([]string{p.TopicPartition.String()}, swept.err))
+	}
+	for _, p := range swept.unknown {
+		all = append(all, problem.Problem{
+			Kind: problem.RemoteTopicUnknown, Warning: true, Partitions: []string{p.TopicPartition.String()},
+			Summary: fmt.Sprintf("topic %s with ID %s has remote segments but is not in the metadata, and no broker has deleted them", p.Topic, p.TopicID),
+			Impact:  "the segments remain in the bucket, because the controllers may have lost the topic",
+			Remedy:  fmt.Sprintf("if the topic was deleted on purpose, run `kvorum topic purge %s`", p.TopicID),
+		})
+	}
+	return all
+}

@@ -1,0 +1,149 @@
+package remote
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/broker/storage"
+	"kvorum/config"
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/listener/quota"
+	"kvorum/metadatalog/image"
+)
+
+// Replica is a partition that this broker hosts. It is implemented by replica.Partition.
+type Replica interface {
+	Name() kafka.TopicPartition
+	TopicID() kafka.TopicID
+	// Log returns nil while the log is not open.
+	Log() *storage.Log
+	LeaderEpoch() (epoch kafka.LeaderEpoch, leads bool)
+	// AdvanceLogStart durably raises the log start offset. It fails unless this broker leads in the given epoch.
+	AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset) error
+}
+
+// Catalogs holds the remote segments of all partitions. It is implemented by catalog.Catalogs.
+type Catalogs interface {
+	View(p core.Partition, f func(*core.Catalog)) (loaded bool)
+	Version(p core.Partition) uint64
+	Sync(ctx context.Context, p core.Partition) error
+	Append(ctx context.Context, records ...core.Record) error
+	Partitions(metadataPartition kafka.PartitionID) []core.Partition
+}
+
+// Config configures a Service.
+type Config struct {
+	Self     kafka.BrokerID
+	Store    bucket.Store
+	Objects  object.Options
+	Catalogs Catalogs
+	// StoreName identifies the bucket in logs and health checks.
+	StoreName string
+	// Hosted returns the replicas of this broker, and Image the metadata that they have applied.
+	Hosted func() []Replica
+	Image  func() *image.Image
+	// Confirmed reports whether a controller has recently confirmed that metadata. Nothing is deleted without it.
+	Confirmed func() bool
+	// Disks returns the usage of the log directories.
+	Disks func() []diskspace.Status
+	// Interval is how often retention is applied (remote.log.manager.task.interval.ms).
+	Interval time.Duration
+	// RestoreWindow is how long the segments of a deleted topic are retained.
+	RestoreWindow time.Duration
+	// MaxCustomBytes limits the custom metadata of a segment.
+	MaxCustomBytes int
+	// UploadBytesPerSecond is the plugin's limit on uploads, which applies in addition to the copy quota. 0 means no limit.
+	UploadBytesPerSecond int64
+	CopyWindow           quota.Window
+	// Dir holds the list of deleted topics.
+	FS     vfs.FS
+	Dir    string
+	Random io.Reader
+	Logger *slog.Logger
+}
+
+// Service runs tiered storage on one broker. It is safe for concurrent use.
+type Service struct {
+	cfg      Config
+	tuning   atomic.Pointer[config.RemoteTuning]
+	throttle *throttle
+	prober   *prober
+	deleted  *deletedTopics
+	// rescan is set when the hosted partitions or their configs may have changed.
+	rescan atomic.Bool
+	report report
+}
+
+// New returns a Service that does nothing before Run.
+func New(cfg Config, tuning config.RemoteTuning) *Service {
+	s := &Service{cfg: cfg, throttle: newThrottle(cfg.CopyWindow), prober: newProber(cfg), deleted: loadDeletedTopics(cfg)}
+	s.report.partitions, s.report.counts = map[*tracked]PartitionStatus{}, map[string]Counts{}
+	s.Tune(tuning)
+	return s
+}
+
+// Tune applies the dynamic broker configs.
+func (s *Service) Tune(t config.RemoteTuning) {
+	s.tuning.Store(&t)
+	s.throttle.setLimit(t.CopyBytesPerSecond, s.cfg.UploadBytesPerSecond)
+}
+
+// Run returns when ctx is done and all tasks have ended.
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	running.Go(func() { s.prober.run(ctx) })
+	running.Go(func() { s.sweep(ctx) })
+	newScheduler(s).run(ctx)
+	running.Wait()
+}
+
+// Publish is called for each image after the replicas have applied it. fromLog is false for a snapshot, which does not show why a topic is missing.
+// Config.Image must still return the previous image.
+func (s *Service) Publish(c *image.Changes, fromLog bool) {
+	s.rescan.Store(true)
+	var created, deleted []kafka.TopicID
+	for t := range c.Topics() {
+		switch {
+		case t.Old == nil:
+			created = append(created, t.New.ID)
+		case t.New == nil && fromLog && s.mayHaveSegments(t.Old):
+			deleted = append(deleted, t.Old.ID)
+		}
+	}
+	s.deleted.apply(created, deleted)
+}
+
+// mayHaveSegments reports whether a topic of the previous image is tiered or has been.
+func (s *Service) mayHaveSegments(t *image.Topic) bool {
+	if _, set := s.cfg.Image().ConfigValue(image.Resource{Type: image.ResourceTopic, Name: t.Name}, "remote.storage.enable"); set {
+		return true
+	}
+	for id := range t.Partitions() {
+		if s.hasSegments(core.Partition{TopicPartition: kafka.TopicPartition{Topic: t.Name, Partition: id}, TopicID: t.ID}) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Service) hasSegments(p core.Partition) (has bool) {
+	s.cfg.Catalogs.View(p, func(c *core.Catalog) { has = c.Len() > 0 })
+	return has
+}
+
+// Hold postpones the deletion of a deleted topic's segments, because the topic is about to be restored.
+func (s *Service) Hold(id kafka.TopicID) { s.deleted.update(func(d core.DeletedTopics) { d.Hold(id) }) }
+
+// Purge deletes the segments of a deleted topic without waiting for the restore window.
+func (s *Service) Purge(id kafka.TopicID) {
+	s.deleted.update(func(d core.DeletedTopics) { d.Purge(id) })
+}

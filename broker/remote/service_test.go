@@ -1,0 +1,243 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/config"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/record"
+)
+
+// failing returns a fault that fails the matching calls.
+func failing(operation, keySuffix string, err error) fault {
+	return func(_ context.Context, called, key string) error {
+		if strings.HasPrefix(called, operation) && strings.HasSuffix(key, keySuffix) {
+			return err
+		}
+		return nil
+	}
+}
+
+var errOutage = errors.New("connection refused")
+
+func TestSealedSegmentsAreCopiedAndReleased(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(3, 10)
+		f.expect(time.Second, 3)
+		status, counts := f.service.Status()[0], f.service.Counts()[orders.Topic]
+		if f.replica.log.CopiedEnd() != 3 || status.CopyLagSegments != 0 || counts.CopyRequests != 3 || counts.CopyBytes != status.RemoteBytes {
+			f.Fatalf("the log is copied up to %d, with status %+v and counts %+v", f.replica.log.CopiedEnd(), status, counts)
+		}
+		f.expectProblem("")
+	})
+}
+
+func TestOutageIsReportedAndAddsNoRecords(t *testing.T) {
+	for kind, cause := range map[problem.Kind]error{
+		problem.RemoteStorageUnavailable: errOutage, problem.RemoteStorageDenied: fmt.Errorf("expired token: %w", bucket.ErrDenied),
+	} {
+		withService(t, func(f *fixture) {
+			f.free.Store(101_000)
+			f.expect(time.Second, 0)
+			f.store.inject(failing("", "", cause))
+			f.expect(probeInterval, 0)
+			f.produce(2, 10)
+			f.free.Store(100_000)
+			f.expect(time.Minute-probeInterval, 0)
+			if p := f.expectProblem(kind); !strings.Contains(p.Impact, "/data is full in about 100 minutes") || f.catalog.Version(orders) != 1 {
+				f.Fatalf("the impact is %q, and the catalog has version %d", p.Impact, f.catalog.Version(orders))
+			}
+			f.store.inject(nil)
+			f.expect(2*time.Second, 2)
+			f.expectProblem("")
+		})
+	}
+}
+
+func TestHungBucketIsReported(t *testing.T) {
+	withService(t, func(f *fixture) {
+		released := make(chan struct{})
+		defer close(released)
+		f.store.inject(func(context.Context, string, string) error { <-released; return errOutage })
+		f.expect(probeInterval+probeTimeout+time.Second, 0)
+		f.expectProblem(problem.RemoteStorageUnavailable)
+	})
+}
+
+func TestFailedUploadLeavesNoObjects(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.store.inject(failing("put", string(object.ManifestObject), errOutage))
+		f.produce(1, 10)
+		f.expect(time.Minute, 0)
+		f.expectProblem(problem.RemoteCopyFailing)
+		if requests := f.service.Counts()[orders.Topic].CopyRequests; requests > 10 {
+			f.Fatalf("%d attempts in one minute", requests)
+		}
+		f.store.inject(nil)
+		f.expect(maxBackoff+time.Second, 1)
+		f.expectProblem("")
+	})
+}
+
+func TestCopyWhoseFinishWasLostIsReplaced(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.catalog.lost.Store(core.CopyFinished, true)
+		f.produce(1, 10)
+		f.expect(5*time.Second, 1)
+	})
+}
+
+func TestDeposedLeaderStopsItsUpload(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.store.inject(func(ctx context.Context, operation, key string) error {
+			if operation == "put" && strings.HasSuffix(key, string(object.IndexesObject)) {
+				f.replica.leads.Store(false)
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		f.produce(1, 10)
+		f.expect(2*time.Second, 0)
+		f.expectProblem("")
+	})
+}
+
+func TestRetentionNeedsACompleteCatalogAndConfirmedMetadata(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		f.unconfirmed.Store(true)
+		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
+		f.expect(2*time.Minute, 2)
+		f.catalog.incomplete.Store(true)
+		f.unconfirmed.Store(false)
+		f.expect(2*time.Minute, 2)
+		if start := f.replica.log.LogStart(); start != 0 {
+			f.Fatalf("the log start offset is %d", start)
+		}
+		f.catalog.incomplete.Store(false)
+		f.expect(maxBackoff+time.Second, 0)
+		if start := f.replica.log.LogStart(); start != 2 {
+			f.Fatalf("the log start offset is %d", start)
+		}
+	})
+}
+
+func TestDeletionIsRetriedUntilItIsDone(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(3, 10)
+		f.expect(time.Second, 3)
+		f.store.inject(failing("delete", string(object.LogObject), bucket.ErrDenied))
+		_, err := f.replica.log.DeleteRecordsTo(2)
+		f.must(err)
+		time.Sleep(time.Minute)
+		f.expectProblem(problem.RemoteDeletionFailing)
+		f.store.inject(nil)
+		f.expect(maxBackoff+time.Second, 1)
+		f.expectProblem("")
+	})
+}
+
+func TestDisablingDeletesAllSegments(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		f.replica.log.SetConfig(topicConfig("remote.storage.enable", "false", "remote.log.delete.on.disable", "true"))
+		f.expect(time.Second, 0)
+	})
+}
+
+func TestInheritedSegmentsAreDeletedOnlyAfterConfirmation(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.stop()
+		f.produce(1, 10)
+		segment, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
+		segment.ID, segment.Custom = core.SegmentID{1}, object.CustomPrefix("old/")
+		sealed, err := f.replica.log.LendSegment(0)
+		f.must(err)
+		defer sealed.Release()
+		_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: segment, Log: sealed}, object.Options{Prefix: "old/", ChunkSize: 1024})
+		f.must(errors.Join(err, f.service.record(f.Context(), orders, core.CopyStarted, segment), f.service.record(f.Context(), orders, core.CopyFinished, segment)))
+		f.start()
+		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
+		f.expect(2*time.Minute, 1)
+		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(2*restoreWindow, 1)
+		f.service.Tune(config.RemoteTuning{DeleteInherited: true})
+		f.expect(2*sweepInterval, 0)
+	})
+}
+
+func TestDeletedTopicKeepsItsSegmentsForTheRestoreWindow(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(restoreWindow/2, 2)
+		f.stop()
+		time.Sleep(restoreWindow) // An outage does not shorten the window, and a restart does not extend it.
+		f.start()
+		f.expect(restoreWindow/2-time.Minute, 2)
+		f.expect(2*time.Minute, 0)
+	})
+}
+
+func TestRestoredTopicKeepsItsSegments(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(time.Minute, 2)
+		f.publish(true, &record.TopicRecord{Name: orders.Topic, TopicID: orders.TopicID})
+		f.expect(2*restoreWindow, 2)
+		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(restoreWindow/2, 2)
+	})
+}
+
+func TestTopicMissingFromASnapshotIsReportedAndNotDeleted(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		f.publish(false, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(3*restoreWindow, 2)
+		f.expectProblem(problem.RemoteTopicUnknown)
+		f.service.Purge(orders.TopicID)
+		f.expect(2*sweepInterval, 0)
+		f.expectProblem("")
+	})
+}
+
+func TestHoleInTheCatalogIsReported(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(3, 10)
+		f.expect(time.Second, 3)
+		_, err := f.replica.log.DeleteOldSegments(time.Now().UnixMilli())
+		f.must(err)
+		f.catalog.View(orders, func(c *core.Catalog) { *c = core.Catalog{} })
+		time.Sleep(time.Minute)
+		if f.expectProblem(problem.RemoteRecordsMissing); f.replica.log.LogStart() != 0 {
+			f.Fatalf("the log start offset is %d", f.replica.log.LogStart())
+		}
+	})
+}
+
+func TestCopyQuotaLimitsTheRate(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.service.Tune(config.RemoteTuning{CopierThreads: 1, CopyBytesPerSecond: 50_000})
+		f.produce(2, 900_000)
+		time.Sleep(30 * time.Second)
+		if copied := f.replica.log.CopiedEnd(); copied != 1 {
+			f.Fatalf("%d segments were copied after 30 seconds", copied)
+		}
+		f.expect(15*time.Second, 2)
+	})
+}

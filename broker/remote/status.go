@@ -1,0 +1,140 @@
+package remote
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// PartitionStatus describes a hosted tiered partition.
+type PartitionStatus struct {
+	Partition core.Partition
+	Leader    bool
+	// Loaded is false while the catalog is unknown. CopiedEnd is then NoOffset, and Usage is empty.
+	Loaded bool
+	// CopiedEnd is the first local offset that is not in remote storage.
+	LogStart, LocalStart, CopiedEnd kafka.Offset
+	LocalBytes                      int64
+	// RetentionBytes and LocalRetentionBytes are the topic's effective limits, or negative if it has none.
+	RetentionBytes, LocalRetentionBytes int64
+	core.Usage
+	// Err is the error of the last copy or deletion, if it failed and is still needed.
+	Err string
+
+	log *storage.Log
+	// tiered is false for a partition that only has segments left to delete.
+	tiered bool
+	// missing is true if the offset missingFrom is in neither tier.
+	missing     bool
+	missingFrom kafka.Offset
+	failures    [taskKinds]failure
+}
+
+// failure is the last error of a kind of task, and the number of consecutive errors.
+type failure struct {
+	err   error
+	count int
+}
+
+// Counts holds the totals of one topic since startup.
+type Counts struct{ CopyRequests, CopyBytes, CopyErrors, DeleteRequests, DeleteErrors int64 }
+
+// Stats describes the service as a whole.
+type Stats struct {
+	BucketUp                        bool
+	RunningCopies, RunningDeletions int
+	// CopyThrottled is the total time for which the copy quota has delayed copies.
+	CopyThrottled time.Duration
+}
+
+// sweepResult lists the partitions of deleted topics that the last sweep could not handle.
+type sweepResult struct {
+	unknown, failed []core.Partition
+	err             error
+}
+
+// report is what the loops and tasks publish for metrics and health checks.
+type report struct {
+	running [taskKinds]atomic.Int32
+	swept   atomic.Pointer[sweepResult]
+
+	mu         sync.Mutex
+	partitions map[*tracked]PartitionStatus
+	counts     map[string]Counts
+	// fullIn is the forecast for the log directory that fills up first.
+	fullIn diskForecast
+}
+
+func (r *report) set(t *tracked, status PartitionStatus) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.partitions[t] = status
+}
+
+func (r *report) forget(t *tracked) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.partitions, t)
+}
+
+// forgetTopics drops the counts of the topics that are not in an image.
+func (r *report) forgetTopics(im *image.Image) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.counts, func(topic string, _ Counts) bool { return im.TopicByName(topic) == nil })
+}
+
+func (r *report) count(topic string, add func(*Counts)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.counts[topic]
+	add(&c)
+	r.counts[topic] = c
+}
+
+// statuses returns the tracked partitions, sorted by name.
+func (r *report) statuses() []PartitionStatus {
+	r.mu.Lock()
+	all := slices.Collect(maps.Values(r.partitions))
+	r.mu.Unlock()
+	slices.SortFunc(all, func(a, b PartitionStatus) int {
+		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
+	})
+	return all
+}
+
+// Status returns the hosted tiered partitions, sorted by name.
+func (s *Service) Status() []PartitionStatus {
+	all := slices.DeleteFunc(s.report.statuses(), func(p PartitionStatus) bool { return !p.tiered })
+	for i := range all {
+		p := &all[i]
+		p.LocalBytes = p.log.Size()
+		if err := cmp.Or(p.failures[copyTask].err, p.failures[expireTask].err); err != nil {
+			p.Err = err.Error()
+		}
+	}
+	return all
+}
+
+// Counts returns the totals by topic.
+func (s *Service) Counts() map[string]Counts {
+	s.report.mu.Lock()
+	defer s.report.mu.Unlock()
+	return maps.Clone(s.report.counts)
+}
+
+// Stats returns the current state of the service.
+func (s *Service) Stats() Stats {
+	return Stats{
+		BucketUp: s.prober.err() == nil, RunningCopies: int(s.report.running[copyTask].Load()), RunningDeletions: int(s.report.running[expireTask].Load()),
+		CopyThrottled: time.Duration(s.throttle.waited.Load()),
+	}
+}

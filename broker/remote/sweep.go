@@ -1,0 +1,81 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+)
+
+// sweepInterval is the longest time between two searches for the segments of deleted topics.
+const sweepInterval = 5 * time.Second
+
+// leftover is a partition that has remote segments but whose topic is not in the metadata.
+type leftover struct {
+	core.Partition
+	// first is true if this broker leads the partition's metadata partition, and is therefore the first to delete the segments.
+	first bool
+}
+
+// sweep deletes the segments of deleted topics after their restore window, and retries until they are gone.
+func (s *Service) sweep(ctx context.Context) {
+	defer s.deleted.update(func(core.DeletedTopics) {}) // saves the remaining windows
+	for clock.Sleep(ctx, min(s.cfg.Interval, sweepInterval)) {
+		leftovers := s.leftovers()
+		absent := map[kafka.TopicID]bool{}
+		for _, l := range leftovers {
+			absent[l.TopicID] = true
+		}
+		s.deleted.advance(absent)
+		var result sweepResult
+		for _, l := range leftovers {
+			if s.deleted.verdict(l.TopicID, l.first) == core.Report && s.cfg.Confirmed() {
+				result.unknown = append(result.unknown, l.Partition)
+			} else if err := s.sweepPartition(ctx, l); err != nil && ctx.Err() == nil {
+				s.cfg.Logger.Warn("cannot delete the remote segments of a deleted topic yet", "partition", l.TopicPartition.String(), "error", err)
+				result.failed, result.err = append(result.failed, l.Partition), err
+			}
+		}
+		s.report.swept.Store(&result)
+	}
+}
+
+func (s *Service) leftovers() (all []leftover) {
+	im := s.cfg.Image()
+	topic := im.TopicByName(core.MetadataTopic)
+	if topic == nil {
+		return nil
+	}
+	for id, metadata := range topic.Partitions() {
+		for _, p := range s.cfg.Catalogs.Partitions(id) {
+			if im.Topic(p.TopicID) == nil {
+				all = append(all, leftover{p, metadata.Leader == s.cfg.Self})
+			}
+		}
+	}
+	return all
+}
+
+// sweepPartition deletes a partition's segments in batches, for as long as the topic is due and has not been restored.
+func (s *Service) sweepPartition(ctx context.Context, l leftover) error {
+	due := func() bool {
+		return s.prober.up() && s.cfg.Confirmed() && s.deleted.verdict(l.TopicID, l.first) == core.Delete && s.cfg.Image().Topic(l.TopicID) == nil
+	}
+	if !due() {
+		return nil
+	}
+	var segments []core.Segment
+	s.cfg.Catalogs.View(l.Partition, func(c *core.Catalog) { segments = c.Sorted() })
+	for batch := range slices.Chunk(s.withoutInherited(l.Partition, segments), deleteBatch) {
+		if !due() {
+			break
+		}
+		if err := s.deleteSegments(ctx, l.Partition, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
