@@ -102,6 +102,12 @@ func (t *Topics) Find(ctx context.Context, names TopicNames) ([]Topic, error) {
 // Offsets sets Start and End for the partitions of topics. They stay nil for a partition that has no leader or whose leader does not respond in time.
 func (t *Topics) Offsets(ctx context.Context, topics []Topic) { t.client.Offsets(ctx, topics) }
 
+// Tiering describes the local and remote tiers of a partition. See [topics.Tiering].
+type Tiering = topics.Tiering
+
+// Tiers sets Tiering for the partitions of the topics whose Configs enable tiered storage.
+func (t *Topics) Tiers(ctx context.Context, topics []Topic) { t.client.Tiers(ctx, topics) }
+
 // Restorable indicates whether a topic can be restored after it is deleted.
 type Restorable = undelete.Restorable
 

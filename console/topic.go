@@ -53,6 +53,7 @@ func loadTopicDetails(v *pageRequest) (topicDetails, error) {
 	defer topics.Close()
 	found := []admin.Topic{d.Topic}
 	topics.Offsets(v.ctx, found)
+	topics.Tiers(v.ctx, found)
 	d.Topic, d.Replicas = found[0], topics.Sizes(v.ctx, found)
 	return d, nil
 }
@@ -77,7 +78,7 @@ func showTopic(v *pageRequest, d topicDetails) markup.Part {
 	return markup.Parts{
 		topicViews(v, d.Name), state(stateOf(&d.Topic)),
 		stats(stat{"Partitions", grouped(len(d.Partitions))}, stat{"Records", grouped(records)}, stat{"Size", size(onDisks)}),
-		partitionsTable(&d), configs,
+		partitionsTable(&d), tieringTable(&d.Topic), configs,
 	}
 }
 

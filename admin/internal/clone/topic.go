@@ -49,6 +49,9 @@ type Partition struct {
 func PlanTopic(ctx context.Context, c *conn.Cluster, topic string, target *conn.Cluster, name string, replicas int) (*Topic, error) {
 	t := topics.NewClient(c)
 	defer t.Close()
+	if name == topics.RemoteMetadataTopic {
+		return nil, fmt.Errorf("cannot clone to %s: its records would make the brokers delete remote segments that they do not own", name)
+	}
 	described, err := t.Describe(ctx, []string{topic})
 	if err != nil {
 		return nil, err

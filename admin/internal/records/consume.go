@@ -122,7 +122,7 @@ func consumed(ctx context.Context, c *conn.Cluster, o *Consume, names topics.Nam
 	}
 	var all []topics.Topic
 	for _, d := range listed.Sorted() {
-		all = append(all, topics.Topic{Name: d.Topic, Internal: d.IsInternal})
+		all = append(all, topics.Topic{Name: d.Topic, Internal: topics.IsInternal(d)})
 	}
 	found, failed := names.Select(all, false)
 	if len(found) == 0 || failed != nil && !o.Regex {

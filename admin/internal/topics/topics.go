@@ -56,6 +56,8 @@ type Partition struct {
 	// Start is the log start offset, and End is the offset after the last record. They are nil unless Topics.Offsets has set them.
 	Start *int64 `json:"start,omitempty"`
 	End   *int64 `json:"end,omitempty"`
+	// Tiering is nil unless the topic is tiered and Topics.Tiers has set it.
+	Tiering *Tiering `json:"tiering,omitempty"`
 }
 
 // Delete deletes topics. RestoreTopic can undo a deletion while the brokers retain the topic. If only some deletions fail, the error is Failures.
@@ -154,7 +156,7 @@ func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
 			failed[d.Topic] = fmt.Errorf("topic %s: %w", d.Topic, d.Err)
 			continue
 		}
-		topic := Topic{Name: d.Topic, Internal: d.IsInternal}
+		topic := Topic{Name: d.Topic, Internal: IsInternal(d)}
 		for _, p := range d.Partitions.Sorted() {
 			topic.Partitions = append(topic.Partitions, partitionOf(p))
 		}
@@ -162,6 +164,13 @@ func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
 	}
 	return topics, failed.Err()
 }
+
+// RemoteMetadataTopic is the catalog of remote segments.
+const RemoteMetadataTopic = "__remote_log_metadata"
+
+// IsInternal reports whether the brokers own a topic. They do not flag RemoteMetadataTopic as internal, but a pattern or a declared state that
+// deleted it would make all remote segments unreadable.
+func IsInternal(d kadm.TopicDetail) bool { return d.IsInternal || d.Topic == RemoteMetadataTopic }
 
 func partitionOf(p kadm.PartitionDetail) Partition {
 	list := func(ids []int32) []int32 { return append([]int32{}, ids...) }

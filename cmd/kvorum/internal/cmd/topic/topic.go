@@ -112,7 +112,9 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC...", Short: "Show a topic's partitions, replicas, offsets and config overrides", Args: cobra.MinimumNArgs(1),
 		Long: "Show the leader, replicas and ISR of each partition, its log start offset (START) and end offset\n" +
-			"(END), and the topic's config overrides.\n\n" + patternHelp,
+			"(END), and the topic's config overrides.\n\n" +
+			"For a tiered topic, also show each leader's local size, remote size and upload lag, which is the size\n" +
+			"and age of the closed segments that are not uploaded yet. Apache Kafka leaders report only offsets.\n\n" + patternHelp,
 		Example: "  kvorum topic describe orders\n  kvorum topic describe orders payments -o json\n  kvorum topic describe 'orders-*'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
@@ -125,7 +127,9 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return failed
 				}
 				t.Offsets(ctx, topics)
-				return errors.Join(out.PrintTables(cmd, topics, partitionTable(topics), configTable(topics)), missing, failed)
+				t.Tiers(ctx, topics)
+				tiers, tierErrors := tieringTables(topics)
+				return errors.Join(out.PrintTables(cmd, topics, partitionTable(topics), tiers, tierErrors, configTable(topics)), missing, failed)
 			})
 		},
 	}

@@ -1,0 +1,118 @@
+package topics
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/topicpart"
+	"kvorum/protocol"
+	"kvorum/protocol/remotestatus"
+)
+
+// The ListOffsets timestamps for the first local offset (KIP-405) and the last remote offset (KIP-1005).
+const (
+	earliestLocalTimestamp = -4
+	latestTieredTimestamp  = -5
+)
+
+// Tiering describes the two tiers of a partition, as its leader reports them. A nil field is unknown. Apache Kafka reports only the offsets.
+type Tiering struct {
+	// LocalStart is the first offset on the leader's disk. RemoteEnd is the offset after the last uploaded record, and is nil if there is none.
+	LocalStart *int64 `json:"local_start,omitempty"`
+	RemoteEnd  *int64 `json:"remote_end,omitempty"`
+	// LocalBytes and RemoteBytes are sizes before compression and encryption. The tiers overlap.
+	LocalBytes  *int64 `json:"local_bytes,omitempty"`
+	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
+	// UploadLagBytes is the size of the closed segments that have not been uploaded, and UploadLagMs is the age of the oldest one.
+	UploadLagBytes *int64 `json:"upload_lag_bytes,omitempty"`
+	UploadLagMs    *int64 `json:"upload_lag_ms,omitempty"`
+	// Error is the reason why the latest upload or deletion failed.
+	Error string `json:"error,omitempty"`
+}
+
+// Tiered reports whether the topic's Configs enable tiered storage.
+func (t *Topic) Tiered() bool { return EnablesTiering(t.Configs) }
+
+// EnablesTiering reports whether a topic's config overrides enable tiered storage.
+func EnablesTiering(configs map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(configs["remote.storage.enable"]), "true")
+}
+
+// Tiers sets Tiering for the partitions of the tiered topics. It sends no request if there are none.
+func (t *Client) Tiers(ctx context.Context, topics []Topic) {
+	byLeader := map[int32]leaderPartitions{}
+	for i := range topics {
+		if !topics[i].Tiered() {
+			continue
+		}
+		for j := range topics[i].Partitions {
+			p := &topics[i].Partitions[j]
+			if p.Tiering = new(Tiering); byLeader[p.Leader] == nil {
+				byLeader[p.Leader] = leaderPartitions{}
+			}
+			topicpart.Put(byLeader[p.Leader], topics[i].Name, p.ID, p)
+		}
+	}
+	if len(byLeader) == 0 {
+		return
+	}
+	brokers, _ := cluster.Registered(ctx, t.Cluster) // The partitions of a broker that is not listed remain unknown.
+	cluster.EachBroker(brokers, func(_ int, b *cluster.BrokerInfo) {
+		if of := byLeader[b.ID]; len(of) > 0 {
+			ctx, cancel := context.WithTimeout(ctx, min(conn.ResponseTimeout, t.Cluster.Access.Timeout))
+			defer cancel()
+			if serves, _ := t.Cluster.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeyDescribeRemoteStorage); serves {
+				t.describeRemoteStorage(ctx, b.Address(), of)
+			}
+			listTierOffsets(ctx, t.Cluster.Client.Broker(int(b.ID)), of)
+		}
+	})
+}
+
+// describeRemoteStorage requests the status of a kvorum leader's partitions. A failure leaves the sizes unknown.
+func (t *Client) describeRemoteStorage(ctx context.Context, address string, of leaderPartitions) {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(of)), remotestatus.MaxTopics) {
+		document, _ := json.Marshal(remotestatus.Query{Topics: names}) // A list of strings always encodes.
+		resp, err := t.Cluster.Access.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDescribeRemoteStorage, "", document))
+		var status remotestatus.Response
+		if err != nil || json.Unmarshal(resp.(*protocol.DocumentResponse).Document, &status) != nil {
+			return
+		}
+		for _, s := range status.Partitions {
+			p := of[s.Topic][s.Partition]
+			if p == nil {
+				continue
+			}
+			*p.Tiering = Tiering{LocalStart: &s.LocalStart, LocalBytes: &s.LocalBytes, Error: s.Error}
+			if r := s.Remote; r != nil {
+				p.Tiering.RemoteBytes, p.Tiering.UploadLagBytes, p.Tiering.UploadLagMs = &r.Bytes, &r.LagBytes, &r.LagMs
+				if r.Segments > 0 {
+					p.Tiering.RemoteEnd = &r.End
+				}
+			}
+		}
+	}
+}
+
+// listTierOffsets uses ListOffsets for the partitions on which the leader has not reported.
+func listTierOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions) {
+	unknown := leaderPartitions{}
+	for topic, partitions := range of {
+		for id, p := range partitions {
+			if p.Tiering.LocalStart == nil {
+				topicpart.Put(unknown, topic, id, p)
+			}
+		}
+	}
+	if len(unknown) > 0 {
+		listOffsets(ctx, leader, unknown, earliestLocalTimestamp, func(p *Partition, offset int64) { p.Tiering.LocalStart = &offset })
+		listOffsets(ctx, leader, unknown, latestTieredTimestamp, func(p *Partition, offset int64) { p.Tiering.RemoteEnd = new(offset + 1) })
+	}
+}

@@ -1,0 +1,39 @@
+package topic
+
+import (
+	"time"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// tieringTables returns a table of the tiers of all tiered partitions, and a table of their errors.
+func tieringTables(topics []admin.Topic) (tiers, failures [][]string) {
+	tiers = [][]string{{"TOPIC", "PARTITION", "LOCAL-START", "REMOTE-END", "LOCAL-SIZE", "REMOTE-SIZE", "UPLOAD-LAG"}}
+	failures = [][]string{{"TOPIC", "PARTITION", "REMOTE-STORAGE-ERROR"}}
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			t, id := p.Tiering, output.Decimal(int64(p.ID))
+			if t == nil {
+				continue
+			}
+			lag := size(t.UploadLagBytes)
+			if t.UploadLagMs != nil && *t.UploadLagMs > 0 {
+				lag += " (" + (time.Duration(*t.UploadLagMs) * time.Millisecond).Round(time.Second).String() + ")"
+			}
+			tiers = append(tiers, []string{topic.Name, id, offset(t.LocalStart), offset(t.RemoteEnd), size(t.LocalBytes), size(t.RemoteBytes), lag})
+			if t.Error != "" {
+				failures = append(failures, []string{topic.Name, id, t.Error})
+			}
+		}
+	}
+	return tiers, failures
+}
+
+// size formats a size that a broker reported, or returns a dash if n is nil.
+func size(n *int64) string {
+	if n == nil {
+		return "-"
+	}
+	return output.Bytes(*n)
+}
