@@ -73,6 +73,9 @@ func PurgeTopic(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTo
 		return nil, err
 	}
 	t, err := k.find(nameOrID)
+	if id, invalid := kafka.ParseUUID(nameOrID); err != nil && invalid == nil {
+		t, err = unlistedTopic(ctx, a, id)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +87,25 @@ func PurgeTopic(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTo
 		return nil, fmt.Errorf("brokers %v did not respond and still retain their replicas: try again", left)
 	}
 	return t, nil
+}
+
+// unlistedTopic describes a deleted topic for which no broker retains a log. Such a topic can still have remote segments.
+func unlistedTopic(ctx context.Context, a conn.Access, id kafka.TopicID) (*DeletedTopic, error) {
+	c, err := conn.Connect(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	m, err := c.Metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range m.Topics {
+		if kafka.TopicID(t.ID) == id {
+			return nil, fmt.Errorf("the ID belongs to topic %s, which has not been deleted", t.Topic)
+		}
+	}
+	return &DeletedTopic{Name: id.String(), ID: id}, nil
 }
 
 // purge returns the brokers that confirmed the purge.
@@ -176,6 +198,9 @@ func RestoreTopic(ctx context.Context, a conn.Access, nameOrID string, how Resto
 	if err != nil {
 		return nil, err
 	}
+	if how.As != "" && how.As != t.Name && t.tiered() {
+		return nil, fmt.Errorf("a tiered topic cannot be renamed, because the keys of its remote segments contain its name: restore it as %s", t.Name)
+	}
 	if len(t.Transactions) > 0 && how.Transactions == "" {
 		return nil, advice.Errorf(advice.EndTransactions,
 			"partitions %v had open transactions when the topic was deleted, and their outcome is unknown", t.Transactions)
@@ -194,6 +219,11 @@ func RestoreTopic(ctx context.Context, a conn.Access, nameOrID string, how Resto
 	}
 	topic.Name = cmp.Or(how.As, t.Name)
 	return t, k.requestRestore(ctx, topic, how)
+}
+
+// tiered reports whether the topic used tiered storage when it was deleted.
+func (t *DeletedTopic) tiered() bool {
+	return slices.ContainsFunc(slices.Concat(t.logs...), func(l retainedLog) bool { return topics.EnablesTiering(l.Configs) })
 }
 
 // requestRestore requests the restore from the active controller.

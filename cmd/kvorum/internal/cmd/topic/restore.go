@@ -138,7 +138,9 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 func purgeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "purge TOPIC|ID", Short: "Permanently remove the retained data of a deleted topic", Args: cobra.ExactArgs(1),
-		Long:    "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.",
+		Long: "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.\n\n" +
+			"The brokers also delete the remote segments of a tiered topic. If no broker retains the topic's logs\n" +
+			"any longer, specify the topic ID; this requires DELETE on the cluster.",
 		Example: "  kvorum topic purge orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := flags.Access(cmd)
