@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/admin/internal/remoteverify"
+	verifycore "kvorum/admin/internal/remoteverify/core"
 	"kvorum/admin/internal/setaside"
 	"kvorum/admin/storage"
 )
@@ -41,6 +43,17 @@ type FileFinding = storage.FileFinding
 // partition with the result so far and the total number of partitions.
 func Verify(ctx context.Context, dir string, done func(v *Verification, of int)) (*Verification, error) {
 	return storage.Verify(ctx, dir, done)
+}
+
+// RemoteVerify holds the options for VerifyRemote. See [remoteverify.Options].
+type RemoteVerify = remoteverify.Options
+
+// RemoteReport is the result of VerifyRemote. See [verifycore.Report].
+type RemoteReport = verifycore.Report
+
+// VerifyRemote compares a bucket with the cluster's catalog of remote segments. It changes nothing.
+func (c *Cluster) VerifyRemote(ctx context.Context, o RemoteVerify) (*RemoteReport, error) {
+	return remoteverify.Run(ctx, c.conn, o)
 }
 
 // SetAside is one broker's copy of records that it truncated although they may have been committed.

@@ -30,11 +30,11 @@ func (c *batchCheck) write(data []byte) error {
 				return nil
 			}
 			if _, _, err := batch.Next(c.header[:]); err != nil && !errors.Is(err, batch.ErrShort) {
-				return corrupt("position %d of the local segment: %w", c.start, err)
+				return corrupt("position %d of the segment: %w", c.start, err)
 			}
 			// batch.Next detects a later format only in a complete batch, and the CRC does not cover the magic byte.
 			if magic := c.header[magicPosition]; magic != 2 {
-				return corrupt("position %d of the local segment: %w: magic %d", c.start, batch.ErrMagic, magic)
+				return corrupt("position %d of the segment: %w: magic %d", c.start, batch.ErrMagic, magic)
 			}
 			c.size = batch.LogOverhead + bigEndian(c.header[batch.LogOverhead-4:batch.LogOverhead])
 			c.sum = crc32.Checksum(c.header[checksumStart:], castagnoli)
@@ -45,7 +45,7 @@ func (c *batchCheck) write(data []byte) error {
 			return nil
 		}
 		if stored := binary.BigEndian.Uint32(c.header[checksumStart-crc32.Size:]); stored != c.sum {
-			return corrupt("position %d of the local segment: %w: the checksum is %08x, but the stored checksum is %08x",
+			return corrupt("position %d of the segment: %w: the checksum is %08x, but the stored checksum is %08x",
 				c.start, batch.ErrCorrupt, c.sum, stored)
 		}
 		c.start, c.seen = c.start+c.size, 0
@@ -56,7 +56,7 @@ func (c *batchCheck) write(data []byte) error {
 // finish fails if the stream ended inside a batch.
 func (c *batchCheck) finish() error {
 	if c.seen > 0 {
-		return corrupt("position %d of the local segment: %w", c.start, batch.ErrShort)
+		return corrupt("position %d of the segment: %w", c.start, batch.ErrShort)
 	}
 	return nil
 }

@@ -1,0 +1,116 @@
+package remoteverify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/admin/internal/remoteverify/core"
+	"kvorum/broker/remote/bucket"
+	remote "kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+)
+
+// concurrentSegments limits the number of segments that are inspected concurrently.
+const concurrentSegments = 8
+
+// list records the sizes of the objects under the prefix, and of the segments that custom metadata places elsewhere. It returns only the segment objects
+// under the prefix, because another cluster may own the other ones.
+func (v *verification) list(ctx context.Context) (objects []core.Object, err error) {
+	prefixes := map[string]bool{v.Prefix: true}
+	for _, s := range v.segments {
+		if !strings.HasPrefix(s.Location, v.Prefix) {
+			prefixes[s.Location[:strings.LastIndexByte(s.Location, '/')+1]] = true
+		}
+	}
+	for prefix := range prefixes {
+		for o, err := range v.Store.List(ctx, prefix) {
+			if err != nil {
+				return nil, fmt.Errorf("list the objects under %q: %w", prefix, err)
+			}
+			if v.sizes[o.Key] = o.Size; len(v.sizes)%1000 == 0 {
+				v.Progress(fmt.Sprintf("listing the bucket: %d objects", len(v.sizes)))
+			}
+			if name, _, ok := object.ParseKey(v.Prefix, o.Key); ok && prefix == v.Prefix {
+				objects = append(objects, core.Object{Partition: name.Partition, Key: o.Key, Location: string(name.Location(v.Prefix)), Size: o.Size})
+			}
+		}
+	}
+	return objects, nil
+}
+
+// inspectAll sets Defect for the finished segments. It stops at an error that says nothing about the segment, such as an outage or a missing key.
+func (v *verification) inspectAll(ctx context.Context) error {
+	var finished []*core.Segment
+	for _, s := range v.segments {
+		if s.State == remote.CopyFinished {
+			finished = append(finished, s)
+		}
+	}
+	var progress sync.Mutex
+	done := 0
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentSegments)
+	for _, s := range finished {
+		group.Go(func() (err error) {
+			if err = ctx.Err(); err != nil {
+				return err
+			}
+			s.Defect, err = v.inspect(ctx, s)
+			progress.Lock()
+			defer progress.Unlock()
+			done++
+			v.Progress(fmt.Sprintf("checking segments: %d of %d", done, len(finished)))
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Finding, error) {
+	at := object.Location(s.Location)
+	for _, kind := range []object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject} {
+		if _, listed := v.sizes[at.Key(kind)]; !listed {
+			return &core.Finding{Kind: core.Missing, Key: at.Key(kind), Detail: bucket.ErrNotFound.Error()}, nil
+		}
+	}
+	m, err := object.LoadManifest(ctx, v.Store, at)
+	if err != nil {
+		return defect(at.Key(object.ManifestObject), err)
+	}
+	if m.Size() != int64(s.Size) {
+		detail := fmt.Sprintf("the manifest describes %d bytes, but the catalog describes %d", m.Size(), s.Size)
+		return &core.Finding{Kind: core.Corrupt, Key: at.Key(object.ManifestObject), Detail: detail}, nil
+	}
+	for _, want := range []struct {
+		key  string
+		size int64
+	}{{at.Key(object.LogObject), m.StoredSize()}, {at.Key(object.IndexesObject), m.StoredIndexesSize()}} {
+		if got := v.sizes[want.key]; got < want.size {
+			return &core.Finding{Kind: core.Truncated, Key: want.key, Detail: fmt.Sprintf("the object has %d of %d bytes", got, want.size)}, nil
+		}
+	}
+	if !v.Checksums {
+		return nil, nil
+	}
+	r, err := object.Open(ctx, v.Store, at, v.Keys)
+	if err == nil {
+		err = r.Verify(ctx)
+	}
+	return defect(s.Location, err)
+}
+
+// defect converts an error that is caused by a segment's objects to a finding. It returns any other error.
+func defect(key string, err error) (*core.Finding, error) {
+	switch {
+	case errors.Is(err, bucket.ErrNotFound):
+		return &core.Finding{Kind: core.Missing, Key: key, Detail: err.Error()}, nil
+	case errors.Is(err, object.ErrCorrupt):
+		return &core.Finding{Kind: core.Corrupt, Key: key, Detail: err.Error()}, nil
+	}
+	return nil, err
+}
