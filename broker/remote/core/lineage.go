@@ -93,7 +93,7 @@ func (c *Catalog) longest(l Log, offset kafka.Offset, accept func(Extent) bool) 
 		return Extent{}, false
 	}
 	for s := range c.holding(l.Epochs[i].Epoch, offset) {
-		if e := (Extent{*s, offset, l.agreesUntil(s, offset)}); e.End > best.End && accept(e) {
+		if e := (Extent{s, offset, l.agreesUntil(&s, offset)}); e.End > best.End && accept(e) {
 			best, found = e, true
 		}
 	}

@@ -25,9 +25,9 @@ func (c *Catalog) StartingPoints(epoch kafka.LeaderEpoch, offset kafka.Offset) [
 	var exact, longer []Segment
 	for s := range c.holding(epoch, offset) {
 		if s.Last == offset {
-			exact = append(exact, *s)
+			exact = append(exact, s)
 		} else {
-			longer = append(longer, *s)
+			longer = append(longer, s)
 		}
 	}
 	slices.SortStableFunc(longer, func(a, b Segment) int { return cmp.Compare(b.EventMs, a.EventMs) })

@@ -58,6 +58,11 @@ func (r Record) Append(b []byte) []byte {
 		b = kbin.AppendInt64(kbin.AppendInt32(b, int32(s.Broker)), s.EventMs)
 		return append(kbin.AppendCompactNullableBytes(b, s.Custom), byte(s.State), 0)
 	}
+	return s.appendFields(b)
+}
+
+// appendFields appends the fields that follow the segment ID in a SegmentAdded record.
+func (s *Segment) appendFields(b []byte) []byte {
 	b = kbin.AppendInt64(kbin.AppendInt64(b, int64(s.Start)), int64(s.Last))
 	b = kbin.AppendInt32(b, int32(s.Broker))
 	b = kbin.AppendInt64(kbin.AppendInt64(b, s.MaxTimestampMs), s.EventMs)
@@ -89,17 +94,7 @@ func DecodeRecord(value []byte) (Record, error) {
 	readTags(in)
 	s.ID = in.Uuid()
 	readTags(in)
-	if r.Type == SegmentAdded {
-		s.Start, s.Last = kafka.Offset(in.Int64()), kafka.Offset(in.Int64())
-		s.Broker, s.MaxTimestampMs, s.EventMs = kafka.BrokerID(in.Int32()), in.Int64(), in.Int64()
-		s.Epochs, s.Size = readEpochs(in), in.Int32()
-	} else {
-		s.Broker, s.EventMs = kafka.BrokerID(in.Int32()), in.Int64()
-	}
-	s.Custom, s.State = slices.Clone(in.CompactNullableBytes()), State(in.Int8())
-	if flag := readTags(in); r.Type == SegmentAdded && len(flag) == 1 {
-		s.TxnIndexEmpty = flag[0] != 0
-	}
+	s.readFields(in, r.Type)
 	if !in.Ok() || len(in.Src) > 0 {
 		return Record{}, errMalformed
 	}
@@ -107,6 +102,21 @@ func DecodeRecord(value []byte) (Record, error) {
 		return Record{}, fmt.Errorf("invalid remote log metadata record for segment %s: %w", s.ID, err)
 	}
 	return r, nil
+}
+
+// readFields reads the fields that follow the segment ID in a record of the given type.
+func (s *Segment) readFields(in *kbin.Reader, t RecordType) {
+	if t == SegmentAdded {
+		s.Start, s.Last = kafka.Offset(in.Int64()), kafka.Offset(in.Int64())
+		s.Broker, s.MaxTimestampMs, s.EventMs = kafka.BrokerID(in.Int32()), in.Int64(), in.Int64()
+		s.Epochs, s.Size = readEpochs(in), in.Int32()
+	} else {
+		s.Broker, s.EventMs = kafka.BrokerID(in.Int32()), in.Int64()
+	}
+	s.Custom, s.State = slices.Clone(in.CompactNullableBytes()), State(in.Int8())
+	if flag := readTags(in); t == SegmentAdded && len(flag) == 1 {
+		s.TxnIndexEmpty = flag[0] != 0
+	}
 }
 
 // readEpochs returns the epochs in ascending order. Apache Kafka's reader also sorts them.
@@ -122,6 +132,7 @@ func readEpochs(in *kbin.Reader) []kafka.EpochStart {
 }
 
 // readTags consumes a section of tagged fields. It returns the value of tagTxnIndexEmpty, which is the only tag that these records define.
+// Unlike kmsg.ReadTags, it stops at the end of the input, so a corrupt count cannot cause billions of iterations.
 func readTags(in *kbin.Reader) (known []byte) {
 	for n := in.Uvarint(); n > 0 && in.Ok(); n-- {
 		tag := in.Uvarint()
@@ -132,7 +143,7 @@ func readTags(in *kbin.Reader) (known []byte) {
 	return known
 }
 
-// validate checks what the catalog's lookups rely on.
+// validate checks what the catalog's fold and lookups rely on.
 func (r Record) validate() error {
 	s := &r.Segment
 	switch {
@@ -140,6 +151,13 @@ func (r Record) validate() error {
 		return fmt.Errorf("a record of type %d cannot have state %d", r.Type, s.State)
 	case r.Type == SegmentUpdated:
 		return nil
+	}
+	return s.validate()
+}
+
+// validate checks the offsets and leader epochs of a segment.
+func (s *Segment) validate() error {
+	switch {
 	case s.Start < 0 || s.Last < s.Start || s.Last == math.MaxInt64 || s.Size < 0:
 		return fmt.Errorf("offsets %d to %d with %d bytes are not a valid segment", s.Start, s.Last, s.Size)
 	case len(s.Epochs) == 0 || s.Epochs[0].Epoch < 0 || s.Epochs[0].Start < 0:
