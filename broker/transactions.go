@@ -42,9 +42,12 @@ func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *batcher.Featu
 }
 
 // toBrokers returns a dial function that connects to the inter-broker listener of any broker in the latest image, including this broker.
-func (b *Broker) toBrokers() batcher.Dial {
+func (b *Broker) toBrokers() batcher.Dial { return b.toBrokersAs("transactions") }
+
+// toBrokersAs is like toBrokers, with a client ID that names the purpose of the connections.
+func (b *Broker) toBrokersAs(purpose string) batcher.Dial {
 	at := b.cfg.Node.Broker.InterBrokerListener()
-	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-transactions", b.cfg.Node.ID))
+	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-%s", b.cfg.Node.ID, purpose))
 	return func(ctx context.Context, id kafka.BrokerID) (batcher.Link, error) {
 		peer := b.visible.Load().Broker(id)
 		to, ok := peer.Endpoint(at.Name)

@@ -12,6 +12,8 @@ var remoteKeys = table(ScopeNode, []Key{
 		Doc: "Age at which the active segment of a tiered topic is rolled, so that its records can be copied to remote storage. -1 means no limit."},
 	{Name: "kvorum.remote.storage.delete.inherited", Type: Boolean, Default: is("false"), Scopes: clusterWide, Effect: OnBroker,
 		Doc: "Allows a restored cluster to delete expired segments under the prefix of its source cluster. Enable it only if the source cluster is gone."},
+	{Name: "kvorum.remote.metadata.accept.incomplete", Type: Boolean, Default: is("false"), Scopes: clusterWide, Effect: OnBroker,
+		Doc: "Lets brokers continue after records of __remote_log_metadata were lost or could not be read. Enable it only during a recovery."},
 	{Name: "remote.log.storage.system.enable", Type: Boolean, Default: is("false"), Effect: OnController,
 		Doc: "Enables tiered storage. Set it on the brokers and on the controllers, which validate topic configs but never access the store."},
 	{Name: "remote.log.storage.manager.class.name", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,

@@ -54,6 +54,8 @@ type RemoteTuning struct {
 	FollowerFromLastTiered bool
 	// DeleteInherited allows the deletion of segments that are stored under another cluster's prefix.
 	DeleteInherited bool
+	// AcceptIncompleteCatalog makes brokers treat the catalog of remote segments as complete although records are missing.
+	AcceptIncompleteCatalog bool
 }
 
 const (
@@ -77,14 +79,15 @@ func (l Layers) remoteTuning() RemoteTuning {
 	}
 	_, _, explicit := l.text(lastTieredKey)
 	return RemoteTuning{
-		CopierThreads:          int(l.Number("remote.log.manager.copier.thread.pool.size")),
-		ExpirationThreads:      int(l.Number("remote.log.manager.expiration.thread.pool.size")),
-		ReaderThreads:          int(l.Number("remote.log.reader.threads")),
-		CopyBytesPerSecond:     quota("remote.log.manager.copy.max.bytes.per.second"),
-		FetchBytesPerSecond:    quota("remote.log.manager.fetch.max.bytes.per.second"),
-		FetchMaxWait:           l.millis("remote.fetch.max.wait.ms"),
-		ListOffsetsTimeout:     l.millis("remote.list.offsets.request.timeout.ms"),
-		FollowerFromLastTiered: !explicit || l.flag(lastTieredKey),
-		DeleteInherited:        l.flag("kvorum.remote.storage.delete.inherited"),
+		CopierThreads:           int(l.Number("remote.log.manager.copier.thread.pool.size")),
+		ExpirationThreads:       int(l.Number("remote.log.manager.expiration.thread.pool.size")),
+		ReaderThreads:           int(l.Number("remote.log.reader.threads")),
+		CopyBytesPerSecond:      quota("remote.log.manager.copy.max.bytes.per.second"),
+		FetchBytesPerSecond:     quota("remote.log.manager.fetch.max.bytes.per.second"),
+		FetchMaxWait:            l.millis("remote.fetch.max.wait.ms"),
+		ListOffsetsTimeout:      l.millis("remote.list.offsets.request.timeout.ms"),
+		FollowerFromLastTiered:  !explicit || l.flag(lastTieredKey),
+		DeleteInherited:         l.flag("kvorum.remote.storage.delete.inherited"),
+		AcceptIncompleteCatalog: l.flag("kvorum.remote.metadata.accept.incomplete"),
 	}
 }

@@ -6,12 +6,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-const (
-	// sameAsRetention is the value of local.retention.ms and local.retention.bytes that refers to the limit of the whole log.
-	sameAsRetention = -2
-	// remoteMetadataTopic holds the catalog of remote segments, so its own segments must stay local.
-	remoteMetadataTopic = "__remote_log_metadata"
-)
+// sameAsRetention is the value of local.retention.ms and local.retention.bytes that refers to the limit of the whole log.
+const sameAsRetention = -2
 
 // resolveTiering sets the tiered storage configs. wanted is true if the topic has remote.storage.enable=true.
 func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string, wanted bool) {
@@ -42,7 +38,9 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 }
 
 // canTier reports whether a topic may use tiered storage.
-func canTier(topic string) bool { return !kafka.InternalTopic(topic) && topic != remoteMetadataTopic }
+func canTier(topic string) bool {
+	return !kafka.InternalTopic(topic) && topic != kafka.RemoteMetadataTopic
+}
 
 // usesRemote reports whether the topic is tiered, whether or not this broker can reach remote storage.
 func (c *LogConfig) usesRemote() bool { return c.Tiered || c.TieringUnavailable }

@@ -9,6 +9,9 @@ const (
 	ShareStateTopic   = "__share_group_state"
 )
 
+// RemoteMetadataTopic holds the catalog of remote segments. Apache Kafka does not treat it as an internal topic.
+const RemoteMetadataTopic = "__remote_log_metadata"
+
 // InternalTopic reports whether name is an internal topic, which clients may only read (Topic.isInternal).
 func InternalTopic(name string) bool {
 	return name == OffsetsTopic || name == TransactionsTopic || name == ShareStateTopic

@@ -50,6 +50,12 @@ const (
 	RemoteRecordsMissing Kind = "remote-records-missing"
 	// RemoteTopicUnknown is a topic that has remote segments but is not in the metadata, although the broker did not see its deletion.
 	RemoteTopicUnknown Kind = "remote-topic-unknown"
+	// RemoteCatalogIncomplete is a partition of __remote_log_metadata from which the broker has lost or skipped records.
+	RemoteCatalogIncomplete Kind = "remote-catalog-incomplete"
+	// RemoteCatalogUnavailable is a __remote_log_metadata topic that the broker cannot create, read or write.
+	RemoteCatalogUnavailable Kind = "remote-catalog-unavailable"
+	// RemoteCatalogAtRisk is a config that allows the loss of records from __remote_log_metadata.
+	RemoteCatalogAtRisk Kind = "remote-catalog-at-risk"
 	// RemoteObjectMissing is a remote segment that is in the catalog, but one of whose objects is not in the bucket.
 	RemoteObjectMissing Kind = "remote-object-missing"
 	// RemoteObjectCorrupt is a remote segment with an object that is truncated, is malformed or fails a checksum.

@@ -128,6 +128,16 @@ func (im *Image) ConfigValue(r Resource, key string) (string, bool) {
 // Configs iterates over the dynamic configs of all resources, ordered by type and name.
 func (im *Image) Configs() iter.Seq[*ResourceConfig] { return im.configs.all() }
 
+// HasTieredTopic reports whether any topic has remote.storage.enable=true. It takes time proportional to the number of resources with configs.
+func (im *Image) HasTieredTopic() bool {
+	for c := range im.Configs() {
+		if value, _ := c.Get("remote.storage.enable"); c.Resource.Type == ResourceTopic && strings.EqualFold(strings.TrimSpace(value), "true") {
+			return true
+		}
+	}
+	return false
+}
+
 // ClientQuotas iterates over all stored quotas, ordered by entity.
 func (im *Image) ClientQuotas() iter.Seq[*ClientQuota] { return im.quotas.all() }
 

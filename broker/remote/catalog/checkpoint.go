@@ -1,0 +1,153 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strconv"
+	"strings"
+	"time"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+const (
+	// filePrefix and the number of a metadata partition form the name of its checkpoint file. The files are not in a directory of their own, because Apache
+	// Kafka fails to start if a log directory contains an unknown directory.
+	filePrefix = "kvorum-remote-catalog-"
+	// checkpointInterval is the time between background checkpoints.
+	checkpointInterval = 30 * time.Second
+	// bytesPerRecord limits write amplification: a background checkpoint replaces a file only after one new record for every so many of its bytes.
+	bytesPerRecord = 8 << 10
+)
+
+// savedState describes a checkpoint file. It is zero if there is none.
+type savedState struct {
+	next     kafka.Offset
+	seeks    int
+	lost     string
+	catalogs int
+	bytes    int
+}
+
+func (c *Catalogs) path(partition kafka.PartitionID) string {
+	return c.cfg.FS.PathJoin(c.cfg.Dir, filePrefix+strconv.Itoa(int(partition)))
+}
+
+func (c *Catalogs) checkpointPeriodically(ctx context.Context) {
+	for clock.Sleep(ctx, checkpointInterval) {
+		c.checkpoint(false)
+	}
+}
+
+// checkpoint writes the checkpoints that are due. If all is true, every change makes a checkpoint due.
+func (c *Catalogs) checkpoint(all bool) {
+	for _, s := range c.allShards() {
+		s.forgetDeleted(c.cfg.Images.Load())
+		data, state := s.encodeIfDue(all)
+		if data == nil {
+			continue
+		}
+		if err := vfs.Replace(c.cfg.FS, c.path(s.partition), data); err != nil {
+			s.logger.Warn("failed to write the remote segment catalog checkpoint", "error", err)
+			_ = c.cfg.FS.Remove(c.path(s.partition) + ".tmp") // This frees the space on a full disk. The next attempt replaces the file in any case.
+			continue
+		}
+		s.saved = state
+	}
+}
+
+// encodeIfDue returns the contents of a new checkpoint, or nil.
+func (s *shard) encodeIfDue(all bool) ([]byte, savedState) {
+	s.writer.Lock()
+	defer s.writer.Unlock()
+	now := savedState{s.next, s.seeks, s.lost, len(s.catalogs), s.saved.bytes}
+	minor := now.seeks == s.saved.seeks && now.lost == s.saved.lost && int(now.next-s.saved.next) < s.saved.bytes/bytesPerRecord
+	if !s.loaded || s.skipped != "" || now == s.saved || minor && !all {
+		return nil, savedState{}
+	}
+	data := s.appendCheckpoint(make([]byte, 0, s.saved.bytes+s.saved.bytes/8))
+	now.bytes = len(data)
+	return data, now
+}
+
+// checkpointFiles returns the metadata partitions that have a checkpoint file.
+func (c *Catalogs) checkpointFiles() (partitions []kafka.PartitionID) {
+	names, err := c.cfg.FS.List(c.cfg.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.cfg.Logger.Warn("failed to list the remote segment catalog checkpoints", "error", err)
+	}
+	for _, name := range names {
+		if number, ok := strings.CutPrefix(name, filePrefix); ok {
+			if n, err := strconv.ParseUint(number, 10, 31); err == nil {
+				partitions = append(partitions, kafka.PartitionID(n))
+			}
+		}
+	}
+	return partitions
+}
+
+// removeStaleCheckpoints removes the files of a previous topic that the new shards do not replace. No fetcher may be running.
+func (c *Catalogs) removeStaleCheckpoints() {
+	shards := c.allShards()
+	for _, partition := range c.checkpointFiles() {
+		if int(partition) < len(shards) && shards[partition].loaded {
+			continue
+		}
+		if err := c.cfg.FS.Remove(c.path(partition)); err != nil {
+			c.cfg.Logger.Warn("failed to remove a remote segment catalog checkpoint", "error", err)
+		}
+	}
+}
+
+// loadCheckpoints creates the shards from the checkpoint files, if any is valid.
+func (c *Catalogs) loadCheckpoints() {
+	var shards []*shard
+	var foreign []fold
+	for _, partition := range c.checkpointFiles() {
+		f, size, err := c.readCheckpoint(partition)
+		if err != nil {
+			c.cfg.Logger.Warn("ignoring a remote segment catalog checkpoint", "file", c.path(partition), "error", err)
+			continue
+		}
+		if shards == nil {
+			shards = c.newShards(f.topicID, f.count)
+		}
+		if f.topicID != shards[0].topicID || f.count != shards[0].count {
+			foreign = append(foreign, f) // The broker crashed while it replaced the files of a deleted topic.
+			continue
+		}
+		s := c.newShard(f)
+		s.loaded, s.saved = true, savedState{next: f.next, lost: f.lost, catalogs: len(f.catalogs), bytes: size}
+		shards[partition] = s
+	}
+	for i := range foreign {
+		c.inherit(shards, &foreign[i])
+	}
+	c.shards.Store(&shards)
+}
+
+func (c *Catalogs) readCheckpoint(partition kafka.PartitionID) (f fold, size int, err error) {
+	file, err := c.cfg.FS.Open(c.path(partition))
+	if err != nil {
+		return fold{}, 0, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return fold{}, 0, err
+	}
+	if info.Size() > c.cfg.MaxBytes {
+		return fold{}, 0, fmt.Errorf("its size of %d bytes exceeds the catalog's size limit", info.Size())
+	}
+	data := make([]byte, info.Size())
+	if _, err := io.ReadFull(file, data); err != nil {
+		return fold{}, 0, err
+	}
+	f, err = decodeCheckpoint(data, partition, &c.totals)
+	return f, len(data), err
+}
