@@ -14,6 +14,11 @@ var remoteKeys = table(ScopeNode, []Key{
 		Doc: "Allows a restored cluster to delete expired segments under the prefix of its source cluster. Enable it only if the source cluster is gone."},
 	{Name: "kvorum.remote.metadata.accept.incomplete", Type: Boolean, Default: is("false"), Scopes: clusterWide, Effect: OnBroker,
 		Doc: "Lets brokers continue after records of __remote_log_metadata were lost or could not be read. Enable it only during a recovery."},
+	{Name: "kvorum.remote.backup.interval.ms", Type: Long, Default: is("300000"), Valid: atLeast(0), Effect: OnBroker,
+		Doc: "Interval at which the metadata, group offsets and compacted topics are backed up to the remote store. 0 disables the backup."},
+	{Name: "kvorum.remote.backup.public.key.file", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,
+		Doc: "PEM file with the RSA public key that encrypts secrets in the backup. The default is the key pair of encrypted segments. Without a key, " +
+			"secrets are omitted."},
 	{Name: "remote.log.storage.system.enable", Type: Boolean, Default: is("false"), Effect: OnController,
 		Doc: "Enables tiered storage. Set it on the brokers and on the controllers, which validate topic configs but never access the store."},
 	{Name: "remote.log.storage.manager.class.name", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,

@@ -52,6 +52,7 @@ type Broker struct {
 	Logs LogRules
 	// Remote configures tiered storage.
 	Remote RemoteStorage
+	Backup RemoteBackup
 	// RestoreWindow is how long the logs and offsets of deleted topics are retained. Zero means that they are not retained.
 	RestoreWindow time.Duration
 	// RestoreFreePercent is the percentage of a disk that must be free to retain deleted topics.

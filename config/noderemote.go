@@ -36,6 +36,7 @@ func (p *nodeParser) remote(n *Node) {
 	case n.Broker == nil:
 	case Layers{Static: n.Static}.RemoteStorageEnabled():
 		n.Broker.Remote = pluginParser{p}.storage()
+		n.Broker.Backup = RemoteBackup{p.millis("kvorum.remote.backup.interval.ms"), p.value("kvorum.remote.backup.public.key.file").Text}
 		if !p.set(lastTieredKey) {
 			n.Static[lastTieredKey] = "true" // DescribeConfigs then shows the value that applies
 		}

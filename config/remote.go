@@ -30,6 +30,12 @@ type RemoteStorage struct {
 	CopyQuota, FetchQuota      QuotaWindow
 }
 
+// RemoteBackup configures the backups to the remote store. Interval is 0 if they are disabled.
+type RemoteBackup struct {
+	Interval      time.Duration
+	PublicKeyFile string
+}
+
 // KeyPairFiles holds the paths of the PEM files of an RSA key pair.
 type KeyPairFiles struct{ Public, Private string }
 

@@ -64,6 +64,12 @@ const (
 	RemoteKeyMissing Kind = "remote-key-missing"
 	// RemoteReadDenied is a remote segment that the broker is not permitted to read.
 	RemoteReadDenied Kind = "remote-read-denied"
+	// BackupFailed is a broker whose last backup to the bucket failed.
+	BackupFailed Kind = "backup-failed"
+	// BackupStale is a broker that has not completed a backup to the bucket for several intervals.
+	BackupStale Kind = "backup-stale"
+	// BucketPrefixShared is a cluster whose prefix in the bucket another running cluster also writes to.
+	BucketPrefixShared Kind = "bucket-prefix-shared"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a
