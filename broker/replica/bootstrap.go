@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 )
@@ -83,7 +81,8 @@ func (f *fetcher) findRemoteStart(ctx context.Context, p *Partition, requested c
 		return nil, err
 	}
 	defer link.Close()
-	start, _, err := remoteStartQuery{p, requested, func(req kmsg.Request) (kmsg.Response, error) { return link.Do(ctx, req) }}.find(ctx)
+	q := remoteStartQuery{p: p, at: requested, replicaLog: p.Log(), link: link}
+	start, _, err := q.find(ctx)
 	return start, err
 }
 

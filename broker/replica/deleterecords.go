@@ -101,7 +101,12 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 		return nil, 0, errcode.New(errcode.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
 			to, p.Log().HighWatermark())
 	}
-	if _, err := p.Log().DeleteRecordsTo(to); err != nil {
+	if ps.tiered(p.Log()) { // A crash must not bring back offsets whose remote segments are about to be deleted.
+		err = p.Log().AdvanceStartDurably(to)
+	} else {
+		_, err = p.Log().DeleteRecordsTo(to)
+	}
+	if err != nil {
 		return nil, 0, ps.failed(p, err)
 	}
 	p.mu.Lock()

@@ -262,14 +262,12 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 	}
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
-		if err := p.readRecords(o, &r, maxBytes, minOne); err != nil {
-			return r, err
-		}
+		err = p.readRecords(o, &r, maxBytes, minOne)
 	}
-	if o.isFollower() {
+	if o.isFollower() && (err == nil || r.Remote) { // See remoteStartQuery.announce for why a fetch of a remote offset counts.
 		p.recordFollowerFetch(o, in)
 	}
-	return r, nil
+	return r, err
 }
 
 // shouldThrottle reports whether a follower gets no records for now, because it is not in the ISR, this replica is throttled, and the quota is exceeded

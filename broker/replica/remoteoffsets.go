@@ -34,7 +34,7 @@ func (ps *Partitions) ListRemoteOffsets(ctx context.Context, timeout time.Durati
 // defaultListOffsetsTimeout applies until TuneRemote is called.
 const defaultListOffsetsTimeout = 30 * time.Second
 
-// tieredOffset answers LatestTiered and EarliestPendingUpload.
+// tieredOffset returns the result for LatestTiered and EarliestPendingUpload.
 func (p *Partition) tieredOffset(which int64) OffsetResult {
 	l := p.Log()
 	if !p.owner.tiered(l) {

@@ -13,27 +13,31 @@ import (
 	"kvorum/protocol/errcode"
 )
 
+var errDiverged = errors.New("the log diverges from the leader's log and must be truncated first")
+
 // remoteStartQuery finds the point in remote storage from which a log continues to follow the leader of one epoch.
 type remoteStartQuery struct {
 	p *Partition
 	// at is the fetch that the log would send next.
-	at   core.FetchRequest
-	send sendFunc
+	at core.FetchRequest
+	// replicaLog is the log if it fetches as the replica, and nil if it fetches as a consumer.
+	replicaLog *storage.Log
+	link       Link
 }
 
 // find returns the state after a remote segment of the leader's history, or nil if the log should continue to fetch where it is. required is true if
 // the leader no longer has the next records on its disk.
 func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart, required bool, err error) {
-	logStart, err := q.offset(Earliest)
+	logStart, err := q.offset(ctx, Earliest)
 	if err != nil {
 		return nil, false, err
 	}
-	local, err := q.offset(EarliestLocal)
+	local, err := q.offset(ctx, EarliestLocal)
 	if err != nil {
 		return nil, false, err
 	}
 	// KIP-1023 uses EarliestPendingUpload, which is the next offset. Apache Kafka 3.9 supports only LatestTiered, which also has the epoch that is needed.
-	last, _, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, LatestTiered, q.send)
+	last, _, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, LatestTiered, q.sender(ctx))
 	if err != nil {
 		return nil, false, err
 	}
@@ -42,20 +46,56 @@ func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart,
 	for _, offset := range tiers.Candidates(q.at.Offset, q.p.owner.remoteTuning.Load().FollowerFromLastTiered) {
 		record := last
 		if offset != last.Offset {
-			if record, err = q.recordBefore(local); err != nil {
+			if record, err = q.recordBefore(ctx, local); err != nil {
 				return nil, required, err
 			}
 		}
 		if start, err = q.after(ctx, record); err == nil {
 			start.LogStart = logStart.Offset
-			break
+			return start, required, q.announce(ctx, logStart.Offset)
 		}
 	}
-	return start, required, err
+	return nil, required, err
 }
 
-func (q remoteStartQuery) offset(which int64) (kafka.EpochOffset, error) {
-	found, ok, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, which, q.send)
+func (q remoteStartQuery) sender(ctx context.Context) sendFunc {
+	return func(req kmsg.Request) (kmsg.Response, error) { return q.link.Do(ctx, req) }
+}
+
+// announce reports the replica's current position to the leader process that supplied the starting point. Otherwise the first fetch that this process
+// receives could claim records that it never sent, which it would take as proof that it has lost records (core.Leader.ProvesLoss).
+func (q remoteStartQuery) announce(ctx context.Context, logStart kafka.Offset) error {
+	if q.replicaLog == nil {
+		return nil
+	}
+	at := q.at
+	if at.Offset < logStart {
+		at.Offset, at.LastEpoch = logStart, kafka.NoEpoch
+	}
+	req, err := q.p.fetchRequest(at, q.replicaLog)
+	if err != nil {
+		return err
+	}
+	req.MaxWaitMillis, req.MaxBytes = 0, 1
+	resp, err := q.link.Do(ctx, req)
+	if err != nil {
+		return err
+	}
+	p, err := onlyPartition(resp)
+	switch {
+	case err != nil:
+		return err
+	case p.DivergingEpoch.Epoch >= 0:
+		return errDiverged
+	case errcode.Code(p.ErrorCode) == errcode.OffsetMovedToTieredStorage:
+		return nil
+	default:
+		return errcode.Code(p.ErrorCode).Err()
+	}
+}
+
+func (q remoteStartQuery) offset(ctx context.Context, which int64) (kafka.EpochOffset, error) {
+	found, ok, err := q.p.owner.listOffset(q.p.name, q.at.LeaderEpoch, which, q.sender(ctx))
 	if err == nil && !ok {
 		err = fmt.Errorf("the leader did not report the start offsets of %s", q.p.name)
 	}
@@ -63,12 +103,12 @@ func (q remoteStartQuery) offset(which int64) (kafka.EpochOffset, error) {
 }
 
 // recordBefore returns the offset and epoch of the leader's record before the given one.
-func (q remoteStartQuery) recordBefore(next kafka.EpochOffset) (kafka.EpochOffset, error) {
+func (q remoteStartQuery) recordBefore(ctx context.Context, next kafka.EpochOffset) (kafka.EpochOffset, error) {
 	record := kafka.EpochOffset{Epoch: next.Epoch, Offset: next.Offset - 1}
 	if next.Epoch <= 0 {
 		return record, nil
 	}
-	previous, err := q.epochEnd(next.Epoch - 1)
+	previous, err := q.epochEnd(ctx, next.Epoch-1)
 	if previous.Offset > record.Offset {
 		record.Epoch = previous.Epoch
 	}
@@ -87,7 +127,7 @@ func (q remoteStartQuery) after(ctx context.Context, record kafka.EpochOffset) (
 			end.Epoch = e.Epoch
 		}
 	}
-	leader, err := q.epochEnd(end.Epoch)
+	leader, err := q.epochEnd(ctx, end.Epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -99,13 +139,13 @@ func (q remoteStartQuery) after(ctx context.Context, record kafka.EpochOffset) (
 }
 
 // epochEnd sends OffsetForLeaderEpoch to the leader.
-func (q remoteStartQuery) epochEnd(epoch kafka.LeaderEpoch) (kafka.EpochOffset, error) {
+func (q remoteStartQuery) epochEnd(ctx context.Context, epoch kafka.LeaderEpoch) (kafka.EpochOffset, error) {
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.ReplicaID = int32(q.p.owner.self)
 	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: q.p.name.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
 		{Partition: int32(q.p.name.Partition), CurrentLeaderEpoch: int32(q.at.LeaderEpoch), LeaderEpoch: int32(epoch)},
 	}}}
-	resp, err := q.send(req)
+	resp, err := q.link.Do(ctx, req)
 	if err != nil {
 		return noDivergence, err
 	}

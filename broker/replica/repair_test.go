@@ -32,6 +32,12 @@ func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 		return r.fetch(ctx, req), nil
 	case *kmsg.ListOffsetsRequest:
 		return r.listOffsets(req), nil
+	case *kmsg.OffsetForLeaderEpochRequest:
+		q := req.Topics[0].Partitions[0]
+		end, err := r.leader.led(req.Topics[0].Topic).EpochEnd(kafka.LeaderEpoch(q.CurrentLeaderEpoch), kafka.LeaderEpoch(q.LeaderEpoch))
+		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{
+			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{LeaderEpoch: int32(end.Epoch), EndOffset: int64(end.Offset)}},
+		}}}, err
 	default:
 		return nil, fmt.Errorf("unsupported request %T", req)
 	}
@@ -77,7 +83,7 @@ func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsR
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{
-		{Partition: requested.Partition, ErrorCode: int16(errcode.CodeOf(err)), Offset: int64(found.Offset)}}}}
+		{Partition: requested.Partition, ErrorCode: int16(errcode.CodeOf(err)), Offset: int64(found.Offset), LeaderEpoch: int32(found.Epoch)}}}}
 	return resp
 }
 

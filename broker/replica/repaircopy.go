@@ -86,10 +86,13 @@ func (c *repairCopy) skipRemote(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.ps.rules.Timeout)
 	defer cancel()
-	start, required, err := remoteStartQuery{c.p, requested, func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) }}.find(ctx)
+	q := remoteStartQuery{p: c.p, at: requested, replicaLog: c.replicaLog(), link: c.link}
+	start, required, err := q.find(ctx)
 	switch {
-	case start != nil:
+	case err == nil && start != nil:
 		return c.log.RestartFromRemote(*start)
+	case errors.Is(err, errDiverged):
+		return nil // The next fetch truncates the copy.
 	case required:
 		return err
 	default:
@@ -139,38 +142,60 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 // request builds a fetch from the end of the copy. It fetches as a consumer while the corrupt log is still following the leader, and as the replica
 // if there is no such log.
 func (c *repairCopy) request(requested core.FetchRequest) (*kmsg.FetchRequest, error) {
-	req, rules := kmsg.NewPtrFetchRequest(), &c.ps.rules
-	req.ReplicaID = int32(Consumer)
+	return c.p.fetchRequest(requested, c.replicaLog())
+}
+
+// replicaLog returns the copy if it fetches as the replica, and otherwise nil.
+func (c *repairCopy) replicaLog() *storage.Log {
 	if c.remedy == core.CopyAsReplica {
-		epoch := c.ps.brokerEpoch()
+		return c.log
+	}
+	return nil
+}
+
+// fetchRequest builds a fetch of this partition alone, without a session. It fetches as a consumer if replicaLog is nil.
+func (p *Partition) fetchRequest(requested core.FetchRequest, replicaLog *storage.Log) (*kmsg.FetchRequest, error) {
+	ps := p.owner
+	req, rules := kmsg.NewPtrFetchRequest(), &ps.rules
+	req.ReplicaID = int32(Consumer)
+	if replicaLog != nil {
+		epoch := ps.brokerEpoch()
 		if epoch == kafka.NoBrokerEpoch {
 			return nil, errcode.New(errcode.StaleBrokerEpoch, "the broker is not registered")
 		}
-		req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.ps.self), int32(c.ps.self), int64(epoch)
+		req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(ps.self), int32(ps.self), int64(epoch)
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(rules.MaxWait.Milliseconds()), rules.MinBytes, rules.MaxBytes
-	t, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	t.Topic, t.TopicID = c.p.name.Topic, c.p.topicID
-	p.Partition, p.PartitionMaxBytes, p.FetchOffset = int32(c.p.name.Partition), rules.MaxBytes, int64(requested.Offset)
-	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(requested.LeaderEpoch), int32(requested.LastEpoch)
-	if c.remedy == core.CopyAsReplica {
-		p.LogStartOffset = int64(c.log.LogStart())
+	t, q := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
+	t.Topic, t.TopicID = p.name.Topic, p.topicID
+	q.Partition, q.PartitionMaxBytes, q.FetchOffset = int32(p.name.Partition), rules.MaxBytes, int64(requested.Offset)
+	q.CurrentLeaderEpoch, q.LastFetchedEpoch = int32(requested.LeaderEpoch), int32(requested.LastEpoch)
+	if replicaLog != nil {
+		q.LogStartOffset = int64(replicaLog.LogStart())
 	}
-	t.Partitions = append(t.Partitions, p)
+	t.Partitions = append(t.Partitions, q)
 	req.Topics = append(req.Topics, t)
 	return req, nil
 }
 
-// read extracts the single partition from a Fetch response.
-func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchResponse, []byte, error) {
+// onlyPartition extracts the single partition from a Fetch response.
+func onlyPartition(resp kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
 	response, ok := resp.(*kmsg.FetchResponse)
 	if !ok || response.Version < minFetchVersion || response.ErrorCode == 0 && (len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1) {
-		return core.FetchResponse{}, nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
+		return nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
 	}
 	if err := errcode.Code(response.ErrorCode).Err(); err != nil {
-		return core.FetchResponse{}, nil, fmt.Errorf("fetch rejected: %w", err)
+		return nil, fmt.Errorf("fetch rejected: %w", err)
 	}
-	p := &response.Topics[0].Partitions[0]
+	return &response.Topics[0].Partitions[0], nil
+}
+
+// read converts a Fetch response into the input for the core.
+func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchResponse, []byte, error) {
+	p, err := onlyPartition(resp)
+	if err != nil {
+		return core.FetchResponse{}, nil, err
+	}
 	switch code := errcode.Code(p.ErrorCode); code {
 	case errcode.None:
 		return toCoreResponse(p), p.RecordBatches, nil

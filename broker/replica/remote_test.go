@@ -1,0 +1,270 @@
+package replica
+
+import (
+	"context"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"kvorum/broker/remote/bucket"
+	remote "kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/reader"
+	"kvorum/broker/replica/core"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// tieredPair is a leader of a tiered partition and an empty follower, which share a directory store.
+type tieredPair struct {
+	*pair
+	root    string
+	catalog remote.Catalog // not modified once the reader runs
+	// localStart and copiedEnd are the leader's offsets.
+	localStart, copiedEnd kafka.Offset
+}
+
+func (w *tieredPair) View(_ remote.Partition, f func(*remote.Catalog)) bool {
+	f(&w.catalog)
+	return true
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// background runs f until the test ends.
+func background(t *testing.T, f func(context.Context)) {
+	var running sync.WaitGroup
+	running.Go(func() { f(t.Context()) })
+	t.Cleanup(running.Wait)
+}
+
+// newTieredPair returns a pair whose leader has 100 records. It has uploaded three segments, and has deleted two of them from its disk.
+func newTieredPair(t *testing.T) *tieredPair {
+	return newTieredPairOf(t, func(w *tieredPair) { w.produce(10) })
+}
+
+// produce appends batches of 10 records. A segment holds two of them.
+func (w *tieredPair) produce(batches int) {
+	for range batches {
+		w.leader.mustProduce("orders", 10)
+	}
+}
+
+func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
+	w := &tieredPair{pair: &pair{leader: newWorldOf(t, other, nil), follower: newMultiDirWorld(t, second)}, root: t.TempDir()}
+	store, err := bucket.OpenDirectory(w.root)
+	must(t, err)
+	r := reader.New(reader.Config{Store: store, Catalogs: w, CacheBytes: 64 << 20})
+	for _, b := range []*world{w.leader, w.follower} {
+		b.ps.remote, b.ps.static = r, map[string]string{"remote.log.storage.system.enable": "true"}
+		b.ps.layers.Store(nil)
+	}
+	state := partition("orders", 0, other, self)
+	state.ISR = state.ISR[:1]
+	w.publish(topic("orders"), topicConfig("orders", "internal.segment.bytes", "600"), topicConfig("orders", "remote.storage.enable", "true"),
+		topicConfig("orders", "retention.ms", "-1"), topicConfig("orders", "local.retention.bytes", "1"), state)
+	w.connect()
+	w.follower.ps.rules.MaxWait = 10 * time.Millisecond
+	fill(w)
+	p := w.leader.led("orders")
+	segments := p.Log().Layout().Segments
+	for i, local := range segments[:3] {
+		s, err := p.Log().LendSegment(local.Base)
+		must(t, err)
+		segment := remote.Segment{ID: remote.SegmentID{byte(i + 1)}, Start: local.Base, Last: s.End - 1, MaxTimestampMs: local.MaxTimestampMs,
+			Epochs: []kafka.EpochStart{{Epoch: p.Log().EpochAt(local.Base), Start: local.Base}}, Size: int32(s.Size)}
+		_, err = object.Upload(t.Context(), store, object.Source{Partition: p.remoteID(), Segment: segment, Log: s,
+			Indexes: object.Indexes{s.OffsetIndex, s.TimeIndex, s.ProducerSnapshot, s.LeaderEpochs, s.TransactionIndex}}, object.Options{ChunkSize: 256})
+		s.Release()
+		must(t, err)
+		must(t, w.catalog.Apply(remote.Record{Type: remote.SegmentAdded, Segment: segment}))
+		segment.State = remote.CopyFinished
+		must(t, w.catalog.Apply(remote.Record{Type: remote.SegmentUpdated, Segment: segment}))
+	}
+	w.localStart, w.copiedEnd = segments[2].Base, segments[3].Base
+	p.Log().SetCopiedEnd(w.localStart, p.Log().EpochAt(w.localStart-1))
+	_, err = p.Log().DeleteOldSegments(time.Now().UnixMilli())
+	if err != nil || p.Log().LocalStart() != w.localStart {
+		t.Fatalf("local start %d, want %d: %v", p.Log().LocalStart(), w.localStart, err)
+	}
+	r.Tune(2, 0)
+	background(t, func(ctx context.Context) { r.Run(ctx) })
+	return w
+}
+
+func TestConsumersReadBothTiers(t *testing.T) {
+	w := newTieredPair(t)
+	w.leader.ps.TuneRemote(config.RemoteTuning{FetchMaxWait: testTimeout})
+	for _, isolation := range []Isolation{ReadUncommitted, ReadCommitted} {
+		o := consume(0)
+		o.Isolation, o.AwaitRemote = isolation, true
+		for at := kafka.Offset(0); at < 100; {
+			r := w.leader.fetch(o, from("orders", 0, at))[0]
+			if r.Err != nil || r.LogStart != 0 || r.Records.Len() == 0 || r.Records.Base != at || r.Remote != (at < w.localStart) {
+				t.Fatalf("offset %d: %+v", at, r)
+			}
+			at += kafka.Offset(count(t, r.Records))
+		}
+	}
+	wantCode(t, w.leader.follow(self, from("orders", 0, 0)).Err, errcode.OffsetMovedToTieredStorage)
+	wantCode(t, w.leader.led("orders").AdvanceLogStart(1, 10), errcode.UnknownLeaderEpoch)
+	must(t, w.leader.led("orders").AdvanceLogStart(0, 10))
+	wantCode(t, w.leader.fetch(consume(0), from("orders", 0, 0))[0].Err, errcode.OffsetOutOfRange)
+}
+
+func TestMissingObjectsDoNotDelayLocalReads(t *testing.T) {
+	w := newTieredPair(t)
+	must(t, os.RemoveAll(w.root))
+	o := consume(time.Hour)
+	o.MinBytes = 1 << 20
+	both := w.leader.fetch(o, from("orders", 0, 0), from("orders", 0, 90))
+	if count(t, both[1].Records) != 10 {
+		t.Fatalf("got %+v", both)
+	}
+	eventually(t, "a retriable error", func() bool {
+		return errcode.CodeOf(w.leader.fetch(consume(time.Millisecond), from("orders", 0, 0))[0].Err) == errcode.ReplicaNotAvailable
+	})
+}
+
+func TestListOffsetCoversBothTiers(t *testing.T) {
+	w := newTieredPair(t)
+	for query, want := range map[int64]kafka.Offset{
+		Earliest: 0, EarliestLocal: w.localStart, LatestTiered: w.copiedEnd - 1, EarliestPendingUpload: w.copiedEnd, MaxTimestamp: 0, 1000: 0, 1001: -1,
+	} {
+		if got, err := w.leader.led("orders").ListOffset(t.Context(), OffsetQuery{TimestampMs: query, Consumer: true}); err != nil || got.Offset != want {
+			t.Errorf("query %d: got %+v, %v, want offset %d", query, got, err, want)
+		}
+	}
+}
+
+func TestFollowerStartsAfterARemoteSegment(t *testing.T) {
+	for _, lastTiered := range []bool{false, true} {
+		w := newTieredPair(t)
+		must(t, w.leader.led("orders").AdvanceLogStart(0, 10))
+		w.follower.ps.TuneRemote(config.RemoteTuning{FollowerFromLastTiered: lastTiered})
+		background(t, w.follower.ps.fetchers.run)
+		l, want := w.replica(t).Log(), w.localStart
+		if lastTiered {
+			want = w.copiedEnd
+		}
+		eventually(t, "the follower to catch up", func() bool { return l.HighWatermark() == 100 })
+		if l.LogStart() != 10 || l.LocalStart() != want {
+			t.Errorf("log start %d and local start %d, want 10 and %d", l.LogStart(), l.LocalStart(), want)
+		}
+	}
+}
+
+func TestMoveAndRepairKeepTheLogStart(t *testing.T) {
+	w := newTieredPair(t)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { w.follower.ps.fetchers.run(ctx) })
+	p := w.replica(t)
+	eventually(t, "the follower to catch up", func() bool { return p.HighWatermark() == 100 })
+	stop()
+	running.Wait()
+	replaced := func(what string, step func()) {
+		old := p.Log()
+		eventually(t, what, func() bool { step(); return p.Log() != old })
+		if l := p.Log(); l.LogStart() != 0 || l.LocalStart() != w.localStart || l.LogEnd() != 100 {
+			t.Fatalf("after %s: log start %d, local start %d, end %d", what, l.LogStart(), l.LocalStart(), l.LogEnd())
+		}
+	}
+	replaced("the repair", func() { must(t, w.follower.ps.repair(t.Context(), p, core.CopyAsConsumer)) })
+	if copies := w.follower.ps.TruncationGuard().List(); len(copies) > 0 {
+		t.Errorf("records were set aside: %+v", copies)
+	}
+	w.follower.move("orders", second.Path)
+	w.follower.publish(in("orders", 0, directoryOf(other), second.ID))
+	replaced("the move", w.follower.advance)
+}
+
+func TestRemoteReadReportsAnAbortInTheLocalLog(t *testing.T) {
+	w := newTieredPairOf(t, func(w *tieredPair) {
+		w.leader.transactional("orders", 7, 0)
+		w.produce(10)
+		w.leader.end("orders", 7, false)
+	})
+	o := consume(testTimeout)
+	o.Isolation = ReadCommitted
+	r := w.leader.fetch(o, from("orders", 0, 0))[0]
+	if !r.Remote || count(t, r.Records) == 0 || len(r.Aborted) != 1 || r.Aborted[0].First != 0 {
+		t.Fatalf("got %+v", r)
+	}
+}
+
+func TestDeleteRecordsBelowTheLocalStart(t *testing.T) {
+	w := newTieredPair(t)
+	background(t, w.follower.ps.fetchers.run)
+	r := w.leader.ps.DeleteRecords(t.Context(), testTimeout, []DeleteRecordsPartition{{tp("orders", 0), 15}}, nil)[0]
+	if l := w.leader.led("orders").Log(); r.Err != nil || r.LowWatermark != 15 || l.LocalStart() != w.localStart {
+		t.Fatalf("got %+v with local start %d", r, l.LocalStart())
+	}
+	if r := w.leader.fetch(consume(testTimeout), from("orders", 0, 15))[0]; r.LogStart != 15 || r.Records.Base != 10 {
+		t.Fatalf("got %+v", r)
+	}
+}
+
+func TestFollowerStartsWhereANewEpochBegins(t *testing.T) {
+	w := newTieredPairOf(t, func(w *tieredPair) {
+		w.produce(4)
+		w.publish(elect("orders", 0, other))
+		w.produce(6)
+	})
+	background(t, w.follower.ps.fetchers.run)
+	l := w.replica(t).Log()
+	eventually(t, "the follower to catch up", func() bool { return l.HighWatermark() == 100 })
+	if got, want := l.RecentEpochs(), []kafka.EpochStart{{}, {Epoch: 1, Start: 40}}; l.LocalStart() != 40 || !slices.Equal(got, want) {
+		t.Errorf("local start %d and epochs %v, want 40 and %v", l.LocalStart(), got, want)
+	}
+	o := consume(testTimeout)
+	o.AllowFollower = true
+	if r := w.follower.fetch(o, from("orders", 0, 0))[0]; !r.Remote || count(t, r.Records) == 0 {
+		t.Errorf("the follower returned %+v", r)
+	}
+}
+
+func TestFollowerRejectsASegmentOfAnotherHistory(t *testing.T) {
+	w := newTieredPair(t)
+	// The leader's log is truncated as after an unclean election, so the third remote segment continues with records that the log does not have.
+	must(t, w.leader.led("orders").Log().TruncateTo(50))
+	w.publish(elect("orders", 0, other))
+	q := remoteStartQuery{p: w.replica(t), at: core.FetchRequest{LeaderEpoch: 1, LastEpoch: kafka.NoEpoch}, link: directPeer{w.leader}}
+	if start, err := q.after(t.Context(), kafka.EpochOffset{Offset: 49}); start != nil || err == nil {
+		t.Fatalf("got %+v, %v", start, err)
+	}
+}
+
+func TestFollowerCopiesTheLocalLogIfTheBucketIsDown(t *testing.T) {
+	w := newTieredPair(t)
+	must(t, w.leader.led("orders").AdvanceLogStart(0, w.localStart))
+	must(t, os.RemoveAll(w.root))
+	w.follower.ps.TuneRemote(config.RemoteTuning{FollowerFromLastTiered: true})
+	p := w.replica(t)
+	f := w.follower.ps.fetchers.byPartition[p]
+	f.receive()
+	for _, l := range f.states {
+		// The test skips the delays between the attempts.
+		eventually(t, "the follower to catch up", func() bool {
+			if l.delayedUntil = (time.Time{}); l.bootstrap != nil {
+				f.checkBootstrap(l)
+				return false
+			}
+			f.resume(l)
+			_, err := f.fetchOnce(t.Context())
+			must(t, err)
+			return p.HighWatermark() == 100
+		})
+		if !l.copiesAll || p.Log().LocalStart() != w.localStart {
+			t.Errorf("fell back: %t, local start %d", l.copiesAll, p.Log().LocalStart())
+		}
+	}
+}
