@@ -12,4 +12,6 @@
 //
 // Followers replicate through fetchers, which Run starts and waits for. By default there is one fetcher for each other broker that leads partitions
 // hosted here. A fetcher is a loop with one connection and one fetch session, and passes each response to Partition.applyResponse.
+//
+// The offsets of a tiered partition below its local start are read through Config.Remote. Neither a fetch nor a fetcher's loop blocks on the bucket.
 package replica

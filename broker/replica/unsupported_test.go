@@ -2,6 +2,7 @@ package replica
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"kvorum/config"
@@ -142,15 +143,16 @@ var topicVerdicts = map[string]struct {
 	"unclean.recovery.strategy":               {elsewhere, "None"}, // the controllers
 
 	"preallocate": {harmless, "true"},
-	// Apache Kafka also ignores these configs unless the topic is tiered.
-	"local.retention.bytes":        {harmless, "1"},
-	"local.retention.ms":           {harmless, "1"},
-	"remote.copy.lag.bytes":        {harmless, "1"},
-	"remote.copy.lag.ms":           {harmless, "1"},
-	"remote.log.copy.disable":      {harmless, "true"},
-	"remote.log.delete.on.disable": {harmless, "true"},
 
-	"remote.storage.enable": {refused, "true"},
+	// The test applies these configs to a tiered topic.
+	"local.retention.bytes":        {applied, "1"},
+	"local.retention.ms":           {applied, "1"},
+	"remote.copy.lag.bytes":        {applied, "1"},
+	"remote.copy.lag.ms":           {applied, "1"},
+	"remote.log.copy.disable":      {applied, "true"},
+	"remote.log.delete.on.disable": {applied, "true"},
+
+	"remote.storage.enable": {refused, "true"}, // if the broker has tiered storage disabled
 }
 
 func TestEveryTopicConfigHasAVerdict(t *testing.T) {
@@ -170,9 +172,13 @@ func TestEveryTopicConfigHasAVerdict(t *testing.T) {
 				configs["compression.type"] = codec
 			}
 		}
-		before := newSetting(config.Layers{}, configs)
+		var layers config.Layers
+		if want.verdict == applied && (strings.HasPrefix(k.Name, "local.") || strings.HasPrefix(k.Name, "remote.")) {
+			layers.Static, configs["remote.storage.enable"] = map[string]string{"remote.log.storage.system.enable": "true"}, "true"
+		}
+		before := newSetting(layers, configs)
 		configs[k.Name] = want.value
-		after, got := newSetting(config.Layers{}, configs), elsewhere
+		after, got := newSetting(layers, configs), elsewhere
 		switch {
 		case after.log.TieringUnavailable:
 			got = refused
