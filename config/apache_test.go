@@ -172,7 +172,7 @@ func TestValidationMatchesApacheKafka(t *testing.T) {
 		counts[c.S]++
 		got := ""
 		if err != nil {
-			got = err.Error()
+			got = strings.TrimSuffix(err.Error(), remoteDisabledAdvice)
 			var rejected *Error
 			if !errors.As(err, &rejected) {
 				t.Fatalf("%s: %T", line, err)

@@ -59,16 +59,22 @@ var (
 
 // testedElsewhere lists the configs that TestEveryKeyHasAnEffect cannot vary on their own, each with the reason or the test that covers it.
 var testedElsewhere = map[string]string{
-	"config.providers":                    "TestFill",
-	"kvorum.sasl.oauthbearer.unsecured":   "TestListenerOAuth",
-	"process.roles":                       "TestCombinedNode, and every other node test",
-	"broker.id":                           "a synonym of node.id",
-	"controller.listener.names":           "only one value is valid for a given set of listeners",
-	"listeners":                           "TestBrokerNode",
-	"kvorum.raft.tls.certificate.file":    "must be set together with kvorum.raft.tls.ca.file",
-	"kvorum.raft.tls.key.file":            "must be set together with kvorum.raft.tls.ca.file",
-	"zookeeper.metadata.migration.enable": "TestMigrationKeys",
-	"zookeeper.ssl.client.enable":         "TestMigrationKeys",
+	"kvorum.remote.copy.max.age.ms":           "broker/storage reads it by name",
+	"remote.log.storage.system.enable":        "TestRemoteStorageRoles",
+	"remote.log.storage.manager.class.name":   "only one value is valid",
+	"remote.log.metadata.manager.class.name":  "only one value is valid",
+	"remote.log.storage.manager.impl.prefix":  "TestPluginProperties",
+	"remote.log.metadata.manager.impl.prefix": "TestPluginProperties",
+	"config.providers":                        "TestFill",
+	"kvorum.sasl.oauthbearer.unsecured":       "TestListenerOAuth",
+	"process.roles":                           "TestCombinedNode, and every other node test",
+	"broker.id":                               "a synonym of node.id",
+	"controller.listener.names":               "only one value is valid for a given set of listeners",
+	"listeners":                               "TestBrokerNode",
+	"kvorum.raft.tls.certificate.file":        "must be set together with kvorum.raft.tls.ca.file",
+	"kvorum.raft.tls.key.file":                "must be set together with kvorum.raft.tls.ca.file",
+	"zookeeper.metadata.migration.enable":     "TestMigrationKeys",
+	"zookeeper.ssl.client.enable":             "TestMigrationKeys",
 }
 
 // consoleOIDC configures a node whose console uses an OpenID Connect provider.
@@ -78,6 +84,7 @@ const consoleOIDC = both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.conso
 // special lists the configs that need a specific base configuration or a value in a specific format.
 var special = map[string]struct{ base, value string }{
 	"advertised.listeners":             {both, "PLAINTEXT://elsewhere:9092"},
+	remoteURLKey:                       {both, "file:///remote"},
 	cordonedKey:                        {both, "*"},
 	"authorizer.class.name":            {one, StandardAuthorizer},
 	"super.users":                      {authorizing, "User:a"},
@@ -157,6 +164,9 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 		base, values := both, candidates(k)
 		if strings.HasPrefix(k.Name, "zookeeper.") || k.Name == "password.encoder.secret" || strings.HasPrefix(k.Name, "kvorum.zookeeper.") {
 			base = migrating
+		}
+		if strings.Contains(k.Name, "remote.") {
+			base = both + remoteURLKey + "=file:///remote\n"
 		}
 		if x, ok := special[k.Name]; ok {
 			base, values = x.base, []string{x.value}
@@ -281,7 +291,7 @@ func TestEveryValueIsRead(t *testing.T) {
 	for _, v := range []any{Node{}, Broker{}, Listener{}, Raft{}, Metadata{}, ClusterRules{}, DelegationTokens{}, QuotaWindow{}, Connections{}, Migration{},
 		FetchRules{}, OffsetsTopic{}, GroupRules{}, TransactionRules{}, LogRules{}, CleanerRules{}, Running{}, Limits{}, Audit{}} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(v)) {
-			if !selected[f.Name] {
+			if f.IsExported() && !selected[f.Name] {
 				t.Errorf("%T.%s is never read", v, f.Name)
 			}
 		}
@@ -302,6 +312,7 @@ var appliedElsewhere = map[string]string{
 	"leader.replication.throttled.rate":              "broker/replica throttles leaders with it",
 	"follower.replication.throttled.rate":            "broker/replica throttles followers with it",
 	"replica.alter.log.dirs.io.max.bytes.per.second": "broker/replica throttles moves between log directories with it",
+	"kvorum.remote.copy.max.age.ms":                  "broker/storage rolls the segments of tiered logs with it",
 	"unclean.leader.election.enable":                 "the controller uses it in leader elections",
 }
 
@@ -319,7 +330,7 @@ func TestEveryDynamicKey(t *testing.T) {
 		accepted, follows, idle := false, appliedElsewhere[k.Name] != "", false
 		for _, value := range values {
 			next := Layers{Static: static, Broker: map[string]string{k.Name: value}}
-			if value == k.Default.Text || ValidateBroker(ScopeBroker, next.Broker) != nil || ValidateRunning(file, next) != nil {
+			if value == k.Default.Text && k.Name != lastTieredKey || ValidateBroker(ScopeBroker, next.Broker) != nil || ValidateRunning(file, next) != nil {
 				continue
 			}
 			with := maps.Clone(static)

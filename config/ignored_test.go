@@ -9,7 +9,7 @@ import (
 func TestTuningConfigsAreIgnoredStatically(t *testing.T) {
 	for line := range strings.FieldsSeq(`controller.quorum.fetch.timeout.ms=9000 metadata.log.segment.ms=1 early.start.listeners=A
 		unstable.api.versions.enable=true sasl.login.refresh.window.factor=0.6 listener.name.a.oauthbearer.sasl.login.read.timeout.ms=5
-		listener.name.a.num.network.threads=9 metric.reporters=com.example.Reporter rsm.config.chunk.size=1 zookeeper.sync.time.ms=2000
+		listener.name.a.num.network.threads=9 metric.reporters=com.example.Reporter rsm.config.metrics.num.samples=1 zookeeper.sync.time.ms=2000
 		alter.log.dirs.replication.quota.window.num=3 linger.ms=5`) {
 		name, value, _ := strings.Cut(line, "=")
 		if effect, err := CheckBrokerLine(Property{Name: name, Value: value}); effect || err != nil {
@@ -40,7 +40,7 @@ func TestTuningConfigsAreIgnoredDynamically(t *testing.T) {
 
 func TestConfigsThatAffectSecurityOrResultsAreRejected(t *testing.T) {
 	for line := range strings.FieldsSeq(`principal.builder.class=a.B listener.name.a.principal.builder.class=a.B create.topic.policy.class.name=a.B
-		ssl.provider=BCJSSE remote.log.storage.system.enable=true client.quota.callback.class=a.B zookeeper.ssl.crl.enable=true
+		ssl.provider=BCJSSE client.quota.callback.class=a.B zookeeper.ssl.crl.enable=true
 		authoriser.class.name=a.B listener.name.a.ssl.client.aut=required`) {
 		name, value, _ := strings.Cut(line, "=")
 		if _, err := CheckBrokerLine(Property{Name: name, Value: value}); err == nil {

@@ -17,8 +17,8 @@ const (
 // because their prefixes are configurable. As in Apache Kafka, DescribeConfigs therefore hides all of their values.
 var pluginKeys = table(ScopeNode, []Key{
 	{Name: rsm + "storage.backend.class", Type: String, Effect: OnBroker, Doc: "`" + s3Backend + "` or `" + directoryBackend + "`."},
-	{Name: rsm + "storage.root", Type: String, Valid: nonEmpty{}, Effect: OnBroker, Doc: "Root directory of the file system backend."},
-	{Name: rsm + "storage.s3.bucket.name", Type: String, Valid: nonEmpty{}, Effect: OnBroker, Doc: "Name of the S3 bucket."},
+	{Name: rsm + "storage.root", Type: String, Effect: OnBroker, Doc: "Root directory of the file system backend."},
+	{Name: rsm + "storage.s3.bucket.name", Type: String, Effect: OnBroker, Doc: "Name of the S3 bucket."},
 	{Name: rsm + "storage.s3.region", Type: String, Effect: OnBroker, Doc: "Region of the bucket. If it is not set, the broker requests it from the service."},
 	{Name: rsm + "storage.s3.endpoint.url", Type: String, Effect: OnBroker, Doc: "URL of an S3-compatible service. The default is Amazon S3."},
 	{Name: rsm + "storage.s3.path.style.access.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker,

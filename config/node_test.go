@@ -190,8 +190,6 @@ func TestNodeRejectsInvalidConfigs(t *testing.T) {
 			"verifies SASL credentials; Apache Kafka's handlers are built in); use listener.name.LISTENER.MECHANISM.sasl.server.callback.handler.class instead"},
 		{"", "listener.name.controller.super.users=1",
 			"line 6: listener.name.controller.super.users: this release does not support setting this config per listener; remove the line"},
-		{"", "remote.log.storage.system.enable=true",
-			"line 6: remote.log.storage.system.enable=true: not supported by this release (Enables tiered storage); remove the line"},
 		{"controller.quorum.bootstrap.servers=localhost:9093\n", "",
 			"neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set; set one of them to the addresses at which brokers reach the controllers"},
 		{"", "controller.quorum.voters=2@h:1", "line 6: controller.quorum.voters does not include this node (node.id=1)"},

@@ -106,7 +106,7 @@ func TestBrokerRejectsInvalidConfigs(t *testing.T) {
 			"config or use org.apache.kafka.common.replica.RackAwareReplicaSelector"},
 		{broker, "", "client.quota.callback.class=x", ": not supported by this release ("},
 		{broker, "", "kvorum.serve.without.quorum.logins.max.ms=7", "kvorum.serve.without.quorum.logins.max.ms needs an authorizer"},
-		{broker, "", "remote.log.storage.system.enable=true", ": not supported by this release ("},
+		{broker, "", "remote.log.storage.system.enable=true", "=true needs a store"},
 		{broker, "", "sasl.login.class=x", ": not supported by this release ("},
 		{broker, "", "zookeeper.connect=h:2181\nzookeeper.session.timeout.ms=1000",
 			"zookeeper.connect: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until"},

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,11 +11,11 @@ import (
 
 // The Java classes whose formats kvorum implements.
 const (
-	aivenManager     = "io.aiven.kafka.tieredstorage.RemoteStorageManager"
-	topicManager     = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
-	backendPackage   = "io.aiven.kafka.tieredstorage.storage."
-	s3Backend        = backendPackage + "s3.S3Storage"
-	directoryBackend = backendPackage + "filesystem.FileSystemStorage"
+	aivenPluginClass   = "io.aiven.kafka.tieredstorage.RemoteStorageManager"
+	topicMetadataClass = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
+	backendPackage     = "io.aiven.kafka.tieredstorage.storage."
+	s3Backend          = backendPackage + "s3.S3Storage"
+	directoryBackend   = backendPackage + "filesystem.FileSystemStorage"
 )
 
 // credentialSources maps the credentials providers in the AWS SDK's package software.amazon.awssdk.auth.credentials to their equivalents.
@@ -47,13 +46,6 @@ func (p *nodeParser) remote(n *Node) {
 			}
 		}
 	}
-}
-
-// CheckRemoteManagers returns an error if a broker with tiered storage and the given configs uses a plugin whose formats kvorum does not implement.
-func CheckRemoteManagers(static map[string]string) error {
-	p := pluginParser{&nodeParser{layers: Layers{Static: static}}}
-	p.managers()
-	return p.failed()
 }
 
 // pluginParser reads the configs of the tiered storage plugins. Its methods take names with the default prefixes, and report names as they are written.
@@ -91,25 +83,25 @@ func (p pluginParser) refuse(standard, format string, args ...any) {
 
 func (p pluginParser) require(standard, reason string) string {
 	text := p.get(standard).Text
-	if text == "" && !p.set(p.written(standard)) || text == "" && pluginIndex[standard] == nil {
+	if text == "" {
 		p.refuse(standard, " is not set; %s", reason)
 	}
 	return text
 }
 
-func (p pluginParser) managers() {
+func (p pluginParser) checkClasses() {
 	const storage, metadata = "remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"
-	if class := p.value(storage).Text; class != "" && class != aivenManager {
-		p.fail(storage, "%s=%s: kvorum cannot load Java classes, and reads only the objects of %s", storage, class, aivenManager)
+	if class := p.value(storage).Text; class != "" && class != aivenPluginClass {
+		p.fail(storage, "%s=%s: kvorum cannot load Java classes, and reads only the objects of %s", storage, class, aivenPluginClass)
 	}
-	if class := p.value(metadata).Text; class != topicManager {
-		p.fail(metadata, "%s=%s: kvorum cannot load Java classes, and reads only the metadata of %s", metadata, class, topicManager)
+	if class := p.value(metadata).Text; class != topicMetadataClass {
+		p.fail(metadata, "%s=%s: kvorum cannot load Java classes, and reads only the metadata of %s", metadata, class, topicMetadataClass)
 	}
 }
 
 func (p pluginParser) storage() RemoteStorage {
 	before := len(p.errs)
-	if p.managers(); len(p.errs) > before {
+	if p.checkClasses(); len(p.errs) > before {
 		return RemoteStorage{} // the remaining configs belong to another plugin
 	}
 	const topic = rlmm + "remote.log.metadata.topic."
@@ -167,12 +159,13 @@ func (p pluginParser) store() (s RemoteStore) {
 	blame := rsm + "key.prefix"
 	switch class := p.get(backend).Text; class {
 	case "":
+		if p.set(p.written(backend)) {
+			p.refuse(backend, " is empty; use %s or %s", s3Backend, directoryBackend)
+			break
+		}
 		p.fail(remoteEnableKey, "%s=true needs a store; set %s to s3://bucket/prefix or file:///path, or set %s", remoteEnableKey, remoteURLKey, p.written(backend))
 	case directoryBackend:
-		var err error
-		if s.Directory, err = filepath.Abs(p.require(rsm+"storage.root", "the file system backend needs a directory")); err != nil {
-			p.refuse(rsm+"storage.root", ": %w", err)
-		}
+		s.Directory = p.require(rsm+"storage.root", "the file system backend needs a directory")
 	case s3Backend:
 		s.S3, blame = p.s3(S3Store{Bucket: p.require(rsm+"storage.s3.bucket.name", "the S3 backend needs a bucket")}), rsm+"storage.s3.endpoint.url"
 	case backendPackage + "gcs.GcsStorage":

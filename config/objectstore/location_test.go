@@ -1,0 +1,37 @@
+package objectstore
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestURLRoundTrip(t *testing.T) {
+	for text, want := range map[string]Location{
+		"s3://b/":                      {S3: S3{Bucket: "b"}},
+		"s3://b/a/c":                   {S3: S3{Bucket: "b"}, Prefix: "a/c/"},
+		"s3://b//a/":                   {S3: S3{Bucket: "b"}, Prefix: "/a/"},
+		"s3://b?raw-prefix=c1-":        {S3: S3{Bucket: "b"}, Prefix: "c1-"},
+		"file:///mnt/a%20b/?prefix=c1": {Directory: "/mnt/a b", Prefix: "c1/"},
+		"s3://b?endpoint=http://h:9000&region=r&path-style=true": {S3: S3{Bucket: "b", Endpoint: "http://h:9000", Region: "r", PathStyle: true}},
+	} {
+		for _, text := range []string{text, want.String()} {
+			if got, err := ParseURL(text); got != want || err != nil {
+				t.Errorf("%s: got %#v, %v", text, got, err)
+			}
+		}
+	}
+}
+
+func TestInvalidURLIsRejectedWithoutItsSecrets(t *testing.T) {
+	for text := range strings.FieldsSeq(`/mnt s3:b s3:// s3://h:9000/b s3://id:hunter2@b s3://id:hunter2/x@b s3://b?secret=hunter2 s3://b?path-style=maybe
+		s3://b?endpoint=http://id:hunter2@h s3://b?region=a&region=b s3://b/a?raw-prefix=c s3://b#a gs://b file://mnt/a file:///a?prefix=../b file:///a?region=r`) {
+		if _, err := ParseURL(text); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+	l := Location{S3: S3{Bucket: "b", SecretAccessKey: "hunter2"}}
+	if text := fmt.Sprintf("%v %+v", l, l.S3); strings.Contains(text, "hunter2") {
+		t.Error(text)
+	}
+}
