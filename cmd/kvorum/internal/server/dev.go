@@ -32,6 +32,7 @@ type devFlags struct {
 	advertise      string
 	release        string
 	level          string
+	tiered         string
 }
 
 // devShutdownTimeout limits the controlled shutdown of `kvorum dev`. The only controller is in the same process, so it responds either immediately or
@@ -49,8 +50,11 @@ func DevCommand() *cobra.Command {
 			"Topics are created automatically on first use.\n\n" +
 			"By default the broker listens only on the loopback interface. To accept connections from containers\n" +
 			"or other machines, set --listen, and set --advertise to the host name that those clients use. There\n" +
-			"is no authentication: any client that can reach the broker can read, change and delete all data.",
-		Example: "  kvorum dev\n  kvorum dev --ephemeral\n  kvorum dev --dir ./data --port 9192 --controller-port 9193\n" +
+			"is no authentication: any client that can reach the broker can read, change and delete all data.\n\n" +
+			"With --tiered-storage, topics can set remote.storage.enable=true. Pass the flag on every start,\n" +
+			"because tiered topics are offline without it. S3 credentials come from AWS_ACCESS_KEY_ID and\n" +
+			"AWS_SECRET_ACCESS_KEY, or from the other standard AWS sources.",
+		Example: "  kvorum dev\n  kvorum dev --ephemeral\n  kvorum dev --tiered-storage\n  kvorum dev --dir ./data --port 9192 --controller-port 9193\n" +
 			"  kvorum dev --listen 0.0.0.0 --advertise host.docker.internal",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
@@ -63,6 +67,9 @@ func DevCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.advertise, "advertise", "", "HOST or HOST:PORT to advertise to clients (default: the --listen address, or this machine's host name)")
 	cmd.Flags().StringVarP(&f.release, "release-version", "r", "", "Kafka release or metadata.version for a new cluster (default: the latest)")
 	cmd.Flags().StringVar(&f.level, "log-level", "warn", "log level: debug, info, warn or error")
+	cmd.Flags().StringVar(&f.tiered, "tiered-storage", "",
+		"enable tiered storage in the data directory, or with --tiered-storage=URL in s3://bucket/prefix or file:///path")
+	cmd.Flags().Lookup("tiered-storage").NoOptDefVal = localStore
 	cmd.MarkFlagsMutuallyExclusive("dir", "ephemeral")
 	return cmd
 }
@@ -126,7 +133,11 @@ func (f *devFlags) node() (*config.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	properties, err := config.Parse("process.roles=broker,controller\nnode.id=1\n" + listeners +
+	tiering, err := f.tiering()
+	if err != nil {
+		return nil, err
+	}
+	properties, err := config.Parse("process.roles=broker,controller\nnode.id=1\n" + listeners + tiering +
 		"controller.quorum.bootstrap.servers=" + f.controller() + "\ncontroller.listener.names=CONTROLLER\n" +
 		"offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n" +
 		"transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n" +
