@@ -38,7 +38,7 @@ const maxListed = 5
 var checks = []func(*Facts) []Finding{
 	checkNodes, checkSizes, checkConversion, checkController, checkMigrationNode, checkRegistrations, checkProtocol, checkReleases, checkLogDirs, checkInFlight,
 	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkBrokerConfigs,
-	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.ClusterFacts) }, checkTiered,
+	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.ClusterFacts) },
 	func(f *Facts) []Finding { return checkClients(&f.ClusterFacts) },
 }
 

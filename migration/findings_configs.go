@@ -27,7 +27,9 @@ func checkDynamicConfigs(a *ClusterFacts) []Finding {
 func checkWithheldClasses(a *ClusterFacts) []Finding {
 	return a.configFindings(func(b *BrokerFacts) (keys []string) {
 		for key, value := range b.Static {
-			if value == "" && strings.HasSuffix(key, ".class") && (strings.HasPrefix(key, "listener.name.") || strings.HasPrefix(key, "config.providers.")) {
+			standard, _ := config.PluginName(b.Static, key)
+			checked := strings.HasPrefix(key, "listener.name.") || strings.HasPrefix(key, "config.providers.") || strings.HasPrefix(standard, "rsm.config.storage.")
+			if value == "" && strings.HasSuffix(key, ".class") && checked && standard != "rsm.config.storage.s3.storage.class" {
 				keys = append(keys, key)
 			}
 		}

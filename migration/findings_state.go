@@ -135,24 +135,3 @@ func checkFormats(a *ClusterFacts) []Finding {
 	}
 	return out
 }
-
-// checkTiered reports topics that use tiered storage.
-func checkTiered(f *Facts) []Finding {
-	var tiered []string
-	for _, t := range f.Snapshot.Topics {
-		if t.Config["remote.storage.enable"] == "true" {
-			tiered = append(tiered, t.Name)
-		}
-	}
-	return Tiered(tiered)
-}
-
-// Tiered returns the finding for the given topics that use tiered storage, or nil if there are none.
-func Tiered(tiered []string) []Finding {
-	if len(tiered) == 0 {
-		return nil
-	}
-	return []Finding{{"remote-storage", Later,
-		fmt.Sprintf("remote.storage.enable=true on %d topics: %s. kvorum brokers cannot read records in remote storage", len(tiered), FormatList(tiered)),
-		keepApacheAdvice}}
-}

@@ -192,9 +192,6 @@ func TestBlockersAreReported(t *testing.T) {
 		{"legacy records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "1 partitions start with records with magic 0 or 1"},
 		{"unknown record format", nil, func(f *Facts) { f.Formats.Unknown, f.Formats.Err = 2, errors.New("late") }, "message-format",
 			"cannot determine the message format of the first records of 2 partitions: late"},
-		{"tiered topic", func(t *znode.Tree) {
-			t.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"remote.storage.enable":"true"}}`)})
-		}, nil, "remote-storage", "plain"},
 		{"custom replica selector", nil, func(f *Facts) { f.Brokers[2].Static["replica.selector.class"] = "com.example.Selector" },
 			"kvorum-broker", "replica.selector.class (broker 3)"},
 		{"invalid mapping rule", nil, func(f *Facts) { f.Brokers[2].Static["ssl.principal.mapping.rules"] = "RULE:^(?<=a(.*)$/$1/" },
@@ -205,8 +202,8 @@ func TestBlockersAreReported(t *testing.T) {
 			"kvorum-dynamic-config", "ssl.client.auth (broker 3)"},
 		{"config rejected by kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Static["security.providers"] = "com.example.Provider" },
 			"kvorum-broker", "security.providers (broker 3)"},
-		{"remote storage", nil, func(f *Facts) { f.Brokers[2].Static["remote.log.storage.system.enable"] = "true" }, "remote-storage",
-			"remote.log.storage.system.enable (broker 3)"},
+		{"remote storage", nil, func(f *Facts) { enableTiering(f, "com.example.Manager") }, "remote-storage",
+			"remote.log.storage.manager.class.name (broker 1, 2, 3)"},
 		{"custom authorizer on kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Configs["authorizer.class.name"] = "com.example.Ranger" }, "kvorum-authorizer",
 			"authorizer.class.name (broker 3): this authorizer does not store its rules"},
 		{"topic policy", nil, func(f *Facts) { f.Brokers[0].Static["create.topic.policy.class.name"] = "com.example.Policy" }, "broker-config",
@@ -363,5 +360,34 @@ func TestSecuredControllersStep(t *testing.T) {
 	if add := strings.Join(p.Steps[2].Nodes[0].Add, "\n"); !strings.Contains(add, "listener.name.controller.scram-sha-512.sasl.jaas.config=(hidden)") ||
 		!strings.Contains(add, "sasl.mechanism.controller.protocol=SCRAM-SHA-512") {
 		t.Errorf("missing SASL settings for the controller listener:\n%s", add)
+	}
+}
+
+// enableTiering adds the configs that tiered brokers report. They withhold the values of the plugin's configs.
+func enableTiering(f *Facts, manager string) {
+	for _, b := range f.Brokers {
+		b.Static["remote.log.storage.system.enable"], b.Static["remote.log.storage.manager.class.name"] = "true", manager
+		b.Static["remote.log.storage.manager.impl.prefix"] = "aiven."
+		for _, name := range []string{"storage.backend.class", "chunk.size", "encryption.enabled", "storage.aws.secret.access.key"} {
+			b.Static["aiven."+name] = ""
+		}
+	}
+}
+
+func TestTieredClusterCanMigrate(t *testing.T) {
+	tree := loadTree(t, "before")
+	tree.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"remote.storage.enable":"true"}}`)})
+	f := facts(t, tree)
+	before := len(NewPlan(f).Stops(true, nil))
+	enableTiering(f, "io.aiven.kafka.tieredstorage.RemoteStorageManager")
+	p := NewPlan(f)
+	if stops := p.Stops(true, nil); len(stops) != before {
+		t.Errorf("tiered storage blocks the migration: %+v", stops)
+	}
+	if !slices.ContainsFunc(p.Findings, func(x Finding) bool { return strings.HasPrefix(x.Text, "aiven.storage.backend.class") }) {
+		t.Errorf("the withheld backend is not reported: %+v", p.Findings)
+	}
+	if lines := controllerLines(f); !slices.Contains(lines, "remote.log.storage.system.enable=true") {
+		t.Errorf("the controllers do not enable tiered storage: %v", lines)
 	}
 }

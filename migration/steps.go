@@ -93,7 +93,17 @@ func controllerLines(f *Facts) []string {
 		}
 		break // the findings report differences between brokers
 	}
+	lines = append(lines, f.TieredStorageLines()...)
 	return append(lines, "kvorum.migration.start=command   (optional: do not claim ZooKeeper until kvorum migrate start is run)")
+}
+
+// TieredStorageLines returns the config lines that a controller needs if the brokers use tiered storage. Without them, the controller would reject every
+// change to the configs of a tiered topic.
+func (a *ClusterFacts) TieredStorageLines() []string {
+	if slices.ContainsFunc(a.Brokers, func(b BrokerFacts) bool { return config.Layers{Static: b.Static}.RemoteStorageEnabled() }) {
+		return []string{"remote.log.storage.system.enable=true"}
+	}
+	return nil
 }
 
 // change returns the Change for one broker.

@@ -236,7 +236,7 @@ func redacted(key, value string) string {
 		}
 		return value
 	}
-	for _, word := range []string{"password", "secret", "jaas", "credential", "token", "key"} {
+	for _, word := range []string{"password", "secret", "jaas", "credential", "token", "key", "connection.string"} {
 		if strings.Contains(strings.ToLower(key), word) && value != "" {
 			return "(hidden)"
 		}

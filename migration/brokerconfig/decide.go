@@ -79,7 +79,7 @@ func (f *file) note(p config.Property, wants []want) Note {
 		return n.dropped(why)
 	}
 	if f.o.Target == Kvorum {
-		return kvorum(n, p)
+		return kvorum(n, p, f.values)
 	}
 	return apache(n, p)
 }

@@ -17,12 +17,13 @@ var controllerConfigs = []string{
 	"num.partitions", "default.replication.factor", "delete.topic.enable", "auto.leader.rebalance.enable",
 	"leader.imbalance.check.interval.seconds", "unclean.leader.election.enable", "unclean.leader.election.interval.ms",
 	"controller.quota.window.num", "controller.quota.window.size.seconds",
-	"delegation.token.secret.key", "delegation.token.max.lifetime.ms", "delegation.token.expiry.time.ms",
+	"delegation.token.secret.key", "delegation.token.max.lifetime.ms", "delegation.token.expiry.time.ms", "remote.log.storage.system.enable",
 }
 
 const (
 	policyWhy     = "policies run on the controllers, and kvorum controllers do not support them: this policy would no longer validate topics and configs"
 	controllerWhy = "after the migration the controllers apply this config; add the same line to their config files"
+	noEffectWhy   = "has no effect on a kvorum broker"
 	unknownWhy    = "not a Kafka config; kept because a plugin may read it"
 )
 
@@ -116,7 +117,13 @@ func apache(n Note, p config.Property) Note {
 }
 
 // kvorum decides the action for a property of a kvorum broker.
-func kvorum(n Note, p config.Property) Note {
+func kvorum(n Note, p config.Property, all map[string]string) Note {
+	if standard, ok := config.PluginName(all, p.Name); ok {
+		if effect, _ := config.CheckBrokerLine(config.Property{Name: standard}); !effect {
+			n.Why = noEffectWhy
+		}
+		return n // the values of a tiered storage plugin are validated together with the whole file
+	}
 	if hint, ok := config.Removed(p.Name); ok {
 		return n.dropped("removed in Kafka 4: " + hint)
 	}
@@ -140,7 +147,7 @@ func kvorum(n Note, p config.Property) Note {
 	case err != nil:
 		return n.refused(err.Error(), true)
 	case !effect:
-		n.Why = "has no effect on a kvorum broker"
+		n.Why = noEffectWhy
 	case slices.Contains(controllerConfigs, p.Name):
 		n.Why = controllerWhy
 	}

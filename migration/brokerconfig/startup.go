@@ -79,7 +79,10 @@ func (r *Result) warn(key string, err error) {
 // come from DescribeConfigs, which withholds secrets and the configs of plugins, so errors about those are omitted.
 func CheckReported(notes []Note) []Note {
 	var properties config.Properties
-	unknown := map[string]bool{}
+	unknown, all := map[string]bool{}, map[string]string{}
+	for _, n := range notes {
+		all[n.Key] = n.value
+	}
 	for _, n := range notes {
 		p := config.Property{Name: n.Key, Value: n.value}
 		switch {
@@ -92,15 +95,17 @@ func CheckReported(notes []Note) []Note {
 		}
 		// The plan includes the default of security.inter.broker.protocol, which would conflict with a secured inter.broker.listener.name.
 		unknown[n.Key] = n.value == "" || n.Action == Added || config.IsSecret(n.Key) || n.Key == "security.inter.broker.protocol"
-		if _, err := config.CheckBrokerLine(p); err == nil {
+		_, plugin := config.PluginName(all, p.Name)
+		if _, err := config.CheckBrokerLine(p); err == nil || plugin {
 			properties = append(properties, p)
 		}
 	}
 	r := Result{Notes: notes}
 	_, err := config.ParseNode(properties)
 	for _, e := range config.NodeErrors(err) {
+		_, withheld := config.PluginName(all, e.Key)
 		// Credentials can also be in a JAAS file, and the plan has a separate check for SASL mechanisms.
-		if !unknown[e.Key] && !config.IsJAAS(e.Key) && !strings.HasSuffix(e.Key, enabledMechanisms) {
+		if !unknown[e.Key] && !withheld && !config.IsJAAS(e.Key) && !strings.HasSuffix(e.Key, enabledMechanisms) {
 			r.refuse(e.Key, e.Err)
 		}
 	}

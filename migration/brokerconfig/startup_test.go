@@ -15,6 +15,8 @@ func TestConversionReportsWhatWouldStopTheBroker(t *testing.T) {
 	t.Setenv("CONVERT_NUMBER", "7")
 	t.Setenv("CONVERT_WORD", "hunter2")
 	const base = "broker.id=1\nlisteners=PLAINTEXT://:9092\nconfig.providers=env\nconfig.providers.env.class=" + config.EnvironmentProvider + "\n"
+	const tiered = "remote.log.storage.system.enable=true\nremote.log.storage.manager.impl.prefix=aiven.\n" +
+		"aiven.storage.backend.class=io.aiven.kafka.tieredstorage.storage."
 	for _, c := range []struct {
 		line    string
 		files   error
@@ -28,6 +30,8 @@ func TestConversionReportsWhatWouldStopTheBroker(t *testing.T) {
 		{line: "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor"},
 		{line: "group.consumer.assignors=range,a.B", note: "assignor a.B", refused: true},
 		{line: "group.streams.assignors=a.B", note: "assignor a.B", refused: true},
+		{line: tiered + "filesystem.FileSystemStorage\naiven.storage.root=/remote\naiven.chunk.size=${env:CONVERT_NUMBER}"},
+		{line: tiered + "azure.AzureBlobStorage", note: "Azure Blob Storage is not supported", refused: true},
 		{files: fs.ErrNotExist, note: "not checked"},
 		{files: errors.New("unsupported key"), note: "unsupported key", refused: true},
 	} {

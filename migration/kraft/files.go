@@ -73,7 +73,7 @@ func defaultLines(f *Facts, c *Controller) []string {
 	if f.Image.ACLCount() > 0 {
 		lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+currentValuePlaceholder)
 	}
-	return lines
+	return append(lines, f.TieredStorageLines()...)
 }
 
 // kept returns the lines of the old file that also apply to kvorum controllers, such as listener security and controller behavior. It adds the lines

@@ -11,7 +11,7 @@ import (
 
 // checks lists all checks in report order.
 var checks = []func(*Facts) []migration.Finding{
-	checkSupported, checkVoters, checkFiles, checkNodePrincipals, checkBrokers, checkInFlight, checkACLs, checkSecrets, checkTiered,
+	checkSupported, checkVoters, checkFiles, checkNodePrincipals, checkBrokers, checkInFlight, checkACLs, checkSecrets,
 	func(f *Facts) []migration.Finding { return f.KvorumBrokers() },
 }
 
@@ -136,14 +136,4 @@ func checkSecrets(f *Facts) []migration.Finding {
 	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): they remain in "+
 		"clear text in the metadata log and its snapshots on every node", len(keys), migration.FormatList(keys)),
 		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files"}}
-}
-
-func checkTiered(f *Facts) []migration.Finding {
-	var tiered []string
-	for r := range f.Image.Configs() {
-		if v, _ := r.Get("remote.storage.enable"); r.Resource.Type == image.ResourceTopic && v == "true" {
-			tiered = append(tiered, r.Resource.Name)
-		}
-	}
-	return migration.Tiered(tiered)
 }

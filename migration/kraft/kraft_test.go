@@ -218,8 +218,6 @@ func TestFindingsAreReported(t *testing.T) {
 			ISR: []kafka.BrokerID{11}}}, "under-replicated", migration.Note, "orders-0"},
 		{"no leader", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -1, LeaderRecoveryState: -1}},
 			"offline", migration.Note, "orders-0"},
-		{"remote storage", nil, []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders",
-			Name: "remote.storage.enable", Value: text("true")}}, "remote-storage", migration.Later, "orders"},
 		{"unsupported SASL mechanism", func(f *Facts) {
 			f.ClusterFacts.Brokers[0].Configs = map[string]string{"listeners": "PLAINTEXT://:9092,TLS://:9094",
 				"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,TLS:SASL_SSL", "sasl.enabled.mechanisms": "OTHER"}
