@@ -36,8 +36,9 @@ var seededRandom = map[string]bool{
 // purityExceptions lists the impure packages of this module that a pure package may still import, each with the names that it may use, or nil for all
 // names.
 var purityExceptions = map[string][]string{
-	"internal/clock": {"Steady", "SteadyFrom"}, // arithmetic on times that are passed in as values
-	"protocol/batch": nil,                      // its compressor pools do not affect results
+	"internal/clock":     {"Steady", "SteadyFrom"}, // arithmetic on times that are passed in as values
+	"protocol/batch":     nil,                      // its compressor pools do not affect results
+	"config/objectstore": nil,                      // it uses net/url only to parse and format text
 }
 
 // checkPurity applies the purity rules to a pure package. Its tests and code generators are exempt.
