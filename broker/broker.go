@@ -270,5 +270,8 @@ func (b *Broker) closeAll(ctx context.Context) error {
 	if b.fetcher != nil {
 		err = errors.Join(err, b.fetcher.Close())
 	}
+	if b.bucket != nil {
+		err = errors.Join(err, b.bucket.Close())
+	}
 	return errors.Join(err, b.closeDirs())
 }

@@ -20,6 +20,7 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	running := layers.Running()
 	b.dirs.Tune(tuning(running))
 	b.replicas.SetFetchers(running.Fetchers)
+	b.tuneTiering(running)
 	b.groups.Configure(func(c *groupcore.Config) {
 		c.Consumer.AssignmentMs, c.Streams.AssignmentMs = int32(running.AssignmentInterval.Milliseconds()), int32(running.StreamsInterval.Milliseconds())
 		c.Share.AssignmentMs = int32(running.ShareInterval.Milliseconds())

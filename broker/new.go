@@ -110,7 +110,11 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err := b.initIncarnation(); err != nil {
 		return err
 	}
+	if err := b.openTiering(); err != nil {
+		return err
+	}
 	b.openServices()
+	b.tuneTiering(b.layers.Load().Running())
 	owner.replicas, owner.failed = b.replicas, b.directoryFailed
 	if err := b.bind(ctx); err != nil {
 		return err

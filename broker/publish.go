@@ -45,6 +45,9 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	} else {
 		b.replicas.Publish(c, im)
 	}
+	if b.remote != nil {
+		b.remote.Publish(c, m.Kind != replay.FromSnapshot)
+	}
 	b.autoCreate.deleted(c, time.Now())
 	b.transactions.Configure(transactionWorld(b.cfg.Node.Broker.Transactions, im))
 	b.electCoordinators(c, im)

@@ -60,6 +60,7 @@ type services struct {
 	autoCreate    *autoCreate
 	handlers      *handler.Handlers
 	quotas        *listener.Quotas
+	tiering
 	// restoredTopics lists the restored topics that the coordinators are notified of, oldest first. restoredNotifiedAt is the time of the last
 	// notification. Both are accessed only while an image is applied.
 	restoredTopics     []restoredTopic
@@ -84,7 +85,7 @@ func (b *Broker) openServices() {
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Resolver: node.Resolver, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
-		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults,
+		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults, Remote: b.remoteReader,
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})
@@ -106,7 +107,7 @@ func (b *Broker) openServices() {
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
-		Replicas: b.replicas, LogDirs: b.dirs, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
+		Replicas: b.replicas, LogDirs: retainedTopics{b.dirs, b.remote}, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions,
 		ConsumerGroupsProbe: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
@@ -187,6 +188,7 @@ func (b *Broker) openDirs(owner *logOwner) error {
 		FS: vfs.Default, Directories: directories, Disks: b.disks, OpenFiles: maxOpenFiles(),
 		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
+		ConfigCurrent:   func() bool { return !owner.replicas.ConfirmedAt().IsZero() },
 		RecoveryThreads: first.RecoveryThreads, ProducerExpirationMs: first.ProducerExpirationMs, Times: times, Cleaner: first.Cleaner,
 		RetainedFreePercent: node.Broker.RestoreFreePercent,
 		Clock:               clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),
@@ -218,7 +220,7 @@ func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
 func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run} {
+	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering} {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })

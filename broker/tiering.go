@@ -1,0 +1,123 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"kvorum/broker/remote"
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/catalog"
+	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/reader"
+	"kvorum/broker/storage/logdirs"
+	"kvorum/config"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/internal/vfs"
+	"kvorum/listener/quota"
+)
+
+// tiering holds the components of tiered storage. They are all nil if it is disabled.
+type tiering struct {
+	bucket       bucket.Store
+	catalogs     *catalog.Catalogs
+	remoteReader *reader.Reader
+	remote       *remote.Service
+}
+
+// openTiering creates the components of tiered storage. It sends no request, so the broker starts while the bucket is unavailable.
+func (b *Broker) openTiering() error {
+	node, own := b.cfg.Node, b.cfg.Node.Broker.Remote
+	if !own.Enabled {
+		return nil
+	}
+	objects, err := object.OptionsOf(own)
+	if err == nil {
+		b.bucket, err = bucket.Open(own.Store)
+	}
+	if err != nil {
+		return fmt.Errorf("configure tiered storage: %w", err)
+	}
+	logger := b.logger.With("component", "remote")
+	b.catalogs = b.newCatalogs()
+	b.remoteReader = reader.New(reader.Config{
+		Store: b.bucket, Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
+		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
+	})
+	b.remote = remote.New(remote.Config{
+		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs,
+		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Disks: b.Disks,
+		Interval: own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
+		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota),
+		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger,
+	}, config.RemoteTuningOf(b.layers.Load().Running()))
+	return nil
+}
+
+func (b *Broker) hostedReplicas() []remote.Replica {
+	hosted := b.replicas.Hosted()
+	all := make([]remote.Replica, len(hosted))
+	for i, p := range hosted {
+		all[i] = p
+	}
+	return all
+}
+
+// recentlyConfirmed reports whether the applied image was the active controller's latest within half a session timeout. The controller cannot have
+// fenced this broker since then.
+func (b *Broker) recentlyConfirmed() bool {
+	return !b.replicas.Unconfirmed() && time.Since(b.replicas.ConfirmedAt()) < b.cfg.Node.Broker.SessionTimeout/2
+}
+
+// tuneTiering applies the dynamic broker configs of tiered storage.
+func (b *Broker) tuneTiering(running config.Running) {
+	if b.remote == nil {
+		return
+	}
+	t := config.RemoteTuningOf(running)
+	b.remote.Tune(t)
+	b.remoteReader.Tune(t.ReaderThreads, t.FetchBytesPerSecond)
+	b.replicas.TuneRemote(t)
+}
+
+// runTiering runs tiered storage until ctx is done.
+func (b *Broker) runTiering(ctx context.Context) {
+	if b.remote == nil {
+		return
+	}
+	var running sync.WaitGroup
+	for _, run := range []func(context.Context){b.catalogs.Run, b.remoteReader.Run, b.remote.Run} {
+		running.Go(func() { run(ctx) })
+	}
+	running.Wait()
+}
+
+func (b *Broker) tieringProblems() []problem.Problem {
+	if b.remote == nil {
+		return nil
+	}
+	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems())
+}
+
+// retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage.
+type retainedTopics struct {
+	*logdirs.Dirs
+	remote *remote.Service // nil if tiered storage is disabled
+}
+
+func (r retainedTopics) Hold(id kafka.TopicID) {
+	if r.Dirs.Hold(id); r.remote != nil {
+		r.remote.Hold(id)
+	}
+}
+
+func (r retainedTopics) Purge(id kafka.TopicID) {
+	if r.Dirs.Purge(id); r.remote != nil {
+		r.remote.Purge(id)
+	}
+}
