@@ -1,6 +1,7 @@
 package testminio
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -25,7 +26,7 @@ const (
 	Throttled Fault = "503"
 	// Denied responds as if the credentials had expired.
 	Denied Fault = "denied"
-	// HungUploads forwards half of each upload and never responds. An upload that hangs does not resume when the fault ends.
+	// HungUploads forwards half of each upload and never responds. The upload hangs until its client disconnects or ResetUploads is called.
 	HungUploads Fault = "hung uploads"
 	// LostResponses forwards each request and then closes the connection, so that writes succeed without the client's knowledge.
 	LostResponses Fault = "lost responses"
@@ -36,12 +37,14 @@ type Proxy struct {
 	URL string
 
 	forward *httputil.ReverseProxy
-	ended   <-chan struct{}
+	test    context.Context
 
 	mu       sync.Mutex
 	fault    Fault
 	delay    time.Duration
 	affected int
+	hanging  context.Context // ends the uploads that hang under the current settings
+	reset    context.CancelFunc
 }
 
 // StartProxy starts a healthy proxy for the server at the given URL. It runs until the test ends.
@@ -53,7 +56,8 @@ func StartProxy(t testing.TB, server string) *Proxy {
 	}
 	transport := &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	p := &Proxy{forward: httputil.NewSingleHostReverseProxy(target), ended: t.Context().Done(), fault: Healthy}
+	p := &Proxy{forward: httputil.NewSingleHostReverseProxy(target), test: t.Context()}
+	p.Set(Healthy, 0)
 	p.forward.Transport, p.forward.ErrorLog = transport, log.New(io.Discard, "", 0) // Clients that are killed would flood the log.
 	listener := httptest.NewServer(http.HandlerFunc(p.serve))
 	t.Cleanup(listener.Close)
@@ -66,6 +70,14 @@ func (p *Proxy) Set(fault Fault, delay time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fault, p.delay, p.affected = fault, delay, 0
+	p.hanging, p.reset = context.WithCancel(p.test)
+}
+
+// ResetUploads closes the connections of the uploads that have hung since the last call to Set.
+func (p *Proxy) ResetUploads() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reset()
 }
 
 // Affected returns the number of requests to which the settings of the last call to Set have applied.
@@ -75,18 +87,18 @@ func (p *Proxy) Affected() int {
 	return p.affected
 }
 
-func (p *Proxy) admit(r *http.Request) (Fault, time.Duration) {
+func (p *Proxy) admit(r *http.Request) (fault Fault, delay time.Duration, reset <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.fault == HungUploads && r.Method != http.MethodPut {
-		return Healthy, p.delay
+		return Healthy, p.delay, nil
 	}
 	p.affected++
-	return p.fault, p.delay
+	return p.fault, p.delay, p.hanging.Done()
 }
 
 func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
-	fault, delay := p.admit(r)
+	fault, delay, reset := p.admit(r)
 	time.Sleep(delay)
 	switch fault {
 	case Healthy:
@@ -96,7 +108,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	case Denied:
 		reject(w, r, http.StatusBadRequest, "ExpiredToken", "The provided token has expired.")
 	case HungUploads:
-		r.Body = io.NopCloser(io.MultiReader(io.LimitReader(r.Body, r.ContentLength/2), hungReader{r.Body, r.Context().Done(), p.ended}))
+		r.Body = io.NopCloser(io.MultiReader(io.LimitReader(r.Body, r.ContentLength/2), hungReader{r.Body, r.Context().Done(), reset}))
 		fallthrough
 	case LostResponses:
 		p.forward.ServeHTTP(httptest.NewRecorder(), r)
@@ -112,17 +124,17 @@ func reject(w http.ResponseWriter, r *http.Request, status int, code, message st
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
 }
 
-// hungReader blocks until the client disconnects or the test ends.
+// hungReader blocks until the client disconnects or the upload is reset.
 type hungReader struct {
 	body                io.Reader
-	disconnected, ended <-chan struct{}
+	disconnected, reset <-chan struct{}
 }
 
 func (r hungReader) Read([]byte) (int, error) {
 	_, _ = io.Copy(io.Discard, r.body) // The HTTP server notices a disconnect only after the end of the body.
 	select {
 	case <-r.disconnected:
-	case <-r.ended:
+	case <-r.reset:
 	}
 	return 0, io.ErrUnexpectedEOF
 }

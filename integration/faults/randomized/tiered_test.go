@@ -48,6 +48,8 @@ type tieredTestbed struct {
 	store  *tiering.Store
 	proxy  *testminio.Proxy
 
+	// awaitStall leaves the next hung uploads to the brokers' stall timeout, which is one minute. Other hung uploads are reset when their round ends.
+	awaitStall     bool
 	stopBackground func()
 	replayed       map[history.Position]string // belongs to replay until stopBackground returns
 }
@@ -59,6 +61,7 @@ func TestTieredFaults(t *testing.T) {
 	s := startTieredTestbed(t)
 	nodeFaults := []func() (string, func()){s.killNode, s.pauseNode, s.moveLeaders, s.killNode, s.moveLeaders}
 	rounds, offset := number(t, "KVORUM_ROUNDS", len(bucketFaults)), s.random.IntN(len(nodeFaults)*len(bucketFaults))
+	s.awaitStall = rounds >= 20
 	for round := range rounds { // The lengths of the lists are coprime, so all combinations occur.
 		s.playRound(bucketFaults[(offset+round)%len(bucketFaults)], nodeFaults[(offset+round)%len(nodeFaults)])
 	}
@@ -90,7 +93,7 @@ func startTieredTestbed(t *testing.T) *tieredTestbed {
 	d := cluster.FormatReference(base.ctx, t, cluster.Binary(t), nil)
 	for _, n := range d.Nodes {
 		n.AddProperties(t, store.Properties(tiering.Prompt, tiering.CatalogOn(numBrokers), map[string]string{
-			tiering.EndpointProperty: proxy.URL, "rsm.config.chunk.size": "16384", "rsm.config.storage.s3.api.call.attempt.timeout": "3000",
+			tiering.EndpointProperty: proxy.URL, "rsm.config.chunk.size": "16384",
 		}))
 	}
 	base.startDeployment(d)
@@ -145,6 +148,11 @@ func (s *tieredTestbed) playRound(bucket bucketFault, choose func() (what string
 			}
 			return nil
 		})
+		if bucket.fault == testminio.HungUploads && s.awaitStall {
+			s.awaitStall = false
+		} else {
+			s.proxy.ResetUploads()
+		}
 	})
 	s.awaitInSync()
 	s.awaitCopy()

@@ -94,9 +94,9 @@
   cases:
     - ConfigCommandIntegrationTest/testBrokerLoggerConfigUpdate
 
-- difference: The tests enable tiered storage.
-  documented: Tiered storage | Not supported
-  failure: 'remote\.log\S+: not supported'
+- difference: The tests use Apache Kafka's LocalTieredStorage plugin.
+  documented: other plugins are not supported
+  failure: 'kvorum cannot load Java classes'
   cases:
     - GetOffsetShellTest/testGetOffsetsByEarliestLocalSpec
     - GetOffsetShellTest/testGetOffsetsByEarliestTieredSpec
