@@ -65,7 +65,7 @@ func withService(t *testing.T, test func(*fixture)) {
 		f.image.Store(image.Empty())
 		f.start()
 		defer func() { f.stop() }()
-		f.publish(true, &record.TopicRecord{Name: core.MetadataTopic, TopicID: kafka.TopicID{9}},
+		f.publish(true, &record.TopicRecord{Name: kafka.RemoteMetadataTopic, TopicID: kafka.TopicID{9}},
 			&record.PartitionRecord{TopicID: kafka.TopicID{9}, Leader: 1, Replicas: []kafka.BrokerID{1}, ISR: []kafka.BrokerID{1}},
 			&record.TopicRecord{Name: orders.Topic, TopicID: orders.TopicID},
 			&record.PartitionRecord{TopicID: orders.TopicID, Leader: 1, Replicas: []kafka.BrokerID{1}, ISR: []kafka.BrokerID{1}})

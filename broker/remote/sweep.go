@@ -45,7 +45,7 @@ func (s *Service) sweep(ctx context.Context) {
 
 func (s *Service) leftovers() (all []leftover) {
 	im := s.cfg.Image()
-	topic := im.TopicByName(core.MetadataTopic)
+	topic := im.TopicByName(kafka.RemoteMetadataTopic)
 	if topic == nil {
 		return nil
 	}

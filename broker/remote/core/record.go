@@ -12,9 +12,6 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// MetadataTopic is the topic that holds the records.
-const MetadataTopic = "__remote_log_metadata"
-
 // RecordType is the type of a record in __remote_log_metadata. kvorum must not add types, because one record of an unknown type stops Apache Kafka's reader.
 type RecordType uint32
 
