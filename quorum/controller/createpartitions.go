@@ -50,6 +50,9 @@ func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []r
 	if topic == nil {
 		return records, codeOnlyError(errcode.UnknownTopicOrPartition)
 	}
+	if err := protectRemoteMetadata(in.Image, topic.Name, "add partitions to"); err != nil {
+		return records, err
+	}
 	have := topic.PartitionCount()
 	switch {
 	case int(req.Count) == have:

@@ -64,7 +64,10 @@ type topicDeletion struct {
 }
 
 func (d *topicDeletion) remove(topic *image.Topic) {
-	err := d.in.mutate(topic.PartitionCount())
+	err := protectRemoteMetadata(d.in.Image, topic.Name, "delete")
+	if err == nil {
+		err = d.in.mutate(topic.PartitionCount())
+	}
 	if err == nil {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 	}
