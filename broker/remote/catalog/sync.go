@@ -61,6 +61,9 @@ func (c *Catalogs) routeOf(p core.Partition) (route, error) {
 	s, topic := c.shardOf(p), c.cfg.Images.Load().TopicByName(Topic)
 	switch {
 	case s == nil && topic == nil:
+		if err := c.createErr.Load(); err != nil {
+			return route{}, fmt.Errorf("the topic cannot be created: %v", *err) // The cause is not wrapped, because Run retries whatever it is.
+		}
 		return route{}, errors.New("the topic does not exist yet")
 	case s == nil || topic != nil && topic.ID != s.topicID:
 		return route{}, errRetry // Run has not seen this image yet.
