@@ -39,7 +39,7 @@ import (
 // Topic is the name of the topic that holds the catalog.
 const Topic = kafka.RemoteMetadataTopic
 
-// DefaultMaxBytes is the limit on the catalog's memory in a broker. It is enough for about 14 million segments without custom metadata.
+// DefaultMaxBytes is the limit on the catalog's memory in a broker. It is enough for about 12 million segments without custom metadata.
 const DefaultMaxBytes = 2 << 30
 
 // requestTimeout limits a request, in addition to the time for which a Fetch request waits for records.

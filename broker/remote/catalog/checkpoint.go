@@ -1,10 +1,10 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"strconv"
 	"strings"
@@ -108,8 +108,13 @@ func (c *Catalogs) removeStaleCheckpoints() {
 func (c *Catalogs) loadCheckpoints() {
 	var shards []*shard
 	var foreign []fold
+	var data bytes.Buffer
 	for _, partition := range c.checkpointFiles() {
-		f, size, err := c.readCheckpoint(partition)
+		var f fold
+		err := c.readCheckpoint(partition, &data)
+		if err == nil {
+			f, err = decodeCheckpoint(data.Bytes(), partition, &c.totals)
+		}
 		if err != nil {
 			c.cfg.Logger.Warn("ignoring a remote segment catalog checkpoint", "file", c.path(partition), "error", err)
 			continue
@@ -122,7 +127,7 @@ func (c *Catalogs) loadCheckpoints() {
 			continue
 		}
 		s := c.newShard(f)
-		s.loaded, s.saved = true, savedState{next: f.next, lost: f.lost, catalogs: len(f.catalogs), bytes: size}
+		s.loaded, s.saved = true, savedState{next: f.next, lost: f.lost, catalogs: len(f.catalogs), bytes: data.Len()}
 		shards[partition] = s
 	}
 	for i := range foreign {
@@ -131,23 +136,22 @@ func (c *Catalogs) loadCheckpoints() {
 	c.shards.Store(&shards)
 }
 
-func (c *Catalogs) readCheckpoint(partition kafka.PartitionID) (f fold, size int, err error) {
+// readCheckpoint replaces the contents of a buffer with those of a checkpoint file.
+func (c *Catalogs) readCheckpoint(partition kafka.PartitionID, into *bytes.Buffer) error {
 	file, err := c.cfg.FS.Open(c.path(partition))
 	if err != nil {
-		return fold{}, 0, err
+		return err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return fold{}, 0, err
+		return err
 	}
 	if info.Size() > c.cfg.MaxBytes {
-		return fold{}, 0, fmt.Errorf("its size of %d bytes exceeds the catalog's size limit", info.Size())
+		return fmt.Errorf("its size of %d bytes exceeds the catalog's size limit", info.Size())
 	}
-	data := make([]byte, info.Size())
-	if _, err := io.ReadFull(file, data); err != nil {
-		return fold{}, 0, err
-	}
-	f, err = decodeCheckpoint(data, partition, &c.totals)
-	return f, len(data), err
+	into.Reset()
+	into.Grow(int(info.Size()) + bytes.MinRead)
+	_, err = into.ReadFrom(file)
+	return err
 }

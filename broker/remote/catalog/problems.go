@@ -14,7 +14,8 @@ const stallTime = 30 * time.Second
 
 const (
 	impactStopped = "the affected tiered partitions do not copy or delete remote segments, so local disks fill up; some remote records may be unreadable"
-	remedyAccept  = "set the cluster config kvorum.remote.metadata.accept.incomplete=true until this problem disappears, and then run `kvorum storage remote verify`"
+	remedyAccept  = "set the cluster config kvorum.remote.metadata.accept.incomplete=true until this problem disappears, " +
+		"and then run `kvorum storage remote verify`"
 )
 
 // Problems returns what keeps the catalog from being complete and current.
@@ -49,7 +50,8 @@ func (c *Catalogs) Problems() []problem.Problem {
 func (c *Catalogs) topicProblems(topic *image.Topic) (problems []problem.Problem) {
 	if err := c.createErr.Load(); err != nil && topic == nil {
 		problems = append(problems, problem.Problem{
-			Kind: problem.RemoteCatalogUnavailable, Summary: fmt.Sprintf("topic %s cannot be created: %v", Topic, *err), Impact: "no segment is copied to remote storage",
+			Kind: problem.RemoteCatalogUnavailable, Summary: fmt.Sprintf("topic %s cannot be created: %v", Topic, *err),
+			Impact: "no segment is copied to remote storage",
 			Remedy: fmt.Sprintf("start at least %d brokers or lower rlmm.config.remote.log.metadata.topic.replication.factor, and allow the brokers' principal "+
 				"to create the topic", c.cfg.NewTopic.ReplicationFactor),
 		})

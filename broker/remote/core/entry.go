@@ -8,7 +8,7 @@ import (
 
 // The memory estimates of a catalog's parts, including their share of maps and of unused slice capacity.
 const (
-	entryBytes      = 150
+	entryBytes      = 175
 	detailsBytes    = 64
 	extraEpochBytes = 48
 	epochIndexBytes = 80
