@@ -97,7 +97,8 @@ func TestBatches(t *testing.T) {
 func TestForgetsDeletedTopicsWithoutSegments(t *testing.T) {
 	c := offline(t, t.TempDir(), 1)
 	existing, deleted, undeleted := core.Partition{TopicID: kafka.TopicID{1}}, core.Partition{TopicID: kafka.TopicID{2}}, core.Partition{TopicID: kafka.TopicID{3}}
-	applyAll(c, slices.Concat(lifeCycle(existing, 0, core.DeleteFinished), lifeCycle(deleted, 0, core.DeleteFinished), lifeCycle(undeleted, 0, core.DeleteStarted)))
+	applyAll(c, slices.Concat(lifeCycle(existing, 0, core.DeleteFinished), lifeCycle(deleted, 0, core.DeleteFinished)))
+	applyAll(c, lifeCycle(undeleted, 0, core.DeleteStarted))
 	s := c.allShards()[0]
 	if c.checkpoint(true); len(s.catalogs) != 3 {
 		t.Fatalf("%d catalogs are left before the first image, want 3", len(s.catalogs))

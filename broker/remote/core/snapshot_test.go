@@ -35,7 +35,8 @@ func TestSnapshotPreservesTheFold(t *testing.T) {
 		t.Errorf("got %+v in %d bytes, want %+v in %d bytes", sorted(got), got.MemoryBytes(), sorted(c), c.MemoryBytes())
 	}
 	for epoch, want := range c.epochs {
-		if x := got.epochs[epoch]; x.deletedEnd != want.deletedEnd || !slices.EqualFunc(x.spans, want.spans, func(a, b span) bool { return compareSpans(a, b) == 0 }) {
+		x := got.epochs[epoch]
+		if x.deletedEnd != want.deletedEnd || !slices.EqualFunc(x.spans, want.spans, func(a, b span) bool { return compareSpans(a, b) == 0 }) {
 			t.Errorf("epoch %d has index %+v, want %+v", epoch, x, want)
 		}
 	}
