@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/printable"
+	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
@@ -119,23 +119,9 @@ func secretFields(r record.Record) []string {
 	return nil
 }
 
-// configScopes maps a resource type to the scope that defines its configs.
-var configScopes = map[image.ResourceType]config.Scope{
-	image.ResourceTopic:         config.ScopeTopic,
-	image.ResourceBroker:        config.ScopeBroker,
-	image.ResourceClientMetrics: config.ScopeClientMetrics,
-	image.ResourceGroup:         config.ScopeGroup,
-}
-
-// IsSecretConfig reports whether a config's value must be redacted. An unknown config counts as sensitive because it could be a password
-// (KafkaConfigSchema.isSensitive).
+// IsSecretConfig reports whether a config's value must be redacted. An unknown config counts as sensitive because it could be a password.
 func IsSecretConfig(resource image.ResourceType, name string) bool {
-	scope, ok := configScopes[resource]
-	if !ok {
-		return true
-	}
-	key, _ := config.Lookup(scope, name)
-	return key == nil || key.Sensitive()
+	return describe.IsSecretConfig(resource, name)
 }
 
 // JSONText returns text on one line if it is a JSON object, and encoded as a JSON string otherwise. Control characters are escaped.
