@@ -1,0 +1,220 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kvorum/broker/remote/backup/format"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// maxCatchUps limits how often one upload extends its range because the log has rolled past it.
+const maxCatchUps = 8
+
+// errCompacted means that compaction may have removed a tombstone or a transaction marker that the backup lacks.
+var errCompacted = errors.New("the log was compacted beyond the previous backup")
+
+// logWriter uploads the compacted partitions that the broker leads. One loop owns it.
+type logWriter struct {
+	cfg     *Config
+	objects Objects
+	backups map[format.Key]*logBackup
+}
+
+// logBackup is the backup of one partition in one leader epoch.
+type logBackup struct {
+	objects Objects
+	epoch   kafka.LeaderEpoch
+	// generations holds the retained generations that this broker has written, latest first.
+	generations []*format.Generation
+	// serial is the highest serial number that has been used.
+	serial int64
+	// currentAtMs is the last time at which the backup had every committed record.
+	currentAtMs int64
+	// pruned is true if the bucket holds no obsolete object of the partition.
+	pruned bool
+}
+
+func (w *logWriter) round(ctx context.Context) error {
+	before := w.backups
+	w.backups = map[format.Key]*logBackup{}
+	var first error
+	for _, l := range w.cfg.Led() {
+		// The transaction log is not restored, because its state would contradict the partitions, which have other recovery points.
+		p, leads := l.position(time.Now())
+		if !leads || p.End == 0 || !l.Log.Config().Compact || l.Log.Partition().Topic == kafka.TransactionsTopic {
+			continue
+		}
+		b := before[p.Key]
+		if b == nil || b.epoch != p.Epoch {
+			b = &logBackup{objects: w.objects, epoch: p.Epoch}
+		}
+		w.backups[p.Key] = b
+		if err := b.update(ctx, l, p); err != nil && first == nil {
+			if _, leads := l.position(time.Now()); leads { // Otherwise the next leader is responsible.
+				first = fmt.Errorf("%s: %w", l.Log.Partition(), err)
+			}
+		}
+	}
+	return first
+}
+
+// update brings the backup up to position p. It prunes before it uploads, so that failed attempts do not accumulate objects.
+func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error {
+	var base *format.Generation
+	if len(b.generations) > 0 && !b.generations[0].NeedsRewrite(l.Log.Size(), p.AtMs) {
+		base = b.generations[0]
+	}
+	current := base != nil && base.Start == p.Start && base.End >= p.End
+	if !current || !b.pruned {
+		complete, err := b.prune(ctx, p)
+		if err != nil {
+			return err
+		}
+		if !complete {
+			base, current = nil, false
+		}
+	}
+	if !current {
+		b.pruned = false
+		g, err := b.upload(ctx, l, p, base)
+		if errors.Is(err, errCompacted) {
+			g, err = b.upload(ctx, l, p, nil)
+		}
+		if err != nil {
+			return err
+		}
+		b.generations = append([]*format.Generation{g}, b.generations[:min(len(b.generations), format.KeptGenerations-1)]...)
+	}
+	b.currentAtMs = p.AtMs
+	return nil
+}
+
+// prune deletes the obsolete objects, and reports whether the latest generation is complete in the bucket.
+func (b *logBackup) prune(ctx context.Context, p format.Position) (complete bool, err error) {
+	listing, err := b.objects.List(ctx, p.Dir())
+	if err != nil {
+		return false, err
+	}
+	var listed []format.LogObject
+	for _, o := range listing {
+		if parsed, ok := format.ParseLogObject(o.Key); ok {
+			listed, b.serial = append(listed, parsed), max(b.serial, parsed.Serial)
+		}
+	}
+	if len(b.generations) > 0 && !b.generations[0].CompleteIn(listed) {
+		b.generations = nil
+	}
+	for _, o := range format.Obsolete(listed, p, b.generations) {
+		if err := b.objects.Delete(ctx, o.Name()); err != nil {
+			return false, err
+		}
+	}
+	b.pruned = true
+	return len(b.generations) > 0, nil
+}
+
+// nextSerial returns an unused serial number. It is based on the time, so that it also differs from the number of an upload that is still in flight from
+// an earlier process.
+func (b *logBackup) nextSerial() int64 {
+	b.serial = max(b.serial+1, time.Now().UnixMicro())
+	return b.serial
+}
+
+// upload writes a generation that consists of the chunks of base, which may be nil, and of new chunks with the later records.
+func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, base *format.Generation) (*format.Generation, error) {
+	g := &format.Generation{Position: p, FullAtMs: p.AtMs}
+	g.End = p.Start
+	if base != nil && base.End > p.Start {
+		g.End, g.FullAtMs = base.End, base.FullAtMs
+		for _, c := range base.Chunks {
+			if c.End > p.Start {
+				g.Chunks = append(g.Chunks, c)
+			}
+		}
+	}
+	extends, target := len(g.Chunks) > 0, p.End
+	for catchUps := 0; ; catchUps++ {
+		gaps, err := b.uploadChunks(ctx, l, g, target)
+		if err != nil {
+			return nil, err
+		}
+		// Compaction retains a tombstone or a marker for delete.retention.ms. After that, the earlier chunks may hold records that it should have deleted.
+		if extends && gaps && time.Now().UnixMilli()-b.currentAtMs >= l.Log.Config().DeleteRetentionMs {
+			return nil, errCompacted
+		}
+		active, stable := l.Log.ActiveBase(), l.Log.LastStable()
+		committed, err := l.Committed() // This also proves that the log was not truncated while it was read.
+		if err != nil {
+			return nil, err
+		}
+		// If the segment after the target has been sealed, compaction may have removed records in favor of later ones that the backup lacks.
+		if min(active, stable, committed) <= target {
+			g.OpenTransactions = stable < g.End
+			break
+		}
+		if catchUps == maxCatchUps {
+			return nil, errors.New("the partition grows faster than it can be uploaded")
+		}
+		target = committed
+	}
+	g.Serial = b.nextSerial()
+	return g, b.objects.PutDocument(ctx, g.Object().Name(), g)
+}
+
+// uploadChunks adds the batches from g.End up to target to g. It reports whether compaction has removed any record in that range.
+func (b *logBackup) uploadChunks(ctx context.Context, l Led, g *format.Generation, target kafka.Offset) (gaps bool, err error) {
+	var data []byte
+	for g.End < target {
+		c := format.Chunk{End: g.End}
+		var records int64
+		if data, records, err = readChunk(l, data[:0], &c, target); err != nil {
+			return false, err
+		}
+		if len(data) == 0 {
+			return true, nil
+		}
+		c.Serial, c.Bytes = b.nextSerial(), len(data)
+		if err := b.objects.Put(ctx, g.ChunkObject(c).Name(), data, format.MaxObjectBytes); err != nil {
+			return false, err
+		}
+		gaps = gaps || records < int64(c.End-g.End)
+		g.Chunks, g.End = append(g.Chunks, c), c.End
+	}
+	return gaps, nil
+}
+
+// readChunk reads and verifies the batches from c.End up to target, until the chunk is full. It sets the offsets of c, and counts the records.
+func readChunk(l Led, data []byte, c *format.Chunk, target kafka.Offset) (_ []byte, records int64, _ error) {
+	for c.End < target && len(data) < format.ChunkBytes {
+		slice, err := l.Log.Read(c.End, format.ChunkBytes-len(data), target, true)
+		if err != nil {
+			return nil, 0, err
+		}
+		if slice.Len() == 0 {
+			break
+		}
+		from := len(data)
+		if from == 0 {
+			c.Base = slice.Base
+		}
+		data, err = slice.AppendTo(data)
+		slice.Release()
+		if err != nil {
+			return nil, 0, err
+		}
+		for v, err := range batch.All(data[from:]) {
+			if err == nil {
+				err = v.CheckCRC()
+			}
+			if err != nil {
+				return nil, 0, fmt.Errorf("read the batch at offset %d: %w", c.End, err)
+			}
+			c.End, records = v.EndOffset(), records+int64(v.Count())
+		}
+	}
+	return data, records, nil
+}

@@ -1,0 +1,193 @@
+// Package backup uploads what a restore needs in addition to the remote segments: the cluster metadata, the compacted partitions, and the offsets of
+// all partitions. Package restore reads these objects. docs/internals/formats/cluster-backup.md describes them.
+package backup
+
+import (
+	"context"
+	"crypto/rsa"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/storage"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
+)
+
+const (
+	// firstDelay gives a starting broker time to become the leader of its partitions before the first round.
+	firstDelay = 10 * time.Second
+	// retryDelay is the longest wait after a failed round.
+	retryDelay = 30 * time.Second
+)
+
+// Config holds the configuration and dependencies of a Service.
+type Config struct {
+	Store             bucket.Store
+	Prefix, ClusterID string
+	Self              kafka.BrokerID
+	// Interval is the time between the end of one round and the start of the next.
+	Interval time.Duration
+	// DataKey encrypts every object, and is nil if remote segments are not encrypted. SecretsKey encrypts secrets, which are omitted if it is nil.
+	DataKey    *rsa.PrivateKey
+	SecretsKey *rsa.PublicKey
+	// Image returns the metadata that the broker has applied. ConfirmedAt returns the last time at which it was known to be the latest.
+	Image       func() *image.Image
+	ConfirmedAt func() time.Time
+	// TopicConfig returns the effective config of a topic, or the defaults if the name is empty.
+	TopicConfig func(topic string) storage.LogConfig
+	// Led returns the open partitions that the broker leads.
+	Led    func() []Led
+	Logger *slog.Logger
+}
+
+// Led is a partition that the broker leads.
+type Led struct {
+	Log   *storage.Log
+	Epoch kafka.LeaderEpoch
+	// Committed returns the high watermark. It fails once the broker is no longer the leader in Epoch.
+	Committed func() (kafka.Offset, error)
+}
+
+// position returns the partition's committed offsets, or false if the broker has lost the leadership.
+func (l Led) position(now time.Time) (format.Position, bool) {
+	start := l.Log.LogStart()
+	end, err := l.Committed()
+	key := format.Key{TopicID: l.Log.TopicID(), Partition: l.Log.Partition().Partition}
+	return format.Position{Key: key, Epoch: l.Epoch, Start: start, End: max(start, end), AtMs: now.UnixMilli()}, err == nil
+}
+
+// Service is one broker's part of the backup. It runs two loops, so that a large compacted topic does not delay the backup of the metadata.
+type Service struct {
+	cfg      Config
+	metadata metadataWriter
+	logs     logWriter
+
+	mu sync.Mutex
+	// rounds holds the outcome of each loop.
+	rounds [2]outcome
+	// others lists the other live clusters that write to the prefix.
+	others   []string
+	failures int64
+}
+
+type outcome struct {
+	subject string
+	// completedAt is the start of the last successful round, or the creation of the Service.
+	completedAt time.Time
+	err         error
+}
+
+// New returns a Service. It sends no request before Run.
+func New(cfg Config) *Service {
+	objects := Objects{Store: cfg.Store, Root: format.Root(cfg.Prefix, cfg.ClusterID)}
+	if cfg.DataKey != nil {
+		objects.EncryptWith, objects.DecryptWith = &cfg.DataKey.PublicKey, []*rsa.PrivateKey{cfg.DataKey}
+	}
+	now := time.Now()
+	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil}, {"compacted partitions", now, nil}}}
+	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers}
+	s.logs = logWriter{cfg: &s.cfg, objects: objects}
+	return s
+}
+
+// Run uploads backups until ctx is canceled.
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	running.Go(func() { s.loop(ctx, &s.rounds[0], s.metadata.round) })
+	running.Go(func() { s.loop(ctx, &s.rounds[1], s.logs.round) })
+	running.Wait()
+}
+
+func (s *Service) loop(ctx context.Context, o *outcome, round func(context.Context) error) {
+	for delay := min(s.cfg.Interval, firstDelay); clock.Sleep(ctx, delay); {
+		if s.cfg.Image().MetadataVersion() == 0 {
+			continue // The broker has not applied any metadata yet.
+		}
+		began := time.Now()
+		err := round(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		s.record(o, began, err)
+		if delay = s.cfg.Interval; err != nil {
+			delay = min(delay, retryDelay)
+		}
+	}
+}
+
+func (s *Service) record(o *outcome, began time.Time, err error) {
+	s.mu.Lock()
+	repeated := o.err != nil
+	if o.err = err; err == nil {
+		o.completedAt = began
+	} else {
+		s.failures++
+	}
+	s.mu.Unlock()
+	switch {
+	case err != nil && !repeated:
+		s.cfg.Logger.Warn("backup failed, retrying", "of", o.subject, "error", err)
+	case err == nil && repeated:
+		s.cfg.Logger.Info("backup succeeded again", "of", o.subject)
+	}
+}
+
+func (s *Service) setOthers(clusters []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.others = clusters
+}
+
+// Stats describes a broker's backups.
+type Stats struct {
+	// Age is the time since the start of the last successful round of the loop that is further behind. Before the first round, it counts from New.
+	Age time.Duration
+	// Failures counts the failed rounds.
+	Failures int64
+}
+
+// Stats returns the current statistics.
+func (s *Service) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Stats{max(time.Since(s.rounds[0].completedAt), time.Since(s.rounds[1].completedAt)), s.failures}
+}
+
+// staleAfter is the age at which a backup is reported as stale, and a broker or cluster no longer counts as a live writer.
+func (c *Config) staleAfter() time.Duration { return 3*c.Interval + time.Minute }
+
+// Problems reports failed and stale backups, and other clusters that write to the prefix.
+func (s *Service) Problems() (found []problem.Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.rounds {
+		p := problem.Problem{Warning: true, Impact: "A restore from the bucket would lose the changes since the last successful backup."}
+		switch age := time.Since(o.completedAt); {
+		case o.err != nil:
+			p.Kind, p.Summary = problem.BackupFailed, fmt.Sprintf("broker %d cannot back up its %s: %v", s.cfg.Self, o.subject, o.err)
+			p.Remedy = "Check that the bucket is reachable, and that the broker may read, write, list and delete the objects under " + s.cfg.Prefix + "kvorum/."
+		case age > s.cfg.staleAfter():
+			p.Kind, p.Summary = problem.BackupStale, fmt.Sprintf("broker %d has not completed a backup of its %s for %s", s.cfg.Self, o.subject, age.Round(time.Minute))
+			p.Remedy = "Check the upload rate to the bucket. A new leader uploads each compacted partition in full, which can take longer than the interval."
+		default:
+			continue
+		}
+		found = append(found, p)
+	}
+	if len(s.others) > 0 {
+		found = append(found, problem.Problem{
+			Kind:    problem.BucketPrefixShared,
+			Summary: fmt.Sprintf("another running cluster writes to the bucket prefix %q: %s", s.cfg.Prefix, strings.Join(s.others, ", ")),
+			Impact:  "The segments of each cluster appear as orphans to the other, and deleting those orphans destroys records.",
+			Remedy:  "Give each cluster its own prefix or bucket.",
+		})
+	}
+	return found
+}
