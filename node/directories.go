@@ -11,6 +11,9 @@ import (
 // checkDirectories rejects a directory that belongs to another node. It runs before anything in the directories is opened.
 func checkDirectories(node *config.Node) (*nodedir.MetaProperties, error) {
 	meta, err := nodedir.ReadMeta(node.MetadataLogDir)
+	if err == nil {
+		err = nodedir.CheckNotRestoring(node.MetadataLogDir)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -37,6 +37,9 @@ const MetaFile = "meta.properties"
 // metadata log.
 const LockFile = ".lock"
 
+// RestoringFile exists in the metadata log directory while a restore from a bucket is incomplete.
+const RestoringFile = "kvorum-restoring"
+
 // StoreDir is the directory of the metadata store within MetadataDir.
 const StoreDir = "store"
 
@@ -128,9 +131,17 @@ func WriteMeta(dir string, m *MetaProperties) error {
 // Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.
 func Unused(dir string) bool {
 	return onlyHas(dir, func(name string) bool {
-		return name == MetaFile || name == LockFile || name == "lost+found" ||
+		return name == MetaFile || name == LockFile || name == "lost+found" || name == RestoringFile+".tmp" ||
 			name == MetadataDir && onlyHas(filepath.Join(dir, name), FormattingFile)
 	})
+}
+
+// CheckNotRestoring returns an error if a restore from a bucket has begun in a metadata log directory and is incomplete.
+func CheckNotRestoring(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, RestoringFile)); err == nil {
+		return fmt.Errorf("the restore of %s is incomplete: run `kvorum cluster restore` again", dir)
+	}
+	return nil
 }
 
 func onlyHas(dir string, expected func(name string) bool) bool {

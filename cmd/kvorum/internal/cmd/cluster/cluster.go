@@ -26,7 +26,7 @@ func Command() *cobra.Command {
 	flags.Add(cmd)
 	connect.AddAsNode(cmd.PersistentFlags())
 	cmd.AddCommand(infoCommand(&flags), brokersCommand(&flags), healthCommand(&flags), configCommand(&flags), logDirsCommand(&flags),
-		maintenanceCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags))
+		maintenanceCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags), restoreCommand(&flags))
 	return cmd
 }
 

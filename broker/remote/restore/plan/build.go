@@ -1,0 +1,216 @@
+package plan
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/core"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// jump is the distance by which the new cluster's leader epochs start above the highest known epoch, and the number of blocks by which its producer IDs
+// start above the last known block. It covers the elections and allocations after the last backup.
+const jump = 1 << 20
+
+// The defaults of Apache Kafka for the catalog topic, which apply if the metadata backup is older than that topic.
+const (
+	catalogPartitions = 50
+	catalogReplicas   = 3
+)
+
+// Survey is what the bucket holds of the source cluster.
+type Survey struct {
+	Source Cluster
+	// MetadataName, Metadata and Image are the latest intact metadata backup. Image has no secrets, and WithSecrets is true if they can be decrypted.
+	MetadataName string
+	Metadata     *format.Metadata
+	Image        *image.Image
+	WithSecrets  bool
+	// Positions holds the entries of all reports.
+	Positions []format.Position
+	// Generations holds the latest complete backup of each compacted partition.
+	Generations map[format.Key]*format.Generation
+	// Histories holds the remote segments of each tiered partition.
+	Histories map[format.Key]History
+	// The remaining fields are copied to the plan.
+	Prefixes, UnknownTopics, Skipped []string
+}
+
+// Build returns the plan for restoring a source cluster as target.
+func Build(s *Survey, target Target) (*Plan, error) {
+	p := &Plan{
+		Source: s.Source, Target: target, Metadata: s.MetadataName, MetadataAtMs: s.Metadata.AtMs, LastBackupMs: s.Metadata.AtMs, WithSecrets: s.WithSecrets,
+		Prefixes: s.Prefixes, UnknownTopics: s.UnknownTopics, Skipped: s.Skipped,
+	}
+	if !s.WithSecrets {
+		p.Missing, p.Decryptable = s.Metadata.SecretNames, len(s.Metadata.Secrets) > 0
+	}
+	if err := format.ValidateBrokers(target.Brokers); err != nil {
+		return nil, err
+	}
+	highest := s.highestEpoch()
+	if highest > math.MaxInt32-2*jump {
+		return nil, fmt.Errorf("leader epoch %d in the backup is too close to the maximum epoch", highest)
+	}
+	p.LeaderEpoch = highest + jump
+	positions := latestPositions(s.Positions)
+	for _, at := range positions {
+		p.LastBackupMs = max(p.LastBackupMs, at.AtMs)
+	}
+	placer := placer{brokers: target.Brokers, load: map[kafka.BrokerID]int{}}
+	for old := range s.Image.TopicsByName("") {
+		t := Topic{Name: old.Name, ID: old.ID, Origin: OriginOf(s.Image, s.Metadata, old.Name)}
+		for id, state := range old.Partitions() {
+			key := format.Key{TopicID: old.ID, Partition: id}
+			part := s.partition(t.Origin, t.Partition(int(id)), positions[key])
+			part.Replicas = placer.place(slices.DeleteFunc(slices.Clone(state.Replicas), func(b kafka.BrokerID) bool { return slices.Contains(state.Removing, b) }))
+			t.Partitions = append(t.Partitions, part)
+		}
+		p.Topics = append(p.Topics, t)
+	}
+	if s.Image.TopicByName(core.MetadataTopic) == nil && len(s.Histories) > 0 {
+		p.addCatalog(&placer)
+	}
+	return p, p.Validate()
+}
+
+// OriginOf returns the source of a topic's records.
+func OriginOf(im *image.Image, m *format.Metadata, topic string) Origin {
+	resource := image.Resource{Type: image.ResourceTopic, Name: topic}
+	policy, overridden := im.ConfigValue(resource, "cleanup.policy")
+	if !overridden {
+		policy = m.Defaults["log.cleanup.policy"]
+	}
+	tiered, _ := im.ConfigValue(resource, "remote.storage.enable")
+	switch {
+	case topic == core.MetadataTopic:
+		return FromManifests
+	case topic == kafka.TransactionsTopic:
+		return FromNothing
+	case strings.Contains(policy, "compact"):
+		return FromBackup
+	case strings.EqualFold(strings.TrimSpace(tiered), "true") && !kafka.InternalTopic(topic):
+		return FromSegments
+	}
+	return FromNothing
+}
+
+func (s *Survey) highestEpoch() (highest kafka.LeaderEpoch) {
+	for t := range s.Image.Topics() {
+		for _, p := range t.Partitions() {
+			highest = max(highest, p.LeaderEpoch)
+		}
+	}
+	for _, p := range s.Positions {
+		highest = max(highest, p.Epoch)
+	}
+	for _, g := range s.Generations {
+		highest = max(highest, g.Epoch)
+	}
+	for _, h := range s.Histories {
+		for _, segment := range h.Segments {
+			highest = max(highest, segment.Epochs[len(segment.Epochs)-1].Epoch)
+		}
+	}
+	return highest
+}
+
+// latestPositions returns the position of each partition from its latest leader. An unclean election can lower the offsets, so the epoch decides.
+func latestPositions(all []format.Position) map[format.Key]format.Position {
+	latest := map[format.Key]format.Position{}
+	for _, p := range all {
+		if old, ok := latest[p.Key]; !ok || cmp.Or(cmp.Compare(p.Epoch, old.Epoch), cmp.Compare(p.AtMs, old.AtMs)) > 0 {
+			latest[p.Key] = p
+		}
+	}
+	return latest
+}
+
+// partition returns the plan for one partition, without its replicas. reported is the zero value if no leader has reported the partition.
+func (s *Survey) partition(origin Origin, id core.Partition, reported format.Position) Partition {
+	key := format.Key{TopicID: id.TopicID, Partition: id.Partition}
+	p := Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}}
+	switch g := s.Generations[key]; {
+	case origin == FromManifests || id.Topic == kafka.TransactionsTopic:
+		return p
+	case origin == FromSegments:
+		p = s.Histories[key].restore(id, reported.Start)
+	case origin == FromBackup && g != nil:
+		p.Generation = from(g, reported)
+		p.RecoveryPoint = RecoveryPoint{Start: p.Generation.Start, End: p.Generation.End, TimeMs: g.AtMs, OpenTransactions: g.OpenTransactions}
+	}
+	p.LostOffsets += int64(max(0, reported.End-max(p.End, reported.Start)))
+	if reported.AtMs > 0 && reported.End <= p.End && origin != FromNothing {
+		p.TimeMs = max(p.TimeMs, reported.AtMs) // The partition had no later record at the time of the report.
+	}
+	return p
+}
+
+// from returns a generation without the records that were deleted after it was written.
+func from(g *format.Generation, reported format.Position) *format.Generation {
+	rest := *g
+	if reported.Epoch >= g.Epoch && reported.Start > g.Start {
+		rest.Start, rest.End = reported.Start, max(g.End, reported.Start)
+		rest.Chunks = slices.DeleteFunc(slices.Clone(g.Chunks), func(c format.Chunk) bool { return c.End <= reported.Start })
+	}
+	return &rest
+}
+
+// addCatalog adds the catalog topic. Its ID is derived from the new cluster's ID, so that every node computes the same one.
+func (p *Plan) addCatalog(placer *placer) {
+	sum := sha256.Sum256([]byte(core.MetadataTopic + p.Target.ID))
+	t := Topic{Name: core.MetadataTopic, ID: kafka.TopicID(sum[:16]), Origin: FromManifests}
+	t.ID[0] &= 0x7f // Apache Kafka avoids IDs whose text starts with a hyphen.
+	for range catalogPartitions {
+		replicas := placer.place(slices.Repeat([]kafka.BrokerID{kafka.NoLeader}, catalogReplicas))
+		t.Partitions = append(t.Partitions, Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}, Replicas: replicas})
+	}
+	p.Topics = append(p.Topics, t)
+	slices.SortFunc(p.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// placer assigns replicas to the new brokers.
+type placer struct {
+	brokers []kafka.BrokerID
+	// load counts the replicas of each broker, and leads counts the first replicas that were replaced.
+	load  map[kafka.BrokerID]int
+	leads int
+}
+
+// place retains the replicas on brokers whose IDs exist in the new cluster, which preserves a rack-aware assignment. It replaces the others with the
+// least loaded brokers. The replication factor is reduced if there are too few brokers.
+func (p *placer) place(old []kafka.BrokerID) []kafka.BrokerID {
+	var placed []kafka.BrokerID
+	free := map[kafka.BrokerID]bool{}
+	for _, b := range p.brokers {
+		free[b] = true
+	}
+	for _, b := range old {
+		if free[b] {
+			placed = append(placed, b)
+			delete(free, b)
+		}
+	}
+	rotate := len(placed) == 0
+	for len(placed) < max(1, len(old)) && len(free) > 0 {
+		b := slices.MinFunc(slices.Sorted(maps.Keys(free)), func(a, b kafka.BrokerID) int { return cmp.Compare(p.load[a], p.load[b]) })
+		placed = append(placed, b)
+		delete(free, b)
+	}
+	for _, b := range placed {
+		p.load[b]++
+	}
+	if rotate { // The lowest ID would otherwise be the preferred leader of every partition.
+		first := p.leads % len(placed)
+		placed = slices.Concat(placed[first:], placed[:first])
+		p.leads++
+	}
+	return placed
+}

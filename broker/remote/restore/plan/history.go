@@ -1,0 +1,95 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/kafka"
+)
+
+// History holds the remote segments of one partition. After an unclean election, they can belong to several histories of the same offsets.
+type History struct {
+	// Segments are valid and complete in the bucket. They are in the order of [SortSegments].
+	Segments []core.Segment
+	// Tip is the first segment whose indexes are intact. Epochs is its leader epoch index, which identifies the history that is restored.
+	Tip    core.Segment
+	Epochs []kafka.EpochStart
+	// OpenTransactions is true if the tip's producer snapshot has an open transaction.
+	OpenTransactions bool
+}
+
+// lastEpoch returns the leader epoch of the segment's last record.
+func lastEpoch(s core.Segment) kafka.LeaderEpoch {
+	for _, e := range slices.Backward(s.Epochs) {
+		if e.Start <= s.Last {
+			return e.Epoch
+		}
+	}
+	return kafka.NoEpoch
+}
+
+// SortSegments sorts segments by their suitability as the end of the restored log: the highest leader epoch first, then the highest offset, as in an
+// election that compares logs.
+func SortSegments(segments []core.Segment) {
+	slices.SortFunc(segments, func(a, b core.Segment) int {
+		return cmp.Or(cmp.Compare(lastEpoch(b), lastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+}
+
+// EndsLineage reports whether a leader epoch index agrees with the last record of a segment.
+func EndsLineage(s core.Segment, epochs []kafka.EpochStart) bool {
+	epoch := lastEpoch(core.Segment{Epochs: epochs, Last: s.Last})
+	return epoch != kafka.NoEpoch && epoch == lastEpoch(s)
+}
+
+// CatalogRecords returns the two records that add a finished segment to the catalog.
+func CatalogRecords(id core.Partition, s core.Segment) [2]core.Record {
+	finished := core.Segment{ID: s.ID, Broker: s.Broker, EventMs: s.EventMs, Custom: s.Custom, State: core.CopyFinished}
+	return [...]core.Record{{Type: core.SegmentAdded, Partition: id, Segment: s}, {Type: core.SegmentUpdated, Partition: id, Segment: finished}}
+}
+
+// restore selects the segments of the tip's history from logStart on. It reads them through a catalog, exactly as the new brokers will.
+//
+// The log starts at the first offset that a segment holds, because retention deletes the oldest segments. A later range without a segment is a hole. The
+// records before a hole are restored, so that the operator decides whether to give them up.
+func (h History) restore(id core.Partition, logStart kafka.Offset) Partition {
+	end := h.Tip.Last + 1
+	if len(h.Epochs) == 0 || end <= logStart {
+		return Partition{RecoveryPoint: RecoveryPoint{Start: logStart, End: logStart, TimeMs: -1}}
+	}
+	var catalog core.Catalog
+	// A segment can join the history only where it starts or where an epoch starts.
+	entries := []kafka.Offset{logStart}
+	for _, s := range h.Segments {
+		for _, r := range CatalogRecords(id, s) {
+			_ = catalog.Apply(r) // A finish always follows its start.
+		}
+		entries = append(entries, s.Start, s.Epochs[0].Start)
+	}
+	for _, e := range h.Epochs {
+		entries = append(entries, e.Start)
+	}
+	slices.Sort(entries)
+	log := core.Log{Start: logStart, LastStable: end, End: end, Epochs: h.Epochs}
+	p := Partition{RecoveryPoint: RecoveryPoint{End: end, TimeMs: h.Tip.MaxTimestampMs, OpenTransactions: h.OpenTransactions}}
+	p.Tip = CatalogRecords(id, h.Tip)[0].Append(nil)
+	next := logStart
+	for _, from := range entries {
+		if from < next {
+			continue
+		}
+		for e := range catalog.Extents(log, from) {
+			switch {
+			case p.Segments == nil:
+				p.Start = e.From
+			case e.From > next:
+				p.Holes, p.LostOffsets = append(p.Holes, Range{next, e.From}), p.LostOffsets+int64(e.From-next)
+			}
+			e.Segment.State = core.CopyStarted
+			p.Segments, next = append(p.Segments, CatalogRecords(id, e.Segment)[0].Append(nil)), e.End
+		}
+	}
+	return p
+}

@@ -1,0 +1,98 @@
+package plan
+
+import (
+	"fmt"
+	"strings"
+
+	"kvorum/broker/remote/backup/format"
+	"kvorum/internal/kafka"
+)
+
+// maxNamed limits the number of names in one warning.
+const maxNamed = 10
+
+// Summary is the part of a plan that is shown to the operator. Times are in Unix milliseconds.
+type Summary struct {
+	Source         Cluster            `json:"source"`
+	Target         Target             `json:"target"`
+	MetadataAtMs   int64              `json:"metadata_changed_ms"`
+	LastBackupMs   int64              `json:"last_backup_ms"`
+	Topics         []TopicSummary     `json:"topics"`
+	MissingSecrets format.SecretNames `json:"missing_secrets"`
+	// Warnings describes what the restore loses.
+	Warnings []string `json:"warnings"`
+}
+
+// TopicSummary is the recovery point of a topic.
+type TopicSummary struct {
+	Name   string        `json:"name"`
+	ID     kafka.TopicID `json:"id"`
+	Origin Origin        `json:"restored_from"`
+	// TimeMs is the earliest time of any partition, and LostOffsets is the sum over the partitions.
+	TimeMs      int64 `json:"time_ms"`
+	LostOffsets int64 `json:"lost_offsets"`
+	// Partitions is indexed by partition ID.
+	Partitions []RecoveryPoint `json:"partitions"`
+}
+
+// Summary returns the recovery points and the losses of the plan.
+func (p *Plan) Summary() Summary {
+	s := Summary{Source: p.Source, Target: p.Target, MetadataAtMs: p.MetadataAtMs, LastBackupMs: p.LastBackupMs, MissingSecrets: p.Missing}
+	s.Topics = make([]TopicSummary, 0, len(p.Topics))
+	var empty, holes, open []string
+	for _, t := range p.Topics {
+		sum := TopicSummary{Name: t.Name, ID: t.ID, Origin: t.Origin, TimeMs: t.Partitions[0].TimeMs}
+		for id, part := range t.Partitions {
+			sum.TimeMs, sum.LostOffsets = min(sum.TimeMs, part.TimeMs), sum.LostOffsets+part.LostOffsets
+			sum.Partitions = append(sum.Partitions, part.RecoveryPoint)
+			for _, h := range part.Holes {
+				holes = append(holes, fmt.Sprintf("%s-%d (offsets %d to %d)", t.Name, id, h.Start, h.End-1))
+			}
+			if part.OpenTransactions {
+				open = append(open, fmt.Sprintf("%s-%d", t.Name, id))
+			}
+		}
+		if t.Origin == FromNothing && t.Name != kafka.TransactionsTopic {
+			empty = append(empty, t.Name)
+		}
+		s.Topics = append(s.Topics, sum)
+	}
+	s.Warnings = []string{"Records, offset commits and metadata changes after the recovery points are lost, and new records reuse the lost offsets."}
+	s.warn("These topics were neither tiered nor compacted, and are restored empty", empty)
+	s.warn("The bucket has segments of these topics that belong to no partition in the metadata backup. They were deleted, or created after the backup, "+
+		"and are not restored", p.UnknownTopics)
+	s.warn("These ranges are missing from the bucket. A consumer stops at each one until you reset its offset or delete the records up to there", holes)
+	s.warn("Transactions that are open at the recovery point are aborted in these partitions, even if the source committed them later", open)
+	for _, t := range p.Topics {
+		if t.Name == kafka.TransactionsTopic {
+			s.Warnings = append(s.Warnings, "Each partition has its own recovery point, so a transaction may be restored in only some of its partitions.")
+		}
+	}
+	s.warnOfSecrets(p)
+	s.warn("These objects are corrupt or incomplete, and were skipped", p.Skipped)
+	return s
+}
+
+func (s *Summary) warnOfSecrets(p *Plan) {
+	reason := "The source had no key to encrypt secrets with"
+	if p.Decryptable {
+		reason = "The private key for the secrets was not provided"
+	}
+	s.warn(reason+", so these SCRAM users are not restored", p.Missing.Users)
+	s.warn(reason+", so these sensitive configs are not restored", p.Missing.Configs)
+	if p.Missing.Tokens > 0 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%s, so the delegation tokens (%d) are not restored.", reason, p.Missing.Tokens))
+	}
+}
+
+// warn adds a warning about a list of items, unless the list is empty.
+func (s *Summary) warn(text string, items []string) {
+	if len(items) == 0 {
+		return
+	}
+	list := strings.Join(items[:min(len(items), maxNamed)], ", ")
+	if len(items) > maxNamed {
+		list += fmt.Sprintf(" and %d more", len(items)-maxNamed)
+	}
+	s.Warnings = append(s.Warnings, text+": "+list+".")
+}

@@ -1,0 +1,76 @@
+// Package restore builds a new cluster from the remote segments and the backup of a lost cluster. It runs offline, once on each new node, and never
+// changes an object of the source. Package plan makes the decisions.
+package restore
+
+import (
+	"context"
+	"crypto/rsa"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvorum/broker/remote/backup"
+	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/restore/plan"
+)
+
+// Source is the bucket and prefix of the cluster that is restored.
+type Source struct {
+	Store  bucket.Store
+	Prefix string
+	// ClusterID selects the source if several clusters have written to the prefix. It may be empty.
+	ClusterID string
+	// SegmentKeys decrypts remote segments. Keys holds additional private keys. Both are tried on the objects of the backup.
+	SegmentKeys object.Keyring
+	Keys        []*rsa.PrivateKey
+}
+
+// ErrSeveralClusters means that Source.ClusterID is needed.
+var ErrSeveralClusters = errors.New("the prefix holds the backups of several clusters")
+
+// objects returns access to the objects of a cluster.
+func (s *Source) objects(c plan.Cluster) backup.Objects {
+	keys := slices.Clone(s.Keys)
+	for _, key := range s.SegmentKeys {
+		keys = append(keys, key)
+	}
+	return backup.Objects{Store: s.Store, Root: format.Root(c.Prefix, c.ID), DecryptWith: keys}
+}
+
+// clusters returns the IDs of the clusters that have written backups to a prefix, sorted.
+func (s *Source) clusters(ctx context.Context, prefix string) ([]string, error) {
+	listed, err := backup.Objects{Store: s.Store, Root: format.ClustersRoot(prefix)}.List(ctx, "")
+	var ids []string
+	for _, o := range listed {
+		if id, ok := format.UnescapeID(o.Key); ok {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids, err
+}
+
+// cluster identifies the source cluster.
+func (s *Source) cluster(ctx context.Context) (plan.Cluster, error) {
+	if s.ClusterID != "" {
+		return plan.Cluster{ID: s.ClusterID, Prefix: s.Prefix}, nil
+	}
+	ids, err := s.clusters(ctx, s.Prefix)
+	switch {
+	case err != nil:
+		return plan.Cluster{}, err
+	case len(ids) == 0:
+		return plan.Cluster{}, fmt.Errorf("the bucket has no backup under the prefix %q: specify the bucket and prefix exactly as the source cluster did", s.Prefix)
+	case len(ids) > 1:
+		return plan.Cluster{}, fmt.Errorf("%w: %.500s", ErrSeveralClusters, strings.Join(ids, ", "))
+	}
+	return plan.Cluster{ID: ids[0], Prefix: s.Prefix}, nil
+}
+
+// secrets decrypts the secrets of a metadata backup.
+func secrets(objects backup.Objects, m *format.Metadata) (format.Records, error) {
+	return backup.Open(backup.SecretsName, m.Secrets, format.MaxObjectBytes, objects.DecryptWith)
+}
