@@ -319,6 +319,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.b.cluster(out, c.b.visible.Load())
 	c.groups(out)
 	c.shares(out)
+	if c.b.backup != nil {
+		collect(out, backupMetrics, c.b.backup.Stats())
+	}
 }
 
 func (b *Broker) lifecycleStats() lifecycleStats {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote"
+	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/object"
@@ -28,6 +29,8 @@ type tiering struct {
 	catalogs     *catalog.Catalogs
 	remoteReader *reader.Reader
 	remote       *remote.Service
+	// backup is also nil if only the backup is disabled.
+	backup *backup.Service
 }
 
 // openTiering creates the components of tiered storage. It sends no request, so the broker starts while the bucket is unavailable.
@@ -56,7 +59,8 @@ func (b *Broker) openTiering() error {
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota),
 		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger,
 	}, config.RemoteTuningOf(b.layers.Load().Running()))
-	return nil
+	b.backup, err = b.newBackup(objects)
+	return err
 }
 
 func (b *Broker) hostedReplicas() []remote.Replica {
@@ -94,6 +98,9 @@ func (b *Broker) runTiering(ctx context.Context) {
 	for _, run := range []func(context.Context){b.catalogs.Run, b.remoteReader.Run, b.remote.Run} {
 		running.Go(func() { run(ctx) })
 	}
+	if b.backup != nil {
+		running.Go(func() { b.backup.Run(ctx) })
+	}
 	running.Wait()
 }
 
@@ -101,7 +108,7 @@ func (b *Broker) tieringProblems() []problem.Problem {
 	if b.remote == nil {
 		return nil
 	}
-	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems())
+	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems(), b.backupProblems())
 }
 
 // retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage.
