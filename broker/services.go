@@ -116,7 +116,7 @@ func (b *Broker) openServices() {
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
-		Clock: clock.System, Log: b.logger.With("component", "handler"),
+		RemoteStatus: b.remoteStatus, Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
