@@ -17,6 +17,7 @@ import (
 	"kvorum/admin/internal/reassign"
 	"kvorum/admin/internal/records"
 	"kvorum/admin/internal/topics"
+	"kvorum/internal/kafka"
 )
 
 // Topic is a plan to copy a topic to another name or another cluster. The copy has the same configs and partitions, and the same records in the
@@ -49,8 +50,8 @@ type Partition struct {
 func PlanTopic(ctx context.Context, c *conn.Cluster, topic string, target *conn.Cluster, name string, replicas int) (*Topic, error) {
 	t := topics.NewClient(c)
 	defer t.Close()
-	if name == topics.RemoteMetadataTopic {
-		return nil, fmt.Errorf("cannot clone to %s: its records would make the brokers delete remote segments that they do not own", name)
+	if name == kafka.RemoteMetadataTopic {
+		return nil, fmt.Errorf("cannot clone to %s: it is the catalog of remote segments, which only the brokers may write", name)
 	}
 	described, err := t.Describe(ctx, []string{topic})
 	if err != nil {

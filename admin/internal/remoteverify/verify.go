@@ -61,8 +61,8 @@ func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) 
 	if err != nil {
 		return nil, err
 	}
-	if !before.Topics.Has(topics.RemoteMetadataTopic) {
-		return nil, fmt.Errorf("topic %s not found: the cluster does not use tiered storage, or the principal may not read the topic", topics.RemoteMetadataTopic)
+	if !before.Topics.Has(kafka.RemoteMetadataTopic) {
+		return nil, fmt.Errorf("topic %s not found: the cluster does not use tiered storage, or the principal may not read the topic", kafka.RemoteMetadataTopic)
 	}
 	described, err := client.Describe(ctx, before.Topics.Names())
 	if len(described) == 0 {
@@ -131,7 +131,7 @@ func (v *verification) remoteRanges(tiered []topics.Topic, before, after kadm.To
 // readCatalog applies the records of the metadata topic that earlier calls have not applied.
 func (v *verification) readCatalog(ctx context.Context) error {
 	read := 0
-	all := &records.Consume{Topics: []string{topics.RemoteMetadataTopic}, Span: offsets.Span{From: offsets.StartOfPartition, To: new(offsets.EndOfPartition)}}
+	all := &records.Consume{Topics: []string{kafka.RemoteMetadataTopic}, Span: offsets.Span{From: offsets.StartOfPartition, To: new(offsets.EndOfPartition)}}
 	err := records.Read(ctx, v.cluster, all, func(_ *kgo.FetchPartition, r *kgo.Record) error {
 		if read++; r.Offset < v.next[r.Partition] || r.Value == nil {
 			return nil
@@ -146,7 +146,7 @@ func (v *verification) readCatalog(ctx context.Context) error {
 		return nil
 	})
 	if err = cmp.Or(err, ctx.Err()); err != nil {
-		return fmt.Errorf("read %s: %w", topics.RemoteMetadataTopic, err)
+		return fmt.Errorf("read %s: %w", kafka.RemoteMetadataTopic, err)
 	}
 	return nil
 }

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/remotestatus"
 )
@@ -36,6 +38,10 @@ type Tiering struct {
 	// Error is the reason why the latest upload or deletion failed.
 	Error string `json:"error,omitempty"`
 }
+
+// IsInternal reports whether the brokers own a topic. They do not flag __remote_log_metadata as internal, but a pattern or a declared state that
+// deleted it would make all remote segments unreadable.
+func IsInternal(d kadm.TopicDetail) bool { return d.IsInternal || d.Topic == kafka.RemoteMetadataTopic }
 
 // Tiered reports whether the topic's Configs enable tiered storage.
 func (t *Topic) Tiered() bool { return EnablesTiering(t.Configs) }

@@ -165,13 +165,6 @@ func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
 	return topics, failed.Err()
 }
 
-// RemoteMetadataTopic is the catalog of remote segments.
-const RemoteMetadataTopic = "__remote_log_metadata"
-
-// IsInternal reports whether the brokers own a topic. They do not flag RemoteMetadataTopic as internal, but a pattern or a declared state that
-// deleted it would make all remote segments unreadable.
-func IsInternal(d kadm.TopicDetail) bool { return d.IsInternal || d.Topic == RemoteMetadataTopic }
-
 func partitionOf(p kadm.PartitionDetail) Partition {
 	list := func(ids []int32) []int32 { return append([]int32{}, ids...) }
 	return Partition{ID: p.Partition, Leader: p.Leader, Replicas: list(p.Replicas), ISR: list(p.ISR), Offline: list(p.OfflineReplicas)}
