@@ -212,3 +212,35 @@ groups:
             Once it expires, clients and other nodes cannot connect to this listener. Replace the file at ssl.keystore.location; the node
             reloads it automatically. If the certificate was created with `kvorum tls issue`, renew it with `kvorum tls renew node-ID`.
           manual: docs/operate/security.md#certificate-renewal
+
+      - alert: KvorumRemoteStorageDown
+        expr: kvorum_remote_storage_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.instance }} cannot use the bucket of tiered storage
+          description: >-
+            Consumers of remote records wait, and the disk fills up because segments are not uploaded. Run `kvorum cluster health` to see the
+            cause and the time until the disk is full.
+          manual: docs/operate/tiered-storage.md#troubleshooting
+
+      - alert: KvorumRemoteUploadsFailing
+        expr: increase(kafka_broker_topic_remote_copy_errors_total[15m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} repeatedly fails to upload segments of topic {{ $labels.topic }}
+          description: >-
+            Local retention cannot delete segments that are not uploaded. Run `kvorum topic describe TOPIC` to see the upload lag and the error.
+          manual: docs/operate/tiered-storage.md#troubleshooting
+
+      - alert: KvorumRemoteReadsFailing
+        expr: increase(kafka_broker_topic_remote_fetch_errors_total[15m]) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} repeatedly fails to read remote segments of topic {{ $labels.topic }}
+          description: >-
+            Consumers wait at the affected offsets. Run `kvorum cluster health` to see the cause, and `kvorum storage remote verify URL` to find
+            missing or corrupt objects.
+          manual: docs/operate/tiered-storage.md#troubleshooting

@@ -1,0 +1,77 @@
+package monitoring
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
+)
+
+// tieredMetric matches the metrics that only a broker with tiered storage exports.
+var tieredMetric = regexp.MustCompile(`\b(kvorum|kafka_broker_topic)_remote_`)
+
+func (q query) tiered() bool { return tieredMetric.MatchString(q.expr) }
+
+// TestTieredStorageAlerts checks that the panels of tiered storage have data, and triggers each of its alerts.
+func TestTieredStorageAlerts(t *testing.T) {
+	requirePrometheus(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
+	defer cancel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	root, address := filepath.Join(t.TempDir(), "bucket"), loopback.Address(t)
+	must(os.Mkdir(root, 0o700))
+	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{
+		"kvorum.metrics.listener": address, "kvorum.remote.storage.url": "file://" + root, "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
+		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0",
+	})
+	node.StartReady(ctx, t)
+	p, producer := startPrometheus(ctx, t, []string{address}), client(t, node.Bootstrap, kgo.DefaultProduceTopic(topic))
+	configs := map[string]*string{"remote.storage.enable": new("true"), "segment.bytes": new("1048576"), "local.retention.bytes": new("1")}
+	_, err := kadm.NewClient(producer).CreateTopic(ctx, 1, 1, configs, topic)
+	must(err)
+	value := make([]byte, 600<<10) // Each segment holds one record.
+	rand.Read(value)
+	produce := func() { must(producer.ProduceSync(ctx, kgo.SliceRecord(value)).FirstErr()) }
+	produce()
+	produce()
+	panels := slices.DeleteFunc(dashboard(t), func(q query) bool { return !q.tiered() })
+	p.wait("the first segment is only remote, and the panels have data", nil, func() (still []string, _ error) {
+		if _, err := os.Stat(filepath.Join(node.DataDir(), topic+"-0", "00000000000000000000.log")); err == nil {
+			still = append(still, "the first segment is local")
+		}
+		for _, q := range panels {
+			if err := p.checkHasData(q); err != nil {
+				still = append(still, fmt.Sprintf("%s: %v", q.from, err))
+			}
+		}
+		return still, nil
+	})
+
+	// A file in place of the topic's directory breaks uploads and reads, but not the probe of the bucket.
+	dirs, err := filepath.Glob(filepath.Join(root, topic+"-*"))
+	must(err)
+	must(os.Rename(dirs[0], dirs[0]+".away"))
+	must(os.WriteFile(dirs[0], nil, 0o600))
+	produce()
+	consumer := firstPartitionConsumer(t, node.Bootstrap)
+	p.fires(func() { readCorruptBatch(ctx, consumer) }, "KvorumRemoteUploadsFailing", "KvorumRemoteReadsFailing")
+	must(os.Rename(root, root+".away"))
+	p.fires(nil, "KvorumRemoteStorageDown")
+	must(os.Rename(root+".away", root))
+	p.resolves(nil, "KvorumRemoteStorageDown")
+}
