@@ -53,6 +53,7 @@ func locateCommand() *cobra.Command {
 			"  2. The offset selects the last segment whose base offset is not greater.\n" +
 			"  3. The segment's index gives the position of the last entry that is not after the offset.\n" +
 			"  4. Batches are scanned from that position until one contains the offset.\n\n" +
+			"For a tiered topic, the command finds only the records that are on the local disk.\n\n" +
 			"With --topic-id, the directory is found by the ID in partition.metadata. The command only reads\n" +
 			"files, so it is safe to run while the broker is running.",
 		Example: "  kvorum storage locate --topic orders --partition 0 --offset 1234 -c server.properties\n" +
