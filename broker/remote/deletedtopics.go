@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// deletedTopicsFile is in the metadata log directory (docs/internals/formats/remote-segments.md).
+	// deletedTopicsFile is in the metadata log directory (docs/internals/formats/remote-deleted-topics.md).
 	deletedTopicsFile = "kvorum-remote-deleted-topics"
 	// maxDeletedTopicsFile is enough for core.MaxDeletedTopics.
 	maxDeletedTopicsFile = 16 << 20
