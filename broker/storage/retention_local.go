@@ -90,7 +90,7 @@ func (l *Log) remoteRollDue(nowMs int64) (bool, error) {
 		return false, nil
 	}
 	limitMs, limitBytes := c.localLimits()
-	if limitBytes >= 0 && s.size.Load() > limitBytes {
+	if limitBytes == 0 { // As in Apache Kafka, the size limit applies only to segments that fit entirely into the excess.
 		return true, nil
 	}
 	if limitMs >= 0 {
