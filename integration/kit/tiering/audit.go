@@ -14,9 +14,8 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
 )
-
-const catalogTopic = "__remote_log_metadata"
 
 // Segment is a remote segment according to the catalog.
 type Segment struct {
@@ -51,9 +50,9 @@ func (c *Client) Segments(ctx context.Context, topic string) ([]Segment, error) 
 
 // readCatalog visits all records of the catalog's topic.
 func (c *Client) readCatalog(ctx context.Context, visit func(core.Record)) error {
-	ends, err := c.Admin.ListEndOffsets(ctx, catalogTopic)
+	ends, err := c.Admin.ListEndOffsets(ctx, kafka.RemoteMetadataTopic)
 	if err = errors.Join(err, ends.Error()); err != nil {
-		return fmt.Errorf("list the end offsets of %s: %w", catalogTopic, err)
+		return fmt.Errorf("list the end offsets of %s: %w", kafka.RemoteMetadataTopic, err)
 	}
 	unread := map[int32]int64{}
 	ends.Each(func(end kadm.ListedOffset) {
@@ -61,17 +60,17 @@ func (c *Client) readCatalog(ctx context.Context, visit func(core.Record)) error
 			unread[end.Partition] = end.Offset
 		}
 	})
-	consumer := c.Open(kgo.ConsumeTopics(catalogTopic))
+	consumer := c.Open(kgo.ConsumeTopics(kafka.RemoteMetadataTopic))
 	defer consumer.Close()
 	for len(unread) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return fmt.Errorf("read %s: %w", catalogTopic, err)
+			return fmt.Errorf("read %s: %w", kafka.RemoteMetadataTopic, err)
 		}
 		for r := range fetches.RecordsAll() {
 			record, err := core.DecodeRecord(r.Value)
 			if err != nil {
-				return fmt.Errorf("offset %d of %s-%d: %w", r.Offset, catalogTopic, r.Partition, err)
+				return fmt.Errorf("offset %d of %s-%d: %w", r.Offset, kafka.RemoteMetadataTopic, r.Partition, err)
 			}
 			if visit(record); r.Offset+1 >= unread[r.Partition] {
 				delete(unread, r.Partition)

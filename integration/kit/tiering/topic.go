@@ -57,14 +57,14 @@ func (c *Client) CreateTopic(name string, configs map[string]string, replicas ..
 	all := map[string]string{"remote.storage.enable": "true", "segment.bytes": fmt.Sprint(SegmentBytes), "local.retention.bytes": "1"}
 	maps.Copy(all, configs)
 	topic := &Topic{Partition: c.Create(name, all, replicas...), NextTimestampMs: time.Now().Add(-10 * time.Minute).UnixMilli()}
-	topic.producer = topic.openProducer()
+	topic.producer = topic.openProducer(kgo.AllowIdempotentProduceCancellation())
 	return topic
 }
 
 // openProducer limits batches to three records, so that segments are almost full and have many index entries.
 func (p *Topic) openProducer(options ...kgo.Opt) *kgo.Client {
 	return p.Open(append(options, kgo.DefaultProduceTopic(p.Topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.ProducerBatchMaxBytes(4*RecordBytes), kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
+		kgo.ProducerBatchMaxBytes(4*RecordBytes), kgo.ProducerLinger(0))...)
 }
 
 // Produce appends n records.
