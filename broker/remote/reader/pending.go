@@ -67,7 +67,7 @@ func (r *Reader) resume(p core.Partition, l core.Log, q Request) (Result, error)
 		return Result{}, errNotCached
 	}
 	result := read.result.within(q)
-	if len(result.Records) > 0 || len(read.result.Records) == 0 {
+	if !q.Peek && (len(result.Records) > 0 || len(read.result.Records) == 0) {
 		r.remove(read)
 	}
 	return result, read.err
@@ -86,7 +86,7 @@ func (r *Reader) conclude(p core.Partition, l core.Log, q Request, result Result
 	case errors.Is(err, errNotInCatalog) && r.waitsForCatalog(p):
 		result, err = r.retryLater(q, retryInterval)
 	}
-	if result.Pending {
+	if result.Pending || q.Peek && err == nil {
 		return result, nil
 	}
 	counts := r.countsOf(p.Topic)

@@ -126,6 +126,52 @@ func TestQuotaDelaysReads(t *testing.T) {
 	})
 }
 
+// TestPeekLeavesTheRecordsToTheNextRead reads as a share group does. The wait for records must use up neither the quota nor a result that the cache is
+// too small to hold.
+func TestPeekLeavesTheRecordsToTheNextRead(t *testing.T) {
+	for _, cacheBytes := range []int64{1, 1 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t)
+			f.fill(1, 10, 5000)
+			l := f.upload(object.Options{ChunkSize: 2000})
+			r, stop := f.start(Config{CacheBytes: cacheBytes})
+			defer stop()
+			r.Tune(2, 100)
+			for offset := l.Start; offset < l.LocalStart(); offset++ {
+				q := Request{Offset: offset, MaxBytes: 6000, MinOne: true, Peek: true}
+				must(fetch(r, l, q))
+				synctest.Wait()
+				q.Peek = false
+				if got := must(r.Read(testPartition, l, q)); got.Pending || got.End != offset+1 {
+					t.Fatalf("cache of %d bytes, offset %d: pending is %t and the end is %d", cacheBytes, offset, got.Pending, got.End)
+				}
+			}
+		})
+	}
+}
+
+// TestEveryWaiterIsWoken exceeds the limits on background reads and on their waiters.
+func TestEveryWaiterIsWoken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(3, 1, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		f.beforeGet = func(context.Context, string) error { time.Sleep(retryInterval / 2); return nil }
+		r, stop := f.start(Config{CacheBytes: 1 << 20, MaxPending: 1})
+		defer stop()
+		var consumers sync.WaitGroup
+		for i := range 3 * (maxWaiters + 1) {
+			consumers.Go(func() {
+				offset := kafka.Offset(i % 3)
+				if got, err := fetch(r, l, Request{Offset: offset, MaxBytes: 1000}); err != nil || got.End != offset+1 {
+					t.Errorf("offset %d: the end is %d: %v", offset, got.End, err)
+				}
+			})
+		}
+		consumers.Wait()
+	})
+}
+
 func BenchmarkColdRead(b *testing.B) {
 	for name, options := range map[string]object.Options{"plain": {}, "encrypted": {KeyID: "test", Keys: testKeys()}} {
 		b.Run(name, func(b *testing.B) {

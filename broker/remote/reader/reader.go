@@ -69,6 +69,9 @@ type Request struct {
 	MinOne   bool
 	// Committed selects read_committed: the read stops at the last stable offset, and reports aborted transactions.
 	Committed bool
+	// Peek means that the caller discards the result and repeats the request. The records are not counted toward the quota or the metrics, and the
+	// result of a background read remains available.
+	Peek bool
 	// Wake is called once if the result is Pending, when the read may make progress. It must not block, and may be nil.
 	Wake func()
 }
