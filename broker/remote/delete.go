@@ -66,7 +66,7 @@ func (s *Service) deleteSegments(ctx context.Context, p core.Partition, segments
 			continue
 		}
 		failed = fmt.Errorf("delete the remote segment at offset %d: %w", segment.Start, err)
-		if ctx.Err() != nil || !s.prober.up() {
+		if ctx.Err() != nil || !s.prober.reachable() {
 			break
 		}
 	}

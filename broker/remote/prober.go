@@ -1,13 +1,16 @@
 package remote
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/remote/bucket"
 	"kvorum/internal/clock"
 )
 
@@ -36,6 +39,8 @@ type probeState struct {
 	// checked is false until the first check has ended.
 	checked bool
 	err     error
+	// reachable is true if the bucket responds to reads, which a full bucket still does.
+	reachable bool
 	// deadline is the time by which the running check must end, or zero. A hung network mount ignores the check's context.
 	deadline time.Time
 }
@@ -55,7 +60,11 @@ func (p *prober) err() error {
 	return s.err
 }
 
+// up reports whether the bucket accepts uploads.
 func (p *prober) up() bool { return p.state.Load().checked && p.err() == nil }
+
+// reachable reports whether deletions may be attempted. They must not depend on writes, because only a deletion makes space in a full bucket.
+func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() != errProbeTimeout }
 
 // checkNow requests a check that includes a write.
 func (p *prober) checkNow() {
@@ -68,12 +77,12 @@ func (p *prober) checkNow() {
 func (p *prober) run(ctx context.Context) {
 	for write := true; ; {
 		before := *p.state.Load()
-		p.state.Store(&probeState{checked: before.checked, err: before.err, deadline: time.Now().Add(probeTimeout)})
-		err := p.check(ctx, write)
+		p.state.Store(&probeState{checked: before.checked, err: before.err, reachable: before.reachable, deadline: time.Now().Add(probeTimeout)})
+		reachable, err := p.check(ctx, write)
 		if ctx.Err() != nil {
 			return
 		}
-		p.state.Store(&probeState{checked: true, err: err})
+		p.state.Store(&probeState{checked: true, err: err, reachable: reachable})
 		switch {
 		case err != nil && before.err == nil:
 			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
@@ -95,20 +104,18 @@ func (p *prober) run(ctx context.Context) {
 }
 
 // check reads the probe object, and writes it if requested or if the read fails.
-func (p *prober) check(ctx context.Context, write bool) error {
+func (p *prober) check(ctx context.Context, write bool) (reachable bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if !write && p.read(ctx) == nil {
-		return nil
+		return true, nil
 	}
-	err := p.cfg.Store.Put(ctx, p.key, strings.NewReader(probeContent), int64(len(probeContent)))
-	if err == nil {
-		err = p.read(ctx)
+	writeErr := p.cfg.Store.Put(ctx, p.key, strings.NewReader(probeContent), int64(len(probeContent)))
+	readErr := p.read(ctx)
+	if err = cmp.Or(writeErr, readErr); err != nil && ctx.Err() != nil {
+		return false, errProbeTimeout
 	}
-	if err != nil && ctx.Err() != nil {
-		return errProbeTimeout
-	}
-	return err
+	return readErr == nil || writeErr != nil && errors.Is(readErr, bucket.ErrNotFound), err
 }
 
 func (p *prober) read(ctx context.Context) error {

@@ -41,6 +41,10 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		Impact: "consumers of remote records wait; " + filling,
 		Remedy: "restore the broker's access to the bucket; uploads and reads then resume automatically",
 	}
+	if s.prober.reachable() {
+		p.Impact = "reads work, but uploads fail; " + filling
+		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
+	}
 	if errors.Is(err, bucket.ErrDenied) {
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)

@@ -211,12 +211,13 @@ func (s *scheduler) evaluate(t *tracked) {
 	s.report.set(t, status)
 }
 
-// startTasks starts queued tasks in the free slots. No task starts while the bucket is unavailable, because each failed copy adds three records to
-// __remote_log_metadata. Remote retention waits too.
+// startTasks starts queued tasks in the free slots. No copy starts while the bucket rejects writes, because each failed copy adds three records to
+// __remote_log_metadata. Remote retention waits only while the bucket is unreachable.
 func (s *scheduler) startTasks(ctx context.Context) {
 	tuning := s.tuning.Load()
+	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable()}
 	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads} {
-		for len(s.queues[kind]) > 0 && s.running[kind] < limit && s.prober.up() {
+		for len(s.queues[kind]) > 0 && s.running[kind] < limit && possible[kind] {
 			t := s.queues[kind][0]
 			s.queues[kind], t.work[kind].queued = s.queues[kind][1:], false
 			if !t.dropped && t.work[kind].wanted {

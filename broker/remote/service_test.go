@@ -62,6 +62,24 @@ func TestOutageIsReportedAndAddsNoRecords(t *testing.T) {
 	}
 }
 
+func TestDeletionsMakeSpaceInAFullBucket(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(3, 10)
+		f.expect(time.Second, 3)
+		f.store.inject(failing("put", "", errors.New("no space left on device")))
+		f.produce(1, 10)
+		f.expect(time.Minute, 3)
+		if p := f.expectProblem(problem.RemoteStorageUnavailable); !strings.Contains(p.Remedy, "full") {
+			f.Fatalf("the remedy is %q", p.Remedy)
+		}
+		_, err := f.replica.log.DeleteRecordsTo(2)
+		f.must(err)
+		f.expect(time.Second, 1)
+		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
+		f.expect(restoreWindow+time.Minute, 0)
+	})
+}
+
 func TestHungBucketIsReported(t *testing.T) {
 	withService(t, func(f *fixture) {
 		released := make(chan struct{})

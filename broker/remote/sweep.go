@@ -62,7 +62,7 @@ func (s *Service) leftovers() (all []leftover) {
 // sweepPartition deletes a partition's segments in batches, for as long as the topic is due and has not been restored.
 func (s *Service) sweepPartition(ctx context.Context, l leftover) error {
 	due := func() bool {
-		return s.prober.up() && s.cfg.Confirmed() && s.deleted.verdict(l.TopicID, l.first) == core.Delete && s.cfg.Image().Topic(l.TopicID) == nil
+		return s.prober.reachable() && s.cfg.Confirmed() && s.deleted.verdict(l.TopicID, l.first) == core.Delete && s.cfg.Image().Topic(l.TopicID) == nil
 	}
 	if !due() {
 		return nil
