@@ -40,6 +40,8 @@ type FetchOptions struct {
 	MaxWait            time.Duration
 	// AwaitRemote extends MaxWait to remote.fetch.max.wait.ms if the response would be empty because of a remote read.
 	AwaitRemote bool
+	// Peek is true if the caller only waits for records, and then reads them with another fetch.
+	Peek bool
 	// Waited, if not nil, is called with the duration of each wait.
 	Waited func(time.Duration)
 	// AllowFollower is true if the consumer may fetch from a follower and may be redirected to one (Fetch v11, KIP-392). Rack is the consumer's rack, or

@@ -2,9 +2,11 @@ package replica
 
 import (
 	"context"
+	"io"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,13 +25,31 @@ type tieredPair struct {
 	*pair
 	root    string
 	catalog remote.Catalog // not modified once the reader runs
+	// unloaded hides the catalog, and hung makes downloads wait until they are canceled.
+	unloaded, hung atomic.Bool
 	// localStart and copiedEnd are the leader's offsets.
 	localStart, copiedEnd kafka.Offset
 }
 
 func (w *tieredPair) View(_ remote.Partition, f func(*remote.Catalog)) bool {
+	if w.unloaded.Load() {
+		return false
+	}
 	f(&w.catalog)
 	return true
+}
+
+// hangingStore is a store whose downloads hang while hung is true.
+type hangingStore struct {
+	bucket.Store
+	hung *atomic.Bool
+}
+
+func (s hangingStore) Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
+	if s.hung.Load() {
+		<-ctx.Done()
+	}
+	return s.Store.Get(ctx, key, position, length)
 }
 
 func must(t *testing.T, err error) {
@@ -62,7 +82,7 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	w := &tieredPair{pair: &pair{leader: newWorldOf(t, other, nil), follower: newMultiDirWorld(t, second)}, root: t.TempDir()}
 	store, err := bucket.OpenDirectory(w.root)
 	must(t, err)
-	r := reader.New(reader.Config{Store: store, Catalogs: w, CacheBytes: 64 << 20})
+	r := reader.New(reader.Config{Store: hangingStore{store, &w.hung}, Catalogs: w, CacheBytes: 64 << 20})
 	for _, b := range []*world{w.leader, w.follower} {
 		b.ps.remote, b.ps.static = r, map[string]string{"remote.log.storage.system.enable": "true"}
 		b.ps.layers.Store(nil)

@@ -40,7 +40,7 @@ func (p *Partition) tieredOffset(which int64) OffsetResult {
 	if !p.owner.tiered(l) {
 		return noOffsetResult
 	}
-	layout := l.Layout()
+	layout := l.Outline()
 	end, loaded := p.owner.remote.CopiedEnd(p.remoteID(), layout)
 	switch copied := loaded && end != kafka.NoOffset; {
 	case copied && which == LatestTiered:
@@ -67,7 +67,7 @@ func (p *Partition) searchTiers(ctx context.Context, timestampMs int64) (OffsetR
 		}
 	}
 	for {
-		layout := p.Log().Layout()
+		layout := p.Log().Outline()
 		localStart := layout.LocalStart()
 		if layout.Start = max(layout.Start, searched); layout.Start < localStart {
 			var r storage.TimestampOffset

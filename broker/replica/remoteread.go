@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/reader"
@@ -22,45 +24,55 @@ func (p *Partition) remoteID() remote.Partition {
 // tiered reports whether a log may have records in remote storage.
 func (ps *Partitions) tiered(l *storage.Log) bool { return ps.remote != nil && l.Config().Tiered }
 
-// onlyRemote reports whether the record at an offset exists, but not on this broker's disk.
-func (p *Partition) onlyRemote(offset kafka.Offset) bool {
-	l := p.Log()
-	return p.owner.tiered(l) && offset < l.LocalStart() && offset >= l.LogStart()
-}
-
-// readRecords reads the range of r from the tier that has its first offset. The caller must hold role.
+// readRecords reads the range of r from the tier that has its first offset. The local read determines the tier, because local retention could delete
+// the segment after any earlier check (KAFKA-16073). The caller must hold role.
 func (p *Partition) readRecords(o *FetchOptions, r *FetchResult, maxBytes int, minOne bool) (err error) {
 	for {
-		if r.Remote = p.onlyRemote(r.from); r.Remote {
-			if o.isFollower() {
-				return errcode.New(errcode.OffsetMovedToTieredStorage, "offset %d of partition %s is only in remote storage", r.from, p.name)
-			}
-			if done, err := p.readRemote(o, r, maxBytes, minOne); done || err != nil {
-				return err
-			}
-			continue
-		}
 		if o.readLimit() == toLastStable {
 			r.Records, r.Aborted, err = p.Log().ReadCommitted(r.from, maxBytes, r.upTo, minOne)
 		} else {
 			r.Records, err = p.Log().Read(r.from, maxBytes, r.upTo, minOne)
 		}
-		// Local retention may have deleted the segment since the check (KAFKA-16073).
-		if err == nil || errcode.CodeOf(err) != errcode.OffsetOutOfRange || !p.onlyRemote(r.from) {
+		if r.Remote = movedToRemote(err); !r.Remote || o.isFollower() {
+			return err
+		}
+		if !p.owner.tiered(p.Log()) { // OFFSET_MOVED_TO_TIERED_STORAGE is fatal to consumers.
+			return errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is in remote storage, but tiered storage is disabled", r.from, p.name)
+		}
+		if done, err := p.readRemote(o, r, maxBytes, minOne); done || err != nil {
 			return err
 		}
 	}
 }
 
+func movedToRemote(err error) bool {
+	return err != nil && errcode.CodeOf(err) == errcode.OffsetMovedToTieredStorage
+}
+
+// ReadEitherTier is like ReadLog, but waits up to maxWait for records that are only in remote storage.
+func (p *Partition) ReadEitherTier(ctx context.Context, from kafka.Offset, maxBytes int, maxWait time.Duration) (storage.Slice, error) {
+	if s, err := p.ReadLog(from, maxBytes); !movedToRemote(err) {
+		return s, err
+	}
+	o := FetchOptions{Replica: Consumer, BrokerEpoch: kafka.NoBrokerEpoch, MinBytes: 1, MaxBytes: maxBytes, MaxWait: maxWait}
+	r := p.owner.Fetch(ctx, o, []FetchPartition{{
+		TopicPartition: p.name, TopicID: p.topicID, Offset: from, LogStart: kafka.NoOffset, MaxBytes: maxBytes, LeaderEpoch: kafka.NoEpoch, LastEpoch: kafka.NoEpoch,
+	}}, nil)[0]
+	if r.Err == nil && r.Records.Len() == 0 {
+		r.Err = errcode.New(errcode.RequestTimedOut, "remote storage did not return offset %d of partition %s within %v", from, p.name, maxWait)
+	}
+	return r.Records, r.Err
+}
+
 // readRemote reads what the remote reader has downloaded, and never waits for the bucket. If done is false, the read must be repeated from r.from.
 func (p *Partition) readRemote(o *FetchOptions, r *FetchResult, maxBytes int, minOne bool) (done bool, err error) {
 	l := p.Log()
-	layout := l.Layout()
+	layout := l.Outline()
 	if r.from < layout.Start {
 		return false, nil
 	}
 	got, err := p.owner.remote.Read(p.remoteID(), layout, reader.Request{
-		Offset: r.from, MaxBytes: maxBytes, MinOne: minOne, Committed: o.readLimit() == toLastStable, Wake: p.remoteProgressed,
+		Offset: r.from, MaxBytes: maxBytes, MinOne: minOne, Committed: o.readLimit() == toLastStable, Peek: o.Peek, Wake: p.remoteProgressed,
 	})
 	switch {
 	case err != nil || got.Pending:

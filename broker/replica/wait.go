@@ -69,10 +69,11 @@ func (w *watch) unlink() {
 	w.list, w.prev, w.next = nil, nil, nil
 }
 
-// moved notifies the watches with the given visibility that their readable range has grown by approximately the given number of bytes.
+// moved notifies the watches with the given visibility that their readable range has grown by approximately the given number of bytes. New
+// records do not help a fetch that waits for a remote read.
 func (l *watchList) moved(readLimit visibility, bytes int64) {
 	for w := l.head; w != nil; w = w.next {
-		if w.readLimit == readLimit && w.wait.got.Add(bytes) >= w.wait.min {
+		if w.readLimit == readLimit && !w.remote && w.wait.got.Add(bytes) >= w.wait.min {
 			w.wait.fire()
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/batcher"
-	"kvorum/broker/replica"
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -306,15 +305,7 @@ func (d *DeadLetters) readLog(ctx context.Context, from kafka.TopicPartition, ne
 	if err != nil {
 		return nil, err
 	}
-	s, err := p.ReadLog(next, copyBytes)
-	if errcode.CodeOf(err) == errcode.OffsetOutOfRange { // The record may be in remote storage.
-		r := d.Replicas.Fetch(ctx,
-			replica.FetchOptions{Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, MinBytes: 1, MaxBytes: copyBytes, MaxWait: copyWait},
-			[]replica.FetchPartition{{
-				TopicPartition: from, Offset: next, LogStart: kafka.NoOffset, MaxBytes: copyBytes, LeaderEpoch: kafka.NoEpoch, LastEpoch: kafka.NoEpoch,
-			}}, nil)[0]
-		s, err = r.Records, r.Err
-	}
+	s, err := p.ReadEitherTier(ctx, next, copyBytes, copyWait)
 	if err != nil {
 		return nil, err
 	}

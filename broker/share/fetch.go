@@ -258,6 +258,6 @@ func (s *Shares) awaitRecords(ctx context.Context, q *Fetch, in []replica.FetchP
 	deadline, _ := ctx.Deadline()
 	replica.ReleaseAll(s.Replicas.Fetch(ctx, replica.FetchOptions{
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: s.Settings(q.Group).Isolation,
-		MinBytes: max(1, min(q.MinBytes, q.MaxBytes)), MaxBytes: q.MaxBytes, MaxWait: time.Until(deadline),
+		MinBytes: max(1, min(q.MinBytes, q.MaxBytes)), MaxBytes: q.MaxBytes, MaxWait: time.Until(deadline), Peek: true,
 	}, in, nil))
 }

@@ -1,0 +1,119 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// TestFetchDuringLocalRetention covers KAFKA-16073: a consumer gets its records although their segment is deleted during the fetch.
+func TestFetchDuringLocalRetention(t *testing.T) {
+	w := newTieredPair(t)
+	l := w.leader.led("orders").Log()
+	var consumers sync.WaitGroup
+	defer consumers.Wait()
+	for _, isolation := range []Isolation{ReadUncommitted, ReadCommitted} {
+		consumers.Go(func() {
+			o := consume(testTimeout)
+			o.Isolation = isolation
+			for remote := false; !remote; {
+				r := w.leader.fetch(o, from("orders", 0, w.localStart))[0]
+				if r.Err != nil || r.Records.Base != w.localStart {
+					t.Errorf("got %+v", r)
+					return
+				}
+				remote = r.Remote
+				r.Records.Release()
+			}
+		})
+	}
+	l.SetCopiedEnd(w.copiedEnd, 0)
+	_, err := l.DeleteOldSegments(time.Now().UnixMilli())
+	must(t, err)
+}
+
+func TestRemoteOffsetOfAnUntieredTopicIsRetriable(t *testing.T) {
+	w := newTieredPair(t)
+	w.publish(topicConfig("orders", "remote.storage.enable", "false"))
+	wantCode(t, w.leader.fetch(consume(0), from("orders", 0, 0))[0].Err, errcode.ReplicaNotAvailable)
+}
+
+func TestReadEitherTier(t *testing.T) {
+	w := newTieredPair(t)
+	for _, at := range []kafka.Offset{0, w.localStart} {
+		s, err := w.leader.led("orders").ReadEitherTier(t.Context(), at, 1<<20, testTimeout)
+		if must(t, err); s.Base != at || count(t, s) == 0 {
+			t.Errorf("offset %d: got %+v", at, s)
+		}
+	}
+}
+
+func TestHangingBucket(t *testing.T) {
+	w := newTieredPair(t)
+	w.hung.Store(true)
+	p := w.leader.led("orders")
+	background(t, w.follower.ps.fetchers.run) // The follower's bootstrap hangs until the test ends.
+	if both := w.leader.fetch(consume(time.Hour), from("orders", 0, 0), from("orders", 0, 90)); both[0].Err != nil || count(t, both[1].Records) != 10 {
+		t.Fatalf("got %+v", both)
+	}
+	_, err := p.ReadEitherTier(t.Context(), 0, 1<<20, time.Millisecond)
+	wantCode(t, err, errcode.RequestTimedOut)
+
+	lookups, errs := make([]OffsetLookup, 2*appliers), make([]error, 2*appliers)
+	for i := range lookups {
+		lookups[i] = OffsetLookup{p, OffsetQuery{TimestampMs: 1000, Consumer: true}, func(_ OffsetResult, err error) { errs[i] = err }}
+	}
+	w.leader.ps.ListRemoteOffsets(t.Context(), time.Millisecond, lookups)
+	for _, err := range errs {
+		wantCode(t, err, errcode.RequestTimedOut)
+	}
+}
+
+func TestAppendsDoNotWakeARemoteFetch(t *testing.T) {
+	w := newTieredPair(t)
+	w.hung.Store(true)
+	p := w.leader.led("orders")
+	ctx, cancel := context.WithCancel(t.Context())
+	var waits atomic.Int64
+	o := consume(time.Hour)
+	o.Waited = func(time.Duration) { waits.Add(1) }
+	var consumer sync.WaitGroup
+	consumer.Go(func() { w.leader.ps.Fetch(ctx, o, []FetchPartition{from("orders", 0, 0)}, nil) })
+	eventually(t, "the fetch to wait", func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.fetches.head != nil
+	})
+	w.produce(10)
+	cancel()
+	if consumer.Wait(); waits.Load() != 1 {
+		t.Errorf("the fetch woke up %d times", waits.Load())
+	}
+}
+
+func TestFetchWaitsForTheCatalog(t *testing.T) {
+	w := newTieredPair(t)
+	w.unloaded.Store(true)
+	_, err := w.leader.led("orders").ListOffset(t.Context(), OffsetQuery{TimestampMs: 1000, Consumer: true})
+	wantCode(t, err, errcode.ReplicaNotAvailable)
+	o := consume(testTimeout)
+	o.Waited = func(time.Duration) { w.unloaded.Store(false) }
+	if r := w.leader.fetch(o, from("orders", 0, 0))[0]; r.Err != nil || count(t, r.Records) == 0 {
+		t.Fatalf("got %+v", r)
+	}
+}
+
+func TestOutlineMatchesTheLayout(t *testing.T) {
+	l := newTieredPair(t).leader.led("orders").Log()
+	got, want := l.Outline(), l.Layout()
+	if got.Start != want.Start || got.LocalStart() != want.LocalStart() || got.LastStable != want.LastStable || got.End != want.End ||
+		!slices.Equal(got.Epochs, want.Epochs) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
