@@ -67,7 +67,7 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 		}
 	}
 	l.segments.Store(&all)
-	if err := l.dropSnapshots(end + 1); err != nil {
+	if err := l.dropSnapshotsDurably(end + 1); err != nil {
 		return 0, err
 	}
 	l.newFiles = true

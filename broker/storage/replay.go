@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -174,6 +175,16 @@ func (l *Log) dropSnapshots(from kafka.Offset) error {
 	err := l.removeSnapshots(l.snapshots[keep:])
 	l.snapshots = l.snapshots[:keep:keep]
 	return err
+}
+
+// dropSnapshotsDurably is like dropSnapshots, but a power loss cannot bring the snapshots back. New records reuse their offsets, so recovery would load
+// the state of records that no longer exist.
+func (l *Log) dropSnapshotsDurably(from kafka.Offset) error {
+	before := len(l.snapshots)
+	if err := l.dropSnapshots(from); err != nil || len(l.snapshots) == before {
+		return err
+	}
+	return vfs.SyncDir(l.fs(), l.dir)
 }
 
 func (l *Log) removeSnapshots(list []kafka.Offset) error {

@@ -182,7 +182,7 @@ func (l *Log) startAt(at kafka.Offset) error {
 	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
 	l.epochs.Clear()
 	l.epochLock.Unlock()
-	if err := l.dropSnapshots(0); err != nil {
+	if err := l.dropSnapshotsDurably(0); err != nil {
 		return err
 	}
 	l.producing.Lock()
