@@ -55,7 +55,7 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 	if start := l.LogStart(); r.First < start || r.First > l.LogEnd() {
 		r.First = start
 	}
-	if l.savedStart() != kafka.NoOffset { // The log is tiered, and its config may be out of date.
+	if l.looksTiered() { // The log is tiered, and its config may be out of date.
 		return r, nil
 	}
 	closed := all[:len(all)-1]

@@ -48,6 +48,9 @@ type LogConfig struct {
 	LocalRetentionMs, LocalRetentionBytes int64
 	CopyLagMs, CopyLagBytes               int64
 	MaxUncopiedMs                         int64 // kvorum.remote.copy.max.age.ms
+
+	brokerTiers bool // the broker has tiered storage enabled
+	tieringOff  bool // the topic explicitly sets remote.storage.enable=false
 }
 
 // rollMs returns the maximum age of the active segment. The active segment is never compacted, so max.compaction.lag.ms limits its age just as

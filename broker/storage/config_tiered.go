@@ -14,10 +14,12 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 	value := func(name string) config.Value { v, _ := layers.Topic(topic, name); return v }
 	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool, value("remote.log.copy.disable").Bool
 	c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes, c.MaxUncopiedMs = -1, -1, -1, -1, -1
+	c.brokerTiers = layers.RemoteStorageEnabled()
 	if !wanted {
+		_, c.tieringOff = topic["remote.storage.enable"]
 		return
 	}
-	if !layers.RemoteStorageEnabled() {
+	if !c.brokerTiers {
 		c.TieringUnavailable = true
 		return
 	}

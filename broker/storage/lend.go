@@ -172,11 +172,7 @@ func (l *Log) epochsBefore(end kafka.Offset) []byte {
 // snapshotAt returns the producer snapshot at the base offset of a segment. If that file is missing or corrupt, it replays the batches since the
 // previous snapshot. l.appending must not be held, and is not held during the replay.
 func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
-	data, err := readFile(l.fs(), l.at(fileName(base, snapshotSuffix)))
-	if err == nil {
-		_, err = producer.ParseSnapshot(data)
-	}
-	if !errors.Is(err, errNotExist) && !errors.Is(err, producer.ErrCorrupt) {
+	if data, err := l.readSnapshot(base); !snapshotLost(err) {
 		return data, err
 	}
 	l.appending.Lock()
@@ -186,6 +182,25 @@ func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
 	if base < all[0].base {
 		return nil, ErrSegmentGone
 	}
+	return replaySnapshot(all, states, from, base)
+}
+
+// readSnapshot returns the validated content of a producer snapshot file.
+func (l *Log) readSnapshot(at kafka.Offset) ([]byte, error) {
+	data, err := readFile(l.fs(), l.at(fileName(at, snapshotSuffix)))
+	if err == nil {
+		_, err = producer.ParseSnapshot(data)
+	}
+	return data, err
+}
+
+// snapshotLost reports whether an error of readSnapshot means that the file is missing or corrupt.
+func snapshotLost(err error) bool {
+	return errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt)
+}
+
+// replaySnapshot advances the producer state at offset from to the base offset of a segment, and returns its snapshot.
+func replaySnapshot(all []*segment, states *producer.State, from, base kafka.Offset) ([]byte, error) {
 	for _, s := range all[floor(all, from):floor(all, base)] {
 		if _, err := s.replay(states, 0, from, base); err != nil {
 			return nil, fmt.Errorf("rebuild the producer snapshot at offset %d: %w", base, err)

@@ -39,9 +39,9 @@ type Options struct {
 	LogStart, RecoveryPoint kafka.Offset
 	// HasLogStart is true if LogStart is 0 because the checkpoint specifies that value, as it does for a tiered log.
 	HasLogStart bool
-	// ConfigCurrent reports whether the broker's configs are known to be up to date. Until then, a log that has been tiered retains its log start offset
-	// even if its config disables tiered storage. It may be called with the log's locks held. If it is nil, the configs are up to date.
-	ConfigCurrent func() bool
+	// ConfirmUntiered reports whether up-to-date metadata confirms that the topic is not tiered. Until then, a log that has been tiered retains its log start
+	// offset, because its config may come from an old metadata image. It may be called with the log's locks held. If it is nil, the config is trusted.
+	ConfirmUntiered func() bool
 	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.
 	Clean bool
 
@@ -104,6 +104,8 @@ type Log struct {
 	// startFile is the offset in the name of the start file, or NoOffset. copied is the offset below which the local records are also remote, or 0.
 	// Both change only with appending held.
 	startFile, copied atomic.Int64
+	// presumedTiered is true while the files suggest that the log is tiered and the metadata has neither confirmed nor refuted that.
+	presumedTiered atomic.Bool
 
 	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment
@@ -174,21 +176,13 @@ func (l *Log) RecoveryPoint() kafka.Offset { return kafka.Offset(l.recoveryPoint
 // Config returns the current config.
 func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
-// SetConfig replaces the config, effective from the next append. If the config disables tiered storage with DeleteOnDisable, the log start offset
-// advances to the local start offset.
+// SetConfig replaces the config, effective from the next append. If the config explicitly disables tiered storage, the log start offset advances to the
+// local start offset.
 func (l *Log) SetConfig(c LogConfig) {
 	wasTiered := l.MayBeTiered()
 	l.storeConfig(c)
-	if !wasTiered || l.config.Load().usesRemote() {
-		return
-	}
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if l.check() != nil {
-		return
-	}
-	if err := l.leaveTiering(); err != nil {
-		_ = l.fail(err) // The owner is notified.
+	if wasTiered {
+		l.ReconcileTiering()
 	}
 }
 

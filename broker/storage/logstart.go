@@ -29,8 +29,11 @@ func (l *Log) ActiveBase() kafka.Offset { return l.active().base }
 // MayBeTiered reports whether the config or the files show that the log may have records in remote storage. The log start offset of such a log does
 // not follow its first segment.
 func (l *Log) MayBeTiered() bool {
-	return l.config.Load().usesRemote() || l.savedStart() != kafka.NoOffset
+	return l.config.Load().usesRemote() || l.looksTiered()
 }
+
+// looksTiered is like MayBeTiered, but ignores the config.
+func (l *Log) looksTiered() bool { return l.savedStart() != kafka.NoOffset || l.presumedTiered.Load() }
 
 // savedStart returns the offset in the name of the start file, or NoOffset if the log has none.
 func (l *Log) savedStart() kafka.Offset { return kafka.Offset(l.startFile.Load()) }
@@ -96,11 +99,17 @@ func (l *Log) loadStart(names []string, all []*segment) error {
 	checkpointed := o.HasLogStart || o.LogStart > 0
 	switch {
 	case !l.MayBeTiered():
-		// Only a tiered log has a checkpoint of 0, or one below its first segment after a clean shutdown.
-		if !checkpointed || o.LogStart > 0 && !o.Clean || len(epochs) == 0 || epochs[0].Start >= first {
+		if !checkpointed || o.LogStart >= first || len(epochs) == 0 || epochs[0].Start >= first {
+			return nil
+		}
+		// Only a tiered log has a checkpoint of 0. Any other offset may also be a checkpoint that retention overtook before a crash.
+		if o.LogStart > 0 {
+			l.presumedTiered.Store((o.Clean || l.config.Load().brokerTiers) && !l.confirmedUntiered())
 			return nil
 		}
 	case checkpointed:
+	case len(l.list.bases) > 0: // Apache Kafka removes the list, so only ordinary retention has deleted segments. The epochs may predate that.
+		o.LogStart = min(first, l.list.bases[0])
 	case len(epochs) > 0:
 		o.LogStart = min(first, epochs[0].Start)
 	case !l.epochFileLost(names):
@@ -114,7 +123,7 @@ func (l *Log) loadStart(names []string, all []*segment) error {
 
 // hasRemotePrefix reports whether a log that is being opened starts before the first of its segments.
 func (l *Log) hasRemotePrefix(all []*segment) bool {
-	return l.savedStart() != kafka.NoOffset && len(all) > 0 && l.options.LogStart < all[0].base
+	return l.looksTiered() && len(all) > 0 && l.options.LogStart < all[0].base
 }
 
 // findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
@@ -143,39 +152,80 @@ func (l *Log) epochFileLost(names []string) bool {
 	return l.epochSum == 0 || !slices.Contains(names, checkpoint.EpochsFile)
 }
 
-// configCurrent reports whether the config is known not to come from an outdated metadata image.
-func (l *Log) configCurrent() bool {
-	return l.options.ConfigCurrent == nil || l.options.ConfigCurrent()
+// lacksRemoteProducers reports whether a log that was just loaded found no snapshot with the producer state of its remote records.
+func (l *Log) lacksRemoteProducers(all []*segment, end kafka.Offset) bool {
+	if !l.hasRemotePrefix(all) || l.presumedTiered.Load() {
+		return false
+	}
+	if !l.options.Clean { // Recovery ignores the snapshots after the first segment that it scans.
+		end = all[max(floor(all, l.options.RecoveryPoint), 0)].base
+	}
+	return len(l.snapshots) == 0 || l.snapshots[0] > end
 }
 
-// leaveTiering makes a log whose topic is no longer tiered an ordinary log. If the log has records that are only remote, that requires
-// remote.log.delete.on.disable, and the log start offset advances to the local start offset (KIP-950). l.appending must be held.
-func (l *Log) leaveTiering() error {
-	c := l.config.Load()
+// confirmedUntiered reports whether the topic is known not to be tiered.
+func (l *Log) confirmedUntiered() bool {
+	return !l.config.Load().usesRemote() && (l.options.ConfirmUntiered == nil || l.options.ConfirmUntiered())
+}
+
+// ReconcileTiering applies a config that disables tiered storage, if Options.ConfirmUntiered has not allowed that so far. Retention checks also do this.
+func (l *Log) ReconcileTiering() {
+	if l.config.Load().usesRemote() && !l.presumedTiered.Load() {
+		return
+	}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.check() != nil {
+		return
+	}
+	if err := l.reconcileTiering(); err != nil {
+		_ = l.fail(err) // The owner is notified.
+	}
+}
+
+// reconcileTiering advances the log start offset to the local start offset if tiered storage has been disabled (KIP-950). The config must state that
+// explicitly, because a deleted topic, which may yet be restored, has the default config. l.appending must be held.
+func (l *Log) reconcileTiering() error {
+	c, presumed := l.config.Load(), l.presumedTiered.Load()
 	if c.usesRemote() {
-		return nil
+		if !presumed {
+			return nil
+		}
+		defer l.presumedTiered.Store(false)
+		return l.saveStart(l.LogStart())
 	}
 	l.copied.Store(0)
-	saved, local := l.savedStart(), l.LocalStart()
-	if saved == kafka.NoOffset || !l.configCurrent() || local > l.LogStart() && !c.DeleteOnDisable {
+	if !l.looksTiered() || !presumed && !c.DeleteOnDisable && !c.tieringOff || !l.confirmedUntiered() {
 		return nil
 	}
-	if local > l.LogStart() {
-		l.logger.Info("tiered storage was disabled, advancing the log start offset", "partition", l.options.Partition.String(),
+	if local := l.LocalStart(); local > l.LogStart() {
+		l.logger.Info("topic is not tiered, advancing the log start offset", "partition", l.options.Partition.String(),
 			"from", int64(l.LogStart()), "to", int64(local))
 		if err := l.saveStart(local); err != nil {
 			return err
 		}
 		l.moveStart(local)
+		l.wantFlush()
 	}
-	if err := l.fs().Remove(l.at(fileName(l.savedStart(), startSuffix))); err != nil && !errors.Is(err, errNotExist) {
+	l.presumedTiered.Store(false)
+	return nil
+}
+
+// leaveTiering is like reconcileTiering, but also removes a start file that is no longer needed, so that ordinary retention resumes. A file that has
+// just been changed remains until the next call, because the checkpoints still have the old offset. l.appending must be held.
+func (l *Log) leaveTiering() error {
+	saved := l.savedStart()
+	if saved == kafka.NoOffset || l.LocalStart() > l.LogStart() || !l.confirmedUntiered() {
+		return l.reconcileTiering()
+	}
+	if err := l.fs().Remove(l.at(fileName(saved, startSuffix))); err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
 		return err
 	}
 	l.startFile.Store(int64(kafka.NoOffset))
-	return nil
+	return l.reconcileTiering()
 }
 
 // errMoved returns the error for a read of an offset that is only in remote storage.

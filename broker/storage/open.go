@@ -29,7 +29,7 @@ func Open(o Options) (*Log, error) {
 		err = l.flushTruncation()
 	}
 	if err == nil {
-		err = l.leaveTiering()
+		err = l.reconcileTiering()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
@@ -90,6 +90,9 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
+	if err := l.readList(names); err != nil {
+		return err
+	}
 	if err := l.loadStart(names, all); err != nil {
 		return err
 	}
@@ -101,16 +104,15 @@ func (l *Log) load() error {
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}
-	if err := l.readList(names, all); err != nil {
-		return err
-	}
-	if lacksRemoteEpochs && l.options.Lost != nil { // The replica cannot locate its remote records, so it must be replaced if another one is intact.
-		l.list.lowerGap(l.options.LogStart)
-		l.list.gapUnsaved = true
-	}
+	l.findGap(all)
 	end, err := l.findLog(all, names)
 	if err != nil {
 		return err
+	}
+	// Such a replica cannot locate its remote records or does not know their open transactions, so it must be replaced if another one is intact.
+	if l.options.Lost != nil && (lacksRemoteEpochs || l.lacksRemoteProducers(all, end)) {
+		l.list.lowerGap(l.options.LogStart)
+		l.list.gapUnsaved = true
 	}
 	if l.options.LogStart > end && l.options.Lost != nil {
 		return l.restartAfterLoss(end)
@@ -121,7 +123,7 @@ func (l *Log) load() error {
 // findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.
 func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 	if len(all) == 0 {
-		if err := l.dropSnapshots(0); err != nil {
+		if err := l.dropSnapshotsDurably(0); err != nil {
 			return 0, err
 		}
 		return l.initEmptyAt(l.options.LogStart), nil

@@ -2,8 +2,10 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 )
 
 // SetCopiedEnd records that the local records below end are in remote storage, so that local retention may delete them. lastEpoch is the leader epoch
@@ -39,20 +41,24 @@ func (l *Log) countCopied(all []*segment) int {
 
 // applyLocalRetention is DeleteOldSegments for a log that may be tiered. It never changes the log start offset. l.appending must be held.
 func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
-	due, err := l.remoteRollDue(nowMs)
-	if err != nil {
-		return nil, l.searchFailed(err)
-	}
-	if due {
-		if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
-			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
-		}
-	}
 	n, err := l.countOldLocal(nowMs)
 	if err != nil {
 		return nil, l.searchFailed(err)
 	}
-	return l.deleteLocal(n)
+	paths, err := l.deleteLocal(n) // This comes first, because a roll fails on a full disk.
+	if err != nil {
+		return paths, err
+	}
+	due, err := l.remoteRollDue(nowMs)
+	if err != nil {
+		return paths, l.searchFailed(err)
+	}
+	if due {
+		if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
+			return paths, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
+		}
+	}
+	return paths, nil
 }
 
 // countOldLocal is like countOld, but applies the local limits and counts only segments that are remote or below the log start offset.
@@ -110,8 +116,12 @@ func (l *Log) remoteRollDue(nowMs int64) (bool, error) {
 
 // deleteLocal removes the first n segments of a log that may be tiered, and returns the paths of their files. l.appending must be held.
 func (l *Log) deleteLocal(n int) (paths []string, err error) {
-	if !l.fresh() { // Also without a deletion, so that a log that has just become tiered stops relying on its checkpoints.
+	// This applies also without a deletion, so that a log that has just become tiered stops relying on its checkpoints.
+	if !l.fresh() && l.config.Load().usesRemote() || n > 0 {
 		err = l.saveStart(l.LogStart())
+	}
+	if all := *l.segments.Load(); err == nil && n > 0 && all[n].base > l.LogStart() {
+		err = l.persistSnapshot(all, all[n].base)
 	}
 	if err == nil && n > 0 {
 		paths, err = l.deleteFirst(n, false)
@@ -120,6 +130,31 @@ func (l *Log) deleteLocal(n int) (paths []string, err error) {
 		return paths, l.fail(fmt.Errorf("delete local segments of %s: %w", l.options.Partition, err))
 	}
 	return paths, nil
+}
+
+// persistSnapshot makes the producer snapshot at the base offset of a segment durable before the earlier segments are deleted. It rebuilds a snapshot that a
+// crash has torn, because recovery does not. l.appending must be held.
+func (l *Log) persistSnapshot(all []*segment, base kafka.Offset) error {
+	_, err := l.readSnapshot(base)
+	if err == nil {
+		return l.syncSnapshot(base)
+	}
+	if !snapshotLost(err) {
+		return err
+	}
+	states, from := l.statesBefore(all[0].base, base)
+	data, err := replaySnapshot(all, states, from, base)
+	if err == nil {
+		err = vfs.Replace(l.fs(), l.at(fileName(base, snapshotSuffix)), data)
+	}
+	if isCorrupt(err) || IsExhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
+		l.logger.Warn("cannot rebuild producer snapshot", "partition", l.options.Partition.String(), "offset", int64(base), "error", err)
+		return nil
+	}
+	if i, listed := slices.BinarySearch(l.snapshots, base); err == nil && !listed {
+		l.snapshots = slices.Insert(l.snapshots, i, base)
+	}
+	return err
 }
 
 // OldestCopied returns the time of the last write to the first segment, and the segment's size. ok is false unless DeleteOldestCopied would delete that

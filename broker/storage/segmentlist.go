@@ -68,8 +68,8 @@ func (s *segmentList) decode(text []byte) {
 	}
 }
 
-// readList loads the segment list, if names contains it, and compares it with the segments that were found.
-func (l *Log) readList(names []string, found []*segment) error {
+// readList loads the segment list, if names contains it.
+func (l *Log) readList(names []string) error {
 	if !slices.Contains(names, segmentListFile) {
 		return nil
 	}
@@ -78,7 +78,6 @@ func (l *Log) readList(names []string, found []*segment) error {
 		return err
 	}
 	l.list.decode(text)
-	l.findGap(found)
 	return nil
 }
 

@@ -40,7 +40,8 @@ type Options struct {
 	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
 	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.
 	AwaitConfig func(ctx context.Context)
-	// ConfigCurrent is passed to each log (see storage.Options). It may be nil.
+	// ConfigCurrent reports whether Config is known not to come from an old metadata image. If it is nil, Config is always trusted. Both functions may be
+	// called with the locks of a log held.
 	ConfigCurrent func() bool
 	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
 	//
@@ -406,7 +407,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
 	return d.watchLoss(e, storage.Options{
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
-		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfigCurrent: d.o.ConfigCurrent,
+		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfirmUntiered: d.untieredCheck(e.partition.Topic),
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, OnCorruption: d.markCorruptionSeen,
 		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },

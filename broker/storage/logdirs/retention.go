@@ -63,7 +63,7 @@ func (d *Dirs) applyRetention(ctx context.Context) {
 // deleteOld applies retention to a log.
 func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
 	paths, err := l.DeleteOldSegments(d.wallMs())
-	if err != nil || len(paths) == 0 {
+	if len(paths) == 0 || err != nil && l.Err() != nil {
 		return // logFailed handles an error.
 	}
 	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),

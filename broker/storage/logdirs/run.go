@@ -38,6 +38,7 @@ func (d *Dirs) Run(ctx context.Context) {
 	})
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.maintainRetained) }) // separate, because it waits for fsyncs
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.evictCopied) })
+	work.Go(func() { d.reconcileTiering(ctx) })
 	work.Go(func() { d.runCleaners(ctx) })
 	d.runCheckpoints(ctx)
 	work.Wait()

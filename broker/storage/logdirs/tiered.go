@@ -2,11 +2,47 @@ package logdirs
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 )
+
+// untieredCheck returns storage.Options.ConfirmUntiered for the logs of a topic. It reads the config again, because a log that is being recovered or has
+// no owner yet still has the config with which it was opened.
+func (d *Dirs) untieredCheck(topic string) func() bool {
+	if d.o.ConfigCurrent == nil {
+		return nil
+	}
+	return func() bool {
+		if !d.o.ConfigCurrent() {
+			return false
+		}
+		c := d.o.Config(topic)
+		return !c.Tiered && !c.TieringUnavailable
+	}
+}
+
+// reconcileTiering waits until the configs are up to date, and then applies them to the logs whose topics stopped being tiered while the broker was down.
+func (d *Dirs) reconcileTiering(ctx context.Context) {
+	if d.o.ConfigCurrent == nil {
+		return
+	}
+	ctx, done := context.WithCancel(ctx)
+	defer done()
+	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
+		if !d.o.ConfigCurrent() {
+			return
+		}
+		for _, e := range d.listAll(nil) {
+			if l := e.log.Load(); l != nil && l.MayBeTiered() {
+				l.ReconcileTiering()
+			}
+		}
+		done()
+	})
+}
 
 // copiedShortfall returns how many bytes of copied segments to delete from a disk. Deletion starts at twice the free space that producers need, so that it
 // is ahead of them.
