@@ -1,0 +1,184 @@
+package logdirs
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/config"
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/vfstest"
+)
+
+// remoteConfig returns the config of a topic without retention limits that sets remote.storage.enable.
+func remoteConfig(enable string) storage.LogConfig {
+	layers := config.Layers{Static: map[string]string{"remote.log.storage.system.enable": "true"}}
+	return storage.NewLogConfig(layers, map[string]string{"remote.storage.enable": enable, "retention.ms": "-1"})
+}
+
+func tieredOptions(t *testing.T, fsys vfs.FS, paths ...string) Options {
+	o := dirsOptions(t, fsys, paths...)
+	o.Config = func(string) storage.LogConfig { return remoteConfig("true") }
+	o.Lost = func(p kafka.TopicPartition, loss storage.Loss) { t.Errorf("%s reported a loss: %+v", p, loss) }
+	return o
+}
+
+// createCopied creates a log in the first directory with segments at 0, 4 and 8, of which the first two are copied. Offset 0 belongs to producer 7.
+func createCopied(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
+	t.Helper()
+	l, err := d.Create(p, topicA, remoteConfig("true"), dirA)
+	mustSucceed(t, err)
+	appendSequence(t, l, 0)
+	appendN(t, l, 3, 1, 3000, 0)
+	for epoch := range kafka.LeaderEpoch(2) {
+		mustSucceed(t, l.Roll(testNow))
+		appendN(t, l, 4, 1, 3000, epoch+1)
+	}
+	l.SetHighWatermark(12)
+	l.SetCopiedEnd(8, 1)
+	mustSucceed(t, l.Flush())
+	return l
+}
+
+// createTail is like createCopied, but deletes the first segment.
+func createTail(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
+	t.Helper()
+	l := createCopied(t, d, p)
+	_, err := l.DeleteOldestCopied()
+	mustSucceed(t, err)
+	return l
+}
+
+// wantTail verifies that a log of createTail still knows its remote records.
+func wantTail(t *testing.T, l *storage.Log) {
+	t.Helper()
+	if l.LogStart() != 0 || l.LogEnd() != 12 || l.EpochAt(0) != 0 || len(l.Producers()) != 1 {
+		t.Fatalf("got offsets %d to %d, first epoch %d and producers %+v", l.LogStart(), l.LogEnd(), l.EpochAt(0), l.Producers())
+	}
+}
+
+// TestTieredLogStartIsCheckpointed checks the entry that Apache Kafka needs, also for a log that the last process did not open.
+func TestTieredLogStartIsCheckpointed(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o, p := tieredOptions(t, mem, "/a"), part("t", 0)
+	d := mustOpenDirs(t, o)
+	createTail(t, d, p)
+	for range 2 {
+		mustSucceed(t, d.Close(1))
+		offsets, err := checkpoint.ReadOffsets(mem, "/a/"+checkpoint.LogStart)
+		if start, ok := offsets[p]; err != nil || !ok || start != 0 {
+			t.Fatalf("got checkpoint %v, %v", offsets, err)
+		}
+		d = mustOpenDirs(t, o)
+	}
+	wantTail(t, mustGet(t, d, p))
+	mustSucceed(t, d.Close(1))
+}
+
+func TestMoveRetainsTieredLogStart(t *testing.T) {
+	disk := vfstest.NewCrashing(pebblevfs.NewCrashableMem())
+	o, p := tieredOptions(t, disk, "/a", "/b"), part("t", 0)
+	d := mustOpenDirs(t, o)
+	createTail(t, d, p)
+	disk.Images = nil
+	mustSucceed(t, d.BeginMove(p, dirB))
+	fill(t, d, p)
+	moved, err := d.FinishMove(p)
+	mustSucceed(t, err)
+	wantTail(t, moved)
+	if moved.LocalStart() != 4 || moved.CopiedEnd() != 8 {
+		t.Errorf("got local start %d and copied end %d, want 4 and 8", moved.LocalStart(), moved.CopiedEnd())
+	}
+	disk.TakeImages("after the move")
+	for _, image := range disk.Images {
+		o.FS = image
+		recovered := mustOpenDirs(t, o)
+		l, err := recovered.Get(p)
+		if err != nil { // The crash happened between the two renames.
+			l, err = recovered.Future(p)
+		}
+		mustSucceed(t, err)
+		wantTail(t, l)
+		mustSucceed(t, recovered.Close(1))
+	}
+	mustSucceed(t, d.Close(1))
+}
+
+func TestRestoreRetainsTieredLogStart(t *testing.T) {
+	o, p := tieredOptions(t, pebblevfs.NewMem(), "/a"), part("t", 0)
+	o.Config = func(string) storage.LogConfig { return defaultConfig() } // This is the config of a topic that does not exist.
+	d := mustOpenDirs(t, o)
+	createTail(t, d, p).SetConfig(defaultConfig())
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}), d.Close(1))
+	d = mustOpenDirs(t, o)
+	if restored, err := d.Restore(p, topicA); !restored || err != nil {
+		t.Fatal(restored, err)
+	}
+	d.applyRetention(t.Context())
+	wantTail(t, mustGet(t, d, p))
+	mustSucceed(t, d.Close(1))
+}
+
+// TestLogOpenedUnderOldImage opens a log while the metadata specifies that tiered storage is disabled. Only the up-to-date config may decide.
+func TestLogOpenedUnderOldImage(t *testing.T) {
+	for latest, wantStart := range map[string]kafka.Offset{"true": 0, "false": 4} {
+		synctest.Test(t, func(t *testing.T) {
+			o, p := tieredOptions(t, pebblevfs.NewMem(), "/a"), part("t", 0)
+			d := mustOpenDirs(t, o)
+			createTail(t, d, p)
+			mustSucceed(t, d.Close(1))
+			var current atomic.Bool
+			o.ConfigCurrent = current.Load
+			o.Config = func(string) storage.LogConfig {
+				if current.Load() {
+					return remoteConfig(latest)
+				}
+				return remoteConfig("false")
+			}
+			d = mustOpenDirs(t, o)
+			stop := runDirs(d)
+			l := mustGet(t, d, p)
+			time.Sleep(time.Minute)
+			wantTail(t, l)
+			current.Store(true)
+			time.Sleep(2 * o.Times.Probe)
+			if l.LogStart() != wantStart {
+				t.Errorf("remote.storage.enable=%s: got log start offset %d, want %d", latest, l.LogStart(), wantStart)
+			}
+			stop()
+			mustSucceed(t, d.Close(1))
+		})
+	}
+}
+
+func TestFullDiskEvictsCopiedSegments(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := tieredOptions(t, mem, "/a")
+	var space gauge
+	space.free.Store(1 << 30)
+	disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+	o.Disks = map[string]*diskspace.Disk{"/a": disk}
+	d := mustOpenDirs(t, o)
+	l := createCopied(t, d, part("t", 0))
+	for _, c := range []struct {
+		free       int64
+		localStart kafka.Offset
+	}{{1 << 30, 0}, {2*disk.Status().NeedFree - 1, 4}, {1 << 20, 8}} {
+		space.free.Store(c.free)
+		disk.Refresh()
+		d.evictCopied()
+		wantTail(t, l)
+		if files := storagetest.CountSuffix(storagetest.ListAll(t, mem, l.Dir()), ".log.deleted"); l.LocalStart() != c.localStart || files > 0 {
+			t.Fatalf("%d bytes free: got local start %d and %d undeleted files, want %d and none", c.free, l.LocalStart(), files, c.localStart)
+		}
+	}
+	mustSucceed(t, d.Close(1))
+}

@@ -1,0 +1,133 @@
+package storage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
+	"kvorum/internal/vfs"
+)
+
+// atEveryCrashPoint restarts the log and runs an operation. It calls check with the logs that are recovered from a crash before each write and after the
+// operation. The log start offset checkpoint is always lost.
+func (x *tiered) atEveryCrashPoint(operation func(), check func(recovered *tiered, completed bool)) {
+	var images []*tiered
+	var points []string
+	var recording bool
+	crash := func(point string) {
+		for _, percent := range []int{0, 50, 100} {
+			rng := rand.New(rand.NewPCG(uint64(len(images)), 1))
+			image := &tiered{mem: x.mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng}), o: x.o}
+			image.o.Files, image.o.Clean, image.o.LowerRecoveryPoint = NewFiles(image.mem, 8), false, nil
+			images, points = append(images, image), append(points, fmt.Sprintf("%s, %d%%", point, percent))
+		}
+	}
+	x.stop(true)
+	x.o.LowerRecoveryPoint = func(_ *Log, to kafka.Offset) error { x.o.RecoveryPoint = to; return nil }
+	x.o.Files = NewFiles(errorfs.Wrap(x.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if recording && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
+			crash(fmt.Sprintf("before %v of %s", op.Kind, x.mem.PathBase(op.Path)))
+		}
+		return nil
+	})), 8)
+	x.open()
+	recording = true
+	operation()
+	interrupted := len(images)
+	crash("after the operation")
+	for i, image := range images {
+		if !x.t.Run(points[i], func(t *testing.T) { image.t = t; image.open(); check(image, i >= interrupted) }) {
+			return
+		}
+	}
+}
+
+func TestCrashDuringLocalRetention(t *testing.T) {
+	testtier.Sequential(t)
+	x := emptyTiered(t)
+	x.atEveryCrashPoint(func() { x.fill(); x.expireTo(20); x.expireTo(40) }, func(r *tiered, completed bool) {
+		if r.LogStart() == 0 && r.LogEnd() == 10 && r.Loss() != nil {
+			return // The power failed during the first roll, and only the name of the second segment survived.
+		}
+		if r.LogStart() != 0 || r.Loss() != nil || (completed || r.LocalStart() > 0) && r.LogEnd() != 40 {
+			r.t.Fatalf("got offsets %d, %d and %d, and loss %+v", r.LogStart(), r.LocalStart(), r.LogEnd(), r.Loss())
+		}
+		if r.LogEnd() > 1 {
+			r.wantHistory()
+		}
+	})
+}
+
+func TestCrashWhileLogStartAdvances(t *testing.T) {
+	testtier.Sequential(t)
+	for name, c := range map[string]struct {
+		advance func(*tiered)
+		to      kafka.Offset
+	}{
+		"DeleteRecords": {func(x *tiered) { _, err := x.DeleteRecordsTo(15); x.must(err) }, 15},
+		"disabling":     {func(x *tiered) { x.SetConfig(disabledConfig()) }, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTail(t)
+			x.atEveryCrashPoint(func() { c.advance(x); x.must(x.Flush()); x.retain() }, func(r *tiered, completed bool) {
+				if start := r.LogStart(); start != c.to && (start != 0 || completed) {
+					r.t.Fatalf("got log start offset %d", start)
+				}
+				r.wantHistory()
+				r.wantIntact()
+			})
+		})
+	}
+}
+
+func TestCrashDuringRestartFromRemote(t *testing.T) {
+	testtier.Sequential(t)
+	start := newTiered(t).remoteStart(20, 15)
+	for name, hasRecords := range map[string]bool{"new replica": false, "replica that fell behind": true} {
+		t.Run(name, func(t *testing.T) {
+			x := emptyTiered(t)
+			if hasRecords {
+				x.fill()
+				x.must(x.TruncateTo(12))
+				x.expireTo(10)
+			}
+			x.atEveryCrashPoint(func() { x.must(x.RestartFromRemote(start)) }, func(r *tiered, completed bool) {
+				if r.LogStart() > 15 || r.LogEnd() != 30 && (completed || r.LogEnd() > 15) || !hasRecords && r.Loss() != nil {
+					r.t.Fatalf("got offsets %d, %d and %d, and loss %+v", r.LogStart(), r.LocalStart(), r.LogEnd(), r.Loss())
+				}
+				if r.LogEnd() != 30 {
+					r.must(r.RestartFromRemote(start))
+				}
+				r.wantStarts(15, 30)
+				r.wantHistory()
+				if _, gap := r.Gap(); gap {
+					r.t.Fatal("the log has a gap")
+				}
+			})
+		})
+	}
+}
+
+// TestSnapshotOfLostRecordsStaysDeleted loses a record, but not the snapshot after it. A second power loss must not restore that snapshot.
+func TestSnapshotOfLostRecordsStaysDeleted(t *testing.T) {
+	x := newTail(t)
+	x.produce(99, true, 4)
+	x.must(x.Roll(testNow), x.syncSnapshot(41))
+	x.remove(fileName(41, logSuffix))
+	x.must(vfs.SyncDir(x.mem, crashDir))
+	for range 2 {
+		x.losePower()
+		x.open()
+		if x.LogEnd() != 40 || len(x.Producers()) != 2 {
+			t.Fatalf("got log end offset %d and producers %+v", x.LogEnd(), x.Producers())
+		}
+		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.at(fileName(41, snapshotSuffix))); err == nil {
+			t.Fatal("the snapshot survives the next power loss")
+		}
+	}
+}
