@@ -63,6 +63,7 @@ func (o *operator) properties(prefix string) map[string]string {
 		"kvorum.remote.storage.url":            o.url(prefix),
 		"kvorum.remote.backup.public.key.file": filepath.Join(o.Dir, "backup-public.pem"),
 		"kvorum.remote.backup.interval.ms":     "1000",
+		"remote.log.manager.task.interval.ms":  "1000",
 	}
 }
 

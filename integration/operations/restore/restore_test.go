@@ -148,7 +148,7 @@ func (s *story) verify(d *cluster.Deployment, end int64) {
 	s.committed = append(s.committed, later...)
 	expect(t, d.Client(kgo.ConsumeTopics(events), readCommitted), s.committed)
 
-	// The second option replaces the admin's credentials with those of the restored user.
+	// The restored user takes only the TLS dialer from the admin's options.
 	billing, err := kgo.NewClient(kgo.SeedBrokers(d.Bootstrap()...), d.Security[1], kgo.SASL(scram.Auth{User: "billing", Pass: password}.AsSha512Mechanism()),
 		kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(events), readCommitted, kgo.DisableAutoCommit())
 	check(t, err)

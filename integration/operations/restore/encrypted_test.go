@@ -1,0 +1,62 @@
+package restore
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/broker/remote/restore/plan"
+	"kvorum/integration/kit/cluster"
+)
+
+// TestEncryptedClusterOntoSeparateNodes restores one node with encrypted segments as three controllers and three brokers with other IDs.
+func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
+	t.Parallel()
+	o, ctx := newOperator(t), t.Context()
+	properties := func(prefix string) map[string]string {
+		p := o.properties(prefix)
+		delete(p, "kvorum.remote.backup.public.key.file")
+		p["rsm.config.encryption.enabled"], p["rsm.config.encryption.key.pair.id"], p["rsm.config.encryption.key.pairs"] = "true", "main", "main"
+		p["rsm.config.encryption.key.pairs.main.public.key.file"] = filepath.Join(o.Dir, "backup-public.pem")
+		p["rsm.config.encryption.key.pairs.main.private.key.file"] = filepath.Join(o.Dir, "backup-private.pem")
+		return p
+	}
+	single := cluster.FormatSingleKvorum(ctx, t, properties("prod"))
+	source := single.Server.(*cluster.Node)
+	source.Start(t)
+	source.WaitReady(ctx, t)
+	o.Must(ctx, "kvorum topic create -b "+single.Bootstrap+" "+events+" --partitions 1 --replicas 1"+tiered)
+	o.Must(ctx, "kvorum topic create -b "+single.Bootstrap+" "+settings+" --partitions 1 --replicas 1 -c cleanup.policy=compact")
+	client := plaintext(t, single.Bootstrap)(uncompressed)
+	records, compacted := produce(t, client, events, "first", 20), produce(t, client, settings, "setting", 3)
+
+	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
+	for _, n := range d.Brokers {
+		n.AddProperties(t, properties("prod-2"))
+	}
+	from := "kvorum cluster restore --from " + o.url("prod")
+	line := func(n *cluster.Node) string { return from + " --broker-ids 4,5,6 --config " + n.PropertiesFile() }
+	written := time.Now().UnixMilli()
+	o.awaitPlan(line(d.Brokers[0])+" --dry-run", func(p plan.Summary) bool {
+		return topic(p, events).Partitions[0].End >= 14 && topic(p, settings).TimeMs > written
+	})
+	destroy(t, source)
+	rejects(t, o.Shell, from+" --dry-run", "--key")
+
+	var printed plan.Summary
+	for _, n := range d.Brokers {
+		var err error
+		printed, err = summary(ctx, o.Shell, line(n))
+		check(t, err)
+	}
+	for _, n := range d.Controllers {
+		n.AddProperties(t, map[string]string{"kvorum.remote.storage.url": o.url("prod-2")})
+		o.Must(ctx, line(n)+" --key backup-private.pem --to "+o.url("prod-2"))
+	}
+	d.Start(ctx)
+	expect(t, d.Client(kgo.ConsumeTopics(events)), between(records, 0, int64(topic(printed, events).Partitions[0].End)))
+	expect(t, d.Client(kgo.ConsumeTopics(settings)), compacted)
+	produce(t, d.Client(), events, "second", 1)
+}
