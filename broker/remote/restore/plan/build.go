@@ -75,7 +75,7 @@ func Build(s *Survey, target Target) (*Plan, error) {
 		}
 		p.Topics = append(p.Topics, t)
 	}
-	if s.Image.TopicByName(core.MetadataTopic) == nil && len(s.Histories) > 0 {
+	if s.Image.TopicByName(kafka.RemoteMetadataTopic) == nil && len(s.Histories) > 0 {
 		p.addCatalog(&placer)
 	}
 	return p, p.Validate()
@@ -90,7 +90,7 @@ func OriginOf(im *image.Image, m *format.Metadata, topic string) Origin {
 	}
 	tiered, _ := im.ConfigValue(resource, "remote.storage.enable")
 	switch {
-	case topic == core.MetadataTopic:
+	case topic == kafka.RemoteMetadataTopic:
 		return FromManifests
 	case topic == kafka.TransactionsTopic:
 		return FromNothing
@@ -165,8 +165,8 @@ func from(g *format.Generation, reported format.Position) *format.Generation {
 
 // addCatalog adds the catalog topic. Its ID is derived from the new cluster's ID, so that every node computes the same one.
 func (p *Plan) addCatalog(placer *placer) {
-	sum := sha256.Sum256([]byte(core.MetadataTopic + p.Target.ID))
-	t := Topic{Name: core.MetadataTopic, ID: kafka.TopicID(sum[:16]), Origin: FromManifests}
+	sum := sha256.Sum256([]byte(kafka.RemoteMetadataTopic + p.Target.ID))
+	t := Topic{Name: kafka.RemoteMetadataTopic, ID: kafka.TopicID(sum[:16]), Origin: FromManifests}
 	t.ID[0] &= 0x7f // Apache Kafka avoids IDs whose text starts with a hyphen.
 	for range catalogPartitions {
 		replicas := placer.place(slices.Repeat([]kafka.BrokerID{kafka.NoLeader}, catalogReplicas))

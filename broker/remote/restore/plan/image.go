@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"kvorum/broker/remote/backup/format"
-	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -97,7 +96,7 @@ func (p *Plan) matches(im *image.Image) error {
 	for _, t := range p.Topics {
 		old := im.TopicByName(t.Name)
 		switch {
-		case old == nil && t.Name == core.MetadataTopic:
+		case old == nil && t.Name == kafka.RemoteMetadataTopic:
 		case old == nil || old.ID != t.ID || old.PartitionCount() != len(t.Partitions):
 			return fmt.Errorf("topic %s in the plan does not match the metadata backup", t.Name)
 		default:

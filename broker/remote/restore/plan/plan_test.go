@@ -140,7 +140,7 @@ func TestPlanAndImage(t *testing.T) {
 		"the replicas are on the new broker":              slices.Equal(part.Replicas, []kafka.BrokerID{4}) && im.Broker(4) != nil,
 		"producer IDs are not reused":                     im.ProducerIDs().Next > 5000+jump,
 		"an earlier confirmation is dropped":              !confirmed,
-		"the catalog topic is created":                    im.TopicByName(core.MetadataTopic).PartitionCount() == catalogPartitions,
+		"the catalog topic is created":                    im.TopicByName(kafka.RemoteMetadataTopic).PartitionCount() == catalogPartitions,
 		"only changed defaults are set":                   slices.Equal(im.Config(image.Resource{Type: image.ResourceBroker}).Keys(), []string{"log.retention.ms"}),
 		"users are restored":                              im.ScramCredential("alice", 1) != nil,
 		"a new user replaces the old one":                 im.ScramCredential("admin", 1) == nil && im.ScramCredential("admin", 2) != nil,
