@@ -58,7 +58,8 @@ func (c *Catalogs) topicProblems(topic *image.Topic) (problems []problem.Problem
 	}
 	if shards := c.allShards(); len(shards) > 0 {
 		if err := checkTopic(shards[0].source, topic); err != nil {
-			remedy := "restore the topic with `kvorum topic restore`, and do not remove the brokers' " + filePrefix + "* files; if that is impossible, " + remedyAccept
+			remedy := "run `kvorum topic restore " + Topic + "`, and do not remove the brokers' " + filePrefix + "* files; " +
+				"if the topic cannot be restored, " + remedyAccept
 			if topic != nil {
 				remedy = fmt.Sprintf("save the topic's records, create it again with %d partitions, and produce each record to its original partition; then %s",
 					len(shards), remedyAccept)
