@@ -17,8 +17,10 @@ import (
 // search follows only the producers whose transactions are open at the end of the range, and stops when all of those transactions have ended.
 type abortSearch struct {
 	end kafka.Offset
-	// open holds the producers whose last transaction in the range is not known to have ended.
-	open map[kafka.ProducerID]bool
+	// open holds the producers whose last transaction in the range is not known to have ended, with the offset of its first batch there.
+	open map[kafka.ProducerID]kafka.Offset
+	// evident lists the transactions whose records and abort marker are in the range. Their first offsets may be earlier than the range shows.
+	evident []storage.AbortedTransaction
 	// lastAbort is the offset of the last abort marker in the range, or NoOffset.
 	lastAbort kafka.Offset
 	found     []storage.AbortedTransaction
@@ -26,7 +28,7 @@ type abortSearch struct {
 
 // aborted returns the aborted transactions for the verified batches of the range [from, end). checkLocal is true if the search reached the local log.
 func (t *task) aborted(records []byte, from, end kafka.Offset) (found []storage.AbortedTransaction, checkLocal bool, err error) {
-	search := abortSearch{end: end, open: map[kafka.ProducerID]bool{}, lastAbort: kafka.NoOffset}
+	search := abortSearch{end: end, open: map[kafka.ProducerID]kafka.Offset{}, lastAbort: kafka.NoOffset}
 	for v, err := range batch.All(records) {
 		if err != nil {
 			return nil, false, err
@@ -35,26 +37,51 @@ func (t *task) aborted(records []byte, from, end kafka.Offset) (found []storage.
 	}
 	for offset := from; len(search.open) > 0 || offset <= search.lastAbort; {
 		if offset >= t.log.LocalStart() {
-			return search.found, true, nil
+			return search.result(), true, nil
 		}
 		if offset, err = t.withExtent(offset, func(e core.Extent) error { return t.searchAborts(&search, e) }); err != nil {
 			return nil, false, err
 		}
 	}
-	return search.found, false, nil
+	return search.result(), false, nil
 }
+
+// result returns the aborted transactions in the order of their markers. The plugin's indexes have no checksum, so the verified batches override the
+// index for every transaction whose marker is in the range.
+func (a *abortSearch) result() []storage.AbortedTransaction {
+	for _, x := range a.evident {
+		if i, indexed := slices.BinarySearchFunc(a.found, x.Last, byMarker); !indexed {
+			a.found = slices.Insert(a.found, i, x)
+		} else if a.found[i].Producer != x.Producer || a.found[i].First > x.First {
+			a.found[i] = x
+		}
+	}
+	return a.found
+}
+
+func byMarker(x storage.AbortedTransaction, at kafka.Offset) int { return cmp.Compare(x.Last, at) }
 
 func (a *abortSearch) addBatch(v batch.View) {
 	if !v.Transactional() {
 		return
 	}
+	id := v.ProducerID()
+	first, open := a.open[id]
 	if !v.Control() {
-		a.open[v.ProducerID()] = true
-	} else if marker, ok, err := v.EndTxn(); ok && err == nil {
-		delete(a.open, v.ProducerID())
-		if !marker.Commit {
-			a.lastAbort = v.BaseOffset()
+		if !open {
+			a.open[id] = v.BaseOffset()
 		}
+		return
+	}
+	marker, ok, err := v.EndTxn()
+	if !ok || err != nil {
+		return
+	}
+	if delete(a.open, id); marker.Commit {
+		return
+	}
+	if a.lastAbort = v.BaseOffset(); open {
+		a.evident = append(a.evident, storage.AbortedTransaction{Producer: id, First: first, Last: a.lastAbort, LastStable: first})
 	}
 }
 
@@ -71,7 +98,7 @@ func (t *task) searchAborts(a *abortSearch, e core.Extent) error {
 		}
 	}
 	open, found, until := maps.Clone(a.open), a.found, min(e.End, t.log.LocalStart())
-	first, _ := slices.BinarySearchFunc(list, e.From, func(x storage.AbortedTransaction, at kafka.Offset) int { return cmp.Compare(x.Last, at) })
+	first, _ := slices.BinarySearchFunc(list, e.From, byMarker)
 	for _, x := range list[first:] {
 		if x.Last >= until || x.Last >= a.end && len(open) == 0 {
 			break
@@ -99,7 +126,7 @@ func (t *task) searchAborts(a *abortSearch, e core.Extent) error {
 
 // dropEnded removes the producers that, at the end of a segment, have no open transaction that began before an offset. The snapshot only shortens the
 // search, so an unreadable snapshot is not an error.
-func (t *task) dropEnded(open map[kafka.ProducerID]bool, in core.Segment, before kafka.Offset) error {
+func (t *task) dropEnded(open map[kafka.ProducerID]kafka.Offset, in core.Segment, before kafka.Offset) error {
 	s, err := t.open(in)
 	var state *snapshot
 	if err == nil {
@@ -109,7 +136,7 @@ func (t *task) dropEnded(open map[kafka.ProducerID]bool, in core.Segment, before
 		return err
 	}
 	if err == nil && state.open != nil {
-		maps.DeleteFunc(open, func(id kafka.ProducerID, _ bool) bool {
+		maps.DeleteFunc(open, func(id kafka.ProducerID, _ kafka.Offset) bool {
 			first, ok := state.open[id]
 			return !ok || first >= before
 		})

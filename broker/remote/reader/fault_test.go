@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/protocol/errcode"
@@ -159,6 +161,28 @@ func TestWrongIndexesDoNotChangeResults(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestMarkersOverrideACorruptTransactionIndex(t *testing.T) {
+	// The transaction index ends the object. Its last entry ends with four numbers of 8 bytes: the producer, and the first, last and last stable offset.
+	for field, fromEnd := range map[string]int{"producer": 25, "first offset": 17, "last offset": 9} {
+		f := newFixture(t)
+		f.write(-1, 0, 10, testNow)
+		f.write(-1, 0, 10, testNow)
+		f.write(7, 0, 10, testNow, testNow, testNow)
+		f.endTransaction(7, false)
+		f.roll()
+		l := f.upload(object.Options{ChunkSize: 1000})
+		f.dropChecksums(0)
+		f.edit(0, object.IndexesObject, func(data []byte) []byte { data[len(data)-fromEnd] ^= 1; return data })
+		r, stop := f.start(Config{CacheBytes: 1 << 20})
+		got, err := fetch(r, l, Request{MaxBytes: 1000, Committed: true})
+		stop()
+		hidden := slices.ContainsFunc(got.Aborted, func(a storage.AbortedTransaction) bool { return a.Producer == 7 && a.First == 2 && a.Last == 5 })
+		if err == nil && !hidden || err != nil && field != "last offset" {
+			t.Errorf("corrupt %s: got %+v, %v", field, got.Aborted, err)
+		}
 	}
 }
 
