@@ -95,13 +95,40 @@ func (b *Broker) runTiering(ctx context.Context) {
 		return
 	}
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context){b.catalogs.Run, b.remoteReader.Run, b.remote.Run} {
-		running.Go(func() { run(ctx) })
-	}
+	defer running.Wait()
+	running.Go(func() { b.catalogs.Run(ctx) })
+	loops := []func(context.Context){b.remoteReader.Run, b.remote.Run}
 	if b.backup != nil {
-		running.Go(func() { b.backup.Run(ctx) })
+		loops = append(loops, b.backup.Run)
 	}
-	running.Wait()
+	if !runOnBucket(ctx, loops) {
+		b.logger.Error("remote storage does not respond, shutting down without waiting for it", "waited", bucketStopTimeout)
+	}
+}
+
+// bucketStopTimeout limits how long a shutdown waits for calls to the bucket. It is longer than the cleanup of a canceled upload.
+const bucketStopTimeout = 15 * time.Second
+
+// runOnBucket runs loops that use the bucket until ctx is done, and reports whether they ended in time. A system call on a hung network mount cannot be
+// canceled. Its goroutine is abandoned, because waiting for it would keep the broker from closing its logs cleanly.
+func runOnBucket(ctx context.Context, loops []func(context.Context)) bool {
+	ended := make(chan struct{}, len(loops))
+	for _, run := range loops {
+		go func() {
+			run(ctx)
+			ended <- struct{}{}
+		}()
+	}
+	<-ctx.Done()
+	timeout := time.After(bucketStopTimeout)
+	for range loops {
+		select {
+		case <-ended:
+		case <-timeout:
+			return false
+		}
+	}
+	return true
 }
 
 func (b *Broker) tieringProblems() []problem.Problem {
