@@ -11,8 +11,9 @@ import (
 // TestTopicPlans checks that a plan omits what already matches the cluster, and that an impossible change is reported as an error in the file.
 func TestTopicPlans(t *testing.T) {
 	have := &State{Topics: map[string]TopicState{
-		"a":                  {Replicas: [][]int32{{1, 2}, {2, 1}}, Configs: map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "5"}},
-		"__consumer_offsets": {Internal: true, Replicas: [][]int32{{1}, {1}}, Configs: map[string]string{"cleanup.policy": "compact"}},
+		"a":                     {Replicas: [][]int32{{1, 2}, {2, 1}}, Configs: map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "5"}},
+		"__consumer_offsets":    {Internal: true, Replicas: [][]int32{{1}, {1}}, Configs: map[string]string{"cleanup.policy": "compact"}},
+		"__remote_log_metadata": {Internal: true, Replicas: [][]int32{{1}}},
 	}, TopicDefaults: kafkaDefaults}
 	for _, c := range []struct{ text, want string }{
 		{"a: ", `[]`},
@@ -31,6 +32,10 @@ func TestTopicPlans(t *testing.T) {
 		{"__consumer_offsets: {partitions: 3}", "f:1: internal topic __consumer_offsets would lose broker state with 3 partitions: it has 2"},
 		{"__consumer_offsets: {configs: {cleanup.policy: ~}}",
 			"f:1: internal topic __consumer_offsets would lose broker state with a cleanup.policy other than compact"},
+		{"__remote_log_metadata: {configs: {retention.ms: 5}}",
+			"f:1: internal topic __remote_log_metadata would lose broker state with a retention.ms other than -1"},
+		{"__remote_log_metadata: {configs: {cleanup.policy: delete}}",
+			`[{"action":"change","topic":"__remote_log_metadata","configs":[{"key":"cleanup.policy","from":null,"to":"delete"}]}]`},
 		{"__transaction_state: ", "f:1: topic __transaction_state is an internal topic that does not exist yet: omit it until the brokers have created it"},
 	} {
 		want, err := Read([]Source{{"f", "topics: {" + c.text + "}"}}, nil)

@@ -46,7 +46,7 @@ func compareTopic(want Topic, have TopicState, exists bool, errs *FileErrors) (T
 	case want.Delete:
 		c.Action = Delete
 		return c, exists
-	case !exists && kafka.InternalTopic(want.Name):
+	case !exists && (kafka.InternalTopic(want.Name) || want.Name == kafka.RemoteMetadataTopic):
 		*errs = append(*errs, Mistake{want.At, "topic " + want.Name + " is an internal topic that does not exist yet: omit it until the brokers have created it"})
 		return c, false
 	case !exists:
@@ -86,9 +86,19 @@ func checkInternalTopic(want Topic, have TopicState, errs *FileErrors) {
 	if now := len(have.Replicas); want.Partitions > now {
 		reject(count(want.Partitions, "partition") + ": it has " + strconv.Itoa(now))
 	}
-	if to, specified := want.Configs[cleanupPolicy]; specified && (to == nil || *to != "compact") {
-		reject("a " + cleanupPolicy + " other than compact")
+	require := func(key, value string) {
+		if to, specified := want.Configs[key]; specified && (to == nil || *to != value) {
+			reject("a " + key + " other than " + value)
+		}
 	}
+	if want.Name != kafka.RemoteMetadataTopic {
+		require(cleanupPolicy, "compact")
+		return
+	}
+	// The catalog of remote segments has no keys to compact by, and must retain every record.
+	require(cleanupPolicy, "delete")
+	require("retention.ms", "-1")
+	require("retention.bytes", "-1")
 }
 
 // throttleConfigs are the configs that a reassignment sets and later removes.
