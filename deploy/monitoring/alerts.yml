@@ -244,3 +244,13 @@ groups:
             Consumers wait at the affected offsets. Run `kvorum cluster health` to see the cause, and `kvorum storage remote verify URL` to find
             missing or corrupt objects.
           manual: docs/operate/tiered-storage.md#troubleshooting
+
+      - alert: KvorumRemoteBackupFailing
+        expr: increase(kvorum_remote_backup_failures_total[15m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} repeatedly fails to back up to the bucket
+          description: >-
+            A restore from the bucket would lose recent metadata, group offsets and compacted records. Run `kvorum cluster health` to see the cause.
+          manual: docs/operate/cluster-restore.md#monitoring

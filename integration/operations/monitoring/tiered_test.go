@@ -38,6 +38,7 @@ func TestTieredStorageAlerts(t *testing.T) {
 	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{
 		"kvorum.metrics.listener": address, "kvorum.remote.storage.url": "file://" + root, "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0",
+		"kvorum.remote.backup.interval.ms": "500",
 	})
 	node.StartReady(ctx, t)
 	p, producer := startPrometheus(ctx, t, []string{address}), client(t, node.Bootstrap, kgo.DefaultProduceTopic(topic))
@@ -71,7 +72,7 @@ func TestTieredStorageAlerts(t *testing.T) {
 	consumer := firstPartitionConsumer(t, node.Bootstrap)
 	p.fires(func() { readCorruptBatch(ctx, consumer) }, "KvorumRemoteUploadsFailing", "KvorumRemoteReadsFailing")
 	must(os.Rename(root, root+".away"))
-	p.fires(nil, "KvorumRemoteStorageDown")
+	p.fires(nil, "KvorumRemoteStorageDown", "KvorumRemoteBackupFailing")
 	must(os.Rename(root+".away", root))
 	p.resolves(nil, "KvorumRemoteStorageDown")
 }
