@@ -3,10 +3,13 @@ package topics
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	kafkago "github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -42,6 +45,14 @@ type Tiering struct {
 // IsInternal reports whether the brokers own a topic. They do not flag __remote_log_metadata as internal, but a pattern or a declared state that
 // deleted it would make all remote segments unreadable.
 func IsInternal(d kadm.TopicDetail) bool { return d.IsInternal || d.Topic == kafka.RemoteMetadataTopic }
+
+// explainProtectedCatalog adds the reason to a rejected deletion of __remote_log_metadata. kafka-go uses a version of DeleteTopics that has no message.
+func explainProtectedCatalog(byTopic map[string]error) {
+	if errors.Is(byTopic[kafka.RemoteMetadataTopic], kafkago.PolicyViolation) {
+		byTopic[kafka.RemoteMetadataTopic] = fmt.Errorf("%w: the remote segments of tiered topics would become unreadable; delete those topics first, "+
+			"or set the cluster config kvorum.remote.metadata.accept.incomplete=true", kafkago.PolicyViolation)
+	}
+}
 
 // Tiered reports whether the topic's Configs enable tiered storage.
 func (t *Topic) Tiered() bool { return EnablesTiering(t.Configs) }

@@ -68,6 +68,7 @@ func (t *Client) Delete(ctx context.Context, names []string) error {
 	if err != nil {
 		return fmt.Errorf("delete topics: %w", err)
 	}
+	explainProtectedCatalog(resp.Errors)
 	return topicFailures("delete", resp.Errors)
 }
 

@@ -43,6 +43,7 @@ func TestTieredStorageCommands(t *testing.T) {
 	o.await(0, "topic describe orders -o json", `"remote_end": 3`, `"upload_lag_bytes": 0`)
 	o.expect(0, "topic describe orders", "LOCAL-START REMOTE-END LOCAL-SIZE REMOTE-SIZE UPLOAD-LAG\norders 0 0 3 ")
 	o.expect(1, "topic delete __remote* --yes", "no topic matches")
+	o.expect(1, "topic delete __remote_log_metadata", "would become unreadable")
 	verify := "storage remote verify file://" + root
 	o.expect(0, verify+" --checksums", "3 segments", "0 problems")
 
