@@ -15,7 +15,7 @@ import (
 // throttleStep is the number of bytes that are charged at a time. The meter forgets a charge after its window, so a larger one could exceed a low limit.
 const throttleStep = 64 << 10
 
-// throttle limits the rate at which all copies together read their segments. Apache Kafka charges a whole segment at once. Charging each read spreads
+// throttle limits the rate at which all copies together read their segments. Apache Kafka charges whole segments. Charging each read spreads
 // the traffic of a large segment evenly.
 type throttle struct {
 	// waited is the total time for which copies were delayed.

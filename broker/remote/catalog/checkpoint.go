@@ -136,7 +136,7 @@ func (c *Catalogs) loadCheckpoints() {
 	c.shards.Store(&shards)
 }
 
-// readCheckpoint replaces the contents of a buffer with those of a checkpoint file.
+// readCheckpoint reads a checkpoint file into a buffer, replacing its contents.
 func (c *Catalogs) readCheckpoint(partition kafka.PartitionID, into *bytes.Buffer) error {
 	file, err := c.cfg.FS.Open(c.path(partition))
 	if err != nil {

@@ -28,7 +28,7 @@ func (c *Catalogs) Sync(ctx context.Context, p core.Partition) error {
 		if err := to.complete(); err != nil {
 			return err
 		}
-		// A new leader rejects this request until its high watermark has reached that of its predecessor (KIP-207). A Fetch response has no such guarantee.
+		// A new leader rejects this request until it has reached its predecessor's high watermark (KIP-207). A Fetch response has no such guarantee.
 		q := &endQuery{ledShard: to.ledShard}
 		if err := c.ends.SendUnlessMoved(ctx, to.leader, q, to.moved); err != nil {
 			return err

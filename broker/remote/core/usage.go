@@ -4,7 +4,7 @@ import "kvorum/internal/kafka"
 
 // Usage summarizes how a log's records are distributed over the two tiers.
 type Usage struct {
-	// RemoteBytes and RemoteSegments count the finished segments, before compression, including overlapping segments and those of other histories.
+	// RemoteBytes and RemoteSegments count the finished segments, before compression, including segments that overlap or belong to other histories.
 	RemoteBytes    int64
 	RemoteSegments int
 	// TotalBytes is the size by which retention.bytes judges the log.

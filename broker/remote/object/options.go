@@ -53,7 +53,7 @@ func OptionsOf(c config.RemoteStorage) (Options, error) {
 	return o, nil
 }
 
-// compresses reports whether a segment is to be compressed.
+// compresses reports whether a segment should be compressed.
 func (o Options) compresses(log io.ReaderAt) bool {
 	if !o.Compress || !o.CompressHeuristic {
 		return o.Compress

@@ -33,7 +33,7 @@ type survey struct {
 	plan.Survey
 }
 
-// Plan reads the bucket and returns the plan for restoring it as target. If target has no brokers, it gets those of the source. Plan writes nothing.
+// Plan reads the bucket and returns the plan for restoring it as target. If target has no brokers, it gets the source's brokers. Plan writes nothing.
 func (s *Source) Plan(ctx context.Context, target plan.Target) (*plan.Plan, error) {
 	cluster, err := s.cluster(ctx)
 	if err != nil {

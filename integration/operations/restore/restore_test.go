@@ -37,7 +37,7 @@ var readCommitted = kgo.FetchIsolationLevel(kgo.ReadCommitted())
 // story follows the records of events and settings through several clusters.
 type story struct {
 	*operator
-	// committed holds the records of events that a read_committed consumer receives, and undecided those of a transaction that the restore aborts.
+	// committed holds the records of events that a read_committed consumer receives, and undecided the records that the restore aborts.
 	committed, undecided, settings []entry
 }
 
@@ -190,7 +190,7 @@ func (s *story) restoreAgain(d *cluster.Deployment) {
 	expect(t, connect(kgo.ConsumeTopics(events), readCommitted), between(s.committed, 0, end))
 	expect(t, connect(kgo.ConsumeTopics(settings)), s.settings)
 
-	// The new cluster deletes its own segments at once, and the inherited ones only after the confirmation.
+	// The new cluster deletes its own segments immediately, and the inherited ones only after the confirmation.
 	produce(t, connect(uncompressed), events, "fourth", 10)
 	s.awaitSegments("prod-3", func(n int) bool { return n > 0 })
 	inherited := s.segments("prod") + s.segments("prod-2")

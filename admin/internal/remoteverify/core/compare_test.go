@@ -21,15 +21,15 @@ func TestCompare(t *testing.T) {
 		nowMs    int64
 		want     []Kind
 	}{
-		"intact":              {[]Segment{segment(p, 5, 19, remote.CopyFinished, nil), segment(p, 0, 9, remote.CopyFinished, nil)}, RemoteRange{0, 20}, 0, nil},
-		"holes at both ends":  {[]Segment{segment(p, 5, 9, remote.CopyFinished, nil)}, RemoteRange{0, 20}, 0, []Kind{Hole, Hole}},
-		"missing":             {[]Segment{segment(p, 0, 9, remote.CopyFinished, missing)}, RemoteRange{0, 10}, 0, []Kind{Missing}},
-		"deleted meanwhile":   {[]Segment{segment(p, 0, 9, remote.DeleteFinished, missing)}, RemoteRange{0, 10}, 0, nil},
-		"below the log start": {[]Segment{segment(p, 0, 9, remote.CopyFinished, missing)}, RemoteRange{10, 10}, 0, nil},
-		"copy in progress":    {[]Segment{segment(p, 0, 9, remote.CopyStarted, nil)}, RemoteRange{}, 1, nil},
-		"abandoned copy":      {[]Segment{segment(p, 0, 9, remote.CopyStarted, nil)}, RemoteRange{0, 10}, 2 * AbandonedAfterMs, []Kind{Hole, Abandoned}},
-		"orphan":              {nil, RemoteRange{}, 0, []Kind{Orphan}},
-		"deleted topic":       {[]Segment{segment(gone, 0, 9, remote.CopyFinished, missing)}, RemoteRange{}, 0, nil},
+		"intact":                   {[]Segment{segment(p, 5, 19, remote.CopyFinished, nil), segment(p, 0, 9, remote.CopyFinished, nil)}, RemoteRange{0, 20}, 0, nil},
+		"holes at both ends":       {[]Segment{segment(p, 5, 9, remote.CopyFinished, nil)}, RemoteRange{0, 20}, 0, []Kind{Hole, Hole}},
+		"missing":                  {[]Segment{segment(p, 0, 9, remote.CopyFinished, missing)}, RemoteRange{0, 10}, 0, []Kind{Missing}},
+		"deleted during the check": {[]Segment{segment(p, 0, 9, remote.DeleteFinished, missing)}, RemoteRange{0, 10}, 0, nil},
+		"below the log start":      {[]Segment{segment(p, 0, 9, remote.CopyFinished, missing)}, RemoteRange{10, 10}, 0, nil},
+		"copy in progress":         {[]Segment{segment(p, 0, 9, remote.CopyStarted, nil)}, RemoteRange{}, 1, nil},
+		"abandoned copy":           {[]Segment{segment(p, 0, 9, remote.CopyStarted, nil)}, RemoteRange{0, 10}, 2 * AbandonedAfterMs, []Kind{Hole, Abandoned}},
+		"orphan":                   {nil, RemoteRange{}, 0, []Kind{Orphan}},
+		"deleted topic":            {[]Segment{segment(gone, 0, 9, remote.CopyFinished, missing)}, RemoteRange{}, 0, nil},
 	} {
 		r := Compare(Observation{
 			Objects: []Object{{Partition: p, Key: "a.indexes", Location: "a"}}, Segments: c.segments, Ranges: map[remote.Partition]RemoteRange{p: c.needed},

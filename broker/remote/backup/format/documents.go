@@ -19,7 +19,7 @@ const (
 	MaxIndexBytes = 32 << 20
 )
 
-// maxOffset is far above any real offset, and leaves room for arithmetic on offsets from the bucket.
+// maxOffset is far above any real offset, and low enough that arithmetic on offsets from the bucket cannot overflow.
 const maxOffset = 1 << 62
 
 // Document is the content of an object in JSON.

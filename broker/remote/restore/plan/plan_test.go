@@ -136,7 +136,7 @@ func TestPlanAndImage(t *testing.T) {
 	_, confirmed := im.ConfigValue(image.Resource{Type: image.ResourceBroker}, DeleteInherited)
 	part := im.Partition(eventsID, 0)
 	for what, ok := range map[string]bool{
-		"the leader epoch is above that of every segment": part.LeaderEpoch == 8+jump,
+		"the leader epoch is above every segment's epoch": part.LeaderEpoch == 8+jump,
 		"the replicas are on the new broker":              slices.Equal(part.Replicas, []kafka.BrokerID{4}) && im.Broker(4) != nil,
 		"producer IDs are not reused":                     im.ProducerIDs().Next > 5000+jump,
 		"an earlier confirmation is dropped":              !confirmed,
