@@ -44,7 +44,7 @@ type decision struct {
 func (s *Service) decide(t *tracked, c *core.Catalog, r replicaState) decision {
 	return decision{service: s, name: t.name, leads: r.leads, nowMs: time.Now().UnixMilli(), leader: core.Leader{
 		Log: r.layout, Epoch: r.epoch, Catalog: c, Policy: r.config.RemotePolicy(), Mode: modeOf(r.config), CatalogCurrent: r.leads,
-		Confirmed: r.confirmed, Copying: t.copying.load(),
+		Broker: s.cfg.Self, Confirmed: r.confirmed, Copying: t.copying.load(),
 	}}
 }
 
@@ -55,7 +55,7 @@ func (d decision) nextStart() kafka.Offset { return d.leader.NextStart(d.nowMs) 
 // deletable returns the segments that the leader deletes, or else the copies that this broker has abandoned.
 func (d decision) deletable() []core.Segment {
 	l := d.leader
-	if all := d.service.withoutInherited(d.name, l.Deletable()); len(all) > 0 {
+	if all := d.service.withoutInherited(d.name, l.Deletable(d.nowMs)); len(all) > 0 {
 		return all
 	}
 	return l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs)

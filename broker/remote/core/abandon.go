@@ -6,6 +6,9 @@ import "kvorum/internal/kafka"
 // restarted broker deletes its own copies, so this applies only to Apache Kafka brokers and to brokers that no longer host the partition.
 const abandonedAfterMs = 3_600_000
 
+// overdue reports whether an unfinished copy is so old that its upload has ended.
+func (s Segment) overdue(nowMs int64) bool { return nowMs-s.EventMs >= abandonedAfterMs }
+
 // Uploader describes the broker that looks for abandoned copies.
 type Uploader struct {
 	Broker kafka.BrokerID
@@ -20,7 +23,7 @@ type Uploader struct {
 // only after other segments hold all of its offsets.
 func (c *Catalog) Abandoned(l Log, u Uploader, nowMs int64) []Segment {
 	return c.selected(func(s Segment) bool {
-		givenUp := s.Broker == u.Broker || u.Leads && nowMs-s.EventMs >= abandonedAfterMs
+		givenUp := s.Broker == u.Broker || u.Leads && s.overdue(nowMs)
 		return s.State == CopyStarted && s.ID != u.Copying && givenUp && c.coveredEnd(l, max(s.Start, l.Start), s.Last+1) > s.Last
 	})
 }

@@ -199,6 +199,11 @@ func TestNextStart(t *testing.T) {
 }
 
 func TestDeletable(t *testing.T) {
+	startedBy := func(broker kafka.BrokerID, atMs int64) Segment {
+		s := remote(9, 0, 49, 0, 0)
+		s.Broker, s.EventMs = broker, atMs
+		return s
+	}
 	for _, c := range []struct {
 		name   string
 		change func(*Leader)
@@ -215,6 +220,9 @@ func TestDeletable(t *testing.T) {
 		{"interrupted deletion", func(l *Leader) { advance(t, l.Catalog, second.ID, DeleteStarted) }, []byte{2}},
 		{"unfinished copy within retention", func(l *Leader) { add(t, l.Catalog, remote(9, 100, 199, 0, 100)) }, nil},
 		{"unfinished copy below the start", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 49, 0, 0)) }, []byte{9}},
+		{"old unfinished copy of another broker", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, startedBy(7, 0)) }, []byte{9}},
+		{"recent unfinished copy of another broker", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, startedBy(7, 1)) }, nil},
+		{"recent unfinished copy of the leader", func(l *Leader) { l.Log.Start, l.Broker = 50, 7; add(t, l.Catalog, startedBy(7, 1)) }, []byte{9}},
 		{"running upload", func(l *Leader) { l.Log.Start, l.Copying = 50, SegmentID{9}; add(t, l.Catalog, remote(9, 0, 49, 0, 0)) }, nil},
 		{"segment of a later leader", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished) }, nil},
 		{"another history within retention", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1 }, nil},
@@ -223,7 +231,7 @@ func TestDeletable(t *testing.T) {
 		l := leaderWith(t, first, second)
 		c.change(&l)
 		var got []byte
-		for _, s := range l.Deletable() {
+		for _, s := range l.Deletable(abandonedAfterMs) {
 			got = append(got, s.ID[0])
 		}
 		if !slices.Equal(got, c.want) {

@@ -96,11 +96,11 @@ func (l Leader) skipDeleted() kafka.Offset {
 
 // Deletable returns the remote segments to delete, by ascending start offset. It includes the segments whose deletion has already started, so that a
 // deletion is retried until it is done.
-func (l Leader) Deletable() []Segment {
+func (l Leader) Deletable(nowMs int64) []Segment {
 	if !l.mayDelete() {
 		return nil
 	}
-	return l.Catalog.selected(l.deletable)
+	return l.Catalog.selected(func(s Segment) bool { return l.deletable(s, nowMs) })
 }
 
 // selected returns the accepted segments by ascending start offset.
@@ -117,13 +117,15 @@ func (c *Catalog) selected(accept func(Segment) bool) []Segment {
 
 // deletable spares two kinds of segments until retention has passed them. A segment of another history may be the only copy of its records. An unfinished
 // copy may finish before its deletion is recorded, and Apache Kafka then replaces any other copy of those offsets with it.
-func (l Leader) deletable(s Segment) bool {
+func (l Leader) deletable(s Segment, nowMs int64) bool {
 	last := s.Epochs[len(s.Epochs)-1].Epoch
 	switch {
 	case s.ID == l.Copying:
 		return false
 	case s.State == DeleteStarted:
 		return true
+	case s.State == CopyStarted && s.Broker != l.Broker && !s.overdue(nowMs):
+		return false // A deposed leader may still be uploading, and the objects that it writes after the deletion would be orphans.
 	case last > l.Epoch:
 		return false // A later leader wrote the segment, so this broker has been deposed.
 	default:

@@ -26,6 +26,7 @@ const (
 
 // Leader holds the inputs of the decisions that only a partition's leader makes.
 type Leader struct {
+	Broker  kafka.BrokerID
 	Log     Log
 	Epoch   kafka.LeaderEpoch
 	Catalog *Catalog

@@ -113,7 +113,7 @@ func (m *model) expire(t *rapid.T) {
 			t.Fatalf("retention left only offsets %d to %d", m.leader.start, m.leader.end())
 		}
 	}
-	for _, s := range m.decisions().Deletable() {
+	for _, s := range m.decisions().Deletable(0) {
 		m.deleting = append(m.deleting, s.ID)
 	}
 }
