@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
 )
 
@@ -51,6 +52,9 @@ func (r RemoteStart) parse() (*checkpoint.Epochs, error) {
 // validated before anything is removed. After a crash the log is a prefix of the old log, an empty log at its log start offset, or the new log. It
 // never ends at r.End without the epochs and the producer state.
 func (l *Log) RestartFromRemote(r RemoteStart) error {
+	if planted.Is(planted.StartAtLocalStart) {
+		r.LogStart = r.End
+	}
 	epochs, err := r.parse()
 	if err != nil {
 		return fmt.Errorf("restart log %s at offset %d: %w: %v", l.options.Partition, r.End, ErrInvalidRemoteStart, err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
 )
 
@@ -36,6 +37,9 @@ func (l *Log) flushCopied() {
 // countCopied returns the number of leading segments that a tiered log can do without. l.appending must be held.
 func (l *Log) countCopied(all []*segment) int {
 	end := max(l.LogStart(), min(kafka.Offset(l.copied.Load()), l.RecoveryPoint(), l.HighWatermark()))
+	if planted.Is(planted.DeleteLocalWithoutCopy) {
+		end = min(l.RecoveryPoint(), l.HighWatermark())
+	}
 	return max(floor(all, end), 0)
 }
 

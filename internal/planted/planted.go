@@ -234,6 +234,36 @@ const (
 	AcknowledgeWithoutLease
 	// RenewLeaseWhileBehind renews a broker's lease before the broker has applied the committed metadata.
 	RenewLeaseWhileBehind
+	// DeleteLocalWithoutCopy applies local retention to segments that have no remote copy.
+	DeleteLocalWithoutCopy
+	// DeleteLocalPastHole deletes local segments up to the highest remote offset, although the catalog has a hole below that offset.
+	DeleteLocalPastHole
+	// FindByOffset looks up a remote segment by offset alone, so a reader can receive the records of another history.
+	FindByOffset
+	// CopyUncommitted copies a segment that ends above the last stable offset.
+	CopyUncommitted
+	// ExpireOnIncompleteCatalog lets a leader that has not read the catalog to its end treat the absent records as deleted.
+	ExpireOnIncompleteCatalog
+	// ExpireUnconfirmed lets a leader delete remote segments although no controller has recently confirmed its metadata.
+	ExpireUnconfirmed
+	// DeleteLaterEpochs lets a deposed leader delete the remote segments of its successor.
+	DeleteLaterEpochs
+	// DeleteEarlierEpochs makes an empty replica that becomes the leader delete all remote segments, regardless of retention.
+	DeleteEarlierEpochs
+	// DeleteUnreplacedCopy deletes an unfinished copy whose offsets no other segment holds.
+	DeleteUnreplacedCopy
+	// DeleteStraddlingSegment deletes a remote segment that starts below the log start offset but ends above it.
+	DeleteStraddlingSegment
+	// DeleteRunningUpload deletes a copy that another broker is still uploading, which leaves orphan objects.
+	DeleteRunningUpload
+	// CountOverlaps counts records that are in both tiers, or in two remote segments, twice toward retention.bytes.
+	CountOverlaps
+	// IgnoreEarlierDeletions makes a new leader retain a log start offset whose remote segment an earlier leader has deleted.
+	IgnoreEarlierDeletions
+	// StartAtLocalStart makes a follower that starts after a remote segment use its local start offset as its log start offset.
+	StartAtLocalStart
+	// BootstrapFromOtherHistory lets a follower start after a remote segment that ends outside the leader's history.
+	BootstrapFromOtherHistory
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -255,7 +285,9 @@ var names = [Bugs]string{
 	"IgnoreProbeResponses", "UnreachableIsHung", "FollowAbortedRecovery", "AssignUnrevoked", "AssignUnrevokedTasks", "AnyShareLeader", "AnyShareState",
 	"LateShareStarts", "SnapshotOnlyUpdate", "PruneToLatest", "KeepLocks", "ElectLastLeader", "TrustLostLog", "DeleteTruncated", "SnapshotLastBatch",
 	"LeakRejectedProducer", "AccuseWithoutProbing", "FenceOnAccusation", "FenceWithoutWitness", "IgnoreISRFloor", "AcknowledgeWithoutLease",
-	"RenewLeaseWhileBehind",
+	"RenewLeaseWhileBehind", "DeleteLocalWithoutCopy", "DeleteLocalPastHole", "FindByOffset", "CopyUncommitted", "ExpireOnIncompleteCatalog",
+	"ExpireUnconfirmed", "DeleteLaterEpochs", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
+	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -269,6 +301,13 @@ var RecoveryBugs = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepLostInISR, TrustTheI
 
 // ShareBugs lists the bugs in share partitions, which have their own simulation (broker/share/core).
 var ShareBugs = []Bug{DeliverTwice, AnyMemberAcknowledges, IgnoreDeliveryLimit, IgnoreFailedWrites}
+
+// TieredBugs lists the bugs in tiered storage, which has its own simulation (integration/sim/tiered).
+var TieredBugs = []Bug{
+	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed, DeleteLaterEpochs,
+	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
+	BootstrapFromOtherHistory,
+}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

@@ -1,6 +1,9 @@
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
 
 // abandonedAfterMs is the age at which a leader deletes another broker's unfinished copy. A deposed leader stops its upload within seconds, and a
 // restarted broker deletes its own copies, so this applies only to Apache Kafka brokers and to brokers that no longer host the partition.
@@ -24,6 +27,7 @@ type Uploader struct {
 func (c *Catalog) Abandoned(l Log, u Uploader, nowMs int64) []Segment {
 	return c.selected(func(s Segment) bool {
 		givenUp := s.Broker == u.Broker || u.Leads && s.overdue(nowMs)
-		return s.State == CopyStarted && s.ID != u.Copying && givenUp && c.coveredEnd(l, max(s.Start, l.Start), s.Last+1) > s.Last
+		return s.State == CopyStarted && s.ID != u.Copying && givenUp &&
+			(c.coveredEnd(l, max(s.Start, l.Start), s.Last+1) > s.Last || planted.Is(planted.DeleteUnreplacedCopy))
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 )
 
 // NextCopy returns the local segment to copy next, in state CopyStarted. The caller sets ID, Broker, EventMs and TxnIndexEmpty.
@@ -17,7 +18,7 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 	}
 	from, local := l.nextOffsetToCopy(), l.Log.Segments
 	next := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > from })
-	if next < 0 || local[next].Base > l.Log.LastStable {
+	if next < 0 || local[next].Base > l.Log.LastStable && !planted.Is(planted.CopyUncommitted) {
 		return Segment{}, false
 	}
 	s, end := local[next-1], local[next].Base

@@ -226,7 +226,9 @@ func TestDeletable(t *testing.T) {
 		{"running upload", func(l *Leader) { l.Log.Start, l.Copying = 50, SegmentID{9}; add(t, l.Catalog, remote(9, 0, 49, 0, 0)) }, nil},
 		{"segment of a later leader", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished) }, nil},
 		{"another history within retention", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1 }, nil},
-		{"another history before the first epoch", func(l *Leader) { l.Log.Start, l.Log.Epochs, l.Epoch = 50, epochs(1, 50), 1 }, []byte{1, 2}},
+		{"another history before the first epoch", func(l *Leader) { l.Log.Start, l.Log.Epochs, l.Epoch = 50, epochs(1, 50), 1 }, nil},
+		{"empty replica elected", func(l *Leader) { l.Log, l.Epoch = Log{Epochs: epochs(1, 0), Segments: local(0)}, 1 }, nil},
+		{"expired part of another history", func(l *Leader) { l.Log.Epochs, l.Epoch, l.Policy.RetentionMs = epochs(1, 0), 1, abandonedAfterMs-150 }, []byte{1}},
 	} {
 		l := leaderWith(t, first, second)
 		c.change(&l)

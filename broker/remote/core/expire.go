@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 )
 
 // NextStart returns the log start offset after retention. The caller must make it durable before it calls Deletable with the new log, so that a crash
@@ -13,6 +14,11 @@ import (
 //
 // Retention stops at the first segment that it retains, and at a hole.
 func (l Leader) NextStart(nowMs int64) kafka.Offset {
+	if planted.Is(planted.ExpireOnIncompleteCatalog) && !l.CatalogCurrent {
+		if _, missing := l.Catalog.FirstMissing(l.Log); missing {
+			return l.Log.LocalStart()
+		}
+	}
 	if !l.mayDelete() || l.Mode != Tiered {
 		return l.Log.Start
 	}
@@ -40,15 +46,18 @@ func (l Leader) NextStart(nowMs int64) kafka.Offset {
 
 // expires reports whether retention deletes a segment that ends at end. remoteOnly is the size of the later records that are not on the local disk.
 func (l Leader) expires(end kafka.Offset, lastWrittenMs, remoteOnly, nowMs int64) bool {
-	tooOld := l.Policy.RetentionMs >= 0 && lastWrittenMs < nowMs-l.Policy.RetentionMs
 	tooLarge := l.Policy.RetentionBytes >= 0 && remoteOnly+sizeFrom(l.Log.Segments, end) >= l.Policy.RetentionBytes
-	return (tooOld || tooLarge) && end <= l.Log.LastStable
+	return (l.Policy.tooOld(lastWrittenMs, nowMs) || tooLarge) && end <= l.Log.LastStable
+}
+
+func (p Policy) tooOld(lastWrittenMs, nowMs int64) bool {
+	return p.RetentionMs >= 0 && lastWrittenMs < nowMs-p.RetentionMs
 }
 
 // remoteOnlySize returns the number of bytes that an extent is known to add to the local segments. The size of a part of a segment is unknown and counts
 // as zero. The log's size is thus never overestimated, and retention never deletes records that are within retention.bytes.
 func (l Log) remoteOnlySize(e Extent) int64 {
-	if e.From != e.Segment.Start || e.End != e.Segment.Last+1 || e.End > l.Segments[0].Base {
+	if (e.From != e.Segment.Start || e.End != e.Segment.Last+1 || e.End > l.Segments[0].Base) && !planted.Is(planted.CountOverlaps) {
 		return 0
 	}
 	return int64(e.Segment.Size)
@@ -66,7 +75,7 @@ func (l Log) remoteOnlySizeFrom(c *Catalog, from kafka.Offset) (size int64) {
 // of a deletion. Apache Kafka also skips records that are merely absent from the catalog, and then deletes their segments if they reappear.
 func (l Leader) skipDeleted() kafka.Offset {
 	start, localStart := l.Log.Start, l.Log.LocalStart()
-	if _, ok := l.Catalog.Find(l.Log, start); ok {
+	if _, ok := l.Catalog.Find(l.Log, start); ok || planted.Is(planted.IgnoreEarlierDeletions) {
 		return start
 	}
 	for i, e := range l.Log.Epochs {
@@ -124,12 +133,17 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 		return false
 	case s.State == DeleteStarted:
 		return true
-	case s.State == CopyStarted && s.Broker != l.Broker && !s.overdue(nowMs):
+	case s.State == CopyStarted && s.Broker != l.Broker && !s.overdue(nowMs) && !planted.Is(planted.DeleteRunningUpload):
 		return false // A deposed leader may still be uploading, and the objects that it writes after the deletion would be orphans.
-	case last > l.Epoch:
+	case last > l.Epoch && !planted.Is(planted.DeleteLaterEpochs):
 		return false // A later leader wrote the segment, so this broker has been deposed.
+	case planted.Is(planted.DeleteStraddlingSegment) && s.Start < l.Log.Start:
+		return true
+	case l.Mode == Discarding || s.Last < l.Log.Start:
+		return true
 	default:
-		return l.Mode == Discarding || s.Last < l.Log.Start || last < l.Log.Epochs[0].Epoch
+		// An earlier epoch alone proves nothing, because all epochs precede those of an empty replica that was elected.
+		return last < l.Log.Epochs[0].Epoch && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || planted.Is(planted.DeleteEarlierEpochs))
 	}
 }
 

@@ -1,6 +1,9 @@
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
 
 // Policy holds a topic's effective configs. The caller has replaced the values that refer to other configs, such as a copy lag of -1. Any negative
 // value then means no limit.
@@ -45,5 +48,5 @@ type Leader struct {
 // mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to its start has lost part of its lineage,
 // and its own segments would appear to belong to another history.
 func (l Leader) mayDelete() bool {
-	return l.CatalogCurrent && l.Confirmed && epochAt(l.Log.Epochs, l.Log.Start) >= 0
+	return l.CatalogCurrent && (l.Confirmed || planted.Is(planted.ExpireUnconfirmed)) && epochAt(l.Log.Epochs, l.Log.Start) >= 0
 }

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 )
 
 // Log describes a replica's log. Its leader epochs are its lineage: they determine which remote segments hold its records.
@@ -45,6 +46,11 @@ type Extent struct {
 
 // Find returns the longest extent that begins at an offset. A false result does not mean that the offset is out of range: the catalog may be behind.
 func (c *Catalog) Find(l Log, offset kafka.Offset) (Extent, bool) {
+	if planted.Is(planted.FindByOffset) && offset < l.End {
+		if all := c.selected(func(s Segment) bool { return s.State == CopyFinished && s.Start <= offset && offset <= s.Last }); len(all) > 0 {
+			return Extent{all[0], offset, min(all[0].Last+1, l.End)}, true
+		}
+	}
 	return c.longest(l, offset, func(Extent) bool { return true })
 }
 
@@ -71,7 +77,17 @@ func (c *Catalog) FirstMissing(l Log) (kafka.Offset, bool) {
 //
 // Apache Kafka uses the highest remote offset instead, which assumes that the catalog has no hole below that offset. Here a hole ends the range, so the
 // replicas retain the missing records and the leader copies them again.
-func (c *Catalog) CopiedEnd(l Log) kafka.Offset { return c.coveredEnd(l, l.LocalStart(), l.End) }
+func (c *Catalog) CopiedEnd(l Log) kafka.Offset {
+	from := l.LocalStart()
+	if planted.Is(planted.DeleteLocalPastHole) {
+		for s := range c.All() {
+			if s.State == CopyFinished && s.Last < l.End {
+				from = max(from, s.Last+1)
+			}
+		}
+	}
+	return c.coveredEnd(l, from, l.End)
+}
 
 // coveredEnd returns the first offset from the given one that has no usable remote copy, or stops at or after limit. A segment is usable only if it ends
 // within the log's lineage, because a new follower starts from the producer snapshot at the end of a remote segment.

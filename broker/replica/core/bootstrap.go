@@ -1,6 +1,9 @@
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
 
 // Bootstrap is the reason for which a follower of a tiered partition restarts its log at the end of a remote segment.
 type Bootstrap uint8
@@ -51,7 +54,7 @@ func (t LeaderTiers) Candidates(end kafka.Offset, preferLastTiered bool) []kafka
 // InHistory reports whether a remote segment ends within the leader's history. segment is the segment's last epoch and its end offset, and leader is the
 // leader's OffsetForLeaderEpoch response for that epoch.
 func InHistory(segment, leader kafka.EpochOffset) bool {
-	return leader.Epoch == segment.Epoch && leader.Offset >= segment.Offset
+	return leader.Epoch == segment.Epoch && leader.Offset >= segment.Offset || planted.Is(planted.BootstrapFromOtherHistory)
 }
 
 // MayRestartAt reports whether the follower may restart its log at to, which was determined for the given fetch request.
