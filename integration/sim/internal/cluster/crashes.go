@@ -1,13 +1,9 @@
 package cluster
 
 import (
-	"io"
-	"slices"
-	"strings"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	kvfs "kvorum/internal/vfs"
+	"kvorum/integration/sim/internal/powerloss"
 )
 
 // This file simulates the ways in which a broker stops and what remains on its disk afterward.
@@ -26,14 +22,7 @@ func (b *Broker) kill() {
 func (b *Broker) losePower() {
 	b.Up, b.poweredOff = false, true
 	b.boots++
-	if b.w.Chance(2) {
-		b.writeBack("/")
-	}
-	before := b.fs
-	b.fs = before.CrashClone(vfs.CrashCloneCfg{})
-	if b.w.Chance(2) {
-		b.tear(before, "/")
-	}
+	b.fs = powerloss.Apply(b.w.Scheduler, b.fs)
 	b.w.Tracef("broker %d loses power", b.ID)
 	b.w.Event("broker lost power")
 }
@@ -45,70 +34,6 @@ func (b *Broker) failDisk() {
 	b.disconnect()
 	b.w.Tracef("the disk of broker %d fails and the process exits", b.ID)
 	b.w.Event("disk failed")
-}
-
-// writeBack makes a random subset of the files under a directory durable. It visits them in name order, because the file system's own choice would
-// differ between runs.
-func (b *Broker) writeBack(dir string) {
-	names, err := b.fs.List(dir)
-	if err != nil {
-		panic(err)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		file := b.fs.PathJoin(dir, name)
-		info, err := b.fs.Stat(file)
-		switch {
-		case err != nil:
-			panic(err)
-		case info.IsDir():
-			b.writeBack(file)
-		case b.w.Chance(3):
-			syncPath(b.fs, file)
-		}
-	}
-	if b.w.Chance(2) {
-		syncPath(b.fs, dir)
-	}
-}
-
-// tear simulates torn writes at the end of some segments, which leave a prefix of the unsynced bytes followed by zeros.
-func (b *Broker) tear(before *vfs.MemFS, dir string) {
-	names, err := b.fs.List(dir)
-	if err != nil {
-		panic(err)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		file := b.fs.PathJoin(dir, name)
-		if info, err := b.fs.Stat(file); err == nil && info.IsDir() {
-			b.tear(before, file)
-		} else if strings.HasSuffix(name, ".log") && b.w.Chance(2) {
-			was, is := contents(before, file), contents(b.fs, file)
-			if len(was) > len(is) {
-				torn := append(is, was[len(is):len(is)+b.w.Rand.IntN(len(was)-len(is))]...)
-				torn = append(torn, make([]byte, len(was)-len(torn))...)
-				if err := kvfs.Replace(b.fs, file, torn); err != nil {
-					panic(err)
-				}
-				b.w.Event("segment torn")
-			}
-		}
-	}
-}
-
-// contents returns a file's bytes, or nil if the file does not exist.
-func contents(fs vfs.FS, name string) []byte {
-	f, err := fs.Open(name)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	data, err := io.ReadAll(f)
-	if err != nil {
-		panic(err)
-	}
-	return data
 }
 
 // BeginShutdown starts a controlled shutdown with an immediate heartbeat. It returns false if the broker is down or already shutting down.

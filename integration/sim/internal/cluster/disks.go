@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/incarnation"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	kvfs "kvorum/internal/vfs"
 )
@@ -69,10 +70,10 @@ func copyTree(from, to *vfs.MemFS, dir string) {
 			must(to.MkdirAll(file, 0o755))
 			copyTree(from, to, file)
 		} else {
-			must(kvfs.Replace(to, file, contents(from, file)))
+			must(kvfs.Replace(to, file, powerloss.Contents(from, file)))
 		}
 	}
-	syncPath(to, dir)
+	powerloss.Sync(to, dir)
 }
 
 // must panics on an error from the in-memory file system, which only a bug in the simulator can cause.
@@ -109,7 +110,7 @@ func (b *Broker) removeDirectory(name kafka.TopicPartition) {
 	b.w.Tracef("the directory of %s on broker %d is removed", name, b.ID)
 	b.w.Event("partition directory removed")
 	must(b.fs.RemoveAll("/" + name.String()))
-	syncPath(b.fs, "/")
+	powerloss.Sync(b.fs, "/")
 }
 
 // verifyLogs opens the logs in the inventory, and returns the identity that the broker must register with.

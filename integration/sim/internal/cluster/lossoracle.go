@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/history"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -73,7 +74,7 @@ func storedBatches(fs vfs.FS, dir string) (stored []history.Batch) {
 		if len(file) != len("00000000000000000000.log") || file[20:] != ".log" {
 			continue
 		}
-		for v, err := range batch.All(contents(fs, fs.PathJoin(dir, file))) {
+		for v, err := range batch.All(powerloss.Contents(fs, fs.PathJoin(dir, file))) {
 			if err != nil || v.CheckCRC() != nil {
 				return stored
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/sim/internal/network"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -92,7 +93,7 @@ func (b *Broker) removeReplica(name kafka.TopicPartition) {
 		if err := b.fs.RemoveAll("/" + name.String()); err != nil {
 			panic(err)
 		}
-		syncPath(b.fs, "/")
+		powerloss.Sync(b.fs, "/")
 		delete(b.checkpoints, name)
 		delete(b.journal, name)
 		b.w.Event("replica removed")

@@ -4,7 +4,6 @@ import (
 	"path"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
@@ -12,6 +11,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/integration/sim/internal/network"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
@@ -63,7 +63,7 @@ func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
 	if err := b.fs.MkdirAll(dir, 0o755); err != nil {
 		panic(err)
 	}
-	syncPath(b.fs, "/")
+	powerloss.Sync(b.fs, "/")
 	c := b.checkpoints[name]
 	p := &Replica{w: b.w, Broker: b, Name: name, TopicID: id, Epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
 	o := storage.Options{Partition: name, TopicID: id, Dir: dir, Files: b.files, Config: b.w.logConfig(), RecoveryPoint: c.recovery,
@@ -84,17 +84,6 @@ func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
 	log.SetHighWatermark(c.highWatermark)
 	p.Log = log
 	return p
-}
-
-func syncPath(fs vfs.FS, name string) {
-	f, err := fs.OpenDir(name)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err != nil {
-		panic(err)
-	}
-	_ = f.Close()
 }
 
 // logConfig returns the log config of all topics.

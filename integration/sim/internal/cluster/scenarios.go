@@ -5,6 +5,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/integration/sim/internal/network"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 )
 
@@ -119,7 +120,7 @@ func (b *Broker) hide(dir string) {
 		panic(err)
 	}
 	b.hidden = dir
-	syncPath(b.fs, "/")
+	powerloss.Sync(b.fs, "/")
 }
 
 func (b *Broker) show() {
@@ -130,7 +131,7 @@ func (b *Broker) show() {
 		panic(err)
 	}
 	b.hidden = ""
-	syncPath(b.fs, "/")
+	powerloss.Sync(b.fs, "/")
 }
 
 // has reports whether the broker has a log for a partition.

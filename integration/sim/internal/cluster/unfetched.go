@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -43,7 +44,7 @@ func (p *Replica) burst() {
 	}
 	for _, name := range files {
 		if strings.HasSuffix(name, ".index") {
-			syncPath(p.Broker.fs, path.Join(dir, name))
+			powerloss.Sync(p.Broker.fs, path.Join(dir, name))
 		}
 	}
 	w.Event("index written back before its log")
