@@ -1,0 +1,184 @@
+package tiered
+
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/remote/core"
+	replica "kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/integration/sim/internal/powerloss"
+	"kvorum/internal/kafka"
+)
+
+const logDir = "/tiered-0"
+
+// disk holds a broker's log and its entries in the checkpoint files.
+type disk struct {
+	fs                      *vfs.MemFS
+	logStart, recoveryPoint kafka.Offset
+}
+
+func newDisk() disk {
+	fs := vfs.NewCrashableMem()
+	if err := fs.MkdirAll(logDir, 0o755); err != nil {
+		panic(err)
+	}
+	powerloss.Sync(fs, "/")
+	return disk{fs: fs}
+}
+
+func (d *disk) losePower(w *world) { d.fs = powerloss.Apply(w.Scheduler, d.fs) }
+
+// broker hosts one replica of the partition.
+type broker struct {
+	w    *world
+	id   kafka.BrokerID
+	disk disk
+	// registered is false if the broker has lost data, so that it cannot start without a controller.
+	registered bool
+	// image survives a restart. confirmedMs is when this process last knew it to be the controller's latest image, or 0.
+	image       image
+	confirmedMs int64
+
+	down, noController, noPeers, noCatalog outage
+
+	log      *storage.Log      // nil while the broker is down
+	follower *replica.Follower // nil while the broker leads
+	// copiesAll is true if an optional bootstrap has failed in this leader epoch.
+	copiesAll bool
+	catalog   catalogReader
+	tasks     [taskKinds]*task
+	copying   core.SegmentID
+}
+
+func (b *broker) up() bool    { return b.log != nil }
+func (b *broker) leads() bool { return b.up() && b.image.leader == b.id }
+
+// start opens the log with the stored image, which may be outdated.
+func (b *broker) start() {
+	w, d := b.w, &b.disk
+	if !b.registered {
+		if !w.controller.reaches(b) {
+			return
+		}
+		b.image, b.registered = w.controller.image, true
+	}
+	log, err := storage.Open(storage.Options{
+		Partition: kafka.TopicPartition{Topic: "tiered"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(d.fs, 1000), Config: b.image.config,
+		LogStart: d.logStart, RecoveryPoint: d.recoveryPoint, ProducerExpirationMs: 1 << 40, NowMs: w.Now,
+		ConfirmUntiered: func() bool { return b.confirmedMs != 0 && !b.image.config.Tiered }, Lost: func(storage.Loss) {},
+		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error {
+			d.recoveryPoint = to
+			return nil
+		},
+	})
+	w.must(err)
+	b.log = log
+	w.Tracef("broker %d starts with %s", b.id, b.describe())
+	w.oracle.checkLocal(b)
+	b.assumeRole()
+}
+
+// crash ends the process between two steps. Its records that are on their way to __remote_log_metadata may still be committed.
+func (b *broker) crash(event string) {
+	b.w.Tracef("broker %d stops", b.id)
+	if b.tasks[copyTask] != nil {
+		b.w.Event("crash during a copy")
+	}
+	if b.tasks[expireTask] != nil {
+		b.w.Event("crash during an expiration")
+	}
+	b.stopTasks()
+	if b.up() { // The model has no delay for this checkpoint, which matters only to a log without a start file.
+		b.disk.logStart = b.log.LogStart()
+	}
+	if b.w.Chance(2) { // The catalog has no usable checkpoint.
+		b.catalog = catalogReader{}
+	}
+	b.log, b.follower, b.confirmedMs = nil, nil, 0
+	b.w.interrupt(&b.down, event)
+}
+
+func (b *broker) step() {
+	w := b.w
+	if !b.up() {
+		if !b.down.active() {
+			b.start()
+		}
+		return
+	}
+	if (w.Healing || w.Chance(3)) && w.controller.reaches(b) {
+		b.applyImage(w.controller.image)
+	}
+	if b.leads() {
+		b.lead()
+	} else if !w.Chance(3) {
+		b.fetch()
+	}
+	if w.Chance(2) {
+		b.readCatalog()
+	}
+	if w.Chance(3) {
+		b.poll()
+	}
+	for range 2 {
+		b.stepTasks()
+	}
+	if w.Chance(8) {
+		b.applyLocalRetention()
+	}
+	if w.Chance(40) {
+		w.must(b.log.Flush())
+		b.disk.recoveryPoint = b.log.RecoveryPoint()
+	}
+}
+
+func (b *broker) applyImage(next image) {
+	old := b.image
+	b.image, b.confirmedMs = next, b.w.Now
+	if !next.config.Tiered && b.log.MayBeTiered() {
+		b.w.oracle.release(next.epoch, b.log.LocalStart())
+	}
+	if next.config != old.config {
+		b.log.SetConfig(next.config)
+	}
+	if next.epoch != old.epoch {
+		b.assumeRole()
+	}
+}
+
+func (b *broker) assumeRole() {
+	epoch := b.image.epoch
+	b.stopTask(bootstrapTask)
+	if b.follower, b.copiesAll = nil, false; !b.leads() {
+		b.follower = replica.NewFollower(epoch)
+		return
+	}
+	b.w.Tracef("broker %d leads in epoch %d with %s", b.id, epoch, b.describe())
+	b.w.oracle.elected(b)
+	b.log.AssignEpochStart(epoch, b.log.LogEnd())
+	b.leadership().start = b.log.LogEnd()
+}
+
+// applyLocalRetention deletes local segments, as package logdirs does periodically and when the disk is nearly full.
+func (b *broker) applyLocalRetention() {
+	w, before := b.w, b.log.FirstSegmentBase()
+	history, start, tiered := w.oracle.historyOf(b), b.log.LogStart(), b.image.config.Tiered
+	paths, err := b.log.DeleteOldSegments(w.Now)
+	w.must(err)
+	if w.Chance(4) {
+		more, err := b.log.DeleteOldestCopied()
+		w.must(err)
+		paths = append(paths, more...)
+	}
+	for _, path := range paths {
+		_ = b.disk.fs.Remove(path) // A segment does not have every kind of file.
+	}
+	if !tiered {
+		w.oracle.expired(b, history, start, b.log.LogStart())
+	}
+	if b.log.FirstSegmentBase() > before {
+		w.Tracef("broker %d deletes its segments below offset %d", b.id, b.log.FirstSegmentBase())
+		w.Event("local segments deleted")
+	}
+}

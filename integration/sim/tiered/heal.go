@@ -1,0 +1,140 @@
+package tiered
+
+import (
+	"fmt"
+	"strings"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/kafka"
+)
+
+// maxSettleSteps is the number of fault-free steps within which the partition must reach a condition.
+const maxSettleSteps = 3000
+
+// heal ends all faults and checks that the partition converges. It then shortens retention, which must empty the catalog and the bucket.
+func (w *world) heal() {
+	w.Healing = true
+	w.Tracef("the faults end")
+	w.RunAll()
+	config := w.controller.image.config
+	config.CopyDisabled = false
+	w.controller.configure(config)
+	w.runUntil(w.unreplicated)
+	if w.passAllCopies(); !config.Tiered { // Nothing replaces the unfinished copies of former leaders.
+		w.skipHour()
+	}
+	w.runUntil(w.unreplicated, w.untiered, w.leftovers)
+	for _, b := range w.brokers {
+		w.oracle.checkLocal(b)
+	}
+	config.RetentionMs = 0
+	w.controller.configure(config)
+	w.runUntil(w.unreplicated, w.unexpired, w.leftovers)
+}
+
+// runUntil runs until no condition reports a problem.
+func (w *world) runUntil(conditions ...func() (problem string)) {
+	for deadline := w.Step + maxSettleSteps; ; {
+		problem := ""
+		for i := 0; i < len(conditions) && problem == ""; i++ {
+			problem = conditions[i]()
+		}
+		if problem == "" {
+			return
+		}
+		if w.Step > deadline {
+			w.Failf("Liveness", "%s\n%s", problem, w.describe())
+		}
+		for range 8 {
+			w.step()
+		}
+	}
+}
+
+func (w *world) leader() *broker { return w.brokers[w.controller.image.leader] }
+
+// passAllCopies extends the log beyond every remote segment, because an unfinished copy remains until other segments hold its offsets.
+func (w *world) passAllCopies() {
+	b, last := w.leader(), kafka.NoOffset
+	for s := range w.metadata.catalog.All() {
+		last = max(last, s.Last)
+	}
+	for b.produce(); b.log.LogEnd() <= last; {
+		b.produce()
+	}
+	if b.log.ActiveBase() < b.log.LogEnd() {
+		w.must(b.log.Roll(w.Now))
+	}
+}
+
+func (w *world) unreplicated() string {
+	if w.controller.image.leader == kafka.NoLeader || !w.controller.alive(w.leader()) {
+		return "the partition has no leader"
+	}
+	for _, b := range w.brokers {
+		switch {
+		case !b.up() || b.image != w.controller.image:
+			return "a broker lacks the latest image"
+		case !w.controller.current().isr[b.id] || b.log.HighWatermark() != w.leader().log.LogEnd() || b.log.LogStart() < w.leader().log.LogStart():
+			return "a replica is behind"
+		case b.tasks != [taskKinds]*task{} || len(w.metadata.inFlight) > 0 || b.catalog.applied < len(w.metadata.records):
+			return "work is in progress"
+		}
+	}
+	return ""
+}
+
+// untiered reports the sealed segments that have not been copied, and the offsets at which a consumer of the leader would stall.
+func (w *world) untiered() string {
+	layout, c := w.leader().log.Layout(), &w.metadata.catalog
+	if !w.controller.image.config.Tiered {
+		return ""
+	}
+	next := layout.Start
+	for e := range c.Extents(layout, next) {
+		next = e.End
+	}
+	if next < w.leader().log.ActiveBase() {
+		return fmt.Sprintf("offset %d is not in remote storage", next)
+	}
+	return ""
+}
+
+// leftovers reports unfinished copies and deletions, segments that should have been deleted, and objects that the catalog does not list.
+func (w *world) leftovers() string {
+	for _, s := range w.metadata.catalog.Sorted() {
+		if s.State != core.CopyFinished || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
+			return "the catalog still has " + describeSegment(s)
+		}
+	}
+	orphans := 0
+	for id := range w.bucket.segments {
+		if _, listed := w.metadata.catalog.Segment(id); !listed && !w.bucket.overdue[id] {
+			orphans++
+		}
+	}
+	if orphans > 0 {
+		return fmt.Sprintf("the bucket has objects of %d segments that the catalog does not list", orphans)
+	}
+	return ""
+}
+
+func (w *world) unexpired() string {
+	if w.metadata.catalog.Len() > 0 {
+		return "retention has not deleted all remote segments"
+	}
+	return ""
+}
+
+func (w *world) describe() string {
+	var out strings.Builder
+	for _, b := range w.brokers {
+		if b.up() {
+			fmt.Fprintf(&out, "broker %d (leader: %t) has %s\n", b.id, b.leads(), b.describe())
+		}
+	}
+	for _, s := range w.metadata.catalog.Sorted() {
+		fmt.Fprintln(&out, describeSegment(s))
+	}
+	return out.String()
+}

@@ -1,0 +1,210 @@
+package tiered
+
+import (
+	"fmt"
+	"slices"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// record is a record as its leader appended it. Each one exists once, so pointers identify it.
+type record struct {
+	epoch       kafka.LeaderEpoch
+	offset      kafka.Offset
+	timestampMs int64
+	data        string // the whole batch
+}
+
+// history lists a log's records by offset. It has nil for the records that were deleted before a leader with an empty log was elected.
+type history []*record
+
+// epochFacts is what the oracle knows about one leader epoch.
+type epochFacts struct {
+	// history is the log of the epoch's leader.
+	history history
+	// The records of this and earlier epochs may be deleted if their offset is below releasedOffset or their timestamp is below releasedMs.
+	// Retention, DeleteRecords, disabling tiered storage and unclean elections raise these limits.
+	releasedOffset kafka.Offset
+	releasedMs     int64
+}
+
+// oracle knows every record and which records may be deleted. It checks the safety invariants.
+type oracle struct {
+	w      *world
+	epochs []epochFacts // indexed by leader epoch
+	// committedEnd is the highest high watermark since uncleanEpoch, the epoch of the last unclean election.
+	committedEnd kafka.Offset
+	uncleanEpoch kafka.LeaderEpoch
+}
+
+// historyOf returns the history that a replica's last record belongs to.
+func (o *oracle) historyOf(b *broker) history {
+	end := b.log.LogEnd()
+	if b.log.LogStart() == end {
+		return make(history, end)
+	}
+	epoch := b.log.EpochAt(end - 1)
+	if epoch < 0 || kafka.Offset(len(o.epochs[epoch].history)) < end {
+		o.w.Failf("Lineage", "broker %d ends with a record that no leader wrote: %s", b.id, b.describe())
+	}
+	return o.epochs[epoch].history[:end]
+}
+
+func (o *oracle) elected(b *broker) {
+	epoch := b.image.epoch
+	if epoch == o.w.controller.image.epoch && b.log.LogEnd() < o.committedEnd {
+		o.w.Failf("LeaderCompleteness", "offset %d was committed, but broker %d leads with %s", o.committedEnd-1, b.id, b.describe())
+	}
+	o.epochs[epoch].history = slices.Clone(o.historyOf(b))
+}
+
+func (o *oracle) uncleanElection(epoch kafka.LeaderEpoch) { o.committedEnd, o.uncleanEpoch = 0, epoch }
+
+func (o *oracle) appended(r *record) {
+	o.epochs[r.epoch].history = append(o.epochs[r.epoch].history, r)
+}
+
+func (o *oracle) committed(leader *broker) {
+	if leader.image.epoch >= o.uncleanEpoch {
+		o.committedEnd = max(o.committedEnd, leader.log.HighWatermark())
+	}
+}
+
+// release permits the deletion of the records below an offset, unless a later leader wrote them.
+func (o *oracle) release(epoch kafka.LeaderEpoch, below kafka.Offset) {
+	for e := range o.epochs[:epoch+1] {
+		o.epochs[e].releasedOffset = max(o.epochs[e].releasedOffset, below)
+	}
+}
+
+// releaseOlder permits the deletion of the records that retention.ms has expired, in any history up to a leader's epoch.
+func (o *oracle) releaseOlder(epoch kafka.LeaderEpoch, beforeMs int64) {
+	for e := range o.epochs[:epoch+1] {
+		o.epochs[e].releasedMs = max(o.epochs[e].releasedMs, beforeMs)
+	}
+}
+
+// continues is called before a follower appends. After an unclean election, an empty follower can start above its leader's log start offset. As in Apache
+// Kafka, it never fetches the records in between, so the election has cost their replication.
+func (o *oracle) continues(follower, leader *broker) {
+	if start := follower.log.LogStart(); o.uncleanEpoch > 0 && start == follower.log.LogEnd() && start > leader.log.LogStart() {
+		o.release(leader.image.epoch, start)
+	}
+}
+
+func (o *oracle) released(r *record) bool {
+	return r == nil || r.offset < o.epochs[r.epoch].releasedOffset || r.timestampMs < o.epochs[r.epoch].releasedMs
+}
+
+// expired checks a broker's decision to raise its log start offset against its retention configs, and releases the records.
+func (o *oracle) expired(b *broker, h history, from, to kafka.Offset) {
+	policy, newerBytes := b.log.Config().RemotePolicy(), int64(0)
+	for _, r := range slices.Backward(h[from:]) {
+		tooOld := policy.RetentionMs >= 0 && r.timestampMs < o.w.Now-policy.RetentionMs
+		tooLarge := policy.RetentionBytes >= 0 && newerBytes >= policy.RetentionBytes
+		if r.offset < to && !tooOld && !tooLarge && !o.released(r) {
+			o.w.Failf("LogStartFollowsRetention", "broker %d expires offsets %d to %d, but %+v retains offset %d", b.id, from, to-1, policy, r.offset)
+		}
+		newerBytes += int64(len(r.data))
+	}
+	o.release(b.image.epoch, to)
+}
+
+// identify returns the records of a sequence of batches.
+func (o *oracle) identify(data []byte) (records []*record) {
+	for v, err := range batch.All(data) {
+		o.w.must(err)
+		h := o.epochs[v.Epoch()].history
+		if int(v.BaseOffset()) >= len(h) || h[v.BaseOffset()].data != string(v) {
+			o.w.Failf("RecordsAreReadable", "the leader of epoch %d did not write this batch at offset %d", v.Epoch(), v.BaseOffset())
+		}
+		records = append(records, h[v.BaseOffset()])
+	}
+	return records
+}
+
+func (o *oracle) checkCopy(b *broker, s core.Segment) {
+	if s.Last >= b.log.HighWatermark() {
+		o.w.Failf("OnlyCommittedRecordsAreCopied", "broker %d copies %s, but has %s", b.id, describeSegment(s), b.describe())
+	}
+}
+
+// checkBootstrap checks that a follower has restarted its log within its leader's history.
+func (o *oracle) checkBootstrap(b *broker) {
+	leader, last := o.epochs[b.image.epoch].history, int(b.log.LogEnd()-1)
+	if own := o.historyOf(b)[last]; last >= len(leader) || own != leader[last] && own != nil && leader[last] != nil {
+		o.w.Failf("Lineage", "broker %d starts outside the history of epoch %d, with %s", b.id, b.image.epoch, b.describe())
+	}
+	o.checkLocal(b)
+}
+
+// checkLocal checks the local records, the leader epochs and the producer state of a replica.
+func (o *oracle) checkLocal(b *broker) {
+	h, start, end := o.historyOf(b), b.log.LogStart(), b.log.LogEnd()
+	for at := b.log.LocalStart(); at < end; {
+		records := o.identify(b.read(at, 1<<20))
+		if len(records) == 0 || !slices.Equal(records, h[at:][:len(records)]) {
+			o.w.Failf("RecordsAreReadable", "broker %d has wrong local records from offset %d on: %s", b.id, at, b.describe())
+		}
+		at += kafka.Offset(len(records))
+	}
+	for _, r := range h[start:] {
+		if !o.released(r) && b.log.EpochAt(r.offset) != r.epoch {
+			o.w.Failf("Lineage", "offset %d has epoch %d, but broker %d has %s", r.offset, r.epoch, b.id, b.describe())
+		}
+	}
+	if p := b.log.Producers(); start < end && !o.released(h[end-1]) && (len(p) != 1 || p[0].LastSequence() != int32(end-1)) {
+		o.w.Failf("ProducerState", "broker %d has the producers %+v and %s", b.id, p, b.describe())
+	}
+}
+
+// checkReplicas checks every replica that can become the leader in a clean election.
+func (o *oracle) checkReplicas() {
+	for _, b := range o.w.brokers {
+		if !b.up() || !o.w.controller.current().isr[b.id] {
+			continue
+		}
+		h, start := o.historyOf(b), b.log.LogStart()
+		if start > 0 && !o.released(h[start-1]) {
+			o.w.Failf("LogStartFollowsRetention", "nothing permits the deletion of offset %d, but broker %d has %s", start-1, b.id, b.describe())
+		}
+		if start < b.log.LocalStart() {
+			o.checkRemote(b, h)
+		}
+	}
+}
+
+// checkRemote reads the records that a replica has only in remote storage, with a current catalog.
+func (o *oracle) checkRemote(b *broker, h history) {
+	layout := b.log.Layout()
+	for at := layout.Start; at < layout.LocalStart(); {
+		e, found := o.w.metadata.catalog.Find(layout, at)
+		if !found && o.released(h[at]) {
+			at++
+			continue
+		}
+		if !found {
+			o.w.Failf("RecordsAreReadable", "offset %d is in neither tier of broker %d, which has %s", at, b.id, b.describe())
+		}
+		stored := o.w.bucket.segments[e.Segment.ID]
+		if !stored.complete() {
+			o.w.Failf("RecordsAreReadable", "the bucket lacks objects of %s", describeSegment(e.Segment))
+		}
+		if !slices.Equal(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End]) {
+			o.w.Failf("RecordsAreReadable", "broker %d reads records of another history from %s, and has %s", b.id, describeSegment(e.Segment), b.describe())
+		}
+		at = e.End
+	}
+}
+
+func (b *broker) describe() string {
+	l := b.log.Layout()
+	return fmt.Sprintf("log start %d, local start %d, high watermark %d, end %d, epochs %v", l.Start, l.LocalStart(), b.log.HighWatermark(), l.End, l.Epochs)
+}
+
+func describeSegment(s core.Segment) string {
+	state := [...]string{"copy started", "copy finished", "deletion started", "deletion finished"}[s.State]
+	return fmt.Sprintf("segment %x with offsets %d to %d and epochs %v, %s by broker %d", s.ID[2:4], s.Start, s.Last, s.Epochs, state, s.Broker)
+}

@@ -1,0 +1,167 @@
+package tiered
+
+import (
+	replica "kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// producerID identifies the only producer. Its sequence numbers equal the offsets, so they are valid in every history.
+const producerID = 1
+
+func (b *broker) leadership() *leadership { return b.w.controller.leaderships[b.image.epoch] }
+
+// lead appends records, shrinks the ISR and advances the high watermark.
+func (b *broker) lead() {
+	w, l := b.w, b.leadership()
+	if !w.Healing && w.Chance(3) {
+		b.produce()
+	}
+	committed := b.log.LogEnd()
+	for id := range kafka.BrokerID(brokerCount) {
+		if id != b.id && w.Now-l.caughtUpMs[id] > lagMaxMs {
+			w.controller.alterISR(b, id, false)
+		}
+		if id != b.id && l.isr[id] {
+			committed = min(committed, l.fetched[id])
+		}
+	}
+	if committed > b.log.HighWatermark() {
+		b.log.SetHighWatermark(committed)
+		w.oracle.committed(b)
+	}
+}
+
+// produce appends a batch of one record.
+func (b *broker) produce() {
+	w, offset := b.w, b.log.LogEnd()
+	timestampMs := w.Now - w.Rand.Int64N(5*stepMs)
+	builder := batch.NewBuilder(batch.None.Default())
+	builder.SetProducer(producerID, 0, int32(offset), false)
+	builder.Add(timestampMs, nil, make([]byte, w.Rand.IntN(32)))
+	data := builder.AppendTo(nil, offset, b.image.epoch)
+	w.oracle.appended(&record{epoch: b.image.epoch, offset: offset, timestampMs: timestampMs, data: string(data)})
+	batch.Restamp(batch.View(data), 0, kafka.NoEpoch)
+	done, err := b.log.AppendLeader(data, b.image.epoch, storage.AppendOptions{Origin: producer.Client, NowMs: w.Now})
+	if err != nil || done.Duplicate {
+		w.Failf("ProducerState", "broker %d did not append sequence number %d: %v", b.id, offset, err)
+	}
+	w.Event("record produced")
+	b.maybeRoll()
+}
+
+// maybeRoll makes the replicas roll at different offsets.
+func (b *broker) maybeRoll() {
+	if b.w.Chance(16) && b.log.ActiveBase() < b.log.LogEnd() {
+		b.w.must(b.log.Roll(b.w.Now))
+	}
+}
+
+// source returns the leader that a follower can reach in its leader epoch, or nil.
+func (b *broker) source() *broker {
+	if b.image.leader == kafka.NoLeader {
+		return nil
+	}
+	leader := b.w.brokers[b.image.leader]
+	if !leader.leads() || leader.image.epoch != b.image.epoch || leader.noPeers.active() || b.noPeers.active() {
+		return nil
+	}
+	return leader
+}
+
+func (b *broker) position() replica.Position {
+	return replica.Position{End: b.log.LogEnd(), HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LastEpoch: b.log.LatestEpoch()}
+}
+
+func (b *broker) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
+	found, end := b.log.EpochEnd(epoch)
+	return kafka.EpochOffset{Epoch: found, Offset: end}
+}
+
+// fetch sends one fetch request and applies the response.
+func (b *broker) fetch() {
+	leader := b.source()
+	if leader == nil || b.tasks[bootstrapTask] != nil {
+		return
+	}
+	w, at := b.w, b.position()
+	request, _ := b.follower.NextFetch(at)
+	response, records, moved := leader.serve(b.id, request)
+	optional := response.Records && !b.copiesAll && w.plan.fromLastTiered && replica.MaySkipTiered(response, at)
+	if b.image.config.Tiered && (moved || optional) {
+		b.startTask(bootstrapTask, func(t *task) { b.bootstrap(t, request, moved) })
+		return
+	}
+	change, ok := b.follower.HandleResponse(request, response, at, b.epochEnd)
+	if moved || !ok {
+		return
+	}
+	switch {
+	case change.Restart:
+		w.must(b.log.TruncateFullyAndStartAt(change.To))
+		w.Tracef("broker %d restarts its log at offset %d", b.id, change.To)
+	case change.Truncate:
+		if change.To < b.log.FirstSegmentBase() {
+			w.Event("truncation below the local start")
+		}
+		w.must(b.log.TruncateTo(change.To))
+		w.Tracef("broker %d truncates to offset %d and has %s", b.id, change.To, b.describe())
+	case change.Append:
+		w.oracle.continues(b, leader)
+		_, err := b.log.AppendFollower(records, w.Now)
+		w.must(err)
+		b.maybeRoll()
+	}
+	b.log.SetHighWatermark(max(b.log.HighWatermark(), change.HighWatermark))
+	if change.LogStart > b.log.LogStart() && change.LogStart <= b.log.HighWatermark() {
+		_, err := b.log.DeleteRecordsTo(change.LogStart)
+		w.must(err)
+	}
+}
+
+// serve handles a follower's fetch request. moved means OFFSET_MOVED_TO_TIERED_STORAGE.
+func (b *broker) serve(from kafka.BrokerID, request replica.FetchRequest) (a replica.FetchResponse, records []byte, moved bool) {
+	a = replica.FetchResponse{
+		Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LogEnd: b.log.LogEnd(),
+	}
+	a.OutOfRange = request.Offset < a.LogStart || request.Offset > a.LogEnd
+	if request.LastEpoch != kafka.NoEpoch {
+		switch end := b.epochEnd(request.LastEpoch); {
+		case end.Epoch == kafka.NoEpoch || end.Offset == kafka.NoOffset:
+			a.OutOfRange = true
+		case end.Epoch < request.LastEpoch || end.Offset < request.Offset:
+			a.Diverging, a.OutOfRange = end, false
+			return a, nil, false
+		}
+	}
+	if a.OutOfRange || request.Offset < b.log.LocalStart() {
+		return a, nil, !a.OutOfRange
+	}
+	if a.Records = request.Offset < a.LogEnd; a.Records {
+		records = b.read(request.Offset, 450)
+	}
+	l := b.leadership()
+	if l.fetched[from] = request.Offset; request.Offset >= max(a.HighWatermark, l.start) {
+		l.caughtUpMs[from] = b.w.Now
+		b.w.controller.alterISR(b, from, true)
+	}
+	return a, records, false
+}
+
+// read returns complete batches from the local log.
+func (b *broker) read(from kafka.Offset, maxBytes int) []byte {
+	slice, err := b.log.Read(from, maxBytes, b.log.LogEnd(), true)
+	b.w.must(err)
+	defer slice.Release()
+	data, err := slice.AppendTo(nil)
+	b.w.must(err)
+	n := 0
+	for v, err := range batch.All(data) {
+		if err == nil {
+			n += v.Size()
+		}
+	}
+	return data[:n]
+}

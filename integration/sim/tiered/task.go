@@ -1,0 +1,92 @@
+package tiered
+
+import "iter"
+
+// taskKind is a kind of background work. A broker runs at most one task of each kind.
+type taskKind int
+
+const (
+	copyTask taskKind = iota
+	expireTask
+	bootstrapTask
+	taskKinds
+)
+
+// task is a coroutine, so that its code has the same shape as the goroutine that it represents. Anything can happen while a task is paused.
+type task struct {
+	w        *world
+	next     func() (struct{}, bool)
+	stop     func()
+	yield    func(struct{}) bool
+	resumeAt int
+	// canceled corresponds to a canceled context.
+	canceled bool
+}
+
+// taskStopped is the panic value that unwinds the task of a broker that has crashed.
+type taskStopped struct{}
+
+func (b *broker) startTask(kind taskKind, run func(*task)) {
+	t := &task{w: b.w}
+	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
+		defer func() {
+			if p := recover(); p != nil && p != (taskStopped{}) {
+				panic(p)
+			}
+		}()
+		t.yield = yield
+		run(t)
+	})
+	b.tasks[kind] = t
+}
+
+// stepTasks resumes some of the tasks until their next pause.
+func (b *broker) stepTasks() {
+	for kind, t := range b.tasks {
+		if t != nil && t.resumeAt <= b.w.Step && !b.w.Chance(4) {
+			if _, running := t.next(); !running {
+				b.tasks[kind] = nil
+			}
+		}
+	}
+}
+
+func (b *broker) stopTask(kind taskKind) {
+	if t := b.tasks[kind]; t != nil {
+		b.tasks[kind] = nil
+		t.stop()
+	}
+}
+
+func (b *broker) stopTasks() {
+	for kind := range taskKinds {
+		b.stopTask(kind)
+	}
+}
+
+// pause separates two steps of a task.
+func (t *task) pause() {
+	if w := t.w; w.plan.stallEvery > 0 && !w.Healing && w.Chance(w.plan.stallEvery) {
+		t.resumeAt = w.Step + w.Rand.IntN(120)
+	}
+	t.suspend()
+}
+
+func (t *task) suspend() {
+	if !t.yield(struct{}{}) {
+		panic(taskStopped{})
+	}
+}
+
+// timeoutSteps limits each wait for __remote_log_metadata.
+const timeoutSteps = 20
+
+// await waits for a condition. It returns false after a timeout or if the task is canceled.
+func (t *task) await(done func() bool) bool {
+	for deadline := t.w.Step + timeoutSteps; !done(); t.suspend() {
+		if t.canceled || t.w.Step > deadline {
+			return false
+		}
+	}
+	return true
+}

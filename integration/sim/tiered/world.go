@@ -1,0 +1,99 @@
+package tiered
+
+import (
+	"fmt"
+	"runtime/debug"
+
+	"kvorum/integration/sim/internal/sched"
+	"kvorum/internal/kafka"
+)
+
+const (
+	brokerCount = 3
+	// stepMs is the simulated time of one step, in which each broker has a chance to perform each of its activities.
+	stepMs = 10
+	// faultySteps is the number of steps before the faults stop.
+	faultySteps = 500
+)
+
+// world is one run.
+type world struct {
+	*sched.Scheduler
+	plan       plan
+	brokers    [brokerCount]*broker
+	controller controller
+	metadata   metadataLog
+	bucket     bucket
+	oracle     oracle
+}
+
+// Result is the outcome of a run.
+type Result struct {
+	Steps int
+	// Events counts the events by name.
+	Events map[string]int
+	// Violation has no invariant if all invariants held. Trace lists the last events, oldest first.
+	sched.Violation
+	Trace []string
+}
+
+// Run runs one seed.
+func Run(seed uint64) Result { return run(seed, newPlan) }
+
+func run(seed uint64, planOf func(*sched.Scheduler) plan) (r Result) {
+	w := &world{Scheduler: sched.New(seed)}
+	defer func() {
+		r = Result{Steps: w.Step, Events: w.Counts(), Trace: w.Trace()}
+		switch p := recover().(type) {
+		case nil:
+		case sched.Violation:
+			r.Violation = p
+		default:
+			r.Violation = sched.Violation{Invariant: "Panic", Problem: fmt.Sprintf("%v\n%s", p, debug.Stack())}
+		}
+		for _, b := range w.brokers {
+			if b != nil {
+				b.stopTasks()
+			}
+		}
+	}()
+	w.plan = planOf(w.Scheduler)
+	w.begin()
+	for w.Step < faultySteps {
+		w.injectFault()
+		w.step()
+	}
+	w.heal()
+	return r
+}
+
+func (w *world) begin() {
+	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w}
+	w.controller = controller{w: w, image: image{epoch: kafka.NoEpoch}}
+	w.controller.configure(w.randomConfig())
+	w.controller.elect(0, [brokerCount]bool{true, true, true})
+	for id := range w.brokers {
+		w.brokers[id] = &broker{w: w, id: kafka.BrokerID(id), disk: newDisk()}
+		w.brokers[id].start()
+	}
+}
+
+func (w *world) step() {
+	w.Step++
+	w.Now += stepMs
+	w.RunDue()
+	w.controller.step()
+	w.metadata.step()
+	first := w.Rand.IntN(brokerCount)
+	for i := range brokerCount {
+		w.brokers[(first+i)%brokerCount].step()
+	}
+	w.oracle.checkReplicas()
+}
+
+// must ends the run on an error from a log or a disk, because no simulated fault causes one.
+func (w *world) must(err error) {
+	if err != nil {
+		w.Failf("NoStorageError", "%v", err)
+	}
+}
