@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/producer"
@@ -20,6 +21,44 @@ type RemoteStart struct {
 	LogStart, End kafka.Offset
 	// LeaderEpochs is the content of a leader epoch checkpoint that covers the offsets up to End. ProducerSnapshot is the producer snapshot at End.
 	LeaderEpochs, ProducerSnapshot []byte
+}
+
+// CompleteEpochs extends LeaderEpochs back to LogStart. They begin later if the broker that copied the segment had a higher log start offset than the
+// current leader, and a replica could then neither read nor expire the records in between. epochEnd sends OffsetForLeaderEpoch to the leader, whose
+// history must include the segment. The epochs remain incomplete if the leader's are.
+func (r *RemoteStart) CompleteEpochs(epochEnd func(kafka.LeaderEpoch) (kafka.EpochOffset, error)) error {
+	stored, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, r.LeaderEpochs)
+	if err != nil {
+		return fmt.Errorf("%w: %v", ErrInvalidRemoteStart, err)
+	}
+	all := stored.All()
+	if len(all) == 0 || all[0].Start <= r.LogStart {
+		return nil
+	}
+	var earlier []kafka.EpochStart // latest first
+	for epoch, below := all[0].Epoch, all[0].Start+1; epoch >= 0 && below > r.LogStart; {
+		previous := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: r.LogStart}
+		if epoch > 0 {
+			if previous, err = epochEnd(epoch - 1); err != nil {
+				return err
+			}
+		}
+		if previous.Offset < 0 || previous.Offset >= below || previous.Epoch >= epoch {
+			break
+		}
+		earlier = append(earlier, kafka.EpochStart{Epoch: epoch, Start: max(previous.Offset, r.LogStart)})
+		epoch, below = previous.Epoch, previous.Offset
+	}
+	if len(earlier) == 0 {
+		return nil
+	}
+	slices.Reverse(earlier)
+	var complete checkpoint.Epochs
+	for _, e := range append(earlier, all[1:]...) {
+		complete.Assign(e.Epoch, e.Start)
+	}
+	r.LeaderEpochs = complete.Append(nil)
+	return nil
 }
 
 // parse validates r and returns the leader epochs from LogStart up to End.
