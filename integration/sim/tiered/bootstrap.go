@@ -6,6 +6,7 @@ import (
 	replica "kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
 )
 
 // This file follows broker/replica/bootstrap.go and remotestart.go. The leader's log can change between any two requests.
@@ -62,7 +63,13 @@ func (b *broker) findRemoteStart(t *task, requested replica.FetchRequest) (stora
 		}
 		if start, ok := b.stateAfter(t, record); ok {
 			start.LogStart = logStart
-			return start, b.announce(t, requested, logStart)
+			err := start.CompleteEpochs(func(epoch kafka.LeaderEpoch) (end kafka.EpochOffset, err error) {
+				if !b.ask(t, func(l *broker) { end = l.epochEnd(epoch) }) {
+					err = errcode.NotLeaderOrFollower.Err()
+				}
+				return end, err
+			})
+			return start, err == nil && b.announce(t, requested, logStart)
 		}
 	}
 	return storage.RemoteStart{}, false

@@ -163,7 +163,7 @@ func (b *broker) assumeRole() {
 // applyLocalRetention deletes local segments, as package logdirs does periodically and when the disk is nearly full.
 func (b *broker) applyLocalRetention() {
 	w, before := b.w, b.log.FirstSegmentBase()
-	history, start, tiered := w.oracle.historyOf(b), b.log.LogStart(), b.image.config.Tiered
+	history, start, tiered := w.oracle.historyOf(b), b.log.LocalStart(), b.image.config.Tiered
 	paths, err := b.log.DeleteOldSegments(w.Now)
 	w.must(err)
 	if w.Chance(4) {

@@ -20,6 +20,9 @@ type record struct {
 // history lists a log's records by offset. It has nil for the records that were deleted before a leader with an empty log was elected.
 type history []*record
 
+// same compares two entries of histories. An unknown record matches any other.
+func same(a, b *record) bool { return a == b || a == nil || b == nil }
+
 // epochFacts is what the oracle knows about one leader epoch.
 type epochFacts struct {
 	// history is the log of the epoch's leader.
@@ -57,7 +60,9 @@ func (o *oracle) elected(b *broker) {
 	if epoch == o.w.controller.image.epoch && b.log.LogEnd() < o.committedEnd {
 		o.w.Failf("LeaderCompleteness", "offset %d was committed, but broker %d leads with %s", o.committedEnd-1, b.id, b.describe())
 	}
-	o.epochs[epoch].history = slices.Clone(o.historyOf(b))
+	if len(o.epochs[epoch].history) == 0 { // A leader that was killed can resume its epoch.
+		o.epochs[epoch].history = slices.Clone(o.historyOf(b))
+	}
 }
 
 func (o *oracle) uncleanElection(epoch kafka.LeaderEpoch) { o.committedEnd, o.uncleanEpoch = 0, epoch }
@@ -102,6 +107,9 @@ func (o *oracle) released(r *record) bool {
 func (o *oracle) expired(b *broker, h history, from, to kafka.Offset) {
 	policy, newerBytes := b.log.Config().RemotePolicy(), int64(0)
 	for _, r := range slices.Backward(h[from:]) {
+		if r == nil {
+			break
+		}
 		tooOld := policy.RetentionMs >= 0 && r.timestampMs < o.w.Now-policy.RetentionMs
 		tooLarge := policy.RetentionBytes >= 0 && newerBytes >= policy.RetentionBytes
 		if r.offset < to && !tooOld && !tooLarge && !o.released(r) {
@@ -134,7 +142,7 @@ func (o *oracle) checkCopy(b *broker, s core.Segment) {
 // checkBootstrap checks that a follower has restarted its log within its leader's history.
 func (o *oracle) checkBootstrap(b *broker) {
 	leader, last := o.epochs[b.image.epoch].history, int(b.log.LogEnd()-1)
-	if own := o.historyOf(b)[last]; last >= len(leader) || own != leader[last] && own != nil && leader[last] != nil {
+	if last >= len(leader) || !same(o.historyOf(b)[last], leader[last]) {
 		o.w.Failf("Lineage", "broker %d starts outside the history of epoch %d, with %s", b.id, b.image.epoch, b.describe())
 	}
 	o.checkLocal(b)
@@ -145,7 +153,7 @@ func (o *oracle) checkLocal(b *broker) {
 	h, start, end := o.historyOf(b), b.log.LogStart(), b.log.LogEnd()
 	for at := b.log.LocalStart(); at < end; {
 		records := o.identify(b.read(at, 1<<20))
-		if len(records) == 0 || !slices.Equal(records, h[at:][:len(records)]) {
+		if len(records) == 0 || !slices.EqualFunc(records, h[at:][:len(records)], same) {
 			o.w.Failf("RecordsAreReadable", "broker %d has wrong local records from offset %d on: %s", b.id, at, b.describe())
 		}
 		at += kafka.Offset(len(records))
@@ -192,7 +200,7 @@ func (o *oracle) checkRemote(b *broker, h history) {
 		if !stored.complete() {
 			o.w.Failf("RecordsAreReadable", "the bucket lacks objects of %s", describeSegment(e.Segment))
 		}
-		if !slices.Equal(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End]) {
+		if !slices.EqualFunc(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End], same) {
 			o.w.Failf("RecordsAreReadable", "broker %d reads records of another history from %s, and has %s", b.id, describeSegment(e.Segment), b.describe())
 		}
 		at = e.End

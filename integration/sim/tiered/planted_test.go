@@ -32,6 +32,10 @@ func TestPlantedBugs(t *testing.T) {
 			for seed := first; seed < first+n; seed++ {
 				if r := run(seed, planOf); r.Invariant != "" {
 					t.Logf("found by seed %d as %s: %.160s", seed, r.Invariant, r.Problem)
+					planted.Set(planted.None)
+					if r := run(seed, planOf); r.Invariant != "" {
+						t.Errorf("the seed also fails without the bug: %v", r.Violation)
+					}
 					return
 				}
 			}

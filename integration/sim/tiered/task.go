@@ -31,7 +31,7 @@ func (b *broker) startTask(kind taskKind, run func(*task)) {
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			if p := recover(); p != nil && p != (taskStopped{}) {
-				panic(p)
+				panic(violationOf(p)) // The stack is lost outside the coroutine.
 			}
 		}()
 		t.yield = yield

@@ -44,12 +44,8 @@ func run(seed uint64, planOf func(*sched.Scheduler) plan) (r Result) {
 	w := &world{Scheduler: sched.New(seed)}
 	defer func() {
 		r = Result{Steps: w.Step, Events: w.Counts(), Trace: w.Trace()}
-		switch p := recover().(type) {
-		case nil:
-		case sched.Violation:
-			r.Violation = p
-		default:
-			r.Violation = sched.Violation{Invariant: "Panic", Problem: fmt.Sprintf("%v\n%s", p, debug.Stack())}
+		if p := recover(); p != nil {
+			r.Violation = violationOf(p)
 		}
 		for _, b := range w.brokers {
 			if b != nil {
@@ -65,6 +61,14 @@ func run(seed uint64, planOf func(*sched.Scheduler) plan) (r Result) {
 	}
 	w.heal()
 	return r
+}
+
+// violationOf converts a recovered panic.
+func violationOf(p any) sched.Violation {
+	if v, ok := p.(sched.Violation); ok {
+		return v
+	}
+	return sched.Violation{Invariant: "Panic", Problem: fmt.Sprintf("%v\n%s", p, debug.Stack())}
 }
 
 func (w *world) begin() {
