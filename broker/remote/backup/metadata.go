@@ -34,12 +34,16 @@ const (
 	maxOthers = 10
 )
 
+var errUnconfirmed = errors.New("no controller has confirmed the broker's metadata recently")
+
 // metadataWriter uploads the broker's report. On one broker of the cluster, it also uploads the metadata. One loop owns it.
 type metadataWriter struct {
 	cfg        *Config
 	objects    Objects
 	sharedWith func(clusters []string)
 
+	// owner is true once the backup in the bucket is known to belong to this cluster. Nothing is replaced or deleted before that.
+	owner bool
 	// positions is the content of the report. It is nil until the report of the broker's previous run has been read.
 	positions map[format.Key]format.Position
 	// name and digest identify the last metadata backup that this broker wrote.
@@ -49,9 +53,14 @@ type metadataWriter struct {
 	firstHeartbeat, sweptAt time.Time
 }
 
-func (w *metadataWriter) round(ctx context.Context) error {
+func (w *metadataWriter) round(ctx context.Context) (err error) {
 	confirmedAt := w.cfg.ConfirmedAt() // The image must be read afterwards, so that it is at least as recent.
 	im := w.cfg.Image()
+	if !w.owner {
+		if w.owner, err = w.ownsBackup(ctx, im, confirmedAt); !w.owner {
+			return err
+		}
+	}
 	if err := w.report(ctx, im); err != nil {
 		return err
 	}
@@ -64,7 +73,7 @@ func (w *metadataWriter) round(ctx context.Context) error {
 		return nil
 	}
 	if time.Since(confirmedAt) > maxUnconfirmed {
-		return errors.New("no controller has confirmed the broker's metadata recently")
+		return errUnconfirmed
 	}
 	if err := w.heartbeat(ctx); err != nil {
 		return err

@@ -5,6 +5,7 @@ package backup
 import (
 	"context"
 	"crypto/rsa"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -173,6 +174,10 @@ func (s *Service) Problems() (found []problem.Problem) {
 		case o.err != nil:
 			p.Kind, p.Summary = problem.BackupFailed, fmt.Sprintf("broker %d cannot back up its %s: %v", s.cfg.Self, o.subject, o.err)
 			p.Remedy = "Check that the bucket is reachable, and that the broker may read, write, list and delete the objects under " + s.cfg.Prefix + "kvorum/."
+			if errors.Is(o.err, errPredecessor) {
+				p.Remedy = "If the earlier cluster was lost, stop this cluster and run `kvorum cluster restore`. Otherwise, give this cluster a new prefix before it " +
+					"tiers a topic, or delete the objects under " + s.metadata.objects.Root + "."
+			}
 		case age > s.cfg.staleAfter():
 			p.Kind, p.Summary = problem.BackupStale, fmt.Sprintf("broker %d has not completed a backup of its %s for %s", s.cfg.Self, o.subject, age.Round(time.Minute))
 			p.Remedy = "Check the upload rate to the bucket. A new leader uploads each compacted partition in full, which can take longer than the interval."

@@ -317,3 +317,28 @@ func TestProblems(t *testing.T) {
 	}
 	expect(problem.BucketPrefixShared)
 }
+
+func TestClusterThatWasFormattedAgainLeavesTheBackupIntact(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic   string
+		records int // the length of the new metadata log
+	}{"a shorter metadata log": {"orders", 0}, "a longer metadata log": {kafka.OffsetsTopic, 10}} {
+		w := newWorld(t)
+		w.apply(&record.TopicRecord{Name: c.topic, TopicID: kafka.TopicID{7}})
+		w.write(0, "a")
+		lost := w.broker(1, 0)
+		w.backUpLogs(lost)
+		check(t, lost.metadata.round(t.Context()))
+
+		w.image, w.store.allowed = image.Empty(), w.store.puts
+		w.apply(&record.RegisterBrokerRecord{BrokerID: 1}, &record.TopicRecord{Name: c.topic, TopicID: kafka.TopicID{8}})
+		for range c.records {
+			w.apply(&record.NoOpRecord{})
+		}
+		if err := w.broker(1, 0).metadata.round(t.Context()); !errors.Is(err, errPredecessor) {
+			t.Errorf("%s: got %v, want %v", name, err, errPredecessor)
+		}
+		// A broker whose image is older than the backup cannot tell, so it neither writes nor fails.
+		check(t, w.broker(1, 0, func(c *Config) { c.ConfirmedAt = func() time.Time { return time.Now().Add(-maxUnconfirmed / 2) } }).metadata.round(t.Context()))
+	}
+}
