@@ -43,9 +43,8 @@ func (w *logWriter) round(ctx context.Context) error {
 	w.backups = map[format.Key]*logBackup{}
 	var first error
 	for _, l := range w.cfg.Led() {
-		// The transaction log is not restored, because its state would contradict the partitions, which have other recovery points.
 		p, leads := l.position(time.Now())
-		if !leads || p.End == 0 || !l.Log.Config().Compact || l.Log.Partition().Topic == kafka.TransactionsTopic {
+		if !leads || p.End == 0 || !format.HasGenerations(l.Log.Partition().Topic, l.Log.Config().Compact) {
 			continue
 		}
 		b := before[p.Key]

@@ -276,7 +276,7 @@ func (w *metadataWriter) sweep(ctx context.Context, im *image.Image) error {
 	unused := func(o bucket.Object) bool {
 		parsed, ok := format.ParseLogObject(o.Key)
 		topic := im.Topic(parsed.TopicID)
-		return ok && now.Sub(o.Modified) > sweepInterval && (topic == nil || !w.cfg.TopicConfig(topic.Name).Compact)
+		return ok && now.Sub(o.Modified) > sweepInterval && (topic == nil || !format.HasGenerations(topic.Name, w.cfg.TopicConfig(topic.Name).Compact))
 	}
 	for _, o := range listed {
 		if !unused(o) {

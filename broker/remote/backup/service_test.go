@@ -58,13 +58,18 @@ func newWorld(t *testing.T) *world {
 		&record.RegisterBrokerRecord{BrokerID: 1}, &record.RegisterBrokerRecord{BrokerID: 2}, &record.TopicRecord{Name: "settings", TopicID: topicID},
 		&record.PartitionRecord{TopicID: topicID, Replicas: []kafka.BrokerID{1, 2}, ISR: []kafka.BrokerID{1, 2}, Leader: 1},
 		&record.UserScramCredentialRecord{Name: "alice", Mechanism: 1, StoredKey: []byte("stored-key-of-alice")})
-	w.log, err = storage.Open(storage.Options{
-		Partition: kafka.TopicPartition{Topic: "settings"}, TopicID: topicID, Dir: t.TempDir(), Files: storage.NewFiles(vfs.Default, 16),
-		Config: storage.NewLogConfig(config.Layers{}, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"}),
-	})
-	check(t, err)
-	t.Cleanup(func() { check(t, w.log.Close()) })
+	w.openLog("settings", "compact")
 	return w
+}
+
+func (w *world) openLog(topic, policy string) {
+	l, err := storage.Open(storage.Options{
+		Partition: kafka.TopicPartition{Topic: topic}, TopicID: topicID, Dir: w.t.TempDir(), Files: storage.NewFiles(vfs.Default, 16),
+		Config: storage.NewLogConfig(config.Layers{}, map[string]string{"cleanup.policy": policy, "delete.retention.ms": "0"}),
+	})
+	check(w.t, err)
+	w.t.Cleanup(func() { check(w.t, l.Close()) })
+	w.log = l
 }
 
 func (w *world) apply(records ...record.Record) {
@@ -341,4 +346,14 @@ func TestClusterThatWasFormattedAgainLeavesTheBackupIntact(t *testing.T) {
 		// A broker whose image is older than the backup cannot tell, so it neither writes nor fails.
 		check(t, w.broker(1, 0, func(c *Config) { c.ConfirmedAt = func() time.Time { return time.Now().Add(-maxUnconfirmed / 2) } }).metadata.round(t.Context()))
 	}
+}
+
+func TestShareStateIsBackedUpAlthoughItIsNotCompacted(t *testing.T) {
+	w := newWorld(t)
+	w.openLog(kafka.ShareStateTopic, "delete")
+	w.write(0, "a")
+	if w.backUpLogs(w.broker(1, 0)) == 0 {
+		t.Fatal("nothing was uploaded")
+	}
+	w.latest("a")
 }

@@ -1,6 +1,10 @@
 package format
 
-import "slices"
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+)
 
 const (
 	// ChunkBytes is the size at which a chunk is complete. A single record batch can exceed it.
@@ -8,6 +12,12 @@ const (
 	// maxStaleMs limits how long a backup retains records that compaction has removed from the log.
 	maxStaleMs = 7 * 24 * 60 * 60 * 1000
 )
+
+// HasGenerations reports whether the partitions of a topic are backed up. The transaction log is not, because its state would contradict the partitions,
+// which have other recovery points. The share state topic is backed up like a compacted topic, although its coordinator deletes the obsolete records.
+func HasGenerations(topic string, compacted bool) bool {
+	return compacted && topic != kafka.TransactionsTopic || topic == kafka.ShareStateTopic
+}
 
 // NeedsRewrite reports whether the whole log should be uploaded again, instead of extending the generation. logBytes is the current size of the log.
 // Extending is cheaper, but retains records that compaction has removed, and adds a small chunk each time.

@@ -92,9 +92,7 @@ func OriginOf(im *image.Image, m *format.Metadata, topic string) Origin {
 	switch {
 	case topic == kafka.RemoteMetadataTopic:
 		return FromManifests
-	case topic == kafka.TransactionsTopic:
-		return FromNothing
-	case strings.Contains(policy, "compact"):
+	case format.HasGenerations(topic, strings.Contains(policy, "compact")):
 		return FromBackup
 	case strings.EqualFold(strings.TrimSpace(tiered), "true") && !kafka.InternalTopic(topic):
 		return FromSegments
@@ -143,7 +141,10 @@ func (s *Survey) partition(origin Origin, id core.Partition, reported format.Pos
 	case origin == FromSegments:
 		p = s.Histories[key].restore(id, reported.Start)
 	case origin == FromBackup && g != nil:
-		p.Generation = from(g, reported)
+		// The share coordinator deletes a snapshot after it has written a later one, which the generation may lack.
+		if p.Generation = g; id.Topic != kafka.ShareStateTopic {
+			p.Generation = from(g, reported)
+		}
 		p.RecoveryPoint = RecoveryPoint{Start: p.Generation.Start, End: p.Generation.End, TimeMs: g.AtMs, OpenTransactions: g.OpenTransactions}
 	}
 	p.LostOffsets += int64(max(0, reported.End-max(p.End, reported.Start)))

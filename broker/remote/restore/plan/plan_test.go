@@ -152,12 +152,7 @@ func TestPlanAndImage(t *testing.T) {
 }
 
 func TestTopicNamesCannotLeaveTheLogDirectory(t *testing.T) {
-	s := survey(t)
-	id := kafka.TopicID{2, 2}
-	var err error
-	s.Image, err = Fold(slices.Concat(s.Metadata.Records,
-		encode(t, &record.TopicRecord{Name: "../x", TopicID: id}, &record.PartitionRecord{TopicID: id, Replicas: []kafka.BrokerID{1}, Leader: -1})))
-	check(t, err)
+	s, _ := withTopic(t, "../x", "delete")
 	if _, err := Build(s, Target{Brokers: []kafka.BrokerID{1}}); err == nil {
 		t.Error("the plan was accepted")
 	}
@@ -182,4 +177,25 @@ func FuzzPlan(f *testing.F) {
 			_, _ = p.Image(m, nil, nil)
 		}
 	})
+}
+
+// withTopic returns a survey that also has a topic with one partition.
+func withTopic(t *testing.T, name, policy string) (*Survey, format.Key) {
+	s, id := survey(t), kafka.TopicID{2, 2}
+	var err error
+	s.Image, err = Fold(slices.Concat(s.Metadata.Records, encode(t, &record.TopicRecord{Name: name, TopicID: id},
+		&record.PartitionRecord{TopicID: id, Replicas: []kafka.BrokerID{1}, Leader: -1}, config(image.ResourceTopic, name, "cleanup.policy", policy))))
+	check(t, err)
+	return s, format.Key{TopicID: id}
+}
+
+func TestShareStateIsRestoredWithItsSnapshots(t *testing.T) {
+	s, key := withTopic(t, kafka.ShareStateTopic, "delete")
+	s.Generations = map[format.Key]*format.Generation{key: {Position: format.Position{Key: key, End: 10}, Chunks: []format.Chunk{{End: 10, Bytes: 1}}}}
+	s.Positions = append(s.Positions, format.Position{Key: key, Start: 12, End: 15})
+	p, err := Build(s, Target{Brokers: []kafka.BrokerID{1}})
+	check(t, err)
+	if got := p.Topics[1]; got.Origin != FromBackup || got.Partitions[0].Start != 0 || got.Partitions[0].End != 10 {
+		t.Errorf("got %+v, want the whole generation", got)
+	}
 }
