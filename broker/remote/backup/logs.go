@@ -34,8 +34,8 @@ type logBackup struct {
 	serial int64
 	// currentAtMs is the last time at which the backup had every committed record.
 	currentAtMs int64
-	// pruned is true if the bucket holds no obsolete object of the partition.
-	pruned bool
+	// prunedAtMs is the time at which the bucket was found to hold the latest generation and no obsolete object. It is 0 after an upload.
+	prunedAtMs int64
 }
 
 func (w *logWriter) round(ctx context.Context) error {
@@ -63,12 +63,14 @@ func (w *logWriter) round(ctx context.Context) error {
 
 // update brings the backup up to position p. It prunes before it uploads, so that failed attempts do not accumulate objects.
 func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error {
+	decided := min(l.Log.LastStable(), p.End) // A transaction that is open at p may end during the first request.
 	var base *format.Generation
 	if len(b.generations) > 0 && !b.generations[0].NeedsRewrite(l.Log.Size(), p.AtMs) {
 		base = b.generations[0]
 	}
 	current := base != nil && base.Start == p.Start && base.End >= p.End
-	if !current || !b.pruned {
+	// The objects of an idle partition are checked as well, because a lifecycle rule of the bucket may delete them.
+	if !current || p.AtMs-b.prunedAtMs >= sweepInterval.Milliseconds() {
 		complete, err := b.prune(ctx, p)
 		if err != nil {
 			return err
@@ -78,10 +80,10 @@ func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error 
 		}
 	}
 	if !current {
-		b.pruned = false
-		g, err := b.upload(ctx, l, p, base)
+		b.prunedAtMs = 0
+		g, err := b.upload(ctx, l, p, decided, base)
 		if errors.Is(err, errCompacted) {
-			g, err = b.upload(ctx, l, p, nil)
+			g, err = b.upload(ctx, l, p, decided, nil)
 		}
 		if err != nil {
 			return err
@@ -112,7 +114,7 @@ func (b *logBackup) prune(ctx context.Context, p format.Position) (complete bool
 			return false, err
 		}
 	}
-	b.pruned = true
+	b.prunedAtMs = p.AtMs
 	return len(b.generations) > 0, nil
 }
 
@@ -123,8 +125,9 @@ func (b *logBackup) nextSerial() int64 {
 	return b.serial
 }
 
-// upload writes a generation that consists of the chunks of base, which may be nil, and of new chunks with the later records.
-func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, base *format.Generation) (*format.Generation, error) {
+// upload writes a generation that consists of the chunks of base, which may be nil, and of new chunks with the later records. decided is the last
+// stable offset at p.
+func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decided kafka.Offset, base *format.Generation) (*format.Generation, error) {
 	g := &format.Generation{Position: p, FullAtMs: p.AtMs}
 	g.End = p.Start
 	if base != nil && base.End > p.Start {
@@ -150,15 +153,15 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, base *
 		if err != nil {
 			return nil, err
 		}
-		// If the segment after the target has been sealed, compaction may have removed records in favor of later ones that the backup lacks.
-		if min(active, stable, committed) <= target {
-			g.OpenTransactions = stable < g.End
+		// Compaction may have removed records in favor of later ones that the backup lacks, or whose transaction a restore would abort.
+		if min(active, stable, committed) <= decided {
+			g.OpenTransactions = decided < target
 			break
 		}
 		if catchUps == maxCatchUps {
 			return nil, errors.New("the partition grows faster than it can be uploaded")
 		}
-		target = committed
+		target, decided = committed, min(l.Log.LastStable(), committed)
 	}
 	g.Serial = b.nextSerial()
 	return g, b.objects.PutDocument(ctx, g.Object().Name(), g)

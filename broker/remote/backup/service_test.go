@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,13 +33,17 @@ var topicID = kafka.TopicID{1, 2, 3}
 type flakyStore struct {
 	bucket.Store
 	puts, allowed int
+	// onPut is called during each upload, unless it is nil.
+	onPut func()
 }
 
 func (s *flakyStore) Put(ctx context.Context, key string, body io.Reader, size int64) error {
 	if s.puts >= s.allowed {
 		return errors.New("the upload failed")
 	}
-	s.puts++
+	if s.puts++; s.onPut != nil {
+		s.onPut()
+	}
 	return s.Store.Put(ctx, key, body, size)
 }
 
@@ -355,5 +360,46 @@ func TestShareStateIsBackedUpAlthoughItIsNotCompacted(t *testing.T) {
 	if w.backUpLogs(w.broker(1, 0)) == 0 {
 		t.Fatal("nothing was uploaded")
 	}
+	w.latest("a")
+}
+
+func TestTransactionThatEndsDuringTheUpload(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		w := newWorld(t)
+		b := batch.NewBuilder(batch.Compression{})
+		b.SetProducer(7, 0, 0, true)
+		b.Add(1, []byte("a"), []byte("value"))
+		_, err := w.log.AppendFollower(b.AppendTo(nil, 0, 0), 1)
+		check(t, err)
+		w.log.SetHighWatermark(1)
+		if sealed {
+			check(t, w.log.Roll(1))
+		}
+		w.store.onPut = sync.OnceFunc(func() {
+			_, err := w.log.AppendFollower(batch.AppendEndTxn(nil, 1, 0, 1, batch.EndTxn{ProducerID: 7, Commit: true}), 1)
+			check(t, err)
+			w.log.SetHighWatermark(2)
+		})
+		w.backUpLogs(w.broker(1, 0))
+		if !sealed {
+			if g := w.latest("a"); !g.OpenTransactions {
+				t.Errorf("got %+v, want an open transaction", g)
+			}
+		} else if g := w.latest("a", "\x00\x00\x00\x01"); g.OpenTransactions { // Compaction may already rely on the commit.
+			t.Errorf("got %+v, want no open transaction", g)
+		}
+	}
+}
+
+func TestMissingObjectOfAnIdlePartitionIsReplaced(t *testing.T) {
+	w := newWorld(t)
+	s := w.broker(1, 0)
+	w.write(0, "a")
+	w.backUpLogs(s)
+	w.backUpLogs(s)
+	g := w.latest("a")
+	check(t, w.objects().Delete(t.Context(), g.ChunkObject(g.Chunks[0]).Name()))
+	s.logs.backups[g.Key].prunedAtMs -= sweepInterval.Milliseconds()
+	w.backUpLogs(s)
 	w.latest("a")
 }
