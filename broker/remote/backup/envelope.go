@@ -40,7 +40,7 @@ func maxEnvelope(size int) int { return size + size/128 + 8<<10 }
 var encoder = sync.OnceValues(func() (*zstd.Encoder, error) { return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)) })
 
 var decoder = sync.OnceValues(func() (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(format.MaxObjectBytes))
+	return zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(format.MaxPlanBytes))
 })
 
 // Seal compresses content, encrypts it unless key is nil, and adds a checksum. The checksum and the encryption cover the object's name, so that an

@@ -13,7 +13,9 @@ import (
 
 // Limits on the content of an object, in bytes before compression.
 const (
-	// MaxObjectBytes applies to metadata backups, restore plans and chunks.
+	// MaxPlanBytes applies to restore plans, which need about 200 bytes for each remote segment.
+	MaxPlanBytes = 2_000_000_000
+	// MaxObjectBytes applies to metadata backups and chunks.
 	MaxObjectBytes = 256 << 20
 	// MaxIndexBytes applies to reports and generations.
 	MaxIndexBytes = 32 << 20

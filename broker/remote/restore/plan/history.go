@@ -73,7 +73,8 @@ func (h History) restore(id core.Partition, logStart kafka.Offset) Partition {
 	}
 	slices.Sort(entries)
 	log := core.Log{Start: logStart, LastStable: end, End: end, Epochs: h.Epochs}
-	p := Partition{RecoveryPoint: RecoveryPoint{End: end, TimeMs: h.Tip.MaxTimestampMs, OpenTransactions: h.OpenTransactions}}
+	// Producers choose the timestamps, so one may be later than the upload.
+	p := Partition{RecoveryPoint: RecoveryPoint{End: end, TimeMs: min(h.Tip.MaxTimestampMs, h.Tip.EventMs), OpenTransactions: h.OpenTransactions}}
 	p.Tip = CatalogRecords(id, h.Tip)[0].Append(nil)
 	next := logStart
 	for _, from := range entries {

@@ -22,6 +22,9 @@ const BrokerEpoch kafka.BrokerEpoch = 1
 // DeleteInherited is the config with which the operator confirms that the source cluster is gone.
 const DeleteInherited = "kvorum.remote.storage.delete.inherited"
 
+// acceptIncomplete is the config with which the operator accepts the loss of catalog records.
+const acceptIncomplete = "kvorum.remote.metadata.accept.incomplete"
+
 // producerBlock is the number of producer IDs that a broker allocates at a time.
 const producerBlock = 1000
 
@@ -120,8 +123,8 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 			case *record.UserScramCredentialRecord:
 				keep = !slices.ContainsFunc(users, func(u *record.UserScramCredentialRecord) bool { return u.Name == r.Name })
 			case *record.ConfigRecord:
-				// The confirmation referred to an earlier source, and the throttles to reassignments that the restore does not continue.
-				keep = r.Name != DeleteInherited && !strings.HasSuffix(r.Name, ".replication.throttled.replicas")
+				// The confirmations referred to an earlier source or catalog, and the throttles to reassignments that the restore does not continue.
+				keep = r.Name != DeleteInherited && r.Name != acceptIncomplete && !strings.HasSuffix(r.Name, ".replication.throttled.replicas")
 			}
 			if keep && !yield(m.Record) {
 				return

@@ -116,7 +116,7 @@ func (t *Topic) Partition(id int) core.Partition {
 }
 
 // Limit implements format.Document.
-func (*Plan) Limit() int { return format.MaxObjectBytes }
+func (*Plan) Limit() int { return format.MaxPlanBytes }
 
 // Validate implements format.Document. [Plan.Image] checks in addition that the topics match the metadata backup.
 func (p *Plan) Validate() error {

@@ -107,7 +107,7 @@ func survey(t testing.TB) *Survey {
 		&record.TopicRecord{Name: "events", TopicID: eventsID},
 		&record.PartitionRecord{TopicID: eventsID, Replicas: replicas, ISR: replicas, Leader: 1, LeaderEpoch: 3},
 		config(image.ResourceTopic, "events", "remote.storage.enable", "true"), config(image.ResourceBroker, "", DeleteInherited, "true"),
-		&record.ProducerIDsRecord{NextProducerID: 5000},
+		config(image.ResourceBroker, "", acceptIncomplete, "true"), &record.ProducerIDsRecord{NextProducerID: 5000},
 	), SecretNames: format.SecretNames{Users: []string{"alice"}}}
 	im, err := Fold(m.Records)
 	check(t, err)
@@ -197,5 +197,22 @@ func TestShareStateIsRestoredWithItsSnapshots(t *testing.T) {
 	check(t, err)
 	if got := p.Topics[1]; got.Origin != FromBackup || got.Partitions[0].Start != 0 || got.Partitions[0].End != 10 {
 		t.Errorf("got %+v, want the whole generation", got)
+	}
+}
+
+func TestCompactedPartitionWithoutBackupIsListed(t *testing.T) {
+	s, _ := withTopic(t, "settings", "compact")
+	p, err := Build(s, Target{Brokers: []kafka.BrokerID{1}})
+	check(t, err)
+	if text := strings.Join(p.Summary().Warnings, "\n"); !strings.Contains(text, "have no backup, and are restored empty: settings-0.") {
+		t.Errorf("got the warnings:\n%s", text)
+	}
+}
+
+func TestRecoveryPointIsNotAfterTheUpload(t *testing.T) {
+	s := segment(1, 10, 0, 0)
+	s.EventMs, s.MaxTimestampMs = 100, 900
+	if got := history(epochs(0, 0), s).restore(events, 0).TimeMs; got != 100 {
+		t.Errorf("got the time %d, want 100", got)
 	}
 }

@@ -39,7 +39,7 @@ type TopicSummary struct {
 func (p *Plan) Summary() Summary {
 	s := Summary{Source: p.Source, Target: p.Target, MetadataAtMs: p.MetadataAtMs, LastBackupMs: p.LastBackupMs, MissingSecrets: p.Missing}
 	s.Topics = make([]TopicSummary, 0, len(p.Topics))
-	var empty, holes, open []string
+	var empty, unsaved, holes, open []string
 	for _, t := range p.Topics {
 		sum := TopicSummary{Name: t.Name, ID: t.ID, Origin: t.Origin, TimeMs: t.Partitions[0].TimeMs}
 		for id, part := range t.Partitions {
@@ -47,6 +47,9 @@ func (p *Plan) Summary() Summary {
 			sum.Partitions = append(sum.Partitions, part.RecoveryPoint)
 			for _, h := range part.Holes {
 				holes = append(holes, fmt.Sprintf("%s-%d (offsets %d to %d)", t.Name, id, h.Start, h.End-1))
+			}
+			if t.Origin == FromBackup && part.Generation == nil && part.TimeMs < 0 {
+				unsaved = append(unsaved, fmt.Sprintf("%s-%d", t.Name, id))
 			}
 			if part.OpenTransactions {
 				open = append(open, fmt.Sprintf("%s-%d", t.Name, id))
@@ -59,6 +62,7 @@ func (p *Plan) Summary() Summary {
 	}
 	s.Warnings = []string{"Records, offset commits and metadata changes after the recovery points are lost, and new records reuse the lost offsets."}
 	s.warn("These topics were neither tiered nor compacted, and are restored empty", empty)
+	s.warn("These compacted partitions have no backup, and are restored empty", unsaved)
 	s.warn("The bucket has segments of these topics that belong to no partition in the metadata backup. They were deleted, or created after the backup, "+
 		"and are not restored", p.UnknownTopics)
 	s.warn("These ranges are missing from the bucket. A consumer stops at each one until you reset its offset or delete the records up to there", holes)
