@@ -42,7 +42,7 @@ type LogConfig struct {
 	Tiered bool
 	// TieringUnavailable is true if the topic is tiered but this broker has tiered storage disabled. Package logdirs does not open such a log.
 	TieringUnavailable bool
-	DeleteOnDisable    bool // remote.log.delete.on.disable
+	DeleteOnDisable    bool // remote.log.delete.on.disable, if remote.storage.enable is false
 	CopyDisabled       bool // remote.log.copy.disable
 	// In the remaining fields, values that refer to other configs have been resolved, and a negative value means no limit.
 	LocalRetentionMs, LocalRetentionBytes int64

@@ -12,7 +12,8 @@ const sameAsRetention = -2
 // resolveTiering sets the tiered storage configs. wanted is true if the topic has remote.storage.enable=true.
 func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string, wanted bool) {
 	value := func(name string) config.Value { v, _ := layers.Topic(topic, name); return v }
-	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool, value("remote.log.copy.disable").Bool
+	// A default cleanup policy of compact stops the tiering of a topic that still enables it. That must not delete its remote records.
+	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool && !wanted, value("remote.log.copy.disable").Bool
 	c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes, c.MaxUncopiedMs = -1, -1, -1, -1, -1
 	c.brokerTiers = layers.RemoteStorageEnabled()
 	if !wanted {

@@ -5,6 +5,7 @@ import (
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -218,4 +219,12 @@ func TestDisablingRaisesLogStart(t *testing.T) {
 			x.wantStarts(40, 40)
 		})
 	}
+}
+
+func TestDefaultCleanupPolicyDoesNotDisableTiering(t *testing.T) {
+	x := newTail(t)
+	broker := config.Layers{Static: keyValues("remote.log.storage.system.enable", "true", "log.cleanup.policy", "compact")}
+	x.SetConfig(NewLogConfig(broker, keyValues("remote.storage.enable", "true", "remote.log.delete.on.disable", "true")))
+	x.retain()
+	x.wantStarts(0, 20)
 }
