@@ -1,14 +1,18 @@
 package restore
 
 import (
+	"context"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/kafka"
 )
 
 // TestEncryptedClusterOntoSeparateNodes restores one node with encrypted segments as three controllers and three brokers with other IDs.
@@ -21,6 +25,7 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 		p["rsm.config.encryption.enabled"], p["rsm.config.encryption.key.pair.id"], p["rsm.config.encryption.key.pairs"] = "true", "main", "main"
 		p["rsm.config.encryption.key.pairs.main.public.key.file"] = filepath.Join(o.Dir, "backup-public.pem")
 		p["rsm.config.encryption.key.pairs.main.private.key.file"] = filepath.Join(o.Dir, "backup-private.pem")
+		p["share.coordinator.state.topic.replication.factor"], p["share.coordinator.state.topic.min.isr"] = "1", "1"
 		return p
 	}
 	single := cluster.FormatSingleKvorum(ctx, t, properties("prod"))
@@ -31,6 +36,8 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 	o.Must(ctx, "kvorum topic create -b "+single.Bootstrap+" "+settings+" --partitions 1 --replicas 1 -c cleanup.policy=compact")
 	client := plaintext(t, single.Bootstrap)(uncompressed)
 	records, compacted := produce(t, client, events, "first", 20), produce(t, client, settings, "setting", 3)
+	workers := []kgo.Opt{kgo.ConsumeTopics(settings), kgo.ShareGroup("workers")}
+	acceptFromStart(t, plaintext(t, single.Bootstrap), workers, len(compacted))
 
 	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
 	for _, n := range d.Brokers {
@@ -40,7 +47,8 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 	line := func(n *cluster.Node) string { return from + " --broker-ids 4,5,6 --config " + n.PropertiesFile() }
 	written := time.Now().UnixMilli()
 	o.awaitPlan(line(d.Brokers[0])+" --dry-run", func(p plan.Summary) bool {
-		return topic(p, events).Partitions[0].End >= 14 && topic(p, settings).TimeMs > written
+		return topic(p, events).Partitions[0].End >= 14 && topic(p, settings).TimeMs > written &&
+			topic(p, kafka.OffsetsTopic).TimeMs > written && topic(p, kafka.ShareStateTopic).TimeMs > written
 	})
 	destroy(t, source)
 	rejects(t, o.Shell, from+" --dry-run", "--key")
@@ -59,4 +67,31 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 	expect(t, d.Client(kgo.ConsumeTopics(events)), between(records, 0, int64(topic(printed, events).Partitions[0].End)))
 	expect(t, d.Client(kgo.ConsumeTopics(settings)), compacted)
 	produce(t, d.Client(), events, "second", 1)
+	next := produce(t, d.Client(), settings, "later-setting", 1)
+	expect(t, d.Client(workers...), next)
+}
+
+// acceptFromStart makes the share group "workers" accept the first n records of its topic.
+func acceptFromStart(t *testing.T, connect func(...kgo.Opt) *kgo.Client, options []kgo.Opt, n int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+	}}
+	response, err := request.RequestWith(ctx, connect())
+	check(t, err)
+	check(t, kerr.ErrorForCode(response.Resources[0].ErrorCode))
+	worker := connect(options...)
+	defer worker.Close()
+	for n > 0 {
+		for r := range worker.PollFetches(ctx).RecordsAll() {
+			r.Ack(kgo.AckAccept)
+			n--
+		}
+		check(t, ctx.Err())
+	}
+	check(t, worker.FlushAcks(ctx))
 }
