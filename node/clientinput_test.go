@@ -136,7 +136,10 @@ func TestDeletedTopicsRequireTopicPermissions(t *testing.T) {
 			t.Errorf("with %s: got error %v, want %q", step.operation, err, step.want)
 		}
 	}
-	if log := stop(); strings.Count(log, "api=DeletedTopics") != 2 || strings.Count(log, "topic:orders (purge)") != 2 {
-		t.Errorf("want audit lines for the denied purge and the allowed purge:\n%s", log)
+	if _, err := access.PurgeTopic(ctx, "oapJ-ZjVT2CS8i1wBqAv2Q"); err == nil || !strings.Contains(err.Error(), "DELETE on the cluster") {
+		t.Errorf("purging an unknown topic ID: got error %v", err)
+	}
+	if log := stop(); strings.Count(log, "api=DeletedTopics") != 3 || strings.Count(log, "topic:orders (purge)") != 2 {
+		t.Errorf("want audit lines for the denied purges and the allowed purge:\n%s", log)
 	}
 }

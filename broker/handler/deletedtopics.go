@@ -31,7 +31,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 		c.AuditOnlyIfDenied()
 		h.cfg.LogDirs.Hold(q.TopicID)
 	case q.Do == protocol.PurgeDeleted && req.Subject != "":
-		err = c.purge(q.TopicID)
+		err = c.purge(q.TopicID, req.Subject)
 	default:
 		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
 	}
@@ -48,7 +48,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 }
 
 // purge removes the retained logs of a topic. It authorizes and audits the topic's stored name, because the request can specify any name.
-func (c *call) purge(id kafka.TopicID) error {
+func (c *call) purge(id kafka.TopicID, subject string) error {
 	name, known := c.retainedName(id)
 	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: cmp.Or(name, id.String()), Detail: "purge"})
 	switch {
@@ -56,6 +56,8 @@ func (c *call) purge(id kafka.TopicID) error {
 		c.cfg.LogDirs.Purge(id)
 	case known:
 		return errcode.New(errcode.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
+	case subject == id.String(): // No broker knows the topic's name, so the client would mistake silence for success.
+		return errcode.New(errcode.TopicAuthorizationFailed, "purging a topic that no broker retains requires DELETE on the cluster")
 	}
 	return nil
 }
