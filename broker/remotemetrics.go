@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"kvorum/broker/remote"
 	"kvorum/broker/remote/reader"
+	"kvorum/internal/problem"
 	"kvorum/protocol/remotestatus"
 )
 
@@ -93,6 +95,13 @@ var remoteReaderMetrics = []metric[reader.Stats]{
 	counter("kvorum_remote_downloaded_bytes_total", "Downloaded bytes after decompression.", func(s reader.Stats) int64 { return s.DownloadedBytes }),
 }
 
+var remoteProblemMetrics = []metric[[]problem.Problem]{
+	gauge("kvorum_remote_problems", "Problems of tiered storage that this broker reports to cluster health, without warnings.",
+		func(all []problem.Problem) int {
+			return len(slices.DeleteFunc(problem.Merge(all), func(p problem.Problem) bool { return p.Warning }))
+		}),
+}
+
 // tiering exports the metrics of tiered storage, if it is enabled. Only leaders report sizes, so that a sum over all brokers counts each partition once.
 func (c collector) tiering(out chan<- prometheus.Metric) {
 	if c.b.remote == nil {
@@ -100,6 +109,7 @@ func (c collector) tiering(out chan<- prometheus.Metric) {
 	}
 	collect(out, remoteServiceMetrics, c.b.remote.Stats())
 	collect(out, remoteReaderMetrics, c.b.remoteReader.Stats())
+	collect(out, remoteProblemMetrics, c.b.tieringProblems())
 	topics, writes, reads, now := map[string]*remoteTopic{}, c.b.remote.Counts(), c.b.remoteReader.Counts(), time.Now()
 	for _, p := range c.b.remote.Status() {
 		name := p.Partition.Topic

@@ -224,6 +224,17 @@ groups:
             cause and the time until the disk is full.
           manual: docs/operate/tiered-storage.md#troubleshooting
 
+      - alert: KvorumRemoteStorageProblem
+        expr: kvorum_remote_problems > 0 and kvorum_remote_storage_up == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports a problem with tiered storage
+          description: >-
+            The bucket is available, but the catalog is unusable, records are missing, or tasks keep failing. Run `kvorum cluster health` to see the
+            cause and the remedy.
+          manual: docs/operate/tiered-storage.md#troubleshooting
+
       - alert: KvorumRemoteUploadsFailing
         expr: increase(kafka_broker_topic_remote_copy_errors_total[15m]) > 0
         for: 30m

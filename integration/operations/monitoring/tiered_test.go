@@ -70,7 +70,7 @@ func TestTieredStorageAlerts(t *testing.T) {
 	must(os.WriteFile(dirs[0], nil, 0o600))
 	produce()
 	consumer := firstPartitionConsumer(t, node.Bootstrap)
-	p.fires(func() { readCorruptBatch(ctx, consumer) }, "KvorumRemoteUploadsFailing", "KvorumRemoteReadsFailing")
+	p.fires(func() { readCorruptBatch(ctx, consumer) }, "KvorumRemoteUploadsFailing", "KvorumRemoteReadsFailing", "KvorumRemoteStorageProblem")
 	must(os.Rename(root, root+".away"))
 	p.fires(nil, "KvorumRemoteStorageDown", "KvorumRemoteBackupFailing")
 	must(os.Rename(root+".away", root))
