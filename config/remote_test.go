@@ -125,3 +125,10 @@ func TestCopyLagMustNotExceedLocalRetention(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAnyNegativeRetentionSizeAllowsLocalRetention(t *testing.T) {
+	topic := map[string]string{"remote.storage.enable": "true", "retention.bytes": "-2", "local.retention.bytes": "6"}
+	if err := ValidateTopic(topic, Layers{Static: map[string]string{remoteEnableKey: "true"}}); err != nil {
+		t.Error(err)
+	}
+}

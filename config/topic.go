@@ -93,7 +93,7 @@ func checkRemote(current map[string]string, values map[string]Value, systemEnabl
 // checkLocalRetention checks that local retention does not exceed total retention.
 func checkLocalRetention(values map[string]Value, what string) error {
 	whole, local := values["retention."+what].Int, values["local.retention."+what].Int
-	if whole == -1 || local == -2 {
+	if whole < 0 || local == -2 { // Any negative retention.bytes means no limit.
 		return nil
 	}
 	name := "local.retention." + what
