@@ -40,7 +40,7 @@ func TestFetchDuringLocalRetention(t *testing.T) {
 
 func TestRemoteOffsetOfAnUntieredTopicIsRetriable(t *testing.T) {
 	w := newTieredPair(t)
-	w.publish(topicConfig("orders", "remote.storage.enable", "false"))
+	w.publish(topicConfig("orders", "cleanup.policy", "compact")) // This stops the tiering, but retains the log start offset.
 	wantCode(t, w.leader.fetch(consume(0), from("orders", 0, 0))[0].Err, errcode.ReplicaNotAvailable)
 }
 
