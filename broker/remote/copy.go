@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,11 @@ import (
 
 // cleanupTimeout limits the removal of a failed copy, which also runs during a shutdown. What remains is removed later as an abandoned copy.
 const cleanupTimeout = 3 * time.Second
+
+// uploadStallTimeout is how long an upload may go without progress. The S3 store gives up much sooner, but a write to a directory has no timeout.
+const uploadStallTimeout = 10 * time.Minute
+
+var errUploadStalled = fmt.Errorf("the upload has made no progress for %s", uploadStallTimeout)
 
 // copyNext copies one segment of a partition.
 func (s *Service) copyNext(ctx context.Context, t *tracked) error {
@@ -77,7 +83,7 @@ func (s *Service) copySegment(ctx context.Context, t *tracked, segment core.Segm
 	if err := s.record(ctx, t.name, core.CopyStarted, segment); err != nil {
 		return err
 	}
-	if segment.Custom, err = s.upload(ctx, t.name, segment, sealed); err != nil {
+	if segment.Custom, err = s.upload(ctx, t, segment, sealed); err != nil {
 		s.discard(ctx, t.name, segment)
 		return err
 	}
@@ -100,18 +106,27 @@ func (s *Service) copySegment(ctx context.Context, t *tracked, segment core.Segm
 }
 
 // upload writes the objects of a segment and returns its custom metadata.
-func (s *Service) upload(ctx context.Context, p core.Partition, segment core.Segment, sealed *storage.SealedSegment) ([]byte, error) {
+func (s *Service) upload(ctx context.Context, t *tracked, segment core.Segment, sealed *storage.SealedSegment) ([]byte, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	// A write to a hung network mount ignores the cancellation, so health checks must see the stall before the upload returns.
+	watchdog := time.AfterFunc(uploadStallTimeout, func() {
+		t.copying.stalled.Store(true)
+		cancel(errUploadStalled)
+	})
+	defer t.copying.stalled.Store(false)
+	defer watchdog.Stop()
 	manifest, err := object.Upload(ctx, s.cfg.Store, object.Source{
-		Partition: p, Segment: segment, Log: s.throttle.limit(ctx, sealed),
+		Partition: t.name, Segment: segment, Log: s.throttle.limit(ctx, sealed, func() { watchdog.Reset(uploadStallTimeout) }),
 		Indexes: object.Indexes{
 			object.OffsetIndex: sealed.OffsetIndex, object.TimeIndex: sealed.TimeIndex, object.ProducerSnapshot: sealed.ProducerSnapshot,
 			object.LeaderEpochIndex: sealed.LeaderEpochs, object.TransactionIndex: sealed.TransactionIndex,
 		},
 	}, s.cfg.Objects)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	custom := s.cfg.Objects.Custom(nameOf(p, segment), manifest)
+	custom := s.cfg.Objects.Custom(nameOf(t.name, segment), manifest)
 	if len(custom) > s.cfg.MaxCustomBytes {
 		return nil, fmt.Errorf("its custom metadata has %d bytes: raise remote.log.metadata.custom.metadata.max.bytes, which is %d", len(custom),
 			s.cfg.MaxCustomBytes)

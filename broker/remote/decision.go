@@ -19,9 +19,11 @@ const catalogTimeout = 30 * time.Second
 // errNoWork is the result of a task whose work disappeared while it waited.
 var errNoWork = errors.New("nothing to do")
 
-// inFlight holds the ID of the segment that is being uploaded.
+// inFlight describes the segment that is being uploaded.
 type inFlight struct {
 	id atomic.Pointer[core.SegmentID]
+	// stalled is true if the upload has made no progress for uploadStallTimeout and has not returned.
+	stalled atomic.Bool
 }
 
 func (f *inFlight) load() core.SegmentID {

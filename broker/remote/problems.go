@@ -65,10 +65,14 @@ func missingProblem(p PartitionStatus) problem.Problem {
 
 func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem.Problem) {
 	name := p.Partition.TopicPartition.String()
-	if f := p.failures[copyTask]; f.count >= reportAfterFailures {
+	copies := p.failures[copyTask]
+	if p.copying.stalled.Load() {
+		copies = failure{errUploadStalled, reportAfterFailures}
+	}
+	if copies.count >= reportAfterFailures {
 		all = append(all, problem.Problem{
 			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
-			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, f.err),
+			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, copies.err),
 		})
 	}
 	if f := p.failures[expireTask]; f.count >= reportAfterFailures {

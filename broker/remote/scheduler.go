@@ -186,7 +186,7 @@ func (s *scheduler) evaluate(t *tracked) {
 	status := PartitionStatus{
 		Partition: t.name, Leader: r.leads, LogStart: layout.Start, LocalStart: layout.LocalStart(), CopiedEnd: kafka.NoOffset,
 		RetentionBytes: config.RetentionBytes, LocalRetentionBytes: config.LocalRetentionBytes, Usage: core.Usage{OldestUncopiedMs: -1},
-		log: r.log, tiered: config.Tiered,
+		log: r.log, copying: &t.copying, tiered: config.Tiered,
 	}
 	var copied kafka.EpochOffset
 	var copies, expires bool

@@ -105,6 +105,27 @@ func TestFailedUploadLeavesNoObjects(t *testing.T) {
 	})
 }
 
+func TestHungUploadIsReportedAndRepeated(t *testing.T) {
+	withService(t, func(f *fixture) {
+		released := make(chan struct{})
+		f.store.inject(func(ctx context.Context, operation, key string) error {
+			if operation == "put" && strings.HasSuffix(key, string(object.LogObject)) {
+				<-released
+			}
+			return ctx.Err()
+		})
+		f.produce(1, 10)
+		time.Sleep(uploadStallTimeout + time.Second)
+		problems := f.service.Problems()
+		close(released)
+		if len(problems) != 1 || !strings.Contains(problems[0].Summary, errUploadStalled.Error()) {
+			f.Fatalf("the problems are %+v", problems)
+		}
+		f.expect(5*time.Second, 1)
+		f.expectProblem("")
+	})
+}
+
 func TestCopyWhoseFinishWasLostIsReplaced(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.catalog.lost.Store(core.CopyFinished, true)

@@ -29,7 +29,8 @@ type PartitionStatus struct {
 	// Err is the error of the last copy or deletion, if it failed and is still needed.
 	Err string
 
-	log *storage.Log
+	log     *storage.Log
+	copying *inFlight
 	// tiered is false for a partition that only has segments left to delete.
 	tiered bool
 	// missing is true if the offset missingFrom is in neither tier.

@@ -51,10 +51,11 @@ func (t *throttle) admit(bytes int) time.Duration {
 	return wait
 }
 
-// limit returns a reader that waits for the throttle, or until ctx is done.
-func (t *throttle) limit(ctx context.Context, r io.ReaderAt) io.ReaderAt {
+// limit returns a reader that waits for the throttle, or until ctx is done. It calls alive while it reads or waits.
+func (t *throttle) limit(ctx context.Context, r io.ReaderAt, alive func()) io.ReaderAt {
 	return readerAtFunc(func(p []byte, at int64) (int, error) {
 		for left := len(p); left > 0; {
+			alive()
 			wait := t.admit(min(left, throttleStep))
 			if wait <= 0 {
 				left -= throttleStep
