@@ -153,7 +153,7 @@ func TestRestartReadsOnlyTheTail(t *testing.T) {
 	if from := restart(func() { w.produce(0, nil, copied(first, 2)[0].Append(nil)) }); from != 4 {
 		t.Errorf("fetched from offset %d, want 4", from)
 	}
-	if from := restart(func() { w.must(os.Truncate(filepath.Join(m.cfg.Dir, "kvorum-remote-catalog-0"), 100)) }); from != 0 {
+	if from := restart(func() { w.must(os.Truncate(filepath.Join(m.cfg.Dir, "kvorum-remote-catalog.0"), 100)) }); from != 0 {
 		t.Errorf("fetched from offset %d with a corrupt checkpoint, want 0", from)
 	}
 }

@@ -17,8 +17,9 @@ import (
 
 const (
 	// filePrefix and the number of a metadata partition form the name of its checkpoint file. The files are not in a directory of their own, because Apache
-	// Kafka fails to start if a log directory contains an unknown directory.
-	filePrefix = "kvorum-remote-catalog-"
+	// Kafka fails to start if a log directory contains an unknown directory. The prefix ends with a dot, because a broker takes any name that ends with a
+	// dash and a number for a partition.
+	filePrefix = "kvorum-remote-catalog."
 	// checkpointInterval is the time between background checkpoints.
 	checkpointInterval = 30 * time.Second
 	// bytesPerRecord limits write amplification: a background checkpoint replaces a file only after one new record for every so many of its bytes.
