@@ -103,7 +103,7 @@ func (r *history) aliases(f *dto.MetricFamily) (aliases []*dto.MetricFamily) {
 		}
 		metrics := f.Metric
 		if b.prefix == "kafka_broker_topic_" {
-			metrics = r.withTotal(name, metrics)
+			metrics = r.withTotal(f)
 		}
 		base, meter := strings.CutSuffix(rest, "_total")
 		if !b.dashed {

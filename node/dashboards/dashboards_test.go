@@ -59,6 +59,22 @@ func TestTopicMetersHaveBothNames(t *testing.T) {
 	}
 }
 
+// The total of a gauge is a gauge, which the text format requires, and it decreases with the topics' values.
+func TestTopicGaugesHaveATotal(t *testing.T) {
+	r := prometheus.NewRegistry()
+	lag := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "kafka_broker_topic_remote_copy_lag_bytes"}, []string{"topic"})
+	r.MustRegister(lag)
+	lag.WithLabelValues("a").Set(3)
+	g := Gatherer(r)
+	for _, b := range []float64{4, 1} {
+		lag.WithLabelValues("b").Set(b)
+		f := gathered(t, g)["kafka_server_brokertopicmetrics_remotecopylagbytes"]
+		if len(f.Metric) != 3 || f.Metric[2].GetGauge().GetValue() != 3+b {
+			t.Errorf("want a total of %v: %v", 3+b, f)
+		}
+	}
+}
+
 // Percentiles cover the last few minutes, not the time since startup.
 func TestTimesAreRecent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,10 @@
 package dashboards
 
-import dto "github.com/prometheus/client_model/go"
+import (
+	"slices"
+
+	dto "github.com/prometheus/client_model/go"
+)
 
 // total is the sum of a counter over all topics, including deleted ones. Prometheus would treat a decrease as a counter reset, and the rate would
 // spike.
@@ -26,11 +30,19 @@ func (t *total) add(topics []*dto.Metric) float64 {
 }
 
 // withTotal appends the sum over all topics, which Apache Kafka exports as an MBean without a topic.
-func (r *history) withTotal(name string, topics []*dto.Metric) []*dto.Metric {
+func (r *history) withTotal(f *dto.MetricFamily) []*dto.Metric {
+	name, topics := f.GetName(), slices.Clip(f.Metric)
 	for _, m := range topics {
 		if len(m.Label) == 0 {
 			return topics // not a per-topic metric
 		}
+	}
+	if f.GetType() == dto.MetricType_GAUGE {
+		var sum float64
+		for _, m := range topics {
+			sum += m.GetGauge().GetValue()
+		}
+		return append(topics, &dto.Metric{Gauge: &dto.Gauge{Value: &sum}})
 	}
 	if r.totals == nil {
 		r.totals = map[string]*total{}
@@ -39,5 +51,5 @@ func (r *history) withTotal(name string, topics []*dto.Metric) []*dto.Metric {
 		r.totals[name] = &total{}
 	}
 	sum := r.totals[name].add(topics)
-	return append(topics[:len(topics):len(topics)], &dto.Metric{Counter: &dto.Counter{Value: &sum}})
+	return append(topics, &dto.Metric{Counter: &dto.Counter{Value: &sum}})
 }
