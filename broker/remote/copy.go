@@ -33,6 +33,10 @@ func (s *Service) copyNext(ctx context.Context, t *tracked) error {
 	if !found {
 		return errNoWork
 	}
+	// The latest probe may be older than the metadata that made this broker a leader.
+	if err := s.prober.confirmShared(ctx); err != nil {
+		return err
+	}
 	sealed, err := r.log.LendSegment(segment.Start)
 	if err == nil {
 		defer sealed.Release()

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 )
 
 const (
@@ -29,9 +30,10 @@ var errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
 // writes its object only at startup and after a failure, because writes cost more than reads and accumulate in a versioned bucket.
 type prober struct {
 	cfg   Config
-	key   string
 	wake  chan struct{}
 	state atomic.Pointer[probeState]
+	// shared is true once the probe object of another broker has been found.
+	shared atomic.Bool
 }
 
 // probeState is the result of the latest check.
@@ -46,9 +48,14 @@ type probeState struct {
 }
 
 func newProber(cfg Config) *prober {
-	p := &prober{cfg: cfg, key: fmt.Sprintf("%skvorum/probe/%d", cfg.Objects.Prefix, cfg.Self), wake: make(chan struct{}, 1)}
+	p := &prober{cfg: cfg, wake: make(chan struct{}, 1)}
 	p.state.Store(new(probeState))
 	return p
+}
+
+// key returns the key of a broker's probe object.
+func (p *prober) key(id kafka.BrokerID) string {
+	return fmt.Sprintf("%skvorum/probe/%d", p.cfg.Objects.Prefix, id)
 }
 
 // err returns why the bucket is unavailable, or nil if it is available or has not been checked yet.
@@ -103,30 +110,40 @@ func (p *prober) run(ctx context.Context) {
 	}
 }
 
-// check reads the probe object, and writes it if requested or if the read fails.
+// check tests the access to the bucket, and then its location. A wrong location counts as unreachable, because a deletion there would succeed without
+// deleting the segment.
 func (p *prober) check(ctx context.Context, write bool) (reachable bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if !write && p.read(ctx) == nil {
-		return true, nil
+	if reachable, err = p.checkAccess(ctx, write); err == nil {
+		err = p.confirmShared(ctx)
+		reachable = err == nil
 	}
-	writeErr := p.cfg.Store.Put(ctx, p.key, strings.NewReader(probeContent), int64(len(probeContent)))
-	readErr := p.read(ctx)
-	if err = cmp.Or(writeErr, readErr); err != nil && ctx.Err() != nil {
+	if err != nil && ctx.Err() != nil {
 		return false, errProbeTimeout
 	}
-	return readErr == nil || writeErr != nil && errors.Is(readErr, bucket.ErrNotFound), err
+	return reachable, err
 }
 
-func (p *prober) read(ctx context.Context) error {
-	body, err := p.cfg.Store.Get(ctx, p.key, 0, int64(len(probeContent)))
+// checkAccess reads the broker's probe object, and writes it if requested or if the read fails.
+func (p *prober) checkAccess(ctx context.Context, write bool) (reachable bool, err error) {
+	if !write && p.read(ctx, p.cfg.Self) == nil {
+		return true, nil
+	}
+	writeErr := p.cfg.Store.Put(ctx, p.key(p.cfg.Self), strings.NewReader(probeContent), int64(len(probeContent)))
+	readErr := p.read(ctx, p.cfg.Self)
+	return readErr == nil || writeErr != nil && errors.Is(readErr, bucket.ErrNotFound), cmp.Or(writeErr, readErr)
+}
+
+func (p *prober) read(ctx context.Context, id kafka.BrokerID) error {
+	body, err := p.cfg.Store.Get(ctx, p.key(id), 0, int64(len(probeContent)))
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	content, err := io.ReadAll(body)
 	if err == nil && string(content) != probeContent {
-		return fmt.Errorf("object %s does not have the content that was written to it", p.key)
+		return fmt.Errorf("object %s does not have the content that was written to it", p.key(id))
 	}
 	return err
 }

@@ -45,6 +45,10 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Impact = "reads work, but uploads fail; " + filling
 		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
 	}
+	if errors.Is(err, errNotShared) {
+		p.Impact = "this broker neither uploads nor deletes remote segments; " + filling
+		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
+	}
 	if errors.Is(err, bucket.ErrDenied) {
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)
@@ -59,7 +63,7 @@ func missingProblem(p PartitionStatus) problem.Problem {
 		Kind: problem.RemoteRecordsMissing, Partitions: []string{name},
 		Summary: fmt.Sprintf("offset %d of partition %s is neither on the leader's disk nor in a known remote segment", p.missingFrom, name),
 		Impact:  "consumers cannot read past that offset, and remote retention stops there",
-		Remedy:  "run `kvorum storage remote verify` to find the missing range; if the records are lost, skip them with DeleteRecords",
+		Remedy:  "run `kvorum storage remote verify` to find the missing range; if the records are lost, skip them with `kvorum topic trim`",
 	}
 }
 

@@ -130,12 +130,22 @@ func (im *Image) Configs() iter.Seq[*ResourceConfig] { return im.configs.all() }
 
 // HasTieredTopic reports whether any topic has remote.storage.enable=true. It takes time proportional to the number of resources with configs.
 func (im *Image) HasTieredTopic() bool {
-	for c := range im.Configs() {
-		if value, _ := c.Get("remote.storage.enable"); c.Resource.Type == ResourceTopic && strings.EqualFold(strings.TrimSpace(value), "true") {
-			return true
-		}
+	for range im.TieredTopics() {
+		return true
 	}
 	return false
+}
+
+// TieredTopics iterates over the names of the topics that have remote.storage.enable=true.
+func (im *Image) TieredTopics() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for c := range im.Configs() {
+			value, _ := c.Get("remote.storage.enable")
+			if c.Resource.Type == ResourceTopic && strings.EqualFold(strings.TrimSpace(value), "true") && !yield(c.Resource.Name) {
+				return
+			}
+		}
+	}
 }
 
 // ClientQuotas iterates over all stored quotas, ordered by entity.
