@@ -131,8 +131,19 @@ func (p pluginParser) storage() RemoteStorage {
 	}
 	if p.get(rsm + "encryption.enabled").Bool {
 		r.KeyPairID, r.KeyPairs = p.keyPairs()
+	} else {
+		p.checkEncryptionNames()
 	}
 	return r
+}
+
+// checkEncryptionNames rejects unknown encryption configs. If a misspelled encryption.enabled were ignored, the broker would upload plaintext.
+func (p pluginParser) checkEncryptionNames() {
+	for _, name := range slices.Sorted(maps.Keys(p.lines)) {
+		if standard, _ := PluginName(p.layers.Static, name); strings.HasPrefix(standard, rsm+"encrypt") && !isAppliedPluginName(standard) {
+			p.fail(name, "unknown config %s, and segments would not be encrypted; set %s=true, or remove the line", name, p.written(rsm+"encryption.enabled"))
+		}
+	}
 }
 
 func (p pluginParser) keyPairs() (active string, pairs map[string]KeyPairFiles) {

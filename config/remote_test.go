@@ -106,6 +106,14 @@ func TestUnsupportedPluginConfigsAreRejected(t *testing.T) {
 	}
 }
 
+func TestMisspelledEncryptionConfigIsRejected(t *testing.T) {
+	const misspelled = rsm + "encryption.enable=true\n"
+	if _, err := parseNode(t, both+remoteURLKey+"=file:///remote\n"+misspelled); err == nil || !strings.Contains(err.Error(), "would not be encrypted") {
+		t.Errorf("got %v", err)
+	}
+	mustNode(t, both+misspelled) // Without tiered storage, the plugin's configs are not validated.
+}
+
 func TestRemoteTuning(t *testing.T) {
 	if got := RemoteTuningOf(Layers{}.Running()); !got.FollowerFromLastTiered || got.CopyBytesPerSecond != 0 {
 		t.Errorf("got the defaults %+v", got)
