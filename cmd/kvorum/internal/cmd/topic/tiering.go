@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"io"
 	"time"
 
 	"kvorum/admin"
@@ -36,4 +37,16 @@ func size(n *int64) string {
 		return "-"
 	}
 	return output.Bytes(*n)
+}
+
+// warnOfUnusedLocalRetention warns if a new topic limits its local tier without enabling tiering. Brokers accept such a config, and it has no effect.
+func warnOfUnusedLocalRetention(w io.Writer, values map[string]string) {
+	if _, set := values["remote.storage.enable"]; set {
+		return
+	}
+	for _, key := range []string{"local.retention.ms", "local.retention.bytes"} {
+		if value, set := values[key]; set && value != "-2" {
+			output.Fprintf(w, "warning: %s has no effect without remote.storage.enable=true\n", key)
+		}
+	}
 }

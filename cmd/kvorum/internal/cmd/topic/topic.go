@@ -49,6 +49,7 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values)
 			var topics []admin.NewTopic
 			for _, name := range names {
 				topics = append(topics, admin.NewTopic{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: values})
