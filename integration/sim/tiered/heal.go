@@ -23,7 +23,7 @@ func (w *world) heal() {
 	if w.passAllCopies(); !config.Tiered { // Nothing replaces the unfinished copies of former leaders.
 		w.skipHour()
 	}
-	w.runUntil(w.unreplicated, w.untiered, w.leftovers)
+	w.runUntil(w.unreplicated, w.skipHole, w.untiered, w.leftovers)
 	for _, b := range w.brokers {
 		w.oracle.checkLocal(b)
 	}
@@ -84,6 +84,22 @@ func (w *world) unreplicated() string {
 	return ""
 }
 
+// skipHole acts as the operator whom the leader warns of missing offsets. An earlier leader may have deleted a segment rightfully, yet an unclean election or
+// re-enabled tiered storage has left earlier records readable. Retention does not delete those records, so the operator must.
+func (w *world) skipHole() string {
+	b := w.leader()
+	layout := b.log.Layout()
+	hole, missing := w.metadata.catalog.FirstMissing(layout)
+	if !missing || hole == layout.Start || w.Count("unclean election")+w.Count("tiering disabled") == 0 || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
+		return ""
+	}
+	w.Event("hole skipped by the operator")
+	w.oracle.release(b.image.epoch, hole)
+	_, err := b.log.DeleteRecordsTo(hole)
+	w.must(err)
+	return "the log has a hole"
+}
+
 // untiered reports the sealed segments that have not been copied, and the offsets at which a consumer of the leader would stall.
 func (w *world) untiered() string {
 	layout, c := w.leader().log.Layout(), &w.metadata.catalog
@@ -103,7 +119,7 @@ func (w *world) untiered() string {
 // leftovers reports unfinished copies and deletions, segments that should have been deleted, and objects that the catalog does not list.
 func (w *world) leftovers() string {
 	for _, s := range w.metadata.catalog.Sorted() {
-		if s.State != core.CopyFinished || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
+		if s.State != core.CopyFinished && !w.irreplaceable(s) || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
 			return "the catalog still has " + describeSegment(s)
 		}
 	}
@@ -117,6 +133,17 @@ func (w *world) leftovers() string {
 		return fmt.Sprintf("the bucket has objects of %d segments that the catalog does not list", orphans)
 	}
 	return ""
+}
+
+// irreplaceable reports whether a diverged segment holds offsets of an unfinished copy. Such a copy can remain until retention has passed it.
+func (w *world) irreplaceable(s core.Segment) bool {
+	layout := w.leader().log.Layout()
+	for e := range w.metadata.catalog.Extents(layout, max(s.Start, layout.Start)) {
+		if s.State == core.CopyStarted && e.From <= s.Last && e.End <= e.Segment.Last {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *world) unexpired() string {

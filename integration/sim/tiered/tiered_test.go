@@ -32,6 +32,7 @@ func TestTieredSeeds(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %d steps, %d records, %d copies, no violation", n, steps, total["record produced"], total["copy started"])
+	t.Logf("%12d  holes skipped by the operator", total["hole skipped by the operator"])
 	for _, name := range events {
 		if t.Logf("%12d  %s", total[name], name); total[name] == 0 && n >= 300 {
 			t.Errorf("event never covered: %q", name)
