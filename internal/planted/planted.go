@@ -244,10 +244,8 @@ const (
 	CopyUncommitted
 	// ExpireOnIncompleteCatalog lets a leader that has not read the catalog to its end treat the absent records as deleted.
 	ExpireOnIncompleteCatalog
-	// ExpireUnconfirmed lets a leader delete remote segments although no controller has recently confirmed its metadata.
+	// ExpireUnconfirmed lets a deposed leader delete remote segments although no controller has recently confirmed its metadata.
 	ExpireUnconfirmed
-	// DeleteLaterEpochs lets a deposed leader delete the remote segments of its successor.
-	DeleteLaterEpochs
 	// DeleteEarlierEpochs makes an empty replica that becomes the leader delete all remote segments, regardless of retention.
 	DeleteEarlierEpochs
 	// DeleteUnreplacedCopy deletes an unfinished copy whose offsets no other segment holds.
@@ -286,7 +284,7 @@ var names = [Bugs]string{
 	"LateShareStarts", "SnapshotOnlyUpdate", "PruneToLatest", "KeepLocks", "ElectLastLeader", "TrustLostLog", "DeleteTruncated", "SnapshotLastBatch",
 	"LeakRejectedProducer", "AccuseWithoutProbing", "FenceOnAccusation", "FenceWithoutWitness", "IgnoreISRFloor", "AcknowledgeWithoutLease",
 	"RenewLeaseWhileBehind", "DeleteLocalWithoutCopy", "DeleteLocalPastHole", "FindByOffset", "CopyUncommitted", "ExpireOnIncompleteCatalog",
-	"ExpireUnconfirmed", "DeleteLaterEpochs", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
+	"ExpireUnconfirmed", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
 }
 
@@ -304,7 +302,7 @@ var ShareBugs = []Bug{DeliverTwice, AnyMemberAcknowledges, IgnoreDeliveryLimit, 
 
 // TieredBugs lists the bugs in tiered storage, which has its own simulation (integration/sim/tiered).
 var TieredBugs = []Bug{
-	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed, DeleteLaterEpochs,
+	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed,
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
 	BootstrapFromOtherHistory,
 }

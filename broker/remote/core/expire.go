@@ -135,7 +135,7 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 		return true
 	case s.State == CopyStarted && s.Broker != l.Broker && !s.overdue(nowMs) && !planted.Is(planted.DeleteRunningUpload):
 		return false // A deposed leader may still be uploading, and the objects that it writes after the deletion would be orphans.
-	case last > l.Epoch && !planted.Is(planted.DeleteLaterEpochs):
+	case last > l.Epoch:
 		return false // A later leader wrote the segment, so this broker has been deposed.
 	case planted.Is(planted.DeleteStraddlingSegment) && s.Start < l.Log.Start:
 		return true

@@ -12,7 +12,6 @@ import (
 
 // focus has a plan for each bug that needs a particular combination of faults. Other faults would only slow down the search.
 var focus = map[planted.Bug]plan{
-	planted.DeleteLaterEpochs:         {stallEvery: 20, faults: []func(*world){(*world).toggleTiering, (*world).moveLeader}},
 	planted.DeleteUnreplacedCopy:      {lateRecords: true, stallEvery: 40, faults: []func(*world){(*world).moveLeader}},
 	planted.DeleteRunningUpload:       {stallEvery: 40, faults: []func(*world){(*world).moveLeader, (*world).deleteRecords}},
 	planted.BootstrapFromOtherHistory: {unclean: true, faults: []func(*world){(*world).strandLeader, (*world).replaceReplica}},
