@@ -74,7 +74,7 @@ func TestTieredFaults(t *testing.T) {
 	s.load.check(s.ctx, t)
 	s.check()
 	s.checkReplayed()
-	s.shell.Must(s.ctx, "kvorum storage remote verify")
+	s.shell.Must(s.ctx, "kvorum storage remote verify --checksums node-1/server.properties")
 	for _, topic := range tieredTopics {
 		s.shell.Must(s.ctx, "kvorum topic delete --purge "+topic)
 	}
