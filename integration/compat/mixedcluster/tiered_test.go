@@ -105,6 +105,7 @@ func encryptionProperties(t *testing.T) map[string]string {
 // handOver moves a partition from Apache Kafka to kvorum and back. Each time, the new replica starts from the other implementation's segments and then
 // serves them. Finally, each implementation deletes segments of the other.
 func (s *sharedStore) handOver(topic *tiering.Topic) {
+	topic.NextTimestampMs = time.Now().Add(30 * time.Minute).UnixMilli() // Otherwise a search by time would find a transaction marker first.
 	topic.Produce(tiering.SegmentRecords)
 	topic.DeleteRecords(tieredLogStart)
 	stopWatching := s.watchLogStart(topic)
@@ -124,7 +125,7 @@ func (s *sharedStore) handOver(topic *tiering.Topic) {
 			topic.Reassign(to)
 		})
 		topic.Verify(tieredLogStart)
-		for _, r := range []tiering.Record{topic.Records[2*tieredLogStart], topic.From(ends[len(ends)-1] - 20)[0]} {
+		for _, r := range []tiering.Record{topic.Records[2*tieredLogStart], topic.From(ends[len(ends)-1] - 5)[0]} {
 			if got := topic.Offset(r.TimestampMs); got != r.Offset {
 				s.t.Errorf("broker %d finds offset %d for the timestamp of offset %d", to, got, r.Offset)
 			}
