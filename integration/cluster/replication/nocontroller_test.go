@@ -45,8 +45,8 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 	brokers := q.FormatKvorumBrokers(ctx, t, 4, map[string]string{"offsets.topic.num.partitions": "3"})
 	corrupt, fresh, brokers := brokers[2], brokers[3], brokers[:3]
 	metrics := loopback.Addresses(t, 2)
-	addProperty(t, corrupt, "kvorum.metrics.listener", metrics[0])
-	addProperty(t, fresh, "kvorum.metrics.listener", metrics[1])
+	corrupt.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics[0]})
+	fresh.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics[1]})
 	q.RunKvorumBrokers(ctx, t, brokers)
 	seeds, dirs := addresses(brokers)
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
@@ -128,18 +128,6 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 	x.finish(ctx, t)
 	p.finish(ctx, seeds)
 	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
-}
-
-// addProperty adds a line to a node's server.properties.
-func addProperty(t *testing.T, b *cluster.Node, key, value string) {
-	t.Helper()
-	text, err := os.ReadFile(b.PropertiesFile())
-	if err == nil {
-		err = os.WriteFile(b.PropertiesFile(), fmt.Appendf(text, "%s=%s\n", key, value), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // get sends a GET request to a node's HTTP listener and returns the status and body.

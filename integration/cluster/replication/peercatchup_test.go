@@ -28,7 +28,7 @@ func testLaggingBroker(t *testing.T, fence string) {
 	brokers := d.FormatKvorumBrokers(ctx, t, 3, nil)
 	late := brokers[2]
 	metrics := loopback.Address(t)
-	addProperty(t, late, "kvorum.metrics.listener", metrics)
+	late.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics})
 	d.RunKvorumBrokers(ctx, t, brokers)
 	d.brokers = brokers
 	d.seeds, _ = addresses(brokers)

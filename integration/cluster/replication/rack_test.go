@@ -2,7 +2,6 @@ package replication
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -39,7 +38,7 @@ func TestNearestReplica(t *testing.T) {
 	var racks []string
 	for i, b := range brokers {
 		racks = append(racks, fmt.Sprintf("rack-%d", i))
-		appendProperty(t, b, "broker.rack="+racks[i])
+		b.AddProperties(t, map[string]string{"broker.rack": racks[i]})
 		b.Start(t)
 	}
 	for _, b := range brokers {
@@ -87,18 +86,5 @@ func TestNearestReplica(t *testing.T) {
 			t.Errorf("consumer in rack %q: bytes by broker are %v, want all records from broker %d (leader %d)", rack, from.bytes, want, leader)
 		}
 		from.mu.Unlock()
-	}
-}
-
-// appendProperty appends a line to the server.properties of a stopped node.
-func appendProperty(t *testing.T, n *cluster.Node, line string) {
-	t.Helper()
-	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := fmt.Fprintln(f, line); err != nil {
-		t.Fatal(err)
 	}
 }
