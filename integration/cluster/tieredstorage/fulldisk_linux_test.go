@@ -1,13 +1,15 @@
 package tieredstorage
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"kvorum/integration/kit/disk"
 	"kvorum/integration/kit/tiering"
 )
 
-// TestFullDisk writes 160 MiB to a disk of 128 MiB, without a local retention limit. The broker must make space by deleting segments that it has copied.
+// TestFullDisk writes 48 MiB to a disk with 32 MiB free, without a local retention limit. The broker must make space by deleting segments that it has copied.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	if !disk.InMountNamespace(t) {
@@ -15,10 +17,11 @@ func TestFullDisk(t *testing.T) {
 	}
 	f := format(t, 1, nil)
 	disk.MoveTo(t, f.broker(first))
+	f.must(os.WriteFile(filepath.Join(f.broker(first).DataDir(), "filler"), make([]byte, 96<<20), 0o644))
 	f = f.run()
 	topic := f.CreateTopic("large", map[string]string{"local.retention.bytes": "-2"}, first)
-	for range 10 {
-		topic.Produce(16 * segment)
+	for range 12 {
+		topic.Produce(4 * segment)
 	}
 	f.wantOffset(topic, tiering.Earliest, 0)
 	topic.Verify(0)
