@@ -40,6 +40,9 @@ func unsupportedChanges(golden string) map[string]string {
 // dynamic sends each change with ValidateOnly, so that no result depends on an earlier change.
 func (a *recorder) dynamic() {
 	for _, k := range config.Keys(config.ScopeBroker) {
+		if strings.HasPrefix(k.Name, "kvorum.") {
+			continue // Apache Kafka does not have the config.
+		}
 		value := changed(k)
 		if real := map[string]string{"cordoned.log.dirs": a.dirs[0], "listeners": a.movedListeners()}[k.Name]; real != "" {
 			value = real
