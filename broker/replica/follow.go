@@ -22,7 +22,9 @@ type fetchPosition struct {
 func (p *Partition) position() core.Position { return positionOf(p.Log()) }
 
 func positionOf(l *storage.Log) core.Position {
-	return core.Position{End: l.LogEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), LogStart: l.LogStart()}
+	at := core.Position{End: l.LogEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), LogStart: l.LogStart()}
+	at.Tiered = l.Config().Tiered
+	return at
 }
 
 // nextFetch returns what this follower requests from its leader next. It returns false if there is nothing to fetch until the image changes, because this

@@ -38,3 +38,28 @@ func TestOutdatedBootstrapIsRejected(t *testing.T) {
 		t.Error("a restart was allowed after a leader change")
 	}
 }
+
+func TestTieredFollowerDoesNotStartAboveItsLeader(t *testing.T) {
+	empty, none := Position{LogStart: 100, End: 100, LastEpoch: kafka.NoEpoch, Tiered: true}, kafka.EpochOffset{Epoch: kafka.NoEpoch}
+	for name, c := range map[string]struct {
+		at       Position
+		response FetchResponse
+		wantEnd  kafka.Offset
+	}{
+		"behind the high watermark": {empty, FetchResponse{LogStart: 10, HighWatermark: 150, Diverging: none}, 10},
+		"possibly in sync":          {empty, FetchResponse{LogStart: 10, HighWatermark: 100, Diverging: none}, 100},
+		"beyond the leader's end":   {empty, FetchResponse{OutOfRange: true, LogStart: 10, LogEnd: 50}, 10},
+		"records that remain":       {Position{LogStart: 20, End: 100, Tiered: true}, FetchResponse{OutOfRange: true, LogStart: 10, LogEnd: 50}, 50},
+		"not tiered":                {Position{LogStart: 100, End: 100}, FetchResponse{LogStart: 10, HighWatermark: 150, Diverging: none}, 100},
+	} {
+		f := NewFollower(3)
+		requested, _ := f.NextFetch(c.at)
+		end := c.at.End
+		if change, _ := f.HandleResponse(requested, c.response, c.at, nil); change.Restart || change.Truncate {
+			end = change.To
+		}
+		if end != c.wantEnd {
+			t.Errorf("%s: the log ends at %d, want %d", name, end, c.wantEnd)
+		}
+	}
+}

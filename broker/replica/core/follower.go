@@ -40,6 +40,8 @@ type Position struct {
 	LogStart kafka.Offset
 	// LastEpoch is the epoch of the last record, or kafka.NoEpoch if the log is empty.
 	LastEpoch kafka.LeaderEpoch
+	// Tiered is true if the log uses tiered storage.
+	Tiered bool
 }
 
 // FetchRequest is a follower's fetch request for one partition.
@@ -108,6 +110,10 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 			to = at.End
 		}
 		return f.truncate(to, at), true
+	case at.Tiered && MaySkipTiered(a, at) && 0 <= a.LogStart && a.LogStart < at.LogStart:
+		// After an unclean election, the leader can have new records below the start of this empty log. If this replica kept its log start offset, it
+		// would delete their remote segments when it becomes the leader.
+		return restartAt(a.LogStart), true
 	default:
 		f.handover.source, f.handover.led = f.handover.leader, noHandover.led
 		return LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
@@ -118,15 +124,22 @@ func (f *Follower) truncate(to kafka.Offset, at Position) LogChange {
 	return LogChange{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
 }
 
+func restartAt(to kafka.Offset) LogChange {
+	return LogChange{Restart: true, To: to, HighWatermark: to, LogStart: kafka.NoOffset}
+}
+
 // outOfRange handles a log end offset that is outside the leader's log (AbstractFetcherThread.fetchOffsetAndTruncate in Apache Kafka). After an
 // unclean election the leader's log may be shorter, and the follower truncates to the leader's log end offset. If the leader has already deleted the
 // next records, the follower restarts its log at the leader's log start offset.
 func (f *Follower) outOfRange(a FetchResponse, at Position) (LogChange, bool) {
 	switch {
+	case at.Tiered && a.LogEnd <= at.LogStart && a.LogEnd < at.End:
+		// No record remains, and the log must not start above the leader's (see HandleResponse).
+		return f.truncate(a.LogStart, at), true
 	case a.LogEnd < at.End:
 		return f.truncate(a.LogEnd, at), true
 	case a.LogStart > at.End:
-		return LogChange{Restart: true, To: a.LogStart, HighWatermark: a.LogStart, LogStart: kafka.NoOffset}, true
+		return restartAt(a.LogStart), true
 	default:
 		return LogChange{}, false // the offset is back in range
 	}

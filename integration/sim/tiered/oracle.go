@@ -91,10 +91,12 @@ func (o *oracle) releaseOlder(epoch kafka.LeaderEpoch, beforeMs int64) {
 	}
 }
 
-// continues is called before a follower appends. After an unclean election, an empty follower can start above its leader's log start offset. As in Apache
-// Kafka, it never fetches the records in between, so the election has cost their replication.
+// continues is called before a follower appends. After an unclean election, an empty follower can start above its leader's log start offset. It
+// restarts lower only if its log is tiered and it is behind the high watermark. Otherwise, as in Apache Kafka, it never fetches the records in between.
 func (o *oracle) continues(follower, leader *broker) {
-	if start := follower.log.LogStart(); o.uncleanEpoch > 0 && start == follower.log.LogEnd() && start > leader.log.LogStart() {
+	start := follower.log.LogStart()
+	restarts := follower.log.Config().Tiered && start < leader.log.HighWatermark()
+	if o.uncleanEpoch > 0 && start == follower.log.LogEnd() && start > leader.log.LogStart() && !restarts {
 		o.release(leader.image.epoch, start)
 	}
 }

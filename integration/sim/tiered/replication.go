@@ -72,7 +72,9 @@ func (b *broker) source() *broker {
 }
 
 func (b *broker) position() replica.Position {
-	return replica.Position{End: b.log.LogEnd(), HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LastEpoch: b.log.LatestEpoch()}
+	return replica.Position{
+		End: b.log.LogEnd(), HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LastEpoch: b.log.LatestEpoch(), Tiered: b.log.Config().Tiered,
+	}
 }
 
 func (b *broker) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
