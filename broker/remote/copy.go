@@ -138,8 +138,8 @@ func (s *Service) upload(ctx context.Context, t *tracked, segment core.Segment, 
 	return custom, nil
 }
 
-// discard deletes a copy that will never finish. It runs even if the task was canceled. After a failure, the segment remains in the catalog, and a later
-// task deletes it.
+// discard deletes a copy that will never finish. It runs even if the task was canceled. The segment remains in the catalog until a later task
+// has deleted its objects again.
 func (s *Service) discard(ctx context.Context, p core.Partition, segment core.Segment) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

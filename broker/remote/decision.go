@@ -57,20 +57,21 @@ func (d decision) nextStart() kafka.Offset { return d.leader.NextStart(d.nowMs) 
 // deletable returns the segments that the leader deletes, or else the copies that this broker has abandoned.
 func (d decision) deletable() []core.Segment {
 	l := d.leader
-	if all := d.service.withoutInherited(d.name, l.Deletable(d.nowMs)); len(all) > 0 {
+	if all := d.service.withoutSpared(d.name, l.Deletable(d.nowMs)); len(all) > 0 {
 		return all
 	}
 	return l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs)
 }
 
-// withoutInherited removes the segments that belong to the cluster that this one was restored from, until the operator allows their deletion.
-func (s *Service) withoutInherited(p core.Partition, segments []core.Segment) []core.Segment {
-	if s.tuning.Load().DeleteInherited {
-		return segments
-	}
+// minSettleTime is the shortest time between the two deletions of an unfinished copy (see core.Segment.Settling).
+const minSettleTime = 5 * time.Second
+
+// withoutSpared removes the segments that are settling, and the inherited segments of a restored cluster until the operator allows their deletion.
+func (s *Service) withoutSpared(p core.Partition, segments []core.Segment) []core.Segment {
+	nowMs, settleMs, deleteInherited := time.Now().UnixMilli(), max(s.cfg.Interval, minSettleTime).Milliseconds(), s.tuning.Load().DeleteInherited
 	return slices.DeleteFunc(segments, func(segment core.Segment) bool {
 		location, err := s.locate(p, segment)
-		return err == nil && location != s.ownLocation(p, segment)
+		return segment.Settling(nowMs, settleMs) || !deleteInherited && err == nil && location != s.ownLocation(p, segment)
 	})
 }
 

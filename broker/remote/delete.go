@@ -40,7 +40,7 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 }
 
 // deleteSegments deletes the objects of segments between the two records that start and finish their deletion. A segment whose objects cannot be deleted
-// remains in state DeleteStarted, and does not hold back the others.
+// remains in state DeleteStarted, and does not hold back the others. So does an unfinished copy, whose objects a later task deletes again.
 func (s *Service) deleteSegments(ctx context.Context, p core.Partition, segments []core.Segment) error {
 	var unmarked, deleted []core.Segment
 	for _, segment := range segments {
@@ -62,7 +62,9 @@ func (s *Service) deleteSegments(ctx context.Context, p core.Partition, segments
 			}
 		})
 		if err == nil {
-			deleted = append(deleted, segment)
+			if segment.State != core.CopyStarted {
+				deleted = append(deleted, segment)
+			}
 			continue
 		}
 		failed = fmt.Errorf("delete the remote segment at offset %d: %w", segment.Start, err)

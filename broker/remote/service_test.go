@@ -26,6 +26,9 @@ func failing(operation, keySuffix string, err error) fault {
 	}
 }
 
+// settled is the time after which an unfinished copy has been deleted for the second time.
+const settled = 65 * time.Second
+
 var errOutage = errors.New("connection refused")
 
 func TestSealedSegmentsAreCopiedAndReleased(t *testing.T) {
@@ -94,14 +97,29 @@ func TestFailedUploadLeavesNoObjects(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.store.inject(failing("put", string(object.ManifestObject), errOutage))
 		f.produce(1, 10)
-		f.expect(time.Minute, 0)
+		time.Sleep(time.Minute)
 		f.expectProblem(problem.RemoteCopyFailing)
 		if requests := f.service.Counts()[orders.Topic].CopyRequests; requests > 10 {
 			f.Fatalf("%d attempts in one minute", requests)
 		}
 		f.store.inject(nil)
-		f.expect(maxBackoff+time.Second, 1)
+		f.expect(maxBackoff+settled, 1)
 		f.expectProblem("")
+	})
+}
+
+func TestRequestThatCompletesAfterItsFailureLeavesNoObject(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.store.inject(func(_ context.Context, operation, key string) error {
+			if operation != "put" || !strings.HasSuffix(key, string(object.LogObject)) {
+				return nil
+			}
+			f.store.inject(nil)
+			time.AfterFunc(3*time.Second, func() { f.must(f.store.Put(f.Context(), key, strings.NewReader("late"), 4)) })
+			return errOutage
+		})
+		f.produce(1, 10)
+		f.expect(settled, 1)
 	})
 }
 
@@ -121,7 +139,7 @@ func TestHungUploadIsReportedAndRepeated(t *testing.T) {
 		if len(problems) != 1 || !strings.Contains(problems[0].Summary, errUploadStalled.Error()) {
 			f.Fatalf("the problems are %+v", problems)
 		}
-		f.expect(5*time.Second, 1)
+		f.expect(settled, 1)
 		f.expectProblem("")
 	})
 }
@@ -130,7 +148,7 @@ func TestCopyWhoseFinishWasLostIsReplaced(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.catalog.lost.Store(core.CopyFinished, true)
 		f.produce(1, 10)
-		f.expect(5*time.Second, 1)
+		f.expect(settled, 1)
 	})
 }
 
@@ -144,7 +162,13 @@ func TestDeposedLeaderStopsItsUpload(t *testing.T) {
 			return ctx.Err()
 		})
 		f.produce(1, 10)
-		f.expect(2*time.Second, 0)
+		time.Sleep(2 * time.Second)
+		if running := f.service.Stats().RunningCopies; running != 0 {
+			f.Fatalf("%d copies are running", running)
+		}
+		f.store.inject(nil)
+		f.replica.leads.Store(true)
+		f.expect(settled, 1)
 		f.expectProblem("")
 	})
 }
@@ -177,7 +201,7 @@ func TestDeletionIsRetriedUntilItIsDone(t *testing.T) {
 		f.store.inject(failing("delete", string(object.LogObject), bucket.ErrDenied))
 		_, err := f.replica.log.DeleteRecordsTo(2)
 		f.must(err)
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
 		f.expectProblem(problem.RemoteDeletionFailing)
 		f.store.inject(nil)
 		f.expect(maxBackoff+time.Second, 1)

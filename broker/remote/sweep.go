@@ -69,7 +69,7 @@ func (s *Service) sweepPartition(ctx context.Context, l leftover) error {
 	}
 	var segments []core.Segment
 	s.cfg.Catalogs.View(l.Partition, func(c *core.Catalog) { segments = c.Sorted() })
-	for batch := range slices.Chunk(s.withoutInherited(l.Partition, segments), deleteBatch) {
+	for batch := range slices.Chunk(s.withoutSpared(l.Partition, segments), deleteBatch) {
 		if !due() {
 			break
 		}

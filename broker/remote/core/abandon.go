@@ -12,6 +12,12 @@ const abandonedAfterMs = 3_600_000
 // overdue reports whether an unfinished copy is so old that its upload has ended.
 func (s Segment) overdue(nowMs int64) bool { return nowMs-s.EventMs >= abandonedAfterMs }
 
+// Settling reports whether the segment's deletion started less than settleMs ago, by either broker's clock. A bucket can complete a request after the
+// uploader has canceled it or died. The objects of an unfinished copy are therefore deleted twice, and the second deletion waits for such requests.
+func (s Segment) Settling(nowMs, settleMs int64) bool {
+	return s.State == DeleteStarted && max(nowMs-s.EventMs, s.EventMs-nowMs) < settleMs
+}
+
 // Uploader describes the broker that looks for abandoned copies.
 type Uploader struct {
 	Broker kafka.BrokerID

@@ -192,7 +192,9 @@ func (b *broker) deleteSegments(t *task, segments []core.Segment) {
 	if len(unmarked) > 0 && !b.record(t, core.DeleteStarted, unmarked...) {
 		return
 	}
-	if deleted := slices.DeleteFunc(segments, func(s core.Segment) bool { return !b.w.bucket.delete(t, s.ID) }); len(deleted) > 0 {
+	// A later task deletes an unfinished copy again. It need not wait, because the simulated bucket completes no request late.
+	deleted := slices.DeleteFunc(segments, func(s core.Segment) bool { return !b.w.bucket.delete(t, s.ID) || s.State == core.CopyStarted })
+	if len(deleted) > 0 {
 		b.record(t, core.DeleteFinished, deleted...)
 	}
 }
