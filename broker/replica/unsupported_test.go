@@ -175,6 +175,9 @@ func TestEveryTopicConfigHasAVerdict(t *testing.T) {
 		var layers config.Layers
 		if want.verdict == applied && (strings.HasPrefix(k.Name, "local.") || strings.HasPrefix(k.Name, "remote.")) {
 			layers.Static, configs["remote.storage.enable"] = map[string]string{"remote.log.storage.system.enable": "true"}, "true"
+			if k.Name == "remote.log.delete.on.disable" {
+				configs["remote.storage.enable"] = "false"
+			}
 		}
 		before := newSetting(layers, configs)
 		configs[k.Name] = want.value
