@@ -65,7 +65,11 @@ var ErrFull = errcode.New(errcode.KafkaStorageError, "the partition leader's dis
 // KAFKA_STORAGE_ERROR as loss of the log.
 func (p *Partition) checkDiskSpace(from producer.Origin, bytes int) error {
 	if from == producer.Client {
-		if !p.Log().HasSpaceFor(storage.Clients, bytes) {
+		writer := storage.Clients
+		if p.name.Topic == kafka.RemoteMetadataTopic { // Only an upload makes a tiered segment deletable, and each upload writes to this topic.
+			writer = storage.Coordinators
+		}
+		if !p.Log().HasSpaceFor(writer, bytes) {
 			return ErrFull
 		}
 		return nil

@@ -9,7 +9,8 @@ import "kvorum/internal/diskspace"
 //	        deletions run immediately, and retention is checked more often.
 //	full    Follower appends are also rejected. The followers fall behind, leave
 //	        the ISR, and catch up once there is space. The reserve is released
-//	        for checkpoints, deletions and coordinator records.
+//	        for checkpoints, deletions and coordinator records, which include
+//	        the records of __remote_log_metadata.
 //	below coordinatorMinFree
 //	        Coordinator records are also rejected, so that no log fails in the
 //	        middle of a batch.

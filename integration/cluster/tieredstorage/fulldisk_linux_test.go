@@ -9,7 +9,8 @@ import (
 	"kvorum/integration/kit/tiering"
 )
 
-// TestFullDisk writes 48 MiB to a disk with 32 MiB free, without a local retention limit. The broker must make space by deleting segments that it has copied.
+// TestFullDisk writes 48 MiB to a disk with 32 MiB free, without a local retention limit. The bucket is unavailable until the disk rejects producers. The
+// broker must then make space by copying segments and deleting them.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	if !disk.InMountNamespace(t) {
@@ -20,9 +21,17 @@ func TestFullDisk(t *testing.T) {
 	f.must(os.WriteFile(filepath.Join(f.broker(first).DataDir(), "filler"), make([]byte, 96<<20), 0o644))
 	f = f.run()
 	topic := f.CreateTopic("large", map[string]string{"local.retention.bytes": "-2"}, first)
-	for range 12 {
-		topic.Produce(4 * segment)
-	}
+	restore, produced := f.hide(f.store.Root), make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < 12 && err == nil; i++ {
+			err = topic.TryProduce(4 * segment)
+		}
+		produced <- err
+	}()
+	f.awaitUnhealthy(f.shell(), "is low on disk space")
+	restore()
+	f.must(<-produced)
 	f.wantOffset(topic, tiering.Earliest, 0)
 	topic.Verify(0)
 }
