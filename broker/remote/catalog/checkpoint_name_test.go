@@ -9,6 +9,6 @@ import (
 // By default, the checkpoints are in a log directory, in which the broker renames unassigned partitions to strays at startup.
 func TestCheckpointIsNotNamedLikeAPartition(t *testing.T) {
 	if p, ok := logdirs.PartitionOf(filePrefix + "16"); ok {
-		t.Errorf("the name of a checkpoint is that of partition %s", p)
+		t.Errorf("the name of a checkpoint parses as partition %s", p)
 	}
 }

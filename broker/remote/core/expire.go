@@ -142,7 +142,7 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 	case l.Mode == Discarding || s.Last < l.Log.Start:
 		return true
 	default:
-		// An earlier epoch alone proves nothing, because all epochs precede those of an empty replica that was elected.
+		// An earlier epoch alone proves nothing, because an empty replica that was elected has only later epochs.
 		return last < l.Log.Epochs[0].Epoch && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || planted.Is(planted.DeleteEarlierEpochs))
 	}
 }

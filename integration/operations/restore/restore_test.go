@@ -174,10 +174,10 @@ func (s *story) restoreAgain(d *cluster.Deployment) {
 	n := single.Server.(*cluster.Node)
 	line := from + " --config " + n.PropertiesFile()
 	rejects(t, s.Shell, line, "--broker-ids")
-	stranger := filepath.Join(n.DataDir(), "orders-0")
-	check(t, os.Mkdir(stranger, 0o755))
+	existingLog := filepath.Join(n.DataDir(), "orders-0")
+	check(t, os.Mkdir(existingLog, 0o755))
 	rejects(t, s.Shell, line+" --broker-ids 1", "holds data")
-	check(t, os.Remove(stranger))
+	check(t, os.Remove(existingLog))
 	printed, err := summary(ctx, s.Shell, line+" --broker-ids 1")
 	check(t, err)
 	if users := printed.MissingSecrets.Users; !slices.Equal(users, []string{"admin", "billing"}) {
