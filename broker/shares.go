@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
 	"kvorum/config"
+	"kvorum/config/configdef"
 	"kvorum/internal/clock"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
@@ -102,7 +103,7 @@ func (b *Broker) shareSettingsIn(im *image.Image, group string) share.Settings {
 			LockMs: number("share.record.lock.duration.ms"), Renew: b.groupSetting(im, group, "share.renew.acknowledge.enable").Bool,
 			DeadLetters: im.FeatureLevel(image.FeatureShareVersion) >= 2 && b.deadLetterTarget(group).Topic != "",
 		},
-		Reset: config.ParseOffsetReset(b.groupSetting(im, group, "share.auto.offset.reset").Text),
+		Reset: configdef.ParseOffsetReset(b.groupSetting(im, group, "share.auto.offset.reset").Text),
 	}
 	if b.groupSetting(im, group, "share.isolation.level").Text == "read_committed" {
 		s.Isolation = replica.ReadCommitted

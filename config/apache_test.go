@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kvorum/config/configdef"
 )
 
 // lines returns the non-comment lines of a testdata file.
@@ -51,7 +53,7 @@ func TestRegistryMatchesApacheKafka(t *testing.T) {
 		seen[k] = true
 		order[f[0]] = append(order[f[0]], f[1])
 		valid := ""
-		if _, later := k.Valid.(notInternal); k.Valid != nil && !later { // Apache Kafka applies that rule outside its ConfigDef
+		if _, later := k.Valid.(configdef.NotInternal); k.Valid != nil && !later { // Apache Kafka applies that rule outside its ConfigDef
 			valid = k.Valid.String()
 		}
 		deflt := "-"

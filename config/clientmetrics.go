@@ -7,6 +7,8 @@ import (
 	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // The valid range of interval.ms (ClientMetricsConfigs).
@@ -60,8 +62,8 @@ func checkMatch(patterns []string) error {
 		for len(parts) > 0 && parts[len(parts)-1] == "" { // Java's String.split drops trailing empty strings
 			parts = parts[:len(parts)-1]
 		}
-		if len(parts) != 2 || !slices.Contains(matchParams, strings.TrimFunc(parts[0], javaSpace)) ||
-			!validPattern(strings.TrimFunc(parts[1], javaSpace)) {
+		if len(parts) != 2 || !slices.Contains(matchParams, strings.TrimFunc(parts[0], configdef.IsJavaSpace)) ||
+			!validPattern(strings.TrimFunc(parts[1], configdef.IsJavaSpace)) {
 			return invalid("Illegal client matching pattern: %s", pattern)
 		}
 	}

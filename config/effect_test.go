@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kvorum/config/configdef"
 )
 
 // both configures a combined node, so that all broker configs are read.
@@ -212,11 +214,11 @@ func candidates(k *Key) []string {
 		return []string{"0.25", "12345"}
 	}
 	out := []string{"/data/x", "a", "1", "localhost:9", "1@localhost:9093", "compact"}
-	if w, ok := k.Valid.(wordValid); ok {
-		out = slices.Concat(w.words, out)
+	if w, ok := k.Valid.(configdef.ValidString); ok {
+		out = slices.Concat(w.Words, out)
 	}
-	if l, ok := k.Valid.(listValid); ok {
-		out = slices.Concat(l.words, out)
+	if l, ok := k.Valid.(configdef.ValidList); ok {
+		out = slices.Concat(l.Words, out)
 	}
 	return out
 }

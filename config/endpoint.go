@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/config/configdef"
 	"kvorum/internal/kafka"
 )
 
@@ -87,7 +88,7 @@ func parseVoter(s string) (Voter, error) {
 // votersValid corresponds to QuorumConfig.ControllerQuorumVotersValidator. It allows an empty list because the bootstrap servers can be set instead.
 type votersValid struct{}
 
-func (votersValid) check(name string, v Value) *Error {
+func (votersValid) Check(name string, v Value) *Error {
 	for _, entry := range v.List {
 		if _, err := parseVoter(entry); err != nil {
 			return invalid("Invalid configuration value for %s. Each entry should be in the form `{id}@{host}:{port}`.", name)
@@ -101,7 +102,7 @@ func (votersValid) String() string { return "non-empty list" }
 // bootstrapValid corresponds to QuorumConfig.ControllerQuorumBootstrapServersValidator.
 type bootstrapValid struct{}
 
-func (bootstrapValid) check(name string, v Value) *Error {
+func (bootstrapValid) Check(name string, v Value) *Error {
 	for _, entry := range v.List {
 		if e, err := ParseEndpoint(kafka.BootstrapAddress(entry)); err != nil || e.Host == "" {
 			return invalid("Failed to parse host name from %s for the configuration %s. Each entry should be in the form \"{host}:{port}\"", entry, name)
@@ -115,12 +116,12 @@ func (bootstrapValid) String() string { return "non-empty list" }
 // addressValid accepts a single host:port bind address or an empty value.
 type addressValid struct{}
 
-func (addressValid) check(name string, v Value) *Error {
+func (addressValid) Check(name string, v Value) *Error {
 	if v.Text == "" {
 		return nil
 	}
 	if _, err := ParseEndpoint(v.Text); err != nil {
-		return invalidValue(name, v.Text, err.Error())
+		return configdef.InvalidValue(name, v.Text, err.Error())
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // variablePrefix is the prefix of the environment variables that set configs.
@@ -211,7 +213,7 @@ func (p Properties) WithListeners() Properties {
 		return p
 	}
 	var bind []string
-	for _, entry := range splitList(strings.TrimSpace(p[i].Value)) {
+	for _, entry := range configdef.SplitList(strings.TrimSpace(p[i].Value)) {
 		name, address, _ := strings.Cut(entry, "://")
 		bind = append(bind, name+"://0.0.0.0"+address[max(0, strings.LastIndexByte(address, ':')):])
 	}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // groupBounds lists the group configs whose range is limited by node configs, in the order in which Apache Kafka checks them
@@ -55,11 +57,11 @@ func ValidateGroupChange(current, proposed map[string]string, defaults Layers) e
 	}
 	name, ok := proposed[assignorKey]
 	assignors := defaults.assignors("group.streams.assignors")
-	if old, had := current[assignorKey]; ok && !(had && old == name) && !slices.Contains(assignors, strings.TrimFunc(name, javaSpace)) {
+	if old, had := current[assignorKey]; ok && !(had && old == name) && !slices.Contains(assignors, strings.TrimFunc(name, configdef.IsJavaSpace)) {
 		return invalid("%s '%s' is not a registered task assignor. Registered assignors are: [%s].", assignorKey, name, strings.Join(assignors, ", "))
 	}
-	tags := splitList(strings.TrimFunc(proposed[tagsKey], javaSpace))
-	if len(withoutDuplicates(slices.Clone(tags))) != len(tags) {
+	tags := configdef.SplitList(strings.TrimFunc(proposed[tagsKey], configdef.IsJavaSpace))
+	if len(configdef.WithoutDuplicates(slices.Clone(tags))) != len(tags) {
 		return invalid("%s must not contain duplicate tag keys.", tagsKey)
 	}
 	return nil

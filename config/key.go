@@ -1,26 +1,6 @@
 package config
 
-// Type is the type of a config value. The numbers match DescribeConfigs (KIP-569).
-type Type int8
-
-// The types of Apache Kafka's ConfigDef.
-const (
-	Unknown Type = iota
-	Boolean
-	String
-	Int
-	Short
-	Long
-	Double
-	List
-	Class
-	Password
-)
-
-var typeNames = [...]string{"UNKNOWN", "BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD"}
-
-// String returns Apache Kafka's name for the type.
-func (t Type) String() string { return typeNames[t] }
+import "kvorum/config/configdef"
 
 // Scope is the set of levels at which a config can be set.
 type Scope uint8
@@ -146,17 +126,5 @@ func (k *Key) Description() string {
 
 // Parse parses text as a value of k and checks its range. The error has the text of Apache Kafka's ConfigException.
 func (k *Key) Parse(text string) (Value, error) {
-	v, err := parseValue(k.Name, k.Type, text)
-	if err != nil {
-		return Value{}, err
-	}
-	if _, ok := k.Valid.(listValid); ok {
-		v.List = withoutDuplicates(v.List)
-	}
-	if k.Valid != nil {
-		if err := k.Valid.check(k.Name, v); err != nil {
-			return Value{}, err
-		}
-	}
-	return v, nil
+	return configdef.Parse(k.Name, k.Type, k.Valid, text)
 }

@@ -1,5 +1,7 @@
 package config
 
+import "kvorum/config/configdef"
+
 // Streams group configs that ValidateGroupChange checks further.
 const (
 	assignorKey = "streams.assignor.name"
@@ -27,7 +29,7 @@ var groupKeys = table(ScopeGroup, []Key{
 		Fallback: nodeKey("group.share.delivery.count.limit"), Effect: OnBroker, Doc: "Maximum number of delivery attempts for a record."},
 	{Name: "share.partition.max.record.locks", Type: Int, Default: is("2000"), Valid: atLeast(100),
 		Fallback: nodeKey("group.share.partition.max.record.locks"), Effect: OnBroker, Doc: "Maximum number of record locks per share partition."},
-	{Name: "share.auto.offset.reset", Type: String, Default: is("latest"), Valid: offsetReset{}, Effect: OnBroker,
+	{Name: "share.auto.offset.reset", Type: String, Default: is("latest"), Valid: configdef.ValidOffsetReset{}, Effect: OnBroker,
 		Doc: "Initial offset of a share group: earliest, latest, or by_duration: followed by an ISO 8601 duration."},
 	{Name: "share.isolation.level", Type: String, Default: is("read_uncommitted"), Valid: oneOf("read_committed", "read_uncommitted"),
 		Effect: OnBroker, Doc: "Whether a share group reads records of open and aborted transactions (read_uncommitted) or not (read_committed)."},
@@ -64,7 +66,7 @@ var groupKeys = table(ScopeGroup, []Key{
 		Doc: "Maximum lag, in records, at which a task's state counts as caught up."},
 	{Name: assignorKey, Type: String, Default: unset, Fallback: nodeKey("group.streams.assignors"), Effect: Ignored,
 		Doc: "Task assignor for a streams group. kvorum has only the sticky assignor."},
-	{Name: "errors.deadletterqueue.topic.name", Type: String, Default: is(""), Valid: notInternal{}, Effect: OnBroker,
+	{Name: "errors.deadletterqueue.topic.name", Type: String, Default: is(""), Valid: configdef.NotInternal{}, Effect: OnBroker,
 		Doc: "Dead-letter queue topic for records that a share group fails to process. Empty disables the dead-letter queue."},
 	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: is("false"), Effect: OnBroker,
 		Doc: "Copies the whole record to the dead-letter queue topic, rather than only its original location."},

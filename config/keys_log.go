@@ -1,5 +1,7 @@
 package config
 
+import "kvorum/config/configdef"
+
 // logKeys defines the log directory configs and the defaults for topic configs.
 var logKeys = table(ScopeNode, []Key{
 	{Name: "log.dir", Type: List, Default: is("/tmp/kafka-logs"), Valid: listOf(notEmpty), Effect: OnController,
@@ -97,7 +99,7 @@ var logKeys = table(ScopeNode, []Key{
 	{Name: "compression.type", Type: String, Default: is("producer"),
 		Valid:  oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
 		Scopes: clusterWide, Effect: OnController, Doc: "Default for the topic config compression.type."},
-	{Name: "compression.gzip.level", Type: Int, Default: is("-1"), Valid: gzipLevel{}, Scopes: clusterWide, Effect: OnController,
+	{Name: "compression.gzip.level", Type: Int, Default: is("-1"), Valid: configdef.GzipLevel{}, Scopes: clusterWide, Effect: OnController,
 		Doc: "Default for the topic config compression.gzip.level."},
 	{Name: "compression.lz4.level", Type: Int, Default: is("9"), Valid: between(1, 17), Scopes: clusterWide, Effect: OnController,
 		Doc: "Default for the topic config compression.lz4.level."},

@@ -1,5 +1,7 @@
 package config
 
+import "kvorum/config/configdef"
+
 // topicKeys defines the topic configs, in the order in which Apache Kafka checks them (LogConfig.CONFIG). The order matters because only the first
 // invalid value is reported.
 var topicKeys = table(ScopeTopic, []Key{
@@ -48,7 +50,7 @@ var topicKeys = table(ScopeTopic, []Key{
 	{Name: "compression.type", Type: String, Default: is("producer"),
 		Valid:    oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
 		Fallback: nodeKey("compression.type"), Doc: "Compression codec of stored batches. The value producer retains the codec that the producer used."},
-	{Name: "compression.gzip.level", Type: Int, Default: is("-1"), Valid: gzipLevel{}, Fallback: nodeKey("compression.gzip.level"),
+	{Name: "compression.gzip.level", Type: Int, Default: is("-1"), Valid: configdef.GzipLevel{}, Fallback: nodeKey("compression.gzip.level"),
 		Doc: "Compression level if the broker compresses with gzip."},
 	{Name: "compression.lz4.level", Type: Int, Default: is("9"), Valid: between(1, 17), Fallback: nodeKey("compression.lz4.level"),
 		Doc: "Compression level if the broker compresses with lz4."},
@@ -62,9 +64,9 @@ var topicKeys = table(ScopeTopic, []Key{
 		Fallback: nodeKey("log.message.timestamp.before.max.ms"), Doc: "Maximum time by which a record's timestamp can be earlier than the broker's clock."},
 	{Name: "message.timestamp.after.max.ms", Type: Long, Default: is("3600000"), Valid: atLeast(0),
 		Fallback: nodeKey("log.message.timestamp.after.max.ms"), Doc: "Maximum time by which a record's timestamp can be later than the broker's clock."},
-	{Name: "leader.replication.throttled.replicas", Type: List, Default: is(""), Valid: throttledReplicas{},
+	{Name: "leader.replication.throttled.replicas", Type: List, Default: is(""), Valid: configdef.ThrottledReplicas{},
 		Doc: "Replicas whose replication is throttled on the leader side, as a list of partition:broker, or * for all."},
-	{Name: "follower.replication.throttled.replicas", Type: List, Default: is(""), Valid: throttledReplicas{},
+	{Name: "follower.replication.throttled.replicas", Type: List, Default: is(""), Valid: configdef.ThrottledReplicas{},
 		Doc: "Replicas whose replication is throttled on the follower side, as a list of partition:broker, or * for all."},
 	{Name: "remote.storage.enable", Type: Boolean, Default: is("false"),
 		Doc: "Enables tiered storage for the topic. It must also be enabled on the brokers and controllers."},

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // ListenerSecurity holds the security configs that can change while a broker is running. They cover its own listeners and its connections to other nodes.
@@ -76,8 +78,8 @@ func (l Layers) isListenerSecurityConfig(name string) bool {
 		return false
 	}
 	listener := strings.TrimSuffix(strings.TrimPrefix(name, listenerPrefix), "."+base)
-	return !slices.Contains(splitList(l.Static["process.roles"]), "controller") ||
-		!slices.ContainsFunc(splitList(l.Static["controller.listener.names"]), func(own string) bool { return strings.EqualFold(own, listener) })
+	return !slices.Contains(configdef.SplitList(l.Static["process.roles"]), "controller") ||
+		!slices.ContainsFunc(configdef.SplitList(l.Static["controller.listener.names"]), func(own string) bool { return strings.EqualFold(own, listener) })
 }
 
 // StoreUpdateError returns the error with which a broker rejects a keystore or truststore update. It uses the wording of Apache Kafka's SslFactory.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/config/configdef"
 	"kvorum/internal/kafka"
 )
 
@@ -187,7 +188,7 @@ func parseListener(entry string) (Listener, error) {
 // unless other configs suggest that it should be secured. Apache Kafka's brokers fail to start in either case.
 func (p *nodeParser) protocol(l *Listener) {
 	const key = "listener.security.protocol.map"
-	for _, entry := range splitList(p.value(key).Text) {
+	for _, entry := range configdef.SplitList(p.value(key).Text) {
 		if !strings.Contains(entry, ":") {
 			p.fail(key, "%s: %q is not of the form NAME:PROTOCOL", key, entry)
 			return

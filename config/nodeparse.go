@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/config/configdef"
 	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
 )
@@ -234,7 +235,7 @@ func (p *nodeParser) unknown(name string) {
 	for _, k := range Keys(ScopeNode) {
 		names = append(names, k.Name)
 	}
-	if suggestion, ok := nearest(name, names); ok {
+	if suggestion, ok := Nearest(name, names); ok {
 		p.fail(name, "unknown config %s; did you mean %s?", name, suggestion)
 		return
 	}
@@ -267,7 +268,7 @@ func (p *nodeParser) address(name string) *Endpoint {
 
 // roles reads process.roles. It must run before anything that depends on the roles.
 func (p *nodeParser) roles(n *Node) {
-	for _, role := range splitList(p.layers.Static["process.roles"]) {
+	for _, role := range configdef.SplitList(p.layers.Static["process.roles"]) {
 		switch role {
 		case "broker":
 			n.Broker = new(Broker)

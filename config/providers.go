@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // Provider is a config provider. It returns the value stored under key at path. It must be safe for concurrent use, and its errors must not quote
@@ -71,7 +73,7 @@ type resolutions map[string]resolution
 func (p Properties) Resolve(factory ProviderFactory) (Properties, *Resolver, error) {
 	r := &Resolver{providers: map[string]Provider{}, static: resolutions{}}
 	names, _ := p.Get(providersKey)
-	for _, name := range splitList(strings.TrimSpace(names)) {
+	for _, name := range configdef.SplitList(strings.TrimSpace(names)) {
 		provider, err := p.provider(name, factory)
 		if err != nil {
 			r.invalid = append(r.invalid, err)

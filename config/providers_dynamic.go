@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/config/configdef"
 	"kvorum/config/jaas"
 )
 
@@ -47,7 +48,7 @@ var errDeferred = errors.New("controllers do not resolve placeholders in dynamic
 // used as a value (see Layers.Unresolved).
 func (r *Resolver) Layers(broker, cluster, static map[string]string) (l Layers, ignored []string) {
 	o := origins{resolver: r}
-	declared := splitList(broker[providersKey] + "," + cluster[providersKey])
+	declared := configdef.SplitList(broker[providersKey] + "," + cluster[providersKey])
 	broker, o.broker = r.resolveLayer(broker, declared)
 	cluster, o.cluster = r.resolveLayer(cluster, declared)
 	l, ignored = NewLayers(broker, cluster, static)
@@ -251,8 +252,8 @@ func (l Layers) Changed(scope Scope, written map[string]string, requested []stri
 // that their dynamic configs use.
 func (l Layers) checkProviderUpdate(name, text string) error {
 	text, static := strings.TrimSpace(text), strings.TrimSpace(l.Static[name])
-	undeclared := func(provider string) bool { return !slices.Contains(splitList(static), provider) }
-	if text == static || name == providersKey && !slices.ContainsFunc(splitList(text), undeclared) {
+	undeclared := func(provider string) bool { return !slices.Contains(configdef.SplitList(static), provider) }
+	if text == static || name == providersKey && !slices.ContainsFunc(configdef.SplitList(text), undeclared) {
 		return nil
 	}
 	return invalid("%s cannot be updated dynamically on a kvorum broker; change it in server.properties and restart the broker", name)

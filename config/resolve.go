@@ -3,6 +3,8 @@ package config
 import (
 	"maps"
 	"slices"
+
+	"kvorum/config/configdef"
 )
 
 // Source is the origin of a config value. The numbers match DescribeConfigs (DescribeConfigsResponse.ConfigSource).
@@ -92,7 +94,7 @@ func (l Layers) value(k *Key) Value {
 			return v
 		}
 	}
-	v, err := parseValue(k.Name, k.Type, k.Default.Text)
+	v, err := configdef.ParseType(k.Name, k.Type, k.Default.Text)
 	if err != nil {
 		panic("config: default of " + k.Name + ": " + err.Error())
 	}
@@ -126,7 +128,7 @@ func (l Layers) resolve(keys map[string]*Key, own Source, configs map[string]str
 		}
 	}
 	text, source := l.fallback(k)
-	v, err := parseValue(name, k.Type, text)
+	v, err := configdef.ParseType(name, k.Type, text)
 	if err != nil {
 		panic("config: fallback of " + name + ": " + err.Error())
 	}

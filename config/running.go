@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"kvorum/config/configdef"
 )
 
 // Running holds the current values of the broker configs that can be updated dynamically (KIP-226), except for the topic defaults.
@@ -110,7 +112,7 @@ const hostCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123
 // parseHostLimits parses a list of host:limit. A host is an IP address or a name that the listener resolves later. It returns the valid entries and
 // one error for each invalid entry.
 func parseHostLimits(text string) (map[string]int, []error) {
-	entries := splitList(text)
+	entries := configdef.SplitList(text)
 	if len(entries) > maxOverrides {
 		return nil, []error{fmt.Errorf("%s has %d entries, which exceeds the limit of %d", hostLimitsKey, len(entries), maxOverrides)}
 	}

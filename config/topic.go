@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"kvorum/config/configdef"
 )
 
 // ValidateTopic checks the configs of a new topic. The defaults supply the values of unset configs.
@@ -53,7 +55,7 @@ const remoteDisabledAdvice = " Set remote.log.storage.system.enable=true on the 
 // rules for disabling it.
 func checkRemote(current map[string]string, values map[string]Value, systemEnabled bool) error {
 	if !values["remote.storage.enable"].Bool {
-		was := strings.EqualFold(strings.TrimFunc(current["remote.storage.enable"], javaSpace), "true")
+		was := strings.EqualFold(strings.TrimFunc(current["remote.storage.enable"], configdef.IsJavaSpace), "true")
 		if was && !values["remote.log.delete.on.disable"].Bool {
 			return invalid("It is invalid to disable remote storage without deleting remote data. " +
 				"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +

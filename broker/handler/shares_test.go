@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
-	"kvorum/config"
+	"kvorum/config/configdef"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -114,7 +114,7 @@ func (k *memStore) WriteDeadLetter(_ context.Context, key share.Key, p kafka.Top
 func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*fixture, *memStore) {
 	k := &memStore{states: map[share.Key]*storedState{}}
 	settings := share.Settings{
-		Rules: core.Rules{MaxLocks: 2000, MaxDeliveries: 5, LockMs: 30_000, Renew: true}, Reset: config.OffsetReset{Earliest: true},
+		Rules: core.Rules{MaxLocks: 2000, MaxDeliveries: 5, LockMs: 30_000, Renew: true}, Reset: configdef.OffsetReset{Earliest: true},
 	}
 	for _, f := range change {
 		f(&settings)
@@ -386,7 +386,7 @@ func TestShareLeaderMoves(t *testing.T) {
 // TestStartOffsetSurvivesLeaderChange checks that a group that starts at the log end offset keeps that offset across a leader change, even if no
 // record has been delivered yet.
 func TestStartOffsetSurvivesLeaderChange(t *testing.T) {
-	w, k := newShares(t, 1, func(s *share.Settings) { s.Reset = config.OffsetReset{} })
+	w, k := newShares(t, 1, func(s *share.Settings) { s.Reset = configdef.OffsetReset{} })
 	produceJobs(w, 0, "before")
 	ada := consumer{w: w, group: "g", member: "ada", wait: time.Millisecond}
 	for deadline := time.Now().Add(maxWait); k.start("g") != 1; {

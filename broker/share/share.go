@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/replica"
 	"kvorum/broker/share/core"
-	"kvorum/config"
+	"kvorum/config/configdef"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -27,7 +27,7 @@ type Settings struct {
 	// Isolation is the group's isolation level (share.isolation.level).
 	Isolation replica.Isolation
 	// Reset determines the start offset for a group that has no state for the partition (share.auto.offset.reset).
-	Reset config.OffsetReset
+	Reset configdef.OffsetReset
 }
 
 // Config configures Shares.

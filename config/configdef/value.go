@@ -1,10 +1,32 @@
-package config
+package configdef
 
 import (
 	"math"
 	"strconv"
 	"strings"
 )
+
+// Type is the type of a config value. The numbers match DescribeConfigs (KIP-569).
+type Type int8
+
+// The types of Apache Kafka's ConfigDef.
+const (
+	Unknown Type = iota
+	Boolean
+	String
+	Int
+	Short
+	Long
+	Double
+	List
+	Class
+	Password
+)
+
+var typeNames = [...]string{"UNKNOWN", "BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST", "CLASS", "PASSWORD"}
+
+// String returns Apache Kafka's name for the type.
+func (t Type) String() string { return typeNames[t] }
 
 // Value is a parsed config value. Type determines which field holds it.
 type Value struct {
@@ -32,33 +54,50 @@ func (v Value) String() string {
 	}
 }
 
-// javaSpace reports whether Java's String.trim removes r.
-func javaSpace(r rune) bool { return r <= ' ' }
+// IsJavaSpace reports whether Java's String.trim removes r.
+func IsJavaSpace(r rune) bool { return r <= ' ' }
 
-// parseValue parses text like Apache Kafka's ConfigDef.parseType, except that it accepts only the ASCII digits 0 to 9.
-func parseValue(name string, t Type, text string) (Value, error) {
+// Parse parses text as a value of the named config, and checks it with valid unless that is nil.
+func Parse(name string, t Type, valid Validator, text string) (Value, error) {
+	v, err := ParseType(name, t, text)
+	if err != nil {
+		return Value{}, err
+	}
+	if _, ok := valid.(ValidList); ok {
+		v.List = WithoutDuplicates(v.List)
+	}
+	if valid != nil {
+		if err := valid.Check(name, v); err != nil {
+			return Value{}, err
+		}
+	}
+	return v, nil
+}
+
+// ParseType parses text like Apache Kafka's ConfigDef.parseType, except that it accepts only the ASCII digits 0 to 9.
+func ParseType(name string, t Type, text string) (Value, error) {
 	v := Value{Type: t}
-	trimmed := strings.TrimFunc(text, javaSpace)
+	trimmed := strings.TrimFunc(text, IsJavaSpace)
 	switch t {
 	case Boolean:
 		v.Bool = strings.EqualFold(trimmed, "true")
 		if !v.Bool && !strings.EqualFold(trimmed, "false") {
-			return v, invalidValue(name, text, "Expected value to be either true or false")
+			return v, InvalidValue(name, text, "Expected value to be either true or false")
 		}
 	case Int, Short, Long:
 		n, err := strconv.ParseInt(trimmed, 10, bits(t))
 		if err != nil {
-			return v, invalidValue(name, text, "Not a number of type "+t.String())
+			return v, InvalidValue(name, text, "Not a number of type "+t.String())
 		}
 		v.Int = n
 	case Double:
 		d, ok := parseJavaDouble(trimmed)
 		if !ok {
-			return v, invalidValue(name, text, "Not a number of type DOUBLE")
+			return v, InvalidValue(name, text, "Not a number of type DOUBLE")
 		}
 		v.Real = d
 	case List:
-		v.List = splitList(trimmed)
+		v.List = SplitList(trimmed)
 	default:
 		v.Text = trimmed
 	}
@@ -76,8 +115,8 @@ func bits(t Type) int {
 	}
 }
 
-// splitList splits at commas and trims white space from each entry. An empty string yields an empty list. Otherwise empty entries are preserved.
-func splitList(trimmed string) []string {
+// SplitList splits at commas and trims white space from each entry. An empty string yields an empty list. Otherwise empty entries are preserved.
+func SplitList(trimmed string) []string {
 	if trimmed == "" {
 		return nil
 	}

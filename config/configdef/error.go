@@ -1,4 +1,4 @@
-package config
+package configdef
 
 import "fmt"
 
@@ -21,11 +21,12 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-func invalid(format string, args ...any) *Error {
+// Invalid returns an InvalidConfig error with the formatted text.
+func Invalid(format string, args ...any) *Error {
 	return &Error{Kind: InvalidConfig, Text: fmt.Sprintf(format, args...)}
 }
 
-// invalidValue corresponds to Apache Kafka's ConfigException(name, value, message).
-func invalidValue(name, value, message string) *Error {
-	return invalid("Invalid value %s for configuration %s: %s", value, name, message)
+// InvalidValue corresponds to Apache Kafka's ConfigException(name, value, message).
+func InvalidValue(name, value, message string) *Error {
+	return Invalid("Invalid value %s for configuration %s: %s", value, name, message)
 }

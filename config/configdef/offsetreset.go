@@ -1,4 +1,4 @@
-package config
+package configdef
 
 import (
 	"math"
@@ -8,22 +8,24 @@ import (
 	"time"
 )
 
-// offsetReset corresponds to ShareGroupAutoOffsetResetStrategy.Validator. It accepts earliest, latest, or by_duration: followed by a non-negative ISO
+// ValidOffsetReset corresponds to ShareGroupAutoOffsetResetStrategy.Validator. It accepts earliest, latest, or by_duration: followed by a non-negative ISO
 // 8601 duration.
-type offsetReset struct{}
+type ValidOffsetReset struct{}
 
-func (offsetReset) check(name string, v Value) *Error {
+// Check implements Validator.
+func (ValidOffsetReset) Check(name string, v Value) *Error {
 	if v.Text == "earliest" || v.Text == "latest" {
 		return nil
 	}
 	if rest, ok := strings.CutPrefix(v.Text, "by_duration:"); ok && notNegativeDuration(rest) {
 		return nil
 	}
-	return invalidValue(name, v.Text, "Invalid value `"+v.Text+"` for configuration "+name+
+	return InvalidValue(name, v.Text, "Invalid value `"+v.Text+"` for configuration "+name+
 		". The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'.")
 }
 
-func (offsetReset) String() string { return "[latest, earliest, by_duration:PnDTnHnMn.nS]" }
+// String implements Validator.
+func (ValidOffsetReset) String() string { return "[latest, earliest, by_duration:PnDTnHnMn.nS]" }
 
 // isoDuration is the grammar of Java's Duration.parse.
 var isoDuration = regexp.MustCompile(
