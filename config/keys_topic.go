@@ -77,9 +77,10 @@ var topicKeys = table(ScopeTopic, []Key{
 	{Name: "remote.log.copy.disable", Type: Boolean, Default: is("false"),
 		Doc: "Stops copying segments to remote storage and makes the remote data read-only."},
 	{Name: "remote.copy.lag.ms", Type: Long, Default: is("0"), Valid: atLeast(-1), Fallback: nodeKey("log.remote.copy.lag.ms"),
-		Doc: "Age at which a segment is copied to remote storage. -1 means local.retention.ms."},
+		Doc: "Age at which a segment is copied to remote storage. -1 means local.retention.ms; if that is unlimited, only remote.copy.lag.bytes applies."},
 	{Name: "remote.copy.lag.bytes", Type: Long, Default: is("-1"), Valid: atLeast(-1), Fallback: nodeKey("log.remote.copy.lag.bytes"),
-		Doc: "Amount of newer local data at which a segment is copied to remote storage. -1 means local.retention.bytes."},
+		Doc: "Amount of newer local data at which a segment is copied to remote storage. -1 means local.retention.bytes; if that is unlimited, " +
+			"only remote.copy.lag.ms applies."},
 	{Name: "remote.log.delete.on.disable", Type: Boolean, Default: is("false"),
 		Doc: "Deletes the remote data when tiered storage is disabled for the topic."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: is("false"),

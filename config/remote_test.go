@@ -134,6 +134,30 @@ func TestCopyLagMustNotExceedLocalRetention(t *testing.T) {
 	}
 }
 
+func TestDefaultCopyLagMustNotExceedLocalRetention(t *testing.T) {
+	type configs = map[string]string
+	excessive := configs{"log.remote.copy.lag.ms": "9", "log.retention.ms": "5"}
+	for _, c := range []struct {
+		now, next configs
+		want      string
+	}{
+		{nil, excessive, "Invalid value 9 for configuration log.remote.copy.lag.ms: Value must not exceed log.local.retention.ms (effective value: 5)"},
+		{nil, configs{"log.remote.copy.lag.ms": "604800001"}, "(effective value: 604800000)"},
+		{nil, configs{"log.remote.copy.lag.bytes": "6", "log.local.retention.bytes": "5"}, "must not exceed log.local.retention.bytes (effective value: 5)"},
+		{nil, configs{"log.remote.copy.lag.ms": "5", "log.local.retention.ms": "5", "log.remote.copy.lag.bytes": "6"}, ""},
+		{nil, configs{"log.remote.copy.lag.ms": "604800001", "log.retention.ms": "-1"}, ""},
+		{excessive, configs{"log.remote.copy.lag.ms": "9", "log.retention.ms": "5", "log.roll.ms": "9000"}, ""},
+	} {
+		err := ValidateRunning(Layers{Cluster: c.now}, Layers{Cluster: c.next})
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v: got %v, want %q", c.next, err, c.want)
+		}
+	}
+	if _, ignored := NewLayers(nil, configs{"log.retention.ms": "5"}, configs{"log.remote.copy.lag.ms": "9"}); len(ignored) > 0 {
+		t.Errorf("the stored retention is ignored: %q", ignored)
+	}
+}
+
 func TestAnyNegativeRetentionSizeAllowsLocalRetention(t *testing.T) {
 	topic := map[string]string{"remote.storage.enable": "true", "retention.bytes": "-2", "local.retention.bytes": "6"}
 	if err := ValidateTopic(topic, Layers{Static: map[string]string{remoteEnableKey: "true"}}); err != nil {

@@ -159,6 +159,9 @@ func ValidateRunning(now, next Layers) error {
 	if err := newConflict(now, next); err != nil {
 		return err
 	}
+	if err := checkDefaultCopyLag(now, next); err != nil {
+		return err
+	}
 	for _, name := range threadPoolKeys {
 		have, want := now.Number(name), next.Number(name)
 		switch {

@@ -75,7 +75,7 @@ func checkRemote(current map[string]string, values map[string]Value, systemEnabl
 		}
 	}
 	for _, what := range []string{"bytes", "ms"} {
-		if err := checkCopyLag(values, what); err != nil {
+		if err := checkCopyLag(values, "", what); err != nil {
 			return err
 		}
 	}
@@ -108,15 +108,34 @@ func checkLocalRetention(values map[string]Value, what string) error {
 	return nil
 }
 
-// checkCopyLag checks that a segment is due for copying no later than local retention would delete it (KIP-1241).
-func checkCopyLag(values map[string]Value, what string) error {
+// checkCopyLag checks that a segment is due for copying no later than local retention would delete it (KIP-1241). prefix is "log." for the broker's
+// defaults, and is otherwise empty.
+func checkCopyLag(values map[string]Value, prefix, what string) error {
 	lag, local := values["remote.copy.lag."+what].Int, values["local.retention."+what].Int
 	if local == -2 {
 		local = values["retention."+what].Int
 	}
 	if local >= 0 && lag > local {
-		return invalid("Invalid value %d for configuration remote.copy.lag.%s: Value must not exceed local.retention.%s (effective value: %d)",
-			lag, what, what, local)
+		return invalid("Invalid value %d for configuration %sremote.copy.lag.%s: Value must not exceed %slocal.retention.%s (effective value: %d)",
+			lag, prefix, what, prefix, what, local)
+	}
+	return nil
+}
+
+// checkDefaultCopyLag applies checkCopyLag to a dynamic update of the broker's defaults (DynamicLogConfig). As in Apache Kafka, server.properties is not
+// checked. The rule is not among Layers.conflicts, because NewLayers could resolve it by ignoring a stored retention, which would delete records.
+func checkDefaultCopyLag(now, next Layers) error {
+	for _, what := range []string{"ms", "bytes"} {
+		check := func(l Layers) error {
+			values := map[string]Value{}
+			for _, name := range []string{"remote.copy.lag.", "local.retention.", "retention."} {
+				values[name+what], _ = l.Topic(nil, name+what)
+			}
+			return checkCopyLag(values, "log.", what)
+		}
+		if before, err := check(now), check(next); err != nil && (before == nil || before.Error() != err.Error()) {
+			return rejectedChange("%s", err)
+		}
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ func TestTieredConfig(t *testing.T) {
 		{name: "inherited lag is capped", broker: []string{"log.remote.copy.lag.ms", "-1"}, local: week, lag: hour, maxUncopy: hour},
 		{name: "no limits", broker: []string{"log.remote.copy.lag.ms", "-1"}, topic: []string{"retention.ms", "-1"}, local: -1, lag: hour, maxUncopy: hour},
 		{name: "the topic's lag is not capped", topic: []string{"remote.copy.lag.ms", "-1"}, local: week, lag: week, maxUncopy: hour},
+		{name: "unlimited lag", topic: []string{"remote.copy.lag.ms", "-1", "retention.ms", "-1"}, local: -1, lag: -1, maxUncopy: hour},
 		{name: "no cap", broker: []string{"log.remote.copy.lag.ms", "-1", "kvorum.remote.copy.max.age.ms", "-1"}, local: week, lag: week, maxUncopy: -1},
 		{name: "local limit", topic: []string{"local.retention.ms", "5"}, local: 5, lag: 0, maxUncopy: hour},
 	} {
