@@ -3,6 +3,8 @@ package protocol
 import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/tagged"
 )
 
 // DocumentRequest is the request type shared by the infrequent kvorum-specific APIs. Its parameters are a JSON document whose
@@ -37,7 +39,7 @@ func (r *DocumentRequest) AppendTo(dst []byte) []byte {
 func (r *DocumentRequest) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
 	r.Subject, r.Document = b.CompactString(), b.CompactBytes()
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -70,6 +72,6 @@ func (r *DocumentResponse) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
 	r.ErrorCode, r.ErrorMessage = b.Int16(), b.CompactNullableString()
 	r.Document, r.Data = b.CompactBytes(), b.CompactBytes()
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }

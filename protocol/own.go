@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/tagged"
 )
 
 // The API keys of kvorum-specific requests.
@@ -131,7 +133,7 @@ func (*DescribeMigrationRequest) AppendTo(dst []byte) []byte { return append(dst
 // ReadFrom implements kmsg.Request.
 func (*DescribeMigrationRequest) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -162,7 +164,7 @@ func (r *DescribeMigrationResponse) AppendTo(dst []byte) []byte {
 func (r *DescribeMigrationResponse) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
 	r.ErrorCode, r.ErrorMessage, r.Progress = b.Int16(), b.CompactNullableString(), b.CompactBytes()
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -214,7 +216,7 @@ func (r *AlterMigrationRequest) AppendTo(dst []byte) []byte {
 func (r *AlterMigrationRequest) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
 	r.Action, r.TimeoutMillis = MigrationAction(b.Int8()), b.Int32()
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -242,15 +244,6 @@ func (r *AlterMigrationResponse) AppendTo(dst []byte) []byte {
 func (r *AlterMigrationResponse) ReadFrom(src []byte) error {
 	b := kbin.Reader{Src: src}
 	r.ErrorCode, r.ErrorMessage = b.Int16(), b.CompactNullableString()
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
-}
-
-// skipTags skips tagged fields, which a later version may add. In a request, checker has already validated the count. In a response, the count is
-// untrusted, so the loop stops at the end of the data.
-func skipTags(b *kbin.Reader) {
-	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
-		b.Uvarint()
-		b.Span(int(b.Uvarint()))
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/tagged"
 )
 
 // GetReplicaLogInfoRequest requests the log end offsets of a broker's replicas. Its fields follow KIP-966. Apache Kafka briefly had this request
@@ -48,9 +49,9 @@ func (r *GetReplicaLogInfoRequest) ReadFrom(src []byte) error {
 	r.Topics = readList(&b, func(t *GetReplicaLogInfoRequestTopic) {
 		t.TopicID = b.Uuid()
 		t.Partitions = readList(&b, func(p *int32) { *p = b.Int32() })
-		skipTags(&b)
+		tagged.Skip(&b)
 	})
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -125,9 +126,9 @@ func (r *GetReplicaLogInfoResponse) ReadFrom(src []byte) error {
 			p.CurrentLeaderEpoch, p.LogEndOffset, p.ErrorCode = b.Int32(), b.Int64(), b.Int16()
 			p.readTags(&b)
 		})
-		skipTags(&b)
+		tagged.Skip(&b)
 	})
-	skipTags(&b)
+	tagged.Skip(&b)
 	return b.Complete()
 }
 
@@ -148,9 +149,7 @@ func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte 
 
 // readTags reads the replica's tagged fields and skips unknown tags.
 func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
-	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
-		tag := b.Uvarint()
-		value := kbin.Reader{Src: b.Span(int(b.Uvarint()))}
+	tagged.Read(b, func(tag uint32, value *kbin.Reader) {
 		switch tag {
 		case tagEpochs:
 			for len(value.Src) >= epochStartSize {
@@ -159,7 +158,7 @@ func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 		case tagHighWatermark:
 			p.HighWatermark = value.Int64()
 		}
-	}
+	})
 }
 
 // readList reads a compact array. It grows the slice as elements are read, because the count in a response has not been validated.

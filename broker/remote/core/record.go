@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/tagged"
 )
 
 // RecordType is the type of a record in __remote_log_metadata. kvorum must not add types, because one record of an unknown type stops Apache Kafka's reader.
@@ -88,9 +89,9 @@ func DecodeRecord(value []byte) (Record, error) {
 	r := Record{Type: recordType}
 	s := &r.Segment
 	r.Partition.Topic, r.Partition.TopicID, r.Partition.Partition = in.CompactString(), in.Uuid(), kafka.PartitionID(in.Int32())
-	readTags(in)
+	tagged.Skip(in)
 	s.ID = in.Uuid()
-	readTags(in)
+	tagged.Skip(in)
 	s.readFields(in, r.Type)
 	if !in.Ok() || len(in.Src) > 0 {
 		return Record{}, errMalformed
@@ -111,9 +112,11 @@ func (s *Segment) readFields(in *kbin.Reader, t RecordType) {
 		s.Broker, s.EventMs = kafka.BrokerID(in.Int32()), in.Int64()
 	}
 	s.Custom, s.State = slices.Clone(in.CompactNullableBytes()), State(in.Int8())
-	if flag := readTags(in); t == SegmentAdded && len(flag) == 1 {
-		s.TxnIndexEmpty = flag[0] != 0
-	}
+	tagged.Read(in, func(tag uint32, value *kbin.Reader) {
+		if tag == tagTxnIndexEmpty && t == SegmentAdded && len(value.Src) == 1 {
+			s.TxnIndexEmpty = value.Bool()
+		}
+	})
 }
 
 // readEpochs returns the epochs in ascending order. Apache Kafka's reader also sorts them.
@@ -122,22 +125,10 @@ func readEpochs(in *kbin.Reader) []kafka.EpochStart {
 	epochs := make([]kafka.EpochStart, 0, max(0, min(n, len(in.Src)/epochEntryBytes)))
 	for ; n > 0 && in.Ok(); n-- {
 		epochs = append(epochs, kafka.EpochStart{Epoch: kafka.LeaderEpoch(in.Int32()), Start: kafka.Offset(in.Int64())})
-		readTags(in)
+		tagged.Skip(in)
 	}
 	slices.SortFunc(epochs, func(a, b kafka.EpochStart) int { return int(a.Epoch) - int(b.Epoch) })
 	return epochs
-}
-
-// readTags consumes a section of tagged fields. It returns the value of tagTxnIndexEmpty, which is the only tag that these records define.
-// Unlike kmsg.ReadTags, it stops at the end of the input, so a corrupt count cannot cause billions of iterations.
-func readTags(in *kbin.Reader) (known []byte) {
-	for n := in.Uvarint(); n > 0 && in.Ok(); n-- {
-		tag := in.Uvarint()
-		if value := in.Span(int(in.Uvarint())); tag == tagTxnIndexEmpty {
-			known = value
-		}
-	}
-	return known
 }
 
 // validate checks what the catalog's fold and lookups rely on.

@@ -3,7 +3,10 @@ package object
 import (
 	"encoding/binary"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"kvorum/broker/remote/core"
+	"kvorum/protocol/tagged"
 )
 
 // Tags of the plugin's custom metadata, which is a section of tagged fields.
@@ -41,13 +44,12 @@ type taggedFields struct {
 	data  []byte
 }
 
-func (f *taggedFields) add(tag uint64, value []byte) {
-	f.count++
-	f.data = append(binary.AppendUvarint(binary.AppendUvarint(f.data, tag), uint64(len(value))), value...)
+func (f *taggedFields) add(tag uint32, value []byte) {
+	f.count, f.data = f.count+1, tagged.Append(f.data, tag, value)
 }
 
-func (f *taggedFields) addString(tag uint64, text string) {
-	f.add(tag, append(binary.AppendUvarint(nil, uint64(len(text))+1), text...))
+func (f *taggedFields) addString(tag uint32, text string) {
+	f.add(tag, kbin.AppendCompactString(nil, text))
 }
 
 func (f *taggedFields) section() []byte {
@@ -63,37 +65,21 @@ func Locate(prefix string, p core.Partition, s core.Segment) (Location, error) {
 	if len(s.Custom) == 0 {
 		return Location(prefix + name), nil
 	}
-	malformed := func() (Location, error) {
+	in, trailing := &kbin.Reader{Src: s.Custom}, false
+	storedPrefix, storedName := prefix, name
+	tagged.Read(in, func(tag uint32, value *kbin.Reader) {
+		switch tag {
+		case tagPrefix:
+			storedPrefix = value.CompactString()
+		case tagKey:
+			storedName = value.CompactString()
+		default:
+			return
+		}
+		trailing = trailing || len(value.Src) > 0
+	})
+	if !in.Ok() || trailing {
 		return "", corrupt("the custom metadata of segment %s is not a section of tagged fields", prefix+name)
-	}
-	count, n := binary.Uvarint(s.Custom)
-	if n <= 0 {
-		return malformed()
-	}
-	rest, storedPrefix, storedName := s.Custom[n:], prefix, name
-	for range count {
-		tag, n := binary.Uvarint(rest)
-		if n <= 0 {
-			return malformed()
-		}
-		size, m := binary.Uvarint(rest[n:])
-		if m <= 0 || size > uint64(len(rest)-n-m) {
-			return malformed()
-		}
-		field := rest[n+m:][:size]
-		rest = rest[n+m+len(field):]
-		if tag != tagPrefix && tag != tagKey {
-			continue
-		}
-		length, n := binary.Uvarint(field)
-		if n <= 0 || length != uint64(len(field)-n)+1 {
-			return malformed()
-		}
-		if tag == tagPrefix {
-			storedPrefix = string(field[n:])
-		} else {
-			storedName = string(field[n:])
-		}
 	}
 	return Location(storedPrefix + storedName), nil
 }

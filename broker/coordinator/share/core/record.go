@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/coordinator/group/core/kind"
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/tagged"
 )
 
 // Record types in __share_group_state. Each record key starts with its type.
@@ -96,7 +97,7 @@ func appendBatches(b []byte, list []Batch, complete int32) []byte {
 	if complete == unset {
 		return append(b, 0)
 	}
-	return kind.AppendTag(append(b, 1), 0, kbin.AppendInt32(nil, complete))
+	return tagged.Append(append(b, 1), 0, kbin.AppendInt32(nil, complete))
 }
 
 // parse decodes a value of either type.
@@ -123,11 +124,11 @@ func parse(recordType uint16, value []byte) (*partitionState, error) {
 func readBatches(r *kbin.Reader) (list []Batch, complete int32) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		b := Batch{kafka.Offset(r.Int64()), kafka.Offset(r.Int64()), r.Int8(), r.Int16()}
-		kind.SkipTags(r)
+		tagged.Skip(r)
 		list = append(list, b)
 	}
 	complete = unset
-	kind.Tags(r, func(tag uint32, v *kbin.Reader) {
+	tagged.Read(r, func(tag uint32, v *kbin.Reader) {
 		if tag == 0 {
 			complete = v.Int32()
 		}

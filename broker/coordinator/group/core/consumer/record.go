@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/protocol/tagged"
 )
 
 // The record types of a consumer group.
@@ -37,7 +38,7 @@ func (m *Member) metadata() []byte {
 		return append(b, 0)
 	}
 	// A missing tag decodes as a classic member, so consumer protocol members write the tag too.
-	return kind.AppendTag(append(b, 1), 0, m.Classic.value())
+	return tagged.Append(append(b, 1), 0, m.Classic.value())
 }
 
 func (c *Classic) value() []byte {
@@ -64,7 +65,7 @@ func (m *Member) readMetadata(b []byte) error {
 	m.Topics = readStrings(&r)
 	m.Expression, m.RebalanceTimeoutMs, m.Assignor = r.CompactNullableString(), r.Int32(), r.CompactNullableString()
 	m.Classic = new(Classic)
-	kind.Tags(&r, func(tag uint32, v *kbin.Reader) {
+	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
 		if tag == 0 {
 			m.Classic = readClassic(v)
 		}
@@ -81,9 +82,9 @@ func readClassic(r *kbin.Reader) *Classic {
 	c := &Classic{SessionTimeoutMs: r.Int32()}
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		c.Protocols = append(c.Protocols, Protocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())})
-		kind.SkipTags(r)
+		tagged.Skip(r)
 	}
-	kind.SkipTags(r)
+	tagged.Skip(r)
 	return c
 }
 
@@ -112,7 +113,7 @@ func (m *Member) readCurrent(b []byte) error {
 		m.State = unknown
 	}
 	m.Assigned, m.Revoking = readHeld(&r, m.Epoch), readHeld(&r, m.Epoch)
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return r.Complete()
 }
 
@@ -136,7 +137,7 @@ func readHeld(r *kbin.Reader, epoch int32) []Held {
 	}
 	for ; n > 0 && r.Ok(); n-- {
 		h := Held{ID: r.Uuid(), Partitions: kind.ReadNumbers(r)}
-		kind.Tags(r, func(tag uint32, v *kbin.Reader) {
+		tagged.Read(r, func(tag uint32, v *kbin.Reader) {
 			if tag == 0 {
 				h.Epochs = kind.ReadNumbers(v)
 			}
@@ -187,7 +188,7 @@ func readResolved(b []byte) (*Resolved, error) {
 		return nil, err
 	}
 	e := &Resolved{Topics: readStrings(&r), Offset: r.Int64(), AtMs: r.Int64()}
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	slices.Sort(e.Topics)
 	e.Topics = slices.Compact(e.Topics)
 	return e, r.Complete()

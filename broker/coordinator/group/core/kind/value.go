@@ -6,27 +6,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/assignor"
+	"kvorum/protocol/tagged"
 )
 
 // NewValue returns the version header of a new record value. Value is its decoding counterpart.
 func NewValue() []byte { return []byte{0, 0} }
-
-// Tags reads the tagged fields at the end of a structure. It calls f with each value, and f ignores the tags that it does not know.
-func Tags(r *kbin.Reader, f func(tag uint32, value *kbin.Reader)) {
-	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
-		tag := r.Uvarint()
-		value := kbin.Reader{Src: r.Span(int(r.Uvarint()))}
-		if f(tag, &value); !value.Ok() {
-			r.Span(-1) // mark the outer reader as corrupt too
-		}
-	}
-}
-
-// AppendTag appends a tagged field to dst.
-func AppendTag(dst []byte, tag uint32, value []byte) []byte {
-	dst = kbin.AppendUvarint(kbin.AppendUvarint(dst, tag), uint32(len(value)))
-	return append(dst, value...)
-}
 
 // Value reads the two-byte version of a record value and returns a reader for the rest. The latest known version is 0, as in Apache Kafka 4.4.
 func Value(b []byte) (kbin.Reader, error) {
@@ -37,16 +21,13 @@ func Value(b []byte) (kbin.Reader, error) {
 	return r, nil
 }
 
-// SkipTags skips the tagged fields at the end of a structure.
-func SkipTags(r *kbin.Reader) { Tags(r, func(uint32, *kbin.Reader) {}) }
-
 // EpochValue encodes a value that has an epoch and one tagged number, which is omitted if it is 0.
 func EpochValue(epoch int32, more int64) []byte {
 	b := kbin.AppendInt32(NewValue(), epoch)
 	if more == 0 {
 		return append(b, 0)
 	}
-	return AppendTag(append(b, 1), 0, kbin.AppendInt64(nil, more))
+	return tagged.Append(append(b, 1), 0, kbin.AppendInt64(nil, more))
 }
 
 // ReadEpochValue decodes a value written by EpochValue.
@@ -56,7 +37,7 @@ func ReadEpochValue(b []byte) (epoch int32, more int64, err error) {
 		return 0, 0, err
 	}
 	epoch = r.Int32()
-	Tags(&r, func(tag uint32, v *kbin.Reader) {
+	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
 		if tag == 0 {
 			more = v.Int64()
 		}
@@ -114,7 +95,7 @@ func ReadTopicsValue(b []byte) ([]assignor.Topic, error) {
 		return nil, err
 	}
 	topics := ReadTopics(&r)
-	SkipTags(&r)
+	tagged.Skip(&r)
 	return topics, r.Complete()
 }
 
@@ -131,7 +112,7 @@ func AppendTopics(dst []byte, topics []assignor.Topic) []byte {
 func ReadTopics(r *kbin.Reader) (topics []assignor.Topic) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		topics = append(topics, assignor.Topic{ID: r.Uuid(), Partitions: ReadNumbers(r)})
-		SkipTags(r)
+		tagged.Skip(r)
 	}
 	return topics
 }

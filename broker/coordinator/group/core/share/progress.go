@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/tagged"
 )
 
 // Part is a sorted set of partitions of one topic.
@@ -52,13 +53,13 @@ func readProgress(b []byte) (*progress, error) {
 			if partitions {
 				t.Partitions = kind.ReadNumbers(&r)
 			}
-			kind.SkipTags(&r)
+			tagged.Skip(&r)
 			list = append(list, t)
 		}
 		return Parts{}.with(list...)
 	}
 	p := &progress{read(true), read(true), read(false)}
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return p, r.Complete()
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/protocol/tagged"
 )
 
 // The record types of a share group.
@@ -32,7 +33,7 @@ func readGroup(b []byte) (epoch int32, hash int64, err error) {
 		return 0, 0, err
 	}
 	epoch, hash = r.Int32(), r.Int64()
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return epoch, hash, r.Complete()
 }
 
@@ -59,7 +60,7 @@ func (m *Member) readMetadata(b []byte) error {
 	}
 	slices.Sort(m.Topics)
 	m.Topics = slices.Compact(m.Topics)
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return r.Complete()
 }
 
@@ -77,6 +78,6 @@ func (m *Member) readCurrent(b []byte) error {
 	}
 	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
 	m.Assigned = ordered(kind.ReadTopics(&r))
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return r.Complete()
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/protocol/tagged"
 )
 
 // The record types of a streams group.
@@ -44,7 +45,7 @@ func newSummary() summary {
 func (r *summary) value() []byte {
 	var tags []byte
 	n := uint32(0)
-	add := func(tag uint32, value []byte) { tags, n = kind.AppendTag(tags, tag, value), n+1 }
+	add := func(tag uint32, value []byte) { tags, n = tagged.Append(tags, tag, value), n+1 }
 	if r.validated != none {
 		add(0, kbin.AppendInt32(nil, r.validated))
 	}
@@ -68,7 +69,7 @@ func readSummary(b []byte) (summary, error) {
 		return o, err
 	}
 	o.epoch, o.hash = r.Int32(), r.Int64()
-	kind.Tags(&r, func(tag uint32, v *kbin.Reader) {
+	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
 		switch tag {
 		case 0:
 			o.validated = v.Int32()
@@ -110,10 +111,10 @@ func (m *Member) readMetadata(b []byte) error {
 	m.RebalanceTimeoutMs, m.TopologyEpoch, m.Process = r.Int32(), r.Int32(), r.CompactString()
 	if m.Endpoint = nil; r.Int8() >= 0 {
 		m.Endpoint = &Endpoint{Host: r.CompactString(), Port: r.Uint16()}
-		kind.SkipTags(&r)
+		tagged.Skip(&r)
 	}
 	m.Tags = readPairs(&r)
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return r.Complete()
 }
 
@@ -135,7 +136,7 @@ func (m *Member) readCurrent(b []byte) error {
 		m.State = unknown
 	}
 	m.Assigned, m.Revoking = readRoles(&r, max(m.Epoch, 0)), readRoles(&r, max(m.Epoch, 0))
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return r.Complete()
 }
 
@@ -150,7 +151,7 @@ func readTargetRoles(b []byte) (Roles, error) {
 		return Roles{}, err
 	}
 	tasks := readRoles(&r, 0)
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	return tasks, r.Complete()
 }
 
@@ -169,7 +170,7 @@ func appendRoles(b []byte, tasks Roles, held bool) []byte {
 			for j := range epochs {
 				epochs[j] = tasks[role][i+j].Epoch
 			}
-			b = kind.AppendTag(append(b, 1), 0, kind.AppendNumbers(nil, epochs))
+			b = tagged.Append(append(b, 1), 0, kind.AppendNumbers(nil, epochs))
 			i += len(epochs)
 		}
 	}
@@ -183,7 +184,7 @@ func readRoles(r *kbin.Reader, epoch int32) (tasks Roles) {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 			id := kmsg.TaskIDs{SubtopologyID: r.CompactString(), Partitions: kind.ReadNumbers(r)}
 			var epochs []int32
-			kind.Tags(r, func(tag uint32, v *kbin.Reader) {
+			tagged.Read(r, func(tag uint32, v *kbin.Reader) {
 				if tag == 0 {
 					epochs = kind.ReadNumbers(v)
 				}
@@ -215,7 +216,7 @@ func appendPairs(b []byte, pairs []Pair) []byte {
 func readPairs(r *kbin.Reader) (pairs []Pair) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		pairs = append(pairs, Pair{r.CompactString(), r.CompactString()})
-		kind.SkipTags(r)
+		tagged.Skip(r)
 	}
 	return pairs
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/protocol/tagged"
 )
 
 func topologyValue(t *Topology) []byte {
@@ -60,13 +61,13 @@ func readTopology(b []byte) (*Topology, error) {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 			c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
 			c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(&r), readIndexes(&r), readIndexes(&r)
-			kind.SkipTags(&r)
+			tagged.Skip(&r)
 			s.CopartitionGroups = append(s.CopartitionGroups, c)
 		}
-		kind.SkipTags(&r)
+		tagged.Skip(&r)
 		t.Subtopologies = append(t.Subtopologies, s)
 	}
-	kind.SkipTags(&r)
+	tagged.Skip(&r)
 	if err := r.Complete(); err != nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
 		for _, p := range readPairs(r) {
 			t.Configs = append(t.Configs, kmsg.TopicInfoConfig{Key: p.Key, Value: p.Value})
 		}
-		kind.SkipTags(r)
+		tagged.Skip(r)
 		topics = append(topics, t)
 	}
 	return topics
