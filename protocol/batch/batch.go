@@ -205,8 +205,10 @@ func (v View) CRC() uint32 { return binary.BigEndian.Uint32(v[offCRC:]) }
 
 // CheckCRC verifies the stored checksum and returns ErrCorrupt on a mismatch. The checksum covers everything except baseOffset, batchLength,
 // partitionLeaderEpoch and magic.
-func (v View) CheckCRC() error {
-	if sum := crc32.Checksum(v[offAttributes:], castagnoli); sum != v.CRC() {
+func (v View) CheckCRC() error { return v.compareCRC(crc32.Checksum(v[offAttributes:], castagnoli)) }
+
+func (v View) compareCRC(sum uint32) error {
+	if sum != v.CRC() {
 		return fmt.Errorf("%w: checksum of the batch at offset %d is %08x, but the stored checksum is %08x",
 			ErrCorrupt, v.BaseOffset(), sum, v.CRC())
 	}

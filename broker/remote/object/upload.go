@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
+	"kvorum/protocol/batch"
 )
 
 // Source is a local segment to upload.
@@ -51,9 +52,9 @@ type upload struct {
 	aead     cipher.AEAD
 	manifest *Manifest
 
-	count int
-	sizes []int64
-	check batchCheck
+	count   int
+	sizes   []int64
+	batches batch.Verifier
 	// The first three buffers are reused for every chunk. pending is the part of the current chunk that the store has not read yet.
 	original, compressed, sealed, pending []byte
 	err                                   error
@@ -129,10 +130,7 @@ func (u *upload) nextChunk() (chunk []byte, err error) {
 		}
 		return nil, fmt.Errorf("read position %d of the local segment: %w", position, err)
 	}
-	if err = u.check.write(chunk); err == nil && i == u.count-1 {
-		err = u.check.finish()
-	}
-	if err != nil {
+	if err = verifyChunk(&u.batches, chunk, i == u.count-1); err != nil {
 		return nil, err
 	}
 	if u.doc.Compressed {

@@ -1,6 +1,10 @@
 package object
 
-import "context"
+import (
+	"context"
+
+	"kvorum/protocol/batch"
+)
 
 // StoredIndexesSize returns the minimum size of the indexes object in bytes.
 func (m *Manifest) StoredIndexesSize() (size int64) {
@@ -19,15 +23,27 @@ func (r *Reader) Verify(ctx context.Context) error {
 			return err
 		}
 	}
-	var batches batchCheck
+	var batches batch.Verifier
 	for i := range r.Chunks() {
 		data, err := r.Chunk(ctx, i)
 		if err == nil {
-			err = batches.write(data)
+			err = verifyChunk(&batches, data, i == r.Chunks()-1)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return batches.finish()
+	return nil
+}
+
+// verifyChunk verifies the record batches in the next chunk of a segment.
+func verifyChunk(batches *batch.Verifier, chunk []byte, last bool) error {
+	err := batches.Add(chunk)
+	if err == nil && last {
+		err = batches.Finish()
+	}
+	if err != nil {
+		return corrupt("verify the record batches: %w", err)
+	}
+	return nil
 }
