@@ -98,26 +98,11 @@ func (l *Log) RestartFromRemote(r RemoteStart) error {
 	if err != nil {
 		return fmt.Errorf("restart log %s at offset %d: %w: %v", l.options.Partition, r.End, ErrInvalidRemoteStart, err)
 	}
-	l.flushing.Lock()
-	defer l.flushing.Unlock()
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil {
-		return err
-	}
-	l.truncations.Add(1)
-	if err := l.restartFrom(r, epochs); err != nil {
-		return l.fail(fmt.Errorf("restart log %s at offset %d: %w", l.options.Partition, r.End, err))
-	}
-	l.wantFlush()
-	return nil
+	return l.restart(r.LogStart, r.End, func() error { return l.restartFrom(r, epochs) })
 }
 
 // restartFrom creates the segment last. Without a segment, Open discards the leader epochs and the snapshot.
 func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
-	if err := l.lowerRecoveryPoint(r.LogStart); err != nil {
-		return err
-	}
 	if err := l.dropAll(); err != nil {
 		return err
 	}
@@ -144,7 +129,11 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 		return err
 	}
 	l.high.Store(int64(r.End))
-	return l.rewindProducers(r.End)
+	if err := l.rewindProducers(r.End); err != nil {
+		return err
+	}
+	l.wantFlush()
+	return nil
 }
 
 // RestartAtStartOf empties l so that it can become a copy of source. The caller then appends the batches of source from l.LogEnd() on. If source has

@@ -57,6 +57,11 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 
 // TruncateFullyAndStartAt removes all records, and sets both the log start offset and the log end offset to at.
 func (l *Log) TruncateFullyAndStartAt(at kafka.Offset) error {
+	return l.restart(at, at, func() error { return l.startAt(at) })
+}
+
+// restart calls replace, which must replace all segments with an empty log that has the given start and end offsets. A failure takes the log offline.
+func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	l.appending.Lock()
@@ -65,12 +70,12 @@ func (l *Log) TruncateFullyAndStartAt(at kafka.Offset) error {
 		return err
 	}
 	l.truncations.Add(1)
-	err := l.lowerRecoveryPoint(at)
+	err := l.lowerRecoveryPoint(start)
 	if err == nil {
-		err = l.startAt(at)
+		err = replace()
 	}
 	if err != nil {
-		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, at, err))
+		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
 	}
 	return nil
 }

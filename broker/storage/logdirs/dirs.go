@@ -517,7 +517,7 @@ func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
 	return inOrder(all, of)
 }
 
-// storagetest.ListAll is like list, but includes future logs.
+// listAll is like list, but includes future logs.
 func (d *Dirs) listAll(of func(*logEntry) bool) []*logEntry {
 	return inOrder(d.allEntries(), of)
 }
