@@ -31,11 +31,11 @@
 // A Log starts no goroutine and knows nothing about other logs. Its owner, which in a broker is package logdirs, supplies the checkpointed offsets
 // and receives events through the callbacks in Options. Only the owner uses these parts of the API:
 //
-//	Life cycle   Open, NewEmpty, CreateDir, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
+//	Life cycle   Open, NewEmpty, CreateDir, ConfirmTopic, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
 //	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
 //	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, OldestCopied, DeleteOldestCopied
 //	Compaction   DirtyRange, Compact, InactiveSegments
-//	Failures     FaultOf, IsExhausted, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile
+//	Failures     FaultOf, IsExhausted, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
 //
 // The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
 // (batchscan) and the selection of the records that survive compaction (compaction).

@@ -106,6 +106,8 @@ type Log struct {
 	startFile, copied atomic.Int64
 	// presumedTiered is true while the files suggest that the log is tiered and the metadata has neither confirmed nor refuted that.
 	presumedTiered atomic.Bool
+	// topicConfirmed is true once ConfirmTopic has been called.
+	topicConfirmed atomic.Bool
 
 	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment

@@ -6,8 +6,11 @@ import (
 )
 
 // InheritProducers takes over the verification guards of the log that l replaces. Verification requests may be in flight for batches that will be appended
-// with those guards. It also takes over the copied end, so that local retention continues.
+// with those guards. It also takes over the copied end and the effect of ConfirmTopic, so that retention continues.
 func (l *Log) InheritProducers(old *Log) {
+	if old.topicConfirmed.Load() {
+		l.ConfirmTopic()
+	}
 	if copied := kafka.Offset(old.copied.Load()); copied > 0 {
 		l.SetCopiedEnd(copied, old.EpochAt(copied-1))
 	}

@@ -14,6 +14,7 @@ import (
 // a gap.
 //
 // A tiered log applies the local limits instead, removes only segments below its copied end or its log start offset, and retains its log start offset.
+// If its topic is no longer tiered, ordinary retention resumes with the check after the one that expires the remote records.
 func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	l.flushCopied()
 	l.appending.Lock()
@@ -23,6 +24,9 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	}
 	if err := l.leaveTiering(); err != nil {
 		return nil, l.fail(err)
+	}
+	if err := l.expireUnreadablePrefix(nowMs); err != nil {
+		return nil, err
 	}
 	c := l.Config() // SetConfig may enable tiered storage concurrently, and its limits must not apply to the local segments.
 	if c.usesRemote() || l.MayBeTiered() {

@@ -50,6 +50,8 @@ const (
 	RemoteRecordsMissing Kind = "remote-records-missing"
 	// RemoteTopicUnknown is a topic that has remote segments but is not in the metadata, although the broker did not see its deletion.
 	RemoteTopicUnknown Kind = "remote-topic-unknown"
+	// RemoteTopicNotTiered is a partition with remote records whose topic neither uses tiered storage nor disables it explicitly.
+	RemoteTopicNotTiered Kind = "remote-topic-not-tiered"
 	// RemoteCatalogIncomplete is a partition of __remote_log_metadata from which the broker has lost or skipped records.
 	RemoteCatalogIncomplete Kind = "remote-catalog-incomplete"
 	// RemoteCatalogUnavailable is a __remote_log_metadata topic that the broker cannot create, read or write.

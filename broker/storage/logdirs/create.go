@@ -32,6 +32,7 @@ func (d *Dirs) Create(p kafka.TopicPartition, topic kafka.TopicID, config storag
 			topic)
 	}
 	l.SetConfig(config)
+	l.ConfirmTopic()
 	return l, nil
 }
 

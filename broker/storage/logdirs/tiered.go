@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/problem"
 )
 
 // untieredCheck returns storage.Options.ConfirmUntiered for the logs of a topic. It reads the config again, because a log that is being recovered or has
@@ -42,6 +43,22 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 		}
 		done()
 	})
+}
+
+// TieringProblems reports the partitions whose remote records are unreadable because their topic is not tiered. Only the operator knows whether these
+// records are still needed. It also works on a broker without tiered storage.
+func (d *Dirs) TieringProblems() (all []problem.Problem) {
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.HasUnreadablePrefix() }) {
+		alter := "kvorum topic alter-config " + e.partition.Topic
+		all = append(all, problem.Problem{
+			Kind: problem.RemoteTopicNotTiered, Partitions: []string{e.partition.String()},
+			Summary: "topic " + e.partition.Topic + " is not tiered, but its earliest records are in remote storage",
+			Impact:  "consumers of those records wait, and compaction is suspended, until the topic's retention expires the records",
+			Remedy: "to read the records, run `" + alter + " --set remote.storage.enable=true --set cleanup.policy=delete`; " +
+				"to delete them permanently, run `" + alter + " --set remote.storage.enable=false --set remote.log.delete.on.disable=true`",
+		})
+	}
+	return all
 }
 
 // copiedShortfall returns how many bytes of copied segments to delete from a disk. Deletion starts at twice the free space that producers need, so that it

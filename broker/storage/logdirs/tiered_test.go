@@ -14,6 +14,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/vfstest"
 )
@@ -156,6 +157,34 @@ func TestLogOpenedUnderOldImage(t *testing.T) {
 			stop()
 			mustSucceed(t, d.Close(1))
 		})
+	}
+}
+
+// TestUntieredTopicIsReported checks the problem of a replica that missed the disabling of tiered storage, and both remedies.
+func TestUntieredTopicIsReported(t *testing.T) {
+	for enable, wantStart := range map[string]kafka.Offset{"true": 0, "false": 4} {
+		o, p := tieredOptions(t, pebblevfs.NewMem(), "/a", "/b"), part("t", 0)
+		d := mustOpenDirs(t, o)
+		createTail(t, d, p)
+		mustSucceed(t, d.Close(1))
+		o.Config = func(string) storage.LogConfig { return defaultConfig() }
+		d = mustOpenDirs(t, o)
+		if mustGet(t, d, p); len(d.TieringProblems()) > 0 {
+			t.Error("a log whose topic may not exist is reported")
+		}
+		_, err := d.Create(p, topicA, defaultConfig(), dirA)
+		mustSucceed(t, err, d.BeginMove(p, dirB))
+		fill(t, d, p)
+		l, err := d.FinishMove(p)
+		mustSucceed(t, err)
+		if got := d.TieringProblems(); len(got) != 1 || got[0].Kind != problem.RemoteTopicNotTiered {
+			t.Errorf("got problems %+v", got)
+		}
+		l.SetConfig(remoteConfig(enable))
+		if got := d.TieringProblems(); len(got) > 0 || l.LogStart() != wantStart {
+			t.Errorf("remote.storage.enable=%s: got log start offset %d and problems %+v", enable, l.LogStart(), got)
+		}
+		mustSucceed(t, d.Close(1))
 	}
 }
 
