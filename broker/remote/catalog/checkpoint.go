@@ -30,6 +30,7 @@ const (
 type savedState struct {
 	next     kafka.Offset
 	seeks    int
+	accepts  int
 	lost     string
 	catalogs int
 	bytes    int
@@ -66,8 +67,9 @@ func (c *Catalogs) checkpoint(all bool) {
 func (s *shard) encodeIfDue(all bool) ([]byte, savedState) {
 	s.writer.Lock()
 	defer s.writer.Unlock()
-	now := savedState{s.next, s.seeks, s.lost, len(s.catalogs), s.saved.bytes}
-	minor := now.seeks == s.saved.seeks && now.lost == s.saved.lost && int(now.next-s.saved.next) < s.saved.bytes/bytesPerRecord
+	now := savedState{s.next, s.seeks, s.accepts, s.lost, len(s.catalogs), s.saved.bytes}
+	minor := now.seeks == s.saved.seeks && now.accepts == s.saved.accepts && now.lost == s.saved.lost &&
+		int(now.next-s.saved.next) < s.saved.bytes/bytesPerRecord
 	if !s.loaded || s.skipped != "" || now == s.saved || minor && !all {
 		return nil, savedState{}
 	}

@@ -116,6 +116,26 @@ func TestForgetsDeletedTopicsWithoutSegments(t *testing.T) {
 	}
 }
 
+// If the checkpoint stayed before an accepted record, a crash would make the catalog incomplete again after the operator has removed the config.
+func TestAcceptanceMakesCheckpointDue(t *testing.T) {
+	c := offline(t, t.TempDir(), 1)
+	for n := range 1000 {
+		applyAll(c, lifeCycle(core.Partition{}, n, core.CopyFinished))
+	}
+	c.checkpoint(true)
+	c.cfg.AcceptIncomplete = func() bool { return true }
+	s := c.allShards()[0]
+	if err := c.applyFetched(s, batch.AppendData(nil, s.next, 0, 0, [][]byte{[]byte("garbage")})); err != nil {
+		t.Fatal(err)
+	}
+	c.checkpoint(false)
+	restarted := offline(t, c.cfg.Dir, 0)
+	restarted.loadCheckpoints()
+	if got := restarted.allShards()[0].next; got != s.next {
+		t.Errorf("the checkpoint is at offset %d, want %d", got, s.next)
+	}
+}
+
 // A crash can leave the files of two incarnations of the topic.
 func TestCheckpointsOfTwoTopics(t *testing.T) {
 	c := offline(t, t.TempDir(), 2)

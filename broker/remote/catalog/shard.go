@@ -26,6 +26,8 @@ type shard struct {
 	verified kafka.LeaderEpoch
 	// seeks counts the calls of seek. An offset that was obtained before such a call may no longer identify the same record.
 	seeks int
+	// accepts counts the times that the operator has accepted an incomplete fold. Each one makes a checkpoint due, so that it survives a crash.
+	accepts int
 	// readErr is the reason why fetches have failed since failingSince, or nil. writeErr is the reason why the last write was rejected for good, or nil.
 	readErr, writeErr error
 	failingSince      time.Time
@@ -97,7 +99,7 @@ func (c *Catalogs) degrade(s *shard, change func()) {
 		switch err := s.incomplete(); {
 		case err == nil:
 		case c.cfg.AcceptIncomplete():
-			s.lost, s.skipped = "", ""
+			s.lost, s.skipped, s.accepts = "", "", s.accepts+1
 			s.logger.Warn("accepted an incomplete remote segment catalog", "error", err)
 		case complete:
 			s.logger.Error("remote segment catalog is incomplete", "error", err)
