@@ -89,7 +89,7 @@ func (l *Log) leaveTiering() error {
 // ConfirmTopic records that the metadata has the log's topic ID, so that the log's config is not merely the default for an unknown or deleted topic.
 func (l *Log) ConfirmTopic() { l.topicConfirmed.Store(true) }
 
-// HasUnreadablePrefix reports whether the log has remote records although its topic is not tiered, and no config specifies that they are to be deleted. This
+// HasUnreadablePrefix reports whether the log has remote records although its topic is not tiered, and no config specifies their deletion. This
 // happens if tiered storage was disabled and the configs were removed while the replica was offline, but also if the controllers have lost the configs.
 func (l *Log) HasUnreadablePrefix() bool {
 	return l.LocalStart() > l.LogStart() && l.topicConfirmed.Load() && !l.presumedTiered.Load() && !l.config.Load().disablesTiering() && l.confirmedUntiered()
