@@ -95,12 +95,8 @@ func (s *Service) copySegment(ctx context.Context, t *tracked, segment core.Segm
 	if err := s.record(ctx, t.name, core.CopyFinished, segment); err != nil {
 		return err
 	}
-	var finished bool
-	loaded := s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
-		stored, ok := c.Segment(segment.ID)
-		finished = ok && stored.State == core.CopyFinished
-	})
-	if loaded && !finished { // Another broker deleted the segment during the upload, possibly before its objects existed.
+	// Another broker may have deleted the segment during the upload, possibly before its objects existed.
+	if finished, loaded := s.isFinished(t.name, segment.ID); loaded && !finished {
 		s.discard(ctx, t.name, segment)
 		return nil
 	}

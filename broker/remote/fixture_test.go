@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/reader"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
@@ -37,6 +38,8 @@ const restoreWindow = 10 * time.Minute
 type fixture struct {
 	*testing.T
 	service *Service
+	reader  *reader.Reader
+	objects object.Options
 	stop    func()
 	dir     string
 	store   *faultyStore
@@ -50,7 +53,7 @@ type fixture struct {
 
 func withService(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t, dir: t.TempDir(), catalog: new(localCatalog), replica: new(testReplica)}
+		f := &fixture{T: t, dir: t.TempDir(), catalog: new(localCatalog), replica: new(testReplica), objects: object.Options{Prefix: "new/", ChunkSize: 1 << 20}}
 		directory, err := bucket.OpenDirectory(t.TempDir())
 		f.must(err)
 		f.store = &faultyStore{Store: directory}
@@ -84,8 +87,9 @@ func topicConfig(pairs ...string) storage.LogConfig {
 }
 
 func (f *fixture) start() {
+	f.reader = reader.New(reader.Config{Store: f.store, Prefix: f.objects.Prefix, Keys: f.objects.Keys, Catalogs: f.catalog, CacheBytes: 1 << 20})
 	f.service = New(Config{
-		Self: 1, Store: f.store, StoreName: "test", Objects: object.Options{Prefix: "new/", ChunkSize: 1 << 20}, Catalogs: f.catalog,
+		Self: 1, Store: f.store, StoreName: "test", Objects: f.objects, Catalogs: f.catalog, Checker: f.reader,
 		Image: f.image.Load, Confirmed: func() bool { return !f.unconfirmed.Load() },
 		Hosted: func() []Replica {
 			if f.image.Load().Topic(orders.TopicID) == nil {
@@ -100,6 +104,7 @@ func (f *fixture) start() {
 	ctx, cancel := context.WithCancel(f.Context())
 	var running sync.WaitGroup
 	running.Go(func() { f.service.Run(ctx) })
+	running.Go(func() { f.reader.Run(ctx) })
 	f.stop = func() { cancel(); running.Wait() }
 }
 
@@ -153,7 +158,7 @@ func (f *fixture) expect(wait time.Duration, segments int) {
 // expectProblem checks that the service reports only the given kind of problem, or none if it is empty.
 func (f *fixture) expectProblem(kind problem.Kind) (found problem.Problem) {
 	f.Helper()
-	all := f.service.Problems()
+	all := append(f.service.Problems(), f.reader.Problems()...)
 	if len(all) > 0 {
 		found = all[0]
 	}
@@ -184,6 +189,8 @@ type localCatalog struct {
 	// incomplete makes Sync fail. lost holds the states whose records are not committed.
 	incomplete atomic.Bool
 	lost       sync.Map
+	// unread is another broker's record, which only Sync applies.
+	unread atomic.Pointer[core.Record]
 }
 
 func (c *localCatalog) View(_ core.Partition, f func(*core.Catalog)) bool {
@@ -199,7 +206,10 @@ func (c *localCatalog) Version(core.Partition) uint64 {
 	return c.records + 1
 }
 
-func (c *localCatalog) Sync(context.Context, core.Partition) error {
+func (c *localCatalog) Sync(ctx context.Context, _ core.Partition) error {
+	if r := c.unread.Swap(nil); r != nil {
+		return c.Append(ctx, *r)
+	}
 	if c.incomplete.Load() {
 		return errors.New("records are missing")
 	}

@@ -46,6 +46,7 @@ type Config struct {
 	Store    bucket.Store
 	Objects  object.Options
 	Catalogs Catalogs
+	Checker  Checker
 	// StoreName identifies the bucket in logs and health checks.
 	StoreName string
 	// Hosted returns the replicas of this broker, and Image the metadata that they have applied.
@@ -102,6 +103,7 @@ func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { s.prober.run(ctx) })
 	running.Go(func() { s.sweep(ctx) })
+	running.Go(func() { (&auditor{Service: s}).run(ctx) })
 	newScheduler(s).run(ctx)
 	running.Wait()
 }
@@ -138,6 +140,15 @@ func (s *Service) mayHaveSegments(t *image.Topic) bool {
 func (s *Service) hasSegments(p core.Partition) (has bool) {
 	s.cfg.Catalogs.View(p, func(c *core.Catalog) { has = c.Len() > 0 })
 	return has
+}
+
+// isFinished reports whether the catalog has a segment in state CopyFinished.
+func (s *Service) isFinished(p core.Partition, id core.SegmentID) (finished, loaded bool) {
+	loaded = s.cfg.Catalogs.View(p, func(c *core.Catalog) {
+		segment, ok := c.Segment(id)
+		finished = ok && segment.State == core.CopyFinished
+	})
+	return finished, loaded
 }
 
 // Hold postpones the deletion of a deleted topic's segments, because the topic is about to be restored.

@@ -106,10 +106,12 @@ func (r *report) statuses() []PartitionStatus {
 	r.mu.Lock()
 	all := slices.Collect(maps.Values(r.partitions))
 	r.mu.Unlock()
-	slices.SortFunc(all, func(a, b PartitionStatus) int {
-		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
-	})
+	slices.SortFunc(all, func(a, b PartitionStatus) int { return compareNames(a.Partition, b.Partition) })
 	return all
+}
+
+func compareNames(a, b core.Partition) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 // Status returns the hosted tiered partitions, sorted by name.

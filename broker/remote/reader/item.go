@@ -22,6 +22,7 @@ const (
 	indexPart                // cached as []byte, *snapshot or []storage.AbortedTransaction
 	chunkPart                // cached as []byte
 	batchPart                // never cached; identifies the failure of a batch
+	objectsPart              // never cached; identifies the failure of Reader.Check
 )
 
 // key identifies a part of a segment. n is the object.Index of an index, the number of a chunk, or the position of a batch.

@@ -23,12 +23,14 @@ const (
 const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify` lists all affected " +
 	"segments. If the objects are lost, delete the records up to the end of the segment, or reset the consumers' offsets past it"
 
-// conditions lists the failures that need an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
-var conditions = []struct {
+// condition is a failure that needs an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
+type condition struct {
 	cause           error
 	kind            problem.Kind
 	summary, remedy string
-}{
+}
+
+var conditions = []condition{
 	{bucket.ErrNotFound, problem.RemoteObjectMissing, "objects of remote segments are missing",
 		"check that no lifecycle rule of the bucket deletes objects and that the key prefix has not changed, then " + restoreRemedy},
 	{object.ErrCorrupt, problem.RemoteObjectCorrupt, "objects of remote segments are corrupt", restoreRemedy},
@@ -38,8 +40,12 @@ var conditions = []struct {
 		"check that the broker's credentials are valid and permit reading and listing these objects"},
 }
 
-// Problems reports the objects that reads have found to be missing, corrupt or inaccessible. A problem ends when the object has been read or its segment
-// has been deleted.
+func needsOperator(err error) bool {
+	return slices.ContainsFunc(conditions, func(c condition) bool { return errors.Is(err, c.cause) })
+}
+
+// Problems reports the objects that reads and checks have found to be missing, corrupt or inaccessible. A problem ends when the object has been read or
+// its segment has been deleted.
 func (r *Reader) Problems() []problem.Problem {
 	failures := r.currentFailures()
 	var problems []problem.Problem
@@ -53,7 +59,7 @@ func (r *Reader) Problems() []problem.Problem {
 		if len(messages) == 0 {
 			continue
 		}
-		slices.Sort(messages)
+		messages = slices.Compact(slices.Sorted(slices.Values(messages)))
 		slices.Sort(partitions)
 		if more := len(messages) - maxNamedErrors; more > 0 {
 			messages = append(messages[:maxNamedErrors], fmt.Sprintf("and %d more in the broker's log", more))
@@ -86,6 +92,10 @@ func (r *Reader) recheck(ctx context.Context) {
 	failures := r.currentFailures()
 	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
 	for _, f := range failures[:min(len(failures), maxRechecks)] {
+		if f.part == objectsPart {
+			r.Check(ctx, f.partition, f.segment, func() bool { return true })
+			continue
+		}
 		// The cache records and logs the outcome.
 		_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 	}

@@ -1,0 +1,100 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+)
+
+// auditInterval is the time between two steps of the auditor. A step checks at most two segments, with three requests each.
+const auditInterval = 5 * time.Second
+
+// Checker checks remote segments and reports their defects. It is implemented by reader.Reader, which also reports the defects that reads find.
+type Checker interface {
+	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool)
+	Dismiss(logStarts map[core.Partition]kafka.Offset)
+}
+
+// auditor is the loop that looks for unreadable segments before a consumer needs them. Its rate does not depend on the number of partitions or segments.
+type auditor struct {
+	*Service
+	// sampled is the partition whose latest segment was checked last.
+	sampled core.Partition
+	// The offsets of the partition walked from next up to end remain to be checked. end is fixed, so that a growing partition does not starve the others.
+	walked    core.Partition
+	next, end kafka.Offset
+}
+
+func (a *auditor) run(ctx context.Context) {
+	for clock.Sleep(ctx, auditInterval) {
+		hosted := a.report.statuses()
+		logStarts := make(map[core.Partition]kafka.Offset, len(hosted))
+		for _, p := range hosted {
+			logStarts[p.Partition] = p.LogStart
+		}
+		a.cfg.Checker.Dismiss(logStarts)
+		hosted = slices.DeleteFunc(hosted, func(p PartitionStatus) bool { return !p.tiered || p.RemoteSegments == 0 })
+		if a.prober.reachable() {
+			a.sample(ctx, hosted)
+			a.walk(ctx, slices.DeleteFunc(hosted, func(p PartitionStatus) bool { return !p.Leader }))
+		}
+	}
+}
+
+// sample checks the latest segment of the next partition. A follower thereby finds out that it lacks the encryption key which the leader uses.
+func (a *auditor) sample(ctx context.Context, hosted []PartitionStatus) {
+	if len(hosted) > 0 {
+		p := following(hosted, a.sampled)
+		a.sampled = p.Partition
+		a.check(ctx, p, p.CopiedEnd-1)
+	}
+}
+
+// walk checks the next segment of the partitions that the broker leads.
+func (a *auditor) walk(ctx context.Context, led []PartitionStatus) {
+	if len(led) == 0 {
+		return
+	}
+	var p PartitionStatus
+	if i := slices.IndexFunc(led, func(p PartitionStatus) bool { return p.Partition == a.walked }); i >= 0 && a.next < a.end {
+		p = led[i]
+	} else {
+		p = following(led, a.walked)
+		a.walked, a.next, a.end = p.Partition, 0, p.CopiedEnd
+	}
+	var found bool
+	if a.next, found = a.check(ctx, p, max(a.next, p.LogStart)); !found {
+		a.next = a.end // The scheduler reports a hole.
+	}
+}
+
+// following returns the first partition after previous in a sorted list, or else the first one in the list.
+func following(sorted []PartitionStatus, previous core.Partition) PartitionStatus {
+	return sorted[max(0, slices.IndexFunc(sorted, func(p PartitionStatus) bool { return compareNames(p.Partition, previous) > 0 }))]
+}
+
+// check checks the segment from which a consumer would read an offset, and returns the next offset that needs another segment.
+func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Offset) (next kafka.Offset, found bool) {
+	var e core.Extent
+	layout := p.log.Layout()
+	if a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { e, found = c.Find(layout, offset) }); found {
+		a.cfg.Checker.Check(ctx, p.Partition, e.Segment, func() bool { return a.confirm(ctx, p.Partition, e.Segment.ID) })
+	}
+	return e.End, found
+}
+
+// confirm reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable, or if another broker is
+// deleting the segment. That broker records the deletion first, so a catalog that is read to its end after the failure shows it.
+func (a *auditor) confirm(ctx context.Context, p core.Partition, id core.SegmentID) bool {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if a.prober.read(ctx, a.cfg.Self) != nil || a.cfg.Catalogs.Sync(ctx, p) != nil {
+		return false
+	}
+	finished, _ := a.isFinished(p, id)
+	return finished
+}

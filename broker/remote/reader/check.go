@@ -1,0 +1,76 @@
+package reader
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
+)
+
+// Check tests whether this broker can decrypt a segment, and whether the segment's objects exist and are not truncated. It sends at most three requests
+// and bypasses the cache. If it finds a defect and confirm returns true, Problems reports the defect until it is repaired.
+func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) {
+	it := item{key: key{partition: p, id: s.ID, part: objectsPart}, segment: s}
+	err := r.inspect(ctx, it)
+	if err == nil {
+		r.cache.forgetFailure(it.key)
+		return
+	}
+	defect := needsOperator(err) && confirm()
+	r.cache.mu.Lock()
+	known := r.cache.failures[it.key]
+	if defect {
+		r.cache.recordFailure(it, err)
+	} else if known != nil {
+		r.cache.recordFailure(it, known.err) // The defect is not known to be repaired, and other failures are now due first.
+	}
+	r.cache.mu.Unlock()
+	if defect && known == nil {
+		r.cache.logFailure(it, err)
+	}
+}
+
+// inspect opens the manifest of a segment, and reads the last byte of its other two objects.
+func (r *Reader) inspect(ctx context.Context, it item) error {
+	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	defer cancel()
+	it.part = manifestPart
+	loaded, _, err := it.load(ctx, r.config)
+	if err != nil {
+		return err
+	}
+	m := loaded.(*manifest)
+	if err := r.readLastByte(ctx, m.location.Key(object.LogObject), m.StoredSize()); err != nil {
+		return err
+	}
+	return r.readLastByte(ctx, m.location.Key(object.IndexesObject), m.StoredIndexesSize())
+}
+
+func (r *Reader) readLastByte(ctx context.Context, objectKey string, size int64) error {
+	if size == 0 {
+		return nil
+	}
+	body, err := r.config.Store.Get(ctx, objectKey, size-1, 1)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	last, err := io.ReadAll(body)
+	if err == nil && len(last) == 0 {
+		return corrupt(objectKey, fmt.Errorf("the object is truncated: it should have %d bytes", size))
+	}
+	return err
+}
+
+// Dismiss forgets the failures of the segments that end below the log start offsets of their partitions. Such a segment can remain in the catalog
+// indefinitely, because a restored cluster does not delete inherited segments until the operator allows it.
+func (r *Reader) Dismiss(logStarts map[core.Partition]kafka.Offset) {
+	for _, f := range r.cache.listFailures() {
+		if f.segment.Last < logStarts[f.partition] {
+			r.cache.forgetFailure(f.key)
+		}
+	}
+}
