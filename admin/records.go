@@ -70,6 +70,9 @@ func Pause(ctx context.Context, fetches kgo.Fetches) { records.Pause(ctx, fetche
 // ConsumeProgress is the progress of a Consume call. See [records.ConsumeProgress].
 type ConsumeProgress = records.ConsumeProgress
 
+// Stall describes a partition that a Consume call keeps retrying. See [records.Stall].
+type Stall = records.Stall
+
 // Produce holds the options for Cluster.Produce.
 //
 // Producing uses franz-go because it is idempotent. A retry by kafka-go's Writer can write a batch twice. See [records.Produce].

@@ -48,6 +48,8 @@ type Consume struct {
 	Decode bool
 	// Progress, if set, is called at most five times per second.
 	Progress func(ConsumeProgress)
+	// Stalled, if set, is called once when a partition has been unavailable for several seconds. The read continues. It is not called with Share.
+	Stalled func(Stall)
 
 	// from, if set, holds the partitions to read and their start offsets. It replaces Partitions and Span.From.
 	from map[string]map[int32]int64
@@ -80,7 +82,7 @@ func Read(ctx context.Context, c *conn.Cluster, o *Consume, each func(*kgo.Fetch
 	if o.ReadCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	r := &reading{Consume: o, cluster: c, each: each, polled: polled, unknown: map[topicpart.Key]int{}}
+	r := &reading{Consume: o, cluster: c, each: each, polled: polled, unknown: map[topicpart.Key]int{}, stalls: map[topicpart.Key]stallState{}}
 	if o.Group != "" {
 		options = append(options, groupOptions(o, names)...)
 	} else {
@@ -164,6 +166,7 @@ type reading struct {
 
 	positions Positions
 	unknown   map[topicpart.Key]int // consecutive UNKNOWN_TOPIC_ID errors per partition
+	stalls    map[topicpart.Key]stallState
 }
 
 // plan resolves the span to offsets and omits partitions whose range is empty.
@@ -281,6 +284,7 @@ func (r *reading) failure(ctx context.Context, client *kgo.Client, fetches kgo.F
 		if failed != nil || r.bounded && !wanted && p.Partition >= 0 {
 			return
 		}
+		r.watchStall(ctx, client, p)
 		if failed = r.positions.Judge(ctx, client, p); failed != nil || p.Err == nil || len(p.Records) > 0 {
 			return // an error that arrives with records recurs in the next fetch
 		}

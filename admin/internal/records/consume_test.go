@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -59,4 +60,31 @@ func TestConsumeProgress(t *testing.T) {
 	if !slices.Equal(reports, want) {
 		t.Errorf("got %+v, want %+v", reports, want)
 	}
+}
+
+func TestLastingUnavailabilityIsReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []Stall
+		r := &reading{Consume: &Consume{Stalled: func(s Stall) { got = append(got, s) }}, stalls: map[topicpart.Key]stallState{}}
+		r.positions.Begin("t", 2, 40)
+		unavailable, records := kgo.FetchPartition{Err: kerr.ReplicaNotAvailable}, kgo.FetchPartition{Records: []*kgo.Record{{Offset: 49}}}
+		for i, step := range []struct {
+			after    time.Duration
+			response kgo.FetchPartition
+			reports  int
+		}{
+			{0, unavailable, 0}, {time.Hour, unavailable, 0}, {time.Second, unavailable, 0}, {stallDelay, unavailable, 1}, {stallDelay, unavailable, 1},
+			{0, records, 1}, {stallDelay, unavailable, 1}, {stallDelay, unavailable, 2},
+		} {
+			time.Sleep(step.after)
+			step.response.Partition = 2
+			err := r.failure(t.Context(), nil, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "t", Partitions: []kgo.FetchPartition{step.response}}}}})
+			if err != nil || len(got) != step.reports {
+				t.Fatalf("step %d: got %v and the reports %v", i, err, got)
+			}
+		}
+		if want := []Stall{{"t", 2, 40}, {"t", 2, 50}}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
 }

@@ -80,6 +80,15 @@ func (s *Positions) Judge(ctx context.Context, client *kgo.Client, p kgo.FetchTo
 	return nil
 }
 
+// known returns the position in a partition, or else the group's committed offset.
+func (s *Positions) known(client *kgo.Client, topic string, partition int32) (int64, bool) {
+	if at, ok := s.next[topic][partition]; ok {
+		return at, true
+	}
+	committed := client.CommittedOffsets()[topic][partition].Offset
+	return max(committed, 0), committed > 0
+}
+
 // locate fetches from the partition's leader to find the corrupt range at the current position. It returns nil if the records are intact or their
 // state is unknown.
 func (s *Positions) locate(ctx context.Context, client *kgo.Client, topic string, partition int32) *Damaged {
@@ -94,10 +103,8 @@ func (s *Positions) locate(ctx context.Context, client *kgo.Client, topic string
 	if err != nil || !ok || end.Err != nil {
 		return nil
 	}
-	at, ok := s.next[topic][partition]
-	if committed := client.CommittedOffsets()[topic][partition]; !ok && committed.Offset > 0 {
-		at = committed.Offset
-	} else if !ok {
+	at, ok := s.known(client, topic, partition)
+	if !ok {
 		starts, err := a.ListStartOffsets(ctx, topic)
 		if start, found := starts.Lookup(topic, partition); err == nil && found {
 			at = start.Offset

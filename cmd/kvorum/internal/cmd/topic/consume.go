@@ -98,6 +98,7 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if f.showsProgress(cmd, p) {
 		f.consume.Progress = func(now admin.ConsumeProgress) { p.Update("%s", progressOf(&now)) }
 	}
+	f.consume.Stalled = func(s admin.Stall) { warnOfStall(p.Clearing(cmd.ErrOrStderr()), s) }
 	f.consume.Decode, f.warned = true, map[string]bool{}
 	out := bufio.NewWriterSize(p.Clearing(cmd.OutOrStdout()), 64<<10)
 	var line []byte

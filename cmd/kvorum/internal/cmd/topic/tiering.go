@@ -39,6 +39,16 @@ func size(n *int64) string {
 	return output.Bytes(*n)
 }
 
+// warnOfStall explains why a consumer receives no records from a partition.
+func warnOfStall(w io.Writer, s admin.Stall) {
+	where := output.PartitionName(s.Topic, s.Partition)
+	if s.Offset >= 0 {
+		where += " at offset " + output.Decimal(s.Offset)
+	}
+	output.Fprintf(w, "warning: the leader cannot serve %s (REPLICA_NOT_AVAILABLE), usually because remote storage is unreadable; still retrying. "+
+		"Run `kvorum cluster health` for the cause, or read from the LOCAL-START offset that `kvorum topic describe %s` shows\n", where, s.Topic)
+}
+
 // warnOfUnusedLocalRetention warns if a new topic limits its local tier without enabling tiering. Brokers accept such a config, and it has no effect.
 func warnOfUnusedLocalRetention(w io.Writer, values map[string]string) {
 	if _, set := values["remote.storage.enable"]; set {
