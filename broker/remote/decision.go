@@ -54,13 +54,16 @@ func (d decision) nextCopy() (core.Segment, bool) { return d.leader.NextCopy(d.n
 
 func (d decision) nextStart() kafka.Offset { return d.leader.NextStart(d.nowMs) }
 
-// deletable returns the segments that the leader deletes, or else the copies that this broker has abandoned.
+// deletable returns the segments that the leader deletes, followed by the copies that this broker has abandoned.
 func (d decision) deletable() []core.Segment {
 	l := d.leader
-	if all := d.service.withoutSpared(d.name, l.Deletable(d.nowMs)); len(all) > 0 {
-		return all
+	all := d.service.withoutSpared(d.name, l.Deletable(d.nowMs))
+	for _, abandoned := range l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs) {
+		if !slices.ContainsFunc(all, func(s core.Segment) bool { return s.ID == abandoned.ID }) {
+			all = append(all, abandoned)
+		}
 	}
-	return l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs)
+	return all
 }
 
 // minSettleTime is the shortest time between the two deletions of an unfinished copy (see core.Segment.Settling).

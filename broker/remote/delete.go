@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvorum/broker/remote/core"
@@ -36,7 +37,34 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	if len(segments) == 0 {
 		return errNoWork
 	}
-	return s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
+	segments = t.deletions.pending(segments)
+	err = s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
+	t.deletions.advance(err)
+	return err
+}
+
+// deletionCursor keeps undeletable segments from blocking the later segments of a partition. Each failed batch makes the next attempt skip more
+// segments, until the attempts reach the end of the list and start again. The first segment is never skipped, so a lasting failure remains visible.
+type deletionCursor struct{ skipped int }
+
+// pending removes the segments to skip from a list. It skips only segments whose deletion has started, so that the catalog records the
+// deletions in the order of the list and the remaining segments have no hole.
+func (c *deletionCursor) pending(segments []core.Segment) []core.Segment {
+	if c.skipped >= len(segments)-1 {
+		c.skipped = 0
+		return segments
+	}
+	if i := slices.IndexFunc(segments[1:1+c.skipped], func(s core.Segment) bool { return s.State != core.DeleteStarted }); i >= 0 {
+		c.skipped = i
+	}
+	return slices.Delete(segments, 1, 1+c.skipped)
+}
+
+// advance records the result of an attempt.
+func (c *deletionCursor) advance(err error) {
+	if c.skipped += deleteBatch - 1; err == nil {
+		c.skipped = 0
+	}
 }
 
 // deleteSegments deletes the objects of segments between the two records that start and finish their deletion. A segment whose objects cannot be deleted

@@ -52,6 +52,8 @@ type tracked struct {
 	dropped     bool
 	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
 	copying inFlight
+	// deletions belongs to the expire task.
+	deletions deletionCursor
 }
 
 type taskState struct {

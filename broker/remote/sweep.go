@@ -23,6 +23,7 @@ type leftover struct {
 // sweep deletes the segments of deleted topics after their restore window, and retries until they are gone.
 func (s *Service) sweep(ctx context.Context) {
 	defer s.deleted.update(func(core.DeletedTopics) {}) // saves the remaining windows
+	var cursors map[core.Partition]deletionCursor       // only of the partitions whose last attempt failed
 	for clock.Sleep(ctx, min(s.cfg.Interval, sweepInterval)) {
 		leftovers := s.leftovers()
 		absent := map[kafka.TopicID]bool{}
@@ -31,12 +32,17 @@ func (s *Service) sweep(ctx context.Context) {
 		}
 		s.deleted.advance(absent)
 		var result sweepResult
+		previous := cursors
+		cursors = map[core.Partition]deletionCursor{}
 		for _, l := range leftovers {
+			cursor := previous[l.Partition]
 			if s.deleted.verdict(l.TopicID, l.first) == core.Report && s.cfg.Confirmed() {
 				result.unknown = append(result.unknown, l.Partition)
-			} else if err := s.sweepPartition(ctx, l); err != nil && ctx.Err() == nil {
+			} else if err := s.sweepPartition(ctx, l, &cursor); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot delete the remote segments of a deleted topic yet", "partition", l.TopicPartition.String(), "error", err)
 				result.failed, result.err = append(result.failed, l.Partition), err
+				cursor.advance(err)
+				cursors[l.Partition] = cursor
 			}
 		}
 		s.report.swept.Store(&result)
@@ -60,7 +66,7 @@ func (s *Service) leftovers() (all []leftover) {
 }
 
 // sweepPartition deletes a partition's segments in batches, for as long as the topic is due and has not been restored.
-func (s *Service) sweepPartition(ctx context.Context, l leftover) error {
+func (s *Service) sweepPartition(ctx context.Context, l leftover, cursor *deletionCursor) error {
 	due := func() bool {
 		return s.prober.reachable() && s.cfg.Confirmed() && s.deleted.verdict(l.TopicID, l.first) == core.Delete && s.cfg.Image().Topic(l.TopicID) == nil
 	}
@@ -69,7 +75,7 @@ func (s *Service) sweepPartition(ctx context.Context, l leftover) error {
 	}
 	var segments []core.Segment
 	s.cfg.Catalogs.View(l.Partition, func(c *core.Catalog) { segments = c.Sorted() })
-	for batch := range slices.Chunk(s.withoutSpared(l.Partition, segments), deleteBatch) {
+	for batch := range slices.Chunk(cursor.pending(s.withoutSpared(l.Partition, segments)), deleteBatch) {
 		if !due() {
 			break
 		}
