@@ -29,11 +29,10 @@ var errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
 // prober checks whether the bucket is available, so that health checks also detect an outage or expired credentials while there is nothing to copy. It
 // writes its object only at startup and after a failure, because writes cost more than reads and accumulate in a versioned bucket.
 type prober struct {
-	cfg   Config
-	wake  chan struct{}
-	state atomic.Pointer[probeState]
-	// shared is true once the probe object of another broker has been found.
-	shared atomic.Bool
+	cfg     Config
+	wake    chan struct{}
+	state   atomic.Pointer[probeState]
+	sharers sharers
 }
 
 // probeState is the result of the latest check.
@@ -48,7 +47,7 @@ type probeState struct {
 }
 
 func newProber(cfg Config) *prober {
-	p := &prober{cfg: cfg, wake: make(chan struct{}, 1)}
+	p := &prober{cfg: cfg, wake: make(chan struct{}, 1), sharers: sharers{found: map[kafka.BrokerID]bool{}}}
 	p.state.Store(new(probeState))
 	return p
 }

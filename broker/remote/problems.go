@@ -46,7 +46,7 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
 	}
 	if errors.Is(err, errNotShared) {
-		p.Impact = "this broker neither uploads nor deletes remote segments; " + filling
+		p.Impact = "this broker neither uploads nor deletes remote segments, and writes no backup; " + filling
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	}
 	if errors.Is(err, bucket.ErrDenied) {

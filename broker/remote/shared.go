@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/internal/kafka"
@@ -14,28 +15,57 @@ import (
 
 var errNotShared = errors.New("the other brokers use a different location")
 
+// sharers records which brokers use this broker's location. It is safe for concurrent use.
+type sharers struct {
+	mu sync.Mutex
+	// found holds the other brokers whose probe object has been found.
+	found map[kafka.BrokerID]bool
+	// confirmedAt is the position of the latest image in which those brokers were a majority.
+	confirmedAt *image.Position
+}
+
+// unconfirmed returns the peers whose probe object has not been found, or nil if this broker and the found ones outnumber those peers.
+func (s *sharers) unconfirmed(im *image.Image, self kafka.BrokerID) []kafka.BrokerID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.confirmedAt != nil && *s.confirmedAt == im.At() {
+		return nil
+	}
+	peers := slices.DeleteFunc(tieringPeers(im, self), func(id kafka.BrokerID) bool { return s.found[id] })
+	if len(peers) > len(s.found) {
+		return peers
+	}
+	s.confirmedAt = new(im.At())
+	return nil
+}
+
+func (s *sharers) add(id kafka.BrokerID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.found[id] = true
+}
+
+// ConfirmLocation returns an error unless this broker uses the same bucket and prefix as the rest of the cluster.
+func (s *Service) ConfirmLocation(ctx context.Context) error { return s.prober.confirmShared(ctx) }
+
 // confirmShared checks that this broker uses the same location as the rest of the cluster. The catalog does not record where a segment was uploaded, so
 // the other brokers would not find a segment under a mistyped prefix or in an unshared directory, and would still delete their local copies.
 //
-// The probe object of one peer is enough, so that a misconfigured broker does not stop the others. The location cannot change while the broker runs,
-// so a success is final.
+// The location must have the probe objects of a majority, because several brokers can have the same mistake. A misconfigured minority does not stop
+// the other brokers. A success is not final, because the first tiered partition may be on the misconfigured brokers alone.
 func (p *prober) confirmShared(ctx context.Context) error {
-	if p.shared.Load() {
-		return nil
-	}
-	peers := tieringPeers(p.cfg.Image(), p.cfg.Self)
-	if len(peers) == 0 {
-		return nil
-	}
-	for _, id := range peers {
-		if err := p.read(ctx, id); !errors.Is(err, bucket.ErrNotFound) {
-			if err == nil {
-				p.shared.Store(true)
-			}
+	im := p.cfg.Image()
+	for _, id := range p.sharers.unconfirmed(im, p.cfg.Self) {
+		if err := p.read(ctx, id); err == nil {
+			p.sharers.add(id)
+		} else if !errors.Is(err, bucket.ErrNotFound) {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: the object %s of broker %d does not exist", errNotShared, p.key(peers[0]), peers[0])
+	if peers := p.sharers.unconfirmed(im, p.cfg.Self); peers != nil {
+		return fmt.Errorf("%w: the probe objects of brokers %v, such as %s, do not exist", errNotShared, peers, p.key(peers[0]))
+	}
+	return nil
 }
 
 // tieringPeers returns the other brokers that must have written a probe object, in order: the kvorum brokers in the ISR of an online tiered partition.

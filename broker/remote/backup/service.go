@@ -33,6 +33,8 @@ type Config struct {
 	Store             bucket.Store
 	Prefix, ClusterID string
 	Self              kafka.BrokerID
+	// ConfirmLocation fails if the other brokers use another bucket or prefix. A restore would not find a backup that is written in that state.
+	ConfirmLocation func(context.Context) error
 	// Interval is the time between the end of one round and the start of the next.
 	Interval time.Duration
 	// DataKey encrypts every object, and is nil if remote segments are not encrypted. SecretsKey encrypts secrets, which are omitted if it is nil.
@@ -112,7 +114,10 @@ func (s *Service) loop(ctx context.Context, o *outcome, round func(context.Conte
 			continue // The broker has not applied any metadata yet.
 		}
 		began := time.Now()
-		err := round(ctx)
+		err := s.cfg.ConfirmLocation(ctx)
+		if err == nil {
+			err = round(ctx)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -173,7 +178,8 @@ func (s *Service) Problems() (found []problem.Problem) {
 		switch age := time.Since(o.completedAt); {
 		case o.err != nil:
 			p.Kind, p.Summary = problem.BackupFailed, fmt.Sprintf("broker %d cannot back up its %s: %v", s.cfg.Self, o.subject, o.err)
-			p.Remedy = "Check that the bucket is reachable, and that the broker may read, write, list and delete the objects under " + s.cfg.Prefix + "kvorum/."
+			p.Remedy = "Check that all brokers use the same bucket and prefix, that the bucket is reachable, and that the broker may read, write, list and " +
+				"delete the objects under " + s.cfg.Prefix + "kvorum/."
 			if errors.Is(o.err, errPredecessor) {
 				p.Remedy = "If the earlier cluster was lost, stop this cluster and run `kvorum cluster restore`. Otherwise, give this cluster a new prefix before it " +
 					"tiers a topic, or delete the objects under " + s.metadata.objects.Root + "."

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvorum/broker/remote/backup/format"
@@ -91,7 +92,8 @@ func (w *world) broker(id kafka.BrokerID, epoch kafka.LeaderEpoch, changes ...fu
 	cfg := Config{
 		Store: w.store, Prefix: "p/", ClusterID: "cluster", Self: id, Interval: time.Minute, Logger: slog.New(slog.DiscardHandler),
 		Image: func() *image.Image { return im }, ConfirmedAt: time.Now,
-		TopicConfig: func(string) storage.LogConfig { return w.log.Config() },
+		ConfirmLocation: func(context.Context) error { return nil },
+		TopicConfig:     func(string) storage.LogConfig { return w.log.Config() },
 		Led: func() []Led {
 			return []Led{{w.log, epoch, func() (kafka.Offset, error) { return w.log.HighWatermark(), nil }}}
 		},
@@ -402,4 +404,20 @@ func TestMissingObjectOfAnIdlePartitionIsReplaced(t *testing.T) {
 	s.logs.backups[g.Key].prunedAtMs -= sweepInterval.Milliseconds()
 	w.backUpLogs(s)
 	w.latest("a")
+}
+
+func TestNothingIsWrittenToAnotherLocation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.write(0, "a")
+		s := w.broker(1, 0, func(c *Config) {
+			c.ConfirmLocation = func(context.Context) error { return errors.New("different location") }
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		s.Run(ctx)
+		if p := s.Problems(); w.store.puts != 0 || len(p) != 2 || !strings.Contains(p[0].Summary, "different location") {
+			t.Errorf("got %d uploads and the problems %+v", w.store.puts, p)
+		}
+	})
 }
