@@ -27,7 +27,7 @@ func (b *Broker) newBackup(segments object.Options) (*backup.Service, error) {
 	cfg := backup.Config{
 		Store: b.bucket, Prefix: segments.Prefix, ClusterID: b.cfg.ClusterID, Self: kafka.BrokerID(b.cfg.Node.ID), Interval: own.Interval,
 		DataKey: segments.Keys[segments.KeyID], Image: b.visible.Load, Led: b.ledPartitions, Logger: b.logger.With("component", "backup"),
-		ConfirmLocation: b.remote.ConfirmLocation,
+		ConfirmLocation: b.remote.ConfirmLocation, Throttle: b.remote.ChargeCopyQuota,
 		// The replicas are created later, because they depend on tiered storage.
 		ConfirmedAt: func() time.Time { return b.replicas.ConfirmedAt() },
 		TopicConfig: func(topic string) storage.LogConfig { return b.replicas.TopicConfig(topic) },

@@ -304,3 +304,14 @@ func TestCopyQuotaLimitsTheRate(t *testing.T) {
 		f.expect(15*time.Second, 2)
 	})
 }
+
+func TestBackupSharesTheCopyQuota(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.service.Tune(config.RemoteTuning{CopierThreads: 1, CopyBytesPerSecond: 50_000})
+		began := time.Now()
+		f.must(f.service.ChargeCopyQuota(f.Context(), 900_000))
+		if waited := time.Since(began); waited < 15*time.Second || f.service.Stats().CopyThrottled != waited {
+			f.Fatalf("the backup waited for %s, and the statistics are %+v", waited, f.service.Stats())
+		}
+	})
+}

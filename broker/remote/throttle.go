@@ -51,20 +51,33 @@ func (t *throttle) admit(bytes int) time.Duration {
 	return wait
 }
 
-// limit returns a reader that waits for the throttle, or until ctx is done. It calls alive while it reads or waits.
+// charge waits until the throttle has admitted a number of bytes, or until ctx is done. It calls alive while it waits.
+func (t *throttle) charge(ctx context.Context, bytes int, alive func()) error {
+	for bytes > 0 {
+		alive()
+		wait := t.admit(min(bytes, throttleStep))
+		if wait <= 0 {
+			bytes -= throttleStep
+			continue
+		}
+		t.waited.Add(int64(wait))
+		if !clock.Sleep(ctx, wait) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// ChargeCopyQuota waits until the copy quota allows an upload that is not a segment, or until ctx is done.
+func (s *Service) ChargeCopyQuota(ctx context.Context, bytes int) error {
+	return s.throttle.charge(ctx, bytes, func() {})
+}
+
+// limit returns a reader that charges each read. It calls alive while it reads or waits.
 func (t *throttle) limit(ctx context.Context, r io.ReaderAt, alive func()) io.ReaderAt {
 	return readerAtFunc(func(p []byte, at int64) (int, error) {
-		for left := len(p); left > 0; {
-			alive()
-			wait := t.admit(min(left, throttleStep))
-			if wait <= 0 {
-				left -= throttleStep
-				continue
-			}
-			t.waited.Add(int64(wait))
-			if !clock.Sleep(ctx, wait) {
-				return 0, ctx.Err()
-			}
+		if err := t.charge(ctx, len(p), alive); err != nil {
+			return 0, err
 		}
 		return r.ReadAt(p, at)
 	})

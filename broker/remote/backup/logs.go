@@ -26,8 +26,9 @@ type logWriter struct {
 
 // logBackup is the backup of one partition in one leader epoch.
 type logBackup struct {
-	objects Objects
-	epoch   kafka.LeaderEpoch
+	objects  Objects
+	throttle func(ctx context.Context, bytes int) error
+	epoch    kafka.LeaderEpoch
 	// generations holds the retained generations that this broker has written, latest first.
 	generations []*format.Generation
 	// serial is the highest serial number that has been used.
@@ -49,7 +50,7 @@ func (w *logWriter) round(ctx context.Context) error {
 		}
 		b := before[p.Key]
 		if b == nil || b.epoch != p.Epoch {
-			b = &logBackup{objects: w.objects, epoch: p.Epoch}
+			b = &logBackup{objects: w.objects, throttle: w.cfg.Throttle, epoch: p.Epoch}
 		}
 		w.backups[p.Key] = b
 		if err := b.update(ctx, l, p); err != nil && first == nil {
@@ -178,6 +179,9 @@ func (b *logBackup) uploadChunks(ctx context.Context, l Led, g *format.Generatio
 		}
 		if len(data) == 0 {
 			return true, nil
+		}
+		if err := b.throttle(ctx, len(data)); err != nil {
+			return false, err
 		}
 		c.Serial, c.Bytes = b.nextSerial(), len(data)
 		if err := b.objects.Put(ctx, g.ChunkObject(c).Name(), data, format.MaxObjectBytes); err != nil {

@@ -35,6 +35,8 @@ type Config struct {
 	Self              kafka.BrokerID
 	// ConfirmLocation fails if the other brokers use another bucket or prefix. A restore would not find a backup that is written in that state.
 	ConfirmLocation func(context.Context) error
+	// Throttle waits until the copy quota allows the upload of a number of bytes from a compacted partition.
+	Throttle func(ctx context.Context, bytes int) error
 	// Interval is the time between the end of one round and the start of the next.
 	Interval time.Duration
 	// DataKey encrypts every object, and is nil if remote segments are not encrypted. SecretsKey encrypts secrets, which are omitted if it is nil.
@@ -186,7 +188,8 @@ func (s *Service) Problems() (found []problem.Problem) {
 			}
 		case age > s.cfg.staleAfter():
 			p.Kind, p.Summary = problem.BackupStale, fmt.Sprintf("broker %d has not completed a backup of its %s for %s", s.cfg.Self, o.subject, age.Round(time.Minute))
-			p.Remedy = "Check the upload rate to the bucket. A new leader uploads each compacted partition in full, which can take longer than the interval."
+			p.Remedy = "Check the upload rate to the bucket, and remote.log.manager.copy.max.bytes.per.second. A new leader uploads each compacted " +
+				"partition in full, which can take longer than the interval."
 		default:
 			continue
 		}

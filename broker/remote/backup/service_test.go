@@ -92,8 +92,8 @@ func (w *world) broker(id kafka.BrokerID, epoch kafka.LeaderEpoch, changes ...fu
 	cfg := Config{
 		Store: w.store, Prefix: "p/", ClusterID: "cluster", Self: id, Interval: time.Minute, Logger: slog.New(slog.DiscardHandler),
 		Image: func() *image.Image { return im }, ConfirmedAt: time.Now,
-		ConfirmLocation: func(context.Context) error { return nil },
-		TopicConfig:     func(string) storage.LogConfig { return w.log.Config() },
+		ConfirmLocation: func(context.Context) error { return nil }, Throttle: func(context.Context, int) error { return nil },
+		TopicConfig: func(string) storage.LogConfig { return w.log.Config() },
 		Led: func() []Led {
 			return []Led{{w.log, epoch, func() (kafka.Offset, error) { return w.log.HighWatermark(), nil }}}
 		},
@@ -420,4 +420,21 @@ func TestNothingIsWrittenToAnotherLocation(t *testing.T) {
 			t.Errorf("got %d uploads and the problems %+v", w.store.puts, p)
 		}
 	})
+}
+
+func TestRecordsAreChargedBeforeTheirUpload(t *testing.T) {
+	w := newWorld(t)
+	w.write(0, "a")
+	charged := 0
+	w.backUpLogs(w.broker(1, 0, func(c *Config) {
+		c.Throttle = func(_ context.Context, bytes int) error {
+			if w.store.puts == 0 {
+				charged += bytes
+			}
+			return nil
+		}
+	}))
+	if want := w.latest("a").Chunks[0].Bytes; charged != want {
+		t.Errorf("%d bytes were charged, want %d", charged, want)
+	}
 }
