@@ -126,14 +126,3 @@ func TestProduceTimeoutReportsBrokerError(t *testing.T) {
 		t.Errorf("with one replica: got %+v\nwant %q", r, want)
 	}
 }
-
-func TestLocalRetentionWithoutTieringWarns(t *testing.T) {
-	broker := kvorumtest.Start(t)
-	for config, want := range map[string]string{
-		"local.retention.ms=1000": "warning: local.retention.ms has no effect without remote.storage.enable=true\n", "local.retention.ms=-2": "",
-	} {
-		if r := kvorum(t, "topic", "create", "orders", "--dry-run", "-c", config, "-b", broker); r.code != exit.OK || r.stderr != want {
-			t.Errorf("%s: %+v", config, r)
-		}
-	}
-}

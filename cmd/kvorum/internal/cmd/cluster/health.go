@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -73,19 +72,19 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health)
 		state, brokers = "not healthy", "available brokers"
 	}
 	output.Fprintf(w, "%s: %s, %s %s\n", state, output.Count(h.Partitions, "partition"), brokers, output.IDs(h.Brokers))
-	for _, f := range h.Findings {
-		output.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
+	for _, f := range groupFindings(h.Findings) {
+		output.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f.Finding), f.Meaning, f.Remedy)
 		if len(f.Partitions) > 0 {
 			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
 		}
-		showReport(w, &f)
+		f.showReport(w)
 	}
-	for _, f := range h.Warnings {
+	for _, f := range groupFindings(h.Warnings) {
 		output.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
 		if f.Kind != "" && len(f.Partitions) > 0 {
 			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
 		}
-		showReport(w, &f)
+		f.showReport(w)
 	}
 	if h.NotPreferred > 0 {
 		remedy := "resolve the problems above first"
@@ -93,16 +92,6 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health)
 			remedy = flags.AddToAdvice(cmd, "run a preferred leader election with `kvorum partitions elect`")
 		}
 		output.Fprintf(w, "\n%s not led by the preferred replica: %s\n", output.CountWithVerb(h.NotPreferred, "partition"), remedy)
-	}
-}
-
-// showReport prints the origin of a finding that nodes reported themselves.
-func showReport(w io.Writer, f *admin.Finding) {
-	if f.OmittedPartitions > 0 {
-		output.Fprintf(w, "  %s did not fit in the report\n", output.Count(f.OmittedPartitions, "more partition"))
-	}
-	if len(f.ReportedBy) > 0 {
-		output.Fprintf(w, "  reported by node %s\n", output.IDs(f.ReportedBy))
 	}
 }
 

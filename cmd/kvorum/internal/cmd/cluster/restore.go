@@ -204,6 +204,13 @@ func (f *restoreFlags) show(cmd *cobra.Command, node *config.Node, result restor
 	return nil
 }
 
+// finalizedText is printed after a restore has been finalized. Its argument is the name of the config.
+const finalizedText = "\nThe restore is finalized: the cluster-wide config %s is true.\n\n" +
+	"Brokers now delete the inherited segments that have expired or whose topics were deleted. They delete\n" +
+	"the other inherited segments when retention passes them, and read them from the source's prefix until\n" +
+	"then. The source's backup is never deleted. Remove the source's prefix yourself, but only after\n" +
+	"retention has passed all inherited segments.\n"
+
 func finalizeRestoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var dryRun, yes bool
 	cmd := &cobra.Command{
@@ -219,7 +226,11 @@ func finalizeRestoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 			}
-			return alterBrokers(cmd, flags, -1, map[string]string{plan.DeleteInherited: "true"}, nil, dryRun, false)
+			if err := alterBrokers(cmd, flags, anyBroker, map[string]string{plan.DeleteInherited: "true"}, nil, dryRun, false); err != nil || dryRun {
+				return err
+			}
+			output.Fprintf(cmd.OutOrStdout(), finalizedText, plan.DeleteInherited)
+			return nil
 		},
 	}
 	cli.AddYes(cmd, &yes)

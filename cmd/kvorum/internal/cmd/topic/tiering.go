@@ -1,12 +1,17 @@
 package topic
 
 import (
+	"context"
 	"io"
+	"slices"
 	"time"
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/output"
 )
+
+// tieringConfig is the topic config that enables tiered storage.
+const tieringConfig = "remote.storage.enable"
 
 // tieringTables returns a table of the tiers of all tiered partitions, and a table of their errors.
 func tieringTables(topics []admin.Topic) (tiers, failures [][]string) {
@@ -49,14 +54,24 @@ func warnOfStall(w io.Writer, s admin.Stall) {
 		"Run `kvorum cluster health` for the cause, or read from the LOCAL-START offset that `kvorum topic describe %s` shows\n", where, s.Topic)
 }
 
-// warnOfUnusedLocalRetention warns if a new topic limits its local tier without enabling tiering. Brokers accept such a config, and it has no effect.
-func warnOfUnusedLocalRetention(w io.Writer, values map[string]string) {
-	if _, set := values["remote.storage.enable"]; set {
-		return
+// warnOfUnusedLocalRetention warns if values limit the local tier of a topic that tiered reports as not tiered. Brokers accept such a config, and it has
+// no effect. tiered is called only if values has such a limit and does not specify remote.storage.enable.
+func warnOfUnusedLocalRetention(w io.Writer, values map[string]string, tiered func() bool) {
+	if _, set := values[tieringConfig]; set {
+		tiered = (&admin.Topic{Configs: values}).Tiered
 	}
 	for _, key := range []string{"local.retention.ms", "local.retention.bytes"} {
-		if value, set := values[key]; set && value != "-2" {
-			output.Fprintf(w, "warning: %s has no effect without remote.storage.enable=true\n", key)
+		if value, set := values[key]; set && value != "-2" && !tiered() {
+			output.Fprintf(w, "warning: %s has no effect without %s=true\n", key, tieringConfig)
 		}
 	}
+}
+
+// remainsTiered reports whether a topic is tiered after the removal of configs. It returns true if in doubt, so that no wrong warning is printed.
+func remainsTiered(ctx context.Context, t *admin.Topics, name string, removed []string) bool {
+	if slices.Contains(removed, tieringConfig) {
+		return false
+	}
+	topics, _ := t.Describe(ctx, []string{name})
+	return len(topics) == 0 || topics[0].Tiered()
 }

@@ -49,7 +49,7 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values)
+			warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return false })
 			var topics []admin.NewTopic
 			for _, name := range names {
 				topics = append(topics, admin.NewTopic{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: values})
@@ -256,6 +256,7 @@ func alterConfigCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := t.AlterConfigs(ctx, names[0], values, remove, dryRun); err != nil {
 					return configs.SuggestName(err, config.ScopeTopic, slices.Sorted(maps.Keys(values)))
 				}
+				warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, t, names[0], remove) })
 				var changes []admin.ConfigChange
 				if dryRun {
 					var err error

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/problem"
+)
+
+// bucketKinds lists the problems that every broker reports separately during an outage of the bucket.
+var bucketKinds = []problem.Kind{problem.RemoteStorageUnavailable, problem.RemoteStorageDenied, problem.BackupFailed}
+
+var numbers = regexp.MustCompile(`[0-9]+`)
+
+// findingGroup is a finding together with its repetitions by other brokers.
+type findingGroup struct {
+	admin.Finding
+	repeats []admin.Finding
+}
+
+// groupFindings groups the problems of the bucket that differ only in numbers, such as the broker's ID and the source port of its connection.
+func groupFindings(findings []admin.Finding) (groups []findingGroup) {
+	indexes := map[[3]string]int{}
+	for _, f := range findings {
+		key := [3]string{f.Kind, numbers.ReplaceAllString(f.Problem, "0"), f.Remedy}
+		if i, ok := indexes[key]; ok && slices.Contains(bucketKinds, problem.Kind(f.Kind)) {
+			groups[i].repeats = append(groups[i].repeats, f)
+			continue
+		}
+		indexes[key], groups = len(groups), append(groups, findingGroup{Finding: f})
+	}
+	return groups
+}
+
+// showReport prints the origin of a finding that nodes reported themselves. For each repetition, it adds the clauses of the impact that differ, such as
+// the time until that broker's disk is full.
+func (g *findingGroup) showReport(w io.Writer) {
+	if g.OmittedPartitions > 0 {
+		output.Fprintf(w, "  %s did not fit in the report\n", output.Count(g.OmittedPartitions, "more partition"))
+	}
+	nodes, shown := slices.Clone(g.ReportedBy), strings.Split(g.Meaning, "; ")
+	for _, f := range g.repeats {
+		nodes = append(nodes, f.ReportedBy...)
+		if own := slices.DeleteFunc(strings.Split(f.Meaning, "; "), func(clause string) bool { return slices.Contains(shown, clause) }); len(own) > 0 {
+			output.Fprintf(w, "  on node %s: %s\n", output.IDs(f.ReportedBy), strings.Join(own, "; "))
+		}
+	}
+	if slices.Sort(nodes); len(nodes) > 0 {
+		output.Fprintf(w, "  reported by node %s\n", output.IDs(nodes))
+	}
+}

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/internal/problem"
+)
+
+func TestBucketOutageIsPrintedOnce(t *testing.T) {
+	h := &admin.Health{Brokers: []int32{1, 2, 3, 4}}
+	add := func(id int32, kind problem.Kind, cause, disk string) {
+		h.Findings = append(h.Findings, admin.Finding{
+			Kind: string(kind), Problem: fmt.Sprintf("broker %d: %s", id, cause), Meaning: "consumers wait; " + disk, Remedy: "fix it", ReportedBy: []int32{id},
+		})
+	}
+	add(1, problem.RemoteStorageUnavailable, "get probe/1: refused", "full in 9 hours")
+	add(2, problem.RemoteStorageUnavailable, "get probe/2: refused", "full in 5 minutes")
+	add(3, problem.RemoteStorageUnavailable, "no such host", "not filling")
+	add(4, problem.RemoteStorageUnavailable, "get probe/4: refused", "full in 9 hours")
+	add(1, problem.DiskStalled, "/data1 stalls", "not filling")
+	add(2, problem.DiskStalled, "/data2 stalls", "not filling")
+	var out strings.Builder
+	cmd := new(cobra.Command)
+	cmd.SetOut(&out)
+	showHealth(cmd, nil, h)
+	want := `
+broker 1: get probe/1: refused: consumers wait; full in 9 hours
+  action: fix it
+  on node 2: full in 5 minutes
+  reported by node 1,2,4
+
+broker 3: no such host`
+	if !strings.Contains(out.String(), want) || strings.Count(out.String(), "action:") != 4 {
+		t.Errorf("got:\n%s\nwant four findings that start with:%s", &out, want)
+	}
+}
