@@ -14,7 +14,8 @@ import (
 
 const (
 	// stallDelay is how long REPLICA_NOT_AVAILABLE must last to be reported. It is brief during a reassignment or while a broker loads its catalog.
-	stallDelay = 5 * time.Second
+	// A leader holds each failed fetch for the client's maximum wait of 5 seconds, so the second error triggers the report.
+	stallDelay = 4 * time.Second
 	// stallGap is the time without the error after which a new error belongs to a new stall. A leader needs up to a minute to give up on a download.
 	stallGap = 2 * time.Minute
 	// stallLookupTimeout limits the lookup of a stalled partition's offset, which delays the other partitions.
