@@ -5,7 +5,8 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
+
+	"kvorum/broker/remote/object"
 )
 
 // minKeyBits is the smallest RSA key that may protect secrets.
@@ -26,7 +27,7 @@ func ReadPrivateKey(path string) (*rsa.PrivateKey, error) {
 }
 
 func readKey[K any](path, label string, parse func([]byte) (any, error)) (key K, err error) {
-	text, err := os.ReadFile(path)
+	text, err := object.ReadKeyFile(path)
 	if err != nil {
 		return key, err
 	}

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
+	"strings"
 
 	"kvorum/config"
+	"kvorum/internal/textfile"
 	"kvorum/protocol/batch"
 )
 
@@ -34,11 +35,13 @@ func OptionsOf(c config.RemoteStorage) (Options, error) {
 		KeyID: c.KeyPairID, Keys: Keyring{}, CustomFields: c.CustomFields,
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.KeyPairs)) {
-		public, publicErr := os.ReadFile(c.KeyPairs[id].Public)
-		private, privateErr := os.ReadFile(c.KeyPairs[id].Private)
+		public, publicErr := ReadKeyFile(c.KeyPairs[id].Public)
+		private, privateErr := ReadKeyFile(c.KeyPairs[id].Private)
 		err := errors.Join(publicErr, privateErr)
 		if err == nil {
-			o.Keys[id], err = ParseKeyPair(public, private)
+			if o.Keys[id], err = ParseKeyPair(public, private); err != nil {
+				err = fmt.Errorf("%s and %s: %w", c.KeyPairs[id].Public, c.KeyPairs[id].Private, err)
+			}
 		}
 		if err != nil {
 			return Options{}, fmt.Errorf("load the tiered storage key pair %q: %w", id, err)
@@ -51,6 +54,21 @@ func OptionsOf(c config.RemoteStorage) (Options, error) {
 		}
 	}
 	return o, nil
+}
+
+// ReadKeyFile returns the text of a PEM file in the form that encoding/pem accepts: UTF-8 without a byte order mark, indentation or blank lines.
+func ReadKeyFile(path string) ([]byte, error) {
+	text, err := textfile.ReadProperties(path)
+	if err != nil {
+		return nil, err
+	}
+	var normalized []byte
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if line = strings.TrimSpace(line); line != "" {
+			normalized = append(append(normalized, line...), '\n')
+		}
+	}
+	return normalized, nil
 }
 
 // compresses reports whether a segment should be compressed.

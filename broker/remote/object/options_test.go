@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/encoding/unicode"
+
 	"kvorum/config"
 	"kvorum/protocol/batch"
 )
@@ -30,6 +32,29 @@ func TestOptionsOfLoadsKeyFiles(t *testing.T) {
 		store, source := newStore(t), goldenSource()
 		if !must(Upload(t.Context(), store, source, must(OptionsOf(c)))).Encrypted() {
 			t.Error("the segment is not encrypted")
+		}
+	}
+}
+
+func TestKeyFilesAsEditorsSaveThem(t *testing.T) {
+	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
+	for name, save := range map[string]func(string) string{
+		"UTF-8 with BOM": func(text string) string { return "\ufeff" + text },
+		"UTF-16 with CRLF": func(text string) string {
+			return must(utf16.NewEncoder().String(strings.ReplaceAll(text, "\n", "\r\n")))
+		},
+		"CR":                  func(text string) string { return strings.ReplaceAll(text, "\n", "\r") },
+		"indented and padded": func(text string) string { return "  " + strings.ReplaceAll(text, "\n", "\u00a0 \n\n\t") },
+	} {
+		files := config.KeyPairFiles{Public: filepath.Join(t.TempDir(), "public"), Private: filepath.Join(t.TempDir(), "private")}
+		for path, sample := range map[string]string{files.Public: "test-only-public.pem", files.Private: "test-only-private.pem"} {
+			if err := os.WriteFile(path, []byte(save(string(testdata(sample)))), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o, err := OptionsOf(config.RemoteStorage{KeyPairs: map[string]config.KeyPairFiles{"test": files}})
+		if err != nil || !o.Keys["test"].Equal(testKeys()["test"]) {
+			t.Errorf("%s: the key pair is not loaded: %v", name, err)
 		}
 	}
 }
