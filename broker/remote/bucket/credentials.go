@@ -14,6 +14,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/objectstore"
+	"kvorum/internal/textfile"
 )
 
 const (
@@ -98,9 +99,11 @@ func (c *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (
 	return credentials.Value{}, fmt.Errorf("%w: found no credentials in %s", ErrDenied, strings.Join(reasons, " or "))
 }
 
-// reason explains why a provider has no credentials. It omits the syntax errors of files, because they quote lines that may hold a secret.
+// reason explains why a provider has no credentials. It omits the syntax errors of the shared credentials file, because they quote lines that may hold
+// a secret.
 func reason(p *provider, err error) string {
-	if _, unreadable := errors.AsType[*os.PathError](err); err != nil && (unreadable || !p.reload) {
+	_, quotesLines := p.Provider.(*credentials.FileAWSCredentials)
+	if _, unreadable := errors.AsType[*os.PathError](err); err != nil && (unreadable || !quotesLines) {
 		return err.Error()
 	}
 	return "no access key ID and secret access key"
@@ -133,19 +136,23 @@ func (c *credentialChain) redact(message string) string {
 type propertiesFile struct{ path string }
 
 func (f *propertiesFile) Retrieve() (credentials.Value, error) {
-	data, err := os.ReadFile(f.path)
+	text, err := textfile.ReadProperties(f.path)
 	if err != nil {
 		return credentials.Value{}, err
 	}
-	properties, err := config.Parse(string(data))
+	properties, err := config.Parse(text)
 	if err != nil {
-		return credentials.Value{}, err
+		return credentials.Value{}, fmt.Errorf("%s: %w", f.path, err)
 	}
 	values := properties.Map()
 	get := func(name string) string {
 		return strings.TrimSpace(cmp.Or(values["rsm.config.storage.aws."+name], values["aws."+name]))
 	}
-	return signed(get("access.key.id"), get("secret.access.key"), get("session.token")), nil
+	id, secret := get("access.key.id"), get("secret.access.key")
+	if id == "" || secret == "" {
+		return credentials.Value{}, fmt.Errorf("%s must set aws.access.key.id and aws.secret.access.key", f.path)
+	}
+	return signed(id, secret, get("session.token")), nil
 }
 
 func (f *propertiesFile) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {

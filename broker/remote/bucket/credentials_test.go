@@ -57,12 +57,13 @@ func TestEnvironmentCredentials(t *testing.T) {
 
 func TestCredentialFilesAreReloaded(t *testing.T) {
 	for name, format := range map[string]string{
-		"shared": "[default]\naws_access_key_id=ID\naws_secret_access_key=secret\n",
-		"plugin": "rsm.config.storage.aws.access.key.id=ID\naws.secret.access.key=secret\n",
+		"shared":                   "[default]\naws_access_key_id=ID\naws_secret_access_key=secret\n",
+		"plugin, saved on Windows": "\ufeffaws.access.key.id=ID \r\naws.secret.access.key=secret\r\n",
+		"plugin":                   "rsm.config.storage.aws.access.key.id=ID\naws.secret.access.key=secret\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			path, configured := withoutCredentials(t), ""
-			if name == "plugin" {
+			if name != "shared" {
 				configured = path
 			}
 			store, wantKey := keyRecorder(t, configured)
@@ -82,6 +83,22 @@ func TestCredentialFilesAreReloaded(t *testing.T) {
 			write(strings.Replace(format, "ID", "second", 1))
 			wantKey("second")
 		})
+	}
+}
+
+func TestUnusableCredentialsFileIsExplained(t *testing.T) {
+	for text, want := range map[string]string{
+		"[default]\naws_access_key_id=ID\naws_secret_access_key=file-secret\n": "must set aws.access.key.id",
+		"a\x00w\x00s\x00": "UTF-16 without a byte order mark",
+		"aws.access.key.id=ID\naws.secret.access.key=file-secret\\u\n": "line 2",
+	} {
+		path := withoutCredentials(t)
+		check(t, os.WriteFile(path, []byte(text), 0o600))
+		store, _ := keyRecorder(t, path)
+		err := store.Delete(t.Context(), "a")
+		if !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "-secret") {
+			t.Errorf("%q: got %v, want an error with the path and %q", text, err, want)
+		}
 	}
 }
 
