@@ -12,7 +12,9 @@ import (
 	"iter"
 	"math"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -150,7 +152,9 @@ func (s *S3) put(ctx context.Context, key string, body io.Reader, sizeHint int64
 		_, err := s.core.PutObject(ctx, s.config.Bucket, key, bytes.NewReader(part), int64(len(part)), contentMD5(part), "", options)
 		return err
 	}
-	id, err := s.core.NewMultipartUpload(ctx, s.config.Bucket, key, options)
+	var attempts atomic.Int32
+	counted := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { attempts.Add(1) }})
+	id, err := s.core.NewMultipartUpload(counted, s.config.Bucket, key, options)
 	if err != nil {
 		return err
 	}
@@ -162,6 +166,14 @@ func (s *S3) put(ctx context.Context, key string, body io.Reader, sizeHint int64
 			_ = s.core.AbortMultipartUpload(ctx, s.config.Bucket, key, id)
 		}
 	}()
+	if attempts.Load() > 1 {
+		// An attempt whose response was lost has created another upload, which nothing would abort once this upload succeeds. Credentials that may not
+		// list uploads must not prevent the copy.
+		err := s.abortUploads(ctx, key, func(upload minio.ObjectMultipartInfo) bool { return upload.Key == key && upload.UploadID != id })
+		if err != nil && !errors.Is(err, ErrDenied) {
+			return err
+		}
+	}
 	var parts []minio.CompletePart
 	for len(part) > 0 {
 		number := len(parts) + 1
@@ -293,6 +305,10 @@ func (s *S3) Delete(ctx context.Context, key string) error {
 func (s *S3) AbortUploads(ctx context.Context, prefix string, before time.Time) error {
 	ctx, done := stallable(ctx)
 	defer done()
+	return s.abortUploads(ctx, prefix, func(upload minio.ObjectMultipartInfo) bool { return upload.Initiated.Before(before) })
+}
+
+func (s *S3) abortUploads(ctx context.Context, prefix string, selected func(minio.ObjectMultipartInfo) bool) error {
 	var keyMarker, idMarker string
 	for {
 		page, err := s.core.ListMultipartUploads(ctx, s.config.Bucket, prefix, keyMarker, idMarker, "", 1000)
@@ -300,7 +316,7 @@ func (s *S3) AbortUploads(ctx context.Context, prefix string, before time.Time) 
 			return s.describe(ctx, "abort uploads below", prefix, err)
 		}
 		for _, upload := range page.Uploads {
-			if !upload.Initiated.Before(before) {
+			if !selected(upload) {
 				continue
 			}
 			if err := s.core.AbortMultipartUpload(ctx, s.config.Bucket, upload.Key, upload.UploadID); err != nil && errorCode(err) != "NoSuchUpload" {

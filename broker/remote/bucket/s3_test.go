@@ -70,7 +70,7 @@ func TestS3WithMinIO(t *testing.T) {
 			if r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" {
 				t.Error("an upload has no Content-MD5")
 			}
-			if r.URL.Query().Has("uploads") && r.Header.Get("X-Amz-Storage-Class") != "REDUCED_REDUNDANCY" {
+			if r.Method == http.MethodPost && r.URL.Query().Has("uploads") && r.Header.Get("X-Amz-Storage-Class") != "REDUCED_REDUNDANCY" {
 				t.Error("an upload has no storage class")
 			}
 			if requests.Add(1)%2 == 1 {
@@ -85,6 +85,21 @@ func TestS3WithMinIO(t *testing.T) {
 		for _, data := range [][]byte{data, data[:10]} {
 			put(t, store, "retried", data)
 			wantContent(t, store, "retried", data)
+		}
+	})
+	t.Run("lost response leaves no upload", func(t *testing.T) {
+		var lost atomic.Bool
+		store := newS3(t, testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
+			if r.Method == http.MethodPost && !lost.Swap(true) {
+				proxy.ServeHTTP(httptest.NewRecorder(), r)
+				panic(http.ErrAbortHandler)
+			}
+			proxy.ServeHTTP(w, r)
+		})))
+		put(t, store, "lost", data)
+		wantContent(t, direct, "lost", data)
+		if n := uploads("lost"); n > 0 {
+			t.Errorf("%d incomplete uploads remain", n)
 		}
 	})
 	t.Run("stalled upload is aborted", func(t *testing.T) {
