@@ -67,12 +67,18 @@ func (o *operator) properties(prefix string) map[string]string {
 	}
 }
 
-// format formats the README's cluster with tiered storage.
+// logDirs are the log directories of each node of the README's cluster, relative to the node's directory. The README formats the first.
+var logDirs = []string{"data", "data-2", "data-3"}
+
+// format formats the README's cluster with tiered storage and several log directories per node.
 func (o *operator) format(prefix string) *cluster.Deployment {
 	o.t.Helper()
 	d := cluster.FormatReference(o.t.Context(), o.t, cluster.Binary(o.t), nil)
+	id := d.Properties("node-1/data/meta.properties")["cluster.id"]
 	for _, n := range d.Nodes {
 		n.AddProperties(o.t, o.properties(prefix))
+		n.AddProperties(o.t, map[string]string{"log.dirs": strings.Join(logDirs, ",")})
+		d.On(n).Must(o.t.Context(), "kvorum storage format -c server.properties --ignore-formatted --no-initial-controllers -t "+id)
 		o.Must(o.t.Context(), "cp backup-private.pem "+n.Dir)
 	}
 	return d
@@ -114,8 +120,30 @@ func destroy(t *testing.T, nodes ...*cluster.Node) {
 		n.Kill()
 	}
 	for _, n := range nodes {
-		check(t, os.RemoveAll(n.DataDir()))
+		for _, dir := range logDirs {
+			check(t, os.RemoveAll(filepath.Join(n.Dir, dir)))
+		}
 	}
+}
+
+// placement returns the log directory of each replica of a node. It verifies that every directory has a replica, and that no replica has two directories.
+func placement(t *testing.T, n *cluster.Node) map[string]string {
+	t.Helper()
+	dirs := map[string]string{}
+	for _, dir := range logDirs {
+		files, err := filepath.Glob(filepath.Join(n.Dir, dir, "*", "partition.metadata"))
+		if check(t, err); len(files) == 0 {
+			t.Errorf("%s has no replica in %s", n, dir)
+		}
+		for _, file := range files {
+			replica := filepath.Base(filepath.Dir(file))
+			if other, ok := dirs[replica]; ok {
+				t.Errorf("%s has %s in both %s and %s", n, replica, other, dir)
+			}
+			dirs[replica] = dir
+		}
+	}
+	return dirs
 }
 
 func check(t *testing.T, err error) {

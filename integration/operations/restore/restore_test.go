@@ -93,6 +93,10 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	line := s.commands("Restore procedure", 0)[0]
 	first := d.On(d.Nodes[0])
 	rejects(t, first, strings.Replace(line, "prefix=prod", "prefix=prod-2", 1), "configure a new prefix")
+	existingLog := filepath.Join(first.Dir, logDirs[len(logDirs)-1], "orders-0")
+	check(t, os.Mkdir(existingLog, 0o755))
+	rejects(t, first, line, "holds data")
+	check(t, os.Remove(existingLog))
 	printed, err := summary(ctx, first, line)
 	check(t, err)
 	if !topic(printed, events).Partitions[0].OpenTransactions || !printed.MissingSecrets.Empty() || topic(printed, cluster.Topic).Origin != plan.FromNothing {
@@ -118,7 +122,9 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	}
 	t.Log(out)
 
+	var placements []map[string]string
 	for _, n := range d.Nodes {
+		placements = append(placements, placement(t, n))
 		n.Start(t)
 	}
 	for _, n := range d.Nodes {
@@ -126,6 +132,14 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	}
 	d.Must(ctx, s.commands("Restore procedure", 1)[0])
 	d.AwaitHealthy(ctx)
+	for i, n := range d.Nodes {
+		current := placement(t, n)
+		for replica, dir := range placements[i] {
+			if current[replica] != dir {
+				t.Errorf("%s has %s in %q, but it was restored to %s", n, replica, current[replica], dir)
+			}
+		}
+	}
 	return int64(topic(printed, events).Partitions[0].End)
 }
 
@@ -174,10 +188,6 @@ func (s *story) restoreAgain(d *cluster.Deployment) {
 	n := single.Server.(*cluster.Node)
 	line := from + " --config " + n.PropertiesFile()
 	rejects(t, s.Shell, line, "--broker-ids")
-	existingLog := filepath.Join(n.DataDir(), "orders-0")
-	check(t, os.Mkdir(existingLog, 0o755))
-	rejects(t, s.Shell, line+" --broker-ids 1", "holds data")
-	check(t, os.Remove(existingLog))
 	printed, err := summary(ctx, s.Shell, line+" --broker-ids 1")
 	check(t, err)
 	if users := printed.MissingSecrets.Users; !slices.Equal(users, []string{"admin", "billing"}) {
