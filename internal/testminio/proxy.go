@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -28,6 +32,8 @@ const (
 	Denied Fault = "denied"
 	// HungUploads forwards half of each upload and never responds. The upload hangs until its client disconnects or ResetUploads is called.
 	HungUploads Fault = "hung uploads"
+	// HungParts is like HungUploads, but applies only to the parts of a multipart upload after the first.
+	HungParts Fault = "hung parts"
 	// LostResponses forwards each request and then closes the connection, so that writes succeed without the client's knowledge.
 	LostResponses Fault = "lost responses"
 )
@@ -39,12 +45,13 @@ type Proxy struct {
 	forward *httputil.ReverseProxy
 	test    context.Context
 
-	mu       sync.Mutex
-	fault    Fault
-	delay    time.Duration
-	affected int
-	hanging  context.Context // ends the uploads that hang under the current settings
-	reset    context.CancelFunc
+	mu        sync.Mutex
+	fault     Fault
+	delay     time.Duration
+	affected  int
+	hanging   context.Context // ends the uploads that hang under the current settings
+	reset     context.CancelFunc
+	multipart map[string]bool // the keys for which a multipart upload was requested
 }
 
 // StartProxy starts a healthy proxy for the server at the given URL. It runs until the test ends.
@@ -56,13 +63,20 @@ func StartProxy(t testing.TB, server string) *Proxy {
 	}
 	transport := &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	p := &Proxy{forward: httputil.NewSingleHostReverseProxy(target), test: t.Context()}
+	p := &Proxy{forward: httputil.NewSingleHostReverseProxy(target), test: t.Context(), multipart: map[string]bool{}}
 	p.Set(Healthy, 0)
 	p.forward.Transport, p.forward.ErrorLog = transport, log.New(io.Discard, "", 0) // Clients that are killed would flood the log.
 	listener := httptest.NewServer(http.HandlerFunc(p.serve))
 	t.Cleanup(listener.Close)
 	p.URL = listener.URL
 	return p
+}
+
+// Serve accepts requests from an additional listener until the test ends.
+func (p *Proxy) Serve(t testing.TB, listener net.Listener) {
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(p.serve)}}
+	server.Start()
+	t.Cleanup(server.Close)
 }
 
 // Set applies a fault and a delay to all later requests.
@@ -87,10 +101,22 @@ func (p *Proxy) Affected() int {
 	return p.affected
 }
 
+// MultipartKeys returns the keys in Bucket for which a client has requested a multipart upload.
+func (p *Proxy) MultipartKeys() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(maps.Keys(p.multipart))
+}
+
 func (p *Proxy) admit(r *http.Request) (fault Fault, delay time.Duration, reset <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.fault == HungUploads && r.Method != http.MethodPut {
+	query := r.URL.Query()
+	if r.Method == http.MethodPost && query.Has("uploads") {
+		p.multipart[strings.TrimPrefix(r.URL.Path, "/"+Bucket+"/")] = true
+	}
+	laterPart := query.Has("partNumber") && query.Get("partNumber") != "1"
+	if p.fault == HungUploads && r.Method != http.MethodPut || p.fault == HungParts && !laterPart {
 		return Healthy, p.delay, nil
 	}
 	p.affected++
@@ -107,7 +133,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		reject(w, r, http.StatusServiceUnavailable, "SlowDown", "Please reduce your request rate.")
 	case Denied:
 		reject(w, r, http.StatusBadRequest, "ExpiredToken", "The provided token has expired.")
-	case HungUploads:
+	case HungUploads, HungParts:
 		r.Body = io.NopCloser(io.MultiReader(io.LimitReader(r.Body, r.ContentLength/2), hungReader{r.Body, r.Context().Done(), reset}))
 		fallthrough
 	case LostResponses:

@@ -123,14 +123,16 @@ func (s *testbed) cutToRing() {
 // isolate cuts a node off from all other nodes and from the clients.
 func (s *testbed) isolate() {
 	n := s.random.IntN(len(s.nodes))
-	s.partition("isolate", s.nodes[n].String(), func() {
-		for other := network.Outside; other < len(s.nodes); other++ {
-			if other != n {
-				s.network.Cut(n, other)
-				s.network.Cut(other, n)
-			}
+	s.partition("isolate", s.nodes[n].String(), func() { s.cutOff(n) })
+}
+
+func (s *testbed) cutOff(host int) {
+	for other := network.Outside; other < len(s.nodes); other++ {
+		if other != host {
+			s.network.Cut(host, other)
+			s.network.Cut(other, host)
 		}
-	})
+	}
 }
 
 func (s *testbed) partition(kind, what string, cut func()) {

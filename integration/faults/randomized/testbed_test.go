@@ -65,15 +65,7 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 		hosts, start = numBrokers, (*testbed).startReference
 	}
 	s := newTestbed(t)
-	s.network = network.New(t, hosts)
-	var places []cluster.Place
-	for host := range hosts {
-		prefix := s.network.Wrap(host)
-		if m.wrap != nil {
-			prefix = append(prefix, m.wrap(host)...)
-		}
-		places = append(places, cluster.Place{Host: s.network.Address(host), Wrap: prefix})
-	}
+	places := s.createHosts(hosts, m.wrap)
 	if m.binary == "" {
 		m.binary = cluster.Binary(t)
 	}
@@ -84,6 +76,20 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 
 func newTestbed(t *testing.T) *testbed {
 	return &testbed{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
+}
+
+// createHosts creates the network, and returns a place for each node. wrap may be nil.
+func (s *testbed) createHosts(hosts int, wrap func(host int) []string) (places []cluster.Place) {
+	s.t.Helper()
+	s.network = network.New(s.t, hosts)
+	for host := range hosts {
+		prefix := s.network.Wrap(host)
+		if wrap != nil {
+			prefix = append(prefix, wrap(host)...)
+		}
+		places = append(places, cluster.Place{Host: s.network.Address(host), Wrap: prefix})
+	}
+	return places
 }
 
 // startLoad starts the clients and waits until they are served.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
+	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/clock"
 	"kvorum/internal/testminio"
@@ -33,35 +36,46 @@ var tieredTopics = slices.Concat(retainedTopics, []string{expiringTopic})
 type bucketFault struct {
 	fault testminio.Fault
 	delay time.Duration
+	// multipart makes the round start a multipart upload, and directs the node fault at the uploader.
+	multipart bool
 }
 
 var bucketFaults = []bucketFault{
-	{fault: testminio.Down}, {fault: testminio.Throttled}, {fault: testminio.Denied}, {fault: testminio.HungUploads}, {fault: testminio.LostResponses},
-	{testminio.Healthy, 300 * time.Millisecond},
+	{fault: testminio.HungParts, multipart: true}, {fault: testminio.Down}, {fault: testminio.Throttled},
+	{fault: testminio.Healthy, delay: 300 * time.Millisecond}, {fault: testminio.HungUploads}, {fault: testminio.Denied},
+	{fault: testminio.LostResponses, multipart: true},
 }
 
-// tieredTestbed is the reference cluster on loopback addresses, with MinIO behind a proxy.
+// nodeFault prepares a fault of a host. do returns when the fault has ended.
+type nodeFault func(host int) (what string, do func())
+
+// tieredTestbed is the reference cluster with MinIO behind a proxy. The proxy listens on the loopback interface of each host, so that a deposed leader
+// still reaches the bucket during a network partition.
 type tieredTestbed struct {
 	*copiers
-	shell  *cluster.Shell
-	client *tiering.Client
-	store  *tiering.Store
-	proxy  *testminio.Proxy
+	shell     *cluster.Shell
+	client    *tiering.Client
+	bulk      *tiering.Topic
+	store     *tiering.Store
+	proxy     *testminio.Proxy
+	transport *http.Transport // for the test's own requests to MinIO
 
-	// awaitStall leaves the next hung uploads to the brokers' stall timeout, which is one minute. Other hung uploads are reset when their round ends.
-	awaitStall     bool
+	// awaitStall holds the faults whose next hung uploads are left to the brokers' stall timeout, which is one minute. Other hung uploads are reset when
+	// their round ends.
+	awaitStall     map[testminio.Fault]bool
 	stopBackground func()
 	replayed       map[history.Position]string // belongs to replay until stopBackground returns
 }
 
 // TestTieredFaults combines a fault of the S3 service with a fault of the nodes in each round, under the load of TestReferenceFaults. Producers must be
 // served while the service fails. Every acknowledged record must be read back from remote storage, once and in order, and the bucket must hold exactly the
-// segments of the catalog.
+// segments of the catalog and no incomplete multipart upload.
 func TestTieredFaults(t *testing.T) {
 	s := startTieredTestbed(t)
-	nodeFaults := []func() (string, func()){s.killNode, s.pauseNode, s.moveLeaders, s.killNode, s.moveLeaders}
-	rounds, offset := number(t, "KVORUM_ROUNDS", len(bucketFaults)), s.random.IntN(len(nodeFaults)*len(bucketFaults))
-	s.awaitStall = rounds >= 20
+	nodeFaults := []nodeFault{s.killNode, s.cutLink, s.moveLeaders, s.isolateNode, s.pauseNode, s.killNode}
+	// The batches of .ci/soak continue each other's sequence. The default seed starts by killing the broker whose multipart upload hangs.
+	rounds, offset := number(t, "KVORUM_ROUNDS", len(bucketFaults)), number(t, "KVORUM_SEED", 1)-1
+	s.awaitStall = map[testminio.Fault]bool{testminio.HungUploads: rounds >= 20, testminio.HungParts: rounds >= 20}
 	for round := range rounds { // The lengths of the lists are coprime, so all combinations occur.
 		s.playRound(bucketFaults[(offset+round)%len(bucketFaults)], nodeFaults[(offset+round)%len(nodeFaults)])
 	}
@@ -71,35 +85,42 @@ func TestTieredFaults(t *testing.T) {
 	s.awaitInSync()
 
 	segments := s.awaitAllRemote()
+	s.awaitIncompleteUploads(false)
+	s.bulk.Verify(0)
 	s.load.check(s.ctx, t)
 	s.check()
 	s.checkReplayed()
 	s.shell.Must(s.ctx, "kvorum storage remote verify --checksums node-1/server.properties")
-	for _, topic := range tieredTopics {
+	all := append([]string{bulkTopic}, tieredTopics...)
+	for _, topic := range all {
 		s.shell.Must(s.ctx, "kvorum topic delete --purge "+topic)
 	}
-	for _, topic := range tieredTopics {
+	for _, topic := range all {
 		s.client.AwaitSegments(s.store, topic, tiering.None)
 	}
 	_, _, records := s.load.history.Counts()
-	t.Logf("%s%d records acknowledged in %d rounds, %d replayed during the faults; %d remote segments, no orphans",
-		s.report(), records, rounds, len(s.replayed), segments)
+	t.Logf("%s%d records acknowledged in %d rounds, %d replayed during the faults; %d remote segments, %d multipart uploads, no orphans",
+		s.report(), records, rounds, len(s.replayed), segments, len(s.proxy.MultipartKeys()))
 }
 
 func startTieredTestbed(t *testing.T) *tieredTestbed {
 	t.Helper()
 	store := tiering.StartMinIO(t)
 	proxy, base := testminio.StartProxy(t, store.URL), newTestbed(t)
-	d := cluster.FormatReference(base.ctx, t, cluster.Binary(t), nil)
-	for _, n := range d.Nodes {
+	d := cluster.FormatReference(base.ctx, t, cluster.Binary(t), base.createHosts(numBrokers, nil))
+	for host, n := range d.Nodes {
+		proxy.Serve(t, base.network.Listen(host, strings.TrimPrefix(proxy.URL, "http://")))
 		n.AddProperties(t, store.Properties(tiering.Prompt, tiering.CatalogOn(numBrokers), map[string]string{
-			tiering.EndpointProperty: proxy.URL, "rsm.config.chunk.size": "16384",
+			tiering.EndpointProperty: proxy.URL, "rsm.config.chunk.size": "16384", "rsm.config.storage.s3.multipart.upload.part.size": fmt.Sprint(partBytes),
 		}))
 	}
 	base.startDeployment(d)
 	base.startLoad()
 	s := &tieredTestbed{copiers: startCopiers(base), shell: d.Shell, store: store, proxy: proxy, replayed: map[history.Position]string{}}
 	s.client = tiering.Connect(t, base.load.options()...)
+	s.transport = &http.Transport{}
+	t.Cleanup(s.transport.CloseIdleConnections)
+	s.bulk = s.client.CreateTopic(bulkTopic, map[string]string{"segment.bytes": fmt.Sprint(bulkSegmentBytes)}, 1, 2, 3)
 	create(s.ctx, t, s.admin, partitions, numBrokers, map[string]*string{"retention.ms": new("4000")}, expiringTopic)
 	for _, topic := range tieredTopics {
 		s.client.SetConfigs(topic, map[string]string{"remote.storage.enable": "true", "segment.ms": "1500", "local.retention.ms": "1500"})
@@ -123,23 +144,32 @@ func (s *tieredTestbed) partition(topic string, index int32) tiering.Partition {
 
 // playRound injects the node fault once a request has met the bucket fault. The round ends when the brokers have copied another segment, so that the next
 // fault finds them working.
-func (s *tieredTestbed) playRound(bucket bucketFault, choose func() (what string, do func())) {
+func (s *tieredTestbed) playRound(bucket bucketFault, choose nodeFault) {
 	s.t.Helper()
 	kind := string(bucket.fault)
 	if bucket.delay > 0 {
 		kind = "slow"
 	}
-	what, do := choose()
+	host, requests := s.random.IntN(numBrokers), 1+s.random.IntN(3) // The number of requests varies the timing of the node fault.
+	if bucket.multipart {
+		host, requests = int(s.leader(s.bulk.Partition))-1, 1
+	}
+	what, do := choose(host)
 	s.inject(kind, what, func() {
 		s.proxy.Set(bucket.fault, bucket.delay)
 		defer s.proxy.Set(testminio.Healthy, 0)
-		s.await("a request meets the fault", func(context.Context) error {
-			if s.proxy.Affected() == 0 {
-				return errors.New("the brokers send none")
+		if bucket.multipart {
+			s.bulk.Produce(bulkSegmentRecords)
+		}
+		s.await("requests meet the fault", func(context.Context) error {
+			if affected := s.proxy.Affected(); affected < requests {
+				return fmt.Errorf("the brokers have sent %d of %d", affected, requests)
 			}
 			return nil
 		})
-		time.Sleep(s.upTo(500 * time.Millisecond))
+		if bucket.fault == testminio.HungParts {
+			s.awaitIncompleteUploads(true)
+		}
 		do()
 		ended := time.Now()
 		s.await("a record is acknowledged while the bucket fails", func(context.Context) error {
@@ -148,14 +178,15 @@ func (s *tieredTestbed) playRound(bucket bucketFault, choose func() (what string
 			}
 			return nil
 		})
-		if bucket.fault == testminio.HungUploads && s.awaitStall {
-			s.awaitStall = false
+		if s.awaitStall[bucket.fault] {
+			s.awaitStall[bucket.fault] = false
 		} else {
 			s.proxy.ResetUploads()
 		}
 	})
 	s.awaitInSync()
 	s.awaitCopy()
+	s.awaitBulkCopied()
 }
 
 // awaitCopy waits until the highest remote offset of any partition of recordsTopic rises.
@@ -175,8 +206,8 @@ func (s *tieredTestbed) awaitCopy() {
 	})
 }
 
-func (s *tieredTestbed) killNode() (string, func()) {
-	n := s.any()
+func (s *tieredTestbed) killNode(host int) (string, func()) {
+	n := s.nodes[host]
 	return "kill " + n.String(), func() {
 		n.Kill()
 		n.Start(s.t)
@@ -184,8 +215,8 @@ func (s *tieredTestbed) killNode() (string, func()) {
 	}
 }
 
-func (s *tieredTestbed) pauseNode() (string, func()) {
-	n, length := s.any(), s.upTo(s.longest())
+func (s *tieredTestbed) pauseNode(host int) (string, func()) {
+	n, length := s.nodes[host], s.upTo(s.longest())
 	return "pause " + n.String(), func() {
 		n.Pause()
 		time.Sleep(length)
@@ -193,21 +224,55 @@ func (s *tieredTestbed) pauseNode() (string, func()) {
 	}
 }
 
+// cutLink drops the packets that a node sends to another node.
+func (s *tieredTestbed) cutLink(host int) (string, func()) {
+	to, length := (host+1+s.random.IntN(numBrokers-1))%numBrokers, s.upTo(s.longest())
+	return fmt.Sprintf("cut from %s to %s", s.nodes[host], s.nodes[to]), func() {
+		s.network.Cut(host, to)
+		time.Sleep(length)
+		s.network.Heal()
+	}
+}
+
+// isolateNode cuts a node off from the other nodes and the clients until it is fenced.
+func (s *tieredTestbed) isolateNode(host int) (string, func()) {
+	return "isolate " + s.nodes[host].String(), func() {
+		s.cutOff(host)
+		s.await("the isolated broker is fenced", func(ctx context.Context) error {
+			ids, err := peer.Brokers(ctx, s.addresses[(host+1)%numBrokers])
+			if err == nil && slices.Contains(ids, int32(host+1)) {
+				err = fmt.Errorf("the metadata lists the brokers %v", ids)
+			}
+			return err
+		})
+		s.network.Heal()
+	}
+}
+
 // moveLeaders gives one partition of each topic another leader.
-func (s *tieredTestbed) moveLeaders() (string, func()) {
-	index := s.random.Int32N(partitions)
+func (s *tieredTestbed) moveLeaders(int) (string, func()) {
+	index, moved := s.random.Int32N(partitions), []tiering.Partition{s.bulk.Partition}
+	for _, topic := range tieredTopics {
+		moved = append(moved, s.partition(topic, index))
+	}
 	return fmt.Sprint("move the leaders of partition ", index), func() {
-		for _, topic := range tieredTopics {
-			p := s.partition(topic, index)
-			var leader int32
-			s.await(p.String()+" is described", func(ctx context.Context) error {
-				described, _, err := p.Describe(ctx)
-				leader = max(0, described.Leader)
-				return err
-			})
+		for _, p := range moved {
+			leader := s.leader(p)
 			p.Reassign(leader%numBrokers+1, (leader+1)%numBrokers+1, (leader+2)%numBrokers+1)
 		}
 	}
+}
+
+func (s *tieredTestbed) leader(p tiering.Partition) (id int32) {
+	s.t.Helper()
+	s.await(p.String()+" has a leader", func(ctx context.Context) error {
+		described, _, err := p.Describe(ctx)
+		if id = described.Leader; err == nil && id < 0 {
+			err = kerr.LeaderNotAvailable
+		}
+		return err
+	})
+	return id
 }
 
 func (s *tieredTestbed) produceExpiring(ctx context.Context) {
@@ -284,6 +349,7 @@ func (s *tieredTestbed) awaitAllRemote() (segments int) {
 		}
 		segments += len(s.client.AwaitSegments(s.store, topic, allFinished))
 	}
+	segments += len(s.client.AwaitSegments(s.store, bulkTopic, allFinished))
 	s.client.AwaitSegments(s.store, expiringTopic, tiering.None)
 	return segments
 }
