@@ -25,6 +25,11 @@ var pluginKeys = table(ScopeNode, []Key{
 		Doc: "Always puts the bucket name in the path of a request instead of the host name."},
 	{Name: rsm + "storage.s3.multipart.upload.part.size", Type: Int, Default: is("26214400"), Valid: between(5<<20, math.MaxInt32), Effect: OnBroker,
 		Doc: "Size of each part of an upload. Each running upload buffers one part in memory."},
+	{Name: rsm + "storage.s3.api.call.timeout", Type: Long, Valid: atLeast(1), Effect: OnBroker,
+		Doc: "Maximum time in milliseconds until the service responds to a request, including all retries. Each part of an upload is one request. " +
+			"Regardless of this config, a request fails after one minute without progress."},
+	{Name: rsm + "storage.s3.api.call.attempt.timeout", Type: Long, Valid: atLeast(1), Effect: OnBroker,
+		Doc: "Maximum time in milliseconds until the service responds to one attempt of a request. The request is then retried."},
 	{Name: rsm + "storage.s3.storage.class", Type: String, Effect: OnBroker, Doc: "Storage class of new objects."},
 	{Name: rsm + "storage.aws.access.key.id", Type: Password, Effect: OnBroker, Doc: "Access key ID of static credentials."},
 	{Name: rsm + "storage.aws.secret.access.key", Type: Password, Effect: OnBroker, Doc: "Secret access key of static credentials."},

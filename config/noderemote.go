@@ -223,6 +223,7 @@ func (p pluginParser) s3(s S3Store) S3Store {
 	s.Region, s.Endpoint = either(s.Region, s3+"region"), either(s.Endpoint, s3+"endpoint.url")
 	s.PathStyle = p.get(s3+"path.style.access.enabled").Bool || s.PathStyle
 	s.PartSize, s.StorageClass = p.get(s3+"multipart.upload.part.size").Int, p.get(s3+"storage.class").Text
+	s.CallTimeout, s.AttemptTimeout = milliseconds(p.get(s3+"api.call.timeout").Int), milliseconds(p.get(s3+"api.call.attempt.timeout").Int)
 	s.SkipCertificateCheck = !p.get(aws + "certificate.check.enabled").Bool
 	s.AccessKeyID, s.SecretAccessKey, s.SessionToken = p.get(aws+"access.key.id").Text, p.get(aws+"secret.access.key").Text, p.get(aws+"session.token").Text
 	s.CredentialsFile = p.get(aws + "credentials.file").Text

@@ -31,7 +31,7 @@ var sections = []struct {
 	{"Tiered storage", "See [Tiered storage](../operate/tiered-storage.md).", remoteKeys},
 	{"Tiered storage plugin configs", "kvorum applies these configs of Aiven's plugin and of Apache Kafka's metadata manager. They can be combined with " +
 		"`kvorum.remote.storage.url`, except for the backend class, root, bucket name and key prefix. DescribeConfigs hides their values. Other configs with " +
-		"these prefixes, such as the plugin's caches, timeouts and metrics, are ignored with a warning. " +
+		"these prefixes, such as the plugin's caches and metrics, are ignored with a warning. " +
 		"An unknown encryption config is rejected unless encryption is enabled.", pluginKeys},
 	{"ZooKeeper migration", "These configs apply to controllers during a [migration from ZooKeeper](../migrate/zookeeper.md). " +
 		"A broker-only node rejects `zookeeper.connect` and ignores the connection settings.", zookeeperKeys},

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Location is a directory or an S3 bucket, and a prefix in it.
@@ -35,6 +36,8 @@ type S3 struct {
 	SkipCertificateCheck bool
 	// PartSize is the size of each part of a multipart upload, and the size of an upload's buffer. The default is 25 MiB.
 	PartSize int64
+	// CallTimeout limits the wait for the response to a request including its retries, and AttemptTimeout the wait in each attempt. 0 is no limit.
+	CallTimeout, AttemptTimeout time.Duration
 	// StorageClass is the storage class of new objects. The default is the service's default.
 	StorageClass string
 	// AccessKeyID, SecretAccessKey and SessionToken are static credentials.

@@ -82,7 +82,7 @@ func openS3(config S3Config) (*S3, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // The stall timeout replaces it.
-	options.Transport = proxyPageTransport{stallTransport{transport, config.StallTimeout}}
+	options.Transport = proxyPageTransport{stallTransport{transport, config.StallTimeout, config.CallTimeout, config.AttemptTimeout}}
 	if options.Secure {
 		transport.TLSClientConfig.InsecureSkipVerify = config.SkipCertificateCheck
 	}
@@ -127,7 +127,7 @@ func (s *S3) describe(ctx context.Context, operation, key string, err error) err
 			response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
 			err = fmt.Errorf("%w: %w", ErrDenied, err)
 		}
-	} else if cause := context.Cause(ctx); errors.Is(cause, errStalled) {
+	} else if cause := context.Cause(ctx); errors.Is(cause, errStalled) || errors.Is(cause, errTimeout) {
 		err = cause
 	}
 	return fmt.Errorf("%s %q in S3 bucket %s: %w", operation, key, s.config.Bucket, err)

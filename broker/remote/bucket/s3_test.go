@@ -176,6 +176,28 @@ func TestEveryS3OperationDetectsStall(t *testing.T) {
 	}
 }
 
+func TestCallTimeoutSpansAttempts(t *testing.T) {
+	config := testConfig(serve(t, func(_ http.ResponseWriter, _ *http.Request, released <-chan struct{}) { <-released }))
+	config.AttemptTimeout, config.CallTimeout = 20*time.Millisecond, 50*time.Millisecond
+	for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
+		if !errors.Is(err, errTimeout) || !strings.Contains(err.Error(), "s3.api.call.timeout") {
+			t.Errorf("%s: got %v", operation, err)
+		}
+	}
+}
+
+func TestAttemptTimeoutRetriesTheRequest(t *testing.T) {
+	var hung atomic.Bool
+	config := testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, released <-chan struct{}) {
+		if !hung.Swap(true) {
+			<-released
+		}
+		w.WriteHeader(http.StatusNoContent)
+	}))
+	config.AttemptTimeout = 500 * time.Millisecond
+	check(t, newS3(t, config).Delete(t.Context(), "a"))
+}
+
 func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
