@@ -166,6 +166,13 @@ func TestMissingOffsetsAreReported(t *testing.T) {
 	}
 }
 
+// diverge gives the log a new leader epoch from offset 50 on, so that the first segment continues in another history. The segment with offsets 50 to 99
+// is copied and then passes through the given states.
+func diverge(t *testing.T, l *Leader, states ...State) {
+	l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1
+	add(t, l.Catalog, remote(4, 50, 99, 1, 50), append([]State{CopyFinished}, states...)...)
+}
+
 func TestNextStart(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -189,6 +196,8 @@ func TestNextStart(t *testing.T) {
 			advance(t, l.Catalog, first.ID, DeleteStarted)
 			advance(t, l.Catalog, third.ID, DeleteStarted)
 		}, 100},
+		{"a diverged segment does not hide a deletion", func(l *Leader) { diverge(t, l, DeleteStarted) }, 100},
+		{"a diverged segment is not skipped without a deletion", func(l *Leader) { diverge(t, l) }, 0},
 	} {
 		l := leaderWith(t, first, second, third)
 		c.change(&l)

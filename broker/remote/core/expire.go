@@ -73,17 +73,45 @@ func (l Log) remoteOnlySizeFrom(c *Catalog, from kafka.Offset) (size int64) {
 
 // skipDeleted returns the log start offset after the records that an earlier leader deleted before this replica learned of it. It requires the evidence
 // of a deletion. Apache Kafka also skips records that are merely absent from the catalog, and then deletes their segments if they reappear.
+//
+// Retention spares a diverged segment until it has passed the segment's end. Such a segment can therefore hold expired records in front of deleted ones.
+// Skipping them deletes no object. Any other readable record is never skipped.
 func (l Leader) skipDeleted() kafka.Offset {
-	start, localStart := l.Log.Start, l.Log.LocalStart()
-	if _, ok := l.Catalog.Find(l.Log, start); ok || planted.Is(planted.IgnoreEarlierDeletions) {
-		return start
+	start := l.Log.Start
+	for !planted.Is(planted.IgnoreEarlierDeletions) {
+		from := l.skipDiverged(start)
+		end := l.deletedEnd(from)
+		if end == from {
+			break
+		}
+		start = end
+	}
+	return start
+}
+
+// skipDiverged returns the first offset from the given one that either has a usable remote copy or is not in remote storage at all.
+func (l Leader) skipDiverged(from kafka.Offset) kafka.Offset {
+	for e := range l.Catalog.Extents(l.Log, from) {
+		if l.Catalog.coveredEnd(l.Log, from, from+1) > from {
+			break
+		}
+		from = e.End
+	}
+	return from
+}
+
+// deletedEnd returns the end of the deleted records that begin at an offset, or that offset if the catalog shows no deletion there.
+func (l Leader) deletedEnd(from kafka.Offset) kafka.Offset {
+	deleted, localStart := from, l.Log.LocalStart()
+	if _, ok := l.Catalog.Find(l.Log, from); ok {
+		return from
 	}
 	for i, e := range l.Log.Epochs {
 		x := l.Catalog.epochs[e.Epoch]
 		if x == nil {
 			continue
 		}
-		first, end := max(e.Start, l.Log.Start), epochEnd(l.Log.Epochs, i, localStart)
+		first, end := max(e.Start, from), epochEnd(l.Log.Epochs, i, localStart)
 		if first >= end {
 			continue
 		}
@@ -94,13 +122,13 @@ func (l Leader) skipDeleted() kafka.Offset {
 			readable = min(end, x.spans[next].first)
 		}
 		if x.deletedEnd > first {
-			start = min(readable, x.deletedEnd)
+			deleted = min(readable, x.deletedEnd)
 		}
 		if readable < end {
 			break
 		}
 	}
-	return start
+	return deleted
 }
 
 // Deletable returns the remote segments to delete, by ascending start offset. It includes the segments whose deletion has already started, so that a
