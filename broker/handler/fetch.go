@@ -261,6 +261,9 @@ func emptyPartition(id kafka.PartitionID, code errcode.Code) kmsg.FetchResponseT
 func (f *fetchOp) partition(in *replica.FetchPartition, r *replica.FetchResult) kmsg.FetchResponseTopicPartition {
 	if r.Err != nil {
 		p := emptyPartition(in.Partition, errcode.CodeOf(r.Err))
+		if errcode.Code(p.ErrorCode) == errcode.OffsetMovedToTieredStorage {
+			p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int64(r.HighWatermark), int64(r.LastStable), int64(r.LogStart)
+		}
 		f.setLeaderHint(&p, r.Leader)
 		return p
 	}

@@ -227,6 +227,9 @@ func (ps *Partitions) readPartition(o *FetchOptions, in *FetchPartition, maxByte
 		if r.Remote && !o.isFollower() {
 			failed.Remote, failed.partition, failed.changes = true, p, r.changes
 		}
+		if movedToRemote(err) { // An Apache Kafka 3.9 follower adopts the log start offset of this response.
+			failed.HighWatermark, failed.LastStable, failed.LogStart = r.HighWatermark, r.LastStable, r.LogStart
+		}
 		return failed
 	}
 	return r

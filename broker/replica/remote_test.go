@@ -134,7 +134,10 @@ func TestConsumersReadBothTiers(t *testing.T) {
 			at += kafka.Offset(count(t, r.Records))
 		}
 	}
-	wantCode(t, w.leader.follow(self, from("orders", 0, 0)).Err, errcode.OffsetMovedToTieredStorage)
+	moved := w.leader.follow(self, from("orders", 0, 0))
+	if wantCode(t, moved.Err, errcode.OffsetMovedToTieredStorage); moved.LogStart != 0 || moved.HighWatermark < w.localStart {
+		t.Errorf("the follower received log start offset %d and high watermark %d", moved.LogStart, moved.HighWatermark)
+	}
 	wantCode(t, w.leader.led("orders").AdvanceLogStart(1, 10), errcode.UnknownLeaderEpoch)
 	must(t, w.leader.led("orders").AdvanceLogStart(0, 10))
 	wantCode(t, w.leader.fetch(consume(0), from("orders", 0, 0))[0].Err, errcode.OffsetOutOfRange)
