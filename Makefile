@@ -2,7 +2,7 @@
 
 .PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
-.PHONY: bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
+.PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -23,7 +23,7 @@ lint:
 
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
-bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
+bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-catalog bench-controllers bench-scale
 
 BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
 
@@ -68,6 +68,10 @@ bench-requests:
 # Uploads, cold reads and new replicas with tiered storage. Needs 30 GB of disk space; KVORUM_BENCH_TIERED_MIB (default 2048) scales the data.
 bench-tiered:
 	$(BENCH) -run '^TestTieredStorage(OnMinIO)?$$'
+
+# The restart of a broker with 1,000,000 remote segments in its catalog.
+bench-catalog:
+	$(BENCH) -run '^TestTieredCatalog$$'
 
 # Topic creation and failover on a controller quorum.
 bench-controllers:

@@ -34,6 +34,7 @@ var tables = []table{
 	{"groups", "bench-groups", []string{"TestNodeGroups", "TestNodeShares"}},
 	{"requests", "bench-requests", []string{"TestNodeRequests"}},
 	{"tiered", "bench-tiered", []string{"TestTieredStorage", "TestTieredStorageOnMinIO"}},
+	{"catalog", "bench-catalog", []string{"TestTieredCatalog"}},
 	{"controllers", "bench-controllers", []string{"TestControllers", "TestOneController"}},
 	{"scale", "bench-scale",
 		[]string{"TestReplicationPartitions", "TestNodeManyTopics", "TestImage", "TestFailoverWithLongestLogTail", "TestAddController"}},
