@@ -21,7 +21,7 @@ import (
 // the manual's local retention, so the test mostly waits for log.retention.check.interval.ms. It takes up to 6 minutes.
 func TestManualWithDefaultSettings(t *testing.T) {
 	testtier.Soak(t)
-	const created, records, retentionTimeout = "history", 3 * segment, 12 * time.Minute
+	const created, records, retentionTimeout = "clicks", 3 * segment, 12 * time.Minute
 	ctx, page := t.Context(), manual.Read(t, "docs/operate/tiered-storage.md")
 	d, url := cluster.StartReference(ctx, t), "file://"+tiering.NewDirectory(t).Root
 	for _, n := range d.Nodes {
@@ -31,10 +31,9 @@ func TestManualWithDefaultSettings(t *testing.T) {
 		n.WaitReady(d.Context(ctx), t)
 		d.Await(ctx, "kvorum cluster health", "brokers 1,2,3")
 	}
-	// The README has already created the topic that the manual creates, so that topic takes the place of the manual's existing topic.
-	names := strings.NewReplacer(cluster.Topic, created, "payments", cluster.Topic)
+	// The README's topic takes the place of the manual's existing topic.
 	for _, c := range page.Section(t, "Enable tiered storage")[0].Commands {
-		d.Must(ctx, names.Replace(c.Line))
+		d.Must(ctx, strings.ReplaceAll(c.Line, "payments", cluster.Topic))
 	}
 
 	client := tiering.Connect(t, append([]kgo.Opt{kgo.SeedBrokers(d.Bootstrap()...)}, d.Security...)...)
