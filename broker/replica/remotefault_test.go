@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
@@ -72,6 +73,28 @@ func TestHangingBucket(t *testing.T) {
 	w.leader.ps.ListRemoteOffsets(t.Context(), time.Millisecond, lookups)
 	for _, err := range errs {
 		wantCode(t, err, errcode.RequestTimedOut)
+	}
+}
+
+func TestLocalTimestampsNeedNoBucket(t *testing.T) {
+	w := newTieredPair(t)
+	w.hung.Store(true)
+	p := w.leader.led("orders")
+	// All records have the same timestamp, so the first remote record wins the tie.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	_, err := p.ListOffset(ctx, OffsetQuery{TimestampMs: MaxTimestamp, Consumer: true})
+	wantCode(t, err, errcode.RequestTimedOut)
+
+	b := batch.NewBuilder(batch.Compression{})
+	b.Add(2000, nil, []byte("value"))
+	latest := []ProducePartition{{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0)}}
+	must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: time.Now().UnixMilli()}, latest, nil)[0].Err)
+	for query, want := range map[int64]kafka.Offset{MaxTimestamp: 100, 1001: 100, 2001: kafka.NoOffset} {
+		// The context has expired, so any wait for the bucket fails the query.
+		if got, err := p.ListOffset(ctx, OffsetQuery{TimestampMs: query, Consumer: true}); err != nil || got.Offset != want {
+			t.Errorf("query %d: got %+v, %v, want offset %d", query, got, err, want)
+		}
 	}
 }
 

@@ -60,40 +60,43 @@ func (p *Partition) searchTiers(ctx context.Context, timestampMs int64) (OffsetR
 	if !p.owner.tiered(p.Log()) {
 		return search(p.Log(), timestampMs)
 	}
-	best, searched := noOffsetResult, kafka.Offset(0)
-	consider := func(r OffsetResult) {
-		if r.Offset != kafka.NoOffset && (best.Offset == kafka.NoOffset || r.TimestampMs > best.TimestampMs) {
-			best = r
-		}
+	if timestampMs == MaxTimestamp {
+		return p.maxTimestampOfTiers(ctx)
 	}
-	for {
+	for searched := kafka.Offset(0); ; {
 		layout := p.Log().Outline()
 		localStart := layout.LocalStart()
 		if layout.Start = max(layout.Start, searched); layout.Start < localStart {
-			var r storage.TimestampOffset
-			var found bool
-			var err error
-			if timestampMs == MaxTimestamp {
-				r, found, err = p.owner.remote.MaxTimestamp(ctx, p.remoteID(), layout)
-			} else {
-				r, found, err = p.owner.remote.OffsetForTimestamp(ctx, p.remoteID(), layout, timestampMs)
-			}
-			switch {
-			case err != nil && ctx.Err() != nil:
-				return noOffsetResult, errcode.New(errcode.RequestTimedOut, "the search of partition %s in remote storage timed out", p.name)
-			case err != nil:
-				return noOffsetResult, err
-			case found:
-				if consider(OffsetResult{Offset: r.Offset, TimestampMs: r.TimestampMs, Epoch: r.Epoch}); timestampMs != MaxTimestamp {
-					return best, nil
-				}
+			if r, found, err := p.owner.remote.OffsetForTimestamp(ctx, p.remoteID(), layout, timestampMs); found || err != nil {
+				return p.remoteResult(ctx, r, err)
 			}
 		}
 		local, err := search(p.Log(), timestampMs)
 		if err != nil || p.Log().LocalStart() == localStart {
-			consider(local)
-			return best, err
+			return local, err
 		}
 		searched = localStart
 	}
+}
+
+// maxTimestampOfTiers looks up the first record with the largest timestamp. The local result comes first, because it usually rules out all remote segments.
+func (p *Partition) maxTimestampOfTiers(ctx context.Context) (OffsetResult, error) {
+	local, err := p.Log().OffsetOfMaxTimestamp()
+	if err != nil {
+		return noOffsetResult, err
+	}
+	// The outline follows the local search, so the remote search covers the segments that local retention has deleted in the meantime.
+	r, err := p.owner.remote.MaxTimestamp(ctx, p.remoteID(), p.Log().Outline(), local)
+	return p.remoteResult(ctx, r, err)
+}
+
+// remoteResult converts the outcome of a search in remote storage.
+func (p *Partition) remoteResult(ctx context.Context, r storage.TimestampOffset, err error) (OffsetResult, error) {
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return noOffsetResult, errcode.New(errcode.RequestTimedOut, "the search of partition %s in remote storage timed out", p.name)
+	case err != nil:
+		return noOffsetResult, err
+	}
+	return OffsetResult{Offset: r.Offset, TimestampMs: r.TimestampMs, Epoch: r.Epoch}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -214,6 +215,35 @@ func TestHangingBucket(t *testing.T) {
 	})
 }
 
+// The catalog answers these searches, even while other searches occupy every slot.
+func TestSearchesAboveAllRemoteTimestampsNeedNoBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(3, 5, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		f.beforeGet = func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
+		r, stop := f.start(Config{CacheBytes: 1 << 20, MaxPending: 1})
+		defer stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var hanging sync.WaitGroup
+		defer hanging.Wait()
+		hanging.Go(func() { _, _, _ = r.OffsetForTimestamp(ctx, testPartition, l, 0) })
+		synctest.Wait()
+
+		local := storage.TimestampOffset{TimestampMs: testNow + 15, Offset: 15}
+		if got, err := r.MaxTimestamp(ctx, testPartition, l, local); got != local || err != nil {
+			t.Errorf("MaxTimestamp = %v, %v; want %v", got, err, local)
+		}
+		if got, found, err := r.OffsetForTimestamp(ctx, testPartition, l, local.TimestampMs); found || err != nil {
+			t.Errorf("OffsetForTimestamp = %v, %v; want no record", got, err)
+		}
+		if ctx.Err() != nil || f.requests.Load() != 1 {
+			t.Errorf("the searches waited or downloaded: %v, %d requests", ctx.Err(), f.requests.Load())
+		}
+	})
+}
+
 func TestHoleInTheCatalog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -228,6 +258,8 @@ func TestHoleInTheCatalog(t *testing.T) {
 		_, err := consume(r, l, 7, 15, 500)
 		wantRetriable(t, err)
 		_, _, err = r.OffsetForTimestamp(t.Context(), testPartition, l, testNow+7)
+		wantRetriable(t, err)
+		_, err = r.MaxTimestamp(t.Context(), testPartition, l, storage.TimestampOffset{TimestampMs: testNow + 15, Offset: 15})
 		wantRetriable(t, err)
 	})
 }

@@ -126,7 +126,16 @@ func compareTimestamps(t *rapid.T, f *fixture, r *Reader, l core.Log) {
 	if got, ok, err := r.OffsetForTimestamp(context.Background(), testPartition, l, targetMs); got != first || ok != (first != noRecord) || err != nil {
 		t.Fatalf("OffsetForTimestamp = %v, %v, %v; want %v", got, ok, err, first)
 	}
-	if got, ok, err := r.MaxTimestamp(context.Background(), testPartition, l); got != largest || !ok || err != nil {
-		t.Fatalf("MaxTimestamp = %v, %v, %v; want %v", got, ok, err, largest)
+	for _, localMs := range []int64{noRecord.TimestampMs, targetMs, largest.TimestampMs, largest.TimestampMs + 1} {
+		local, want := noRecord, largest
+		if localMs >= 0 {
+			local = storage.TimestampOffset{TimestampMs: localMs, Offset: l.LocalStart()}
+		}
+		if localMs > largest.TimestampMs {
+			want = local
+		}
+		if got, err := r.MaxTimestamp(context.Background(), testPartition, l, local); got != want || err != nil {
+			t.Fatalf("MaxTimestamp with the local record %v = %v, %v; want %v", local, got, err, want)
+		}
 	}
 }

@@ -20,6 +20,9 @@ var noRecord = storage.TimestampOffset{TimestampMs: -1, Offset: kafka.NoOffset, 
 // OffsetForTimestamp returns the first record below the local start offset whose timestamp is at least timestampMs. It returns false if there is none.
 func (r *Reader) OffsetForTimestamp(ctx context.Context, p core.Partition, l core.Log, timestampMs int64) (storage.TimestampOffset, bool, error) {
 	found := noRecord
+	if r.allOlder(p, l, timestampMs) {
+		return found, false, nil
+	}
 	err := r.blocking(ctx, p, l, func(t *task) (err error) {
 		found, err = t.findTimestamp(l.Start, l.LocalStart(), timestampMs)
 		return err
@@ -27,10 +30,13 @@ func (r *Reader) OffsetForTimestamp(ctx context.Context, p core.Partition, l cor
 	return found, found != noRecord, err
 }
 
-// MaxTimestamp returns the first record with the largest timestamp below the local start offset. It returns false if no such record has a timestamp. If
-// the last segment overlaps the local log and has its largest timestamp there, MaxTimestamp returns that record instead of reading the whole segment.
-func (r *Reader) MaxTimestamp(ctx context.Context, p core.Partition, l core.Log) (storage.TimestampOffset, bool, error) {
-	best := noRecord
+// MaxTimestamp returns the first record with the largest timestamp in both tiers, given that record of the local log. It downloads only the segments that,
+// according to the catalog, can hold a larger timestamp or an earlier record with the same timestamp.
+func (r *Reader) MaxTimestamp(ctx context.Context, p core.Partition, l core.Log, local storage.TimestampOffset) (storage.TimestampOffset, error) {
+	best := local
+	if r.allOlder(p, l, local.TimestampMs) {
+		return best, nil
+	}
 	err := r.blocking(ctx, p, l, func(t *task) error {
 		candidates, err := t.maxTimestampCandidates()
 		for _, e := range candidates {
@@ -45,9 +51,17 @@ func (r *Reader) MaxTimestamp(ctx context.Context, p core.Partition, l core.Log)
 		return err
 	})
 	if err != nil {
-		return noRecord, false, err
+		return noRecord, err
 	}
-	return best, best != noRecord, nil
+	return best, nil
+}
+
+// allOlder reports whether the catalog proves that every record below the local start offset has a timestamp below timestampMs. It does not wait for a
+// search slot, because searches that wait for an unreachable bucket can occupy all of them.
+func (r *Reader) allOlder(p core.Partition, l core.Log, timestampMs int64) bool {
+	t := task{Reader: r, partition: p, log: l}
+	end, err := t.skipExtents(l.Start, l.LocalStart(), func(e core.Extent) bool { return e.Segment.MaxTimestampMs < timestampMs })
+	return err == nil && end >= l.LocalStart()
 }
 
 // better reports whether a has a larger timestamp than b, or has the same timestamp and comes first.
