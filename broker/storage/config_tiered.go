@@ -35,9 +35,6 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 	c.LocalRetentionBytes = resolve("local.retention.bytes", sameAsRetention, c.RetentionBytes)
 	c.CopyLagMs = resolve("remote.copy.lag.ms", -1, c.LocalRetentionMs)
 	c.CopyLagBytes = resolve("remote.copy.lag.bytes", -1, c.LocalRetentionBytes)
-	if _, explicit := topic["remote.copy.lag.ms"]; !explicit && c.MaxUncopiedMs >= 0 && (c.CopyLagMs < 0 || c.CopyLagMs > c.MaxUncopiedMs) {
-		c.CopyLagMs = c.MaxUncopiedMs
-	}
 }
 
 // canTier reports whether a topic may use tiered storage.

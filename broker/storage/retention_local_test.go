@@ -18,11 +18,12 @@ func TestTieredConfig(t *testing.T) {
 		local, lag, maxUncopy int64
 	}{
 		{name: "defaults", local: week, lag: 0, maxUncopy: hour},
-		{name: "inherited lag is capped", broker: []string{"log.remote.copy.lag.ms", "-1"}, local: week, lag: hour, maxUncopy: hour},
-		{name: "no limits", broker: []string{"log.remote.copy.lag.ms", "-1"}, topic: []string{"retention.ms", "-1"}, local: -1, lag: hour, maxUncopy: hour},
-		{name: "the topic's lag is not capped", topic: []string{"remote.copy.lag.ms", "-1"}, local: week, lag: week, maxUncopy: hour},
+		{name: "broker's lag", broker: []string{"log.remote.copy.lag.ms", "7200000"}, local: week, lag: 2 * hour, maxUncopy: hour},
+		{name: "broker's lag of -1", broker: []string{"log.remote.copy.lag.ms", "-1"}, local: week, lag: week, maxUncopy: hour},
+		{name: "no limits", broker: []string{"log.remote.copy.lag.ms", "-1"}, topic: []string{"retention.ms", "-1"}, local: -1, lag: -1, maxUncopy: hour},
+		{name: "topic's lag", topic: []string{"remote.copy.lag.ms", "-1"}, local: week, lag: week, maxUncopy: hour},
 		{name: "unlimited lag", topic: []string{"remote.copy.lag.ms", "-1", "retention.ms", "-1"}, local: -1, lag: -1, maxUncopy: hour},
-		{name: "no cap", broker: []string{"log.remote.copy.lag.ms", "-1", "kvorum.remote.copy.max.age.ms", "-1"}, local: week, lag: week, maxUncopy: -1},
+		{name: "no maximum age", broker: []string{"log.remote.copy.lag.ms", "-1", "kvorum.remote.copy.max.age.ms", "-1"}, local: week, lag: week, maxUncopy: -1},
 		{name: "local limit", topic: []string{"local.retention.ms", "5"}, local: 5, lag: 0, maxUncopy: hour},
 	} {
 		layers := config.Layers{Static: keyValues(append(c.broker, "remote.log.storage.system.enable", "true")...)}
