@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,8 +26,8 @@ type tieredPair struct {
 	*pair
 	root    string
 	catalog remote.Catalog // not modified once the reader runs
-	// unloaded hides the catalog, and hung makes downloads wait until they are canceled.
-	unloaded, hung atomic.Bool
+	// unloaded hides the catalog, and hung makes downloads wait until they are canceled. hungIndexes does so only for the indexes.
+	unloaded, hung, hungIndexes atomic.Bool
 	// localStart and copiedEnd are the leader's offsets.
 	localStart, copiedEnd kafka.Offset
 }
@@ -39,14 +40,14 @@ func (w *tieredPair) View(_ remote.Partition, f func(*remote.Catalog)) bool {
 	return true
 }
 
-// hangingStore is a store whose downloads hang while hung is true.
+// hangingStore is a store whose downloads hang as the pair specifies.
 type hangingStore struct {
 	bucket.Store
-	hung *atomic.Bool
+	w *tieredPair
 }
 
 func (s hangingStore) Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
-	if s.hung.Load() {
+	if s.w.hung.Load() || s.w.hungIndexes.Load() && strings.HasSuffix(key, ".indexes") {
 		<-ctx.Done()
 	}
 	return s.Store.Get(ctx, key, position, length)
@@ -82,7 +83,7 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	w := &tieredPair{pair: &pair{leader: newWorldOf(t, other, nil), follower: newMultiDirWorld(t, second)}, root: t.TempDir()}
 	store, err := bucket.OpenDirectory(w.root)
 	must(t, err)
-	r := reader.New(reader.Config{Store: hangingStore{store, &w.hung}, Catalogs: w, CacheBytes: 64 << 20})
+	r := reader.New(reader.Config{Store: hangingStore{store, w}, Catalogs: w, CacheBytes: 64 << 20})
 	for _, b := range []*world{w.leader, w.follower} {
 		b.ps.remote, b.ps.static = r, map[string]string{"remote.log.storage.system.enable": "true"}
 		b.ps.layers.Store(nil)

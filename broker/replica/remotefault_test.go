@@ -76,6 +76,28 @@ func TestHangingBucket(t *testing.T) {
 	}
 }
 
+func TestHangingTransactionIndex(t *testing.T) {
+	w := newTieredPairOf(t, func(w *tieredPair) {
+		w.leader.transactional("orders", 7, 0)
+		w.leader.end("orders", 7, false)
+		w.produce(10)
+	})
+	w.hungIndexes.Store(true)
+	if r := w.leader.fetch(consume(testTimeout), from("orders", 0, 0))[0]; r.Err != nil || count(t, r.Records) == 0 {
+		t.Fatalf("read_uncommitted: got %+v", r)
+	}
+	o := consume(time.Hour)
+	o.Isolation = ReadCommitted
+	both := w.leader.fetch(o, from("orders", 0, 0), from("orders", 0, 92))
+	if both[0].Err != nil || both[0].Records.Len() > 0 || count(t, both[1].Records) != 10 {
+		t.Fatalf("read_committed with a local partition: got %+v", both)
+	}
+	o.MaxWait = 20 * time.Millisecond
+	if r := w.leader.fetch(o, from("orders", 0, 0))[0]; r.Err != nil || r.Records.Len() > 0 {
+		t.Fatalf("read_committed after its maximum wait: got %+v", r)
+	}
+}
+
 func TestLocalTimestampsNeedNoBucket(t *testing.T) {
 	w := newTieredPair(t)
 	w.hung.Store(true)

@@ -215,6 +215,46 @@ func TestHangingBucket(t *testing.T) {
 	})
 }
 
+// Records without their aborted transactions would look committed, so a read_committed fetch waits for the transaction index of the marker's segment.
+func TestHangingTransactionIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.write(7, 0, 10, testNow, testNow)
+		f.roll()
+		f.endTransaction(7, false)
+		f.roll()
+		l := f.upload(object.Options{ChunkSize: 1000})
+		var healthy atomic.Bool
+		f.beforeGet = func(ctx context.Context, key string) error {
+			if !healthy.Load() && filepath.Base(key) == filepath.Base(f.path(1, object.IndexesObject)) {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+		r, stop := f.start(Config{CacheBytes: 1 << 20})
+		defer stop()
+		committed := Request{MaxBytes: 500, Committed: true}
+		for range 2 {
+			if got := must(r.Read(testPartition, l, committed)); !got.Pending || len(got.Records) > 0 {
+				t.Fatalf("got %+v without the transaction index", got)
+			}
+			synctest.Wait()
+		}
+		if !bytes.Equal(must(consume(r, l, 0, 3, 500)), f.local(0, 3)) {
+			t.Error("the records of a read_uncommitted fetch differ")
+		}
+		_, err := fetch(r, l, committed)
+		wantRetriable(t, err)
+
+		healthy.Store(true)
+		time.Sleep(maxBackoff)
+		got := must(fetch(r, l, committed))
+		if !bytes.Equal(got.Records, f.local(0, 2)) || len(got.Aborted) != 1 || got.Aborted[0].Producer != 7 || got.Aborted[0].First != 0 {
+			t.Errorf("got %+v after the recovery", got)
+		}
+	})
+}
+
 // The catalog answers these searches, even while other searches occupy every slot.
 func TestSearchesAboveAllRemoteTimestampsNeedNoBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
