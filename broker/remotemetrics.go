@@ -95,6 +95,10 @@ var remoteReaderMetrics = []metric[reader.Stats]{
 	counter("kvorum_remote_downloaded_bytes_total", "Downloaded bytes after decompression.", func(s reader.Stats) int64 { return s.DownloadedBytes }),
 }
 
+// kafka.log.remote:type=RemoteLogManager,name=RemoteLogReaderFetchRateAndTimeMs.
+var remoteFetchTimes = prometheus.NewDesc("kafka_remote_log_manager_remote_log_reader_fetch_rate_and_time_seconds",
+	"Time to read records from remote storage or its cache.", nil, nil)
+
 var remoteProblemMetrics = []metric[[]problem.Problem]{
 	gauge("kvorum_remote_problems", "Problems of tiered storage that this broker reports to cluster health, without warnings.",
 		func(all []problem.Problem) int {
@@ -109,6 +113,7 @@ func (c collector) tiering(out chan<- prometheus.Metric) {
 	}
 	collect(out, remoteServiceMetrics, c.b.remote.Stats())
 	collect(out, remoteReaderMetrics, c.b.remoteReader.Stats())
+	out <- c.b.remoteReader.FetchTimes().Metric(remoteFetchTimes)
 	collect(out, remoteProblemMetrics, c.b.tieringProblems())
 	topics, writes, reads, now := map[string]*remoteTopic{}, c.b.remote.Counts(), c.b.remoteReader.Counts(), time.Now()
 	for _, p := range c.b.remote.Status() {

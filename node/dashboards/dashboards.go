@@ -32,6 +32,7 @@ var beans = []bean{
 	{prefix: "kafka_log_cleaner_manager_", as: []string{"kafka_log_logcleanermanager_"}},
 	{prefix: "kafka_log_cleaner_", as: []string{"kafka_log_logcleaner_"}},
 	{prefix: "kafka_log_", as: []string{"kafka_log_log_"}},
+	{prefix: "kafka_remote_log_manager_remote_log_reader_", as: []string{"kafka_log_remote_remotelogmanager_remotelogreader"}},
 	{prefix: "kafka_group_metadata_manager_", as: []string{"kafka_coordinator_group_groupmetadatamanager_"}},
 	{prefix: "kafka_metadata_loader_", as: []string{"kafka_server_metadataloader_"}},
 	{prefix: "kafka_snapshot_emitter_", as: []string{"kafka_server_snapshotemitter_"}},

@@ -185,7 +185,9 @@ func (r *Reader) wakeRetries() {
 func (r *Reader) runPending(ctx context.Context, read *pendingRead) {
 	t := task{Reader: r, ctx: ctx, partition: read.key.partition, log: read.log}
 	defer t.finish()
+	start := r.config.Clock.Now()
 	result, err := t.read(Request{Offset: read.key.offset, MaxBytes: read.maxBytes, MinOne: true, Committed: read.key.committed})
+	r.fetchTimes.Observe(r.config.Clock.Now().Sub(start))
 	r.mu.Lock()
 	waiters := read.waiters
 	read.waiters, read.done, read.result, read.err = nil, true, result, err

@@ -21,6 +21,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
+	"kvorum/internal/histogram"
 	"kvorum/internal/kafka"
 	"kvorum/listener/quota"
 	"kvorum/protocol/errcode"
@@ -105,6 +106,7 @@ type Reader struct {
 	searches chan struct{}
 	// retryTimer fires when the waiters in retries are due.
 	retryTimer clock.Timer
+	fetchTimes histogram.Times
 
 	mu      sync.Mutex
 	stopped bool
@@ -195,9 +197,12 @@ func (r *Reader) Read(p core.Partition, l core.Log, q Request) (Result, error) {
 	}
 	result, err := r.resume(p, l, q)
 	if errors.Is(err, errNotCached) {
-		t := task{Reader: r, partition: p, log: l}
+		t, start := task{Reader: r, partition: p, log: l}, r.config.Clock.Now()
 		result, err = t.read(q)
 		t.finish()
+		if err == nil && !q.Peek {
+			r.fetchTimes.Observe(r.config.Clock.Now().Sub(start))
+		}
 	}
 	if result.Pending {
 		return result, nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/internal/histogram"
 )
 
 // countsRetention is how long the counts of a topic are retained after its last remote read. It limits the memory for deleted topics.
@@ -62,6 +63,10 @@ func (r *Reader) Stats() Stats {
 	s.PendingReads, s.Throttled = len(r.pending), r.throttled
 	return s
 }
+
+// FetchTimes returns the durations of the reads that the cache served, and of all background reads. A background read counts once, even if it fails or
+// if several fetches share it.
+func (r *Reader) FetchTimes() *histogram.Times { return &r.fetchTimes }
 
 // countsOf returns the counts of a topic for an update. r.mu must be held.
 func (r *Reader) countsOf(topic string) *topicCounts {

@@ -51,6 +51,11 @@ func TestTieredStorageAlerts(t *testing.T) {
 	produce()
 	produce()
 	panels := slices.DeleteFunc(dashboard(t), func(q query) bool { return !q.tiered() })
+	for _, name := range []string{
+		"kafka_remote_log_manager_remote_log_reader_fetch_rate_and_time_seconds_count", "kafka_log_remote_remotelogmanager_remotelogreaderfetchrateandtimems",
+	} {
+		panels = append(panels, query{from: "the manual", expr: name})
+	}
 	p.wait("the first segment is only remote, and the panels have data", nil, func() (still []string, _ error) {
 		if _, err := os.Stat(filepath.Join(node.DataDir(), topic+"-0", "00000000000000000000.log")); err == nil {
 			still = append(still, "the first segment is local")
