@@ -13,6 +13,9 @@ const (
 	rlmm = "rlmm.config."
 )
 
+// MaxRemoteChunkSize is the largest chunk of a remote segment in bytes. Aiven's plugin accepts 1 GiB, but a broker holds whole chunks in memory.
+const MaxRemoteChunkSize = 256 << 20
+
 // pluginKeys defines the configs of Aiven's plugin and of Apache Kafka's topic-based metadata manager that kvorum applies. They are not in the registry,
 // because their prefixes are configurable. As in Apache Kafka, DescribeConfigs therefore hides all of their values.
 var pluginKeys = table(ScopeNode, []Key{
@@ -41,8 +44,8 @@ var pluginKeys = table(ScopeNode, []Key{
 	{Name: rsm + "storage.aws.certificate.check.enabled", Type: Boolean, Default: is("true"), Effect: OnBroker,
 		Doc: "Verifies the TLS certificate of the service. To trust a private CA, set the environment variable SSL_CERT_FILE instead of disabling this check."},
 	{Name: rsm + "key.prefix", Type: String, Default: is(""), Effect: OnBroker, Doc: "Prefix of all object keys. No slash is added to it."},
-	{Name: rsm + "chunk.size", Type: Int, Default: is("4194304"), Valid: between(1, math.MaxInt32/2), Effect: OnBroker,
-		Doc: "Size of the unit of compression, encryption and download."},
+	{Name: rsm + "chunk.size", Type: Int, Default: is("4194304"), Valid: between(1, MaxRemoteChunkSize), Effect: OnBroker,
+		Doc: "Size of the unit of compression, encryption and download. A change applies only to new segments. A segment can have at most 1,048,576 chunks."},
 	{Name: rsm + "segment.format", Type: String, Default: is("kafka"), Effect: OnBroker, Doc: "Must be kafka. The iceberg format is not supported."},
 	{Name: rsm + "compression.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker, Doc: "Compresses new segments with zstd."},
 	{Name: rsm + "compression.heuristic.enabled", Type: Boolean, Default: is("false"), Effect: OnBroker,

@@ -91,6 +91,7 @@ func TestUnsupportedPluginConfigsAreRejected(t *testing.T) {
 		rsm + "storage.backend.class=" + directoryBackend:                          "storage.root is not set",
 		rsm + "segment.format=iceberg":                                             "only the kafka format",
 		rsm + "chunk.size=0":                                                       "must be at least 1",
+		rsm + "chunk.size=268435457":                                               "must be no more than 268435456",
 		rsm + "encryption.key.pair.id=k2":                                          "must be one of the IDs",
 		rsm + "encryption.key.pairs=k1,k2":                                         "k2.public.key.file is not set",
 		rsm + "storage.aws.access.key.id=":                                         "must be defined together",

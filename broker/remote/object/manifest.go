@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"kvorum/broker/remote/core"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 )
 
@@ -17,7 +18,7 @@ const (
 	// MaxManifestSize is the maximum size of a manifest in bytes.
 	MaxManifestSize = 16 << 20
 	// MaxChunkSize is the maximum size of a chunk in bytes, before compression and encryption.
-	MaxChunkSize = 256 << 20
+	MaxChunkSize = config.MaxRemoteChunkSize
 	// MaxChunks is the maximum number of chunks in a segment.
 	MaxChunks = 1 << 20
 	// MaxIndexSize is the maximum size of each index in bytes, before encryption.
