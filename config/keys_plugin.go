@@ -102,6 +102,16 @@ func isAppliedPluginName(standard string) bool {
 	return pluginIndex[standard] != nil || strings.HasPrefix(standard, keyPairsKey+".") && strings.HasSuffix(standard, ".key.file")
 }
 
+// metadataClients lists the infixes of the configs that Apache Kafka's topic-based metadata manager passes to its clients.
+var metadataClients = []string{"common.client.", "producer.", "consumer.", "admin."}
+
+// IsRemoteMetadataAddress reports whether name is a config that selects the cluster in which Apache Kafka stores __remote_log_metadata, given all configs
+// of the node. kvorum always uses its own cluster.
+func IsRemoteMetadataAddress(static map[string]string, name string) bool {
+	standard, _ := PluginName(static, name)
+	return slices.ContainsFunc(metadataClients, func(client string) bool { return standard == rlmm+"remote.log.metadata."+client+"bootstrap.servers" })
+}
+
 // pluginSecrets lists the endings of the names of the plugins' secrets, including the secrets that kvorum does not use.
 var pluginSecrets = []string{
 	"aws.access.key.id", "aws.secret.access.key", "aws.session.token", "gcs.credentials.json", "azure.account.key", "azure.sas.token", "azure.connection.string",
@@ -109,7 +119,7 @@ var pluginSecrets = []string{
 
 // isPluginSecret reports whether name is a secret of a tiered storage plugin, whatever its prefix.
 func isPluginSecret(name string) bool {
-	for _, client := range []string{"common.client.", "producer.", "consumer.", "admin."} {
+	for _, client := range metadataClients {
 		if _, base, ok := strings.Cut(name, "remote.log.metadata."+client); ok {
 			return IsSecret(base) || base == jaasKey
 		}

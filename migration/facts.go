@@ -32,6 +32,14 @@ type ClusterFacts struct {
 	Brokers []BrokerFacts
 	Formats FormatFacts
 	Clients ClientFacts
+	Catalog CatalogFacts
+}
+
+// CatalogFacts describes __remote_log_metadata. It is empty if the brokers do not use tiered storage or have not created the topic.
+type CatalogFacts struct {
+	Configs map[string]string // the topic's effective configs
+	Trimmed []int32           // partitions whose log start offset is above 0
+	Err     error
 }
 
 // BrokerFacts holds the information that one broker reports about itself.

@@ -204,6 +204,10 @@ func TestBlockersAreReported(t *testing.T) {
 			"kvorum-broker", "security.providers (broker 3)"},
 		{"remote storage", nil, func(f *Facts) { enableTiering(f, "com.example.Manager") }, "remote-storage",
 			"remote.log.storage.manager.class.name (broker 1, 2, 3)"},
+		{"remote log metadata in another cluster", nil, func(f *Facts) {
+			enableTiering(f, "io.aiven.kafka.tieredstorage.RemoteStorageManager")
+			f.Brokers[2].Static["rlmm.config.remote.log.metadata.common.client.bootstrap.servers"] = ""
+		}, "remote-storage", "bootstrap.servers (broker 3): kvorum uses __remote_log_metadata only in its own cluster"},
 		{"custom authorizer on kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Configs["authorizer.class.name"] = "com.example.Ranger" }, "kvorum-authorizer",
 			"authorizer.class.name (broker 3): this authorizer does not store its rules"},
 		{"topic policy", nil, func(f *Facts) { f.Brokers[0].Static["create.topic.policy.class.name"] = "com.example.Policy" }, "broker-config",

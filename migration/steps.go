@@ -100,7 +100,7 @@ func controllerLines(f *Facts) []string {
 // TieredStorageLines returns the config lines that a controller needs if the brokers use tiered storage. Without them, the controller would reject every
 // change to the configs of a tiered topic.
 func (a *ClusterFacts) TieredStorageLines() []string {
-	if slices.ContainsFunc(a.Brokers, func(b BrokerFacts) bool { return config.Layers{Static: b.Static}.RemoteStorageEnabled() }) {
+	if a.UsesTieredStorage() {
 		return []string{"remote.log.storage.system.enable=true"}
 	}
 	return nil

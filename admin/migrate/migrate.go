@@ -194,6 +194,9 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migr
 		}
 		a.Brokers = append(a.Brokers, facts)
 	}
+	if a.UsesTieredStorage() {
+		a.Catalog = queryCatalog(limited, adm)
+	}
 	a.Formats = queryFormats(limited, client)
 	a.Clients = queryClients(limited, client, ids)
 	return a

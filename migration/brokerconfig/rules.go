@@ -25,6 +25,9 @@ const (
 	controllerWhy = "after the migration the controllers apply this config; add the same line to their config files"
 	noEffectWhy   = "has no effect on a kvorum broker"
 	unknownWhy    = "not a Kafka config; kept because a plugin may read it"
+	// A file does not show whether an address belongs to the broker's own cluster, so the operator must confirm that.
+	metadataAddressWhy = "kvorum uses __remote_log_metadata only in its own cluster, so it would not find the remote segments if this config names another " +
+		"cluster; if the config names this cluster, remove it"
 )
 
 // zooKeeper decides the action for a property in migration mode, which keeps almost all properties.
@@ -118,6 +121,9 @@ func apache(n Note, p config.Property) Note {
 
 // kvorum decides the action for a property of a kvorum broker.
 func kvorum(n Note, p config.Property, all map[string]string) Note {
+	if config.IsRemoteMetadataAddress(all, p.Name) && mayTier(all) {
+		return n.refused(metadataAddressWhy, true)
+	}
 	if standard, ok := config.PluginName(all, p.Name); ok {
 		if effect, _ := config.CheckBrokerLine(config.Property{Name: standard}); !effect {
 			n.Why = noEffectWhy
@@ -152,4 +158,9 @@ func kvorum(n Note, p config.Property, all map[string]string) Note {
 		n.Why = controllerWhy
 	}
 	return n
+}
+
+// mayTier reports whether a file enables tiered storage, or leaves that to a config provider.
+func mayTier(all map[string]string) bool {
+	return config.HasPlaceholder(all["remote.log.storage.system.enable"]) || config.Layers{Static: all}.RemoteStorageEnabled()
 }

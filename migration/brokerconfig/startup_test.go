@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,35 @@ func TestConversionReportsWhatWouldStopTheBroker(t *testing.T) {
 		notes := fmt.Sprint(r.Notes)
 		if (r.Text == "") != c.refused || !strings.Contains(notes, c.note) || strings.Contains(notes, "hunter2") || !c.refused && !strings.Contains(r.Text, c.line) {
 			t.Errorf("%+v: notes %s, file %q", c, notes, r.Text)
+		}
+	}
+}
+
+func TestAddressOfTheRemoteLogMetadataNeedsConfirmation(t *testing.T) {
+	const base = "broker.id=1\nlisteners=PLAINTEXT://:9092\n"
+	const tiered = base + "remote.log.storage.system.enable=true\nkvorum.remote.storage.url=file:///remote\n"
+	const common = "rlmm.config.remote.log.metadata.common.client.bootstrap.servers"
+	for _, c := range []struct {
+		file, key string
+		target    Target
+		allow     []string
+		want      Action
+	}{
+		{tiered, common, Kvorum, nil, Refused},
+		{tiered, "rlmm.config.remote.log.metadata.producer.bootstrap.servers", Kvorum, nil, Refused},
+		{tiered + "remote.log.metadata.manager.impl.prefix=meta.\n", "meta.remote.log.metadata.consumer.bootstrap.servers", Kvorum, nil, Refused},
+		{tiered, common, Kvorum, []string{common}, Dropped},
+		{tiered, common, ApacheKRaft, nil, Kept},
+		{base, common, Kvorum, nil, Kept},
+		{tiered, "rlmm.config.remote.log.metadata.common.client.client.id", Kvorum, nil, Kept},
+	} {
+		r, err := Convert(c.file+c.key+"=other:9092\n", Options{Target: c.target, ID: -1, Controllers: "c:9093", Allow: c.allow})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := r.Notes[slices.IndexFunc(r.Notes, func(n Note) bool { return n.Key == c.key })]
+		if n.Action != c.want || (r.Text == "") != (c.want == Refused) || strings.Contains(n.Why, "own cluster") != (c.want != Kept) {
+			t.Errorf("%+v: notes %+v", c, r.Notes)
 		}
 	}
 }

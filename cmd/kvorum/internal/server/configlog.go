@@ -78,6 +78,10 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 			logger.Warn("ignoring config that was removed from Kafka", "key", key, "reason", why)
 			continue
 		}
+		if config.IsRemoteMetadataAddress(cfg.Static, key) {
+			logger.Warn("ignoring config, because kvorum uses __remote_log_metadata only in its own cluster", "key", key)
+			continue
+		}
 		if instead := config.Replacement(key); instead != "" {
 			logger.Warn("ignoring config that has no effect on this node", "key", key, "use_instead", instead)
 			continue
