@@ -25,6 +25,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/clock"
+	"kvorum/internal/testtier"
 )
 
 // tieredLogStart is above zero, so that a new replica first gets OFFSET_OUT_OF_RANGE and must not take the leader's local start offset as its own.
@@ -43,13 +44,21 @@ type sharedStore struct {
 }
 
 // TestTieredStorage runs Apache Kafka with Aiven's plugin and kvorum on one store, with the same properties. The brokers restart for each object format.
-func TestTieredStorage(t *testing.T) {
-	kit, ctx, store := peer.Require(t, peer.V43), t.Context(), tiering.NewDirectory(t)
+func TestTieredStorage(t *testing.T) { shareStore(t, peer.V43, "") }
+
+// TestTieredStorageWithKafka39 is TestTieredStorage with the release that a cluster runs after its migration from ZooKeeper.
+func TestTieredStorageWithKafka39(t *testing.T) {
+	testtier.Soak(t)
+	shareStore(t, peer.V39, "3.9-IV0")
+}
+
+func shareStore(t *testing.T, version peer.Version, metadataVersion string) {
+	kit, ctx, store := peer.Require(t, version), t.Context(), tiering.NewDirectory(t)
 	transactions := map[string]string{"transaction.state.log.num.partitions": "1"}
 	properties := store.Properties(tiering.Prompt, tiering.SmallChunks, tiering.CatalogOn(2), tiering.PluginAt(kit.TieredStoragePlugin(t)), transactions)
 	controller := maps.Clone(properties)
 	controller["broker.session.timeout.ms"] = "60000" // A busy machine must not move leaders.
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: controller})
+	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, ReleaseVersion: metadataVersion, Properties: controller})
 	apache, kvorum := q.FormatBrokers(ctx, t, kit.StartDriver(t), properties, kit)[0], q.FormatKvorumBrokers(ctx, t, 1, properties)[0]
 	brokers := []cluster.Server{kvorum, apache}
 
