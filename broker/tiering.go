@@ -53,7 +53,7 @@ func (b *Broker) openTiering() error {
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
 	})
 	b.remote = remote.New(remote.Config{
-		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Checker: b.remoteReader,
+		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Reader: b.remoteReader,
 		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Disks: b.Disks,
 		Interval: own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota),

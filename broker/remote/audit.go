@@ -13,12 +13,6 @@ import (
 // auditInterval is the time between two steps of the auditor. A step checks at most two segments, with three requests each.
 const auditInterval = 5 * time.Second
 
-// Checker checks remote segments and reports their defects. It is implemented by reader.Reader, which also reports the defects that reads find.
-type Checker interface {
-	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool)
-	Dismiss(logStarts map[core.Partition]kafka.Offset)
-}
-
 // auditor is the loop that looks for unreadable segments before a consumer needs them. Its rate does not depend on the number of partitions or segments.
 type auditor struct {
 	*Service
@@ -36,7 +30,7 @@ func (a *auditor) run(ctx context.Context) {
 		for _, p := range hosted {
 			logStarts[p.Partition] = p.LogStart
 		}
-		a.cfg.Checker.Dismiss(logStarts)
+		a.cfg.Reader.Dismiss(logStarts)
 		hosted = slices.DeleteFunc(hosted, func(p PartitionStatus) bool { return !p.tiered || p.RemoteSegments == 0 })
 		if a.prober.reachable() {
 			a.sample(ctx, hosted)
@@ -82,7 +76,7 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	var e core.Extent
 	layout := p.log.Layout()
 	if a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { e, found = c.Find(layout, offset) }); found {
-		a.cfg.Checker.Check(ctx, p.Partition, e.Segment, func() bool { return a.confirm(ctx, p.Partition, e.Segment.ID) })
+		a.cfg.Reader.Check(ctx, p.Partition, e.Segment, func() bool { return a.confirm(ctx, p.Partition, e.Segment.ID) })
 	}
 	return e.End, found
 }

@@ -4,6 +4,6 @@
 // Package core makes the decisions, package catalog replicates the list of remote segments, and package object stores them in a package bucket store.
 // Package reader serves the reads. docs/internals/design/0020-tiered-storage.md explains the rules.
 //
-// A Service has four loops. The scheduler owns the state of the hosted partitions and starts a task for each copy or deletion. The prober checks the
-// bucket, the auditor checks the segments in it, and the sweeper handles deleted topics.
+// A Service has four loops. The scheduler owns the state of the hosted partitions and starts a task for each copy, deletion or alignment of leader
+// epochs. The prober checks the bucket, the auditor checks the segments in it, and the sweeper handles deleted topics.
 package remote

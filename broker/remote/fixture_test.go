@@ -89,7 +89,7 @@ func topicConfig(pairs ...string) storage.LogConfig {
 func (f *fixture) start() {
 	f.reader = reader.New(reader.Config{Store: f.store, Prefix: f.objects.Prefix, Keys: f.objects.Keys, Catalogs: f.catalog, CacheBytes: 1 << 20})
 	f.service = New(Config{
-		Self: 1, Store: f.store, StoreName: "test", Objects: f.objects, Catalogs: f.catalog, Checker: f.reader,
+		Self: 1, Store: f.store, StoreName: "test", Objects: f.objects, Catalogs: f.catalog, Reader: f.reader,
 		Image: f.image.Load, Confirmed: func() bool { return !f.unconfirmed.Load() },
 		Hosted: func() []Replica {
 			if f.image.Load().Topic(orders.TopicID) == nil {

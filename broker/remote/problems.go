@@ -79,6 +79,12 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, copies.err),
 		})
 	}
+	if f := p.failures[alignTask]; f.count >= reportAfterFailures {
+		all = append(all, problem.Problem{
+			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
+			Summary: fmt.Sprintf("broker %d cannot determine which segments of partition %s are uploaded: %v", s.cfg.Self, name, f.err),
+		})
+	}
 	if f := p.failures[expireTask]; f.count >= reportAfterFailures {
 		all = append(all, s.deletionProblem([]string{name}, f.err))
 	}

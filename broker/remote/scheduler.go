@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvorum/broker/remote/core"
@@ -25,6 +26,7 @@ type taskKind int
 const (
 	copyTask taskKind = iota
 	expireTask
+	alignTask
 	taskKinds
 )
 
@@ -54,6 +56,8 @@ type tracked struct {
 	copying inFlight
 	// deletions belongs to the expire task.
 	deletions deletionCursor
+	// examined is the last attempt of the align task.
+	examined atomic.Pointer[alignment]
 }
 
 type taskState struct {
@@ -151,7 +155,10 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	l := t.replica.Log()
 	if l == nil || l.Err() != nil {
 		t.cancelTasks()
-		t.seen, t.work[copyTask].wanted, t.work[expireTask].wanted = fingerprint{}, false, false
+		t.seen = fingerprint{}
+		for kind := range t.work {
+			t.work[kind].wanted = false
+		}
 		s.report.forget(t)
 		return
 	}
@@ -191,11 +198,12 @@ func (s *scheduler) evaluate(t *tracked) {
 		log: r.log, copying: &t.copying, tiered: config.Tiered,
 	}
 	var copied kafka.EpochOffset
-	var copies, expires bool
+	var copies, expires, aligns bool
 	status.Loaded = s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
 		d := s.decide(t, c, r)
 		_, copies = d.nextCopy()
 		expires = d.nextStart() > layout.Start || len(d.deletable()) > 0
+		_, aligns = d.alignmentSource(t)
 		copied, status.Usage = c.LastCopied(layout), c.Usage(layout)
 		status.missingFrom, status.missing = c.FirstMissing(layout)
 	})
@@ -203,7 +211,7 @@ func (s *scheduler) evaluate(t *tracked) {
 		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 		status.CopiedEnd = copied.Offset
 	}
-	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires} {
+	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires, alignTask: aligns} {
 		w := &t.work[kind]
 		if w.wanted = wanted; !wanted {
 			w.err, w.failures = nil, 0
@@ -217,8 +225,8 @@ func (s *scheduler) evaluate(t *tracked) {
 // __remote_log_metadata. Remote retention waits only while the bucket is unreachable.
 func (s *scheduler) startTasks(ctx context.Context) {
 	tuning := s.tuning.Load()
-	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable()}
-	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads} {
+	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable(), alignTask: s.prober.reachable()}
+	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads, alignTask: 1} {
 		for len(s.queues[kind]) > 0 && s.running[kind] < limit && possible[kind] {
 			t := s.queues[kind][0]
 			s.queues[kind], t.work[kind].queued = s.queues[kind][1:], false
@@ -231,10 +239,7 @@ func (s *scheduler) startTasks(ctx context.Context) {
 }
 
 func (s *scheduler) start(ctx context.Context, t *tracked, kind taskKind) {
-	run := s.copyNext
-	if kind == expireTask {
-		run = s.expire
-	}
+	run := [taskKinds]func(context.Context, *tracked) error{copyTask: s.copyNext, expireTask: s.expire, alignTask: s.align}[kind]
 	taskCtx, cancel := context.WithCancel(ctx)
 	t.work[kind].cancel = cancel
 	s.running[kind]++

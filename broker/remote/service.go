@@ -40,13 +40,20 @@ type Catalogs interface {
 	Partitions(metadataPartition kafka.PartitionID) []core.Partition
 }
 
+// Reader reads and checks remote segments. It is implemented by reader.Reader, which reports the defects that it finds.
+type Reader interface {
+	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool)
+	Dismiss(logStarts map[core.Partition]kafka.Offset)
+	LeaderEpochs(ctx context.Context, p core.Partition, s core.Segment) ([]byte, error)
+}
+
 // Config configures a Service.
 type Config struct {
 	Self     kafka.BrokerID
 	Store    bucket.Store
 	Objects  object.Options
 	Catalogs Catalogs
-	Checker  Checker
+	Reader   Reader
 	// StoreName identifies the bucket in logs and health checks.
 	StoreName string
 	// Hosted returns the replicas of this broker, and Image the metadata that they have applied.

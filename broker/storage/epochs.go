@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
@@ -82,6 +83,29 @@ func (l *Log) noteEpochs(records []byte, r appendSummary) {
 		l.assign(v.Epoch(), v.BaseOffset())
 		rest = after
 	}
+}
+
+// ReplaceEpochs durably replaces the leader epochs with another valid description of the same history, and reports whether it did. It does nothing
+// unless the log still has the old epochs.
+func (l *Log) ReplaceEpochs(old, replacement []kafka.EpochStart) (bool, error) {
+	l.flushing.Lock()
+	defer l.flushing.Unlock()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil || !slices.Equal(l.Outline().Epochs, old) {
+		return false, err
+	}
+	epochs := new(checkpoint.Epochs)
+	for _, e := range replacement {
+		epochs.Assign(e.Epoch, e.Start)
+	}
+	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+		return false, l.fail(fmt.Errorf("replace the leader epochs of %s: %w", l.options.Partition, err))
+	}
+	l.epochLock.Lock()
+	defer l.epochLock.Unlock()
+	l.epochs, l.epochSum = epochs, sumOf(epochs)
+	return true, nil
 }
 
 // LatestEpoch returns the epoch of the last record, or a later epoch that this replica has started as leader. It returns NoEpoch if there is neither.

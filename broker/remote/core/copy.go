@@ -28,12 +28,12 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 	return Segment{Start: s.Base, Last: end - 1, MaxTimestampMs: s.lastWrittenMs(), Epochs: l.Log.epochsOf(s.Base, end), Size: int32(s.Size)}, true
 }
 
-// nextOffsetToCopy returns an offset in the local segment to copy next. It skips records without a leader epoch, which no reader could find.
+// nextOffsetToCopy returns an offset in the local segment to copy next. It skips segments without a leader epoch.
 //
 // The order is reversed in a range that only a diverged segment holds. Apache Kafka reads an offset from the closest preceding segment of its epoch, so a
 // copy of the range's first part would hide the rest.
 func (l Leader) nextOffsetToCopy() kafka.Offset {
-	from := l.Catalog.coveredEnd(l.Log, max(l.Log.LocalStart(), l.Log.Epochs[0].Start), l.Log.End)
+	from := l.Catalog.coveredEnd(l.Log, max(l.Log.LocalStart(), l.Log.firstSegmentWithEpoch()), l.Log.End)
 	diverged, ok := l.Catalog.Find(l.Log, from)
 	if !ok {
 		return from
@@ -53,7 +53,7 @@ func (p Policy) lagReached(ageMs, newerBytes int64) bool {
 	return p.CopyLagMs >= 0 && (ageMs < 0 || ageMs >= p.CopyLagMs) || p.CopyLagBytes >= 0 && newerBytes >= p.CopyLagBytes
 }
 
-// epochsOf returns the leader epochs that have records in the range [from, end). The first epoch starts after from if the log start offset does.
+// epochsOf returns the leader epochs that have records in the range [from, end). The first epoch starts after from if the log's first epoch does.
 func (l Log) epochsOf(from, end kafka.Offset) []kafka.EpochStart {
 	var epochs []kafka.EpochStart
 	for i, e := range l.Epochs {

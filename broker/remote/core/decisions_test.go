@@ -158,7 +158,7 @@ func TestDivergedRangeIsCopiedLatestFirst(t *testing.T) {
 
 func TestMissingOffsetsAreReported(t *testing.T) {
 	complete, hole, noEpoch := leaderWith(t, first, second), leaderWith(t, first, third), leaderWith(t)
-	noEpoch.Log.Start, noEpoch.Log.Epochs = 200, epochs(0, 250)
+	noEpoch.Log.Start, noEpoch.Log.Epochs = 200, epochs(0, 350)
 	for want, l := range map[kafka.Offset]Leader{kafka.NoOffset: complete, 100: hole, 200: noEpoch} {
 		if got, missing := l.Catalog.FirstMissing(l.Log); missing != (want != kafka.NoOffset) || missing && got != want {
 			t.Errorf("offset %d is missing: %t, want offset %d", got, missing, want)

@@ -45,8 +45,12 @@ type Leader struct {
 	Copying SegmentID
 }
 
-// mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to its start has lost part of its lineage,
-// and its own segments would appear to belong to another history.
+// mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to the segment at its start has lost part
+// of its lineage, and its own segments would appear to belong to another history.
 func (l Leader) mayDelete() bool {
-	return l.CatalogCurrent && (l.Confirmed || planted.Is(planted.ExpireUnconfirmed)) && epochAt(l.Log.Epochs, l.Log.Start) >= 0
+	if !l.CatalogCurrent || !l.Confirmed && !planted.Is(planted.ExpireUnconfirmed) || len(l.Log.Epochs) == 0 {
+		return false
+	}
+	_, remote := l.Catalog.Find(l.Log, l.Log.Start)
+	return remote || epochAt(l.Log.Epochs, l.Log.Start) >= 0 || l.Log.firstSegmentWithEpoch() <= l.Log.Start
 }

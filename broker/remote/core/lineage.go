@@ -63,14 +63,24 @@ func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
 	}
 }
 
-// FirstMissing returns the first offset of the log that is in neither tier or has no known leader epoch. Remote retention stops there until an operator
-// restores the catalog or deletes the records, so the caller must report it.
+// FirstMissing returns the first offset of the log that is in neither tier, or in a segment without a leader epoch. Remote retention stops there until
+// an operator restores the catalog or deletes the records, so the caller must report it.
 func (c *Catalog) FirstMissing(l Log) (kafka.Offset, bool) {
 	next := l.Start
 	for e := range c.Extents(l, next) {
 		next = e.End
 	}
-	return next, next < l.LocalStart() || next < l.End && epochAt(l.Epochs, next) < 0
+	return next, next < l.LocalStart() || next < min(l.End, l.firstSegmentWithEpoch())
+}
+
+// firstSegmentWithEpoch returns the base offset of the local segment in which the first leader epoch begins, or the log end offset if the log has no
+// epoch. No reader could find a copy of an earlier segment.
+func (l Log) firstSegmentWithEpoch() kafka.Offset {
+	if len(l.Epochs) == 0 {
+		return l.End
+	}
+	i := sort.Search(len(l.Segments), func(i int) bool { return l.Segments[i].Base > l.Epochs[0].Start })
+	return l.Segments[max(i-1, 0)].Base
 }
 
 // CopiedEnd returns the first local offset that is not in remote storage. A replica may delete the local segments that end at or before it.
@@ -103,13 +113,19 @@ func (c *Catalog) coveredEnd(l Log, from, limit kafka.Offset) kafka.Offset {
 }
 
 // longest returns the longest accepted extent that begins at an offset.
+//
+// If compaction has removed the first records, a log's first epoch can begin after its start offset. A segment that shares the first record of that epoch
+// also shares everything before it (KIP-101).
 func (c *Catalog) longest(l Log, offset kafka.Offset, accept func(Extent) bool) (best Extent, found bool) {
-	i := epochAt(l.Epochs, offset)
-	if i < 0 || offset < l.Start || offset >= l.End {
+	if len(l.Epochs) == 0 || offset < l.Start {
 		return Extent{}, false
 	}
-	for s := range c.holding(l.Epochs[i].Epoch, offset) {
-		if e := (Extent{s, offset, l.agreesUntil(&s, offset)}); e.End > best.End && accept(e) {
+	shared := max(offset, l.Epochs[0].Start)
+	if shared >= l.End {
+		return Extent{}, false
+	}
+	for s := range c.holding(l.Epochs[epochAt(l.Epochs, shared)].Epoch, shared) {
+		if e := (Extent{s, offset, l.agreesUntil(&s, shared)}); s.Start <= offset && e.End > best.End && accept(e) {
 			best, found = e, true
 		}
 	}

@@ -34,8 +34,8 @@ type Segment struct {
 	Start, Last kafka.Offset
 	// MaxTimestampMs is the largest record timestamp. EventMs is the time of the latest change of State, and Broker is the broker that made that change.
 	MaxTimestampMs, EventMs int64
-	// Epochs lists the leader epochs of the segment in ascending order. The first one begins at Start, or later if DeleteRecords removed the
-	// first records before the copy.
+	// Epochs lists the leader epochs of the segment in ascending order. The first one begins at Start, or later if DeleteRecords or compaction removed
+	// the first records before the copy.
 	Epochs []kafka.EpochStart
 	// Custom is the storage plugin's own metadata, or nil.
 	Custom []byte

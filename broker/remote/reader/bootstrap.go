@@ -38,6 +38,18 @@ func (r *Reader) Bootstrap(ctx context.Context, p core.Partition, epoch kafka.Le
 	return chosen, start, nil
 }
 
+// LeaderEpochs returns the leader epoch checkpoint that was uploaded with a segment. The caller must not modify it.
+func (r *Reader) LeaderEpochs(ctx context.Context, p core.Partition, in core.Segment) (epochs []byte, err error) {
+	err = r.blocking(ctx, p, core.Log{}, func(t *task) error {
+		s, err := t.open(in)
+		if err == nil {
+			epochs, err = getIndex[[]byte](t, s, object.LeaderEpochIndex)
+		}
+		return err
+	})
+	return epochs, err
+}
+
 func (t *task) stateAfter(in core.Segment) (storage.RemoteStart, error) {
 	s, err := t.open(in)
 	if err != nil {

@@ -46,6 +46,8 @@ type Topic struct {
 	Records []Record
 	// NextTimestampMs is the timestamp of the next record. It starts a few minutes in the past and increases by one with each record.
 	NextTimestampMs int64
+	// Key returns the key of a record, given a number that is unique to it. If Key is nil, records have no key.
+	Key func(serial uint64) string
 
 	serial   uint64
 	producer *kgo.Client
@@ -85,6 +87,9 @@ func (p *Topic) produce(producer *kgo.Client, n int) error {
 	for i := range records {
 		records[i] = Record{TimestampMs: p.NextTimestampMs, serial: p.serial}
 		sent[i] = &kgo.Record{Value: records[i].value(), Timestamp: time.UnixMilli(p.NextTimestampMs)}
+		if p.Key != nil {
+			sent[i].Key = []byte(p.Key(p.serial))
+		}
 		p.NextTimestampMs++
 		p.serial++
 	}

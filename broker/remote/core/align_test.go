@@ -1,0 +1,62 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"kvorum/internal/kafka"
+)
+
+// A log whose first 50 records were removed by compaction before the replica was created.
+func TestFirstEpochAfterLogStart(t *testing.T) {
+	l := leaderWith(t)
+	l.Log.Epochs, l.Log.Segments, l.Policy.RetentionBytes = epochs(3, 50), local(0, 100, 400), 1
+	if at, missing := l.Catalog.FirstMissing(l.Log); missing {
+		t.Errorf("offset %d is reported as missing", at)
+	}
+	// Another replica's segment has the first record, but not the offsets before it.
+	add(t, l.Catalog, remote(1, 30, 99, 2, 30, 3, 40), CopyFinished)
+	s, ok := l.NextCopy(1000)
+	if !ok || s.Start != 0 || s.Last != 99 {
+		t.Fatalf("got the copy %+v, %t", s, ok)
+	}
+	s.ID = SegmentID{2}
+	add(t, l.Catalog, s, CopyFinished)
+	l.Log.Segments = local(100, 400)
+	if e, ok := l.Catalog.Find(l.Log, 0); !ok || e.Segment.ID != s.ID || e.End != 100 {
+		t.Errorf("got the extent %+v, %t", e, ok)
+	}
+	if start := l.NextStart(1000); start != 100 {
+		t.Errorf("got log start offset %d, want 100", start)
+	}
+}
+
+func TestFollowerAlignsItsEpochs(t *testing.T) {
+	uploaded := epochs(0, 0, 1, 220, 2, 280)
+	copies := []Segment{first, second, remote(3, 200, 249, 0, 200, 1, 220), remote(4, 250, 349, 1, 250, 2, 280)}
+	for name, c := range map[string]struct {
+		own, uploaded, want []kafka.EpochStart
+		copies              []Segment
+		noSource            bool
+	}{
+		"an epoch is missing":     {own: epochs(0, 0, 2, 310, 5, 380), uploaded: uploaded, copies: copies, want: epochs(0, 0, 1, 220, 2, 280, 5, 380)},
+		"the epochs are equal":    {own: uploaded, copies: copies, noSource: true},
+		"another history":         {own: epochs(0, 0, 3, 230), copies: copies, noSource: true},
+		"the source has diverged": {own: epochs(0, 0, 2, 310, 5, 340), copies: copies, noSource: true},
+		"a real hole":             {own: uploaded, uploaded: uploaded, copies: []Segment{first, second, copies[3]}},
+		"an index that is wrong":  {own: epochs(0, 0, 2, 310), uploaded: epochs(0, 0, 1, 220), copies: copies},
+		"an index that is short":  {own: epochs(0, 0, 2, 310), uploaded: epochs(0, 150, 1, 220, 2, 280), copies: copies},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := leaderWith(t, c.copies...)
+			l.Log.Epochs = c.own
+			source, found := l.Catalog.AlignmentSource(l.Log)
+			if found == c.noSource || found && source.ID != copies[3].ID {
+				t.Fatalf("got the source %+v, %t", source, found)
+			}
+			if got, ok := l.Catalog.Aligned(l.Log, source, c.uploaded); ok != (c.want != nil) || ok && !slices.Equal(got, c.want) {
+				t.Errorf("got the epochs %v, %t; want %v", got, ok, c.want)
+			}
+		})
+	}
+}
