@@ -28,11 +28,7 @@ type remoteStartQuery struct {
 // find returns the state after a remote segment of the leader's history, or nil if the log should continue to fetch where it is. required is true if
 // the leader no longer has the next records on its disk.
 func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart, required bool, err error) {
-	logStart, err := q.offset(ctx, Earliest)
-	if err != nil {
-		return nil, false, err
-	}
-	local, err := q.offset(ctx, EarliestLocal)
+	logStart, local, err := q.starts(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -95,6 +91,14 @@ func (q remoteStartQuery) announce(ctx context.Context, logStart kafka.Offset) e
 	default:
 		return errcode.Code(p.ErrorCode).Err()
 	}
+}
+
+// starts returns the leader's log start offset and its local start offset.
+func (q remoteStartQuery) starts(ctx context.Context) (logStart, localStart kafka.EpochOffset, err error) {
+	if logStart, err = q.offset(ctx, Earliest); err == nil {
+		localStart, err = q.offset(ctx, EarliestLocal)
+	}
+	return logStart, localStart, err
 }
 
 func (q remoteStartQuery) offset(ctx context.Context, which int64) (kafka.EpochOffset, error) {

@@ -27,6 +27,7 @@ type repairs struct {
 type repairBackoff struct {
 	untilMs, backoffMs int64
 	why                string // last logged error
+	started            bool   // the start of the repair has been logged
 }
 
 const (
@@ -49,7 +50,7 @@ func (ps *Partitions) runRepairs(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		if ps.dirs.SawCorruption() {
+		if ps.dirs.MayNeedRepair() {
 			r.repairAll(ctx)
 		}
 		timer.Reset(repairScanInterval)
@@ -57,7 +58,11 @@ func (ps *Partitions) runRepairs(ctx context.Context) {
 }
 
 func (r *repairs) repairAll(ctx context.Context) {
-	for _, p := range r.ps.Hosted() {
+	hosted := r.ps.Hosted()
+	for _, p := range hosted {
+		p.skipRemotePrefix() // A broker that has just started could not do this before its metadata was confirmed.
+	}
+	for _, p := range hosted {
 		if ctx.Err() == nil {
 			r.ps.restoreDirAssignment(p)
 			r.maybeRepair(ctx, p)
@@ -66,7 +71,7 @@ func (r *repairs) repairAll(ctx context.Context) {
 	maps.DeleteFunc(r.backoffs, func(p *Partition, _ *repairBackoff) bool { return r.ps.known(p.name) != p })
 }
 
-// maybeRepair repairs a partition if it is corrupt, can be repaired, and is not backing off.
+// maybeRepair repairs a partition if it is corrupt or lacks its prefix, can be repaired, and is not backing off.
 func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	a := r.ps.repairState(p)
 	remedy := a.Method()
@@ -83,13 +88,23 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	if rest == nil {
 		rest = new(repairBackoff)
 		r.backoffs[p] = rest
-		r.ps.logger.Info("repairing a corrupt replica by fetching it from the leader", "partition", p.name, "leader", a.Leader)
 	}
-	err := r.ps.repair(ctx, p, remedy)
+	subject := "a corrupt replica"
+	var err error
+	if a.OnlyLacksPrefix() {
+		subject, err = "a replica that lacks its earliest records", p.checkLeaderHasPrefix(ctx, a.Leader)
+	}
+	if err == nil {
+		if !rest.started {
+			rest.started = true
+			r.ps.logger.Info("repairing "+subject+" by fetching it from the leader", "partition", p.name, "leader", a.Leader)
+		}
+		err = r.ps.repair(ctx, p, remedy)
+	}
 	switch {
 	case err == nil:
 		delete(r.backoffs, p)
-		r.ps.logger.Info("repaired a corrupt replica", "partition", p.name)
+		r.ps.logger.Info("repaired "+subject, "partition", p.name)
 	case ctx.Err() != nil, errors.Is(err, errLeaderChanged):
 	default:
 		if errors.Is(err, errRepairFull) {
@@ -99,7 +114,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		rest.untilMs = r.ps.nowMs() + rest.backoffMs
 		if why := err.Error(); why != rest.why {
 			rest.why = why
-			r.ps.logger.Warn("cannot repair a corrupt replica, will retry", "partition", p.name, "error", err)
+			r.ps.logger.Warn("cannot repair "+subject+", will retry", "partition", p.name, "error", err)
 		}
 	}
 }
@@ -109,12 +124,13 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	none := core.RepairState{Self: ps.self, Leader: kafka.NoLeader}
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Repairing(p.name)
-	if _, future := ps.dirs.FutureIn(p.name); corruption == nil && !begun || future && !begun || p.cold.Load() != nil || state == nil ||
+	l := p.Log()
+	lacksPrefix := l != nil && l.LacksPrefix()
+	if _, future := ps.dirs.FutureIn(p.name); !begun && (corruption == nil && !lacksPrefix || future) || p.cold.Load() != nil || state == nil ||
 		!hosts(state, ps.self) {
 		return none
 	}
-	a := core.RepairState{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, CopyExists: begun}
-	l := p.Log()
+	a := core.RepairState{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, CopyExists: begun, LacksPrefix: lacksPrefix}
 	switch {
 	case l == nil && corruption == nil, l != nil && p.fault() != nil:
 		return none // the log is being opened, or its directory has failed

@@ -27,6 +27,7 @@ func coreState(a assignment, im *image.Image, minISR int) core.State {
 
 // applyRole makes the partition a leader or a follower, as the image specifies.
 func (p *Partition) applyRole(a assignment, s core.State) {
+	defer p.skipRemotePrefix()
 	p.trackLoss(a.state)
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()

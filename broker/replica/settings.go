@@ -119,6 +119,7 @@ func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, conf
 	}
 	if configs {
 		p.Log().SetConfig(set.of(p.name.Topic).log)
+		p.skipRemotePrefix()
 	} else if !anyOf(state.Replicas, brokers) {
 		return
 	}

@@ -45,8 +45,8 @@ func canTier(topic string) bool {
 // usesRemote reports whether the topic is tiered, whether or not this broker can reach remote storage.
 func (c *LogConfig) usesRemote() bool { return c.Tiered || c.TieringUnavailable }
 
-// disablesTiering reports whether the topic's configs explicitly disable tiered storage, which deletes the remote records.
-func (c *LogConfig) disablesTiering() bool { return c.DeleteOnDisable || c.tieringOff }
+// DisablesTiering reports whether the topic's configs explicitly disable tiered storage, which deletes the remote records.
+func (c LogConfig) DisablesTiering() bool { return c.DeleteOnDisable || c.tieringOff }
 
 // RemotePolicy returns the configs by which the leader copies and expires remote segments.
 func (c LogConfig) RemotePolicy() core.Policy {

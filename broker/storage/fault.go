@@ -86,8 +86,8 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 	if s.corruption.CompareAndSwap(nil, d) {
 		l.logger.Error("found corrupt records; run `kvorum storage verify` for details", "partition", d.Partition.String(),
 			"segment", int64(d.Segment), "position", d.Position, "offset", int64(from), "error", cause)
-		if l.options.OnCorruption != nil {
-			l.options.OnCorruption()
+		if l.options.NeedsRepair != nil {
+			l.options.NeedsRepair()
 		}
 	}
 }

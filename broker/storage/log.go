@@ -69,10 +69,10 @@ type Options struct {
 	WantsFlush func(*Log)
 	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
 	FlushedByTime func()
-	// OnCorruption is called the first time that corruption is found in a segment. It may be nil. It is called with the log's locks held and must not call
-	// the log.
-	OnCorruption func()
-	Failed       func(*Log, error)
+	// NeedsRepair is called the first time that corruption is found in a segment, and when LacksPrefix may have become true. It may be nil. It is called
+	// with the log's locks held and must not call the log.
+	NeedsRepair func()
+	Failed      func(*Log, error)
 	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when
 	// it returns, or recovery after a crash would trust data that was never fsynced. It may be nil.
 	LowerRecoveryPoint func(*Log, kafka.Offset) error
@@ -178,8 +178,7 @@ func (l *Log) RecoveryPoint() kafka.Offset { return kafka.Offset(l.recoveryPoint
 // Config returns the current config.
 func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
-// SetConfig replaces the config, effective from the next append. If the config explicitly disables tiered storage, the log start offset advances to the
-// local start offset.
+// SetConfig replaces the config, effective from the next append.
 func (l *Log) SetConfig(c LogConfig) {
 	wasTiered := l.MayBeTiered()
 	l.storeConfig(c)

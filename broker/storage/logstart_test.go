@@ -194,7 +194,8 @@ func TestLogStartIsDurable(t *testing.T) {
 	}
 }
 
-func TestDisablingRaisesLogStart(t *testing.T) {
+// TestDisablingRetainsLogStart checks that the config alone deletes nothing, because only the leader's local start offset counts.
+func TestDisablingRetainsLogStart(t *testing.T) {
 	for name, disable := range map[string]func(*tiered){
 		"running": func(x *tiered) { x.SetConfig(disabledConfig()) },
 		"down":    func(x *tiered) { x.stop(true); x.o.Config = disabledConfig(); x.open() },
@@ -207,7 +208,14 @@ func TestDisablingRaisesLogStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := newTail(t)
 			disable(x)
-			x.wantStarts(20, 20)
+			x.ConfirmTopic()
+			x.SetHighWatermark(40)
+			x.retain()
+			x.wantStarts(0, 20)
+			if !x.LacksPrefix() || x.HasUnreadablePrefix() {
+				t.Errorf("got LacksPrefix %t and HasUnreadablePrefix %t", x.LacksPrefix(), x.HasUnreadablePrefix())
+			}
+			x.must(x.AdvanceStartDurably(20))
 			x.wantRead(0, errcode.OffsetOutOfRange)
 			x.losePower()
 			x.o.Config, x.o.HasLogStart = tieredConfig(), true // Tiered storage was enabled again, and the checkpoint is still 0.

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -70,7 +71,7 @@ func TestCrashWhileLogStartAdvances(t *testing.T) {
 		to      kafka.Offset
 	}{
 		"DeleteRecords": {func(x *tiered) { _, err := x.DeleteRecordsTo(15); x.must(err) }, 15},
-		"disabling":     {func(x *tiered) { x.SetConfig(disabledConfig()) }, 20},
+		"disabling":     {func(x *tiered) { x.SetConfig(disabledConfig()); x.must(x.AdvanceStartDurably(20)) }, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newTail(t)
@@ -82,6 +83,22 @@ func TestCrashWhileLogStartAdvances(t *testing.T) {
 				r.wantIntact()
 			})
 		})
+	}
+}
+
+func TestReplacedEpochsSurvivePowerLoss(t *testing.T) {
+	x := newTail(t)
+	old := x.Outline().Epochs
+	want := slices.Clone(old)
+	want[1].Start = 15
+	if replaced, err := x.ReplaceEpochs(want, want); replaced || err != nil {
+		t.Fatalf("a replacement of outdated epochs returned %t, %v", replaced, err)
+	}
+	_, err := x.ReplaceEpochs(old, want)
+	x.must(err)
+	x.losePower()
+	if x.open(); !slices.Equal(x.Outline().Epochs, want) {
+		t.Errorf("got the epochs %v, want %v", x.Outline().Epochs, want)
 	}
 }
 

@@ -8,15 +8,15 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// This file turns a tiered log into an ordinary one once its topic is no longer tiered. The log start offset then skips the remote records, which lets the
-// leader delete them. That happens immediately if the config disables tiered storage explicitly, and otherwise only when retention expires the records.
+// This file turns a tiered log into an ordinary one once its topic is no longer tiered. If the config disables tiered storage explicitly, the leader raises
+// the log start offset over its remote records (see LacksPrefix). Otherwise, the offset skips them only when retention expires them.
 
 // confirmedUntiered reports whether the topic is known not to be tiered.
 func (l *Log) confirmedUntiered() bool {
 	return !l.config.Load().usesRemote() && (l.options.ConfirmUntiered == nil || l.options.ConfirmUntiered())
 }
 
-// ReconcileTiering applies a config that disables tiered storage, if Options.ConfirmUntiered has not allowed that so far. Retention checks also do this.
+// ReconcileTiering applies the topic's config to a log that has been tiered, once Options.ConfirmUntiered allows it. Retention checks also do this.
 func (l *Log) ReconcileTiering() {
 	if l.config.Load().usesRemote() && !l.presumedTiered.Load() {
 		return
@@ -31,11 +31,11 @@ func (l *Log) ReconcileTiering() {
 	}
 }
 
-// reconcileTiering advances the log start offset to the local start offset if tiered storage has been disabled (KIP-950). The config must state that
-// explicitly, because a deleted topic, which may yet be restored, has the default config. l.appending must be held.
+// reconcileTiering confirms or refutes the presumption that the log is tiered, and notifies the owner of a log that may lack its prefix. l.appending
+// must be held.
 func (l *Log) reconcileTiering() error {
-	c, presumed := l.config.Load(), l.presumedTiered.Load()
-	if c.usesRemote() {
+	presumed := l.presumedTiered.Load()
+	if l.config.Load().usesRemote() {
 		if !presumed {
 			return nil
 		}
@@ -43,7 +43,10 @@ func (l *Log) reconcileTiering() error {
 		return l.saveStart(l.LogStart())
 	}
 	l.copied.Store(0)
-	if !l.looksTiered() || !presumed && !c.disablesTiering() || !l.confirmedUntiered() {
+	if !presumed && l.LocalStart() > l.LogStart() && l.options.NeedsRepair != nil {
+		l.options.NeedsRepair()
+	}
+	if !presumed || !l.confirmedUntiered() {
 		return nil
 	}
 	if err := l.dropRemotePrefix(); err != nil {
@@ -89,10 +92,15 @@ func (l *Log) leaveTiering() error {
 // ConfirmTopic records that the metadata has the log's topic ID, so that the log's config is not merely the default for an unknown or deleted topic.
 func (l *Log) ConfirmTopic() { l.topicConfirmed.Store(true) }
 
-// HasUnreadablePrefix reports whether the log has remote records although its topic is not tiered, and no config specifies their deletion. This
+// LacksPrefix reports whether the log starts before its local records although its topic is not tiered.
+func (l *Log) LacksPrefix() bool {
+	return l.LocalStart() > l.LogStart() && l.topicConfirmed.Load() && !l.presumedTiered.Load() && l.confirmedUntiered()
+}
+
+// HasUnreadablePrefix reports whether the log lacks its prefix, and no config specifies the deletion of those records. This
 // happens if tiered storage was disabled and the configs were removed while the replica was offline, but also if the controllers have lost the configs.
 func (l *Log) HasUnreadablePrefix() bool {
-	return l.LocalStart() > l.LogStart() && l.topicConfirmed.Load() && !l.presumedTiered.Load() && !l.config.Load().disablesTiering() && l.confirmedUntiered()
+	return l.LacksPrefix() && !l.config.Load().DisablesTiering()
 }
 
 // expireUnreadablePrefix applies the topic's retention to the records of HasUnreadablePrefix. Their sizes and timestamps are unknown here, so they

@@ -52,6 +52,8 @@ const (
 	RemoteTopicUnknown Kind = "remote-topic-unknown"
 	// RemoteTopicNotTiered is a partition with remote records whose topic neither uses tiered storage nor disables it explicitly.
 	RemoteTopicNotTiered Kind = "remote-topic-not-tiered"
+	// RemoteReplicaIncomplete is a follower that still lacks some of its leader's records after tiered storage was disabled.
+	RemoteReplicaIncomplete Kind = "remote-replica-incomplete"
 	// RemoteCatalogIncomplete is a partition of __remote_log_metadata from which the broker has lost or skipped records.
 	RemoteCatalogIncomplete Kind = "remote-catalog-incomplete"
 	// RemoteCatalogUnavailable is a __remote_log_metadata topic that the broker cannot create, read or write.

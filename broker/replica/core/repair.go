@@ -37,7 +37,12 @@ type RepairState struct {
 	From, HighWatermark kafka.Offset
 	// CopyExists is true if a repair copy exists, which shows that a repair was needed.
 	CopyExists bool
+	// LacksPrefix is true if the earliest records were only in remote storage when the topic stopped being tiered.
+	LacksPrefix bool
 }
+
+// OnlyLacksPrefix reports whether the missing prefix is the only defect of the replica.
+func (a RepairState) OnlyLacksPrefix() bool { return a.LacksPrefix && !a.Corrupt }
 
 // Method returns the repair method to use.
 func (a RepairState) Method() RepairMethod {
@@ -46,7 +51,7 @@ func (a RepairState) Method() RepairMethod {
 		return NoRepair
 	case a.Closed:
 		return CopyAsReplica
-	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark:
+	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark, a.LacksPrefix:
 		return CopyAsConsumer
 	default:
 		return NoRepair

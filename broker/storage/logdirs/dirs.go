@@ -133,7 +133,7 @@ type Dirs struct {
 
 	lowSpace chan struct{} // signaled to run retention early because a disk is low on space
 
-	sawCorruption atomic.Bool // a log may need, or has needed, a repair
+	mayNeedRepair atomic.Bool // a log may need, or has needed, a repair
 	openFailed    atomic.Bool // a log may have failed to open
 	flushes       atomic.Bool // at least one log has had flush.ms set
 
@@ -409,7 +409,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfirmUntiered: d.untieredCheck(e.partition.Topic),
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, OnCorruption: d.markCorruptionSeen,
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, NeedsRepair: d.markRepairNeeded,
 		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },
 		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },

@@ -33,16 +33,16 @@ func (d *Dirs) checkCopies(dir *directory) {
 	for _, f := range d.futures {
 		if f.parent == dir && d.isRepairCopy(f) {
 			f.recovery, f.start, f.hasStart, f.high = 0, 0, false, kafka.NoOffset
-			d.markCorruptionSeen()
+			d.markRepairNeeded()
 		}
 	}
 }
 
-// markCorruptionSeen records that a log may need a repair.
-func (d *Dirs) markCorruptionSeen() { d.sawCorruption.Store(true) }
+// markRepairNeeded records that a log may need a repair.
+func (d *Dirs) markRepairNeeded() { d.mayNeedRepair.Store(true) }
 
-// SawCorruption reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
-func (d *Dirs) SawCorruption() bool { return d.sawCorruption.Load() }
+// MayNeedRepair reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
+func (d *Dirs) MayNeedRepair() bool { return d.mayNeedRepair.Load() }
 
 // CorruptionIn returns the known corruption of one partition, or nil if there is none.
 func (d *Dirs) CorruptionIn(p kafka.TopicPartition) *storage.Corruption {

@@ -168,7 +168,7 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a")
 	d := mustOpenDirs(t, o)
-	if d.SawCorruption() {
+	if d.MayNeedRepair() {
 		t.Error("corruption is reported for an empty directory")
 	}
 	p, data := corruptPartition(t, d, mem, false)
@@ -192,7 +192,7 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if !d.Repairing(p) || !d.SawCorruption() || mustFuture(t, d, p).LogEnd() != 3 {
+		if !d.Repairing(p) || !d.MayNeedRepair() || mustFuture(t, d, p).LogEnd() != 3 {
 			t.Fatalf("clean %v: repair copy has log end offset %d, want 3", clean, mustFuture(t, d, p).LogEnd())
 		}
 		if l, err := d.Get(p); err != nil || l.LogEnd() != 18 { // The log must not be truncated at the corruption.

@@ -3,10 +3,12 @@ package logdirs
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
 
@@ -45,20 +47,40 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 	})
 }
 
-// TieringProblems reports the partitions whose remote records are unreadable because their topic is not tiered. Only the operator knows whether these
-// records are still needed. It also works on a broker without tiered storage.
+// TieringProblems reports the replicas that lack their earliest records because their topic is no longer tiered. It also works on a broker without
+// tiered storage.
 func (d *Dirs) TieringProblems() (all []problem.Problem) {
-	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.HasUnreadablePrefix() }) {
-		alter := "kvorum topic alter-config " + e.partition.Topic
-		all = append(all, problem.Problem{
-			Kind: problem.RemoteTopicNotTiered, Partitions: []string{e.partition.String()},
-			Summary: "topic " + e.partition.Topic + " is not tiered, but its earliest records are in remote storage",
-			Impact:  "consumers of those records wait, and compaction is suspended, until the topic's retention expires the records",
-			Remedy: "to read the records, run `" + alter + " --set remote.storage.enable=true --set cleanup.policy=delete`; " +
-				"to delete them permanently, run `" + alter + " --set remote.storage.enable=false --set remote.log.delete.on.disable=true`",
-		})
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.LacksPrefix() }) {
+		switch l := e.log.Load(); {
+		case l == nil:
+		case l.HasUnreadablePrefix():
+			all = append(all, notTieredProblem(e.partition))
+		default:
+			all = append(all, incompleteReplicaProblem(e.partition, l.LocalStart()))
+		}
 	}
 	return all
+}
+
+// notTieredProblem asks for a decision, because only the operator knows whether the remote records are still needed.
+func notTieredProblem(p kafka.TopicPartition) problem.Problem {
+	alter := "kvorum topic alter-config " + p.Topic
+	return problem.Problem{
+		Kind: problem.RemoteTopicNotTiered, Partitions: []string{p.String()},
+		Summary: "topic " + p.Topic + " is not tiered, but its earliest records are in remote storage",
+		Impact:  "consumers of those records wait, and compaction is suspended, until the topic's retention expires the records",
+		Remedy: "to read the records, run `" + alter + " --set remote.storage.enable=true --set cleanup.policy=delete`; " +
+			"to delete them permanently, run `" + alter + " --set remote.storage.enable=false --set remote.log.delete.on.disable=true`",
+	}
+}
+
+func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) problem.Problem {
+	return problem.Problem{
+		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{p.String()},
+		Summary: fmt.Sprintf("tiered storage is disabled for topic %s, and a follower of %s has not yet copied the records before offset %d", p.Topic, p, localStart),
+		Impact:  "if that follower becomes the leader, all replicas delete those records",
+		Remedy:  "do not move the leadership until this warning ends; if it persists, check the broker's log and its free disk space",
+	}
 }
 
 // copiedShortfall returns how many bytes of copied segments to delete from a disk. Deletion starts at twice the free space that producers need, so that it

@@ -130,7 +130,7 @@ func TestRestoreRetainsTieredLogStart(t *testing.T) {
 
 // TestLogOpenedUnderOldImage opens a log while the metadata specifies that tiered storage is disabled. Only the up-to-date config may decide.
 func TestLogOpenedUnderOldImage(t *testing.T) {
-	for latest, wantStart := range map[string]kafka.Offset{"true": 0, "false": 4} {
+	for latest, want := range map[string]bool{"true": false, "false": true} {
 		synctest.Test(t, func(t *testing.T) {
 			o, p := tieredOptions(t, pebblevfs.NewMem(), "/a"), part("t", 0)
 			d := mustOpenDirs(t, o)
@@ -147,12 +147,15 @@ func TestLogOpenedUnderOldImage(t *testing.T) {
 			d = mustOpenDirs(t, o)
 			stop := runDirs(d)
 			l := mustGet(t, d, p)
+			l.ConfirmTopic()
 			time.Sleep(time.Minute)
-			wantTail(t, l)
+			if wantTail(t, l); l.LacksPrefix() {
+				t.Error("the old image decided that the log is not tiered")
+			}
 			current.Store(true)
 			time.Sleep(2 * o.Times.Probe)
-			if l.LogStart() != wantStart {
-				t.Errorf("remote.storage.enable=%s: got log start offset %d, want %d", latest, l.LogStart(), wantStart)
+			if l.LacksPrefix() != want || !d.MayNeedRepair() {
+				t.Errorf("remote.storage.enable=%s: got LacksPrefix %t and MayNeedRepair %t", latest, l.LacksPrefix(), d.MayNeedRepair())
 			}
 			stop()
 			mustSucceed(t, d.Close(1))
@@ -180,7 +183,12 @@ func TestUntieredTopicIsReported(t *testing.T) {
 		if got := d.TieringProblems(); len(got) != 1 || got[0].Kind != problem.RemoteTopicNotTiered {
 			t.Errorf("got problems %+v", got)
 		}
-		l.SetConfig(remoteConfig(enable))
+		if l.SetConfig(remoteConfig(enable)); wantStart > 0 {
+			if got := d.TieringProblems(); len(got) != 1 || got[0].Kind != problem.RemoteReplicaIncomplete {
+				t.Errorf("got problems %+v before the log start offset was raised", got)
+			}
+			mustSucceed(t, l.AdvanceStartDurably(wantStart))
+		}
 		if got := d.TieringProblems(); len(got) > 0 || l.LogStart() != wantStart {
 			t.Errorf("remote.storage.enable=%s: got log start offset %d and problems %+v", enable, l.LogStart(), got)
 		}

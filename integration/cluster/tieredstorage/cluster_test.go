@@ -153,7 +153,7 @@ func TestStories(t *testing.T) {
 	t.Parallel()
 	f := format(t, 3, map[string]string{
 		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "kvorum.topic.restore.min.free.percent": "0",
-		"transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
+		"transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "log.cleaner.backoff.ms": "100",
 	})
 	for _, b := range f.brokers {
 		f.must(os.RemoveAll(b.DataDir()))
@@ -163,6 +163,7 @@ func TestStories(t *testing.T) {
 	f = f.run()
 	// These stories change broker configs, so they finish before the others start.
 	t.Run("NewReplicaStartsAtLastTieredOffset", func(t *testing.T) { f.in(t).newReplicaStartsAtLastTieredOffset() })
+	t.Run("DisableWithShortReplica", func(t *testing.T) { f.in(t).disableWithShortReplica() })
 	t.Run("QuietTopicIsCopied", func(t *testing.T) { f.in(t).quietTopicIsCopied() })
 	for name, story := range map[string]func(*fixture){
 		"CopyAndRead":             (*fixture).copyAndRead,
@@ -178,6 +179,8 @@ func TestStories(t *testing.T) {
 		"LogDirectoryMove":        (*fixture).logDirectoryMove,
 		"DisableCopying":          (*fixture).disableCopying,
 		"DisableAndEnable":        (*fixture).disableAndEnable,
+		"CompactedOldUploader":    func(f *fixture) { f.formerlyCompacted("compacted-old", first, second, third) },
+		"CompactedNewUploader":    func(f *fixture) { f.formerlyCompacted("compacted-new", third, first, second) },
 		"DeleteAndRestoreTopic":   (*fixture).deleteAndRestoreTopic,
 	} {
 		t.Run(name, func(t *testing.T) {

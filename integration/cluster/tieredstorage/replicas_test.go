@@ -3,6 +3,7 @@ package tieredstorage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -44,6 +45,30 @@ func (f *fixture) newReplicaStartsAtLastTieredOffset() {
 	pending := topic.AwaitOffset(tiering.EarliestPending, "reach the active segment", func(next int64) bool { return len(topic.From(next)) < segment })
 	topic.Reassign(third, first)
 	f.wantLocalStart(third, topic, pending)
+	f.wantOffset(topic, tiering.Earliest, 0)
+	topic.Verify(0)
+}
+
+// disableWithShortReplica disables tiering while the leader has all records on its disk and a follower has only the last ones (KIP-1023). No record may
+// be lost when that follower later becomes the only replica.
+func (f *fixture) disableWithShortReplica() {
+	f.SetBrokerConfigs(map[string]string{"follower.fetch.last.tiered.offset.enable": "true"})
+	defer f.SetBrokerConfigs(map[string]string{"follower.fetch.last.tiered.offset.enable": "false"})
+	topic := f.CreateTopic("short", map[string]string{"local.retention.bytes": "-2"}, first)
+	topic.Produce(3 * segment)
+	pending := topic.AwaitOffset(tiering.EarliestPending, "reach the active segment", func(next int64) bool { return len(topic.From(next)) < segment })
+	topic.Reassign(first, third)
+	f.wantLocalStart(third, topic, pending)
+
+	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+	f.AwaitSegments(f.store, topic.Topic, tiering.None)
+	f.Await("the follower to copy the earlier records", func(context.Context) error {
+		if bases := f.localSegments(third, topic); len(bases) == 0 || bases[0] != 0 {
+			return fmt.Errorf("it has the segments %v", bases)
+		}
+		return nil
+	})
+	topic.Reassign(third)
 	f.wantOffset(topic, tiering.Earliest, 0)
 	topic.Verify(0)
 }

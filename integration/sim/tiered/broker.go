@@ -74,6 +74,7 @@ func (b *broker) start() {
 	})
 	w.must(err)
 	b.log = log
+	log.ConfirmTopic()
 	w.Tracef("broker %d starts with %s", b.id, b.describe())
 	w.oracle.checkLocal(b)
 	b.assumeRole()

@@ -16,6 +16,9 @@ func (b *broker) leadership() *leadership { return b.w.controller.leaderships[b.
 // lead appends records, shrinks the ISR and advances the high watermark.
 func (b *broker) lead() {
 	w, l := b.w, b.leadership()
+	if b.log.LacksPrefix() && b.log.Config().DisablesTiering() {
+		w.must(b.log.AdvanceStartDurably(b.log.LocalStart()))
+	}
 	if !w.Healing && w.Chance(3) {
 		b.produce()
 	}
