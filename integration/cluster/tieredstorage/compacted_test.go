@@ -39,7 +39,10 @@ func (f *fixture) formerlyCompacted(name string, uploader ...int32) {
 	topic.Produce(1)
 	retained(2 * segment)
 	f.SetConfigs(topic.Topic, map[string]string{"cleanup.policy": "compact"})
-	topic.AwaitOffset(lastRemoved.TimestampMs, "be compacted", func(offset int64) bool { return offset > lastRemoved.Offset })
+	for _, replicas := range [][]int32{{first, second}, {second, first}} { // Each replica compacts its own log.
+		topic.Reassign(replicas...)
+		topic.AwaitOffset(lastRemoved.TimestampMs, "be compacted", func(offset int64) bool { return offset > lastRemoved.Offset })
+	}
 	f.SetConfigs(topic.Topic, map[string]string{"cleanup.policy": "delete"})
 	topic.Reassign(second, first, third)
 
