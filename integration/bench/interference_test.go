@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 )
@@ -61,9 +60,8 @@ func awaitIdleNodes(t *testing.T, nodes []running) {
 // systems without /proc.
 func unrelatedCPU() (seconds float64) {
 	session := readStat("/proc/self/stat").session
-	paths, _ := filepath.Glob("/proc/[0-9]*/stat")
-	for _, path := range paths {
-		if stat := readStat(path); stat.session != session && stat.session != "0" { // kernel threads are in session 0
+	for _, stat := range readAllStats() {
+		if stat.session != session && stat.session != "0" { // kernel threads are in session 0
 			seconds += stat.cpu + stat.childCPU
 		}
 	}

@@ -3,6 +3,7 @@ package bench
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,6 +29,26 @@ func readStat(path string) procStat {
 		return ticks / 100 // USER_HZ
 	}
 	return procStat{name: text[open+1 : closed], session: fields[3], cpu: seconds(11) + seconds(12), childCPU: seconds(13) + seconds(14)}
+}
+
+// readAllStats reads the stat file of every process.
+func readAllStats() (stats []procStat) {
+	paths, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, path := range paths {
+		stats = append(stats, readStat(path))
+	}
+	return stats
+}
+
+// programSeconds returns the CPU time of the processes with the given name in this process's session.
+func programSeconds(name string) (seconds float64) {
+	session := readStat("/proc/self/stat").session
+	for _, stat := range readAllStats() {
+		if stat.name == name && stat.session == session {
+			seconds += stat.cpu
+		}
+	}
+	return seconds
 }
 
 // cpuSeconds returns the total user and system CPU time that the nodes' processes have used.

@@ -121,10 +121,11 @@ func TestTieredStorage(t *testing.T) {
 	compareNewReplica(t, both)
 }
 
-// historyRound is the result of uploading one history and reading it twice.
+// historyRound is the result of reading one history locally, uploading it, and reading it twice from the store.
 type historyRound struct {
-	upload, read             sample
-	idle, uploading, reading []time.Duration // produce latencies on another topic
+	upload, read sample
+	// These are produce latencies on another topic. readingLocally shows how much of the latency any unthrottled consumer causes.
+	idle, readingLocally, uploading, reading []time.Duration
 }
 
 // compareHistory measures uploads and cold reads, and their effect on produce latency. A sequential read of a history that exceeds the brokers' caches
@@ -134,6 +135,7 @@ func compareHistory(t *testing.T, both []*tieredCluster) {
 		p := c.createHistory(t, c.historyBytes, map[string]string{"remote.log.copy.disable": "true"})
 		defer c.remove(t, p)
 		r.idle = steady(t, c.clients[0], "steady", 1000, sizes.steady)
+		r.readingLocally = c.latencyDuring(t, func() { c.readHistory(t, p) })
 		r.uploading = c.latencyDuring(t, func() {
 			r.upload = c.measure(t, func() {
 				c.SetConfigs(p.Topic, map[string]string{"remote.log.copy.disable": "false", "local.retention.bytes": "1"})
@@ -154,6 +156,7 @@ func compareHistory(t *testing.T, both []*tieredCluster) {
 			noteDuration(t, c.side, "Produce latency at 1,000 records/s, p99, "+when, quantile(slices.Concat(column(r, latencies)...), 0.99))
 		}
 		notePercentile("idle", func(r historyRound) []time.Duration { return r.idle })
+		notePercentile("during a local read", func(r historyRound) []time.Duration { return r.readingLocally })
 		notePercentile("during the upload", func(r historyRound) []time.Duration { return r.uploading })
 		notePercentile("during a cold read", func(r historyRound) []time.Duration { return r.reading })
 	}
@@ -208,6 +211,12 @@ func compareNewReplica(t *testing.T, both []*tieredCluster) {
 	}
 }
 
+// minioRound is the result of one cold read and one plain download. CPU times are in seconds per gigabyte of the cold read.
+type minioRound struct {
+	read                                 sample
+	serverCPU, consumerCPU, downloadRate float64
+}
+
 // TestTieredStorageOnMinIO measures kvorum alone, because the test kit has only the file system backend of Aiven's plugin.
 func TestTieredStorageOnMinIO(t *testing.T) {
 	store := tiering.StartMinIO(t)
@@ -215,13 +224,19 @@ func TestTieredStorageOnMinIO(t *testing.T) {
 	p := c.createHistory(t, c.historyBytes, map[string]string{"local.retention.bytes": "1"})
 	awaitLocalBytes(p, c.segmentBytes())
 
-	rounds := compare(t, "cold read", []*tieredCluster{c}, nextWarmup, func(c *tieredCluster) ([2]float64, float64) {
-		read := c.measure(t, func() { c.readHistory(t, p) })
-		return [2]float64{read.rate, c.download(t)}, 1e9 / read.rate
+	rounds := compare(t, "cold read", []*tieredCluster{c}, nextWarmup, func(c *tieredCluster) (r minioRound, cost float64) {
+		server, consumer, gigabytes := programSeconds("minio"), readStat("/proc/self/stat").cpu, float64(c.historyBytes)/1e9
+		r.read = c.measure(t, func() { c.readHistory(t, p) })
+		r.serverCPU, r.consumerCPU = (programSeconds("minio")-server)/gigabytes, (readStat("/proc/self/stat").cpu-consumer)/gigabytes
+		r.downloadRate = c.download(t)
+		return r, 1e9 / r.read.rate
 	})[kvorum]
-	for i, row := range []string{fmt.Sprintf("MinIO: cold read of %d MiB", c.historyBytes>>20), "MinIO: plain download of the same objects"} {
-		noteRate(t, kvorum, row, tiering.RecordBytes, column(rounds, func(r [2]float64) float64 { return r[i] }))
-	}
+	noteRate(t, kvorum, fmt.Sprintf("MinIO: cold read of %d MiB", c.historyBytes>>20), tiering.RecordBytes,
+		column(rounds, func(r minioRound) float64 { return r.read.rate }))
+	noteRate(t, kvorum, "MinIO: plain download of the same objects", tiering.RecordBytes, column(rounds, func(r minioRound) float64 { return r.downloadRate }))
+	noteCPU(t, kvorum, "MinIO: CPU time of the nodes, cold read", column(rounds, func(r minioRound) float64 { return r.read.cpu }))
+	noteCPU(t, kvorum, "MinIO: CPU time of MinIO, cold read", column(rounds, func(r minioRound) float64 { return r.serverCPU }))
+	noteCPU(t, kvorum, "MinIO: CPU time of the consumer, cold read", column(rounds, func(r minioRound) float64 { return r.consumerCPU }))
 
 	proxy := testminio.StartProxy(t, store.URL)
 	proxy.Set(testminio.Healthy, addedLatency)
