@@ -332,7 +332,7 @@ func TestEveryDynamicKey(t *testing.T) {
 		accepted, follows, idle := false, appliedElsewhere[k.Name] != "", false
 		for _, value := range values {
 			next := Layers{Static: static, Broker: map[string]string{k.Name: value}}
-			if value == k.Default.Text && k.Name != lastTieredKey || ValidateBroker(ScopeBroker, next.Broker) != nil || ValidateRunning(file, next) != nil {
+			if value == k.Default.Text || ValidateBroker(ScopeBroker, next.Broker) != nil || ValidateRunning(file, next) != nil {
 				continue
 			}
 			with := maps.Clone(static)

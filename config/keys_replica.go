@@ -36,5 +36,5 @@ var replicaKeys = table(ScopeNode, []Key{
 	{Name: "share.fetch.purgatory.purge.interval.requests", Type: Int, Default: is("1000"), Effect: Ignored,
 		Doc: "Purge interval of the ShareFetch purgatory, in requests."},
 	{Name: "follower.fetch.last.tiered.offset.enable", Type: Boolean, Default: is("false"), Scopes: clusterWide, Effect: OnBroker,
-		Doc: "Lets an empty follower copy only the records that are not in remote storage. Unlike Apache Kafka, kvorum does so unless this is explicitly false."},
+		Doc: "Lets an empty follower copy only the records that are not in remote storage. It then holds less than the local retention."},
 })

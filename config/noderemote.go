@@ -36,9 +36,6 @@ func (p *nodeParser) remote(n *Node) {
 	case Layers{Static: n.Static}.RemoteStorageEnabled():
 		n.Broker.Remote = pluginParser{p}.storage()
 		n.Broker.Backup = RemoteBackup{p.millis("kvorum.remote.backup.interval.ms"), p.value("kvorum.remote.backup.public.key.file").Text}
-		if !p.set(lastTieredKey) {
-			n.Static[lastTieredKey] = "true" // DescribeConfigs then shows the value that applies
-		}
 	default:
 		for _, name := range slices.Sorted(maps.Keys(p.lines)) {
 			if standard, _ := PluginName(n.Static, name); isAppliedPluginName(standard) || name == remoteURLKey && hasURL {

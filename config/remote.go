@@ -83,7 +83,6 @@ func (l Layers) remoteTuning() RemoteTuning {
 		}
 		return 0
 	}
-	_, _, explicit := l.text(lastTieredKey)
 	return RemoteTuning{
 		CopierThreads:           int(l.Number("remote.log.manager.copier.thread.pool.size")),
 		ExpirationThreads:       int(l.Number("remote.log.manager.expiration.thread.pool.size")),
@@ -92,7 +91,7 @@ func (l Layers) remoteTuning() RemoteTuning {
 		FetchBytesPerSecond:     quota("remote.log.manager.fetch.max.bytes.per.second"),
 		FetchMaxWait:            l.millis("remote.fetch.max.wait.ms"),
 		ListOffsetsTimeout:      l.millis("remote.list.offsets.request.timeout.ms"),
-		FollowerFromLastTiered:  !explicit || l.flag(lastTieredKey),
+		FollowerFromLastTiered:  l.flag(lastTieredKey),
 		DeleteInherited:         l.flag("kvorum.remote.storage.delete.inherited"),
 		AcceptIncompleteCatalog: l.flag("kvorum.remote.metadata.accept.incomplete"),
 	}

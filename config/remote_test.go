@@ -116,11 +116,11 @@ func TestMisspelledEncryptionConfigIsRejected(t *testing.T) {
 }
 
 func TestRemoteTuning(t *testing.T) {
-	if got := RemoteTuningOf(Layers{}.Running()); !got.FollowerFromLastTiered || got.CopyBytesPerSecond != 0 {
+	if got := RemoteTuningOf(Layers{}.Running()); got.FollowerFromLastTiered || got.CopyBytesPerSecond != 0 {
 		t.Errorf("got the defaults %+v", got)
 	}
-	if RemoteTuningOf(Layers{Cluster: map[string]string{lastTieredKey: "false"}}.Running()).FollowerFromLastTiered {
-		t.Errorf("%s=false has no effect", lastTieredKey)
+	if !RemoteTuningOf(Layers{Cluster: map[string]string{lastTieredKey: "true"}}.Running()).FollowerFromLastTiered {
+		t.Errorf("%s=true has no effect", lastTieredKey)
 	}
 	if err := ValidateRunning(Layers{}, Layers{Cluster: map[string]string{"remote.log.reader.threads": "21"}}); err == nil {
 		t.Error("a thread pool can more than double")

@@ -49,7 +49,7 @@ func ValidateTopicChange(current, proposed map[string]string, defaults Layers) e
 }
 
 // remoteDisabledAdvice follows Apache Kafka's message, which blames the broker although the active controller performs the check.
-const remoteDisabledAdvice = " Set remote.log.storage.system.enable=true on the controllers as well as on the brokers."
+const remoteDisabledAdvice = " Set kvorum.remote.storage.url, or remote.log.storage.system.enable=true, on the controllers as well as on the brokers."
 
 // checkRemote corresponds to LogConfig.validateTopicLogConfigValues. It checks the constraints that tiered storage puts on other configs, and the
 // rules for disabling it.

@@ -49,6 +49,19 @@ func (f *fixture) newReplicaStartsAtLastTieredOffset() {
 	topic.Verify(0)
 }
 
+// newReplicaHonorsLocalRetention checks that a new replica copies the records that are both local and remote by default. No record may be lost if tiering
+// is disabled while that replica leads.
+func (f *fixture) newReplicaHonorsLocalRetention() {
+	topic := f.CreateTopic("complete", map[string]string{"local.retention.bytes": "-2"}, first)
+	topic.Produce(3 * segment)
+	topic.AwaitOffset(tiering.EarliestPending, "reach the active segment", func(next int64) bool { return len(topic.From(next)) < segment })
+	topic.Reassign(third, first)
+	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+	f.AwaitSegments(f.store, topic.Topic, tiering.None)
+	f.wantOffset(topic, tiering.Earliest, 0)
+	topic.Verify(0)
+}
+
 // disableWithShortReplica disables tiering while the leader has all records on its disk and a follower has only the last ones (KIP-1023). No record may
 // be lost when that follower later becomes the only replica.
 func (f *fixture) disableWithShortReplica() {
