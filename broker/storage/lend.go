@@ -77,8 +77,8 @@ func (f *lentFile) ReadAt(p []byte, position int64) (int, error) {
 
 func (f *lentFile) truncated() bool { return f.log.truncations.Load() != f.truncations }
 
-// LendSegment returns the sealed segment with the given base offset, or ErrSegmentGone. It fails if the segment is known to be corrupt. The caller must
-// release the result.
+// LendSegment returns the sealed segment with the given base offset, or ErrSegmentGone. If that segment is empty, it returns the next one that is not,
+// with indexes that are relative to base. It fails if the segment is known to be corrupt. The caller must release the result.
 func (l *Log) LendSegment(base kafka.Offset) (*SealedSegment, error) {
 	sealed, file, err := l.acquireSealed(base)
 	if err == nil {
@@ -93,6 +93,7 @@ func (l *Log) LendSegment(base kafka.Offset) (*SealedSegment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lend segment %d of %s: %w", base, l.options.Partition, err)
 	}
+	sealed.OffsetIndex, sealed.TimeIndex = index.LowerBase(sealed.OffsetIndex, sealed.TimeIndex, sealed.segment.base-base)
 	return sealed, nil
 }
 
@@ -105,7 +106,13 @@ func (l *Log) acquireSealed(base kafka.Offset) (*SealedSegment, *lentFile, error
 	}
 	all := *l.segments.Load()
 	i := floor(all, base)
-	if i < 0 || i == len(all)-1 || all[i].base != base {
+	if i < 0 || all[i].base != base {
+		return nil, nil, ErrSegmentGone
+	}
+	for i < len(all)-1 && all[i].size.Load() == 0 {
+		i++
+	}
+	if i == len(all)-1 {
 		return nil, nil, ErrSegmentGone
 	}
 	s, end := all[i], all[i+1].base

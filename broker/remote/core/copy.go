@@ -11,21 +11,29 @@ import (
 // NextCopy returns the local segment to copy next, in state CopyStarted. The caller sets ID, Broker, EventMs and TxnIndexEmpty.
 //
 // Segments are copied oldest first. A segment must end at or below the last stable offset, so that remote storage holds only committed records of
-// completed transactions.
+// completed transactions. The copy of a segment also covers the preceding segments that compaction has emptied, because Aiven's plugin cannot read an
+// empty object.
 func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 	if !l.CatalogCurrent || l.Mode != Tiered || l.Policy.CopyDisabled || len(l.Log.Epochs) == 0 {
 		return Segment{}, false
 	}
 	from, local := l.nextOffsetToCopy(), l.Log.Segments
-	next := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > from })
-	if next < 0 || local[next].Base > l.Log.LastStable && !planted.Is(planted.CopyUncommitted) {
+	first := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > from }) - 1
+	if first < 0 {
 		return Segment{}, false
 	}
-	s, end := local[next-1], local[next].Base
+	next := first + 1
+	for next < len(local) && local[next-1].Size == 0 {
+		next++
+	}
+	if next == len(local) || local[next].Base > l.Log.LastStable && !planted.Is(planted.CopyUncommitted) {
+		return Segment{}, false
+	}
+	s, start, end := local[next-1], local[first].Base, local[next].Base
 	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.lastWrittenMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}
-	return Segment{Start: s.Base, Last: end - 1, MaxTimestampMs: s.lastWrittenMs(), Epochs: l.Log.epochsOf(s.Base, end), Size: int32(s.Size)}, true
+	return Segment{Start: start, Last: end - 1, MaxTimestampMs: s.lastWrittenMs(), Epochs: l.Log.epochsOf(start, end), Size: int32(s.Size)}, true
 }
 
 // nextOffsetToCopy returns an offset in the local segment to copy next. It skips segments without a leader epoch.

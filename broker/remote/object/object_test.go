@@ -43,16 +43,6 @@ func TestPlainUploadEqualsThePluginsExceptForChecksums(t *testing.T) {
 	}
 }
 
-func TestEmptySegment(t *testing.T) {
-	source := goldenSource()
-	source.Log, source.Segment.Size = bytes.NewReader(nil), 0
-	for _, mode := range modes {
-		store := newStore(t)
-		must(Upload(t.Context(), store, source, modeOptions(mode, 1000)))
-		wantContent(t, store, source)
-	}
-}
-
 func TestRoundTrip(t *testing.T) {
 	var log []byte
 	for i := range 20 {

@@ -62,11 +62,11 @@ type upload struct {
 
 func (u *upload) prepare(options Options) (err error) {
 	s := u.source.Segment
-	u.doc = document{Version: manifestVersion, Compressed: s.Size > 0 && options.compresses(u.source.Log), Metadata: newMetadata(u.source.Partition, s)}
+	u.doc = document{Version: manifestVersion, Compressed: options.compresses(u.source.Log), Metadata: newMetadata(u.source.Partition, s)}
 	u.doc.Chunks = chunkIndex{ChunkSize: int64(options.ChunkSize), FileSize: int64(s.Size)}
 	u.doc.Metadata.Checksums = new(checksums)
-	if u.count, err = u.doc.Chunks.count(); err != nil {
-		return fmt.Errorf("cannot divide %d bytes into chunks of %d bytes: a segment needs at most %d chunks of at most %d bytes",
+	if u.count, err = u.doc.Chunks.count(); err != nil || u.count == 0 {
+		return fmt.Errorf("cannot divide %d bytes into chunks of %d bytes: a segment needs 1 to %d chunks of at most %d bytes",
 			s.Size, options.ChunkSize, MaxChunks, MaxChunkSize)
 	}
 	for i, index := range u.source.Indexes {
@@ -96,9 +96,6 @@ func (u *upload) putLog(ctx context.Context, key string) error {
 		return err
 	case len(u.sizes) < u.count || len(u.pending) > 0:
 		return errors.New("the object store reported success before it read the whole segment")
-	case u.count == 0: // Compaction has removed all records of the segment.
-		c.Type, c.StoredSize = fixedChunks, c.ChunkSize
-		return nil
 	case u.doc.Compressed:
 		c.Type = variableChunks
 		c.StoredSizes, err = encodeSizes(u.sizes)

@@ -76,7 +76,7 @@ func (t *task) maxTimestampCandidates() ([]core.Extent, error) {
 	whole := core.Extent{Segment: core.Segment{MaxTimestampMs: -1}}
 	_, err := t.skipExtents(t.log.Start, t.log.LocalStart(), func(e core.Extent) bool {
 		switch {
-		case e.Segment.Size == 0: // The catalog lists the modification time of a segment that compaction has emptied.
+		case e.Segment.Size == 0: // Apache Kafka lists a segment that compaction has emptied with its modification time.
 		case e.Segment.MaxTimestampMs <= whole.Segment.MaxTimestampMs:
 		case e.From == e.Segment.Start && e.End == e.Segment.Last+1:
 			whole = e

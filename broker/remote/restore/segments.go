@@ -150,7 +150,7 @@ func (v *survey) inherit(from *plan.Plan, listed map[object.Location]*listedSegm
 			for _, encoded := range p.Segments {
 				s := plan.SegmentOf(encoded)
 				location, err := object.Locate(from.Source.Prefix, t.Partition(id), s)
-				if found := listed[location]; err == nil && found != nil && found.manifest && found.indexes && found.logBytes > 0 {
+				if found := listed[location]; err == nil && found != nil && found.manifest && found.indexes && (found.logBytes > 0 || s.Size == 0) {
 					v.add(keyOf(t.Partition(id)), s)
 				}
 			}

@@ -54,8 +54,8 @@ func TestTieredStorageWithKafka39(t *testing.T) {
 
 func shareStore(t *testing.T, version peer.Version, metadataVersion string) {
 	kit, ctx, store := peer.Require(t, version), t.Context(), tiering.NewDirectory(t)
-	transactions := map[string]string{"transaction.state.log.num.partitions": "1"}
-	properties := store.Properties(tiering.Prompt, tiering.SmallChunks, tiering.CatalogOn(2), tiering.PluginAt(kit.TieredStoragePlugin(t)), transactions)
+	quick := map[string]string{"transaction.state.log.num.partitions": "1", "log.cleaner.backoff.ms": "100"}
+	properties := store.Properties(tiering.Prompt, tiering.SmallChunks, tiering.CatalogOn(2), tiering.PluginAt(kit.TieredStoragePlugin(t)), quick)
 	controller := maps.Clone(properties)
 	controller["broker.session.timeout.ms"] = "60000" // A busy machine must not move leaders.
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, ReleaseVersion: metadataVersion, Properties: controller})
@@ -85,7 +85,25 @@ func shareStore(t *testing.T, version peer.Version, metadataVersion string) {
 			s := &sharedStore{t: t, store: store, format: c.format, apache: apache.ID, kvorum: kvorum.ID}
 			s.Client = tiering.Connect(t, kgo.SeedBrokers(apache.Listener, kvorum.Client))
 			s.handOver(s.CreateTopic(c.name, nil, s.apache))
+			if c.changes == nil {
+				s.serveEmptiedSegments()
+			}
 		})
+	}
+}
+
+// serveEmptiedSegments lets Apache Kafka serve a topic that kvorum has uploaded after compaction had removed all records of some segments.
+func (s *sharedStore) serveEmptiedSegments() {
+	topic := s.CreateTopic("emptied", map[string]string{"remote.storage.enable": "false", "min.cleanable.dirty.ratio": "0"}, s.kvorum)
+	topic.ProduceAndCompact(10, 4*tiering.SegmentRecords)
+	s.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "true"})
+	topic.Produce(2 * tiering.SegmentRecords)
+	topic.AwaitTiered()
+	topic.Reassign(s.apache, s.kvorum)
+	topic.Verify(0)
+	want := topic.Records[20]
+	if got := topic.Offset(want.TimestampMs); got != want.Offset {
+		s.t.Errorf("a search by timestamp returns offset %d, want %d", got, want.Offset)
 	}
 }
 

@@ -103,6 +103,24 @@ func (p *Topic) produce(producer *kgo.Client, n int) error {
 	return nil
 }
 
+// ProduceAndCompact appends records that compaction retains, then records that it removes, and then three segments of retained records. It waits until the
+// leader has compacted its log, and restores the policy delete. The topic must not be tiered, and must have min.cleanable.dirty.ratio=0.
+func (p *Topic) ProduceAndCompact(retained, removed int) {
+	p.t.Helper()
+	unique := func(serial uint64) string { return fmt.Sprint(serial) }
+	p.Key = unique
+	p.Produce(retained)
+	p.Key = func(uint64) string { return "overwritten" }
+	p.Produce(removed + 1)
+	survivor := len(p.Records) - 1
+	lastRemoved := p.Records[survivor-1]
+	p.Records, p.Key = slices.Delete(p.Records, survivor-removed, survivor), unique
+	p.Produce(3 * SegmentRecords)
+	p.SetConfigs(p.Topic, map[string]string{"cleanup.policy": "compact"})
+	p.AwaitOffset(lastRemoved.TimestampMs, "be compacted", func(offset int64) bool { return offset > lastRemoved.Offset })
+	p.SetConfigs(p.Topic, map[string]string{"cleanup.policy": "delete"})
+}
+
 // Transaction is an open transaction on a Topic.
 type Transaction struct {
 	topic    *Topic

@@ -2,7 +2,9 @@ package index
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"sort"
 
 	"kvorum/internal/kafka"
@@ -58,6 +60,24 @@ func (x *Time) Export(end kafka.Offset) ([]byte, error) {
 		previous = e
 	}
 	return data, err
+}
+
+// LowerBase changes the contents of a segment's indexes in place, for a base offset that is lower by the given amount. It drops the entries whose relative
+// offsets no longer fit, which only makes a search scan more batches.
+func LowerBase(offsets, times []byte, by kafka.Offset) (newOffsets, newTimes []byte) {
+	return columnOffset.raise(offsets, OffsetEntrySize, int64(by)), columnTimeOffset.raise(times, TimeEntrySize, int64(by))
+}
+
+// raise adds to an ascending 32-bit column of every entry, and returns the entries before the first overflow.
+func (c column) raise(data []byte, entrySize int, by int64) []byte {
+	for at := 0; at < len(data); at += entrySize {
+		raised := c.of(data[at:]) + by
+		if raised > math.MaxInt32 {
+			return data[:at]
+		}
+		binary.BigEndian.PutUint32(data[at+c.at:], uint32(raised))
+	}
+	return data
 }
 
 // EncodeAborted returns the content of a .txnindex file, or nil if list is empty.
