@@ -48,7 +48,8 @@ func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart,
 		}
 		if start, err = q.after(ctx, record); err == nil {
 			start.LogStart = logStart.Offset
-			if err := start.CompleteEpochs(func(e kafka.LeaderEpoch) (kafka.EpochOffset, error) { return q.epochEnd(ctx, e) }); err != nil {
+			epochEnd := func(e kafka.LeaderEpoch) (kafka.EpochOffset, error) { return q.epochEnd(ctx, e) }
+			if err := start.CompleteEpochs(logStart.Epoch, epochEnd); err != nil {
 				return nil, required, err
 			}
 			return start, required, q.announce(ctx, logStart.Offset)

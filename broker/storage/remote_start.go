@@ -25,8 +25,9 @@ type RemoteStart struct {
 
 // CompleteEpochs extends LeaderEpochs back to LogStart. They begin later if the broker that copied the segment had a higher log start offset than the
 // current leader, and a replica could then neither read nor expire the records in between. epochEnd sends OffsetForLeaderEpoch to the leader, whose
-// history must include the segment. The epochs remain incomplete if the leader's are.
-func (r *RemoteStart) CompleteEpochs(epochEnd func(kafka.LeaderEpoch) (kafka.EpochOffset, error)) error {
+// history must include the segment. The epochs remain incomplete if the leader's are. startEpoch is the leader's epoch at LogStart, which is
+// kafka.NoEpoch if the leader was created after compaction had removed the first records.
+func (r *RemoteStart) CompleteEpochs(startEpoch kafka.LeaderEpoch, epochEnd func(kafka.LeaderEpoch) (kafka.EpochOffset, error)) error {
 	stored, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, r.LeaderEpochs)
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrInvalidRemoteStart, err)
@@ -37,11 +38,13 @@ func (r *RemoteStart) CompleteEpochs(epochEnd func(kafka.LeaderEpoch) (kafka.Epo
 	}
 	var earlier []kafka.EpochStart // latest first
 	for epoch, below := all[0].Epoch, all[0].Start+1; epoch >= 0 && below > r.LogStart; {
-		previous := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: r.LogStart}
+		previous := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}
 		if epoch > 0 {
 			if previous, err = epochEnd(epoch - 1); err != nil {
 				return err
 			}
+		} else if startEpoch == 0 {
+			previous.Offset = r.LogStart
 		}
 		if previous.Offset < 0 || previous.Offset >= below || previous.Epoch >= epoch {
 			break

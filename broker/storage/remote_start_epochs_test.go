@@ -26,11 +26,12 @@ func TestCompleteEpochs(t *testing.T) {
 		{"start of the first epoch", []int{5, 48, 7, 60}, []int{5, 10, 7, 60}, []int{5, 10, 7, 60}},
 		{"earlier epochs", []int{5, 48, 7, 60}, []int{1, 10, 3, 20, 5, 48, 7, 60}, []int{1, 10, 3, 20, 5, 48, 7, 60}},
 		{"epoch 0", []int{5, 48}, []int{0, 10, 5, 40}, []int{0, 10, 5, 40}},
+		{"epoch 0 starts late", []int{0, 20, 5, 48}, []int{0, 20, 5, 48}, []int{0, 20, 5, 48}},
 		{"the leader lacks some of them", []int{5, 48}, []int{3, 20, 5, 40}, []int{3, 20, 5, 40}},
 		{"the leader has fewer", []int{5, 48}, []int{5, 50}, []int{5, 48}},
 	} {
 		r, leader := RemoteStart{LogStart: 10, End: 100, LeaderEpochs: epochsOf(c.stored).Append(nil)}, epochsOf(c.leader)
-		err := r.CompleteEpochs(func(e kafka.LeaderEpoch) (end kafka.EpochOffset, _ error) {
+		err := r.CompleteEpochs(leader.ForOffset(r.LogStart), func(e kafka.LeaderEpoch) (end kafka.EpochOffset, _ error) {
 			end.Epoch, end.Offset = leader.End(e, r.End)
 			return end, nil
 		})

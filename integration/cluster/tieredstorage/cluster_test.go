@@ -161,7 +161,8 @@ func TestStories(t *testing.T) {
 		b.Format(t.Context(), t, f.quorum.ClusterID)
 	}
 	f = f.run()
-	// These stories change broker configs, so they finish before the others start.
+	// The first story needs the default broker configs, and the next ones change them, so they finish before the others start.
+	t.Run("NewReplicaHonorsLocalRetention", func(t *testing.T) { f.in(t).newReplicaHonorsLocalRetention() })
 	t.Run("NewReplicaStartsAtLastTieredOffset", func(t *testing.T) { f.in(t).newReplicaStartsAtLastTieredOffset() })
 	t.Run("DisableWithShortReplica", func(t *testing.T) { f.in(t).disableWithShortReplica() })
 	t.Run("QuietTopicIsCopied", func(t *testing.T) { f.in(t).quietTopicIsCopied() })
@@ -181,6 +182,7 @@ func TestStories(t *testing.T) {
 		"DisableAndEnable":        (*fixture).disableAndEnable,
 		"CompactedOldUploader":    func(f *fixture) { f.formerlyCompacted("compacted-old", first, second, third) },
 		"CompactedNewUploader":    func(f *fixture) { f.formerlyCompacted("compacted-new", third, first, second) },
+		"CompactedBootstrap":      (*fixture).bootstrapAfterCompaction,
 		"DeleteAndRestoreTopic":   (*fixture).deleteAndRestoreTopic,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -63,3 +63,15 @@ func (f *fixture) formerlyCompacted(name string, uploader ...int32) {
 	f.SetConfigs(topic.Topic, map[string]string{"retention.bytes": "1"})
 	topic.AwaitOffset(tiering.Earliest, "pass the compacted records", func(start int64) bool { return start > lastRemoved.Offset })
 }
+
+// bootstrapAfterCompaction starts a replica from the segments of an uploader whose leader epoch 0 begins after the log start offset.
+func (f *fixture) bootstrapAfterCompaction() {
+	topic := f.CreateTopic("compacted-bootstrap", map[string]string{"remote.storage.enable": "false", "min.cleanable.dirty.ratio": "0"}, first)
+	topic.ProduceAndCompact(0, 20)
+	topic.Reassign(second)
+	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "true"})
+	topic.Produce(2 * segment)
+	topic.AwaitTiered()
+	topic.Reassign(third)
+	topic.Verify(0)
+}

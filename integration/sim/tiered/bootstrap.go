@@ -43,13 +43,12 @@ func (b *broker) ask(t *task, handle func(leader *broker)) bool {
 }
 
 func (b *broker) findRemoteStart(t *task, requested replica.FetchRequest) (storage.RemoteStart, bool) {
-	var logStart kafka.Offset
-	var local, last kafka.EpochOffset
-	if !b.ask(t, func(l *broker) { logStart = l.log.LogStart() }) || !b.ask(t, func(l *broker) { local = l.withEpoch(l.log.LocalStart()) }) ||
+	var first, local, last kafka.EpochOffset
+	if !b.ask(t, func(l *broker) { first = l.withEpoch(l.log.LogStart()) }) || !b.ask(t, func(l *broker) { local = l.withEpoch(l.log.LocalStart()) }) ||
 		!b.ask(t, func(l *broker) { last = l.lastTiered() }) {
 		return storage.RemoteStart{}, false
 	}
-	tiers := replica.LeaderTiers{LogStart: logStart, LocalStart: local.Offset, LastTiered: last.Offset}
+	tiers := replica.LeaderTiers{LogStart: first.Offset, LocalStart: local.Offset, LastTiered: last.Offset}
 	for _, offset := range tiers.Candidates(requested.Offset, b.w.plan.fromLastTiered) {
 		record := last
 		if offset != last.Offset {
@@ -62,14 +61,14 @@ func (b *broker) findRemoteStart(t *task, requested replica.FetchRequest) (stora
 			}
 		}
 		if start, ok := b.stateAfter(t, record); ok {
-			start.LogStart = logStart
-			err := start.CompleteEpochs(func(epoch kafka.LeaderEpoch) (end kafka.EpochOffset, err error) {
+			start.LogStart = first.Offset
+			err := start.CompleteEpochs(first.Epoch, func(epoch kafka.LeaderEpoch) (end kafka.EpochOffset, err error) {
 				if !b.ask(t, func(l *broker) { end = l.epochEnd(epoch) }) {
 					err = errcode.NotLeaderOrFollower.Err()
 				}
 				return end, err
 			})
-			return start, err == nil && b.announce(t, requested, logStart)
+			return start, err == nil && b.announce(t, requested, first.Offset)
 		}
 	}
 	return storage.RemoteStart{}, false
