@@ -129,8 +129,9 @@ func TestAuditRateIsFixed(t *testing.T) {
 		f.expect(time.Minute+time.Second, 0)
 		f.produce(4, 10)
 		f.expect(10*auditInterval, 4)
-		if n := requests.Load(); n != 10*6 {
-			f.Fatalf("the auditor sent %d requests in 10 steps", n)
+		// The location is confirmed before three of the uploads, and by five probes.
+		if n := requests.Load(); n != 10*6+3+5 {
+			f.Fatalf("the broker sent %d requests in 10 steps of the auditor", n)
 		}
 	})
 }

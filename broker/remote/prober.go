@@ -80,11 +80,11 @@ func (p *prober) checkNow() {
 	}
 }
 
-func (p *prober) run(ctx context.Context) {
+func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) error) {
 	for write := true; ; {
 		before := *p.state.Load()
 		p.state.Store(&probeState{checked: before.checked, err: before.err, reachable: before.reachable, deadline: time.Now().Add(probeTimeout)})
-		reachable, err := p.check(ctx, write)
+		reachable, err := p.check(ctx, write, confirmLocation)
 		if ctx.Err() != nil {
 			return
 		}
@@ -111,11 +111,11 @@ func (p *prober) run(ctx context.Context) {
 
 // check tests the access to the bucket, and then its location. A wrong location counts as unreachable, because a deletion there would succeed without
 // deleting the segment.
-func (p *prober) check(ctx context.Context, write bool) (reachable bool, err error) {
+func (p *prober) check(ctx context.Context, write bool, confirmLocation func(context.Context) error) (reachable bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if reachable, err = p.checkAccess(ctx, write); err == nil {
-		err = p.confirmShared(ctx)
+		err = confirmLocation(ctx)
 		reachable = err == nil
 	}
 	if err != nil && ctx.Err() != nil {

@@ -3,6 +3,7 @@ package remote
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/internal/problem"
@@ -10,6 +11,9 @@ import (
 
 // reportAfterFailures is the number of consecutive failures from which a task is a problem. A single failure is common during an election.
 const reportAfterFailures = 3
+
+// followerGrace is how long a follower may lack offsets before that is a problem. It learns of copies and of retention later than the leader does.
+const followerGrace = time.Minute
 
 // Problems reports what keeps tiered storage from working. It does not block.
 func (s *Service) Problems() []problem.Problem {
@@ -22,8 +26,12 @@ func (s *Service) Problems() []problem.Problem {
 		all = append(all, s.bucketProblem(bucketErr, filling))
 	}
 	for _, p := range s.report.statuses() {
-		if p.Leader && p.tiered && p.missing {
+		switch {
+		case !p.tiered || p.missingSince.IsZero():
+		case p.Leader:
 			all = append(all, missingProblem(p))
+		case time.Since(p.missingSince) >= followerGrace:
+			all = append(all, s.incompleteFollowerProblem(p))
 		}
 		if bucketErr == nil { // Otherwise the bucket explains the failures.
 			all = append(all, s.taskProblems(p, filling)...)
@@ -45,11 +53,16 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Impact = "reads work, but uploads fail; " + filling
 		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
 	}
-	if errors.Is(err, errNotShared) {
-		p.Impact = "this broker neither uploads nor deletes remote segments, and writes no backup; " + filling
+	const wrongLocation = "this broker neither uploads nor deletes remote segments, and writes no backup; "
+	switch {
+	case errors.Is(err, errNotShared):
+		p.Impact = wrongLocation + filling
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
-	}
-	if errors.Is(err, bucket.ErrDenied) {
+	case errors.Is(err, errNoHistory):
+		p.Impact = wrongLocation + filling
+		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; if they are permanently lost, " +
+			"`kvorum storage remote verify` lists them, and `kvorum topic trim` deletes their records so that uploads resume"
+	case errors.Is(err, bucket.ErrDenied):
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)
 		p.Remedy = "renew the broker's credentials, or allow them to read, write, list and delete the objects under the prefix"
@@ -64,6 +77,16 @@ func missingProblem(p PartitionStatus) problem.Problem {
 		Summary: fmt.Sprintf("offset %d of partition %s is neither on the leader's disk nor in a known remote segment", p.missingFrom, name),
 		Impact:  "consumers cannot read past that offset, and remote retention stops there",
 		Remedy:  "run `kvorum storage remote verify` to find the missing range; if the records are lost, skip them with `kvorum topic trim`",
+	}
+}
+
+func (s *Service) incompleteFollowerProblem(p PartitionStatus) problem.Problem {
+	name := p.Partition.TopicPartition.String()
+	return problem.Problem{
+		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{name},
+		Summary: fmt.Sprintf("offset %d of partition %s is neither on the disk of follower %d nor in a known remote segment", p.missingFrom, name, s.cfg.Self),
+		Impact:  "if that follower becomes the leader, the records are unreadable or are deleted",
+		Remedy:  "if the leader has the records, let it upload them before you move the leadership: remove any copy lag and remote.log.copy.disable",
 	}
 }
 

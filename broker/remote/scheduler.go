@@ -52,6 +52,8 @@ type tracked struct {
 	evaluatedAt time.Time
 	work        [taskKinds]taskState
 	dropped     bool
+	// missingSince is the time of the first of the latest evaluations that all found an offset in neither tier, or zero.
+	missingSince time.Time
 	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
 	copying inFlight
 	// deletions belongs to the expire task.
@@ -198,15 +200,21 @@ func (s *scheduler) evaluate(t *tracked) {
 		log: r.log, copying: &t.copying, tiered: config.Tiered,
 	}
 	var copied kafka.EpochOffset
-	var copies, expires, aligns bool
+	var copies, expires, aligns, missing bool
 	status.Loaded = s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
 		d := s.decide(t, c, r)
 		_, copies = d.nextCopy()
 		expires = d.nextStart() > layout.Start || len(d.deletable()) > 0
 		_, aligns = d.alignmentSource(t)
 		copied, status.Usage = c.LastCopied(layout), c.Usage(layout)
-		status.missingFrom, status.missing = c.FirstMissing(layout)
+		status.missingFrom, missing = c.FirstMissing(layout)
 	})
+	if !missing {
+		t.missingSince = time.Time{}
+	} else if t.missingSince.IsZero() {
+		t.missingSince = time.Now()
+	}
+	status.missingSince = t.missingSince
 	if status.Loaded && status.tiered {
 		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 		status.CopiedEnd = copied.Offset

@@ -108,7 +108,7 @@ func (s *Service) Tune(t config.RemoteTuning) {
 // Run returns when ctx is done and all tasks have ended.
 func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
-	running.Go(func() { s.prober.run(ctx) })
+	running.Go(func() { s.prober.run(ctx, s.ConfirmLocation) })
 	running.Go(func() { s.sweep(ctx) })
 	running.Go(func() { (&auditor{Service: s}).run(ctx) })
 	newScheduler(s).run(ctx)

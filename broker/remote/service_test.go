@@ -290,6 +290,9 @@ func TestHoleInTheCatalogIsReported(t *testing.T) {
 		if f.expectProblem(problem.RemoteRecordsMissing); f.replica.log.LogStart() != 0 {
 			f.Fatalf("the log start offset is %d", f.replica.log.LogStart())
 		}
+		f.replica.leads.Store(false)
+		time.Sleep(2 * followerGrace)
+		f.expectProblem(problem.RemoteReplicaIncomplete)
 	})
 }
 

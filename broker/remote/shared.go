@@ -45,11 +45,7 @@ func (s *sharers) add(id kafka.BrokerID) {
 	s.found[id] = true
 }
 
-// ConfirmLocation returns an error unless this broker uses the same bucket and prefix as the rest of the cluster.
-func (s *Service) ConfirmLocation(ctx context.Context) error { return s.prober.confirmShared(ctx) }
-
-// confirmShared checks that this broker uses the same location as the rest of the cluster. The catalog does not record where a segment was uploaded, so
-// the other brokers would not find a segment under a mistyped prefix or in an unshared directory, and would still delete their local copies.
+// confirmShared checks that this broker uses the same location as the rest of the cluster.
 //
 // The location must have the probe objects of a majority, because several brokers can have the same mistake. A misconfigured minority does not stop
 // the other brokers. A success is not final, because the first tiered partition may be on the misconfigured brokers alone.

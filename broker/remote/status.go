@@ -33,10 +33,10 @@ type PartitionStatus struct {
 	copying *inFlight
 	// tiered is false for a partition that only has segments left to delete.
 	tiered bool
-	// missing is true if the offset missingFrom is in neither tier.
-	missing     bool
-	missingFrom kafka.Offset
-	failures    [taskKinds]failure
+	// missingSince is the time since which the offset missingFrom has been in neither tier, or zero if no offset is missing.
+	missingSince time.Time
+	missingFrom  kafka.Offset
+	failures     [taskKinds]failure
 }
 
 // failure is the last error of a kind of task, and the number of consecutive errors.

@@ -89,10 +89,12 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		rest = new(repairBackoff)
 		r.backoffs[p] = rest
 	}
-	subject := "a corrupt replica"
+	subject := "a replica" // Only its copy shows that it needed a repair.
 	var err error
 	if a.OnlyLacksPrefix() {
 		subject, err = "a replica that lacks its earliest records", p.checkLeaderHasPrefix(ctx, a.Leader)
+	} else if a.Corrupt || a.Closed {
+		subject = "a corrupt replica"
 	}
 	if err == nil {
 		if !rest.started {

@@ -24,7 +24,7 @@ func (p *Partition) skipRemotePrefix() {
 	epoch, leads := p.LeaderEpoch()
 	// AdvanceLogStart reports a storage failure itself. After any other error, this broker is no longer the leader.
 	if from, to := l.LogStart(), l.LocalStart(); leads && p.AdvanceLogStart(epoch, to) == nil {
-		p.owner.logger.Info("tiered storage is disabled, advanced the log start offset", "partition", p.name, "from", from, "to", to)
+		p.owner.logger.Warn("tiered storage is disabled, deleting the records that are not on the leader's disk", "partition", p.name, "from", from, "to", to)
 	}
 }
 

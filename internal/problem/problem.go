@@ -52,7 +52,7 @@ const (
 	RemoteTopicUnknown Kind = "remote-topic-unknown"
 	// RemoteTopicNotTiered is a partition with remote records whose topic neither uses tiered storage nor disables it explicitly.
 	RemoteTopicNotTiered Kind = "remote-topic-not-tiered"
-	// RemoteReplicaIncomplete is a follower that still lacks some of its leader's records after tiered storage was disabled.
+	// RemoteReplicaIncomplete is a follower that has some records in neither tier, usually because tiered storage was disabled.
 	RemoteReplicaIncomplete Kind = "remote-replica-incomplete"
 	// RemoteCatalogIncomplete is a partition of __remote_log_metadata from which the broker has lost or skipped records.
 	RemoteCatalogIncomplete Kind = "remote-catalog-incomplete"

@@ -63,6 +63,18 @@ func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
 	}
 }
 
+// Latest returns up to n consecutive segments of a log, from CopiedEnd backward.
+func (c *Catalog) Latest(l Log, n int) (latest []Segment) {
+	for end := c.CopiedEnd(l); len(latest) < n; {
+		e, ok := c.Find(l, end-1)
+		if !ok {
+			break
+		}
+		latest, end = append(latest, e.Segment), e.Segment.Start
+	}
+	return latest
+}
+
 // FirstMissing returns the first offset of the log that is in neither tier, or in a segment without a leader epoch. Remote retention stops there until
 // an operator restores the catalog or deletes the records, so the caller must report it.
 func (c *Catalog) FirstMissing(l Log) (kafka.Offset, bool) {

@@ -20,8 +20,8 @@ const (
 	maxRechecks = 8
 )
 
-const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify` lists all affected " +
-	"segments. If the objects are lost, delete the records up to the end of the segment, or reset the consumers' offsets past it"
+const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify --checksums` lists " +
+	"all affected segments. If the objects are lost, delete the records up to the end of the segment, or reset the consumers' offsets past it"
 
 // condition is a failure that needs an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
 type condition struct {
@@ -32,7 +32,7 @@ type condition struct {
 
 var conditions = []condition{
 	{bucket.ErrNotFound, problem.RemoteObjectMissing, "objects of remote segments are missing",
-		"check that no lifecycle rule of the bucket deletes objects and that the key prefix has not changed, then " + restoreRemedy},
+		"check that no lifecycle rule deletes objects, and copy the objects here if a broker has uploaded them to another location; otherwise " + restoreRemedy},
 	{object.ErrCorrupt, problem.RemoteObjectCorrupt, "objects of remote segments are corrupt", restoreRemedy},
 	{object.ErrKey, problem.RemoteKeyMissing, "remote segments cannot be decrypted",
 		"add the original key pair to rsm.config.encryption.key.pairs and restart the broker"},

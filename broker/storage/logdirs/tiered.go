@@ -79,7 +79,8 @@ func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) p
 		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{p.String()},
 		Summary: fmt.Sprintf("tiered storage is disabled for topic %s, and a follower of %s has not yet copied the records before offset %d", p.Topic, p, localStart),
 		Impact:  "if that follower becomes the leader, all replicas delete those records",
-		Remedy:  "do not move the leadership until this warning ends; if it persists, check the broker's log and its free disk space",
+		Remedy: "do not stop the leader or move the leadership until this warning ends; " +
+			"if it persists, check the broker's log, its free disk space, and that its principal may READ the topic",
 	}
 }
 

@@ -1,0 +1,51 @@
+package remote
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"kvorum/broker/remote/bucket"
+	"kvorum/internal/problem"
+)
+
+// hideSegments makes the store behave like a directory that has been unmounted from all brokers.
+func (f *fixture) hideSegments() {
+	f.store.inject(func(_ context.Context, operation, key string) error {
+		if operation == "get" && !strings.Contains(key, "kvorum/probe/") {
+			return bucket.ErrNotFound
+		}
+		return nil
+	})
+}
+
+func TestLocationWithoutEarlierSegmentsReceivesNoUploads(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(probeInterval, 2)
+		f.hideSegments()
+		f.produce(1, 10) // The upload is due before the next probe.
+		f.expect(2*probeInterval, 2)
+		if all := f.service.Problems(); len(all) != 1 || all[0].Kind != problem.RemoteStorageUnavailable || !strings.Contains(all[0].Summary, "2 of 2 sampled") {
+			f.Fatalf("the problems are %+v", all)
+		}
+		f.store.inject(nil)
+		f.expect(6*probeInterval, 3)
+		f.expectProblem("")
+	})
+}
+
+func TestUploadsResumeOnceLostRecordsAreDeleted(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(probeInterval, 2)
+		f.hideSegments()
+		f.expect(2*probeInterval, 2)
+		f.must(f.replica.log.AdvanceStartDurably(2))
+		f.expect(6*probeInterval, 0)
+		f.store.inject(nil)
+		f.produce(1, 10)
+		f.expect(probeInterval, 1)
+		f.expectProblem("")
+	})
+}
