@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,7 +92,10 @@ func (f *fixture) disableCopying() {
 func (f *fixture) disableAndEnable() {
 	topic := f.history("disabled", 3, first, third)
 	local := topic.Offset(tiering.EarliestLocal)
-	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+	printed := f.shell().Must(f.t.Context(), "kvorum topic alter-config disabled -s remote.storage.enable=false -s remote.log.delete.on.disable=true")
+	if want := fmt.Sprintf("permanently deletes offsets 0 to %d of disabled-0", local-1); !strings.Contains(printed, want) {
+		f.t.Errorf("the command printed %q, want %q", printed, want)
+	}
 	f.AwaitSegments(f.store, topic.Topic, tiering.None)
 	f.wantOffset(topic, tiering.Earliest, local)
 	topic.Produce(2 * segment)

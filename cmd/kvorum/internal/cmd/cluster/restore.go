@@ -145,7 +145,8 @@ func (f *restoreFlags) configure(n *restore.Node, from config.RemoteStore) (to c
 	}
 	sameEndpoint := from.S3.Endpoint == "" || strings.TrimSuffix(from.S3.Endpoint, "/") == strings.TrimSuffix(to.S3.Endpoint, "/")
 	if filepath.Clean(from.Directory) != filepath.Clean(to.Directory) || from.S3.Bucket != to.S3.Bucket || !sameEndpoint {
-		return to, fmt.Errorf("the new cluster uses %s, but it can read the source's segments only from the same bucket or directory as %s", to, from)
+		return to, fmt.Errorf("the new cluster uses %s, but it can read the source's segments only from the same bucket or directory as %s: "+
+			"change only the prefix, which is the parameter ?prefix= of a file URL", to, from)
 	}
 	n.Prefix = to.Prefix
 	return to, nil

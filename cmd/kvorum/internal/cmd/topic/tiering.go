@@ -2,6 +2,7 @@ package topic
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -65,6 +66,28 @@ func warnOfUnusedLocalRetention(w io.Writer, values map[string]string, tiered fu
 			output.Fprintf(w, "warning: %s has no effect without %s=true\n", key, tieringConfig)
 		}
 	}
+}
+
+// discardedByDisabling describes, for each partition, the offsets that values would delete because they disable tiered storage.
+func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, values map[string]string) (discarded []string) {
+	if _, set := values[tieringConfig]; !set || (&admin.Topic{Configs: values}).Tiered() {
+		return nil
+	}
+	topics, _ := t.Describe(ctx, []string{name}) // The change itself reports any error.
+	if len(topics) == 0 || !topics[0].Tiered() {
+		return nil
+	}
+	t.Offsets(ctx, topics)
+	t.Tiers(ctx, topics)
+	for _, p := range topics[0].Partitions {
+		switch partition := output.PartitionName(name, p.ID); {
+		case p.Start == nil || p.Tiering == nil || p.Tiering.LocalStart == nil:
+			discarded = append(discarded, "the records of "+partition+" that are not on its leader's disk")
+		case *p.Start < *p.Tiering.LocalStart:
+			discarded = append(discarded, fmt.Sprintf("offsets %d to %d of %s", *p.Start, *p.Tiering.LocalStart-1, partition))
+		}
+	}
+	return discarded
 }
 
 // remainsTiered reports whether a topic is tiered after the removal of configs. It returns true if in doubt, so that no wrong warning is printed.

@@ -253,8 +253,12 @@ func alterConfigCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := configs.CheckDeletable(ctx, t, names[0], remove); err != nil {
 					return err
 				}
+				discarded := discardedByDisabling(ctx, t, names[0], values)
 				if err := t.AlterConfigs(ctx, names[0], values, remove, dryRun); err != nil {
 					return configs.SuggestName(err, config.ScopeTopic, slices.Sorted(maps.Keys(values)))
+				}
+				for _, offsets := range discarded {
+					output.Fprintf(cmd.ErrOrStderr(), "warning: disabling tiered storage permanently deletes %s\n", offsets)
 				}
 				warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, t, names[0], remove) })
 				var changes []admin.ConfigChange
