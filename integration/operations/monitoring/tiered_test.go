@@ -3,6 +3,7 @@ package monitoring
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -41,13 +42,18 @@ func TestTieredStorageAlerts(t *testing.T) {
 		"kvorum.remote.backup.interval.ms": "500",
 	})
 	node.StartReady(ctx, t)
-	p, producer := startPrometheus(ctx, t, []string{address}), client(t, node.Bootstrap, kgo.DefaultProduceTopic(topic))
+	p, producer := startPrometheus(ctx, t, []string{address}), client(t, node.Bootstrap)
 	configs := map[string]*string{"remote.storage.enable": new("true"), "segment.bytes": new("1048576"), "local.retention.bytes": new("1")}
-	_, err := kadm.NewClient(producer).CreateTopic(ctx, 1, 1, configs, topic)
-	must(err)
+	topics := []string{topic, "intact"}
+	created, err := kadm.NewClient(producer).CreateTopics(ctx, 1, 1, configs, topics...)
+	must(errors.Join(err, created.Error()))
 	value := make([]byte, 600<<10) // Each segment holds one record.
 	rand.Read(value)
-	produce := func() { must(producer.ProduceSync(ctx, kgo.SliceRecord(value)).FirstErr()) }
+	produce := func() {
+		for _, name := range topics {
+			must(producer.ProduceSync(ctx, &kgo.Record{Topic: name, Value: value}).FirstErr())
+		}
+	}
 	produce()
 	produce()
 	panels := slices.DeleteFunc(dashboard(t), func(q query) bool { return !q.tiered() })
@@ -57,8 +63,10 @@ func TestTieredStorageAlerts(t *testing.T) {
 		panels = append(panels, query{from: "the manual", expr: name})
 	}
 	p.wait("the first segment is only remote, and the panels have data", nil, func() (still []string, _ error) {
-		if _, err := os.Stat(filepath.Join(node.DataDir(), topic+"-0", "00000000000000000000.log")); err == nil {
-			still = append(still, "the first segment is local")
+		for _, name := range topics {
+			if _, err := os.Stat(filepath.Join(node.DataDir(), name+"-0", "00000000000000000000.log")); err == nil {
+				still = append(still, "the first segment of "+name+" is local")
+			}
 		}
 		for _, q := range panels {
 			if err := p.checkHasData(q); err != nil {
@@ -68,7 +76,7 @@ func TestTieredStorageAlerts(t *testing.T) {
 		return still, nil
 	})
 
-	// A file in place of the topic's directory breaks uploads and reads, but not the probe of the bucket.
+	// A file in place of the topic's directory breaks uploads and reads, but not the probe of the bucket. The other topic confirms the location.
 	dirs, err := filepath.Glob(filepath.Join(root, topic+"-*"))
 	must(err)
 	must(os.Rename(dirs[0], dirs[0]+".away"))
