@@ -11,11 +11,13 @@ import (
 	"kvorum/broker/remote/object"
 )
 
-// confirmHistory looks for at most maxSamples segments, and for at most samplesPerPartition of one partition. A few lost objects therefore do not stop
-// the uploads of a whole broker.
-const maxSamples, samplesPerPartition = 8, 4
+// maxSamples limits the segments that one check looks for.
+const maxSamples = 8
 
-var errNoHistory = errors.New("the location lacks the segments that were uploaded earlier")
+var (
+	errNoHistory   = errors.New("the location lacks the segments that were uploaded earlier")
+	errUnconfirmed = errors.New("cannot confirm the location of remote storage")
+)
 
 // ConfirmLocation returns an error unless this broker uses the same bucket and prefix as the rest of the cluster, and as earlier uploads. The catalog does
 // not record where a segment was uploaded, so a broker would not find a segment under a mistyped prefix or in an unmounted directory, and would still delete
@@ -27,18 +29,26 @@ func (s *Service) ConfirmLocation(ctx context.Context) error {
 	return s.confirmHistory(ctx)
 }
 
-// confirmHistory detects a mistake that all brokers share. It fails if the manifest of a sampled segment is missing and no other sample can be read. At
-// the correct location, it sends one request.
+// confirmHistory detects a mistake that all brokers share. One readable segment confirms the location, so that lost objects do not stop the uploads of a
+// whole broker. The segment that was found last is tried first, so a check usually sends one request.
 func (s *Service) confirmHistory(ctx context.Context) error {
-	var missing []string
-	sampled := 0
-	for p, segment := range s.latestSegments() {
-		key := s.ownLocation(p, segment).Key(object.ManifestObject)
-		body, err := s.cfg.Store.Get(ctx, key, 0, 1)
-		if err == nil {
-			return body.Close()
+	if key := s.foundManifest.Load(); key != nil {
+		if s.findManifest(ctx, *key) == nil {
+			return nil
 		}
-		if errors.Is(err, bucket.ErrNotFound) && !s.wasDeleted(ctx, p, segment.ID) { // The probe and the auditor report other errors.
+		s.foundManifest.CompareAndSwap(key, nil)
+	}
+	var missing []string
+	var unreadable error
+	sampled := 0
+	for p, segment := range s.samples() {
+		key := s.ownLocation(p, segment).Key(object.ManifestObject)
+		switch err := s.findManifest(ctx, key); {
+		case err == nil:
+			return nil
+		case !errors.Is(err, bucket.ErrNotFound):
+			unreadable = fmt.Errorf("%w: %w", errUnconfirmed, err)
+		case !s.wasDeleted(ctx, p, segment.ID):
 			missing = append(missing, key)
 		}
 		if sampled++; sampled == maxSamples {
@@ -48,7 +58,17 @@ func (s *Service) confirmHistory(ctx context.Context) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("%w: %d of %d sampled objects, such as %s, do not exist", errNoHistory, len(missing), sampled, missing[0])
 	}
-	return nil
+	return unreadable
+}
+
+// findManifest reads one byte of a manifest, and remembers its key if that succeeds.
+func (s *Service) findManifest(ctx context.Context, key string) error {
+	body, err := s.cfg.Store.Get(ctx, key, 0, 1)
+	if err != nil {
+		return err
+	}
+	s.foundManifest.Store(&key)
+	return body.Close()
 }
 
 // wasDeleted reports whether another broker has deleted a segment that this broker's catalog still listed. That broker records the deletion first.
@@ -60,19 +80,19 @@ func (s *Service) wasDeleted(ctx context.Context, p core.Partition, id core.Segm
 	return loaded && !finished
 }
 
-// latestSegments yields the latest retained segments of each hosted partition. It skips the segments that a restored cluster has inherited, because they
-// are under another prefix.
-func (s *Service) latestSegments() iter.Seq2[core.Partition, core.Segment] {
+// samples yields the oldest and the latest retained segment of each hosted partition. A bucket that was restored from a backup lacks the latest ones, and a
+// lifecycle rule deletes the oldest ones. The segments that a restored cluster has inherited are skipped, because they are under another prefix.
+func (s *Service) samples() iter.Seq2[core.Partition, core.Segment] {
 	return func(yield func(core.Partition, core.Segment) bool) {
 		for _, r := range s.cfg.Hosted() {
 			name, l := core.Partition{TopicPartition: r.Name(), TopicID: r.TopicID()}, r.Log()
 			if l == nil || !l.Config().Tiered {
 				continue
 			}
-			var latest []core.Segment
+			var outer []core.Segment
 			layout := l.Outline()
-			s.cfg.Catalogs.View(name, func(c *core.Catalog) { latest = c.Latest(layout, samplesPerPartition) })
-			for _, segment := range latest {
+			s.cfg.Catalogs.View(name, func(c *core.Catalog) { outer = c.Outermost(layout) })
+			for _, segment := range outer {
 				location, err := s.locate(name, segment)
 				if err == nil && location == s.ownLocation(name, segment) && !yield(name, segment) {
 					return

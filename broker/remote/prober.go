@@ -115,7 +115,9 @@ func (p *prober) check(ctx context.Context, write bool, confirmLocation func(con
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if reachable, err = p.checkAccess(ctx, write); err == nil {
-		err = confirmLocation(ctx)
+		if err = confirmLocation(ctx); errors.Is(err, errUnconfirmed) {
+			err = nil // Only some objects are unreadable. The auditor reports them, and uploads confirm the location themselves.
+		}
 		reachable = err == nil
 	}
 	if err != nil && ctx.Err() != nil {

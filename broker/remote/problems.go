@@ -61,7 +61,7 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	case errors.Is(err, errNoHistory):
 		p.Impact = wrongLocation + filling
 		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; if they are permanently lost, " +
-			"`kvorum storage remote verify` lists them, and `kvorum topic trim` deletes their records so that uploads resume"
+			"disable tiering for their topics with remote.log.delete.on.disable=true, which retains the local records, and enable it again after this problem ends"
 	case errors.Is(err, bucket.ErrDenied):
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)
@@ -86,7 +86,8 @@ func (s *Service) incompleteFollowerProblem(p PartitionStatus) problem.Problem {
 		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{name},
 		Summary: fmt.Sprintf("offset %d of partition %s is neither on the disk of follower %d nor in a known remote segment", p.missingFrom, name, s.cfg.Self),
 		Impact:  "if that follower becomes the leader, the records are unreadable or are deleted",
-		Remedy:  "if the leader has the records, let it upload them before you move the leadership: remove any copy lag and remote.log.copy.disable",
+		Remedy: "if the leader has the records, let it upload them before you move the leadership: remove any copy lag and remote.log.copy.disable; " +
+			"otherwise run `kvorum storage remote verify`, and skip lost records with `kvorum topic trim`",
 	}
 }
 

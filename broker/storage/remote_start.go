@@ -43,7 +43,7 @@ func (r *RemoteStart) CompleteEpochs(startEpoch kafka.LeaderEpoch, epochEnd func
 			if previous, err = epochEnd(epoch - 1); err != nil {
 				return err
 			}
-		} else if startEpoch == 0 {
+		} else if startEpoch == 0 || len(earlier) > 0 { // An uploaded start of epoch 0 is exact, unless the leader has an earlier one.
 			previous.Offset = r.LogStart
 		}
 		if previous.Offset < 0 || previous.Offset >= below || previous.Epoch >= epoch {

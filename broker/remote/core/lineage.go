@@ -63,16 +63,14 @@ func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
 	}
 }
 
-// Latest returns up to n consecutive segments of a log, from CopiedEnd backward.
-func (c *Catalog) Latest(l Log, n int) (latest []Segment) {
-	for end := c.CopiedEnd(l); len(latest) < n; {
-		e, ok := c.Find(l, end-1)
-		if !ok {
-			break
+// Outermost returns the distinct segments that hold a log's start offset and the offset before CopiedEnd, if they exist.
+func (c *Catalog) Outermost(l Log) (segments []Segment) {
+	for _, offset := range []kafka.Offset{l.Start, c.CopiedEnd(l) - 1} {
+		if e, ok := c.Find(l, offset); ok && (segments == nil || segments[0].ID != e.Segment.ID) {
+			segments = append(segments, e.Segment)
 		}
-		latest, end = append(latest, e.Segment), e.Segment.Start
 	}
-	return latest
+	return segments
 }
 
 // FirstMissing returns the first offset of the log that is in neither tier, or in a segment without a leader epoch. Remote retention stops there until
