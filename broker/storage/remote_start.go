@@ -23,10 +23,16 @@ type RemoteStart struct {
 	LeaderEpochs, ProducerSnapshot []byte
 }
 
+// beforeAllEpochs requests the start of the leader's first epoch with OffsetForLeaderEpoch, which returns that offset for any lower epoch except
+// kafka.NoEpoch (LeaderEpochFileCache.endOffsetFor in Apache Kafka).
+const beforeAllEpochs = kafka.NoEpoch - 1
+
 // CompleteEpochs extends LeaderEpochs back to LogStart. They begin later if the broker that copied the segment had a higher log start offset than the
 // current leader, and a replica could then neither read nor expire the records in between. epochEnd sends OffsetForLeaderEpoch to the leader, whose
 // history must include the segment. The epochs remain incomplete if the leader's are. startEpoch is the leader's epoch at LogStart, which is
 // kafka.NoEpoch if the leader was created after compaction had removed the first records.
+//
+// No epoch may start earlier than it does on the leader. The remote segments would not have that epoch at those offsets, and would appear to be missing.
 func (r *RemoteStart) CompleteEpochs(startEpoch kafka.LeaderEpoch, epochEnd func(kafka.LeaderEpoch) (kafka.EpochOffset, error)) error {
 	stored, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, r.LeaderEpochs)
 	if err != nil {
@@ -38,13 +44,14 @@ func (r *RemoteStart) CompleteEpochs(startEpoch kafka.LeaderEpoch, epochEnd func
 	}
 	var earlier []kafka.EpochStart // latest first
 	for epoch, below := all[0].Epoch, all[0].Start+1; epoch >= 0 && below > r.LogStart; {
-		previous := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}
+		previous := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: r.LogStart}
 		if epoch > 0 {
-			if previous, err = epochEnd(epoch - 1); err != nil {
-				return err
-			}
-		} else if startEpoch == 0 || len(earlier) > 0 { // An uploaded start of epoch 0 is exact, unless the leader has an earlier one.
-			previous.Offset = r.LogStart
+			previous, err = epochEnd(epoch - 1)
+		} else if startEpoch != 0 {
+			previous, err = epochEnd(beforeAllEpochs)
+		}
+		if err != nil {
+			return err
 		}
 		if previous.Offset < 0 || previous.Offset >= below || previous.Epoch >= epoch {
 			break

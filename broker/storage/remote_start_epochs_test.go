@@ -27,7 +27,10 @@ func TestCompleteEpochs(t *testing.T) {
 		{"earlier epochs", []int{5, 48, 7, 60}, []int{1, 10, 3, 20, 5, 48, 7, 60}, []int{1, 10, 3, 20, 5, 48, 7, 60}},
 		{"epoch 0", []int{5, 48}, []int{0, 10, 5, 40}, []int{0, 10, 5, 40}},
 		{"epoch 0 starts late", []int{0, 20, 5, 48}, []int{0, 20, 5, 48}, []int{0, 20, 5, 48}},
-		{"only the leader has a late epoch 0", []int{5, 48}, []int{0, 20, 5, 40}, []int{0, 10, 5, 40}},
+		{"only the leader has a late epoch 0", []int{5, 48}, []int{0, 20, 5, 40}, []int{0, 20, 5, 40}},
+		{"the leader's epoch 0 starts less late", []int{0, 48}, []int{0, 20}, []int{0, 20}},
+		{"the leader's epoch 0 starts later", []int{0, 20}, []int{0, 30}, []int{0, 20}},
+		{"epoch 0 has no records", []int{1, 20}, []int{1, 20}, []int{1, 20}},
 		{"the leader lacks some of them", []int{5, 48}, []int{3, 20, 5, 40}, []int{3, 20, 5, 40}},
 		{"the leader has fewer", []int{5, 48}, []int{5, 50}, []int{5, 48}},
 	} {

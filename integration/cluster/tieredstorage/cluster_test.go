@@ -182,7 +182,8 @@ func TestStories(t *testing.T) {
 		"DisableAndEnable":        (*fixture).disableAndEnable,
 		"CompactedOldUploader":    func(f *fixture) { f.formerlyCompacted("compacted-old", first, second, third) },
 		"CompactedNewUploader":    func(f *fixture) { f.formerlyCompacted("compacted-new", third, first, second) },
-		"CompactedBootstrap":      (*fixture).bootstrapAfterCompaction,
+		"CompactedBootstrap":      func(f *fixture) { f.bootstrapAfterCompaction("compacted-epoch-0", first, second) },
+		"CompactedLaterEpoch":     func(f *fixture) { f.bootstrapAfterCompaction("compacted-epoch-1", second, first) },
 		"DeleteAndRestoreTopic":   (*fixture).deleteAndRestoreTopic,
 	} {
 		t.Run(name, func(t *testing.T) {

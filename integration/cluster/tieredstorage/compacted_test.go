@@ -64,14 +64,16 @@ func (f *fixture) formerlyCompacted(name string, uploader ...int32) {
 	topic.AwaitOffset(tiering.Earliest, "pass the compacted records", func(start int64) bool { return start > lastRemoved.Offset })
 }
 
-// bootstrapAfterCompaction starts a replica from the segments of an uploader whose leader epoch 0 begins after the log start offset.
-func (f *fixture) bootstrapAfterCompaction() {
-	topic := f.CreateTopic("compacted-bootstrap", map[string]string{"remote.storage.enable": "false", "min.cleanable.dirty.ratio": "0"}, first)
+// bootstrapAfterCompaction starts a replica from the segments of an uploader whose first leader epoch begins after the log start offset. That epoch is 0
+// if the first broker remains the leader, and otherwise 1.
+func (f *fixture) bootstrapAfterCompaction(name string, replicas ...int32) {
+	topic := f.CreateTopic(name, map[string]string{"remote.storage.enable": "false", "min.cleanable.dirty.ratio": "0"}, first, second)
+	topic.Reassign(replicas...)
 	topic.ProduceAndCompact(0, 20)
-	topic.Reassign(second)
+	topic.Reassign(third)
 	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "true"})
 	topic.Produce(2 * segment)
 	topic.AwaitTiered()
-	topic.Reassign(third)
+	topic.Reassign(first)
 	topic.Verify(0)
 }
