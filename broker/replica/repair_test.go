@@ -38,6 +38,8 @@ func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{
 			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{LeaderEpoch: int32(end.Epoch), EndOffset: int64(end.Offset)}},
 		}}}, err
+	case *kmsg.DescribeLogDirsRequest:
+		return r.describeLogDirs(), nil
 	default:
 		return nil, fmt.Errorf("unsupported request %T", req)
 	}
@@ -84,6 +86,22 @@ func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsR
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{
 		{Partition: requested.Partition, ErrorCode: int16(errcode.CodeOf(err)), Offset: int64(found.Offset), LeaderEpoch: int32(found.Epoch)}}}}
+	return resp
+}
+
+// describeLogDirs lists all replicas, regardless of the request.
+func (r directPeer) describeLogDirs() *kmsg.DescribeLogDirsResponse {
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	for _, d := range r.leader.dirs.Describe() {
+		dir := kmsg.DescribeLogDirsResponseDir{Dir: d.Path}
+		for _, replica := range d.Replicas {
+			dir.Topics = append(dir.Topics, kmsg.DescribeLogDirsResponseDirTopic{
+				Topic:      replica.Partition.Topic,
+				Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Partition: int32(replica.Partition.Partition), Size: replica.SizeBytes}},
+			})
+		}
+		resp.Dirs = append(resp.Dirs, dir)
+	}
 	return resp
 }
 
@@ -298,7 +316,7 @@ func TestARepairWaits(t *testing.T) {
 func TestLeaderDropsRepairCopy(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
-	if _, err := w.follower.ps.copyOf(p); err != nil || !w.follower.dirs.Repairing(p.name) {
+	if _, err := w.follower.ps.copyOf(t.Context(), p, other); err != nil || !w.follower.dirs.Repairing(p.name) {
 		t.Fatal(err)
 	}
 	w.publish(elect("orders", 0, self))

@@ -41,7 +41,7 @@ func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy co
 	if state == nil || state.Leader < 0 || state.Leader == ps.self {
 		return nil, errLeaderChanged
 	}
-	l, err := ps.copyOf(p)
+	l, err := ps.copyOf(ctx, p, state.Leader)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy co
 }
 
 // copyOf returns a partition's repair copy. It creates one if no usable copy exists.
-func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
+func (ps *Partitions) copyOf(ctx context.Context, p *Partition, leader kafka.BrokerID) (*storage.Log, error) {
 	if ps.dirs.Repairing(p.name) {
 		l, err := ps.dirs.Future(p.name) // loads the copy after a restart, without holding role
 		if err == nil && l.Err() == nil && l.TopicID() == p.topicID {
@@ -61,12 +61,19 @@ func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
 		}
 		ps.dropCopy(p)
 	}
+	var leaderBytes int64
+	if l := p.Log(); l != nil && l.LacksPrefix() { // The copy is then larger than the local log.
+		var err error
+		if leaderBytes, err = p.leaderLogSize(ctx, leader); err != nil {
+			return nil, fmt.Errorf("request the log size from leader %d: %w", leader, err)
+		}
+	}
 	p.role.Lock()
 	defer p.role.Unlock()
 	if _, other := ps.dirs.FutureIn(p.name); other || p.fault() != nil && !p.lost() {
 		return nil, fmt.Errorf("partition %s is being moved or was removed from this broker", p.name)
 	}
-	if err := ps.dirs.BeginRepair(p.name, p.topicID); err != nil {
+	if err := ps.dirs.BeginRepair(p.name, p.topicID, leaderBytes); err != nil {
 		return nil, err
 	}
 	return ps.dirs.Future(p.name)

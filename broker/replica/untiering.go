@@ -3,6 +3,9 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
 )
@@ -44,4 +47,36 @@ func (p *Partition) checkLeaderHasPrefix(ctx context.Context, leader kafka.Broke
 		return errLeaderLacksPrefix
 	}
 	return err
+}
+
+// leaderLogSize returns the size of the leader's local log in bytes, or 0 if the leader does not report it. DescribeLogDirs needs DESCRIBE on the cluster,
+// which replication does not need. A rejection must not prevent the copy, because the follower would then lack the records indefinitely.
+func (p *Partition) leaderLogSize(ctx context.Context, leader kafka.BrokerID) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
+	defer cancel()
+	link, err := p.owner.dial(ctx, leader)
+	if err != nil {
+		return 0, err
+	}
+	defer link.Close()
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: p.name.Topic, Partitions: []int32{int32(p.name.Partition)}}}
+	resp, err := link.Do(ctx, req)
+	if err != nil {
+		return 0, err
+	}
+	response, ok := resp.(*kmsg.DescribeLogDirsResponse)
+	if !ok {
+		return 0, fmt.Errorf("unexpected response %T to DescribeLogDirs", resp)
+	}
+	for _, dir := range response.Dirs {
+		for _, topic := range dir.Topics {
+			for _, replica := range topic.Partitions {
+				if topic.Topic == p.name.Topic && replica.Partition == int32(p.name.Partition) && !replica.IsFuture {
+					return replica.Size, nil
+				}
+			}
+		}
+	}
+	return 0, nil
 }

@@ -66,8 +66,8 @@ func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
 // BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
 // partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with FinishMove, or with
 // FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns the same errors as BeginMove, and an error if there is
-// not enough disk space.
-func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
+// not enough disk space for a copy as large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
+func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID, leaderBytes int64) error {
 	d.mu.RLock()
 	e := d.partitions[p]
 	d.mu.RUnlock()
@@ -79,7 +79,7 @@ func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
 	}
 	parent, err := d.target(p, e.parent.ID)
 	if err == nil {
-		err = d.checkRepairSpace(e)
+		err = d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
 	}
 	if err != nil {
 		return err
@@ -87,9 +87,8 @@ func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
 	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), nil)
 }
 
-// checkRepairSpace returns an error if a copy as large as the log of e would leave so little disk space that produce requests are rejected.
-func (d *Dirs) checkRepairSpace(e *logEntry) error {
-	size := d.describe(e).SizeBytes
+// checkRepairSpace returns an error if a copy of the given size alongside e would leave so little disk space that produce requests are rejected.
+func (d *Dirs) checkRepairSpace(e *logEntry, size int64) error {
 	free, keep := int64(math.MaxInt64), int64(minFree)
 	if e.parent.disk != nil {
 		s := e.parent.disk.Status()

@@ -37,7 +37,7 @@ func corruptPartition(t *testing.T, d *Dirs, fsys vfs.FS, closed bool) (kafka.To
 
 func beginRepairCopy(t *testing.T, d *Dirs, p kafka.TopicPartition, data []byte) {
 	t.Helper()
-	if err := d.BeginRepair(p, topicA); err != nil {
+	if err := d.BeginRepair(p, topicA, 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := mustFuture(t, d, p).AppendFollower(data, testNow); err != nil {
