@@ -28,7 +28,7 @@ const (
 // listedSegment records which objects of a segment exist.
 type listedSegment struct {
 	name              object.Name
-	logBytes          int64 // 0 if the log object is missing
+	logBytes          int64 // 0 if the log object is missing, which it may be for an empty segment of Apache Kafka
 	indexes, manifest bool
 }
 
