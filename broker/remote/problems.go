@@ -60,8 +60,11 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):
 		p.Impact = wrongLocation + filling
-		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; if they are permanently lost, " +
-			"disable tiering for their topics with remote.log.delete.on.disable=true, which retains the local records, and enable it again after this problem ends"
+		// This problem ends before the lost segments have left the catalog. Until they have, local retention would take them for copies of local segments.
+		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; " +
+			"if they are permanently lost, list them with `kvorum storage remote verify`, " +
+			"disable tiering for their topics with remote.log.delete.on.disable=true, which retains the local records but deletes all remote ones, even if intact, " +
+			"and enable it again only when `kvorum storage remote verify` reports no missing objects for those topics"
 	case errors.Is(err, bucket.ErrDenied):
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)

@@ -48,6 +48,41 @@ func TestBucketOutage(t *testing.T) {
 	})
 }
 
+// TestLostBucket follows the action that health reports for permanently lost objects. No local record may be lost.
+func TestLostBucket(t *testing.T) {
+	f := start(t, 1)
+	shell := f.shell()
+	verify := func(ctx context.Context) (string, error) {
+		return shell.Run(ctx, fmt.Sprintf("kvorum storage remote verify 'file://%s?prefix=%s'", f.store.Root, tiering.Prefix))
+	}
+	disable := map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+	topic, other := f.CreateTopic("retained", map[string]string{"local.retention.bytes": "-2"}, first), f.history("other", 2, first)
+	topic.Produce(2 * segment)
+	topic.AwaitOffset(tiering.EarliestPending, "reach the active segment", func(next int64) bool { return len(topic.From(next)) < segment })
+	for _, name := range []string{topic.Topic, other.Topic} {
+		directories, err := filepath.Glob(filepath.Join(f.store.Root, tiering.Prefix+name+"-*"))
+		if err != nil || len(directories) != 1 {
+			t.Fatalf("the bucket has the directories %v for topic %s: %v", directories, name, err)
+		}
+		f.hide(directories[0])
+	}
+	f.awaitUnhealthy(shell, "only when `kvorum storage remote verify` reports no missing objects")
+
+	// The other topic still blocks all deletions, so the catalog lists the lost segments of a topic that is not tiered.
+	f.SetConfigs(topic.Topic, disable)
+	if out, err := verify(t.Context()); err == nil || !strings.Contains(out, topic.String()) {
+		t.Fatalf("the lost segments of %s are not reported: %v\n%s", topic, err, out)
+	}
+	f.SetConfigs(other.Topic, disable)
+	f.Await("the lost segments to be deleted", func(ctx context.Context) error {
+		_, err := verify(ctx)
+		return err
+	})
+	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "1"})
+	topic.AwaitTiered()
+	topic.Verify(0)
+}
+
 // awaitUnhealthy waits until `kvorum cluster health` exits with status 2 and mentions a text.
 func (f *fixture) awaitUnhealthy(shell *cluster.Shell, text string) {
 	f.t.Helper()
