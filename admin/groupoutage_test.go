@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -26,12 +25,8 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		}
 	}
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(topics...), kvorumtest.Property("offsets.topic.replication.factor", "2"))
-	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 20 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	client, a := c.Admin()
+	c := connectTo(t, cluster)
+	_, a := c.Admin()
 	kinds := map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}}
 	for name, more := range kinds {
 		reader, err := kgo.NewClient(append(more, kgo.SeedBrokers(cluster.Bootstrap), kgo.ConsumerGroup(name), kgo.ConsumeTopics("orders", "gone"),
@@ -57,10 +52,6 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Stop(2)
-	// The client uses a cached coordinator until a Metadata response omits that broker. ForceMetadataRefresh would not wait for the response.
-	if _, err := client.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
-		t.Fatal(err)
-	}
 	groups, err := c.DescribeGroups(ctx, "classic", "consumer")
 	if err != nil || len(groups) != 2 {
 		t.Fatalf("%+v, %v", groups, err)

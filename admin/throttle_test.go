@@ -150,17 +150,6 @@ func set(ctx context.Context, t *testing.T, c *admin.Cluster, configs map[string
 	}
 }
 
-// another returns a second client, which shares no throttle state with the first.
-func another(ctx context.Context, t *testing.T, brokers *kvorumtest.Cluster) *admin.Cluster {
-	t.Helper()
-	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers.Bootstrap}, Timeout: 20 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
 // TestUnthrottledMoveAfterThrottledMove checks that an unthrottled reassignment gets no throttle, even if the same partition was throttled earlier and
 // other throttled reassignments are running.
 func TestUnthrottledMoveAfterThrottledMove(t *testing.T) {
@@ -185,7 +174,7 @@ func TestThrottlesAfterKill(t *testing.T) {
 	own := []string{"a leader.replication.throttled.replicas=1:2,0:1", "a follower.replication.throttled.replicas=1:2"}
 	wantThrottles(ctx, t, c, "set", own...)
 	moves := start(ctx, t, c, "a", 0, 1<<40, 3, 2)
-	next := another(ctx, t, brokers)
+	next := connectTo(t, brokers)
 	if _, err := next.MovesOf(ctx, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +185,7 @@ func TestThrottlesAfterKill(t *testing.T) {
 	wantThrottles(ctx, t, c, "after the move", own...)
 
 	start(ctx, t, c, "b", 0, slowRate, 3, 2)
-	next = another(ctx, t, brokers)
+	next = connectTo(t, brokers)
 	if moving, err := next.MovesOf(ctx, nil); err != nil || len(moving) != 1 {
 		t.Fatalf("%+v: %v", moving, err)
 	}
@@ -246,7 +235,7 @@ func TestThrottleOfWideTopic(t *testing.T) {
 	if _, err := c.Move(ctx, moves, 0, 1<<40); err != nil {
 		t.Fatal(err)
 	}
-	next := another(ctx, t, brokers)
+	next := connectTo(t, brokers)
 	finish(ctx, t, next, moves)
 	if err := next.UnthrottleAll(ctx); err != nil {
 		t.Fatal(err)

@@ -63,6 +63,40 @@ func (c *Cluster) ResolveOffsets(ctx context.Context, positions map[string]map[i
 	return offsets.ResolveEach(ctx, c.conn, positions)
 }
 
+// AwaitFailover calls send, which sends requests to group or transaction coordinators. If a coordinator is unavailable, it calls send again until the
+// coordinator returns or another broker takes over, for a limited time.
+func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error)) (T, error) {
+	return conn.AwaitFailover(ctx, c.conn, send)
+}
+
+// RequestCoordinator sends a read-only request to the broker with the given ID, for use within AwaitFailover.
+func (c *Cluster) RequestCoordinator(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
+	return conn.RequestCoordinator(ctx, c.conn.Client.Broker(int(id)), req)
+}
+
+// RequestAllCoordinators sends ListGroups or ListTransactions to every broker, with the retries of AwaitFailover. It fails unless all brokers respond.
+func (c *Cluster) RequestAllCoordinators(ctx context.Context, req kmsg.Request) ([]kgo.ResponseShard, error) {
+	return AwaitFailover(ctx, c, func() ([]kgo.ResponseShard, error) {
+		shards := c.conn.Client.RequestSharded(ctx, req)
+		for _, shard := range shards {
+			if shard.Err != nil {
+				return nil, shard.Err
+			}
+		}
+		return shards, nil
+	})
+}
+
+// FetchOffsets returns the OffsetFetch results for all partitions in which a group has committed offsets.
+func (c *Cluster) FetchOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
+	return groups.FetchOffsets(ctx, c.conn, group)
+}
+
+// Lag describes classic groups with their lag. An error that affects only some groups is set in their results.
+func (c *Cluster) Lag(ctx context.Context, names ...string) (kadm.DescribedGroupLags, error) {
+	return groups.Lags(ctx, c.conn, names)
+}
+
 // CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group. Unlike Seek, it neither looks up the group's type nor
 // checks its current offsets.
 func (c *Cluster) CommitOffsets(ctx context.Context, group string, plan []admin.Seek) error {

@@ -98,7 +98,7 @@ type Listed struct {
 func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	groups, err := ListByState(ctx, c, states...)
+	groups, err := conn.AwaitFailover(ctx, c, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx, states...) })
 	if err != nil {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
@@ -117,7 +117,7 @@ const stateDead = "Dead"
 func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	lags, err := lags(ctx, c, names)
+	lags, err := Lags(ctx, c, names)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) && len(names) > 0 {
 		return describeAuthorized(ctx, c, names)
 	}
@@ -147,9 +147,10 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 	return groups, failed.Err()
 }
 
-func lags(ctx context.Context, c *conn.Cluster, names []string) (lags kadm.DescribedGroupLags, err error) {
+// Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
+func Lags(ctx context.Context, c *conn.Cluster, names []string) (lags kadm.DescribedGroupLags, err error) {
 	// Per-group errors can trigger a retry, but do not fail the whole call.
-	_, _ = conn.Retry(ctx, func() (kadm.DescribedGroupLags, error) {
+	_, _ = conn.AwaitFailover(ctx, c, func() (kadm.DescribedGroupLags, error) {
 		lags, err = c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
 		all := err
 		for _, l := range lags {
@@ -222,7 +223,7 @@ func classicGroup(d *kadm.DescribedGroup) Group {
 func Delete(ctx context.Context, c *conn.Cluster, names ...string) error {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	responses, err := deleteEach(ctx, names, c.Admin.DeleteGroups)
+	responses, err := deleteEach(ctx, c, names, c.Admin.DeleteGroups)
 	if err != nil {
 		return fmt.Errorf("delete groups %s: %w", strings.Join(names, ", "), err)
 	}
@@ -265,10 +266,10 @@ func addUnauthorized(results kadm.DeleteGroupResponses, err error) error {
 // deleteEach deletes groups and retries only the groups that have no result yet. The other groups may already be deleted, and a retry would report
 // them as not found.
 func deleteEach(
-	ctx context.Context, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
+	ctx context.Context, c *conn.Cluster, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
 ) (kadm.DeleteGroupResponses, error) {
 	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
-	return conn.Retry(ctx, func() (kadm.DeleteGroupResponses, error) {
+	return conn.AwaitFailover(ctx, c, func() (kadm.DeleteGroupResponses, error) {
 		responses, err := send(ctx, left...)
 		maps.Copy(all, responses)
 		err = addUnauthorized(all, err)
@@ -317,7 +318,8 @@ func (g *Group) attributeOffsets() {
 	}
 }
 
-// ListByState lists the groups of all brokers.
-func ListByState(ctx context.Context, c *conn.Cluster, states ...string) (kadm.ListedGroups, error) {
-	return conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx, states...) })
+// ListReachable lists the groups of all brokers. Unlike List, it does not wait for an unreachable broker, and returns the other brokers' groups with the
+// error.
+func ListReachable(ctx context.Context, c *conn.Cluster) (kadm.ListedGroups, error) {
+	return conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
 }

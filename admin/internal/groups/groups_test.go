@@ -14,7 +14,7 @@ import (
 func TestGroupsAreDeletedOnce(t *testing.T) {
 	exists := map[string]bool{"a": true, "b": true}
 	gone := true
-	responses, err := deleteEach(t.Context(), []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
+	responses, err := deleteEach(t.Context(), nil, []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
 		responses := kadm.DeleteGroupResponses{}
 		for _, name := range names {
 			if name == "b" && gone {

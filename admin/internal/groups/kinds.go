@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -44,7 +45,7 @@ func describeNewer(ctx context.Context, c *conn.Cluster, name string) (Group, er
 // newerGroup describes a consumer group (KIP-848), a streams group (KIP-1071) or a share group (KIP-932), without its offsets. The error is
 // GROUP_ID_NOT_FOUND if the group is none of these or the brokers do not support them.
 func newerGroup(ctx context.Context, c *conn.Cluster, name string) (g Group, reads assigned, err error) {
-	g, err = conn.Retry(ctx, func() (Group, error) {
+	g, err = conn.AwaitFailover(ctx, c, func() (Group, error) {
 		g, reads, err = requestNewerGroup(ctx, c, name)
 		return g, err
 	})
@@ -60,20 +61,23 @@ func requestNewerGroup(ctx context.Context, c *conn.Cluster, name string) (Group
 	for _, describe := range kinds {
 		g := Group{Name: name, Coordinator: at.NodeID, Members: []Member{}, Offsets: []Offset{}}
 		reads, err := describe(ctx, c.Client.Broker(int(at.NodeID)), &g)
-		switch {
-		case err == nil:
-			return g, reads, nil
-		case errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.TopicAuthorizationFailed), conn.BrokerIsGone(err), ctx.Err() != nil:
-			return Group{}, nil, err
+		if !isOtherKind(err) {
+			return g, reads, err
 		}
 	}
 	return Group{}, nil, kerr.GroupIDNotFound
 }
 
+// isOtherKind reports whether err shows that the coordinator has no group of the requested kind. Other errors do not show whether the group exists.
+// It matches the text of franz-go's error for an API that the broker lacks, because franz-go does not export that error.
+func isOtherKind(err error) bool {
+	return errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "broker is too old")
+}
+
 func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{g.Name}
-	response, err := coordinator.RetriableRequest(ctx, req)
+	response, err := conn.RequestCoordinator(ctx, coordinator, req)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +104,7 @@ func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (
 func describeStreams(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups = []string{g.Name}
-	response, err := coordinator.RetriableRequest(ctx, req)
+	response, err := conn.RequestCoordinator(ctx, coordinator, req)
 	if err != nil {
 		return nil, err
 	}
@@ -144,11 +148,11 @@ func memberOf(id string, instance *string, client, host string) Member {
 
 // addOffsets adds the offsets and lag of the partitions that are assigned to the group or have a committed offset.
 func addOffsets(ctx context.Context, c *conn.Cluster, g *Group, reads assigned) error {
-	fetched := OffsetsOf(ctx, c, g.Name)[g.Name]
-	if fetched.Err != nil {
-		return fetched.Err
+	committed, err := FetchOffsets(ctx, c, g.Name)
+	if err != nil {
+		return err
 	}
-	all := fetched.Fetched.Partitions()
+	all := committed.Partitions()
 	for topic, partitions := range reads {
 		for p := range partitions {
 			all.Add(topic, p)
@@ -167,7 +171,7 @@ func addOffsets(ctx context.Context, c *conn.Cluster, g *Group, reads assigned) 
 	}
 	for _, t := range all.Sorted() {
 		for _, p := range t.Partitions {
-			at, read := fetched.Fetched.Lookup(t.Topic, p)
+			at, read := committed.Lookup(t.Topic, p)
 			if _, exists := topics[t.Topic].Partitions[p]; !exists && !read && topics[t.Topic].Err == nil {
 				continue // the topics of a Streams task may have different partition counts
 			}

@@ -25,7 +25,7 @@ const shareType = "share"
 func describeShare(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrShareGroupDescribeRequest()
 	req.GroupIDs = []string{g.Name}
-	resp, err := coordinator.RetriableRequest(ctx, req)
+	resp, err := conn.RequestCoordinator(ctx, coordinator, req)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func ShareOffsets(ctx context.Context, c *conn.Cluster, group string) ([]ShareOf
 	defer cancel()
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
-	resp, err := req.RequestWith(ctx, c.Client)
+	resp, err := conn.AwaitFailover(ctx, c, func() (*kmsg.DescribeShareGroupOffsetsResponse, error) { return req.RequestWith(ctx, c.Client) })
 	if err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func SumOffsets(ctx context.Context, c *conn.Cluster) (*Totals, error) {
 			l.Ends[o.Topic] += o.Offset
 		}
 	})
-	groups, err := Answered(ListByState(ctx, c))
+	groups, err := Answered(ListReachable(ctx, c))
 	if err != nil {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}

@@ -120,14 +120,14 @@ func coordinated(ctx context.Context, c *conn.Cluster, open []Hanging) (map[writ
 	slices.Sort(producers)
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	listed, err := c.Admin.ListTransactions(ctx, slices.Compact(producers), nil)
+	listed, err := listTransactions(ctx, c, slices.Compact(producers), nil)
 	if err != nil {
 		return nil, fmt.Errorf("list transactions: %w", err)
 	}
 	if len(listed) == 0 {
 		return known, nil
 	}
-	described, err := c.Admin.DescribeTransactions(ctx, listed.TransactionalIDs()...)
+	described, err := describeTransactions(ctx, c, listed.TransactionalIDs())
 	if err != nil {
 		return nil, fmt.Errorf("describe transactions: %w", err)
 	}
@@ -149,7 +149,7 @@ func countGroups(ctx context.Context, c *conn.Cluster, hanging []Hanging) {
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	listed, err := groups.ListByState(ctx, c)
+	listed, err := groups.ListReachable(ctx, c)
 	var offsets kadm.FetchOffsetsResponses
 	if err == nil {
 		offsets = groups.OffsetsOf(ctx, c, listed.Groups()...)

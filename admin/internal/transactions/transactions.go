@@ -44,7 +44,7 @@ const StateOngoing = "Ongoing"
 func List(ctx context.Context, c *conn.Cluster, states ...string) ([]ListedTransaction, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	listed, err := c.Admin.ListTransactions(ctx, nil, states)
+	listed, err := listTransactions(ctx, c, nil, states)
 	if err != nil {
 		return nil, fmt.Errorf("list transactions: %w", err)
 	}
@@ -59,7 +59,7 @@ func List(ctx context.Context, c *conn.Cluster, states ...string) ([]ListedTrans
 func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transaction, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	described, err := c.Admin.DescribeTransactions(ctx, ids...)
+	described, err := describeTransactions(ctx, c, ids)
 	if err != nil {
 		return nil, fmt.Errorf("describe transactional IDs %s: %w", strings.Join(ids, ", "), err)
 	}
@@ -76,6 +76,14 @@ func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transactio
 		}
 	}
 	return found, failed.Err()
+}
+
+func listTransactions(ctx context.Context, c *conn.Cluster, producerIDs []int64, states []string) (kadm.ListedTransactions, error) {
+	return conn.AwaitFailover(ctx, c, func() (kadm.ListedTransactions, error) { return c.Admin.ListTransactions(ctx, producerIDs, states) })
+}
+
+func describeTransactions(ctx context.Context, c *conn.Cluster, ids []string) (kadm.DescribedTransactions, error) {
+	return conn.AwaitFailover(ctx, c, func() (kadm.DescribedTransactions, error) { return c.Admin.DescribeTransactions(ctx, ids...) })
 }
 
 // FromDescription converts a transaction from a DescribeTransactions response.

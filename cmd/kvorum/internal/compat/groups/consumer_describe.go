@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -39,7 +40,7 @@ func (t *groupsTool) described(ctx context.Context, names []string) ([]shownGrou
 	if len(names) == 0 {
 		return nil, nil
 	}
-	lags, err := t.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its argument
+	lags, err := t.Cluster.Lag(ctx, names...)
 	if err != nil {
 		return nil, err
 	}
@@ -78,11 +79,11 @@ func classicGroup(l kadm.DescribedGroupLag) shownGroup {
 
 // consumerGroup describes a group that uses the KIP-848 consumer protocol, which DescribeGroups does not support.
 func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup, error) {
-	found, err := t.Admin.DescribeConsumerGroups(ctx, name)
+	found, err := kafkatools.AwaitFailover(ctx, t.Cluster, func() (kadm.DescribedConsumerGroups, error) { return t.Admin.DescribeConsumerGroups(ctx, name) })
 	if err = cmp.Or(err, found.Error()); err != nil {
 		return shownGroup{}, err
 	}
-	committed, err := t.Admin.FetchOffsets(ctx, name)
+	committed, err := t.Cluster.FetchOffsets(ctx, name)
 	if err != nil {
 		return shownGroup{}, err
 	}

@@ -90,11 +90,12 @@ func (t *allGroupsTool) wants(g *kmsg.ListGroupsResponseGroup, ofProtocol bool) 
 
 // listGroups sends req to all brokers and returns the groups sorted by name.
 func listGroups(ctx context.Context, t *tool.Base, req *kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup, error) {
+	shards, err := t.Cluster.RequestAllCoordinators(ctx, req)
+	if err != nil {
+		return nil, err
+	}
 	var groups []kmsg.ListGroupsResponseGroup
-	for _, shard := range t.Client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
+	for _, shard := range shards {
 		resp := shard.Resp.(*kmsg.ListGroupsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			return nil, err

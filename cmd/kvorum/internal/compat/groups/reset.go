@@ -132,7 +132,7 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 			return nil, nil
 		}
 	}
-	committed, err := t.Admin.FetchOffsets(ctx, group)
+	committed, err := t.Cluster.FetchOffsets(ctx, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}

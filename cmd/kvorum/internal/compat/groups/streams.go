@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -127,19 +128,23 @@ type streamsGroup struct {
 }
 
 func (t *streamsGroupsTool) describedGroup(ctx context.Context, name string) (*streamsGroup, error) {
+	return kafkatools.AwaitFailover(ctx, t.Cluster, func() (*streamsGroup, error) { return t.requestGroup(ctx, name) })
+}
+
+func (t *streamsGroupsTool) requestGroup(ctx context.Context, name string) (*streamsGroup, error) {
 	found := t.Admin.FindGroupCoordinators(ctx, name)[name]
 	if found.Err != nil {
 		return nil, found.Err
 	}
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups, req.IncludeTopologyDescription = []string{name}, t.topology
-	response, err := t.Client.Broker(int(found.NodeID)).RetriableRequest(ctx, req)
+	response, err := t.Cluster.RequestCoordinator(ctx, found.NodeID, req)
 	if err != nil {
 		return nil, err
 	}
 	groups := response.(*kmsg.StreamsGroupDescribeResponse).Groups
 	if len(groups) != 1 {
-		return nil, errors.New("the answer has no group")
+		return nil, errors.New("the response contains no group")
 	}
 	if err := kerr.ErrorForCode(groups[0].ErrorCode); err != nil {
 		return nil, &java.ResponseError{Err: err, Message: groups[0].ErrorMessage}

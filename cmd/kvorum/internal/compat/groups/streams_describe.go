@@ -118,7 +118,7 @@ func (t *streamsGroupsTool) offsetRows(ctx context.Context, g *streamsGroup) ([]
 	if len(reads) == 0 {
 		return rows, nil
 	}
-	committed, err := t.Admin.FetchOffsets(ctx, g.Group) // fetch before the end offsets, so that no committed offset is past them
+	committed, err := t.Cluster.FetchOffsets(ctx, g.Group) // fetch before the end offsets, so that no committed offset is past them
 	if err != nil {
 		return nil, err
 	}

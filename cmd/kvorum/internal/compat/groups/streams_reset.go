@@ -73,7 +73,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 
 // inputOffsets returns the group's committed offsets for its input topics.
 func (t *streamsGroupsTool) inputOffsets(ctx context.Context, g *streamsGroup) (kadm.OffsetResponses, error) {
-	committed, err := t.Admin.FetchOffsets(ctx, g.Group)
+	committed, err := t.Cluster.FetchOffsets(ctx, g.Group)
 	inputs := g.sources(false)
 	for topic := range committed {
 		if !slices.Contains(inputs, topic) {

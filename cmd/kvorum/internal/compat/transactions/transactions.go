@@ -86,11 +86,12 @@ func (t *transactionsTool) list(ctx context.Context, cmd *cobra.Command) error {
 	if t.pattern != "" {
 		req.TransactionalIDPattern = &t.pattern
 	}
+	shards, err := t.Cluster.RequestAllCoordinators(ctx, req)
+	if err != nil {
+		return toolFailed(cmd, "Failed to list transactions", err)
+	}
 	rows := [][]string{{"TransactionalId", "Coordinator", "ProducerId", "TransactionState"}}
-	for _, shard := range t.Client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return toolFailed(cmd, "Failed to list transactions", shard.Err)
-		}
+	for _, shard := range shards {
 		res := shard.Resp.(*kmsg.ListTransactionsResponse)
 		if err := kerr.ErrorForCode(res.ErrorCode); err != nil {
 			return toolFailed(cmd, "Failed to list transactions", err)

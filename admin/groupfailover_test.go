@@ -1,0 +1,82 @@
+package admin_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
+)
+
+// TestCachedCoordinatorIsReplaced checks that a long-lived client, such as the console, finds the new coordinator after the cached one has stopped.
+func TestCachedCoordinatorIsReplaced(t *testing.T) {
+	ctx := t.Context()
+	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Replicas: 2}),
+		kvorumtest.Property("offsets.topic.replication.factor", "2"))
+	c := connectTo(t, cluster)
+	_, a := c.Admin()
+	var group string
+	for i := 0; group == ""; i++ {
+		name := fmt.Sprint("group-", i)
+		if found := a.FindGroupCoordinators(ctx, name)[name]; found.Err != nil {
+			t.Fatal(found.Err)
+		} else if found.NodeID == 2 {
+			group = name
+		}
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, 0, -1)
+	if err := a.CommitAllOffsets(ctx, group, offsets); err != nil {
+		t.Fatal(err)
+	}
+	cluster.Stop(2)
+	if groups, err := c.DescribeGroups(ctx, group); err != nil || len(groups) != 1 || groups[0].Coordinator != 1 || len(groups[0].Offsets) != 1 {
+		t.Errorf("got %+v, %v; want one offset from coordinator 1", groups, err)
+	}
+}
+
+// TestCoordinatorErrorIsNotAMissingGroup checks that a failed ConsumerGroupDescribe request is retried or reported. The client tries each kind of group
+// in turn, and must not conclude from such a failure that the group has another kind.
+func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
+	ctx := t.Context()
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Records: []*kgo.Record{{}}}))
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.ServerSideBalancer())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer consumer.Close()
+	if err := consumer.PollFetches(ctx).Err(); err != nil {
+		t.Fatal(err)
+	}
+	c := connectTo(t, cluster)
+	describe := []kmsg.Key{kmsg.ConsumerGroupDescribe}
+	for _, fault := range []kvorumtest.Fault{{Error: kerr.CoordinatorLoadInProgress}, {Error: kerr.NotCoordinator}, {DropRequest: true}} {
+		fault.Requests, fault.Times = describe, 1
+		injected := cluster.Inject(fault)
+		if groups, err := c.DescribeGroups(ctx, "billing"); err != nil || len(groups) != 1 || injected.Count() != 1 {
+			t.Errorf("after %d of %+v: got %+v, %v; want the group", injected.Count(), fault, groups, err)
+		}
+	}
+	cluster.Inject(kvorumtest.Fault{Requests: describe, Error: kerr.UnknownServerError})
+	if _, err := c.DescribeGroups(ctx, "billing"); !errors.Is(err, kerr.UnknownServerError) {
+		t.Errorf("got %v, want UNKNOWN_SERVER_ERROR", err)
+	}
+}
+
+// connectTo returns a new client, which shares no state with other clients and is closed when the test ends.
+func connectTo(t *testing.T, cluster *kvorumtest.Cluster) *admin.Cluster {
+	t.Helper()
+	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}

@@ -1,0 +1,70 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
+)
+
+// failoverTimeout limits how long a request waits for a coordinator failover. It covers the default broker.session.timeout.ms of 9 seconds.
+// A broker that is still registered after that time is usually running, and unreachable only from this client.
+const failoverTimeout = 12 * time.Second
+
+// AwaitFailover is like Retry for a request to group or transaction coordinators. If a coordinator is unavailable, it also retries until the
+// coordinator returns or another broker takes over, for at most failoverTimeout. franz-go does not do that for the requests that it splits among
+// coordinators, and it uses a cached coordinator until a Metadata response omits that broker.
+func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error), retriable ...error) (T, error) {
+	resp, err := Retry(ctx, send, retriable...)
+	if !coordinatorUnavailable(err) {
+		return resp, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, failoverTimeout)
+	defer cancel()
+	for coordinatorUnavailable(err) && clock.Sleep(waiting, retryBackoff) && c.refreshBrokers(waiting) {
+		next, nextErr := Retry(ctx, send, retriable...)
+		if nextErr != nil && ctx.Err() != nil {
+			break // The previous error shows the cause, and this one shows only the timeout.
+		}
+		resp, err = next, nextErr
+	}
+	return resp, err
+}
+
+// coordinatorUnavailable reports whether err contains a network error, or a response that a coordinator failover causes.
+func coordinatorUnavailable(err error) bool {
+	return errors.As(err, new(*net.OpError)) ||
+		errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.NotCoordinator) || errors.Is(err, kerr.CoordinatorLoadInProgress)
+}
+
+// dialFailed reports whether err contains a failure to connect to a broker.
+func dialFailed(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial"
+}
+
+// refreshBrokers updates the client's list of brokers, and reports whether any broker responded.
+func (c *Cluster) refreshBrokers(ctx context.Context) bool {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
+	_, err := req.RequestWith(ctx, c.Client)
+	return err == nil
+}
+
+// RequestCoordinator sends a read-only request to a broker, for use within AwaitFailover. It repeats the request if an established connection fails.
+// Unlike franz-go's RetriableRequest, it does not keep dialing a broker that is down, because another broker may have become the coordinator.
+func RequestCoordinator(ctx context.Context, coordinator *kgo.Broker, req kmsg.Request) (resp kmsg.Response, err error) {
+	const attempts = 3
+	for range attempts {
+		if resp, err = coordinator.Request(ctx, req); err == nil || dialFailed(err) {
+			break
+		}
+	}
+	return resp, err
+}

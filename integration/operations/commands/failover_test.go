@@ -1,0 +1,81 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/peer"
+)
+
+// TestCommandsWaitForCoordinatorFailover pauses a node of the reference cluster and immediately runs commands that need its group and transaction
+// coordinators. Until the node is fenced, the other brokers still name it as the coordinator. A killed node would be fenced before the commands start.
+func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	d := cluster.StartReference(ctx, t)
+	admin := kadm.NewClient(d.Client())
+	// The active controller's broker is the slowest to be fenced, because a new controller has to be elected first.
+	victim := d.Nodes[0]
+	for _, n := range d.Nodes {
+		if active, _ := peer.IsLeader(d.Context(ctx), n.Address); active { // The commands must succeed whichever node hangs.
+			victim = n
+		}
+	}
+
+	groups, id := keysOn(ctx, t, victim.ID, 2, admin.FindGroupCoordinators), keysOn(ctx, t, victim.ID, 1, admin.FindTxnCoordinators)[0]
+	for _, group := range groups {
+		d.Must(ctx, "kvorum group seek "+group+" --to start --topics "+cluster.Topic)
+	}
+	if _, _, err := d.Client(kgo.TransactionalID(id)).ProducerID(ctx); err != nil {
+		t.Fatal(err)
+	}
+	d.AwaitHealthy(ctx)
+
+	compat := " --command-config admin.properties --bootstrap-server " + strings.Join(d.Bootstrap(), ",")
+	commands := map[string]string{
+		"group list":                  groups[0],
+		"group describe " + groups[0]: cluster.Topic,
+		"group seek " + groups[0] + " --to end --dry-run":                       cluster.Topic,
+		"group delete " + groups[1]:                                             groups[1],
+		"transaction list":                                                      id,
+		"transaction describe " + id:                                            id,
+		"compat kafka-consumer-groups --list" + compat:                          groups[0],
+		"compat kafka-consumer-groups --describe --group " + groups[0] + compat: cluster.Topic,
+		"compat kafka-transactions" + compat + " list":                          id,
+	}
+	victim.Pause()
+	defer victim.Kill()
+	var wg sync.WaitGroup
+	for command, want := range commands {
+		wg.Go(func() {
+			if out, err := d.Run(ctx, "kvorum "+command); err != nil || !strings.Contains(out, want) {
+				t.Errorf("kvorum %s: got %v, want success and %q in:\n%s", command, err, want, out)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// keysOn returns n group IDs or transactional IDs that have the given broker as their coordinator.
+func keysOn(ctx context.Context, t *testing.T, broker int32, n int, find func(context.Context, ...string) kadm.FindCoordinatorResponses) (keys []string) {
+	t.Helper()
+	for i := 0; len(keys) < n; i++ {
+		key := fmt.Sprintf("key-%03d", i)
+		found := find(ctx, key)[key]
+		if found.Err != nil {
+			t.Fatalf("find the coordinator of %s: %v", key, found.Err)
+		}
+		if found.NodeID == broker {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
