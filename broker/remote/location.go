@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
@@ -32,42 +33,52 @@ func (s *Service) ConfirmLocation(ctx context.Context) error {
 // confirmHistory detects a mistake that all brokers share. One readable segment confirms the location, so that lost objects do not stop the uploads of a
 // whole broker. The segment that was found last is tried first, so a check usually sends one request.
 func (s *Service) confirmHistory(ctx context.Context) error {
-	if key := s.foundManifest.Load(); key != nil {
-		if s.findManifest(ctx, *key) == nil {
+	if key := s.foundObject.Load(); key != nil {
+		if s.findObject(ctx, *key) == nil {
 			return nil
 		}
-		s.foundManifest.CompareAndSwap(key, nil)
+		s.foundObject.CompareAndSwap(key, nil)
 	}
-	var missing []string
+	var missing []sample
 	var unreadable error
 	sampled := 0
-	for p, segment := range s.samples() {
-		key := s.ownLocation(p, segment).Key(object.ManifestObject)
-		switch err := s.findManifest(ctx, key); {
+	for sample := range s.samples() {
+		switch err := s.findSegment(ctx, sample.location); {
 		case err == nil:
 			return nil
-		case !errors.Is(err, bucket.ErrNotFound):
+		case errors.Is(err, bucket.ErrNotFound):
+			missing = append(missing, sample)
+		default:
 			unreadable = fmt.Errorf("%w: %w", errUnconfirmed, err)
-		case !s.wasDeleted(ctx, p, segment.ID):
-			missing = append(missing, key)
 		}
 		if sampled++; sampled == maxSamples {
 			break
 		}
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%w: %d of %d sampled objects, such as %s, do not exist", errNoHistory, len(missing), sampled, missing[0])
+	// The catalog is read last, because waiting for it could use up the time that an intact sample needs.
+	if missing = slices.DeleteFunc(missing, func(m sample) bool { return s.wasDeleted(ctx, m.partition, m.id) }); len(missing) > 0 {
+		return fmt.Errorf("%w: %d of %d sampled objects, such as %s, do not exist", errNoHistory, len(missing), sampled,
+			missing[0].location.Key(object.ManifestObject))
 	}
 	return unreadable
 }
 
-// findManifest reads one byte of a manifest, and remembers its key if that succeeds.
-func (s *Service) findManifest(ctx context.Context, key string) error {
+// findSegment looks for two objects of a segment, so that the loss of one object does not stop a broker that has only one remote segment.
+func (s *Service) findSegment(ctx context.Context, location object.Location) error {
+	err := s.findObject(ctx, location.Key(object.ManifestObject))
+	if errors.Is(err, bucket.ErrNotFound) {
+		return s.findObject(ctx, location.Key(object.IndexesObject))
+	}
+	return err
+}
+
+// findObject reads one byte of an object, and remembers its key if that succeeds.
+func (s *Service) findObject(ctx context.Context, key string) error {
 	body, err := s.cfg.Store.Get(ctx, key, 0, 1)
 	if err != nil {
 		return err
 	}
-	s.foundManifest.Store(&key)
+	s.foundObject.Store(&key)
 	return body.Close()
 }
 
@@ -80,10 +91,17 @@ func (s *Service) wasDeleted(ctx context.Context, p core.Partition, id core.Segm
 	return loaded && !finished
 }
 
+// sample is a segment that must exist at this broker's location.
+type sample struct {
+	partition core.Partition
+	id        core.SegmentID
+	location  object.Location
+}
+
 // samples yields the oldest and the latest retained segment of each hosted partition. A bucket that was restored from a backup lacks the latest ones, and a
 // lifecycle rule deletes the oldest ones. The segments that a restored cluster has inherited are skipped, because they are under another prefix.
-func (s *Service) samples() iter.Seq2[core.Partition, core.Segment] {
-	return func(yield func(core.Partition, core.Segment) bool) {
+func (s *Service) samples() iter.Seq[sample] {
+	return func(yield func(sample) bool) {
 		for _, r := range s.cfg.Hosted() {
 			name, l := core.Partition{TopicPartition: r.Name(), TopicID: r.TopicID()}, r.Log()
 			if l == nil || !l.Config().Tiered {
@@ -91,10 +109,13 @@ func (s *Service) samples() iter.Seq2[core.Partition, core.Segment] {
 			}
 			var outer []core.Segment
 			layout := l.Outline()
-			s.cfg.Catalogs.View(name, func(c *core.Catalog) { outer = c.Outermost(layout) })
-			for _, segment := range outer {
+			own := func(segment core.Segment) bool {
 				location, err := s.locate(name, segment)
-				if err == nil && location == s.ownLocation(name, segment) && !yield(name, segment) {
+				return err == nil && location == s.ownLocation(name, segment)
+			}
+			s.cfg.Catalogs.View(name, func(c *core.Catalog) { outer = c.Outermost(layout, own) })
+			for _, segment := range outer {
+				if !yield(sample{name, segment.ID, s.ownLocation(name, segment)}) {
 					return
 				}
 			}

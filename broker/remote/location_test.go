@@ -2,11 +2,15 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
 
@@ -18,6 +22,34 @@ func (f *fixture) hideSegments() {
 		}
 		return nil
 	})
+}
+
+// lose makes some kinds of objects appear to be missing for the segments at the given offsets.
+func (f *fixture) lose(kinds []object.Kind, offsets ...int) {
+	lost := map[string]bool{}
+	for _, offset := range offsets {
+		for _, kind := range kinds {
+			lost[f.service.ownLocation(orders, f.segment(offset)).Key(kind)] = true
+		}
+	}
+	f.store.inject(func(_ context.Context, operation, key string) error {
+		if operation == "get" && lost[key] {
+			return bucket.ErrNotFound
+		}
+		return nil
+	})
+}
+
+var allObjects = []object.Kind{object.ManifestObject, object.IndexesObject, object.LogObject}
+
+// expectLocalStart applies local retention and checks the result.
+func (f *fixture) expectLocalStart(want kafka.Offset) {
+	f.Helper()
+	_, err := f.replica.log.DeleteOldSegments(time.Now().UnixMilli())
+	f.must(err)
+	if got := f.replica.log.LocalStart(); got != want {
+		f.Fatalf("the local log starts at %d, want %d; the probe reports %v", got, want, f.service.prober.err())
+	}
 }
 
 func TestLocationWithoutEarlierSegmentsReceivesNoUploads(t *testing.T) {
@@ -54,17 +86,11 @@ func TestUploadsResumeOnceLostSegmentsAreGivenUp(t *testing.T) {
 }
 
 func TestOneIntactSegmentConfirmsTheLocation(t *testing.T) {
-	for _, intact := range []int{0, 5} {
+	for _, lost := range [][]int{{0, 1, 2, 3, 4}, {1, 2, 3, 4, 5}} {
 		withService(t, func(f *fixture) {
 			f.produce(6, 10)
 			f.expect(probeInterval, 6)
-			name := f.service.ownLocation(orders, f.segment(intact)).Key(object.ManifestObject)
-			f.store.inject(func(_ context.Context, operation, key string) error {
-				if operation == "get" && strings.HasSuffix(key, string(object.ManifestObject)) && key != name {
-					return bucket.ErrNotFound
-				}
-				return nil
-			})
+			f.lose(allObjects, lost...)
 			f.produce(1, 10)
 			f.expect(2*probeInterval, 7)
 		})
@@ -81,5 +107,95 @@ func TestUnreadableSegmentsPostponeUploads(t *testing.T) {
 		f.expectProblem(problem.RemoteCopyFailing)
 		f.store.inject(nil)
 		f.expect(6*probeInterval, 3)
+	})
+}
+
+// TestWrongLocationSuspendsAllDeletions checks that both tiers retain their segments until the location is confirmed, even if other errors hide the cause.
+func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
+	for name, next := range map[string]fault{
+		"unreadable segments": failing("get", string(object.ManifestObject), errOutage),
+		"outage":              func(context.Context, string, string) error { return errOutage },
+		"read-only bucket":    failing("put", "", errOutage),
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, func(f *fixture) {
+				f.produce(4, 10)
+				f.expect(probeInterval, 4)
+				f.hideSegments()
+				f.expect(6*probeInterval, 4)
+				f.expectLocalStart(0)
+
+				f.store.inject(next)
+				f.expect(6*probeInterval, 4)
+				f.expectLocalStart(0)
+				f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
+				f.expect(6*probeInterval, 4)
+				if all := f.service.Problems(); len(all) == 0 || all[0].Kind != problem.RemoteStorageUnavailable {
+					f.Fatalf("the problems are %+v", all)
+				}
+
+				f.replica.log.SetConfig(topicConfig())
+				f.store.inject(nil)
+				f.expect(6*probeInterval, 4)
+				f.expectLocalStart(3)
+			})
+		})
+	}
+}
+
+func TestOneMissingObjectDoesNotStopUploads(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(1, 10)
+		f.expect(probeInterval, 1)
+		f.lose([]object.Kind{object.ManifestObject}, 0)
+		f.produce(3, 10)
+		f.expect(2*probeInterval, 4)
+	})
+}
+
+func TestRestoredPartitionHasTwoSamples(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.stop()
+		f.produce(1, 10)
+		inherited, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
+		inherited.ID, inherited.Custom = core.SegmentID{1}, object.CustomPrefix("source/")
+		sealed, err := f.replica.log.LendSegment(0)
+		f.must(err)
+		_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: inherited, Log: sealed},
+			object.Options{Prefix: "source/", ChunkSize: 1024})
+		sealed.Release()
+		f.must(err)
+		f.must(errors.Join(f.service.record(f.Context(), orders, core.CopyStarted, inherited), f.service.record(f.Context(), orders, core.CopyFinished, inherited)))
+		f.start()
+		f.produce(6, 10)
+		f.expect(probeInterval, 7)
+		f.stop()
+		f.lose(allObjects, 6)
+		f.start()
+		f.produce(1, 10)
+		f.expect(2*probeInterval, 8)
+	})
+}
+
+// offlineCatalog is a catalog whose partition of __remote_log_metadata has no leader.
+type offlineCatalog struct{ *localCatalog }
+
+func (offlineCatalog) Sync(ctx context.Context, _ core.Partition) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestIntactSegmentIsFoundDuringACatalogOutage(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(4, 10)
+		f.expect(probeInterval, 4)
+		f.stop()
+		f.lose(allObjects, 0)
+		cfg := f.service.cfg
+		cfg.Catalogs = offlineCatalog{f.catalog}
+		s := New(cfg, *f.service.tuning.Load())
+		if state := s.prober.check(f.Context(), true, nil, s.ConfirmLocation); state.err != nil {
+			f.Errorf("the probe failed: %v", state.err)
+		}
 	})
 }

@@ -42,6 +42,8 @@ type probeState struct {
 	err     error
 	// reachable is true if the bucket responds to reads, which a full bucket still does.
 	reachable bool
+	// misplaced is the error of the latest check that found the location to be wrong, until a later check confirms it. An outage does not clear it.
+	misplaced error
 	// deadline is the time by which the running check must end, or zero. A hung network mount ignores the check's context.
 	deadline time.Time
 }
@@ -72,6 +74,9 @@ func (p *prober) up() bool { return p.state.Load().checked && p.err() == nil }
 // reachable reports whether deletions may be attempted. They must not depend on writes, because only a deletion makes space in a full bucket.
 func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() != errProbeTimeout }
 
+// misplaced reports whether the location is wrong or has lost its segments. The segments in the catalog may then have no remote copy.
+func (p *prober) misplaced() bool { return p.state.Load().misplaced != nil }
+
 // checkNow requests a check that includes a write.
 func (p *prober) checkNow() {
 	select {
@@ -83,12 +88,14 @@ func (p *prober) checkNow() {
 func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) error) {
 	for write := true; ; {
 		before := *p.state.Load()
-		p.state.Store(&probeState{checked: before.checked, err: before.err, reachable: before.reachable, deadline: time.Now().Add(probeTimeout)})
-		reachable, err := p.check(ctx, write, confirmLocation)
+		before.deadline = time.Now().Add(probeTimeout)
+		p.state.Store(&before)
+		after := p.check(ctx, write, before.misplaced, confirmLocation)
 		if ctx.Err() != nil {
 			return
 		}
-		p.state.Store(&probeState{checked: true, err: err, reachable: reachable})
+		p.state.Store(&after)
+		err := after.err
 		switch {
 		case err != nil && before.err == nil:
 			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
@@ -111,19 +118,24 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 
 // check tests the access to the bucket, and then its location. A wrong location counts as unreachable, because a deletion there would succeed without
 // deleting the segment.
-func (p *prober) check(ctx context.Context, write bool, confirmLocation func(context.Context) error) (reachable bool, err error) {
+func (p *prober) check(ctx context.Context, write bool, misplaced error, confirmLocation func(context.Context) error) probeState {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if reachable, err = p.checkAccess(ctx, write); err == nil {
-		if err = confirmLocation(ctx); errors.Is(err, errUnconfirmed) {
-			err = nil // Only some objects are unreadable. The auditor reports them, and uploads confirm the location themselves.
+	reachable, err := p.checkAccess(ctx, write)
+	if err == nil {
+		switch err = confirmLocation(ctx); {
+		case err == nil, errors.Is(err, errNoHistory), errors.Is(err, errNotShared):
+			misplaced = err
+		case errors.Is(err, errUnconfirmed):
+			// Only some objects are unreadable, so the previous result holds. The auditor reports them, and uploads confirm the location themselves.
+			err = misplaced
 		}
 		reachable = err == nil
 	}
 	if err != nil && ctx.Err() != nil {
-		return false, errProbeTimeout
+		reachable, err = false, errProbeTimeout
 	}
-	return reachable, err
+	return probeState{checked: true, err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
 }
 
 // checkAccess reads the broker's probe object, and writes it if requested or if the read fails.

@@ -83,7 +83,7 @@ type fingerprint struct {
 	log                                     *storage.Log
 	start, localStart, activeBase, copyable kafka.Offset
 	epoch, latestEpoch                      kafka.LeaderEpoch
-	leads, confirmed                        bool
+	leads, confirmed, misplaced             bool
 	catalog                                 uint64
 	mode                                    core.Mode
 	policy                                  core.Policy
@@ -167,7 +167,7 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	config := l.Config()
 	f := fingerprint{
 		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.LatestEpoch(), confirmed: confirmed,
-		catalog: s.cfg.Catalogs.Version(t.name), mode: modeOf(config), policy: config.RemotePolicy(),
+		catalog: s.cfg.Catalogs.Version(t.name), mode: modeOf(config), policy: config.RemotePolicy(), misplaced: s.prober.misplaced(),
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()
@@ -216,8 +216,11 @@ func (s *scheduler) evaluate(t *tracked) {
 	}
 	status.missingSince = t.missingSince
 	if status.Loaded && status.tiered {
-		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 		status.CopiedEnd = copied.Offset
+		if s.prober.misplaced() {
+			copied = kafka.EpochOffset{Epoch: kafka.NoEpoch} // The local segments may be the only copies.
+		}
+		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 	}
 	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires, alignTask: aligns} {
 		w := &t.work[kind]

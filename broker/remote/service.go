@@ -86,8 +86,8 @@ type Service struct {
 	throttle *throttle
 	prober   *prober
 	deleted  *deletedTopics
-	// foundManifest is the key of the manifest that last confirmed the location, or nil.
-	foundManifest atomic.Pointer[string]
+	// foundObject is the key of the object that last confirmed the location, or nil.
+	foundObject atomic.Pointer[string]
 	// rescan is set when the hosted partitions or their configs may have changed.
 	rescan atomic.Bool
 	report report

@@ -63,11 +63,23 @@ func (c *Catalog) Extents(l Log, from kafka.Offset) iter.Seq[Extent] {
 	}
 }
 
-// Outermost returns the distinct segments that hold a log's start offset and the offset before CopiedEnd, if they exist.
-func (c *Catalog) Outermost(l Log) (segments []Segment) {
-	for _, offset := range []kafka.Offset{l.Start, c.CopiedEnd(l) - 1} {
-		if e, ok := c.Find(l, offset); ok && (segments == nil || segments[0].ID != e.Segment.ID) {
-			segments = append(segments, e.Segment)
+// Outermost returns the distinct oldest and latest accepted segments between a log's start offset and CopiedEnd. It uses a binary search, so it may return
+// a later segment than the oldest if the range has a hole, or if an accepted segment precedes a rejected one.
+func (c *Catalog) Outermost(l Log, accept func(Segment) bool) (segments []Segment) {
+	find := func(offset kafka.Offset) (Segment, bool) {
+		e, ok := c.Find(l, offset)
+		return e.Segment, ok && accept(e.Segment)
+	}
+	first, last := l.Start, c.CopiedEnd(l)-1
+	if _, ok := find(first); !ok {
+		first += kafka.Offset(sort.Search(int(last-first), func(i int) bool {
+			_, ok := find(l.Start + kafka.Offset(i))
+			return ok
+		}))
+	}
+	for _, offset := range []kafka.Offset{first, last} {
+		if s, ok := find(offset); ok && (segments == nil || segments[0].ID != s.ID) {
+			segments = append(segments, s)
 		}
 	}
 	return segments
