@@ -74,7 +74,8 @@ func (v *verification) inspectAll(ctx context.Context) error {
 func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Finding, error) {
 	at := object.Location(s.Location)
 	for _, kind := range []object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject} {
-		if _, listed := v.sizes[at.Key(kind)]; !listed {
+		optional := kind == object.LogObject && s.Size == 0 // The plugin's S3 backend writes no log object for an empty segment.
+		if _, listed := v.sizes[at.Key(kind)]; !listed && !optional {
 			return &core.Finding{Kind: core.Missing, Key: at.Key(kind), Detail: bucket.ErrNotFound.Error()}, nil
 		}
 	}
