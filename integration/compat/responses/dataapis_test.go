@@ -277,6 +277,14 @@ func (a *recorder) offsets() {
 		req.Topics = append(req.Topics, t)
 		return req
 	})
+	// A follower that starts from remote storage relies on this response to find the start of the leader's first epoch.
+	a.step("OffsetForLeaderEpoch before all epochs", only(4), func() kmsg.Request {
+		p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+		p.LeaderEpoch = -2
+		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+		req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{p}}}
+		return req
+	})
 	a.step("DeleteRecords", versionRange(0, 2), func() kmsg.Request {
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.TimeoutMillis = 30_000
