@@ -53,7 +53,7 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Impact = "reads work, but uploads fail; " + filling
 		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
 	}
-	const wrongLocation = "this broker neither uploads nor deletes remote segments, and writes no backup; "
+	const wrongLocation = "this broker uploads no segments, writes no backup, and suspends both local and remote retention; "
 	switch {
 	case errors.Is(err, errNotShared):
 		p.Impact = wrongLocation + filling
