@@ -3,6 +3,7 @@ package admin_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -46,15 +47,7 @@ func TestCachedCoordinatorIsReplaced(t *testing.T) {
 // in turn, and must not conclude from such a failure that the group has another kind.
 func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
 	ctx := t.Context()
-	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Records: []*kgo.Record{{}}}))
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.ServerSideBalancer())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer consumer.Close()
-	if err := consumer.PollFetches(ctx).Err(); err != nil {
-		t.Fatal(err)
-	}
+	cluster := startWithConsumerGroup(t)
 	c := connectTo(t, cluster)
 	describe := []kmsg.Key{kmsg.ConsumerGroupDescribe}
 	for _, fault := range []kvorumtest.Fault{{Error: kerr.CoordinatorLoadInProgress}, {Error: kerr.NotCoordinator}, {DropRequest: true}} {
@@ -68,6 +61,41 @@ func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
 	if _, err := c.DescribeGroups(ctx, "billing"); !errors.Is(err, kerr.UnknownServerError) {
 		t.Errorf("got %v, want UNKNOWN_SERVER_ERROR", err)
 	}
+}
+
+// TestUnavailableCoordinatorDoesNotHideOtherGroups checks that the wait for a failover leaves enough of the timeout to describe the other groups, and
+// that the error shows the cause.
+func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
+	cluster := startWithConsumerGroup(t)
+	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 10 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.DescribeGroups(t.Context(), "billing"); err != nil { // The client caches this group's coordinator.
+		t.Fatal(err)
+	}
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
+		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "offline")
+	}})
+	if groups, err := c.DescribeGroups(t.Context(), "billing", "offline"); len(groups) != 1 || !errors.Is(err, kerr.CoordinatorNotAvailable) {
+		t.Errorf("got %+v, %v; want billing and COORDINATOR_NOT_AVAILABLE", groups, err)
+	}
+}
+
+// startWithConsumerGroup starts a broker with the group billing, whose member uses the consumer protocol (KIP-848).
+func startWithConsumerGroup(t *testing.T) *kvorumtest.Cluster {
+	t.Helper()
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Records: []*kgo.Record{{}}}))
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.ServerSideBalancer())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(consumer.Close)
+	if err := consumer.PollFetches(t.Context()).Err(); err != nil {
+		t.Fatal(err)
+	}
+	return cluster
 }
 
 // connectTo returns a new client, which shares no state with other clients and is closed when the test ends.

@@ -18,14 +18,18 @@ import (
 const failoverTimeout = 12 * time.Second
 
 // AwaitFailover is like Retry for a request to group or transaction coordinators. If a coordinator is unavailable, it also retries until the
-// coordinator returns or another broker takes over, for at most failoverTimeout. franz-go does not do that for the requests that it splits among
+// coordinator returns or another broker takes over, for a limited time. franz-go does not do that for the requests that it splits among
 // coordinators, and it uses a cached coordinator until a Metadata response omits that broker.
 func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error), retriable ...error) (T, error) {
 	resp, err := Retry(ctx, send, retriable...)
 	if !coordinatorUnavailable(err) {
 		return resp, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, failoverTimeout)
+	timeout := failoverTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2) // The caller may still need to query the coordinators that are available.
+	}
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for coordinatorUnavailable(err) && clock.Sleep(waiting, retryBackoff) && c.refreshBrokers(waiting) {
 		next, nextErr := Retry(ctx, send, retriable...)

@@ -148,17 +148,21 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 }
 
 // Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
-func Lags(ctx context.Context, c *conn.Cluster, names []string) (lags kadm.DescribedGroupLags, err error) {
+func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedGroupLags, error) {
+	type attempt struct {
+		lags kadm.DescribedGroupLags
+		err  error
+	}
 	// Per-group errors can trigger a retry, but do not fail the whole call.
-	_, _ = conn.AwaitFailover(ctx, c, func() (kadm.DescribedGroupLags, error) {
-		lags, err = c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
+	last, _ := conn.AwaitFailover(ctx, c, func() (attempt, error) {
+		lags, err := c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
 		all := err
 		for _, l := range lags {
 			all = errors.Join(all, l.Error())
 		}
-		return lags, all
+		return attempt{lags, err}, all
 	})
-	return lags, err
+	return last.lags, last.err
 }
 
 // groupError converts a group's error to a readable message.
