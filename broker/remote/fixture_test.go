@@ -188,12 +188,17 @@ type localCatalog struct {
 	records uint64
 	// incomplete makes Sync fail. lost holds the states whose records are not committed.
 	incomplete atomic.Bool
-	lost       sync.Map
+	// loading hides the catalog, as after a restart.
+	loading atomic.Bool
+	lost    sync.Map
 	// unread is another broker's record, which only Sync applies.
 	unread atomic.Pointer[core.Record]
 }
 
 func (c *localCatalog) View(_ core.Partition, f func(*core.Catalog)) bool {
+	if c.loading.Load() {
+		return false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.catalog)
@@ -201,6 +206,9 @@ func (c *localCatalog) View(_ core.Partition, f func(*core.Catalog)) bool {
 }
 
 func (c *localCatalog) Version(core.Partition) uint64 {
+	if c.loading.Load() {
+		return 0
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.records + 1

@@ -110,12 +110,16 @@ func TestUnreadableSegmentsPostponeUploads(t *testing.T) {
 	})
 }
 
+func emptyAndReadOnly(_ context.Context, operation, _ string) error {
+	return map[string]error{"get": bucket.ErrNotFound, "put": bucket.ErrDenied}[operation]
+}
+
 // TestWrongLocationSuspendsAllDeletions checks that both tiers retain their segments until the location is confirmed, even if other errors hide the cause.
 func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
 	for name, next := range map[string]fault{
 		"unreadable segments": failing("get", string(object.ManifestObject), errOutage),
 		"outage":              func(context.Context, string, string) error { return errOutage },
-		"read-only bucket":    failing("put", "", errOutage),
+		"read-only bucket":    emptyAndReadOnly,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(f *fixture) {
@@ -130,7 +134,7 @@ func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
 				f.expectLocalStart(0)
 				f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
 				f.expect(6*probeInterval, 4)
-				if all := f.service.Problems(); len(all) == 0 || all[0].Kind != problem.RemoteStorageUnavailable {
+				if all := f.service.Problems(); len(all) == 0 || !strings.Contains(all[0].Impact, "suspends both local and remote retention") {
 					f.Fatalf("the problems are %+v", all)
 				}
 
@@ -141,6 +145,71 @@ func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLostLocationSuspendsLocalRetention(t *testing.T) {
+	for name, loss := range map[string]fault{
+		"deleted bucket":         func(context.Context, string, string) error { return bucket.ErrNoBucket },
+		"empty read-only bucket": emptyAndReadOnly,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, func(f *fixture) {
+				f.produce(4, 10)
+				f.expect(probeInterval, 4)
+				f.store.inject(loss)
+				f.expect(2*probeInterval, 4)
+				f.expectLocalStart(0)
+			})
+		})
+	}
+}
+
+// restartWithSlowCatalog restarts the service, and returns shortly after the catalog has loaded. Only the first probe has run by then.
+func (f *fixture) restartWithSlowCatalog() {
+	f.stop()
+	f.replica.log.SetCopiedEnd(0, kafka.NoEpoch)
+	f.catalog.loading.Store(true)
+	f.start()
+	time.Sleep(2 * time.Second)
+	f.catalog.loading.Store(false)
+	time.Sleep(time.Second)
+}
+
+func TestRestartAtAWrongLocationDeletesNothing(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(4, 10)
+		f.expect(probeInterval, 4)
+		f.hideSegments()
+		f.restartWithSlowCatalog()
+		f.expectLocalStart(0)
+		f.expect(2*probeInterval, 4)
+		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
+		f.restartWithSlowCatalog()
+		f.expect(6*probeInterval, 4)
+	})
+}
+
+func TestRestartDuringAnOutageStillFreesTheDisk(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(4, 10)
+		f.expect(probeInterval, 4)
+		f.store.inject(func(context.Context, string, string) error { return errOutage })
+		f.restartWithSlowCatalog()
+		time.Sleep(probeInterval)
+		f.expectLocalStart(3)
+	})
+}
+
+func TestRetentionResumesInARestoredBucketThatIsFull(t *testing.T) {
+	withService(t, func(f *fixture) {
+		f.produce(4, 10)
+		f.expect(probeInterval, 4)
+		f.hideSegments()
+		f.expect(2*probeInterval, 4)
+		f.store.inject(failing("put", "", errOutage))
+		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
+		f.expect(12*probeInterval, 0)
+	})
 }
 
 func TestOneMissingObjectDoesNotStopUploads(t *testing.T) {

@@ -37,9 +37,9 @@ type prober struct {
 
 // probeState is the result of the latest check.
 type probeState struct {
-	// checked is false until the first check has ended.
-	checked bool
-	err     error
+	// startedAt is the time at which the check started, or zero until the first check has ended.
+	startedAt time.Time
+	err       error
 	// reachable is true if the bucket responds to reads, which a full bucket still does.
 	reachable bool
 	// misplaced is the error of the latest check that found the location to be wrong, until a later check confirms it. An outage does not clear it.
@@ -68,8 +68,11 @@ func (p *prober) err() error {
 	return s.err
 }
 
+// checkedSince reports whether a check that started after t has ended.
+func (p *prober) checkedSince(t time.Time) bool { return p.state.Load().startedAt.After(t) }
+
 // up reports whether the bucket accepts uploads.
-func (p *prober) up() bool { return p.state.Load().checked && p.err() == nil }
+func (p *prober) up() bool { return p.checkedSince(time.Time{}) && p.err() == nil }
 
 // reachable reports whether deletions may be attempted. They must not depend on writes, because only a deletion makes space in a full bucket.
 func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() != errProbeTimeout }
@@ -99,7 +102,7 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 		switch {
 		case err != nil && before.err == nil:
 			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
-		case err == nil && (before.err != nil || !before.checked):
+		case err == nil && (before.err != nil || before.startedAt.IsZero()):
 			p.cfg.Logger.Info("remote storage is available", "bucket", p.cfg.StoreName)
 		}
 		if write = err != nil; !clock.Sleep(ctx, retryInterval) {
@@ -119,23 +122,29 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 // check tests the access to the bucket, and then its location. A wrong location counts as unreachable, because a deletion there would succeed without
 // deleting the segment.
 func (p *prober) check(ctx context.Context, write bool, misplaced error, confirmLocation func(context.Context) error) probeState {
+	startedAt := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reachable, err := p.checkAccess(ctx, write)
-	if err == nil {
-		switch err = confirmLocation(ctx); {
-		case err == nil, errors.Is(err, errNoHistory), errors.Is(err, errNotShared):
-			misplaced = err
-		case errors.Is(err, errUnconfirmed):
+	if errors.Is(err, bucket.ErrNoBucket) {
+		misplaced = err
+	} else if reachable { // A location that rejects writes can also be wrong.
+		switch locationErr := confirmLocation(ctx); {
+		case locationErr == nil, errors.Is(locationErr, errNotShared):
+			misplaced = locationErr // A failed write takes precedence, because it may explain why the other brokers' probe objects are missing.
+		case errors.Is(locationErr, errNoHistory):
+			misplaced, err = locationErr, locationErr
+		case errors.Is(locationErr, errUnconfirmed):
 			// Only some objects are unreadable, so the previous result holds. The auditor reports them, and uploads confirm the location themselves.
-			err = misplaced
+		default:
+			reachable, err = false, cmp.Or(err, locationErr)
 		}
-		reachable = err == nil
+		err = cmp.Or(err, misplaced)
 	}
 	if err != nil && ctx.Err() != nil {
 		reachable, err = false, errProbeTimeout
 	}
-	return probeState{checked: true, err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
+	return probeState{startedAt: startedAt, err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
 }
 
 // checkAccess reads the broker's probe object, and writes it if requested or if the read fails.

@@ -53,13 +53,13 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 		p.Impact = "reads work, but uploads fail; " + filling
 		p.Remedy = "check whether the bucket is full or read-only; retention continues to delete segments, and uploads resume automatically"
 	}
-	const wrongLocation = "this broker uploads no segments, writes no backup, and suspends both local and remote retention; "
+	if s.prober.misplaced() {
+		p.Impact = "this broker uploads no segments, writes no backup, and suspends both local and remote retention; " + filling
+	}
 	switch {
 	case errors.Is(err, errNotShared):
-		p.Impact = wrongLocation + filling
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):
-		p.Impact = wrongLocation + filling
 		// This problem ends before the lost segments have left the catalog. Until they have, local retention would take them for copies of local segments.
 		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; " +
 			"if they are permanently lost, list them with `kvorum storage remote verify`, " +

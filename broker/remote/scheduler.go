@@ -52,6 +52,8 @@ type tracked struct {
 	evaluatedAt time.Time
 	work        [taskKinds]taskState
 	dropped     bool
+	// loadedAt is the time at which the partition's catalog was first seen to be loaded, or zero.
+	loadedAt time.Time
 	// missingSince is the time of the first of the latest evaluations that all found an offset in neither tier, or zero.
 	missingSince time.Time
 	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
@@ -83,7 +85,7 @@ type fingerprint struct {
 	log                                     *storage.Log
 	start, localStart, activeBase, copyable kafka.Offset
 	epoch, latestEpoch                      kafka.LeaderEpoch
-	leads, confirmed, misplaced             bool
+	leads, confirmed, mayDelete             bool
 	catalog                                 uint64
 	mode                                    core.Mode
 	policy                                  core.Policy
@@ -167,7 +169,7 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	config := l.Config()
 	f := fingerprint{
 		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.LatestEpoch(), confirmed: confirmed,
-		catalog: s.cfg.Catalogs.Version(t.name), mode: modeOf(config), policy: config.RemotePolicy(), misplaced: s.prober.misplaced(),
+		catalog: s.cfg.Catalogs.Version(t.name), mode: modeOf(config), policy: config.RemotePolicy(), mayDelete: s.mayDelete(t, now),
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()
@@ -184,6 +186,17 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 			w.queued, s.queues[kind] = true, append(s.queues[kind], t)
 		}
 	}
+}
+
+// mayDelete reports whether the location check permits the deletion of a partition's local and remote segments. A check that ran before the catalog was
+// loaded had no segments to look for. A later check that fails because of an outage suffices, so that a broker can still free a full disk.
+func (s *scheduler) mayDelete(t *tracked, now time.Time) bool {
+	if t.loadedAt.IsZero() && s.cfg.Catalogs.View(t.name, func(*core.Catalog) {}) {
+		t.loadedAt = now
+	}
+	// The result is read last, so that it cannot belong to an earlier check.
+	checked := s.foundObject.Load() != nil || !t.loadedAt.IsZero() && s.prober.checkedSince(t.loadedAt)
+	return checked && !s.prober.misplaced()
 }
 
 // evaluate tells the log how much of it is remote, and looks for work. The catalog may be behind here, so each task decides again after it has
@@ -217,12 +230,12 @@ func (s *scheduler) evaluate(t *tracked) {
 	status.missingSince = t.missingSince
 	if status.Loaded && status.tiered {
 		status.CopiedEnd = copied.Offset
-		if s.prober.misplaced() {
+		if !t.seen.mayDelete {
 			copied = kafka.EpochOffset{Epoch: kafka.NoEpoch} // The local segments may be the only copies.
 		}
 		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 	}
-	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires, alignTask: aligns} {
+	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires && t.seen.mayDelete, alignTask: aligns} {
 		w := &t.work[kind]
 		if w.wanted = wanted; !wanted {
 			w.err, w.failures = nil, 0

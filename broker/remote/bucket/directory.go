@@ -50,6 +50,9 @@ func (d *Directory) Close() error { return nil }
 // point, in which every object would appear to be deleted. For the same reason, the store never creates its root.
 func (d *Directory) checkRoot() error {
 	info, err := os.Stat(d.root)
+	if missing(err) {
+		err = fmt.Errorf("%w: %w", ErrNoBucket, err)
+	}
 	if err != nil {
 		return fmt.Errorf("the root directory is unavailable; create or mount it: %w", err)
 	}
@@ -57,7 +60,7 @@ func (d *Directory) checkRoot() error {
 		return errors.New("the root is not a directory")
 	}
 	if !d.identity.CompareAndSwap(nil, &info) && !os.SameFile(info, *d.identity.Load()) {
-		return errors.New("the root directory was unmounted or replaced: mount or restore the original directory before you restart the broker")
+		return fmt.Errorf("%w: the root directory was unmounted or replaced: mount or restore the original directory before you restart the broker", ErrNoBucket)
 	}
 	return nil
 }

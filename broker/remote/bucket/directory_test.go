@@ -49,7 +49,7 @@ func TestVanishedRootIsAnError(t *testing.T) {
 			check(t, os.Mkdir(store.root, 0o700))
 		}
 		for operation, err := range everyOperation(t.Context(), store, "a/b") {
-			if err == nil || errors.Is(err, ErrNotFound) {
+			if !errors.Is(err, ErrNoBucket) || errors.Is(err, ErrNotFound) {
 				t.Errorf("%s: got %v", operation, err)
 			}
 		}

@@ -123,6 +123,8 @@ func (s *S3) describe(ctx context.Context, operation, key string, err error) err
 		switch code := response.Code; {
 		case code == "NoSuchKey":
 			err = ErrNotFound
+		case code == "NoSuchBucket":
+			err = fmt.Errorf("%w: %w", ErrNoBucket, err)
 		case code == "ExpiredToken", code == "InvalidToken", code == "InvalidTokenId", code == "TokenRefreshRequired",
 			response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
 			err = fmt.Errorf("%w: %w", ErrDenied, err)

@@ -146,7 +146,7 @@ func TestS3WithMinIO(t *testing.T) {
 		config := config
 		config.Bucket = "absent"
 		for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
-			if err == nil || errors.Is(err, ErrNotFound) {
+			if !errors.Is(err, ErrNoBucket) || errors.Is(err, ErrNotFound) {
 				t.Errorf("%s: got %v", operation, err)
 			}
 		}

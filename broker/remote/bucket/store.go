@@ -16,6 +16,8 @@ import (
 var (
 	// ErrNotFound means that the bucket exists and the object does not.
 	ErrNotFound = errors.New("the object does not exist")
+	// ErrNoBucket means that the bucket or the root directory does not exist, or has been replaced.
+	ErrNoBucket = errors.New("the location does not exist")
 	// ErrDenied means that the credentials are missing, invalid or expired, or lack a permission.
 	ErrDenied = errors.New("access denied")
 )
