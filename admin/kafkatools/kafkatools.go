@@ -65,7 +65,7 @@ func (c *Cluster) ResolveOffsets(ctx context.Context, positions map[string]map[i
 
 // AwaitFailover calls send, which sends requests to group or transaction coordinators. If a coordinator is unavailable, it calls send again until the
 // coordinator returns or another broker takes over, for a limited time.
-func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error)) (T, error) {
+func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Context) (T, error)) (T, error) {
 	return conn.AwaitFailover(ctx, c.conn, send)
 }
 
@@ -76,7 +76,7 @@ func (c *Cluster) RequestCoordinator(ctx context.Context, id int32, req kmsg.Req
 
 // RequestAllCoordinators sends ListGroups or ListTransactions to every broker, with the retries of AwaitFailover. It fails unless all brokers respond.
 func (c *Cluster) RequestAllCoordinators(ctx context.Context, req kmsg.Request) ([]kgo.ResponseShard, error) {
-	return AwaitFailover(ctx, c, func() ([]kgo.ResponseShard, error) {
+	return AwaitFailover(ctx, c, func(ctx context.Context) ([]kgo.ResponseShard, error) {
 		shards := c.conn.Client.RequestSharded(ctx, req)
 		for _, shard := range shards {
 			if shard.Err != nil {

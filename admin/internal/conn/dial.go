@@ -44,7 +44,8 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	avoid := time.Now().Before(d.silent[address])
 	d.mu.Unlock()
 	if avoid {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errUnresponsive} // a dial error makes clients try the next broker
+		// A dial error makes clients try the next broker.
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, errUnresponsive)}
 	}
 	conn, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, address)
 	if err != nil {

@@ -20,8 +20,11 @@ const failoverTimeout = 12 * time.Second
 // AwaitFailover is like Retry for a request to group or transaction coordinators. If a coordinator is unavailable, it also retries until the
 // coordinator returns or another broker takes over, for a limited time. franz-go does not do that for the requests that it splits among
 // coordinators, and it uses a cached coordinator until a Metadata response omits that broker.
-func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error), retriable ...error) (T, error) {
-	resp, err := Retry(ctx, send, retriable...)
+func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Context) (T, error), retriable ...error) (T, error) {
+	attempt := func(ctx context.Context) (T, error) {
+		return Retry(ctx, func() (T, error) { return send(ctx) }, retriable...)
+	}
+	resp, err := attempt(ctx)
 	if !coordinatorUnavailable(err) {
 		return resp, err
 	}
@@ -32,9 +35,9 @@ func AwaitFailover[T any](ctx context.Context, c *Cluster, send func() (T, error
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for coordinatorUnavailable(err) && clock.Sleep(waiting, retryBackoff) && c.refreshBrokers(waiting) {
-		next, nextErr := Retry(ctx, send, retriable...)
-		if nextErr != nil && ctx.Err() != nil {
-			break // The previous error shows the cause, and this one shows only the timeout.
+		next, nextErr := attempt(waiting)
+		if nextErr != nil && waiting.Err() != nil {
+			break // The previous attempt has the cause and any partial result, whereas this one shows only the timeout.
 		}
 		resp, err = next, nextErr
 	}

@@ -98,7 +98,7 @@ type Listed struct {
 func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	groups, err := conn.AwaitFailover(ctx, c, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx, states...) })
+	groups, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx, states...) })
 	if err != nil {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
@@ -154,7 +154,7 @@ func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedG
 		err  error
 	}
 	// Per-group errors can trigger a retry, but do not fail the whole call.
-	last, _ := conn.AwaitFailover(ctx, c, func() (attempt, error) {
+	last, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (attempt, error) {
 		lags, err := c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
 		all := err
 		for _, l := range lags {
@@ -273,7 +273,7 @@ func deleteEach(
 	ctx context.Context, c *conn.Cluster, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
 ) (kadm.DeleteGroupResponses, error) {
 	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
-	return conn.AwaitFailover(ctx, c, func() (kadm.DeleteGroupResponses, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DeleteGroupResponses, error) {
 		responses, err := send(ctx, left...)
 		maps.Copy(all, responses)
 		err = addUnauthorized(all, err)

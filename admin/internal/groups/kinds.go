@@ -45,7 +45,7 @@ func describeNewer(ctx context.Context, c *conn.Cluster, name string) (Group, er
 // newerGroup describes a consumer group (KIP-848), a streams group (KIP-1071) or a share group (KIP-932), without its offsets. The error is
 // GROUP_ID_NOT_FOUND if the group is none of these or the brokers do not support them.
 func newerGroup(ctx context.Context, c *conn.Cluster, name string) (g Group, reads assigned, err error) {
-	g, err = conn.AwaitFailover(ctx, c, func() (Group, error) {
+	g, err = conn.AwaitFailover(ctx, c, func(ctx context.Context) (Group, error) {
 		g, reads, err = requestNewerGroup(ctx, c, name)
 		return g, err
 	})

@@ -88,7 +88,7 @@ func PlanReset(ctx context.Context, c *conn.Cluster, group string, topics []stri
 // describeClassic describes a group with DescribeGroups. A cluster that has never had a group creates the offsets topic on the first request, so
 // describeClassic retries until a coordinator is available.
 func describeClassic(ctx context.Context, c *conn.Cluster, group string) (kadm.DescribedGroup, error) {
-	return conn.AwaitFailover(ctx, c, func() (kadm.DescribedGroup, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedGroup, error) {
 		described, err := c.Admin.DescribeGroups(ctx, group)
 		if err == nil {
 			err = described.Error()
@@ -126,7 +126,7 @@ func targets(
 
 // FetchOffsets returns the OffsetFetch results for all partitions in which a group has committed offsets.
 func FetchOffsets(ctx context.Context, c *conn.Cluster, group string) (kadm.OffsetResponses, error) {
-	return conn.AwaitFailover(ctx, c, func() (kadm.OffsetResponses, error) { return c.Admin.FetchOffsets(ctx, group) })
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.OffsetResponses, error) { return c.Admin.FetchOffsets(ctx, group) })
 }
 
 // Committed returns a group's committed offsets by topic and partition.

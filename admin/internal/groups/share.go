@@ -74,7 +74,9 @@ func ShareOffsets(ctx context.Context, c *conn.Cluster, group string) ([]ShareOf
 	defer cancel()
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
-	resp, err := conn.AwaitFailover(ctx, c, func() (*kmsg.DescribeShareGroupOffsetsResponse, error) { return req.RequestWith(ctx, c.Client) })
+	resp, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (*kmsg.DescribeShareGroupOffsetsResponse, error) {
+		return req.RequestWith(ctx, c.Client)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -138,7 +138,7 @@ func (w *groupWatch) reasons(all []Rebalance) (events []Event) {
 func groupNow(ctx context.Context, c *conn.Cluster, name string) (Group, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	found, err := conn.AwaitFailover(ctx, c, func() (kadm.DescribedGroups, error) { return c.Admin.DescribeGroups(ctx, name) })
+	found, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedGroups, error) { return c.Admin.DescribeGroups(ctx, name) })
 	var d kadm.DescribedGroup
 	if err == nil {
 		d = found[name]

@@ -79,11 +79,15 @@ func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transactio
 }
 
 func listTransactions(ctx context.Context, c *conn.Cluster, producerIDs []int64, states []string) (kadm.ListedTransactions, error) {
-	return conn.AwaitFailover(ctx, c, func() (kadm.ListedTransactions, error) { return c.Admin.ListTransactions(ctx, producerIDs, states) })
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedTransactions, error) {
+		return c.Admin.ListTransactions(ctx, producerIDs, states)
+	})
 }
 
 func describeTransactions(ctx context.Context, c *conn.Cluster, ids []string) (kadm.DescribedTransactions, error) {
-	return conn.AwaitFailover(ctx, c, func() (kadm.DescribedTransactions, error) { return c.Admin.DescribeTransactions(ctx, ids...) })
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedTransactions, error) {
+		return c.Admin.DescribeTransactions(ctx, ids...)
+	})
 }
 
 // FromDescription converts a transaction from a DescribeTransactions response.

@@ -40,16 +40,17 @@ func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
 	d.AwaitHealthy(ctx)
 
 	compat := " --command-config admin.properties --bootstrap-server " + strings.Join(d.Bootstrap(), ",")
+	// The lists only have to succeed. As in Apache Kafka, a broker omits the groups of a partition until it learns that it leads that partition.
 	commands := map[string]string{
-		"group list":                  groups[0],
+		"group list":                  "",
 		"group describe " + groups[0]: cluster.Topic,
 		"group seek " + groups[0] + " --to end --dry-run":                       cluster.Topic,
 		"group delete " + groups[1]:                                             groups[1],
-		"transaction list":                                                      id,
+		"transaction list":                                                      "",
 		"transaction describe " + id:                                            id,
-		"compat kafka-consumer-groups --list" + compat:                          groups[0],
+		"compat kafka-consumer-groups --list" + compat:                          "",
 		"compat kafka-consumer-groups --describe --group " + groups[0] + compat: cluster.Topic,
-		"compat kafka-transactions" + compat + " list":                          id,
+		"compat kafka-transactions" + compat + " list":                          "",
 	}
 	victim.Pause()
 	defer victim.Kill()

@@ -79,7 +79,9 @@ func classicGroup(l kadm.DescribedGroupLag) shownGroup {
 
 // consumerGroup describes a group that uses the KIP-848 consumer protocol, which DescribeGroups does not support.
 func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup, error) {
-	found, err := kafkatools.AwaitFailover(ctx, t.Cluster, func() (kadm.DescribedConsumerGroups, error) { return t.Admin.DescribeConsumerGroups(ctx, name) })
+	found, err := kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (kadm.DescribedConsumerGroups, error) {
+		return t.Admin.DescribeConsumerGroups(ctx, name)
+	})
 	if err = cmp.Or(err, found.Error()); err != nil {
 		return shownGroup{}, err
 	}

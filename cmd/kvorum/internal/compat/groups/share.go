@@ -110,7 +110,9 @@ func (t *shareGroupsTool) described(ctx context.Context) (groups []kmsg.ShareGro
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
 		req := kmsg.NewPtrShareGroupDescribeRequest()
 		req.GroupIDs = []string{name}
-		response, err := kafkatools.AwaitFailover(ctx, t.Cluster, func() (*kmsg.ShareGroupDescribeResponse, error) { return req.RequestWith(ctx, t.Client) })
+		response, err := kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (*kmsg.ShareGroupDescribeResponse, error) {
+			return req.RequestWith(ctx, t.Client)
+		})
 		if err != nil {
 			return nil, nil, err
 		}

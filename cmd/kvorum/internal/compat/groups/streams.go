@@ -128,7 +128,7 @@ type streamsGroup struct {
 }
 
 func (t *streamsGroupsTool) describedGroup(ctx context.Context, name string) (*streamsGroup, error) {
-	return kafkatools.AwaitFailover(ctx, t.Cluster, func() (*streamsGroup, error) { return t.requestGroup(ctx, name) })
+	return kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (*streamsGroup, error) { return t.requestGroup(ctx, name) })
 }
 
 func (t *streamsGroupsTool) requestGroup(ctx context.Context, name string) (*streamsGroup, error) {
