@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -62,5 +64,16 @@ func TestRebalanceReasonsAreShown(t *testing.T) {
 		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exit.OK || !regexp.MustCompile(want).MatchString(output) {
 			t.Errorf("%s: %d\n%s\n%s\nwant %s", line, r.code, r.stdout, r.stderr, want)
 		}
+	}
+}
+
+func TestGroupDescribeWarnsOfUnknownLag(t *testing.T) {
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Records: []*kgo.Record{{}}}))
+	mustRun(t, cluster.Bootstrap, "group seek billing --to start --topics orders")
+	mustRun(t, cluster.Bootstrap, "group describe billing")
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListOffsets}, Error: kerr.UnknownServerError})
+	r := kvorum(t, "group", "describe", "billing", "-b", cluster.Bootstrap)
+	if r.code != exit.OK || !strings.Contains(r.stderr, "the total lag of group billing omits 1 partition, such as orders-0") {
+		t.Errorf("got %+v, want a warning", r)
 	}
 }

@@ -71,6 +71,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(groups) == 0 {
 					return failed
 				}
+				warnOfUnknownLag(cmd, groups)
 				heads, offsets := groupTables(groups)
 				if summary {
 					offsets = nil
@@ -82,6 +83,17 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&summary, "summary", false, "omit the per-partition table")
 	out.Add(cmd)
 	return cmd
+}
+
+// warnOfUnknownLag keeps a total lag that omits partitions from looking like a group that has caught up.
+func warnOfUnknownLag(cmd *cobra.Command, groups []admin.Group) {
+	for _, g := range groups {
+		unknown := slices.DeleteFunc(slices.Clone(g.Offsets), func(o admin.GroupOffset) bool { return o.Lag >= 0 || o.Error == "" })
+		if len(unknown) > 0 {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: the total lag of group %s omits %s, such as %s-%d (%s): run `kvorum cluster health`\n",
+				g.Name, output.Count(len(unknown), "partition"), unknown[0].Topic, unknown[0].Partition, unknown[0].Error)
+		}
+	}
 }
 
 func groupTables(groups []admin.Group) (heads, offsets [][]string) {
