@@ -21,7 +21,9 @@ const (
 )
 
 const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify --checksums` lists " +
-	"all affected segments. If the objects are lost, delete the records up to the end of the segment, or reset the consumers' offsets past it"
+	"all affected segments. If the objects are lost, first check whether the leader's disk still has the records (LOCAL-START in `kvorum topic describe`), " +
+	"and if so, see \"Lost bucket\" in the tiered storage manual. Otherwise, delete the records up to the end of the segment, or reset the consumers' " +
+	"offsets past it"
 
 // condition is a failure that needs an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
 type condition struct {
