@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,16 +21,15 @@ import (
 // wire delivers requests to a coordinator, encoding and decoding both the request and the response.
 type wire struct {
 	to       *Coordinator
-	requests *int
-	mu       *sync.Mutex
+	requests *atomic.Int32
 }
 
 func (w wire) Close() {}
 
 func (w wire) Do(ctx context.Context, q kmsg.Request) (kmsg.Response, error) {
-	w.mu.Lock()
-	*w.requests++
-	w.mu.Unlock()
+	w.requests.Add(1)
+	// The fake clock advances only when all callers are blocked, so concurrent calls queue behind this request however they are scheduled.
+	time.Sleep(time.Millisecond)
 	q.SetVersion(q.MaxVersion())
 	read := kmsg.RequestForKey(q.Key())
 	read.SetVersion(q.GetVersion())
@@ -61,9 +61,9 @@ func TestClient(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			elect(1)
 		}()
-		requests, mu := 0, sync.Mutex{}
+		var requests atomic.Int32
 		client := NewClient(func(_ context.Context, to kafka.BrokerID) (batcher.Link, error) {
-			return wire{brokers[to], &requests, &mu}, nil
+			return wire{brokers[to], &requests}, nil
 		}, func(_ context.Context, id string) (kafka.BrokerID, bool) {
 			p, err := brokers[0].PartitionOf(id)
 			return kafka.BrokerID(p), err == nil
@@ -80,7 +80,7 @@ func TestClient(t *testing.T) {
 				t.Fatal(a.Err)
 			}
 		}
-		requests = 0
+		requests.Store(0)
 		var writes sync.WaitGroup
 		for _, q := range ops(core.Write) {
 			writes.Go(func() {
@@ -90,8 +90,8 @@ func TestClient(t *testing.T) {
 			})
 		}
 		writes.Wait()
-		if requests > 20 {
-			t.Errorf("40 concurrent writes took %d requests, want at most 20", requests)
+		if n := requests.Load(); n > 20 {
+			t.Errorf("40 concurrent writes took %d requests, want at most 20", n)
 		}
 		for p, a := range client.Ask(t.Context(), ops(core.Read)) {
 			want := []core.Batch{{First: 50, Last: 50 + kafka.Offset(p), State: 2, Deliveries: 1}}
