@@ -71,7 +71,9 @@ func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) 
 		v.unchecked = append(v.unchecked, err.Error())
 	}
 	tiered := slices.DeleteFunc(described, func(t topics.Topic) bool { return !t.Tiered() })
-	client.Tiers(ctx, tiered)
+	if err := v.queryLeaders(ctx, tiered, client.Tiers, hasLocalStart); err != nil {
+		return nil, err
+	}
 	if err := v.readCatalog(ctx); err != nil {
 		return nil, err
 	}
@@ -85,7 +87,9 @@ func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) 
 	if err := v.readCatalog(ctx); err != nil {
 		return nil, err
 	}
-	client.Offsets(ctx, tiered)
+	if err := v.queryLeaders(ctx, tiered, client.Offsets, hasLogStart); err != nil {
+		return nil, err
+	}
 	after, err := c.Metadata(ctx)
 	if err != nil {
 		return nil, err
