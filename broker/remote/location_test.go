@@ -2,7 +2,6 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -224,18 +223,7 @@ func TestOneMissingObjectDoesNotStopUploads(t *testing.T) {
 
 func TestRestoredPartitionHasTwoSamples(t *testing.T) {
 	withService(t, func(f *fixture) {
-		f.stop()
-		f.produce(1, 10)
-		inherited, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
-		inherited.ID, inherited.Custom = core.SegmentID{1}, object.CustomPrefix("source/")
-		sealed, err := f.replica.log.LendSegment(0)
-		f.must(err)
-		_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: inherited, Log: sealed},
-			object.Options{Prefix: "source/", ChunkSize: 1024})
-		sealed.Release()
-		f.must(err)
-		f.must(errors.Join(f.service.record(f.Context(), orders, core.CopyStarted, inherited), f.service.record(f.Context(), orders, core.CopyFinished, inherited)))
-		f.start()
+		f.inheritSegment()
 		f.produce(6, 10)
 		f.expect(probeInterval, 7)
 		f.stop()

@@ -218,18 +218,23 @@ func TestDisablingDeletesAllSegments(t *testing.T) {
 	})
 }
 
+// inheritSegment restarts the service with one segment under another cluster's prefix, as after a cluster restore.
+func (f *fixture) inheritSegment() {
+	f.stop()
+	f.produce(1, 10)
+	segment, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
+	segment.ID, segment.Custom = core.SegmentID{1}, object.CustomPrefix("old/")
+	sealed, err := f.replica.log.LendSegment(0)
+	f.must(err)
+	defer sealed.Release()
+	_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: segment, Log: sealed}, object.Options{Prefix: "old/", ChunkSize: 1024})
+	f.must(errors.Join(err, f.service.record(f.Context(), orders, core.CopyStarted, segment), f.service.record(f.Context(), orders, core.CopyFinished, segment)))
+	f.start()
+}
+
 func TestInheritedSegmentsAreDeletedOnlyAfterConfirmation(t *testing.T) {
 	withService(t, func(f *fixture) {
-		f.stop()
-		f.produce(1, 10)
-		segment, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
-		segment.ID, segment.Custom = core.SegmentID{1}, object.CustomPrefix("old/")
-		sealed, err := f.replica.log.LendSegment(0)
-		f.must(err)
-		defer sealed.Release()
-		_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: segment, Log: sealed}, object.Options{Prefix: "old/", ChunkSize: 1024})
-		f.must(errors.Join(err, f.service.record(f.Context(), orders, core.CopyStarted, segment), f.service.record(f.Context(), orders, core.CopyFinished, segment)))
-		f.start()
+		f.inheritSegment()
 		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
 		f.expect(2*time.Minute, 1)
 		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
