@@ -15,11 +15,6 @@ func NeedSubcommand(cmd *cobra.Command, _ []string) error {
 	return exit.UsageError("missing subcommand")
 }
 
-// AddDryRun adds the --dry-run flag.
-func AddDryRun(cmd *cobra.Command, dryRun *bool) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "show what would be done without changing anything")
-}
-
 // Must panics on an error that only a programming error can cause.
 func Must(err error) {
 	if err != nil {

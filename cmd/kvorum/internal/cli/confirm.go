@@ -2,20 +2,65 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
+	"fmt"
+	"net"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
-// AddYes adds the --yes flag, for a command that calls Confirm.
-func AddYes(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVarP(yes, "yes", "y", false, "skip the confirmation prompt")
+// Prompts reports whether ConfirmOnTerminal would prompt: standard input and standard error are terminals, and neither --yes nor --dry-run is set.
+// Commands use it to skip work that only the prompt needs.
+func Prompts(cmd *cobra.Command) bool {
+	for _, name := range []string{yesFlag, dryRunFlag} {
+		if flag := cmd.Flag(name); flag != nil && flag.Value.String() == "true" {
+			return false
+		}
+	}
+	return output.IsTerminal(cmd.InOrStdin()) && output.IsTerminal(cmd.ErrOrStderr())
 }
 
-// Confirm prompts the user and returns an error unless the answer is yes.
+// ConfirmOnTerminal is like Confirm if Prompts is true. Otherwise it returns nil, so that scripts run without a prompt. The question must name the
+// objects that are affected, and their cluster or directory.
+func ConfirmOnTerminal(cmd *cobra.Command, question string) error {
+	if !Prompts(cmd) {
+		return nil
+	}
+	return Confirm(cmd, question)
+}
+
+// ConfirmOnCluster is like ConfirmOnTerminal, and completes the question with the ID and an address of the cluster. action is the start of the
+// question, such as "Delete user alice". It sends requests only if it prompts.
+func ConfirmOnCluster(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, action string) error {
+	if !Prompts(cmd) {
+		return nil
+	}
+	info, err := c.Info(ctx)
+	if info == nil {
+		return fmt.Errorf("cannot identify the cluster for the confirmation prompt (--yes skips it): %w", err)
+	}
+	name := info.ClusterID
+	if len(info.Brokers) > 0 {
+		name += " (" + net.JoinHostPort(info.Brokers[0].Host, strconv.Itoa(int(info.Brokers[0].Port))) + ")"
+	}
+	return Confirm(cmd, fmt.Sprintf("%s on cluster %s?", action, name))
+}
+
+// Named lists objects for a question, such as "user alice" or "2 users (alice, bob)". It never abbreviates the list.
+func Named(noun string, names []string) string {
+	if len(names) == 1 {
+		return noun + " " + names[0]
+	}
+	return output.Count(len(names), noun) + " (" + strings.Join(names, ", ") + ")"
+}
+
+// Confirm prompts the user and returns an error unless the answer is yes. Without a terminal, it reads the answer from standard input.
 func Confirm(cmd *cobra.Command, question string) error {
 	output.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answered := make(chan string, 1)
