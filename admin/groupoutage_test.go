@@ -2,6 +2,8 @@ package admin_test
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -68,12 +71,29 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 				t.Errorf("%s: %+v", g.Name, o)
 			}
 		}
-		if len(g.Offsets) != 2 || known != 1 || g.TotalLag != 1 {
+		if len(g.Offsets) != 2 || known != 1 || g.TotalLag != 1 || !g.LagIncomplete {
 			t.Errorf("%s: got total lag %d, offsets %+v", g.Name, g.TotalLag, g.Offsets)
 		}
 	}
-	if all, err := c.Totals(ctx); err != nil || all.Lag != 2 || all.Ends["orders"] != 2 {
+	if all, err := c.Totals(ctx); err != nil || all.Lag != 2 || all.Ends["orders"] != 2 || !all.LagIncomplete || all.UnavailablePartitions != 1 {
 		t.Errorf("Totals() = %+v, %v", all, err)
+	}
+	summaries, err := c.SummarizeGroups(ctx)
+	if err != nil || len(summaries) != 2 || !slices.Equal(summaries[0].Topics, []admin.GroupTopicLag{{Topic: "orders", Lag: 1, Incomplete: true}}) {
+		t.Errorf("SummarizeGroups() = %+v, %v", summaries, err)
+	}
+	stop := errors.New("stop")
+	err = c.WatchGroup(ctx, "classic", func(e admin.GroupEvent) error {
+		if e.Kind != admin.GroupIs {
+			return nil
+		}
+		if *e.TotalLag != 1 || !e.LagIncomplete {
+			t.Errorf("WatchGroup reported lag %d, incomplete %t", *e.TotalLag, e.LagIncomplete)
+		}
+		return stop
+	})
+	if !errors.Is(err, stop) {
+		t.Errorf("WatchGroup() = %v", err)
 	}
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListGroups}, Error: kerr.CoordinatorLoadInProgress, Times: 1})
 	if listed, err := c.ListGroups(ctx); err != nil || len(listed) != 2 {

@@ -32,6 +32,21 @@ func (c *Cluster) DescribeGroups(ctx context.Context, names ...string) ([]Group,
 	return groups.Describe(ctx, c.conn, names...)
 }
 
+// GroupSummary is a group's state and lag, without its members and partitions. See [groups.Summary].
+type GroupSummary = groups.Summary
+
+// GroupTopicLag is a group's lag in one topic. See [groups.TopicLag].
+type GroupTopicLag = groups.TopicLag
+
+// SummarizeGroups returns the state and lag of the named groups, or of all groups if there are no names, sorted by name. It sends a few requests to each
+// broker, whatever the number of groups, and does not wait for a coordinator failover.
+//
+// A group that could not be described is in the result, with Error set. If groups are missing from the result, because a named group does not exist or a
+// coordinator is unavailable, SummarizeGroups returns the other groups together with Failures. After any other error the result is nil.
+func (c *Cluster) SummarizeGroups(ctx context.Context, names ...string) ([]GroupSummary, error) {
+	return groups.Summarize(ctx, c.conn, names...)
+}
+
 // DeleteGroups deletes groups and their offsets. A group must have no members. If only some deletions fail, the error is Failures.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
 	return groups.Delete(ctx, c.conn, names...)
@@ -80,7 +95,7 @@ func (c *Cluster) Seek(ctx context.Context, group string, plan []Seek) error {
 // Totals is a snapshot of cluster activity, derived from offsets. See [groups.Totals].
 type Totals = groups.Totals
 
-// Totals queries all partition leaders and group coordinators. It omits the partitions and groups that are unavailable.
+// Totals queries all partition leaders and group coordinators. The result reports whether it omits unavailable partitions or groups.
 func (c *Cluster) Totals(ctx context.Context) (*Totals, error) { return groups.SumOffsets(ctx, c.conn) }
 
 // GroupEvent is a change in a group. See [groups.Event].

@@ -24,15 +24,18 @@ type Group struct {
 	Coordinator int32  `json:"coordinator"`
 	State       string `json:"state"`
 	Type        string `json:"protocol_type"`
-	Assignor    string `json:"assignor,omitempty"`
+	// GroupType is the rebalance protocol: classic, consumer, share or streams.
+	GroupType string `json:"type"`
+	Assignor  string `json:"assignor,omitempty"`
 	// Epoch increases with every change that affects the assignment. Members are converging on the assignment of AssignmentEpoch. Classic groups have
 	// neither epoch.
 	Epoch           int32    `json:"epoch,omitempty"`
 	AssignmentEpoch int32    `json:"assignment_epoch,omitempty"`
 	Members         []Member `json:"members"`
 	Offsets         []Offset `json:"offsets"`
-	// TotalLag is the sum of the lag of all partitions whose lag is known.
-	TotalLag int64 `json:"total_lag"`
+	// TotalLag is the sum of the lag of all partitions whose lag is known. LagIncomplete is set if the sum omits a partition.
+	TotalLag      int64 `json:"total_lag"`
+	LagIncomplete bool  `json:"lag_incomplete,omitempty"`
 	// Rebalances lists the recent rebalances, oldest first. Only kvorum brokers report them, and only since they became the group's coordinator.
 	Rebalances []Rebalance `json:"rebalances,omitempty"`
 }
@@ -57,17 +60,6 @@ func (m *Member) has(topic, between string, partitions []int32) {
 	m.Partitions += len(partitions)
 	for _, p := range partitions {
 		m.Assigned = append(m.Assigned, topic+between+strconv.Itoa(int(p)))
-	}
-}
-
-// share sets the lag of each member from the lag of its partitions.
-func (g *Group) share() {
-	lags := map[string]int64{}
-	for _, o := range g.Offsets {
-		lags[o.Member] += max(o.Lag, 0)
-	}
-	for i := range g.Members {
-		g.Members[i].Lag = lags[g.Members[i].ID]
 	}
 }
 
@@ -109,39 +101,36 @@ func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, err
 	return out, nil
 }
 
-// stateDead is the state of a group that does not exist.
-const stateDead = "Dead"
-
-// Describe describes groups with their members and lag. If some groups do not exist or cannot be described, it returns the others together with
-// Failures.
+// Describe describes groups with their members and lag, or all groups if there are no names. If some groups do not exist or cannot be described, it
+// returns the others together with Failures.
 func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	lags, err := Lags(ctx, c, names)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) && len(names) > 0 {
-		return describeAuthorized(ctx, c, names)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("describe groups %s: %w", strings.Join(names, ", "), err)
-	}
-	groups, failed := []Group{}, failure.Failures{}
-	for _, l := range lags.Sorted() {
-		err := l.Error()
-		if err == nil && l.State == stateDead {
-			err = kerr.GroupIDNotFound
-		}
-		if errors.Is(err, kerr.GroupIDNotFound) {
-			var g Group
-			if g, err = describeNewer(ctx, c, l.Group); err == nil {
-				groups = append(groups, g)
-				continue
-			}
-		}
+	if len(names) == 0 {
+		listed, err := List(ctx, c)
 		if err != nil {
-			failed[l.Group] = groupError("describe", l.Group, err)
-			continue
+			return nil, err
 		}
-		groups = append(groups, groupOf(l))
+		for _, g := range listed {
+			names = append(names, g.Name)
+		}
+	}
+	// The errors of all groups are joined, so that a permanent error does not hide a retriable one. Each group keeps its own error.
+	all, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (descriptions, error) {
+		all := describeWithLag(ctx, c, names)
+		var errs []error
+		for _, d := range all {
+			errs = append(errs, d.err)
+		}
+		return all, errors.Join(errs...)
+	})
+	groups, failed := []Group{}, failure.Failures{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if d := all[name]; d.err != nil {
+			failed[name] = groupError("describe", name, d.err)
+		} else {
+			groups = append(groups, d.Group)
+		}
 	}
 	addRebalances(ctx, c, groups)
 	return groups, failed.Err()
@@ -176,51 +165,6 @@ func groupError(verb, group string, err error) error {
 		return fmt.Errorf("%s group %s: %w", verb, group, failure.FromBroker(kerr.NonEmptyGroup, "the group has active members: stop them first", err))
 	}
 	return fmt.Errorf("%s group %s: %w", verb, group, err)
-}
-
-func groupOf(l kadm.DescribedGroupLag) Group {
-	g := classicGroup(&kadm.DescribedGroup{
-		Group: l.Group, Coordinator: l.Coordinator, State: l.State, ProtocolType: l.ProtocolType, Protocol: l.Protocol, Members: l.Members,
-	})
-	for _, p := range l.Lag.Sorted() {
-		o := Offset{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, Start: p.Start.Offset, End: p.End.Offset, Lag: p.Lag}
-		if p.Member != nil {
-			o.Member, o.ClientID, o.Host = p.Member.MemberID, p.Member.ClientID, p.Member.ClientHost
-		}
-		if p.Start.Err != nil {
-			o.Start = -1
-		}
-		if p.End.Err != nil {
-			o.End = -1
-		}
-		if rejected := new(kerr.Error); errors.As(p.Err, &rejected) {
-			o.Error = rejected.Error()
-		} else if p.Err != nil { // kadm found no such partition with a leader
-			o.Error = errNoLeader.Error()
-		}
-		if o.Lag > 0 {
-			g.TotalLag += o.Lag
-		}
-		g.Offsets = append(g.Offsets, o)
-	}
-	g.share()
-	return g
-}
-
-// classicGroup converts a DescribeGroups result to a Group without offsets.
-func classicGroup(d *kadm.DescribedGroup) Group {
-	g := Group{Name: d.Group, Coordinator: d.Coordinator.NodeID, State: d.State, Type: d.ProtocolType, Assignor: d.Protocol,
-		Members: []Member{}, Offsets: []Offset{}}
-	for _, m := range d.Members {
-		member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-		if a, ok := m.Assigned.AsConsumer(); ok {
-			for _, t := range a.Topics {
-				member.has(t.Topic, "-", t.Partitions)
-			}
-		}
-		g.Members = append(g.Members, member)
-	}
-	return g
 }
 
 // Delete deletes groups and their offsets. A group must have no members. If only some deletions fail, the error is Failures.
@@ -282,48 +226,17 @@ func deleteEach(
 	})
 }
 
-// describeAuthorized describes groups whose members consume topics that the principal cannot describe. It reports only partitions with committed offsets,
-// from which the coordinator omits those topics.
-func describeAuthorized(ctx context.Context, c *conn.Cluster, names []string) ([]Group, error) {
-	groups, failed := []Group{}, failure.Failures{}
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		described, err := describeClassic(ctx, c, name)
-		g := classicGroup(&described)
-		if errors.Is(err, kerr.GroupIDNotFound) || described.State == stateDead {
-			g, err = describeNewer(ctx, c, name)
-		} else if err == nil {
-			err = addOffsets(ctx, c, &g, nil)
-			g.attributeOffsets()
-			g.share()
-		}
-		if err != nil {
-			failed[name] = groupError("describe", name, err)
-			continue
-		}
-		groups = append(groups, g)
-	}
-	addRebalances(ctx, c, groups)
-	return groups, failed.Err()
-}
-
-// attributeOffsets sets the member of each offset from the members' assignments.
-func (g *Group) attributeOffsets() {
-	owners := map[string]*Member{}
-	for i := range g.Members {
-		for _, partition := range g.Members[i].Assigned {
-			owners[partition] = &g.Members[i]
-		}
-	}
-	for i := range g.Offsets {
-		o := &g.Offsets[i]
-		if m := owners[fmt.Sprintf("%s-%d", o.Topic, o.Partition)]; m != nil {
-			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-		}
-	}
-}
-
 // ListReachable lists the groups of all brokers. Unlike List, it does not wait for an unreachable broker, and returns the other brokers' groups with the
 // error.
 func ListReachable(ctx context.Context, c *conn.Cluster) (kadm.ListedGroups, error) {
 	return conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
+}
+
+// Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions
+// are missing from the result. Other errors are returned unchanged.
+func Answered[T any](found T, err error) (T, error) {
+	if _, some := errors.AsType[*kadm.ShardErrors](err); some {
+		err = nil
+	}
+	return found, err
 }

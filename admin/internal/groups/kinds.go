@@ -1,238 +1,308 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/internal/topicpart"
 )
 
-// assigned maps a topic and partition to its group member. The partition counts in those members are incomplete.
-type assigned map[string]map[int32]Member
+// The group types, as ListGroups reports them.
+const (
+	classicType  = "classic"
+	consumerType = "consumer" // KIP-848
+	shareType    = "share"    // KIP-932; share coordinators store the offsets of these groups
+	streamsType  = "streams"  // KIP-1071
+)
 
-func (a assigned) give(m Member, topic string, partitions []int32) {
-	if a[topic] == nil {
-		a[topic] = map[int32]Member{}
-	}
-	for _, p := range partitions {
-		a[topic][p] = m
-	}
+// stateDead is the state of a group that does not exist.
+const stateDead = "Dead"
+
+// errNotInResponse is the error for a group that a coordinator left out of its response.
+var errNotInResponse = errors.New("the coordinator's response does not contain the group")
+
+// description is what the requests so far have shown about one group.
+type description struct {
+	Group
+	// owners holds the member of each assigned partition. The partition counts in those members are incomplete.
+	owners map[string]map[int32]Member
+	// subscribed lists the topics that the members of a classic group subscribe to.
+	subscribed []string
+	// err is set once a request has failed for this group. Later requests skip the group.
+	err error
 }
 
-// describeNewer describes a group whose protocol DescribeGroups does not support.
-func describeNewer(ctx context.Context, c *conn.Cluster, name string) (Group, error) {
-	g, reads, err := newerGroup(ctx, c, name)
-	switch {
-	case err != nil:
-	case g.Type == shareType:
-		err = addShareOffsets(ctx, c, &g, reads)
-	default:
-		err = addOffsets(ctx, c, &g, reads)
-	}
-	g.share()
-	return g, err
-}
+// descriptions maps a group ID to its description.
+type descriptions map[string]*description
 
-// newerGroup describes a consumer group (KIP-848), a streams group (KIP-1071) or a share group (KIP-932), without its offsets. The error is
-// GROUP_ID_NOT_FOUND if the group is none of these or the brokers do not support them.
-func newerGroup(ctx context.Context, c *conn.Cluster, name string) (g Group, reads assigned, err error) {
-	g, err = conn.AwaitFailover(ctx, c, func(ctx context.Context) (Group, error) {
-		g, reads, err = requestNewerGroup(ctx, c, name)
-		return g, err
-	})
-	return g, reads, err
-}
-
-func requestNewerGroup(ctx context.Context, c *conn.Cluster, name string) (Group, assigned, error) {
-	at := c.Admin.FindGroupCoordinators(ctx, name)[name]
-	if at.Err != nil {
-		return Group{}, nil, at.Err
-	}
-	kinds := []func(context.Context, *kgo.Broker, *Group) (assigned, error){describeConsumers, describeStreams, describeShare}
-	for _, describe := range kinds {
-		g := Group{Name: name, Coordinator: at.NodeID, Members: []Member{}, Offsets: []Offset{}}
-		reads, err := describe(ctx, c.Client.Broker(int(at.NodeID)), &g)
-		if !isOtherKind(err) {
-			return g, reads, err
+// names returns the sorted IDs of the groups that match.
+func (all descriptions) names(match func(*description) bool) (names []string) {
+	for name, d := range all {
+		if match(d) {
+			names = append(names, name)
 		}
 	}
-	return Group{}, nil, kerr.GroupIDNotFound
+	slices.Sort(names)
+	return names
 }
 
-// isOtherKind reports whether err shows that the coordinator has no group of the requested kind. Other errors do not show whether the group exists.
-// It matches the text of franz-go's error for an API that the broker lacks, because franz-go does not export that error.
-func isOtherKind(err error) bool {
-	return errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "broker is too old")
+// fail sets the error of the named groups.
+func (all descriptions) fail(names []string, err error) {
+	for _, name := range names {
+		all[name].err = err
+	}
 }
 
-func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
+// accept records the error code of a group in a response. It returns the group's description, or nil if the code is an error or the group was not
+// requested.
+func (all descriptions) accept(name string, code int16) *description {
+	d := all[name]
+	if d == nil {
+		return nil
+	}
+	if d.err = kerr.ErrorForCode(code); d.err != nil {
+		return nil
+	}
+	return d
+}
+
+func (d *description) assign(m Member, topic string, partitions []int32) {
+	for _, p := range partitions {
+		topicpart.Put(d.owners, topic, p, m)
+	}
+}
+
+// describeMembers describes groups of any type without their offsets. It sends each coordinator at most one request per group type. The error of a
+// group that does not exist is GROUP_ID_NOT_FOUND.
+func describeMembers(ctx context.Context, c *conn.Cluster, names []string) descriptions {
+	all := make(descriptions, len(names))
+	for _, name := range names {
+		all[name] = &description{
+			Group:  Group{Name: name, Coordinator: -1, Members: []Member{}, Offsets: []Offset{}},
+			owners: map[string]map[int32]Member{}, err: errNotInResponse,
+		}
+	}
+	if len(all) == 0 {
+		return all
+	}
+	describeClassic(ctx, c, all)
+	byCoordinator := map[int32]descriptions{}
+	for name, d := range all {
+		if errors.Is(d.err, kerr.GroupIDNotFound) {
+			if byCoordinator[d.Coordinator] == nil {
+				byCoordinator[d.Coordinator] = descriptions{}
+			}
+			byCoordinator[d.Coordinator][name] = d
+		}
+	}
+	var wg sync.WaitGroup
+	for id, some := range byCoordinator {
+		wg.Go(func() { describeNewer(ctx, c.Client.Broker(int(id)), some) })
+	}
+	wg.Wait()
+	return all
+}
+
+// describeOne describes one group without its offsets, and waits for a coordinator failover if necessary.
+func describeOne(ctx context.Context, c *conn.Cluster, name string, retriable ...error) (Group, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (Group, error) {
+		d := describeMembers(ctx, c, []string{name})[name]
+		return d.Group, d.err
+	}, retriable...)
+}
+
+// isShareGroup reports whether the group is known to be a share group. A principal without DESCRIBE cannot tell, but may still use the offsets.
+func isShareGroup(ctx context.Context, c *conn.Cluster, name string) bool {
+	g, err := describeOne(ctx, c, name)
+	return err == nil && g.GroupType == shareType
+}
+
+// describeClassic sends DescribeGroups, which also finds the coordinator of every group. It does not use kadm, which fails the whole request if the
+// principal may not describe one of the groups.
+func describeClassic(ctx context.Context, c *conn.Cluster, all descriptions) {
+	req := kmsg.NewPtrDescribeGroupsRequest()
+	req.Groups = all.names(func(*description) bool { return true })
+	for _, shard := range c.Client.RequestSharded(ctx, req) {
+		requested := shard.Req.(*kmsg.DescribeGroupsRequest).Groups
+		if shard.Err != nil {
+			all.fail(requested, shard.Err)
+			continue
+		}
+		for _, name := range requested {
+			all[name].Coordinator = shard.Meta.NodeID
+		}
+		for _, g := range shard.Resp.(*kmsg.DescribeGroupsResponse).Groups {
+			if g.ErrorCode == 0 && g.State == stateDead {
+				g.ErrorCode = kerr.GroupIDNotFound.Code // Versions before 6 have no error code for an unknown group.
+			}
+			if d := all.accept(g.Group, g.ErrorCode); d != nil {
+				d.setClassic(&g)
+			}
+		}
+	}
+}
+
+func (d *description) setClassic(g *kmsg.DescribeGroupsResponseGroup) {
+	d.GroupType, d.State, d.Type, d.Assignor = classicType, g.State, g.ProtocolType, g.Protocol
+	for _, m := range g.Members {
+		member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+		if g.ProtocolType == "consumer" {
+			// Both fields are empty during a rebalance, and the coordinator does not validate them, so use as much as can be decoded.
+			var subscription kmsg.ConsumerMemberMetadata
+			var assignment kmsg.ConsumerMemberAssignment
+			_, _ = subscription.ReadFrom(m.ProtocolMetadata), assignment.ReadFrom(m.MemberAssignment)
+			d.subscribed = append(d.subscribed, subscription.Topics...)
+			for _, t := range assignment.Topics {
+				member.has(t.Topic, "-", t.Partitions)
+				d.assign(member, t.Topic, t.Partitions)
+			}
+		}
+		d.Members = append(d.Members, member)
+	}
+	slices.SortFunc(d.Members, func(a, b Member) int {
+		if (a.InstanceID == "") != (b.InstanceID == "") {
+			return strings.Compare(b.InstanceID, a.InstanceID) // Static members come first.
+		}
+		return cmp.Or(strings.Compare(a.InstanceID, b.InstanceID), strings.Compare(a.ID, b.ID))
+	})
+}
+
+// describeNewer tries each of the other group types for the groups of one coordinator that are not classic groups.
+func describeNewer(ctx context.Context, coordinator *kgo.Broker, all descriptions) {
+	for _, describe := range []func(context.Context, *kgo.Broker, []string, descriptions) error{describeConsumers, describeStreams, describeShares} {
+		names := all.names(func(d *description) bool { return errors.Is(d.err, kerr.GroupIDNotFound) })
+		if len(names) == 0 {
+			return
+		}
+		if err := describe(ctx, coordinator, names, all); err != nil {
+			all.fail(names, err)
+		}
+		all.fail(all.names(func(d *description) bool { return isUnsupported(d.err) }), kerr.GroupIDNotFound)
+	}
+}
+
+// isUnsupported reports whether err shows that the coordinator does not support a group type. It matches the text of franz-go's error for an API that
+// the broker lacks, because franz-go does not export that error.
+func isUnsupported(err error) bool {
+	return errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "broker is too old")
+}
+
+func describeConsumers(ctx context.Context, coordinator *kgo.Broker, names []string, all descriptions) error {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
-	req.Groups = []string{g.Name}
+	req.Groups = names
 	response, err := conn.RequestCoordinator(ctx, coordinator, req)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	reads := assigned{}
-	for _, d := range response.(*kmsg.ConsumerGroupDescribeResponse).Groups {
-		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
-			return nil, err
+	for _, g := range response.(*kmsg.ConsumerGroupDescribeResponse).Groups {
+		d := all.accept(g.Group, g.ErrorCode)
+		if d == nil {
+			continue
 		}
-		g.State, g.Type, g.Assignor, g.Epoch, g.AssignmentEpoch = d.State, "consumer", d.AssignorName, d.Epoch, d.AssignmentEpoch
-		for _, m := range d.Members {
+		d.GroupType, d.Type, d.State, d.Assignor, d.Epoch, d.AssignmentEpoch = consumerType, consumerType, g.State, g.AssignorName, g.Epoch, g.AssignmentEpoch
+		for _, m := range g.Members {
 			member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
 			member.Epoch = max(m.MemberEpoch, 0)
 			for _, t := range m.Assignment.TopicPartitions {
 				member.has(t.Topic, "-", t.Partitions)
-				reads.give(member, t.Topic, t.Partitions)
+				d.assign(member, t.Topic, t.Partitions)
 			}
-			g.Members = append(g.Members, member)
+			d.Members = append(d.Members, member)
 		}
 	}
-	return reads, nil
+	return nil
 }
 
 // describeStreams counts tasks as partitions. Each task reads one partition of every topic in its subtopology.
-func describeStreams(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
+func describeStreams(ctx context.Context, coordinator *kgo.Broker, names []string, all descriptions) error {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
-	req.Groups = []string{g.Name}
+	req.Groups = names
 	response, err := conn.RequestCoordinator(ctx, coordinator, req)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	reads := assigned{}
-	for _, d := range response.(*kmsg.StreamsGroupDescribeResponse).Groups {
-		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
-			return nil, err
+	for _, g := range response.(*kmsg.StreamsGroupDescribeResponse).Groups {
+		d := all.accept(g.Group, g.ErrorCode)
+		if d == nil {
+			continue
 		}
-		g.State, g.Type, g.Epoch, g.AssignmentEpoch = d.State, "streams", d.Epoch, d.AssignmentEpoch
+		d.GroupType, d.Type, d.State, d.Epoch, d.AssignmentEpoch = streamsType, streamsType, g.State, g.Epoch, g.AssignmentEpoch
 		topics := map[string][]string{}
-		if d.Topology != nil {
-			for _, s := range d.Topology.Subtopologies {
+		if g.Topology != nil {
+			for _, s := range g.Topology.Subtopologies {
 				topics[s.SubtopologyID] = slices.Clone(s.SourceTopics)
 				for _, own := range s.RepartitionSourceTopics {
 					topics[s.SubtopologyID] = append(topics[s.SubtopologyID], own.Topic)
 				}
 			}
 		}
-		for _, m := range d.Members {
+		for _, m := range g.Members {
 			member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
 			member.Epoch = max(m.MemberEpoch, 0)
 			for _, task := range m.Assignment.ActiveTasks {
 				member.has(task.SubtopologyID, "_", task.Partitions)
 				for _, topic := range topics[task.SubtopologyID] {
-					reads.give(member, topic, task.Partitions)
+					d.assign(member, topic, task.Partitions)
 				}
 			}
-			g.Members = append(g.Members, member)
-		}
-	}
-	return reads, nil
-}
-
-func memberOf(id string, instance *string, client, host string) Member {
-	m := Member{ID: id, ClientID: client, Host: host}
-	if instance != nil {
-		m.InstanceID = *instance
-	}
-	return m
-}
-
-// addOffsets adds the offsets and lag of the partitions that are assigned to the group or have a committed offset.
-func addOffsets(ctx context.Context, c *conn.Cluster, g *Group, reads assigned) error {
-	committed, err := FetchOffsets(ctx, c, g.Name)
-	if err != nil {
-		return err
-	}
-	all := committed.Partitions()
-	for topic, partitions := range reads {
-		for p := range partitions {
-			all.Add(topic, p)
-		}
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	topics, err := c.Admin.ListTopics(ctx, all.Topics()...)
-	if err != nil {
-		return err
-	}
-	logs, err := reached(ctx, c, all.Topics()...)
-	if err != nil {
-		return err
-	}
-	for _, t := range all.Sorted() {
-		for _, p := range t.Partitions {
-			at, read := committed.Lookup(t.Topic, p)
-			if _, exists := topics[t.Topic].Partitions[p]; !exists && !read && topics[t.Topic].Err == nil {
-				continue // the topics of a Streams task may have different partition counts
-			}
-			o := Offset{Topic: t.Topic, Partition: p, Committed: -1, Start: -1, End: -1, Lag: -1}
-			if read && at.Err == nil {
-				o.Committed = at.At
-			}
-			o.setBounds(logs)
-			if m, ok := reads[t.Topic][p]; ok {
-				o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-			}
-			g.TotalLag += max(o.Lag, 0)
-			g.Offsets = append(g.Offsets, o)
+			d.Members = append(d.Members, member)
 		}
 	}
 	return nil
 }
 
-// reached returns the start and end offsets of the partitions whose leaders respond.
-func reached(ctx context.Context, c *conn.Cluster, topics ...string) (b offsets.Bounds, err error) {
-	if b.Start, err = Answered(c.Admin.ListStartOffsets(ctx, topics...)); err == nil {
-		b.End, err = Answered(c.Admin.ListEndOffsets(ctx, topics...))
+// describeShares describes share groups. If several members consume a partition, the result assigns it to none of them.
+func describeShares(ctx context.Context, coordinator *kgo.Broker, names []string, all descriptions) error {
+	req := kmsg.NewPtrShareGroupDescribeRequest()
+	req.GroupIDs = names
+	response, err := conn.RequestCoordinator(ctx, coordinator, req)
+	if err != nil {
+		return err
 	}
-	return b, err
+	for _, g := range response.(*kmsg.ShareGroupDescribeResponse).Groups {
+		d := all.accept(g.GroupID, g.ErrorCode)
+		if d == nil {
+			continue
+		}
+		d.GroupType, d.Type, d.State, d.Assignor, d.Epoch, d.AssignmentEpoch = shareType, shareType, g.GroupState, g.Assignor, g.GroupEpoch, g.AssignmentEpoch
+		for _, m := range g.Members {
+			member := memberOf(m.MemberID, nil, m.ClientID, m.ClientHost)
+			member.Epoch = max(m.MemberEpoch, 0)
+			for _, t := range m.Assignment.TopicPartitions {
+				member.has(t.Topic, "-", t.Partitions)
+				for _, p := range t.Partitions {
+					owner := member
+					if _, shared := d.owners[t.Topic][p]; shared {
+						owner = Member{}
+					}
+					topicpart.Put(d.owners, t.Topic, p, owner)
+				}
+			}
+			d.Members = append(d.Members, member)
+		}
+	}
+	return nil
 }
 
-// Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions
-// are missing from the result. Other errors are returned unchanged.
-func Answered[T any](found T, err error) (T, error) {
-	if _, some := errors.AsType[*kadm.ShardErrors](err); some {
-		err = nil
-	}
-	return found, err
-}
-
-// errNoLeader is the error for a partition that is missing from all responses.
-var errNoLeader = errors.New("no response from the partition leader")
-
-// setBounds sets the start offset, end offset and lag of the partition. Without a committed offset, all records count as lag.
-func (o *Offset) setBounds(logs offsets.Bounds) {
-	start, reached := logs.Start.Lookup(o.Topic, o.Partition)
-	end, ok := logs.End.Lookup(o.Topic, o.Partition)
-	switch err := errors.Join(logs.End[o.Topic][-1].Err, start.Err, end.Err); { // partition -1 holds the error for an unknown topic
-	case err != nil:
-		o.Error = err.Error()
-	case !ok || !reached:
-		o.Error = errNoLeader.Error()
-	default:
-		o.Start, o.End = start.Offset, end.Offset
-		o.Lag = max(o.End-max(o.Committed, o.Start), 0)
-	}
+func memberOf(id string, instance *string, client, host string) Member {
+	return Member{ID: id, InstanceID: conn.OrEmpty(instance), ClientID: client, Host: host}
 }
 
 // CheckSameKind rejects cloning a share group into a consumer group, which would consume different records than the source group.
 func CheckSameKind(ctx context.Context, c *conn.Cluster, group string, target *conn.Cluster, name string) error {
 	within, cancel := c.Within(ctx)
 	defer cancel()
-	if from, err := describeNewer(within, c, group); err != nil || from.Type != shareType {
-		return nil // a principal without DESCRIBE may still fetch the offsets
-	}
-	if to, err := describeNewer(within, target, name); err != nil || to.Type != shareType {
+	if isShareGroup(within, c, group) && !isShareGroup(within, target, name) {
 		return fmt.Errorf("group %s is a share group, but %s is not: create it by starting and stopping a share consumer first", group, name)
 	}
 	return nil

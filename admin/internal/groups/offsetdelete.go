@@ -71,7 +71,7 @@ func offsetsToDelete(topic string, partitions []int32, committed map[int32]int64
 func DeleteOffsets(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	if is, err := describeNewer(ctx, c, group); err == nil && is.Type == shareType {
+	if isShareGroup(ctx, c, group) {
 		return deletePlannedShares(ctx, c, group, plan)
 	}
 	var set kadm.TopicsSet

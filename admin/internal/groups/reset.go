@@ -39,18 +39,13 @@ type SeekTo struct {
 func PlanReset(ctx context.Context, c *conn.Cluster, group string, topics []string, to SeekTo) ([]Seek, error) {
 	within, cancel := c.Within(ctx)
 	defer cancel()
-	described, err := describeClassic(within, c, group)
+	// A cluster that has never had a group creates the offsets topic on the first request, and has no coordinator until then.
+	g, err := describeOne(within, c, group, kerr.CoordinatorNotAvailable)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, groupError("describe", group, err)
 	}
-	members, state := len(described.Members), described.State
-	if err != nil || state == stateDead { // not a classic group
-		if newer, err := describeNewer(within, c, group); err == nil {
-			members, state = len(newer.Members), newer.State
-		}
-	}
-	if members > 0 {
-		return nil, fmt.Errorf("group %s has %d active members (state %s): stop them first, or they will overwrite the new offsets", group, members, state)
+	if members := len(g.Members); members > 0 {
+		return nil, fmt.Errorf("group %s has %d active members (state %s): stop them first, or they will overwrite the new offsets", group, members, g.State)
 	}
 	old, err := Committed(ctx, c, group)
 	if err != nil {
@@ -83,18 +78,6 @@ func PlanReset(ctx context.Context, c *conn.Cluster, group string, topics []stri
 		return int(a.Partition - b.Partition)
 	})
 	return plan, nil
-}
-
-// describeClassic describes a group with DescribeGroups. A cluster that has never had a group creates the offsets topic on the first request, so
-// describeClassic retries until a coordinator is available.
-func describeClassic(ctx context.Context, c *conn.Cluster, group string) (kadm.DescribedGroup, error) {
-	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedGroup, error) {
-		described, err := c.Admin.DescribeGroups(ctx, group)
-		if err == nil {
-			err = described.Error()
-		}
-		return described[group], err
-	}, kerr.CoordinatorNotAvailable)
 }
 
 func targets(
@@ -197,7 +180,7 @@ func ResetOffsets(ctx context.Context, c *conn.Cluster, group string, plan []See
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	if is, err := describeNewer(ctx, c, group); err == nil && is.Type == shareType {
+	if isShareGroup(ctx, c, group) {
 		return groupError("set the offsets of", group, AlterShareOffsets(ctx, c, group, plan))
 	}
 	return CommitOffsets(ctx, c, group, plan)

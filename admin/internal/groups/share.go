@@ -8,55 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/topicpart"
 )
-
-// shareType is the type of a share group. Share coordinators store the offsets of these groups.
-const shareType = "share"
-
-// describeShare describes a share group. If several members consume a partition, the result assigns it to none of them.
-func describeShare(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
-	req := kmsg.NewPtrShareGroupDescribeRequest()
-	req.GroupIDs = []string{g.Name}
-	resp, err := conn.RequestCoordinator(ctx, coordinator, req)
-	if err != nil {
-		return nil, err
-	}
-	reads := assigned{}
-	for _, d := range resp.(*kmsg.ShareGroupDescribeResponse).Groups {
-		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
-			return nil, err
-		}
-		g.State, g.Type, g.Assignor, g.Epoch, g.AssignmentEpoch = d.GroupState, shareType, d.Assignor, d.GroupEpoch, d.AssignmentEpoch
-		for _, m := range d.Members {
-			member := memberOf(m.MemberID, nil, m.ClientID, m.ClientHost)
-			member.Epoch = max(m.MemberEpoch, 0)
-			for _, t := range m.Assignment.TopicPartitions {
-				member.has(t.Topic, "-", t.Partitions)
-				reads.share(member, t.Topic, t.Partitions)
-			}
-			g.Members = append(g.Members, member)
-		}
-	}
-	return reads, nil
-}
-
-func (a assigned) share(m Member, topic string, partitions []int32) {
-	for _, p := range partitions {
-		if _, shared := a[topic][p]; shared {
-			a.give(Member{}, topic, []int32{p})
-		} else {
-			a.give(m, topic, []int32{p})
-		}
-	}
-}
 
 // ShareOffset is a share group's position in one partition.
 type ShareOffset struct {
@@ -83,43 +41,16 @@ func ShareOffsets(ctx context.Context, c *conn.Cluster, group string) ([]ShareOf
 	if len(resp.Groups) == 0 {
 		return nil, errors.New("the response contains no group")
 	}
-	var found []ShareOffset
-	for _, t := range resp.Groups[0].Topics {
+	return shareOffsetsOf(&resp.Groups[0]), kerr.ErrorForCode(resp.Groups[0].ErrorCode)
+}
+
+func shareOffsetsOf(g *kmsg.DescribeShareGroupOffsetsResponseGroup) (found []ShareOffset) {
+	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
 			found = append(found, ShareOffset{t.Topic, p.Partition, p.StartOffset, p.LeaderEpoch, p.Lag, kerr.ErrorForCode(p.ErrorCode)})
 		}
 	}
-	return found, kerr.ErrorForCode(resp.Groups[0].ErrorCode)
-}
-
-// addShareOffsets adds a share group's offsets and lag. The committed offset is the share-partition start offset, which is the first unfinished
-// record.
-func addShareOffsets(ctx context.Context, c *conn.Cluster, g *Group, reads assigned) error {
-	all, err := ShareOffsets(ctx, c, g.Name)
-	if err != nil || len(all) == 0 {
-		return err
-	}
-	var set kadm.TopicsSet
-	for _, p := range all {
-		set.Add(p.Topic, p.Partition)
-	}
-	logs, err := reached(ctx, c, set.Topics()...)
-	if err != nil {
-		return err
-	}
-	for _, p := range all {
-		o := Offset{Topic: p.Topic, Partition: p.Partition, Committed: p.StartOffset, Start: -1, End: -1}
-		o.setBounds(logs)
-		if o.Lag = p.Lag; p.Err != nil {
-			o.Error = p.Err.Error()
-		}
-		if m, ok := reads[p.Topic][p.Partition]; ok {
-			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-		}
-		g.TotalLag += max(o.Lag, 0)
-		g.Offsets = append(g.Offsets, o)
-	}
-	return nil
+	return found
 }
 
 // committedShares returns a share group's start offsets in the same form as the committed offsets of other groups.

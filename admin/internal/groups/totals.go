@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/offsets"
 )
 
 // Totals is a snapshot of cluster activity, derived from offsets.
@@ -18,8 +20,11 @@ type Totals struct {
 	// Ends holds the sum of the end offsets of each topic. The difference between two snapshots is the number of records written in between, including
 	// transaction markers.
 	Ends map[string]int64
-	// Lag is the total lag of all groups, over the partitions for which they have committed offsets.
-	Lag int64
+	// UnavailablePartitions is the number of partitions that Ends omits because their leaders did not respond.
+	UnavailablePartitions int
+	// Lag is the sum of the TotalLag of all groups. It is a lower bound if LagIncomplete is set, because a group or one of its partitions was unavailable.
+	Lag           int64
+	LagIncomplete bool
 	// Answer is the latency of a trivial request to a broker.
 	Answer time.Duration
 }
@@ -37,7 +42,7 @@ func OffsetsOf(ctx context.Context, c *conn.Cluster, groups ...string) kadm.Fetc
 	return responses // each response carries its own error
 }
 
-// SumOffsets queries all partition leaders and group coordinators. It omits the partitions and groups that are unavailable.
+// SumOffsets queries all partition leaders and group coordinators. The result reports whether it omits unavailable partitions or groups.
 func SumOffsets(ctx context.Context, c *conn.Cluster) (*Totals, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
@@ -49,25 +54,35 @@ func SumOffsets(ctx context.Context, c *conn.Cluster) (*Totals, error) {
 	}
 	l := &Totals{Time: time.Now(), Ends: map[string]int64{}}
 	l.Answer = l.Time.Sub(start)
-	ends, err := Answered(c.Admin.ListEndOffsets(ctx)) // omits partitions without a leader
-	if err != nil {
+	if err := l.addEnds(ctx, c); err != nil {
 		return nil, fmt.Errorf("list the end offsets: %w", err)
 	}
-	ends.Each(func(o kadm.ListedOffset) {
-		if o.Err == nil {
-			l.Ends[o.Topic] += o.Offset
-		}
-	})
-	groups, err := Answered(ListReachable(ctx, c))
-	if err != nil {
-		return nil, fmt.Errorf("list groups: %w", err)
-	}
-	for _, g := range OffsetsOf(ctx, c, groups.Groups()...) {
-		g.Fetched.Each(func(o kadm.OffsetResponse) {
-			if end, ok := ends.Lookup(o.Topic, o.Partition); ok && end.Err == nil && o.Err == nil && o.At >= 0 {
-				l.Lag += max(0, end.Offset-o.At)
-			}
-		})
+	groups, err := Summarize(ctx, c)
+	l.LagIncomplete = err != nil
+	for _, g := range groups {
+		l.Lag += g.TotalLag
+		l.LagIncomplete = l.LagIncomplete || g.LagIncomplete
 	}
 	return l, nil
+}
+
+// addEnds sums the end offsets of all topics except the internal ones.
+func (l *Totals) addEnds(ctx context.Context, c *conn.Cluster) error {
+	ctx, cancel := halfOfRemaining(ctx)
+	defer cancel()
+	topics, err := topicMetadata(ctx, c)
+	if err != nil {
+		return err
+	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t kmsg.MetadataResponseTopic) bool { return t.IsInternal })
+	for topic, partitions := range listOffsets(ctx, c, topics, offsets.LatestTimestamp) {
+		for _, end := range partitions {
+			if end.err != nil {
+				l.UnavailablePartitions++
+			} else {
+				l.Ends[topic] += end.offset
+			}
+		}
+	}
+	return nil
 }

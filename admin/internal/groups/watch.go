@@ -2,12 +2,8 @@ package groups
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/clock"
@@ -25,6 +21,8 @@ type Event struct {
 	AssignmentEpoch int32  `json:"assignment_epoch,omitempty"`
 	Members         *int   `json:"members,omitempty"`
 	TotalLag        *int64 `json:"total_lag,omitempty"`
+	// LagIncomplete is set if TotalLag omits a partition whose lag is unknown.
+	LagIncomplete bool `json:"lag_incomplete,omitempty"`
 
 	Member     string `json:"member_id,omitempty"`
 	InstanceID string `json:"instance_id,omitempty"`
@@ -82,6 +80,7 @@ type groupWatch struct {
 	last       *Group // nil before the first successful poll
 	why        string // the last error, if the group could not be described
 	lag        int64
+	incomplete bool // whether lag omits a partition
 	lagAt      time.Time
 	reportedMs int64 // time of the last reported rebalance, in Unix milliseconds
 	events     []Event
@@ -109,13 +108,14 @@ func (w *groupWatch) poll(ctx context.Context, c *conn.Cluster) {
 		return // the group or its coordinator is gone; the next poll reports it
 	}
 	w.events = append(w.reasons(full[0].Rebalances), changes...)
-	if !same || full[0].TotalLag != w.lag {
+	if !same || full[0].TotalLag != w.lag || full[0].LagIncomplete != w.incomplete {
 		members, lag := len(g.Members), full[0].TotalLag
 		w.events = append(w.events, Event{
 			Kind: GroupIs, State: g.State, Epoch: g.Epoch, AssignmentEpoch: g.AssignmentEpoch, Members: &members, TotalLag: &lag,
+			LagIncomplete: full[0].LagIncomplete,
 		})
 	}
-	w.last, w.lag, w.lagAt = &g, full[0].TotalLag, time.Now()
+	w.last, w.lag, w.incomplete, w.lagAt = &g, full[0].TotalLag, full[0].LagIncomplete, time.Now()
 }
 
 // reasons returns events for the rebalances that have not been reported yet. At the start of the watch, it reports only the latest one.
@@ -138,20 +138,8 @@ func (w *groupWatch) reasons(all []Rebalance) (events []Event) {
 func groupNow(ctx context.Context, c *conn.Cluster, name string) (Group, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	found, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedGroups, error) { return c.Admin.DescribeGroups(ctx, name) })
-	var d kadm.DescribedGroup
-	if err == nil {
-		d = found[name]
-		err = d.Err
-	}
-	if err == nil && d.State == stateDead {
-		err = kerr.GroupIDNotFound
-	}
-	if errors.Is(err, kerr.GroupIDNotFound) {
-		g, _, err := newerGroup(ctx, c, name)
-		return g, groupError("watch", name, err)
-	}
-	return classicGroup(&d), groupError("watch", name, err)
+	g, err := describeOne(ctx, c, name)
+	return g, groupError("watch", name, err)
 }
 
 // groupChanges returns the membership and assignment changes between two states. A classic group reports no assignments during a rebalance, so
