@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 const (
@@ -126,7 +127,7 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	if len(p.Steps) == 0 {
 		return append(parts, markup.El("p", markup.Text("No changes are needed.")))
 	}
-	parts = append(parts, table("Planned changes", "", textColumns("", "Before", "After"), lines))
+	parts = append(parts, widget.Table("Planned changes", "", widget.TextColumns("", "Before", "After"), lines))
 	if more := len(p.Steps) - shownSteps; more > 0 {
 		parts = append(parts, markup.El("p", markup.Text(fmt.Sprintf("and %d more", more))))
 	}

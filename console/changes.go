@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 )
 
@@ -118,17 +119,17 @@ func showTimeline(v *pageRequest, t timeline) markup.Part {
 		if e.Author != nil {
 			author, request = markup.Text(e.Author.Principal+" from "+e.Author.Client), e.Author.Request
 		}
-		lines = append(lines, []markup.Part{markup.Text(timeText(e.TimeMs)), author, orDash(request), changesOf(&e),
+		lines = append(lines, []markup.Part{markup.Text(widget.Time(e.TimeMs)), author, widget.OrDash(request), changesOf(&e),
 			markup.El("a", markup.Local("href", "/quorum/diff?"+url.Values{"before": {offsetText(e.First - 1)}, "after": {offsetText(e.Last)}}.Encode()),
 				markup.Text("Diff"))})
 	}
 	parts := markup.Parts{
 		quorumViews(v),
-		markup.El("form", field(v, "Path", "node", "/topics/orders"), field(v, "Principal", "who", "principal or address"), field(v, "Contains", "q", "any text"),
-			field(v, "Until", "until", "now, @-1h, 1000"), checkbox(v, "Include elections and ISR changes", "all"),
+		markup.El("form", widget.Field(v.URL.Query(), "Path", "node", "/topics/orders"), widget.Field(v.URL.Query(), "Principal", "who", "principal or address"), widget.Field(v.URL.Query(), "Contains", "q", "any text"),
+			widget.Field(v.URL.Query(), "Until", "until", "now, @-1h, 1000"), widget.Checkbox(v.URL.Query(), "Include elections and ISR changes", "all"),
 			markup.El("button", markup.Text("Search"))),
-		table("Changes (latest first)", "No changes found. Try a broader filter or a later end time.",
-			textColumns("Time (UTC)", "Principal", "Request", "Records", "Diff"),
+		widget.Table("Changes (latest first)", "No changes found. Try a broader filter or a later end time.",
+			widget.TextColumns("Time (UTC)", "Principal", "Request", "Records", "Diff"),
 			lines),
 	}
 	if t.Older != nil {
@@ -156,6 +157,3 @@ func changesOf(e *event) markup.Part {
 }
 
 func offsetText(o kafka.Offset) string { return strconv.FormatInt(int64(o), 10) }
-
-// timeText formats a Unix time in milliseconds for display.
-func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 // graph defines a chart. field is the path of the value in a sample's JSON, which chart.js plots.
@@ -45,7 +46,7 @@ func charts(all []sample) markup.Part {
 			markup.El("fieldset", skipMorph, markup.A("hidden", ""), markup.El("legend", markup.Text("Time range")), hours,
 				markup.El("button", markup.A("type", "button"), markup.A("hidden", ""), markup.Text("Zoom out")),
 				markup.El("span", markup.Class("hint"), markup.Text("Drag across a chart to zoom in."))), figures),
-		markup.El("p", link("View as table", "load")),
+		markup.El("p", widget.Link("View as table", "load")),
 	}
 }
 
@@ -66,7 +67,7 @@ func (g *graph) figure(all []sample, skipMorph markup.Part) markup.Part {
 func formatValue(f float64) string {
 	switch {
 	case f >= 1000:
-		return string(grouped(int64(math.Round(f))))
+		return widget.Grouped(int64(math.Round(f))).String()
 	case f >= 100 || f == 0:
 		return strconv.FormatFloat(f, 'f', 0, 64)
 	case f >= 10:

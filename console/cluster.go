@@ -8,7 +8,15 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var clusterRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster")}, loadOverview, showOverview),
+		pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("Recent activity")}, loadSamples, showSamples),
+	},
+}
 
 // overview is the data of the cluster page.
 type overview struct {
@@ -55,7 +63,7 @@ func loadOverview(v *pageRequest) (o overview, err error) {
 // showHealth renders the status line and the findings.
 func showHealth(o *overview) (how, findings markup.Parts) {
 	if o.Health == nil {
-		return markup.Parts{badge("quiet", "unknown"), markup.Text(o.Problems[healthPart])}, nil
+		return markup.Parts{widget.Badge("quiet", "unknown"), markup.Text(o.Problems[healthPart])}, nil
 	}
 	for _, f := range o.Health.Findings {
 		findings = append(findings, finding("bad", f))
@@ -63,13 +71,13 @@ func showHealth(o *overview) (how, findings markup.Parts) {
 	for _, f := range o.Health.Warnings {
 		findings = append(findings, finding("warn", f))
 	}
-	how = markup.Parts{badge("good", "healthy"), markup.Text("All brokers are up and all partitions are fully replicated.")}
+	how = markup.Parts{widget.Badge("good", "healthy"), markup.Text("All brokers are up and all partitions are fully replicated.")}
 	if !o.Health.Healthy {
 		problems := markup.Text(" problems, most severe first.")
 		if len(o.Health.Findings) == 1 {
 			problems = " problem."
 		}
-		how = markup.Parts{badge("bad", "unhealthy"), markup.Number(len(o.Health.Findings)), problems}
+		how = markup.Parts{widget.Badge("bad", "unhealthy"), markup.Number(len(o.Health.Findings)), problems}
 	}
 	return how, findings
 }
@@ -78,7 +86,7 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 	how, findings := showHealth(&o)
 	dirs := disksTable(o.Disks)
 	if o.Health == nil && o.Disks == nil {
-		dirs = notice("Viewing log directories requires " + describeCluster + ".")
+		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
 	}
 	up, used, capacity := 0, int64(0), int64(0)
 	for i := range o.Info.Brokers {
@@ -100,9 +108,9 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
 	}
 	return markup.Parts{
-		state(how),
-		stats(stat{"Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))}, stat{"Topics", grouped(o.Info.Topics)},
-			stat{"Partitions", grouped(o.Info.Partitions)}, stat{"Disk usage", disks}),
+		widget.State(how),
+		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))), widget.StatOf("Topics", widget.Grouped(o.Info.Topics)),
+			widget.StatOf("Partitions", widget.Grouped(o.Info.Partitions)), widget.StatOf("Disk usage", disks)),
 		findings, samples, brokersTable(o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "+o.Info.ClusterID)),
 	}
@@ -116,10 +124,10 @@ func brokersTable(brokers []admin.BrokerInfo) markup.Part {
 		if b.State != admin.BrokerUp {
 			kind = "bad"
 		}
-		lines = append(lines, []markup.Part{markup.Number(b.ID), badge(kind, string(b.State)), markup.Text(b.Host+":") + markup.Number(b.Port), orDash(b.Rack),
-			grouped(b.Leaders), grouped(b.Replicas)})
+		lines = append(lines, []markup.Part{markup.Number(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Host+":") + markup.Number(b.Port), widget.OrDash(b.Rack),
+			widget.Grouped(b.Leaders), widget.Grouped(b.Replicas)})
 	}
-	return table("Brokers", "No brokers are registered.", append(textColumns("Broker", "State", "Address", "Rack"), numberColumns("Leaders", "Replicas")...),
+	return widget.Table("Brokers", "No brokers are registered.", append(widget.TextColumns("Broker", "State", "Address", "Rack"), widget.NumberColumns("Leaders", "Replicas")...),
 		lines)
 }
 
@@ -129,35 +137,35 @@ func disksTable(disks []admin.LogDir) markup.Part {
 		d := &disks[i]
 		place, full := markup.Part(markup.Text(d.Dir)), markup.Part(markup.Text("-"))
 		if d.Error != "" {
-			place = markup.Parts{markup.Text(d.Dir + " "), badge("bad", d.Error)}
+			place = markup.Parts{markup.Text(d.Dir + " "), widget.Badge("bad", d.Error)}
 		}
 		if used := d.TotalBytes - d.UsableBytes; d.TotalBytes > 0 && d.UsableBytes >= 0 {
 			kind := "good"
 			if used > d.TotalBytes/10*9 {
 				kind = "bad"
 			}
-			full = markup.Parts{bar(used, d.TotalBytes, kind), size(used), markup.Text(" of "), size(d.TotalBytes)}
+			full = markup.Parts{widget.Bar(used, d.TotalBytes, kind), widget.Size(used), markup.Text(" of "), widget.Size(d.TotalBytes)}
 		}
-		lines = append(lines, []markup.Part{markup.Number(d.Broker), place, full, size(d.Bytes), grouped(d.Partitions)})
+		lines = append(lines, []markup.Part{markup.Number(d.Broker), place, full, widget.Size(d.Bytes), widget.Grouped(d.Partitions)})
 	}
-	return table("Log directories", "No broker reported its log directories.",
-		append(textColumns("Broker", "Directory", "Disk usage"), numberColumns("Size", "Replicas")...),
+	return widget.Table("Log directories", "No broker reported its log directories.",
+		append(widget.TextColumns("Broker", "Directory", "Disk usage"), widget.NumberColumns("Size", "Replicas")...),
 		lines)
 }
 
 // finding renders a health finding with its problem, impact and remedy.
 func finding(kind string, f admin.Finding) markup.Part {
-	parts := markup.Parts{markup.El("h2", badge(kind, f.Of), markup.Text(f.Problem)), markup.El("p", prose(f.Meaning)),
-		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), prose(f.Remedy))}
+	parts := markup.Parts{markup.El("h2", widget.Badge(kind, f.Of), markup.Text(f.Problem)), markup.El("p", widget.Prose(f.Meaning)),
+		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), widget.Prose(f.Remedy))}
 	if len(f.Partitions) > 0 {
 		var names markup.Parts
 		for _, p := range f.Partitions[:min(len(f.Partitions), shownRows)] {
 			names = append(names, markup.El("li", markup.Text(p)))
 		}
 		if more := len(f.Partitions) - shownRows; more > 0 {
-			names = append(names, markup.El("li", markup.Text("and "), grouped(more), markup.Text(" more")))
+			names = append(names, markup.El("li", markup.Text("and "), widget.Grouped(more), markup.Text(" more")))
 		}
-		parts = append(parts, markup.El("details", markup.El("summary", grouped(len(f.Partitions)), markup.Text(" partitions")), markup.El("ul", names)))
+		parts = append(parts, markup.El("details", markup.El("summary", widget.Grouped(len(f.Partitions)), markup.Text(" partitions")), markup.El("ul", names)))
 	}
 	return markup.El("section", markup.Class("finding "+kind), parts)
 }

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 )
 
@@ -79,9 +80,9 @@ func showDifference(v *pageRequest, d difference) markup.Part {
 	}
 	parts := markup.Parts{
 		quorumViews(v),
-		markup.El("form", field(v, "Before", "before", "@-1h"), field(v, "After", "after", "now"), field(v, "Path", "node", "/configs"),
+		markup.El("form", widget.Field(v.URL.Query(), "Before", "before", "@-1h"), widget.Field(v.URL.Query(), "After", "after", "now"), widget.Field(v.URL.Query(), "Path", "node", "/configs"),
 			markup.El("button", markup.Text("Compare"))),
-		table("Differences", "No differences.", textColumns("Path", "Before", "After"), lines),
+		widget.Table("Differences", "No differences.", widget.TextColumns("Path", "Before", "After"), lines),
 	}
 	if d.More {
 		parts = append(parts, markup.El("p", markup.Text("The list is truncated. Compare a narrower path to see the rest.")))

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 // grant is the effective permissions of a principal on a resource, considering all ACLs.
@@ -61,7 +62,7 @@ func operationsOn(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 // grantsTables renders one permission matrix per resource type.
 func grantsTables(all []grant) markup.Part {
 	if len(all) == 0 {
-		return table("Permissions", "No ACLs are defined.", nil, nil)
+		return widget.Table("Permissions", "No ACLs are defined.", nil, nil)
 	}
 	var tables markup.Parts
 	for len(all) > 0 {
@@ -77,9 +78,9 @@ func grantsTables(all []grant) markup.Part {
 }
 
 func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
-	columns := textColumns("Principal", "Resource")
+	columns := widget.TextColumns("Principal", "Resource")
 	for _, operation := range operationsOn(kind) {
-		columns = append(columns, column{name: displayName(operation.String())})
+		columns = append(columns, widget.Column{Name: displayName(operation.String())})
 	}
 	var lines [][]markup.Part
 	for i := range all {
@@ -92,16 +93,16 @@ func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
 		for _, operation := range operationsOn(kind) {
 			switch {
 			case slices.Contains(g.Allowed, operation):
-				line = append(line, badge("good", "yes"))
+				line = append(line, widget.Badge("good", "yes"))
 			case slices.Contains(g.Denied, operation):
-				line = append(line, badge("bad", "denied"))
+				line = append(line, widget.Badge("bad", "denied"))
 			default:
 				line = append(line, markup.El("span", markup.Class("quiet"), markup.Text("no")))
 			}
 		}
 		lines = append(lines, line)
 	}
-	return table("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines)
+	return widget.Table("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines)
 }
 
 // displayName converts a Kafka constant such as DESCRIBE_CONFIGS to "Describe configs".

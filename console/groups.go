@@ -7,7 +7,21 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var groupRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/groups", api: "/groups", under: "Groups", title: named("Groups")}, loadGroups, showGroups),
+		pageOf(page{pattern: "/groups/{group}", api: "/groups/{group}", under: "Groups", live: always, title: valueOf("group"),
+			requires: describeGroup}, loadGroup, showGroup),
+		pageOf(page{pattern: "/groups/{group}/seek", under: "Groups", title: valueOf("group"),
+			requires: describeGroup}, loadGroup, showSeek),
+	},
+	actions: []*action{
+		{"/groups/{group}/seek", "Groups", planSeek},
+	},
+}
 
 func loadGroups(v *pageRequest) (rows[admin.ListedGroup], error) {
 	all, err := v.cluster.ListGroups(v.ctx)
@@ -20,9 +34,9 @@ func loadGroups(v *pageRequest) (rows[admin.ListedGroup], error) {
 func showGroups(v *pageRequest, r rows[admin.ListedGroup]) markup.Part {
 	var lines [][]markup.Part
 	for _, g := range r.Items {
-		lines = append(lines, []markup.Part{link(g.Name, "groups", g.Name), groupState(g.State), orDash(g.Type), markup.Number(g.Coordinator)})
+		lines = append(lines, []markup.Part{widget.Link(g.Name, "groups", g.Name), groupState(g.State), widget.OrDash(g.Type), markup.Number(g.Coordinator)})
 	}
-	return markup.Parts{pagination(v, r, "/groups"), table("Groups", emptyListText(v), textColumns("Group", "State", "Type", "Coordinator"), lines)}
+	return markup.Parts{pagination(v, r, "/groups"), widget.Table("Groups", emptyListText(v), widget.TextColumns("Group", "State", "Type", "Coordinator"), lines)}
 }
 
 func loadGroup(v *pageRequest) (admin.Group, error) {
@@ -40,30 +54,30 @@ func showGroup(v *pageRequest, g admin.Group) markup.Part {
 		how = append(how, markup.Text("Last rebalance: "+g.Rebalances[n-1].Reason+"."))
 	}
 	return markup.Parts{
-		groupViews(v, name), state(how),
-		stats(stat{"Total lag", grouped(g.TotalLag)}, stat{"Members", grouped(len(g.Members))},
-			stat{"Coordinator", markup.Text("broker ") + markup.Number(g.Coordinator)}, stat{"Protocol", orDash(g.Type)}),
+		groupViews(v, name), widget.State(how),
+		widget.Stats(widget.StatOf("Total lag", widget.Grouped(g.TotalLag)), widget.StatOf("Members", widget.Grouped(len(g.Members))),
+			widget.StatOf("Coordinator", markup.Text("broker ")+markup.Number(g.Coordinator)), widget.StatOf("Protocol", widget.OrDash(g.Type))),
 		membersTable(&g), offsetsTable(&g), rebalancesTable(g.Rebalances),
 	}
 }
 
 // groupViews renders the tabs of a group.
 func groupViews(v *pageRequest, name string) markup.Part {
-	all := []view{{"Members and offsets", markup.Path("groups", name)}}
+	all := []widget.View{{Name: "Members and offsets", Address: markup.Path("groups", name)}}
 	if v.options.AllowChanges {
-		all = append(all, view{"Reset offsets", markup.Path("groups", name, "seek")})
+		all = append(all, widget.View{Name: "Reset offsets", Address: markup.Path("groups", name, "seek")})
 	}
-	return views(v, "Group", all...)
+	return widget.Views(v.URL, "Group", all...)
 }
 
 func groupState(name string) markup.Part {
 	switch strings.ToLower(name) {
 	case "stable":
-		return badge("good", name)
+		return widget.Badge("good", name)
 	case "empty", "dead":
-		return badge("quiet", name)
+		return widget.Badge("quiet", name)
 	}
-	return badge("warn", name) // rebalancing, or waiting for topics
+	return widget.Badge("warn", name) // rebalancing, or waiting for topics
 }
 
 // shownPartitions is the maximum number of partitions shown per member.
@@ -82,29 +96,29 @@ func membersTable(g *admin.Group) markup.Part {
 		for _, p := range m.Assigned[:min(len(m.Assigned), shownPartitions)] {
 			switch lag, read := lags[p]; {
 			case lag > 0:
-				reads = append(reads, badge("warn", p+": "+string(grouped(lag))))
+				reads = append(reads, widget.Badge("warn", p+": "+widget.Grouped(lag).String()))
 			case read:
-				reads = append(reads, badge("good", p))
+				reads = append(reads, widget.Badge("good", p))
 			default: // a task, or a partition without a committed offset
-				reads = append(reads, badge("quiet", p))
+				reads = append(reads, widget.Badge("quiet", p))
 			}
 		}
 		if m.Partitions == 0 {
-			reads = markup.Parts{badge("warn", "unassigned")}
+			reads = markup.Parts{widget.Badge("warn", "unassigned")}
 		}
 		if more := m.Partitions - len(reads); more > 0 {
-			reads = append(reads, markup.Text("and "), grouped(more), markup.Text(" more"))
+			reads = append(reads, markup.Text("and "), widget.Grouped(more), markup.Text(" more"))
 		}
 		lines = append(lines, []markup.Part{
 			markup.Parts{markup.Text(cmp.Or(m.InstanceID, m.ClientID, m.ID)), markup.El("small", markup.Text(m.ID))},
-			markup.Text(strings.TrimPrefix(m.Host, "/")), reads, grouped(m.Lag),
+			markup.Text(strings.TrimPrefix(m.Host, "/")), reads, widget.Grouped(m.Lag),
 		})
 	}
 	what := "Partitions"
 	if g.Type == "streams" {
 		what = "Tasks (subtopology_partition)"
 	}
-	return markup.Parts{table("Members", "The group has no members.", append(textColumns("Member", "Host", what), numberColumns("Lag")...), lines),
+	return markup.Parts{widget.Table("Members", "The group has no members.", append(widget.TextColumns("Member", "Host", what), widget.NumberColumns("Lag")...), lines),
 		unassignedHint(g)}
 }
 
@@ -113,7 +127,7 @@ func unassignedHint(g *admin.Group) markup.Part {
 	if g.Type != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Partitions > 0 }) {
 		return markup.Parts{}
 	}
-	return markup.El("p", prose("Members are assigned partitions once their topics exist and the brokers have created `__share_group_state`. With fewer than "+
+	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created `__share_group_state`. With fewer than "+
 		"three brokers, set `share.coordinator.state.topic.replication.factor=1` and `share.coordinator.state.topic.min.isr=1`."))
 }
 
@@ -124,21 +138,21 @@ func offsetsTable(g *admin.Group) markup.Part {
 	}
 	var lines [][]markup.Part
 	for _, o := range g.Offsets {
-		lag := markup.Part(markup.Parts{bar(o.Lag, maximum, "warn"), numberOrDash(o.Lag)})
+		lag := markup.Part(markup.Parts{widget.Bar(o.Lag, maximum, "warn"), widget.NumberOrDash(o.Lag)})
 		if o.Error != "" {
-			lag = badge("bad", o.Error)
+			lag = widget.Badge("bad", o.Error)
 		}
-		lines = append(lines, []markup.Part{link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), numberOrDash(o.Committed), numberOrDash(o.End), lag})
+		lines = append(lines, []markup.Part{widget.Link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), widget.NumberOrDash(o.Committed), widget.NumberOrDash(o.End), lag})
 	}
-	return table("Offsets", "No committed offsets or assigned partitions.",
-		append(textColumns("Topic"), numberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
+	return widget.Table("Offsets", "No committed offsets or assigned partitions.",
+		append(widget.TextColumns("Topic"), widget.NumberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
 }
 
 func rebalancesTable(all []admin.GroupRebalance) markup.Part {
 	var lines [][]markup.Part
 	for _, r := range slices.Backward(all) {
-		lines = append(lines, []markup.Part{markup.Text(timeText(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})
+		lines = append(lines, []markup.Part{markup.Text(widget.Time(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})
 	}
-	return table("Rebalances (latest first)", "The coordinator reported no rebalances. Only kvorum brokers report them.",
-		append(textColumns("Time (UTC)", "Reason"), numberColumns("Members", "Epoch")...), lines)
+	return widget.Table("Rebalances (latest first)", "The coordinator reported no rebalances. Only kvorum brokers report them.",
+		append(widget.TextColumns("Time (UTC)", "Reason"), widget.NumberColumns("Members", "Epoch")...), lines)
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 	"kvorum/internal/clock"
 )
 
@@ -170,16 +171,16 @@ func showSamples(_ *pageRequest, all []sample) markup.Part {
 	shown := graphsOf(all)
 	var lines [][]markup.Part
 	for i := len(all) - 1; i >= 0; i-- {
-		line := []markup.Part{markup.Text(timeText(all[i].TimeMs))}
+		line := []markup.Part{markup.Text(widget.Time(all[i].TimeMs))}
 		for _, g := range shown {
 			line = append(line, markup.Text(formatValue(g.value(&all[i]))))
 		}
 		lines = append(lines, line)
 	}
-	columns := textColumns("Time (UTC)")
+	columns := widget.TextColumns("Time (UTC)")
 	for _, g := range shown {
-		columns = append(columns, numberColumns(g.name+", "+g.unit)...)
+		columns = append(columns, widget.NumberColumns(g.name+", "+g.unit)...)
 	}
-	return table("Cluster activity (latest first)", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a node "+
+	return widget.Table("Cluster activity (latest first)", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a node "+
 		"collects samples, and viewing them requires the DESCRIBE permission on the cluster.", columns, lines)
 }

@@ -8,8 +8,16 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 	"kvorum/migration/progress"
 )
+
+var migrationRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/migration", api: "/migration", under: "Migration", live: whileMarked, title: named("Migration from ZooKeeper")},
+			loadMigration, showMigration),
+	},
+}
 
 // migrationStatus is the status of a migration from ZooKeeper. If Progress is nil, Why gives the reason.
 type migrationStatus struct {
@@ -58,31 +66,31 @@ func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
 	p := m.Progress
 	switch {
 	case m.requires != "":
-		return notice("The migration status requires " + m.requires + ".")
+		return widget.Notice("The migration status requires " + m.requires + ".")
 	case p == nil && m.onZooKeeper:
-		return markup.Parts{state(markup.Text("This cluster runs on ZooKeeper.")),
-			markup.El("p", prose("`kvorum migrate plan` shows what a migration would do, without changing anything.")),
-			markup.El("p", prose("If a migration has started, only the controllers know its progress, and the brokers cannot supply their addresses. Specify them "+
+		return markup.Parts{widget.State(markup.Text("This cluster runs on ZooKeeper.")),
+			markup.El("p", widget.Prose("`kvorum migrate plan` shows what a migration would do, without changing anything.")),
+			markup.El("p", widget.Prose("If a migration has started, only the controllers know its progress, and the brokers cannot supply their addresses. Specify them "+
 				"with `kvorum console --bootstrap-controller HOST:PORT`."))}
 	case p == nil:
-		return markup.Parts{state(markup.Text("No migration is in progress.")),
-			markup.El("p", prose("Migration applies to clusters that run on ZooKeeper. `kvorum migrate plan` shows what it would do.")),
+		return markup.Parts{widget.State(markup.Text("No migration is in progress.")),
+			markup.El("p", widget.Prose("Migration applies to clusters that run on ZooKeeper. `kvorum migrate plan` shows what it would do.")),
 			markup.El("p", markup.Class("quiet"), markup.Text(m.Why))}
 	}
-	how := markup.Parts{badge("lead", p.State)}
+	how := markup.Parts{widget.Badge("lead", p.State)}
 	if p.Reason != "" {
-		how = markup.Parts{badge("bad", p.State), markup.Text(p.Reason + ". ")}
+		how = markup.Parts{widget.Badge("bad", p.State), markup.Text(p.Reason + ". ")}
 	}
 	parts := markup.Parts{
-		state(how, markup.Text("Next step: "), prose(m.Turn), markup.Text(".")),
-		stats(stat{"In ZooKeeper mode", brokersIn(p.ZooKeeperMode)}, stat{"In KRaft mode", brokersIn(p.KRaftMode)},
-			stat{"ZooKeeper write-behind lag", numberOrDash(p.Lag)}, stat{"Metadata log", markup.Text(p.Log)}),
+		widget.State(how, markup.Text("Next step: "), widget.Prose(m.Turn), markup.Text(".")),
+		widget.Stats(widget.StatOf("In ZooKeeper mode", brokersIn(p.ZooKeeperMode)), widget.StatOf("In KRaft mode", brokersIn(p.KRaftMode)),
+			widget.StatOf("ZooKeeper write-behind lag", widget.NumberOrDash(p.Lag)), widget.StatOf("Metadata log", markup.Text(p.Log))),
 	}
 	if p.Error != "" {
 		parts = append(parts, problem("The last step failed and will be retried: "+p.Error))
 	}
 	if p.Action != "" {
-		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+timeText(p.SinceMs)+" UTC.")))
+		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+widget.Time(p.SinceMs)+" UTC.")))
 	}
 	// Refresh only while a migration is in progress, because Apache Kafka controllers log a complaint for each progress request.
 	return append(parts, phasesTable(p), propagationTable(p), followMarker)
@@ -92,35 +100,35 @@ func phasesTable(p *progress.Progress) markup.Part {
 	now := slices.IndexFunc(phases, func(one phase) bool { return slices.Contains(one.states, p.State) })
 	var lines [][]markup.Part
 	for i, one := range phases {
-		how := badge("quiet", "pending")
+		how := widget.Badge("quiet", "pending")
 		switch {
 		case now < 0:
-			how = badge("quiet", "-") // stopped or rolling back
+			how = widget.Badge("quiet", "-") // stopped or rolling back
 		case i < now, i == now && p.Over():
-			how = badge("good", "done")
+			how = widget.Badge("good", "done")
 		case i == now:
-			how = badge("lead", "current")
+			how = widget.Badge("lead", "current")
 		}
-		lines = append(lines, []markup.Part{markup.Text(one.name), how, prose(one.back)})
+		lines = append(lines, []markup.Part{markup.Text(one.name), how, widget.Prose(one.back)})
 	}
-	return table("Phases", "", textColumns("Phase", "State", "Rollback"), lines)
+	return widget.Table("Phases", "", widget.TextColumns("Phase", "State", "Rollback"), lines)
 }
 
 // propagationTable renders how far metadata has been propagated to each broker in ZooKeeper mode.
 func propagationTable(p *progress.Progress) markup.Part {
 	var lines [][]markup.Part
 	for _, b := range p.Told {
-		how := badge("good", "up to date")
+		how := widget.Badge("good", "up to date")
 		switch {
 		case b.Error != "":
-			how = badge("bad", b.Error)
+			how = widget.Badge("bad", b.Error)
 		case b.Lag > 0:
-			how = badge("warn", string(grouped(b.Lag))+" behind")
+			how = widget.Badge("warn", widget.Grouped(b.Lag).String()+" behind")
 		}
-		lines = append(lines, []markup.Part{markup.Number(b.Broker), how, markup.Text(b.Address), numberOrDash(int64(b.Offset))})
+		lines = append(lines, []markup.Part{markup.Number(b.Broker), how, markup.Text(b.Address), widget.NumberOrDash(int64(b.Offset))})
 	}
-	return table("Brokers in ZooKeeper mode", "The controllers are not sending metadata to any broker in ZooKeeper mode.",
-		append(textColumns("Broker", "State", "Address"), numberColumns("Metadata offset")...), lines)
+	return widget.Table("Brokers in ZooKeeper mode", "The controllers are not sending metadata to any broker in ZooKeeper mode.",
+		append(widget.TextColumns("Broker", "State", "Address"), widget.NumberColumns("Metadata offset")...), lines)
 }
 
 func brokersIn[T ~int32](ids []T) markup.Text {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/console/markup"
 	"kvorum/protocol/errcode"
 )
 
@@ -34,6 +33,3 @@ func isDenied(err error) bool {
 	rejected := kafkaErrorOf(err)
 	return rejected != nil && strings.HasSuffix(rejected.Message, "AUTHORIZATION_FAILED")
 }
-
-// notice renders the explanation that replaces a part of a page.
-func notice(text string) markup.Part { return markup.El("p", markup.Class("quiet"), markup.Text(text)) }

@@ -6,7 +6,19 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var quorumRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/quorum", api: "/quorum", under: "Quorum", live: always, title: named("Quorum"),
+			requires: describeCluster}, loadQuorum, showQuorum),
+		pageOf(page{pattern: "/quorum/changes", api: "/quorum/changes", under: "Quorum", title: named("Metadata history"),
+			requires: readMetadataLog}, loadTimeline, showTimeline),
+		pageOf(page{pattern: "/quorum/diff", api: "/quorum/diff", under: "Quorum", title: named("Metadata diff"),
+			requires: readMetadataLog}, loadDifference, showDifference),
+	},
+}
 
 func loadQuorum(v *pageRequest) (*admin.QuorumStatus, error) {
 	access := v.access
@@ -15,13 +27,13 @@ func loadQuorum(v *pageRequest) (*admin.QuorumStatus, error) {
 }
 
 func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
-	how := markup.Parts{badge("good", "healthy"), markup.Text("All controllers are caught up.")}
+	how := markup.Parts{widget.Badge("good", "healthy"), markup.Text("All controllers are caught up.")}
 	if err := s.Healthy(time.Now()); err != nil {
-		how = markup.Parts{badge("bad", "unhealthy"), markup.Text(err.Error() + ".")}
+		how = markup.Parts{widget.Badge("bad", "unhealthy"), markup.Text(err.Error() + ".")}
 	}
 	return markup.Parts{
-		quorumViews(v), state(how),
-		stats(stat{"Active controller", numberOrDash(int64(s.Leader))}, stat{"Leader epoch", grouped(s.Epoch)}, stat{"High watermark", grouped(s.HighWatermark)}),
+		quorumViews(v), widget.State(how),
+		widget.Stats(widget.StatOf("Active controller", widget.NumberOrDash(int64(s.Leader))), widget.StatOf("Leader epoch", widget.Grouped(s.Epoch)), widget.StatOf("High watermark", widget.Grouped(s.HighWatermark))),
 		replicas("Controllers", s.Voters, s),
 		replicas("Brokers and observers", s.Observers, s),
 	}
@@ -29,32 +41,32 @@ func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
 
 // quorumViews renders the tabs of the quorum pages.
 func quorumViews(v *pageRequest) markup.Part {
-	return views(v, "Quorum", view{"Status", "/quorum"}, view{"History", "/quorum/changes"}, view{"Diff", "/quorum/diff"})
+	return widget.Views(v.URL, "Quorum", widget.View{Name: "Status", Address: "/quorum"}, widget.View{Name: "History", Address: "/quorum/changes"}, widget.View{Name: "Diff", Address: "/quorum/diff"})
 }
 
 // replicas renders the replication status of the metadata log.
 func replicas(caption string, list []admin.QuorumReplica, s *admin.QuorumStatus) markup.Part {
 	var lines [][]markup.Part
-	columns := append(textColumns("Node", "State"), numberColumns("Log end offset", "Lag", "Last caught up")...)
+	columns := append(widget.TextColumns("Node", "State"), widget.NumberColumns("Log end offset", "Lag", "Last caught up")...)
 	if len(list) > 0 && list[0].Address != "" { // The quorum does not know the brokers' addresses.
-		columns = append(columns, textColumns("Address")...)
+		columns = append(columns, widget.TextColumns("Address")...)
 	}
 	for _, r := range list {
 		var how markup.Part
 		switch {
 		case r.ID == s.Leader:
-			how = badge("lead", "leader")
+			how = widget.Badge("lead", "leader")
 		case r.LogEndOffset < 0:
-			how = badge("bad", "no contact")
+			how = widget.Badge("bad", "no contact")
 		case r.Lag <= 0:
-			how = badge("good", "caught up")
+			how = widget.Badge("good", "caught up")
 		default:
-			how = badge("warn", string(grouped(r.Lag))+" behind")
+			how = widget.Badge("warn", widget.Grouped(r.Lag).String()+" behind")
 		}
-		line := []markup.Part{markup.Number(r.ID), how, numberOrDash(int64(r.LogEndOffset)), numberOrDash(int64(r.Lag)), since(r.CaughtUpMs), orDash(r.Address)}
+		line := []markup.Part{markup.Number(r.ID), how, widget.NumberOrDash(int64(r.LogEndOffset)), widget.NumberOrDash(int64(r.Lag)), since(r.CaughtUpMs), widget.OrDash(r.Address)}
 		lines = append(lines, line[:len(columns)])
 	}
-	return table(caption, "None.", columns, lines)
+	return widget.Table(caption, "None.", columns, lines)
 }
 
 // justNow is the age below which a time is shown as "now". Healthy nodes catch up at least once per second, so their page does not change between

@@ -10,7 +10,18 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var recordRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/topics/{topic}/records", api: "/topics/{topic}/records", under: "Topics", title: recordsOf,
+			requires: readTopic, ifDenied: showProduceOnly}, loadRecords, showRecords),
+	},
+	actions: []*action{
+		{"/topics/{topic}/produce", "Topics", planProduce},
+	},
+}
 
 const (
 	// shownRecords is the maximum number of records on a page, and maxScanned is the maximum number that a search reads.
@@ -101,19 +112,19 @@ func showRecords(v *pageRequest, f *searchResult) markup.Part {
 			headers = append(headers, h.Key+"="+displayValue(h.Value, h.ValueBase64))
 		}
 		lines = append(lines, []markup.Part{markup.Number(r.Partition), markup.Number(r.Offset),
-			markup.Text(timeText(r.Timestamp)), decoded(displayValue(r.Key, r.KeyBase64), r.KeyProblem),
+			markup.Text(widget.Time(r.Timestamp)), decoded(displayValue(r.Key, r.KeyBase64), r.KeyProblem),
 			decoded(displayValue(r.Value, r.ValueBase64), r.ValueProblem), markup.Text(strings.Join(headers, ", "))})
 	}
 	topic := v.PathValue("topic")
 	return markup.Parts{
 		topicViews(v, topic),
-		markup.El("form", field(v, "Contains", "q", "any text"), field(v, "From", "from", defaultFrom+", start, 1000, @-1h"),
-			field(v, "Partition", "partition", "all"),
+		markup.El("form", widget.Field(v.URL.Query(), "Contains", "q", "any text"), widget.Field(v.URL.Query(), "From", "from", defaultFrom+", start, 1000, @-1h"),
+			widget.Field(v.URL.Query(), "Partition", "partition", "all"),
 			markup.El("button", markup.Text("Search"))),
 		produceForm(v),
-		table("Records",
+		widget.Table("Records",
 			fmt.Sprintf("No matching records among up to %d from this position. Select a partition, start at another offset, or change the search text.", maxScanned),
-			append(numberColumns("Partition", "Offset"), textColumns("Time (UTC)", "Key", "Value", "Headers")...), lines),
+			append(widget.NumberColumns("Partition", "Offset"), widget.TextColumns("Time (UTC)", "Key", "Value", "Headers")...), lines),
 		f.truncationNote(),
 	}
 }
@@ -122,7 +133,7 @@ func showRecords(v *pageRequest, f *searchResult) markup.Part {
 func showProduceOnly(v *pageRequest) markup.Part {
 	var confirmation markup.Part
 	if v.URL.Query().Has("produced") {
-		confirmation = state(badge("good", "done"), markup.Text("The record was produced."))
+		confirmation = widget.State(widget.Badge("good", "done"), markup.Text("The record was produced."))
 	}
 	return markup.Parts{topicViews(v, v.PathValue("topic")), confirmation, produceForm(v)}
 }
@@ -150,3 +161,5 @@ func displayValue(text *string, bytes []byte) string {
 	}
 	return *text
 }
+
+func recordsOf(v *pageRequest) string { return "Records in " + v.PathValue("topic") }

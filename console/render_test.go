@@ -94,7 +94,7 @@ func TestPartitionMatrix(t *testing.T) {
 	}
 	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil), options: &Options{}}
 	page := renderHTML(showTopic(v, d))
-	for _, want := range []string{"Broker 5", ">leader<", "in sync", "2,000 behind", "out of sync", "1 offline", "1,234,557", "5.0 KB",
+	for _, want := range []string{"Broker 5", ">leader<", "in sync", "2,000 behind", "out of sync", "1 offline", "1,234,557", "4.9 KiB",
 		`aria-current="page"`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%s not found in %s", want, page)

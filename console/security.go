@@ -12,7 +12,14 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var securityRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/security", api: "/security", under: "Security", title: named("Security")}, loadSecurity, showSecurity),
+	},
+}
 
 // security is the data of the security page. Problems lists the parts that could not be loaded, such as the ACLs of a cluster without an authorizer.
 type security struct {
@@ -94,15 +101,15 @@ func showSecurity(v *pageRequest, s security) markup.Part {
 		return part
 	}
 	return markup.Parts{problems, showGrants(v, &s),
-		loaded("users", table("SCRAM users", "No SCRAM users.", textColumns("User", "Mechanisms"), userLines)),
-		loaded("quotas", table("Quotas", "No quotas.", textColumns("Entity", "Limits"), quotaLines)),
+		loaded("users", widget.Table("SCRAM users", "No SCRAM users.", widget.TextColumns("User", "Mechanisms"), userLines)),
+		loaded("quotas", widget.Table("Quotas", "No quotas.", widget.TextColumns("Entity", "Limits"), quotaLines)),
 		loaded("certificates", certificatesTable(s.Certificates, time.Now()))}
 }
 
 func showGrants(v *pageRequest, s *security) markup.Part {
 	if s.open {
-		return state(badge("warn", "unsecured"),
-			prose("The cluster has no authorizer, so all operations are allowed. To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
+		return widget.State(widget.Badge("warn", "unsecured"),
+			widget.Prose("The cluster has no authorizer, so all operations are allowed. To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
 	}
 	if s.Problems[accessList] != "" {
 		return nil
@@ -115,9 +122,9 @@ func limitText(key string, value float64) string {
 	number := strconv.FormatFloat(value, 'f', -1, 64)
 	switch key {
 	case "producer_byte_rate":
-		return "produce " + string(size(int64(value))) + "/s"
+		return "produce " + widget.Size(int64(value)).String() + "/s"
 	case "consumer_byte_rate":
-		return "fetch " + string(size(int64(value))) + "/s"
+		return "fetch " + widget.Size(int64(value)).String() + "/s"
 	case "request_percentage":
 		return number + "% of a thread's time"
 	case "controller_mutation_rate":
@@ -145,7 +152,7 @@ func certificatesTable(all []admin.Certificate, now time.Time) markup.Part {
 		case left > 0:
 			text = "expires within 2 days"
 		}
-		lines = append(lines, []markup.Part{markup.Number(c.Node), badge(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)), markup.Text(c.Address)})
+		lines = append(lines, []markup.Part{markup.Number(c.Node), widget.Badge(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)), markup.Text(c.Address)})
 	}
-	return table("Node certificates", "The nodes present no certificates to this console.", textColumns("Node", "State", "Expires", "Address"), lines)
+	return widget.Table("Node certificates", "The nodes present no certificates to this console.", widget.TextColumns("Node", "State", "Expires", "Address"), lines)
 }

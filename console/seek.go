@@ -10,13 +10,14 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 func showSeek(v *pageRequest, g admin.Group) markup.Part {
 	return markup.Parts{
 		groupViews(v, v.PathValue("group")),
-		v.form(markup.Path("groups", v.PathValue("group"), "seek"), "Preview reset", input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
-			input("Topics", "topics", "", "all consumed topics")),
+		v.form(markup.Path("groups", v.PathValue("group"), "seek"), "Preview reset", widget.Input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
+			widget.Input("Topics", "topics", "", "all consumed topics")),
 		markup.El("p", markup.Class("quiet"),
 			markup.Text(fmt.Sprintf("Active members: %d. Offsets can be reset only while the group has no active members.", len(g.Members)))),
 	}

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 // topicDetails is everything about a topic except its records.
@@ -73,23 +74,23 @@ func showTopic(v *pageRequest, d topicDetails) markup.Part {
 	}
 	configs := configsTable(d.Effective)
 	if why := d.Problems[configsPart]; why != "" {
-		configs = notice(why)
+		configs = widget.Notice(why)
 	}
 	return markup.Parts{
-		topicViews(v, d.Name), state(stateOf(&d.Topic)),
-		stats(stat{"Partitions", grouped(len(d.Partitions))}, stat{"Records", grouped(records)}, stat{"Size", size(onDisks)}),
+		topicViews(v, d.Name), widget.State(stateOf(&d.Topic)),
+		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(d.Partitions))), widget.StatOf("Records", widget.Grouped(records)), widget.StatOf("Size", widget.Size(onDisks))),
 		partitionsTable(&d), tieringTable(&d.Topic), configs,
 	}
 }
 
 // topicViews renders the tabs of a topic.
 func topicViews(v *pageRequest, topic string) markup.Part {
-	all := []view{{"Partitions and configs", markup.Path("topics", topic)}, {"Records", markup.Path("topics", topic, "records")}}
+	all := []widget.View{{Name: "Partitions and configs", Address: markup.Path("topics", topic)}, {Name: "Records", Address: markup.Path("topics", topic, "records")}}
 	if v.options.AllowChanges {
-		all = append(all, view{"Edit or delete", markup.Path("topics", topic, "change")})
+		all = append(all, widget.View{Name: "Edit or delete", Address: markup.Path("topics", topic, "change")})
 	}
-	return views(v, "Topic", append(all, view{"Topic history", changesAt(markup.Path("topics", topic))},
-		view{"Config history", changesAt(markup.Path("configs", "topic", topic))})...)
+	return widget.Views(v.URL, "Topic", append(all, widget.View{Name: "Topic history", Address: changesAt(markup.Path("topics", topic))},
+		widget.View{Name: "Config history", Address: changesAt(markup.Path("configs", "topic", topic))})...)
 }
 
 // partitionsTable renders a matrix with a row per partition and a column per broker, showing the state of each replica.
@@ -100,11 +101,11 @@ func partitionsTable(d *topicDetails) markup.Part {
 	}
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
-	columns := textColumns("Partition")
+	columns := widget.TextColumns("Partition")
 	for _, id := range brokers {
-		columns = append(columns, column{name: "Broker " + string(markup.Number(id))})
+		columns = append(columns, widget.Column{Name: "Broker " + string(markup.Number(id))})
 	}
-	columns = append(columns, numberColumns("Records", "Size")...)
+	columns = append(columns, widget.NumberColumns("Records", "Size")...)
 	var lines [][]markup.Part
 	for i := range d.Partitions {
 		p, largest := &d.Partitions[i], int64(-1)
@@ -119,13 +120,13 @@ func partitionsTable(d *topicDetails) markup.Part {
 			}
 			line = append(line, replicaOf(p, id, lag))
 		}
-		records := markup.Text("-")
+		records := markup.Part(markup.Text("-"))
 		if p.Start != nil && p.End != nil {
-			records = grouped(*p.End - *p.Start)
+			records = widget.Grouped(*p.End - *p.Start)
 		}
-		lines = append(lines, append(line, records, size(largest)))
+		lines = append(lines, append(line, records, widget.Size(largest)))
 	}
-	return table("Partitions", "No partitions.", columns, lines)
+	return widget.Table("Partitions", "No partitions.", columns, lines)
 }
 
 // replicaOf renders the state of a partition's replica on a broker.
@@ -134,13 +135,13 @@ func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 	case !slices.Contains(p.Replicas, broker):
 		return markup.Parts{}
 	case broker == p.Leader:
-		return badge("lead", "leader")
+		return widget.Badge("lead", "leader")
 	case slices.Contains(p.ISR, broker):
-		return badge("good", "in sync")
+		return widget.Badge("good", "in sync")
 	case lag > 0:
-		return badge("bad", string(grouped(lag))+" behind")
+		return widget.Badge("bad", widget.Grouped(lag).String()+" behind")
 	}
-	return badge("bad", "out of sync")
+	return widget.Badge("bad", "out of sync")
 }
 
 // sources maps config sources to labels, in order of precedence.
@@ -169,16 +170,16 @@ func configsTable(all []admin.BrokerConfig) markup.Part {
 		if i := place(c); i < len(sources) {
 			from = sources[i].text
 		}
-		line := []markup.Part{markup.Text(c.Key), markup.Text(c.Value), markup.Text(from), orDash(c.Default)}
+		line := []markup.Part{markup.Text(c.Key), markup.Text(c.Value), markup.Text(from), widget.OrDash(c.Default)}
 		if place(c) == 0 {
 			own = append(own, line)
 		} else {
 			others = append(others, line)
 		}
 	}
-	columns := textColumns("Config", "Value", "Source", "Kafka default")
+	columns := widget.TextColumns("Config", "Value", "Source", "Kafka default")
 	return markup.Parts{
-		table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
-		collapsible(string(markup.Number(len(others)))+" inherited configs", table("Inherited configs", "None.", columns, others)),
+		widget.Table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
+		widget.Collapsible(string(markup.Number(len(others)))+" inherited configs", widget.Table("Inherited configs", "None.", columns, others)),
 	}
 }

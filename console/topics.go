@@ -9,7 +9,16 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
+
+var topicRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/topics", api: "/topics", under: "Topics", title: named("Topics")}, loadTopics, showTopics),
+		pageOf(page{pattern: "/topics/{topic}", api: "/topics/{topic}", under: "Topics", live: always, title: valueOf("topic"),
+			requires: describeTopic}, loadTopicDetails, showTopic),
+	},
+}
 
 // shownRows is the number of topics or groups per page. Browsers are slow to render 10,000 rows.
 const shownRows = 200
@@ -99,12 +108,12 @@ func showTopics(v *pageRequest, r rows[listedTopic]) markup.Part {
 		for _, p := range t.Partitions {
 			replicas = max(replicas, len(p.Replicas))
 		}
-		lines = append(lines, []markup.Part{link(t.Name, "topics", t.Name), stateOf(&t.Topic), grouped(len(t.Partitions)), markup.Number(replicas), size(t.Bytes)})
+		lines = append(lines, []markup.Part{widget.Link(t.Name, "topics", t.Name), stateOf(&t.Topic), widget.Grouped(len(t.Partitions)), markup.Number(replicas), widget.Size(t.Bytes)})
 	}
 	return markup.Parts{
-		views(v, "Topics", view{"All topics", "/topics"}, view{"Deleted topics", "/deleted"}),
+		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
 		pagination(v, r, "/topics"), createForm(v),
-		table("Topics", emptyListText(v), append(textColumns("Topic", "State"), numberColumns("Partitions", "Replication factor", "Size")...), lines),
+		widget.Table("Topics", emptyListText(v), append(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions", "Replication factor", "Size")...), lines),
 	}
 }
 
@@ -121,11 +130,11 @@ func stateOf(t *admin.Topic) markup.Part {
 	}
 	switch {
 	case leaderless > 0:
-		return badge("bad", fmt.Sprintf("%d offline", leaderless))
+		return widget.Badge("bad", fmt.Sprintf("%d offline", leaderless))
 	case behind > 0:
-		return badge("warn", fmt.Sprintf("%d under-replicated", behind))
+		return widget.Badge("warn", fmt.Sprintf("%d under-replicated", behind))
 	}
-	return badge("good", "in sync")
+	return widget.Badge("good", "in sync")
 }
 
 // loadTopic loads the partitions of a topic, but not its configs.

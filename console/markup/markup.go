@@ -168,3 +168,17 @@ func hidden(r rune) bool {
 	}
 	return 0x202a <= r && r <= 0x202e || 0x2066 <= r && r <= 0x2069 || r == 0x200e || r == 0x200f || r == 0xfeff
 }
+
+// PlainText returns the text in part, without tags.
+func PlainText(part Part) string {
+	var text strings.Builder
+	for _, p := range El("", part).parts {
+		switch p := p.(type) {
+		case *Element:
+			text.WriteString(PlainText(Parts(p.parts)))
+		case Text:
+			text.WriteString(string(p))
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,34 @@
+package widget
+
+import (
+	"net/url"
+
+	"kvorum/console/markup"
+)
+
+// Field renders a filter input, prefilled from the query.
+func Field(query url.Values, label, name, hint string) markup.Part {
+	return markup.El("label", markup.Text(label), markup.El("input", markup.A("name", name), markup.A("value", query.Get(name)),
+		markup.A("placeholder", hint)))
+}
+
+// Checkbox renders a filter checkbox.
+func Checkbox(query url.Values, label, name string) markup.Part {
+	var checked markup.Part
+	if query.Get(name) != "" {
+		checked = markup.A("checked", "")
+	}
+	return markup.El("label", markup.Class("tick"), markup.El("input", markup.A("type", "checkbox"), markup.A("name", name), markup.A("value", "1"), checked),
+		markup.Text(label))
+}
+
+// Input renders a text input for an action form.
+func Input(label, name, value, hint string) markup.Part {
+	return markup.El("label", markup.Text(label), markup.El("input", markup.A("name", name), markup.A("value", value), markup.A("placeholder", hint)))
+}
+
+// Textarea renders a multi-line input.
+func Textarea(label, name, value, hint string) markup.Part {
+	return markup.El("label", markup.Class("wide"), markup.Text(label),
+		markup.El("textarea", markup.A("name", name), markup.A("rows", "4"), markup.A("placeholder", hint), markup.Text(value)))
+}

@@ -1,0 +1,47 @@
+package widget
+
+import (
+	"math"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"kvorum/console/markup"
+)
+
+func TestQuantitiesAreReadable(t *testing.T) {
+	for want, got := range map[string]Quantity{
+		"-1,234,567": Grouped(-1234567), "999": Grouped(999), "-": Size(-1), "1023 B": Size(1023), "1 GiB": Size(1 << 30), "1 MiB": Size(1<<20 - 1),
+		"1.5 KiB": Size(1536), "8 EiB": Size(math.MaxInt64), "0 ms": Duration(0), "7 d": Duration(604_800_000), "1 h 30 min": Duration(5_400_000),
+		"1 s 500 ms": Duration(1500), "1 d": Duration(86_400_001),
+	} {
+		if got.String() != want {
+			t.Errorf("%d is shown as %q, want %q", got.Value, got, want)
+		}
+	}
+}
+
+func TestTablesSortAllRowsBeforePaging(t *testing.T) {
+	var rows [][]markup.Part
+	for i := range int64(2*PageRows + 1) {
+		rows = append(rows, []markup.Part{Link(string(markup.Number(i)), "brokers"), markup.Parts{Bar(1, 2, ""), Size(i * 100)}})
+	}
+	columns := append(TextColumns("Broker"), NumberColumns("Log size")...)
+	for _, c := range []struct{ query, first, want string }{
+		{"", "0", `href="?t.sort=-log-size"`},
+		{"t.sort=-log-size&q=x", "100", `aria-sort="descending"><a href="?q=x&amp;t.sort=log-size"`},
+		{"t.sort=broker&t.from=50", "50", "51 to 100 of 101"},
+		{"t.sort=-broker&t.from=9999", "0", "101 to 101 of 101"},
+		{"t.sort=nope&t.from=-3&sort=-broker", "0", "1 to 50 of 101"},
+	} {
+		query, err := url.ParseQuery(c.query)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page := string(markup.Inner("", PagingOf(query, "t").Table("Brokers", "", columns, rows)))
+		if first := regexp.MustCompile(`/brokers">(\d+)`).FindStringSubmatch(page)[1]; first != c.first || !strings.Contains(page, c.want) {
+			t.Errorf("?%s: the first row is %s, want %s on a page with %s: %s", c.query, first, c.first, c.want, page)
+		}
+	}
+}
