@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -45,6 +46,12 @@ type plan struct {
 	title, button string
 	do            func(context.Context) error
 	then          string // page to redirect to; read after do returns
+	// back is the page that Cancel returns to. The default is the navigation entry of the action.
+	back string
+	// destructive specifies that the action loses data or access, and gives the confirming button a warning color.
+	destructive bool
+	// secrets names the form fields that must not appear in a preview. They reach the confirming request encrypted.
+	secrets []string
 }
 
 // step is a change to one value. Before or After is nil if the value is absent.
@@ -77,6 +84,12 @@ func (c *Console) act(a *action) http.HandlerFunc {
 			c.fail(w, r, http.StatusForbidden, "This form is not from this console, or is from an earlier session. Reload the page.")
 			return
 		}
+		fields, err := unsealFields(sessionOf(r.Context()), r.PostForm)
+		if err != nil {
+			c.fail(w, r, http.StatusBadRequest, err.Error())
+			return
+		}
+		r.PostForm = fields
 		// A client disconnect must not leave the change half applied.
 		r = r.WithContext(context.WithoutCancel(r.Context()))
 		var p *plan
@@ -111,6 +124,7 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 	case p.Done:
 		c.redirect(w, r, p.then)
 	default:
+		p.back = cmp.Or(p.back, sectionPath(a.under))
 		c.write(w, status, layout(r, p.title, a.under, showPlan(v, p, requested != "")))
 	}
 }
@@ -125,7 +139,7 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 		lines = append(lines, []markup.Part{markup.Text(s.What), changedValue("bad", s.Before), changedValue("good", s.After)})
 	}
 	if len(p.Steps) == 0 {
-		return append(parts, markup.El("p", markup.Text("No changes are needed.")))
+		return append(parts, markup.El("p", markup.Text("No changes are needed.")), widget.ButtonLink("Back", p.back))
 	}
 	parts = append(parts, widget.Table("Planned changes", "", widget.TextColumns("", "Before", "After"), lines))
 	if more := len(p.Steps) - shownSteps; more > 0 {
@@ -141,11 +155,21 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	}
 	fields.Set("plan", p.ID)
 	fields.Del("form")
+	if err := sealFields(sessionOf(v.Context()), fields, p.secrets); err != nil {
+		return problem("Cannot encrypt the secret fields of the form: " + err.Error())
+	}
 	var again markup.Parts
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		again = append(again, markup.El("input", markup.A("type", "hidden"), markup.A("name", name), markup.A("value", fields.Get(name))))
+		for _, value := range fields[name] {
+			again = append(again, widget.Hidden(name, value))
+		}
 	}
-	return append(parts, v.form(v.URL.EscapedPath(), p.button, again))
+	kind := "primary"
+	if p.destructive {
+		kind = "destructive"
+	}
+	confirm := markup.El("button", markup.Class(kind), markup.Text(p.button))
+	return append(parts, v.postForm(v.URL.EscapedPath(), markup.Class("confirm"), again, confirm, widget.ButtonLink("Cancel", p.back)))
 }
 
 func changedValue(kind string, text *string) markup.Part {
@@ -157,12 +181,21 @@ func changedValue(kind string, text *string) markup.Part {
 
 // form returns a form that previews and applies an action. In a read-only console it returns nothing.
 func (v *pageRequest) form(path, button string, fields ...markup.Part) markup.Part {
+	return v.postForm(path, markup.Parts(fields), markup.El("button", markup.Class("primary"), markup.Text(button)))
+}
+
+// dangerForm is like form, for an action that loses data or access.
+func (v *pageRequest) dangerForm(path, button string, fields ...markup.Part) markup.Part {
+	return v.postForm(path, markup.Parts(fields), markup.El("button", markup.Class("danger"), markup.Text(button)))
+}
+
+// postForm is like form, but parts include the buttons and any attributes of the form.
+func (v *pageRequest) postForm(path string, parts ...markup.Part) markup.Part {
 	if !v.options.AllowChanges {
 		return markup.Parts{}
 	}
-	return markup.El("form", markup.A("method", "post"), markup.Local("action", path), markup.Parts(fields),
-		markup.El("input", markup.A("type", "hidden"), markup.A("name", "form"), markup.A("value", sessionOf(v.Context()).formToken())),
-		markup.El("button", markup.Text(button)))
+	return markup.El("form", markup.A("method", "post"), markup.Local("action", path), widget.Hidden("form", sessionOf(v.Context()).formToken()),
+		markup.Parts(parts))
 }
 
 // posted returns a form field. For browsers, which always submit line endings as \r\n, it converts them to \n.

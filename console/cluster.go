@@ -13,7 +13,8 @@ import (
 
 var clusterRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster")}, loadOverview, showOverview),
+		pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster"),
+			assets: []string{"uplot.min.css", "uplot.min.js", "chart.js"}}, loadOverview, showOverview),
 		pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("Recent activity")}, loadSamples, showSamples),
 	},
 }

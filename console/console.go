@@ -34,6 +34,8 @@ const (
 // Options configures a Console.
 type Options struct {
 	Access admin.Access
+	// ClusterName names the cluster in the header of every page. If it is empty, the header shows the cluster ID.
+	ClusterName string
 	// Brokers returns the current broker addresses for each request. If it is nil, the addresses in Access are used.
 	Brokers func() []string
 	// ControllerSecurity holds the security settings for connecting to the controllers, which serve the metadata history. The brokers supply the
@@ -110,6 +112,9 @@ func New(o Options) *Console {
 	for _, a := range actions {
 		c.mux.HandleFunc("POST "+a.path, c.act(a))
 		c.mux.HandleFunc("POST /api/v1"+a.path, c.act(a))
+	}
+	for _, h := range handlers {
+		c.mux.HandleFunc(h.pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(c, w, r) })
 	}
 	c.mux.HandleFunc("POST "+logoutPath, c.logout)
 	for _, path := range []string{loginPath, certificatePath} { // Reached by a tab that reloads after submitting a login form.

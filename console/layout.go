@@ -2,13 +2,25 @@ package console
 
 import (
 	"net/http"
+	"strings"
 
 	"kvorum/console/markup"
 )
 
 // sections lists the navigation entries.
 var sections = []struct{ name, path string }{
-	{"Cluster", "/"}, {"Topics", "/topics"}, {"Groups", "/groups"}, {"Quorum", "/quorum"}, {"Security", "/security"}, {"Migration", "/migration"},
+	{"Cluster", "/"}, {"Brokers", "/brokers"}, {"Topics", "/topics"}, {"Groups", "/groups"}, {"Reassignments", "/reassignments"},
+	{"Transactions", "/transactions"}, {"Quorum", "/quorum"}, {"Security", "/security"}, {"Migration", "/migration"},
+}
+
+// sectionPath returns the path of a navigation entry.
+func sectionPath(name string) string {
+	for _, s := range sections {
+		if s.name == name {
+			return s.path
+		}
+	}
+	return "/"
 }
 
 // icon is a data URL. Otherwise browsers would request a favicon file on every page view.
@@ -18,20 +30,19 @@ const icon = "data:image/svg+xml,<svg xmlns='http://www.w3.org/2000/svg' viewBox
 // htmxConfig makes a refresh update only what changed, which preserves the focus and expanded sections.
 const htmxConfig = `{"includeIndicatorCSS":false,"morphIgnore":["data-htmx-powered","open"]}`
 
-// scriptsOf returns the script and stylesheet elements for the page at path.
-func scriptsOf(path string) (all markup.Parts) {
-	names := []string{"htmx.min", "live"}
-	if path == "/" {
-		names = append(names, "uplot.min", "chart")
-		all = append(all, markup.El("link", markup.A("rel", "stylesheet"), markup.Local("href", "/assets/uplot.min.css")))
-	}
-	for _, name := range names {
-		all = append(all, markup.El("script", markup.Local("src", "/assets/"+name+".js"), markup.A("defer", "")))
+// assetElements returns the elements that load the shared scripts and style sheets, followed by those of one page.
+func assetElements(own []string) (all markup.Parts) {
+	for _, name := range append([]string{"style.css", "htmx.min.js", "live.js"}, own...) {
+		if strings.HasSuffix(name, ".css") {
+			all = append(all, markup.El("link", markup.A("rel", "stylesheet"), markup.Local("href", "/assets/"+name)))
+		} else {
+			all = append(all, markup.El("script", markup.Local("src", "/assets/"+name), markup.A("defer", "")))
+		}
 	}
 	return all
 }
 
-func layout(r *http.Request, title, under string, content markup.Part) *markup.Element {
+func layout(r *http.Request, title, under string, content markup.Part, assets ...string) *markup.Element {
 	var links markup.Parts
 	for _, s := range sections {
 		link := markup.El("a", markup.Local("href", s.path), markup.Text(s.name))
@@ -46,9 +57,8 @@ func layout(r *http.Request, title, under string, content markup.Part) *markup.E
 			markup.El("meta", markup.A("name", "viewport"), markup.A("content", "width=device-width, initial-scale=1")),
 			markup.El("meta", markup.A("name", "htmx-config"), markup.A("content", htmxConfig)),
 			markup.El("title", markup.Text(title+" · kvorum")),
-			markup.El("link", markup.A("rel", "stylesheet"), markup.Local("href", "/assets/style.css")),
 			markup.El("link", markup.A("rel", "icon"), markup.Local("href", icon)),
-			scriptsOf(r.URL.Path)),
+			assetElements(assets)),
 		markup.El("body",
 			markup.El("header", markup.El("a", markup.Class("skip"), markup.Local("href", "#main"), markup.Text("Skip to content")),
 				markup.El("strong", markup.Text("kvorum")),

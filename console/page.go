@@ -24,6 +24,8 @@ type page struct {
 	requires string
 	// ifDenied, if not nil, renders the parts of the page that remain useful without that permission.
 	ifDenied func(*pageRequest) markup.Part
+	// assets lists the page's own scripts and style sheets, as file names in the assets directory.
+	assets []string
 	// live determines whether the page refreshes while it is open.
 	live liveness
 	// took is the duration of the latest load of the page's data, in nanoseconds.
@@ -115,7 +117,7 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			_, _ = w.Write(append(markup.Inner(c.options.PublicURL.Prefix, content), pageEnd...)) // A write error means that the client disconnected.
 			return
 		}
-		c.write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content))
+		c.write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content, p.assets...))
 	}
 }
 

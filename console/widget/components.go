@@ -90,3 +90,16 @@ func Notice(text string) markup.Part { return markup.El("p", markup.Class("quiet
 func Collapsible(title string, parts ...markup.Part) markup.Part {
 	return markup.El("details", markup.El("summary", markup.Text(title)), markup.Parts(parts))
 }
+
+// Card renders a titled panel, such as the frame of a form.
+func Card(title string, parts ...markup.Part) markup.Part {
+	return markup.El("section", markup.Class("card"), markup.El("h2", markup.Text(title)), markup.Parts(parts))
+}
+
+// Empty renders the panel that replaces a list without entries. parts can offer a next step.
+func Empty(text string, parts ...markup.Part) markup.Part {
+	return markup.El("div", markup.Class("empty"), markup.El("p", Prose(text)), markup.Parts(parts))
+}
+
+// Warning renders a message that qualifies the content of a page, such as an incomplete result.
+func Warning(text string) markup.Part { return markup.El("p", markup.Class("warning"), Prose(text)) }

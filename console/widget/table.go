@@ -13,6 +13,8 @@ type Column struct {
 	Number bool
 	// Unsorted specifies that the table cannot be sorted by the column, such as a column of buttons.
 	Unsorted bool
+	// Optional specifies that the column is hidden on narrow screens.
+	Optional bool
 }
 
 // TextColumns returns left-aligned columns.

@@ -45,3 +45,16 @@ func TestTablesSortAllRowsBeforePaging(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigValuesUseTheUnitOfTheirName(t *testing.T) {
+	for _, c := range [][3]string{
+		{"retention.ms", "604800000", "7 d"}, {"retention.ms", "-1", "unlimited"}, {"retention.bytes", "-1", "unlimited"},
+		{"log.retention.hours", "168", "7 d"}, {"flush.messages", "9223372036854775807", "unlimited"}, {"segment.bytes", "1073741824", "1 GiB"},
+		{"local.retention.ms", "-2", "same as retention.ms"}, {"producer_byte_rate", "1048576", "1 MiB/s"}, {"min.insync.replicas", "2", "2"},
+		{"socket.send.buffer.bytes", "-1", "-1"}, {"log.roll.hours", "9223372036854775806", "9223372036854775806"}, {"retention.ms", "soon", "soon"},
+	} {
+		if got := ConfigValue(c[0], c[1]); got != c[2] {
+			t.Errorf("%s=%s is shown as %q, want %q", c[0], c[1], got, c[2])
+		}
+	}
+}
