@@ -81,6 +81,9 @@ func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string,
 	return a.internal().Open(ctx, more...)
 }
 
+// ID returns the cluster ID. It requires no ACL.
+func (c *Cluster) ID(ctx context.Context) (string, error) { return c.conn.ID(ctx) }
+
 // Close closes the connections to the cluster.
 func (c *Cluster) Close() { c.conn.Close() }
 

@@ -85,6 +85,8 @@ var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.console.changes.enable", Type: Boolean, Default: is("false"), Effect: OnController,
 		Doc: "Allows the console to change the cluster, within the permissions of the logged-in user. Without authentication, anyone who can reach the port can " +
 			"make any change."},
+	{Name: "kvorum.console.cluster.name", Type: String, Default: is(""), Effect: OnController,
+		Doc: "Name of the cluster in the console's header and on its login page. If it is empty, the header shows the cluster ID."},
 	{Name: "kvorum.console.registry.config", Type: String, Default: is(""), Effect: OnController,
 		Doc: "Properties file with Confluent schema registry client configs (schema.registry.url, basic.auth.user.info). The console uses the registry's schemas " +
 			"to decode records. Empty means no registry."},

@@ -31,6 +31,10 @@ func (p *nodeParser) metrics(n *Node) {
 	}
 	const console, changes, registry = "kvorum.console.enable", "kvorum.console.changes.enable", "kvorum.console.registry.config"
 	n.Console, n.ConsoleChanges, n.ConsoleRegistry = p.value(console).Bool, p.value(changes).Bool, p.value(registry).Text
+	const name = "kvorum.console.cluster.name"
+	if n.ConsoleClusterName = p.value(name).Text; n.ConsoleClusterName != "" && !n.Console {
+		n.WithoutEffect = append(n.WithoutEffect, name)
+	}
 	if n.Console && n.MetricsListener == nil {
 		p.fail(console, "kvorum.console.enable=true needs kvorum.metrics.listener, which serves the console")
 	}

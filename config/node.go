@@ -65,6 +65,8 @@ type Node struct {
 	MetricsTLS      *TLS
 	// Console reports whether the HTTP listener also serves the console. ConsoleChanges reports whether the console can change the cluster.
 	Console, ConsoleChanges bool
+	// ConsoleClusterName names the cluster in the console, or is empty.
+	ConsoleClusterName string
 	// ConsoleRegistry is the path of the console's schema registry properties file, or empty if there is none.
 	ConsoleRegistry string
 	// ConsoleURL is the console's URL at a reverse proxy.

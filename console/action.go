@@ -40,6 +40,8 @@ type plan struct {
 	Steps []step `json:"steps"`
 	// Note describes effects that the steps do not show.
 	Note string `json:"note,omitempty"`
+	// Warnings describe risks that the user should consider before confirming.
+	Warnings []string `json:"warnings,omitempty"`
 	// Fields are form fields that the confirming request must send in addition to, or instead of, the original ones.
 	Fields map[string]string `json:"fields,omitempty"`
 
@@ -60,6 +62,17 @@ type step struct {
 	Before *string `json:"before"`
 	After  *string `json:"after"`
 }
+
+// formError is an error that a browser shows above the form that caused it, so that the user can correct the input. The wrapped error determines the
+// status.
+type formError struct {
+	error
+	title  string
+	form   markup.Part
+	assets []string // as in page
+}
+
+func (e formError) Unwrap() error { return e.error }
 
 // identify sets the plan's ID. Plans with the same path, steps and fields get the same ID.
 func (p *plan) identify(r *http.Request) error {
@@ -111,9 +124,13 @@ func (c *Console) act(a *action) http.HandlerFunc {
 // report responds with the preview or the result of an action.
 func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *pageRequest, p *plan, err error) {
 	status, requested := http.StatusOK, r.PostForm.Get("plan")
+	var invalid formError
 	switch {
+	case errors.As(err, &invalid) && !isAPIRequest(r):
+		c.write(w, statusOf(err), c.layout(r, invalid.title, a.under, markup.Parts{problem(err.Error()), invalid.form}, invalid.assets...))
+		return
 	case err != nil:
-		c.fail(w, r, statusOf(err), err.Error())
+		c.failUnder(w, r, statusOf(err), err.Error(), a.under)
 		return
 	case !p.Done && requested != "":
 		status = http.StatusConflict
@@ -125,7 +142,7 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 		c.redirect(w, r, p.then)
 	default:
 		p.back = cmp.Or(p.back, sectionPath(a.under))
-		c.write(w, status, layout(r, p.title, a.under, showPlan(v, p, requested != "")))
+		c.write(w, status, c.layout(r, p.title, a.under, showPlan(v, p, requested != "")))
 	}
 }
 
@@ -136,17 +153,21 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	}
 	var lines [][]markup.Part
 	for _, s := range p.Steps[:min(len(p.Steps), shownSteps)] {
-		lines = append(lines, []markup.Part{markup.Text(s.What), changedValue("bad", s.Before), changedValue("good", s.After)})
+		lines = append(lines, []markup.Part{markup.Text(s.What), changedValue("bad", s.What, s.Before), changedValue("good", s.What, s.After)})
 	}
 	if len(p.Steps) == 0 {
 		return append(parts, markup.El("p", markup.Text("No changes are needed.")), widget.ButtonLink("Back", p.back))
 	}
-	parts = append(parts, widget.Table("Planned changes", "", widget.TextColumns("", "Before", "After"), lines))
+	parts = append(parts, markup.El("p", markup.Class("state quiet"), markup.Text("Review the changes. Nothing is applied until you confirm.")),
+		widget.Table("Planned changes", "", widget.TextColumns("Item", "Before", "After"), lines))
 	if more := len(p.Steps) - shownSteps; more > 0 {
 		parts = append(parts, markup.El("p", markup.Text(fmt.Sprintf("and %d more", more))))
 	}
 	if p.Note != "" {
 		parts = append(parts, markup.El("p", markup.Text(p.Note)))
+	}
+	for _, warning := range p.Warnings {
+		parts = append(parts, markup.El("p", markup.Class("warning"), markup.Text(warning)))
 	}
 	fields := url.Values{}
 	maps.Copy(fields, v.PostForm)
@@ -172,11 +193,16 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	return append(parts, v.postForm(v.URL.EscapedPath(), markup.Class("confirm"), again, confirm, widget.ButtonLink("Cancel", p.back)))
 }
 
-func changedValue(kind string, text *string) markup.Part {
+// changedValue renders the exact value of a step, followed by its readable form if name is a config with a unit.
+func changedValue(kind, name string, text *string) markup.Part {
 	if text == nil {
 		return markup.El("span", markup.Class("quiet"), markup.Text("-"))
 	}
-	return markup.El("pre", markup.Class(kind), markup.Text(*text))
+	exact := markup.El("pre", markup.Class(kind), markup.Text(*text))
+	if readable := widget.ConfigValue(name, *text); readable != *text {
+		return markup.Parts{exact, markup.El("small", markup.Text(readable))}
+	}
+	return exact
 }
 
 // form returns a form that previews and applies an action. In a read-only console it returns nothing.

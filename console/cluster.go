@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,35 +32,46 @@ type overview struct {
 	samples []sample // served as JSON at /load
 }
 
+// shownFindingPartitions is the maximum number of partitions listed under a finding.
+const shownFindingPartitions = 200
+
 // healthPart is the key in Problems for the health check.
 const healthPart = "health"
 
-// loadOverview must succeed for a user without ACLs, because every user lands on this page after login.
+// loadOverview must succeed for a user without ACLs, because every user lands on this page after login. Its requests are concurrent, because each
+// takes tens of milliseconds on a large cluster.
 func loadOverview(v *pageRequest) (o overview, err error) {
-	switch o.Health, err = v.cluster.Health(v.ctx); {
-	case isDenied(err):
+	var healthErr, infoErr, disksErr error
+	var loading sync.WaitGroup
+	loading.Go(func() { o.Health, healthErr = v.cluster.Health(v.ctx) })
+	loading.Go(func() { o.Info, infoErr = v.cluster.Info(v.ctx) })
+	loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
+	o.samples = v.visibleSamples()
+	loading.Wait()
+	switch {
+	case isDenied(healthErr):
 		o.Problems = map[string]string{healthPart: "The health check requires the DESCRIBE and DESCRIBE_CONFIGS permissions on the cluster. " +
 			"The figures include only the topics that you can access."}
-	case err != nil:
-		return o, err
+	case healthErr != nil:
+		return o, healthErr
 	case v.options.Remedies != nil:
 		v.options.Remedies(o.Health.Findings)
 		v.options.Remedies(o.Health.Warnings)
 	}
-	if o.Info, err = v.cluster.Info(v.ctx); err != nil {
-		return o, err
+	return o, cmp.Or(infoErr, disksErr)
+}
+
+// loadDiskUsage returns the log directories without their topics, or nil if the user is not authorized to see them.
+func loadDiskUsage(v *pageRequest) ([]admin.LogDir, error) {
+	// LogDirs would report each denied request as a failed disk.
+	if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+		return nil, err
 	}
-	o.samples = v.visibleSamples()
-	if o.Health == nil { // LogDirs would report each denied request as a failed disk.
-		if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
-			return o, err
-		}
+	disks, err := v.cluster.LogDirs(v.ctx, nil)
+	for i := range disks {
+		disks[i].Topics = nil // Per-topic sizes are served at /topics.
 	}
-	o.Disks, err = v.cluster.LogDirs(v.ctx, nil)
-	for i := range o.Disks {
-		o.Disks[i].Topics = nil // Per-topic sizes are served at /topics.
-	}
-	return o, err
+	return disks, err
 }
 
 // showHealth renders the status line and the findings.
@@ -85,7 +98,7 @@ func showHealth(o *overview) (how, findings markup.Parts) {
 
 func showOverview(v *pageRequest, o overview) markup.Part {
 	how, findings := showHealth(&o)
-	dirs := disksTable(o.Disks)
+	dirs := disksTable(widget.PagingOf(v.URL.Query(), "dirs"), o.Disks)
 	if o.Health == nil && o.Disks == nil {
 		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
 	}
@@ -110,14 +123,20 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 	}
 	return markup.Parts{
 		widget.State(how),
-		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))), widget.StatOf("Topics", widget.Grouped(o.Info.Topics)),
+		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))),
+			widget.StatOf("Topics", widget.Grouped(o.Info.Topics)),
 			widget.StatOf("Partitions", widget.Grouped(o.Info.Partitions)), widget.StatOf("Disk usage", disks)),
-		findings, samples, brokersTable(o.Info.Brokers), dirs,
-		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "+o.Info.ClusterID)),
+		findings, samples, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
+		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "), markup.El("code", markup.Text(o.Info.ClusterID))),
 	}
 }
 
-func brokersTable(brokers []admin.BrokerInfo) markup.Part {
+// brokerPageLink renders a link to the page of a broker.
+func brokerPageLink(id int32) markup.Part {
+	return widget.Link(string(markup.Number(id)), "brokers", string(markup.Number(id)))
+}
+
+func brokersTable(paging widget.Paging, brokers []admin.BrokerInfo) markup.Part {
 	var lines [][]markup.Part
 	for i := range brokers {
 		b := &brokers[i]
@@ -125,14 +144,14 @@ func brokersTable(brokers []admin.BrokerInfo) markup.Part {
 		if b.State != admin.BrokerUp {
 			kind = "bad"
 		}
-		lines = append(lines, []markup.Part{markup.Number(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Host+":") + markup.Number(b.Port), widget.OrDash(b.Rack),
+		lines = append(lines, []markup.Part{brokerPageLink(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Address()), widget.OrDash(b.Rack),
 			widget.Grouped(b.Leaders), widget.Grouped(b.Replicas)})
 	}
-	return widget.Table("Brokers", "No brokers are registered.", append(widget.TextColumns("Broker", "State", "Address", "Rack"), widget.NumberColumns("Leaders", "Replicas")...),
-		lines)
+	return paging.Table("Brokers", "No brokers are registered.", []widget.Column{{Name: "Broker"}, {Name: "State"}, {Name: "Address", Optional: true},
+		{Name: "Rack", Optional: true}, {Name: "Leaders", Number: true}, {Name: "Replicas", Number: true}}, lines)
 }
 
-func disksTable(disks []admin.LogDir) markup.Part {
+func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
 	var lines [][]markup.Part
 	for i := range disks {
 		d := &disks[i]
@@ -147,11 +166,10 @@ func disksTable(disks []admin.LogDir) markup.Part {
 			}
 			full = markup.Parts{widget.Bar(used, d.TotalBytes, kind), widget.Size(used), markup.Text(" of "), widget.Size(d.TotalBytes)}
 		}
-		lines = append(lines, []markup.Part{markup.Number(d.Broker), place, full, widget.Size(d.Bytes), widget.Grouped(d.Partitions)})
+		lines = append(lines, []markup.Part{brokerPageLink(d.Broker), place, full, widget.Size(d.Bytes), widget.Grouped(d.Partitions)})
 	}
-	return widget.Table("Log directories", "No broker reported its log directories.",
-		append(widget.TextColumns("Broker", "Directory", "Disk usage"), widget.NumberColumns("Size", "Replicas")...),
-		lines)
+	return paging.Table("Log directories", "No broker reported its log directories.", []widget.Column{{Name: "Broker"}, {Name: "Directory"},
+		{Name: "Disk usage"}, {Name: "Size", Number: true, Optional: true}, {Name: "Replicas", Number: true, Optional: true}}, lines)
 }
 
 // finding renders a health finding with its problem, impact and remedy.
@@ -160,13 +178,13 @@ func finding(kind string, f admin.Finding) markup.Part {
 		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), widget.Prose(f.Remedy))}
 	if len(f.Partitions) > 0 {
 		var names markup.Parts
-		for _, p := range f.Partitions[:min(len(f.Partitions), shownRows)] {
+		for _, p := range f.Partitions[:min(len(f.Partitions), shownFindingPartitions)] {
 			names = append(names, markup.El("li", markup.Text(p)))
 		}
-		if more := len(f.Partitions) - shownRows; more > 0 {
+		if more := len(f.Partitions) - shownFindingPartitions; more > 0 {
 			names = append(names, markup.El("li", markup.Text("and "), widget.Grouped(more), markup.Text(" more")))
 		}
-		parts = append(parts, markup.El("details", markup.El("summary", widget.Grouped(len(f.Partitions)), markup.Text(" partitions")), markup.El("ul", names)))
+		parts = append(parts, widget.Collapsible("Affected partitions: "+widget.Grouped(len(f.Partitions)).String(), markup.El("ul", names)))
 	}
 	return markup.El("section", markup.Class("finding "+kind), parts)
 }

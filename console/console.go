@@ -80,6 +80,7 @@ type Console struct {
 	token        string
 	cookie       string // cookie name; unique per console, because cookies are not scoped by port
 	sessions     sessions
+	identity     clusterIdentity
 	livePages    *livePages
 	loadSlots    chan struct{}
 	chartHistory chartHistory

@@ -37,7 +37,7 @@ func (c *Console) startEarlyHeader(w http.ResponseWriter, r *http.Request, p *pa
 			return
 		}
 		waiting := markup.El("p", markup.Class("waiting"), markup.A("role", "status"), markup.Text("Loading…"))
-		top, _ := bytes.CutSuffix(markup.Page(c.options.PublicURL.Prefix, layout(r, title, p.under, waiting, p.assets...)), pageEnd)
+		top, _ := bytes.CutSuffix(markup.Page(c.options.PublicURL.Prefix, c.layout(r, title, p.under, waiting, p.assets...)), pageEnd)
 		headers(w, http.StatusOK)
 		_, _ = w.Write(top) // A write error means that the client disconnected.
 		_ = http.NewResponseController(w).Flush()

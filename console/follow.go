@@ -135,7 +135,7 @@ func (c *Console) render(r *http.Request, p *page) snapshot {
 	if err != nil {
 		return newSnapshot("failure", err.Error())
 	}
-	return newSnapshot("page", string(markup.Inner(c.options.PublicURL.Prefix, heading(p.title(v)), p.content(p.show(v, data)))))
+	return newSnapshot("page", string(markup.Inner(c.options.PublicURL.Prefix, heading(r, p.title(v), p.under), p.content(p.show(v, data)))))
 }
 
 // sessionActive reports whether a session is still valid. Streaming does not extend the session, because the tab may be unattended.

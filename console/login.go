@@ -115,8 +115,8 @@ func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, 
 	if why != "" {
 		alert = problem(why)
 	}
-	c.write(w, status, layout(r, "Log in", "", markup.Parts{
-		alert, markup.El("p", markup.Text("Log in as a cluster user. The console applies that user's permissions.")),
+	c.write(w, status, c.layout(r, "Log in", "", markup.Parts{
+		markup.El("p", markup.Class("quiet"), markup.Text("Log in as a cluster user. The console applies that user's permissions.")), alert,
 		c.certificateForm(r), c.providerLink(), c.passwordForm(),
 	}))
 }
@@ -146,7 +146,7 @@ func (c *Console) passwordForm() markup.Part {
 		markup.El("label", markup.Text("Password"), markup.El("input", markup.A("type", "password"), markup.A("name", "password"),
 			markup.A("autocomplete", "current-password"), markup.A("required", ""))),
 		markup.El("label", markup.Text("Mechanism"), markup.El("select", markup.A("name", "mechanism"), mechanisms)),
-		markup.El("button", markup.Text("Log in")))
+		markup.El("button", markup.Class("primary"), markup.Text("Log in")))
 }
 
 // end ends a session and revokes its credential.

@@ -14,7 +14,7 @@ import (
 
 var migrationRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: "/migration", api: "/migration", under: "Migration", live: whileMarked, title: named("Migration from ZooKeeper")},
+		pageOf(page{pattern: "/migration", api: "/migration", under: migrationSection, live: whileMarked, title: named("Migration from ZooKeeper")},
 			loadMigration, showMigration),
 	},
 }
@@ -62,7 +62,7 @@ var phases = []phase{
 	{"Migration finalized", "`kvorum migrate restore`, with all nodes stopped", []string{"KRAFT_MODE"}},
 }
 
-func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
+func showMigration(v *pageRequest, m migrationStatus) markup.Part {
 	p := m.Progress
 	switch {
 	case m.requires != "":
@@ -70,12 +70,11 @@ func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
 	case p == nil && m.onZooKeeper:
 		return markup.Parts{widget.State(markup.Text("This cluster runs on ZooKeeper.")),
 			markup.El("p", widget.Prose("`kvorum migrate plan` shows what a migration would do, without changing anything.")),
-			markup.El("p", widget.Prose("If a migration has started, only the controllers know its progress, and the brokers cannot supply their addresses. Specify them "+
-				"with `kvorum console --bootstrap-controller HOST:PORT`."))}
+			markup.El("p", widget.Prose("If a migration has started, only the controllers know its progress, and the brokers cannot supply their "+
+				"addresses. Specify them with `kvorum console --bootstrap-controller HOST:PORT`."))}
 	case p == nil:
-		return markup.Parts{widget.State(markup.Text("No migration is in progress.")),
-			markup.El("p", widget.Prose("Migration applies to clusters that run on ZooKeeper. `kvorum migrate plan` shows what it would do.")),
-			markup.El("p", markup.Class("quiet"), markup.Text(m.Why))}
+		return widget.Empty("No migration is in progress. Migration applies to clusters that run on ZooKeeper. `kvorum migrate plan` shows what it would do.",
+			markup.El("p", markup.El("small", markup.Text(m.Why))))
 	}
 	how := markup.Parts{widget.Badge("lead", p.State)}
 	if p.Reason != "" {
@@ -93,7 +92,7 @@ func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
 		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+widget.Time(p.SinceMs)+" UTC.")))
 	}
 	// Refresh only while a migration is in progress, because Apache Kafka controllers log a complaint for each progress request.
-	return append(parts, phasesTable(p), propagationTable(p), followMarker)
+	return append(parts, phasesTable(p), propagationTable(widget.PagingOf(v.URL.Query(), ""), p), followMarker)
 }
 
 func phasesTable(p *progress.Progress) markup.Part {
@@ -115,7 +114,7 @@ func phasesTable(p *progress.Progress) markup.Part {
 }
 
 // propagationTable renders how far metadata has been propagated to each broker in ZooKeeper mode.
-func propagationTable(p *progress.Progress) markup.Part {
+func propagationTable(paging widget.Paging, p *progress.Progress) markup.Part {
 	var lines [][]markup.Part
 	for _, b := range p.Told {
 		how := widget.Badge("good", "up to date")
@@ -127,7 +126,7 @@ func propagationTable(p *progress.Progress) markup.Part {
 		}
 		lines = append(lines, []markup.Part{markup.Number(b.Broker), how, markup.Text(b.Address), widget.NumberOrDash(int64(b.Offset))})
 	}
-	return widget.Table("Brokers in ZooKeeper mode", "The controllers are not sending metadata to any broker in ZooKeeper mode.",
+	return paging.Table("Brokers in ZooKeeper mode", "The controllers are not sending metadata to any broker in ZooKeeper mode.",
 		append(widget.TextColumns("Broker", "State", "Address"), widget.NumberColumns("Metadata offset")...), lines)
 }
 

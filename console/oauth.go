@@ -105,7 +105,7 @@ func (c *Console) handleCallback(w http.ResponseWriter, r *http.Request) {
 	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
 	// A redirect would still count as a cross-site request, for which browsers withhold the session cookie.
 	w.Header().Set("Refresh", "0; url="+c.publicPath("/"))
-	c.write(w, http.StatusOK, layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
+	c.write(w, http.StatusOK, c.layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
 }
 
 func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []string) {
@@ -241,5 +241,6 @@ func (c *Console) providerLink() markup.Part {
 	if origin := c.options.PublicURL.Origin; origin != "" { // The flow cookie must belong to the host that receives the callback.
 		start = origin + c.publicPath(providerPath)
 	}
-	return markup.El("p", markup.El("a", markup.Local("href", start), markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
+	return markup.El("p", markup.El("a", markup.Class("button primary"), markup.Local("href", start),
+		markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
 }

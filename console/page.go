@@ -100,16 +100,19 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			c.follow(w, r, p)
 			return
 		}
+		c.identify(r)
 		top := c.startEarlyHeader(w, r, p)
 		defer top.finish() // If the page panics, the timer must not write the header afterwards.
 		v, data, err := c.load(r, p)
 		status, content := http.StatusOK, markup.Part(nil)
 		if err != nil { // A live page keeps refreshing, because the cluster may recover.
-			status, content = statusOf(err), problem(err.Error())
+			status = statusOf(err)
+			content = loadFailure(r, status, err.Error(), p.under)
 			if p.ifDenied != nil && isDenied(err) {
 				content = markup.Parts{p.ifDenied(v), content}
 			}
 		} else {
+			c.identity.observe(data)
 			content = p.show(v, data)
 		}
 		content = p.content(content)
@@ -117,7 +120,7 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			_, _ = w.Write(append(markup.Inner(c.options.PublicURL.Prefix, content), pageEnd...)) // A write error means that the client disconnected.
 			return
 		}
-		c.write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content, p.assets...))
+		c.write(w, status, c.layout(r, p.title(&pageRequest{Request: r}), p.under, content, p.assets...))
 	}
 }
 
@@ -143,21 +146,8 @@ func writeJSON(w http.ResponseWriter, status int, data any) {
 	_, _ = w.Write(append(printable.JSON(text), '\n')) // A write error means that the client disconnected.
 }
 
-// fail responds with an error, as JSON or HTML depending on the request.
-func (c *Console) fail(w http.ResponseWriter, r *http.Request, status int, why string) {
-	if isAPIRequest(r) {
-		writeJSON(w, status, map[string]string{"error": why})
-		return
-	}
-	c.write(w, status, layout(r, http.StatusText(status), "", problem(why)))
-}
-
 // isAPIRequest reports whether the request is for the JSON API.
 func isAPIRequest(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/api/") }
-
-func problem(why string) markup.Part {
-	return markup.El("p", markup.Class("problem"), markup.A("role", "alert"), markup.Text(why))
-}
 
 func (c *Console) write(w http.ResponseWriter, status int, doc *markup.Element) {
 	headers(w, status)

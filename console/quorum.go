@@ -1,7 +1,6 @@
 package console
 
 import (
-	"strconv"
 	"time"
 
 	"kvorum/admin"
@@ -33,23 +32,26 @@ func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
 	}
 	return markup.Parts{
 		quorumViews(v), widget.State(how),
-		widget.Stats(widget.StatOf("Active controller", widget.NumberOrDash(int64(s.Leader))), widget.StatOf("Leader epoch", widget.Grouped(s.Epoch)), widget.StatOf("High watermark", widget.Grouped(s.HighWatermark))),
-		replicas("Controllers", s.Voters, s),
-		replicas("Brokers and observers", s.Observers, s),
+		widget.Stats(widget.StatOf("Active controller", widget.NumberOrDash(int64(s.Leader))), widget.StatOf("Leader epoch", widget.Grouped(s.Epoch)),
+			widget.StatOf("High watermark", widget.Grouped(s.HighWatermark))),
+		replicas(widget.PagingOf(v.URL.Query(), "voters"), "Controllers", s.Voters, s),
+		replicas(widget.PagingOf(v.URL.Query(), "observers"), "Brokers and observers", s.Observers, s),
 	}
 }
 
 // quorumViews renders the tabs of the quorum pages.
 func quorumViews(v *pageRequest) markup.Part {
-	return widget.Views(v.URL, "Quorum", widget.View{Name: "Status", Address: "/quorum"}, widget.View{Name: "History", Address: "/quorum/changes"}, widget.View{Name: "Diff", Address: "/quorum/diff"})
+	return widget.Views(v.URL, "Quorum", widget.View{Name: "Status", Address: "/quorum"}, widget.View{Name: "History", Address: "/quorum/changes"},
+		widget.View{Name: "Diff", Address: "/quorum/diff"})
 }
 
 // replicas renders the replication status of the metadata log.
-func replicas(caption string, list []admin.QuorumReplica, s *admin.QuorumStatus) markup.Part {
+func replicas(paging widget.Paging, caption string, list []admin.QuorumReplica, s *admin.QuorumStatus) markup.Part {
 	var lines [][]markup.Part
-	columns := append(widget.TextColumns("Node", "State"), widget.NumberColumns("Log end offset", "Lag", "Last caught up")...)
+	columns := []widget.Column{{Name: "Node"}, {Name: "State"}, {Name: "Log end offset", Number: true, Optional: true}, {Name: "Lag", Number: true},
+		{Name: "Last caught up", Number: true}}
 	if len(list) > 0 && list[0].Address != "" { // The quorum does not know the brokers' addresses.
-		columns = append(columns, widget.TextColumns("Address")...)
+		columns = append(columns, widget.Column{Name: "Address", Optional: true})
 	}
 	for _, r := range list {
 		var how markup.Part
@@ -63,10 +65,11 @@ func replicas(caption string, list []admin.QuorumReplica, s *admin.QuorumStatus)
 		default:
 			how = widget.Badge("warn", widget.Grouped(r.Lag).String()+" behind")
 		}
-		line := []markup.Part{markup.Number(r.ID), how, widget.NumberOrDash(int64(r.LogEndOffset)), widget.NumberOrDash(int64(r.Lag)), since(r.CaughtUpMs), widget.OrDash(r.Address)}
+		line := []markup.Part{markup.Number(r.ID), how, widget.NumberOrDash(int64(r.LogEndOffset)), widget.NumberOrDash(int64(r.Lag)), since(r.CaughtUpMs),
+			widget.OrDash(r.Address)}
 		lines = append(lines, line[:len(columns)])
 	}
-	return widget.Table(caption, "None.", columns, lines)
+	return paging.Table(caption, "No other node replicates the metadata log.", columns, lines)
 }
 
 // justNow is the age below which a time is shown as "now". Healthy nodes catch up at least once per second, so their page does not change between
@@ -74,13 +77,15 @@ func replicas(caption string, list []admin.QuorumReplica, s *admin.QuorumStatus)
 const justNow = 3 * time.Second
 
 // since formats the age of a Unix time in milliseconds.
-func since(ms int64) markup.Text {
+func since(ms int64) widget.Quantity {
 	if ms < 0 {
-		return "-"
+		return widget.Duration(ms)
 	}
 	ago := time.Since(time.UnixMilli(ms))
 	if ago < justNow {
-		return "now"
+		return widget.Quantity{Text: "now"}
 	}
-	return markup.Text(strconv.Itoa(int(ago.Seconds())) + " s ago")
+	age := widget.Duration(ago.Truncate(time.Second).Milliseconds())
+	age.Text += " ago"
+	return age
 }

@@ -20,9 +20,10 @@ import (
 func renderHTML(parts ...markup.Part) string { return string(markup.Inner("", parts...)) }
 
 func TestEveryMigrationStateHasPhase(t *testing.T) {
+	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/migration", nil)}
 	for s := driver.WaitForQuorum; s <= driver.KRaft; s++ {
 		p := progress.Progress{State: s.String(), ZooKeeperMode: []kafka.BrokerID{1, 2}, Told: []progress.Told{{Broker: 1, Lag: 7}}}
-		page := renderHTML(showMigration(nil, migrationStatus{Progress: &p, Turn: p.Next()}))
+		page := renderHTML(showMigration(v, migrationStatus{Progress: &p, Turn: p.Next()}))
 		want := `lead">current<`
 		if s == driver.KRaft {
 			want = `<code>kvorum migrate restore</code>`
@@ -34,7 +35,7 @@ func TestEveryMigrationStateHasPhase(t *testing.T) {
 		}
 	}
 	stopped := progress.Progress{State: driver.Stopped.String(), Reason: "another controller has claimed it"}
-	if page := renderHTML(showMigration(nil, migrationStatus{Progress: &stopped})); !strings.Contains(page, stopped.Reason) ||
+	if page := renderHTML(showMigration(v, migrationStatus{Progress: &stopped})); !strings.Contains(page, stopped.Reason) ||
 		strings.Contains(page, `lead">current<`) {
 		t.Errorf("stopped: %s", page)
 	}

@@ -43,6 +43,8 @@ type ConsoleAccess struct {
 	Names []string
 	// PublicURL is the console's URL at a reverse proxy.
 	PublicURL config.PublicURL
+	// ClusterName names the cluster in the console, or is empty.
+	ClusterName string
 	// Changes reports whether the console may change the cluster.
 	Changes bool
 	// Registry is the path of the schema registry properties file, or empty if there is none.
@@ -98,7 +100,7 @@ func loginListener(cfg *config.Node, all []image.Endpoint) (at kafka.Endpoint, m
 
 func newConsoleAccess(cfg *config.Node, im *image.Image, e kafka.Endpoint, mechanisms []string) *ConsoleAccess {
 	d := &ConsoleAccess{Listener: e.Listener, Security: e.Security, Mechanisms: mechanisms, Trusted: trustedAt(cfg, e), Changes: cfg.ConsoleChanges,
-		Registry: cfg.ConsoleRegistry, PublicURL: cfg.ConsoleURL}
+		Registry: cfg.ConsoleRegistry, PublicURL: cfg.ConsoleURL, ClusterName: cfg.ConsoleClusterName}
 	if at := cfg.ControllerListener; len(mechanisms) == 0 {
 		d.Controllers = trustedAt(cfg, kafka.Endpoint{Listener: at.Name, Security: at.Security})
 	} else {

@@ -9,6 +9,7 @@
   const follows = () => main.querySelector("[data-follow]");
   const state = () => main.querySelector(".state")?.textContent ?? "";
   let announced = state();
+  const titleSuffix = document.title.slice(document.title.lastIndexOf(" · "));
 
   const showStale = why => {
     const message = why && `Out of date. Last updated at ${new Date(updatedAt).toISOString().slice(11, 19)} UTC. ${why}`;
@@ -27,7 +28,7 @@
     waiting = null;
     showStale(staleReason);
     await htmx.swap({text: html, target: main, sourceElement: main, swap: "innerMorph"});
-    document.title = main.querySelector("h1").textContent + " · kvorum";
+    document.title = main.querySelector("h1").textContent + titleSuffix;
     if (state() !== announced) news.textContent = announced = state(); // Screen readers announce only the status line.
     if (!follows()) stream?.abort();
   };
@@ -102,6 +103,12 @@
   };
 
   document.addEventListener("visibilitychange", () => document.hidden ? stream?.abort() : follow());
+  // The "Go back" button of an error page returns to the form with the user's input intact.
+  document.addEventListener("click", event => {
+    if (!event.target.closest("[data-back]") || history.length < 2 || !document.referrer) return;
+    event.preventDefault();
+    history.back();
+  });
   addEventListener("online", follow);
   for (const event of ["selectionchange", "focusout"]) document.addEventListener(event, () => setTimeout(show));
   follow();

@@ -53,9 +53,8 @@ func (p Paging) Table(caption, empty string, columns []Column, rows [][]markup.P
 
 // Page renders one page of a table with total rows. The caller has sorted the table and selected at most PageRows rows, starting at p.From.
 func (p Paging) Page(caption, empty string, columns []Column, rows [][]markup.Part, total int) markup.Part {
-	table := render(caption, empty, columns, rows, p.header)
 	if len(rows) == total {
-		return table
+		return render(caption, empty, columns, rows, p.header, nil)
 	}
 	var links markup.Parts
 	if len(rows) > 0 {
@@ -67,7 +66,7 @@ func (p Paging) Page(caption, empty string, columns []Column, rows [][]markup.Pa
 	if end := p.From + len(rows); end < total {
 		links = append(links, p.pageLink("Next", end), p.pageLink("Last", max(end, (total-1)/PageRows*PageRows)))
 	}
-	return markup.Parts{table, markup.El("nav", markup.Class("pages"), markup.A("aria-label", "Pages of "+caption), links)}
+	return render(caption, empty, columns, rows, p.header, markup.El("nav", markup.Class("pages"), markup.A("aria-label", "Pages of "+caption), links))
 }
 
 // header renders the link that sorts by a column, or that reverses the order if the table is already sorted by that column.

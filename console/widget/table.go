@@ -37,41 +37,42 @@ func NumberColumns(names ...string) (out []Column) {
 func (c Column) Key() string { return strings.ReplaceAll(strings.ToLower(c.Name), " ", "-") }
 
 func (c Column) class() markup.Part {
-	if c.Number {
+	switch {
+	case c.Number && c.Optional:
+		return markup.Class("number optional")
+	case c.Number:
 		return markup.Class("number")
+	case c.Optional:
+		return markup.Class("optional")
 	}
 	return nil
 }
 
-// role returns an ARIA role. Table elements need explicit roles, because browsers drop their semantics when the phone layout displays them as blocks.
-func role(name string) markup.Part { return markup.A("role", name) }
-
 // Table renders a short table in a fixed order. The first column holds the row headers. If there are no rows, it shows the text empty instead. Use
 // Paging.Table for a table that the user can sort, or that can be long.
 func Table(caption, empty string, columns []Column, rows [][]markup.Part) markup.Part {
-	return render(caption, empty, columns, rows, func(c Column) markup.Part { return markup.Text(c.Name) })
+	return render(caption, empty, columns, rows, func(c Column) markup.Part { return markup.Text(c.Name) }, nil)
 }
 
-func render(caption, empty string, columns []Column, rows [][]markup.Part, header func(Column) markup.Part) markup.Part {
+func render(caption, empty string, columns []Column, rows [][]markup.Part, header func(Column) markup.Part, footer markup.Part) markup.Part {
 	if len(rows) == 0 {
-		return markup.Parts{markup.El("h2", markup.Text(caption)), Notice(empty)}
+		return markup.El("div", markup.Class("table"), markup.El("h2", markup.Text(caption)), markup.El("p", markup.Class("empty"), markup.Text(empty)), footer)
 	}
 	var head, body markup.Parts
 	for _, c := range columns {
-		head = append(head, markup.El("th", role("columnheader"), markup.A("scope", "col"), c.class(), header(c)))
+		head = append(head, markup.El("th", markup.A("scope", "col"), c.class(), header(c)))
 	}
 	for _, row := range rows {
 		var cells markup.Parts
 		for i, cell := range row {
-			label := markup.A("data-label", columns[i].Name) // shown next to the cell on phones
 			if i == 0 {
-				cells = append(cells, markup.El("th", role("rowheader"), markup.A("scope", "row"), columns[i].class(), label, cell))
+				cells = append(cells, markup.El("th", markup.A("scope", "row"), columns[i].class(), cell))
 			} else {
-				cells = append(cells, markup.El("td", role("cell"), columns[i].class(), label, cell))
+				cells = append(cells, markup.El("td", columns[i].class(), cell))
 			}
 		}
-		body = append(body, markup.El("tr", role("row"), cells))
+		body = append(body, markup.El("tr", cells))
 	}
-	return markup.El("div", markup.Class("scroll"), markup.El("table", role("table"), markup.El("caption", markup.Text(caption)),
-		markup.El("thead", role("rowgroup"), markup.El("tr", role("row"), head)), markup.El("tbody", role("rowgroup"), body)))
+	table := markup.El("table", markup.El("caption", markup.Text(caption)), markup.El("thead", markup.El("tr", head)), markup.El("tbody", body))
+	return markup.El("div", markup.Class("table"), markup.El("div", markup.Class("scroll"), table), footer)
 }

@@ -65,3 +65,12 @@ func (c *Cluster) CheckTopics(ctx context.Context, topics []string) error {
 func NoTopic(name string) error {
 	return advice.Errorf(advice.ListTopics, "topic %s does not exist", name)
 }
+
+// ID returns the cluster ID.
+func (c *Cluster) ID(ctx context.Context) (string, error) {
+	described, err := c.Describe(ctx)
+	if err != nil {
+		return "", err
+	}
+	return described.ClusterID, nil
+}

@@ -63,6 +63,9 @@ const (
 	OfPartitions  = "partitions"
 )
 
+// offlineProblem is the condition of partitions without a leader.
+const offlineProblem = "offline"
+
 // problems are the conditions of partitions that have a leader, worst first. Each partition is listed under the first
 // that applies.
 var problems = []Finding{
@@ -148,8 +151,26 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 	if !quorum.active {
 		h.postponeChanges()
 	}
+	h.sortFindings(quorum)
 	h.Healthy = len(h.Findings) == 0
 	return h, nil
+}
+
+// sortFindings moves the findings that clients already notice to the front: offline partitions, and then partitions that reject writes. Only the loss
+// of the quorum precedes them, because their remedies need an active controller. All other findings keep their order.
+func (h *Report) sortFindings(quorum *quorumView) {
+	rank := func(f Finding) int {
+		switch {
+		case !quorum.active && quorum.finding != nil && f.Problem == quorum.finding.Problem:
+			return 0
+		case f.Of == OfPartitions && f.Problem == offlineProblem:
+			return 1
+		case f.Of == OfPartitions && f.Problem == problems[0].Problem:
+			return 2
+		}
+		return 3
+	}
+	slices.SortStableFunc(h.Findings, func(a, b Finding) int { return rank(a) - rank(b) })
 }
 
 // postponeChanges removes the advice that only an active controller can carry out.

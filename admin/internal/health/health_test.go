@@ -152,3 +152,22 @@ func TestLowReplicationFactorOfInternalTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestOfflinePartitionsPrecedeLesserFindings(t *testing.T) {
+	controllers := Finding{Of: OfControllers, Problem: "quorum"}
+	for active, want := range map[bool]string{
+		true:  "offline, under min ISR, quorum, broker 3 is down, under-replicated",
+		false: "quorum, offline, under min ISR, broker 3 is down, under-replicated",
+	} {
+		h := &Report{Findings: []Finding{controllers, {Of: OfBroker, Problem: "broker 3 is down"}}}
+		h.Findings = append(h.Findings, problems[0], problems[2], h.offlineFinding(&offlineGroup{partitions: []string{"t-0"}, topics: []string{"t"}}, &outage{}))
+		h.sortFindings(&quorumView{finding: &controllers, active: active})
+		var got []string
+		for _, f := range h.Findings {
+			got = append(got, f.Problem)
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("with an active controller %t: got %q, want %s", active, got, want)
+		}
+	}
+}

@@ -127,7 +127,7 @@ func (h *Report) checkOffline(topics kadm.TopicDetails, o *outage) {
 // offlineFinding recommends the step that loses nothing first, and an unclean election only if one can succeed.
 func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	f := Finding{
-		Of: OfPartitions, Problem: "offline", Partitions: g.partitions, Brokers: g.awaited,
+		Of: OfPartitions, Problem: offlineProblem, Partitions: g.partitions, Brokers: g.awaited,
 		Meaning: "these partitions have no leader and cannot be read or written", Remedy: h.replicaRemedy(g.awaited, o.failedDisks),
 	}
 	names, elected := "broker "+commaList(g.awaited), "a reachable replica, which may be behind or empty"

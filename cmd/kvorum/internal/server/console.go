@@ -21,7 +21,7 @@ const consoleRequestTimeout = 10 * time.Second
 func NewConsole(d *node.ConsoleAccess) (node.Console, error) {
 	o := console.Options{
 		Login: d.Mechanisms, AllowAnonymous: len(d.Mechanisms) == 0, AsNode: len(d.Mechanisms) > 0, Brokers: d.Brokers, AllowedHosts: d.Names,
-		CertPrincipal: d.ClientPrincipal, WatcherName: d.WatcherName, PublicURL: d.PublicURL,
+		CertPrincipal: d.ClientPrincipal, WatcherName: d.WatcherName, PublicURL: d.PublicURL, ClusterName: d.ClusterName,
 		AllowChanges: d.Changes, Remedies: advice.AddCommands, Served: func() console.Served { return console.Served(d.Stats()) },
 		Access: admin.Access{Timeout: consoleRequestTimeout},
 	}
