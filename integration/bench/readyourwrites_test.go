@@ -22,7 +22,7 @@ func TestReadYourWrites(t *testing.T) {
 	const row = "UNKNOWN_TOPIC_OR_PARTITION immediately after CreateTopics with replication factor %d, Metadata + Produce"
 	run := func(s side, row, wait string, allRounds bool) {
 		t.Run(string(s)+"/wait="+wait, func(t *testing.T) {
-			if s != kvorum {
+			if !allRounds { // The other rows serve only for comparison.
 				testtier.Manual(t, "KVORUM_BENCH")
 			}
 			o := cluster.Options{Size: 3}

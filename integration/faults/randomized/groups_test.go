@@ -19,6 +19,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -57,6 +58,7 @@ type groups struct {
 // partition may have two owners at the same time, no committed offset may be lost, each record must be counted once, and no group may stall. One
 // round takes 40 s.
 func TestGroups(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferenceGroups runs for every change.
 	peer.Require(t, peer.V44)
 	runGroupFaults(t, startCombined(t.Context(), t, groupProperties()), unlimitedCrashes)
 }

@@ -17,6 +17,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
 	"kvorum/internal/planted"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs/powerloss"
 )
 
@@ -126,6 +127,7 @@ func TestReferencePowerLoss(t *testing.T) {
 // the election and session timeouts, so that the active controller changes while brokers return. This is the situation in which partitions risk
 // staying leaderless. One loss takes 20 s.
 func TestPowerLossOfAll(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferencePowerLossOfAll runs for every change.
 	startPowerTestbed(t, testbedOptions{properties: flushed}, "", "2s").losePower(lossesOfAll(t))
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // renewals adds certificate renewals to the fault plan of a secured cluster.
@@ -29,6 +30,7 @@ func securedRounds(t *testing.T) int {
 // TestRandomFaultsSecured is TestRandomFaults with TLS and SASL on every connection, reauthentication every few seconds, and occasional renewal of
 // all certificates. One round takes 35 s.
 func TestRandomFaultsSecured(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestRandomFaultsWithApacheBrokers runs for every change.
 	startTestbed(t, testbedOptions{secured: true}).play(securedRounds(t), renewals)
 }
 

@@ -21,6 +21,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -44,6 +45,7 @@ type shares struct {
 // TestShares kills, pauses and restarts nodes while members join and leave a share group. The node is usually the leader of a consumed partition, of
 // the share state or of the group. Each record must be accepted or dead-lettered, and must not be delivered again afterwards. One round takes 30 s.
 func TestShares(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferenceShares runs for every change.
 	peer.Require(t, peer.V44)
 	runShareFaults(t, startCombined(t.Context(), t, shareProperties()), deliveries)
 }
