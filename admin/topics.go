@@ -80,6 +80,12 @@ func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, erro
 	return t.client.Configs(ctx, name)
 }
 
+// ConfigValues returns the effective values of the given configs, or of all configs if there are no keys, by topic and config name. It sends one request
+// per 1,000 topics, and omits the topics that do not exist or whose configs the principal may not describe.
+func (t *Topics) ConfigValues(ctx context.Context, topics []string, keys ...string) (map[string]map[string]string, error) {
+	return t.client.ConfigValues(ctx, topics, keys...)
+}
+
 // Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
 func (t *Topics) Metadata(ctx context.Context, name string) (Topic, error) {
 	return t.client.Metadata(ctx, name)

@@ -65,3 +65,38 @@ func TestCreateTopics(t *testing.T) {
 		}
 	})
 }
+
+func TestTopicConfigsHaveDefaultsAndBatch(t *testing.T) {
+	ctx := t.Context()
+	brokers := kvorumtest.Start(t, kvorumtest.Property("log.segment.bytes", "2097152"))
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers}, Timeout: 20 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	topics := c.Topics()
+	defer topics.Close()
+	own := map[string]string{"retention.ms": "1000", "cleanup.policy": "compact", "retention.bytes": "-1"}
+	if err := topics.Create(ctx, []admin.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1, Configs: own}}, false); err != nil {
+		t.Fatal(err)
+	}
+	configs, err := topics.Configs(ctx, "orders")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defaults := map[string]string{}
+	for _, config := range configs {
+		defaults[config.Key] = config.Default
+	}
+	// Default is empty if it equals the value.
+	for key, want := range map[string]string{"retention.ms": "604800000", "cleanup.policy": "delete", "segment.bytes": "1073741824", "retention.bytes": ""} {
+		if defaults[key] != want {
+			t.Errorf("the default of %s is %q, want %q", key, defaults[key], want)
+		}
+	}
+	values, err := topics.ConfigValues(ctx, []string{"orders", "missing"}, "retention.ms", "segment.bytes")
+	want := map[string]map[string]string{"orders": {"retention.ms": "1000", "segment.bytes": "2097152"}}
+	if err != nil || !reflect.DeepEqual(values, want) {
+		t.Errorf("got %v, %v, want %v", values, err, want)
+	}
+}

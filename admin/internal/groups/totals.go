@@ -25,6 +25,8 @@ type Totals struct {
 	// Lag is the sum of the TotalLag of all groups. It is a lower bound if LagIncomplete is set, because a group or one of its partitions was unavailable.
 	Lag           int64
 	LagIncomplete bool
+	// Groups holds the summaries from which Lag was computed.
+	Groups []Summary
 	// Answer is the latency of a trivial request to a broker.
 	Answer time.Duration
 }
@@ -58,7 +60,7 @@ func SumOffsets(ctx context.Context, c *conn.Cluster) (*Totals, error) {
 		return nil, fmt.Errorf("list the end offsets: %w", err)
 	}
 	groups, err := Summarize(ctx, c)
-	l.LagIncomplete = err != nil
+	l.Groups, l.LagIncomplete = groups, err != nil
 	for _, g := range groups {
 		l.Lag += g.TotalLag
 		l.LagIncomplete = l.LagIncomplete || g.LagIncomplete

@@ -51,6 +51,22 @@ func EachConfig(ctx context.Context, c *conn.Cluster, topics []string, do func(s
 	return nil
 }
 
+// ConfigValues returns the effective values of the given configs, by topic and config name. It omits the topics that do not exist or whose configs the
+// principal may not describe.
+func (t *Client) ConfigValues(ctx context.Context, topics []string, keys ...string) (map[string]map[string]string, error) {
+	values := make(map[string]map[string]string, len(topics))
+	err := EachConfig(ctx, t.Cluster, topics, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
+		if values[topic] == nil {
+			values[topic] = make(map[string]string, len(keys))
+		}
+		values[topic][config.Name] = conn.OrEmpty(config.Value)
+	}, keys...)
+	if err != nil {
+		return nil, err
+	}
+	return values, nil
+}
+
 // ConfigChanges returns the changes that AlterConfigs would make to a topic.
 func (t *Client) ConfigChanges(ctx context.Context, topic string, set map[string]string, remove []string) ([]cluster.ConfigChange, error) {
 	ctx, cancel := t.Cluster.Within(ctx)

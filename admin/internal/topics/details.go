@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/config"
 )
 
 // ReplicaSize is the size and lag of one replica.
@@ -97,11 +99,22 @@ func (t *Client) Configs(ctx context.Context, name string) ([]cluster.BrokerConf
 			return nil, fmt.Errorf("describe the configs of topic %s: %w", name, failure.WithMessage(resource.Err, resource.ErrMessage))
 		}
 		for _, f := range resource.Configs {
-			configs = append(configs, cluster.ConfigFrom(f))
+			configs = append(configs, topicConfigFrom(f))
 		}
 	}
 	slices.SortFunc(configs, func(a, b cluster.BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
+}
+
+// topicConfigFrom is like cluster.ConfigFrom for a topic config. Brokers report the default of such a config only as a synonym with the name and unit of
+// a broker config, such as log.retention.hours, or not at all. The registry has Apache Kafka's defaults under their topic names.
+func topicConfigFrom(f kadm.Config) cluster.BrokerConfig {
+	c := cluster.ConfigFrom(f)
+	key, known := config.Lookup(config.ScopeTopic, c.Key)
+	if known && c.Default == "" && f.Source != kmsg.ConfigSourceDefaultConfig && key.Default.Text != c.Value {
+		c.Default = key.Default.Text
+	}
+	return c
 }
 
 // Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
