@@ -1,11 +1,16 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,36 +22,95 @@ import (
 // The size of the large cluster. Each topic has one partition.
 const manyTopics, manyGroups = 10_000, 1_000
 
-// BenchmarkLargeCluster reports, for each page, the median time to the first contentful paint and to the end of the response.
+// largePages lists the pages that BenchmarkLargeCluster measures, each with a text that shows that its data has arrived.
+var largePages = []struct{ path, want string }{
+	{"", "Brokers up"}, {"load", "Cluster activity"},
+	{"topics", "topic-00001"}, {"topics?q=99", "topic-00099"}, {"topics?sort=-records", "topic-00001"}, {"topics?sort=-size", "topic-00"},
+	{"topics?sort=retention", "topic-00001"}, {"topics/topic-00001", "group-0001"}, {"topics/topic-00001/records", "first record"},
+	{"topics/topic-00001/change", "Delete"}, {"deleted", "Deleted topics"},
+	{"groups", "group-0001"}, {"groups?sort=-lag", "group-0001"}, {"groups/group-0001", "topic-00001"}, {"groups/group-0001/lag", "Lag history"},
+	{"groups/group-0001/seek", "Preview reset"},
+	{"quorum", "Controllers"}, {"quorum/changes?node=/topics/topic-00001", "topic-00001"}, {"quorum/diff?node=/topics/topic-00001", "topic-00001"},
+	{"security", "Quotas"}, {"migration", "ZooKeeper"},
+}
+
+// contentPainted evaluates to the time from the start of the navigation until the page's data is on the screen. A slow page paints its header first, so
+// the first paint alone would be too early: the result is also no earlier than the end of the document and the paint of the largest element.
+const contentPainted = `new Promise(done => new PerformanceObserver(seen => {
+	const parsed = performance.getEntriesByType("navigation")[0].domInteractive;
+	done(Math.max(parsed, ...seen.getEntries().map(e => e.startTime)));
+}).observe({type: "largest-contentful-paint", buffered: true}))`
+
+// BenchmarkLargeCluster opens every page on a single plaintext node, and on three brokers with TLS and SCRAM. It reports the median time until the data
+// is painted (ms-content) and until the response has ended (ms-response), and the mean CPU time of the console and the nodes (ms-cpu).
 func BenchmarkLargeCluster(b *testing.B) {
 	browser := launch(b)
-	node := cluster.FormatSingleKvorum(b.Context(), b, nil)
-	node.StartReady(b.Context(), b)
-	fillCluster(b, node.Bootstrap)
-	s := &shop{TB: b, ctx: b.Context(), brokers: []*cluster.Node{node.Server.(*cluster.Node)}}
+	b.Run("plaintext", func(b *testing.B) {
+		node := cluster.FormatSingleKvorum(b.Context(), b, nil)
+		node.StartReady(b.Context(), b)
+		client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer client.Close()
+		fillCluster(b, client)
+		measurePages(b, browser, &shop{TB: b, ctx: b.Context(), brokers: []*cluster.Node{node.Server.(*cluster.Node)}})
+	})
+	b.Run("secured", func(b *testing.B) {
+		s := openShop(b, 1)
+		fillCluster(b, s.client)
+		measurePages(b, browser, s)
+	})
+}
+
+func measurePages(b *testing.B, browser *chromium, s *shop) {
 	address := s.console("--read-only=false")
 	host, _, _ := strings.Cut(address, "?")
 	p := browser.tab(b)
 	p.visit(address)
-	for _, path := range []string{"", "topics", "topics/topic-00001", "topics/topic-00001/records", "deleted", "groups", "groups/group-0001", "quorum",
-		"quorum/changes?node=/topics/topic-00001", "security", "migration"} {
-		b.Run("/"+path, func(b *testing.B) {
-			var first, whole []float64
+	for _, page := range largePages {
+		b.Run(cmp.Or(page.path, "cluster"), func(b *testing.B) {
+			var content, response []float64
+			cpu := serverCPU(b)
 			for b.Loop() {
-				p.visit(host + path)
-				var took [2]float64
-				p.value(`new Promise(done => new PerformanceObserver(seen => {
-					const first = seen.getEntriesByName("first-contentful-paint")[0];
-					if (first) done([first.startTime, performance.getEntriesByType("navigation")[0].responseEnd]);
-				}).observe({type: "paint", buffered: true}))`, &took)
-				first, whole = append(first, took[0]), append(whole, took[1])
+				p.visit(host + page.path)
+				var painted, ended float64
+				p.value(`new Promise(done => requestAnimationFrame(() => setTimeout(done))).then(() => `+contentPainted+`)`, &painted)
+				p.value(`performance.getEntriesByType("navigation")[0].responseEnd`, &ended)
+				content, response = append(content, painted), append(response, ended)
 			}
-			b.ReportMetric(median(first), "ms-first")
-			b.ReportMetric(median(whole), "ms-whole")
+			b.ReportMetric(float64((serverCPU(b)-cpu).Milliseconds())/float64(len(content)), "ms-cpu")
+			b.ReportMetric(median(content), "ms-content")
+			b.ReportMetric(median(response), "ms-response")
 			b.ReportMetric(0, "ns/op")
+			if text := p.text(`document.querySelector("main [role=alert]") ? "" : document.querySelector("main").textContent`); !strings.Contains(text, page.want) {
+				b.Errorf("the page has an error or lacks %q: %.1000s", page.want, p.text("document.body.innerText"))
+			}
 		})
 	}
 	p.checkNoErrors(host)
+}
+
+// serverCPU returns the CPU time of this process's children other than the browser, which are the nodes and the console. It requires Linux.
+func serverCPU(b *testing.B) (total time.Duration) {
+	const tick = 10 * time.Millisecond // USER_HZ
+	files, err := filepath.Glob("/proc/[0-9]*/stat")
+	if err != nil {
+		b.Fatal(err)
+	}
+	for _, file := range files {
+		text, _ := os.ReadFile(file) // The process may have exited.
+		name, rest, _ := strings.Cut(string(text), ") ")
+		fields := strings.Fields(rest) // state, ppid, ..., utime and stime at 11 and 12
+		if len(fields) < 13 || fields[1] != strconv.Itoa(os.Getpid()) || strings.Contains(name, "chrom") {
+			continue
+		}
+		for _, field := range fields[11:13] {
+			ticks, _ := strconv.Atoi(field) // The kernel writes a number.
+			total += time.Duration(ticks) * tick
+		}
+	}
+	return total
 }
 
 func median(all []float64) float64 {
@@ -54,13 +118,9 @@ func median(all []float64) float64 {
 	return all[len(all)/2]
 }
 
-func fillCluster(b *testing.B, address string) {
+// fillCluster creates the topics and groups. Each group has a lag of one record.
+func fillCluster(b *testing.B, client *kgo.Client) {
 	b.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address))
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer client.Close()
 	admin := kadm.NewClient(client)
 	for from := 0; from < manyTopics; from += 1000 {
 		var names []string
@@ -74,6 +134,13 @@ func fillCluster(b *testing.B, address string) {
 		if err != nil {
 			b.Fatal(err)
 		}
+	}
+	var records []*kgo.Record
+	for i := range manyGroups {
+		records = append(records, &kgo.Record{Topic: fmt.Sprintf("topic-%05d", i), Value: []byte("first record")})
+	}
+	if err := client.ProduceSync(b.Context(), records...).FirstErr(); err != nil {
+		b.Fatal(err)
 	}
 	committing, ctx := errgroup.WithContext(b.Context())
 	committing.SetLimit(16)
