@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/config"
+	"kvorum/console/laghistory"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
@@ -84,6 +85,7 @@ type Console struct {
 	livePages    *livePages
 	loadSlots    chan struct{}
 	chartHistory chartHistory
+	lagHistory   *laghistory.History
 	viewed       chan struct{} // capacity 1; signals a page view to Watch
 	logReadSlots chan struct{} // semaphore for reads of the metadata log
 	mux          *http.ServeMux
@@ -95,7 +97,7 @@ var assets embed.FS
 // New returns a console with a new random access token.
 func New(o Options) *Console {
 	c := &Console{options: o, token: rand.Text(), loadSlots: make(chan struct{}, maxConcurrentLoads), logReadSlots: make(chan struct{}, maxLogReaders),
-		mux:    http.NewServeMux(),
+		mux: http.NewServeMux(), lagHistory: laghistory.New(lagHistoryLimits),
 		viewed: make(chan struct{}, 1), sessions: sessions{byName: map[string]*session{}}, livePages: newLivePages()}
 	sum := sha256.Sum256([]byte(c.token))
 	c.cookie = "kvorum-" + hex.EncodeToString(sum[:4])
@@ -221,6 +223,7 @@ type pageRequest struct {
 	options      *Options
 	logReadSlots chan struct{}
 	chartHistory *chartHistory
+	lagHistory   *laghistory.History
 }
 
 // withCurrentBrokers returns a with the cluster's current broker addresses.
@@ -242,7 +245,7 @@ func (c *Console) withCluster(r *http.Request, do func(*pageRequest) error) (*pa
 		return nil, ctx.Err()
 	}
 	v := &pageRequest{Request: r, ctx: ctx, access: c.withCurrentBrokers(sessionOf(ctx).access), options: &c.options, logReadSlots: c.logReadSlots,
-		chartHistory: &c.chartHistory}
+		chartHistory: &c.chartHistory, lagHistory: c.lagHistory}
 	var err error
 	if v.cluster, err = admin.Connect(ctx, v.access); err != nil {
 		if t := sessionOf(ctx).credential; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {

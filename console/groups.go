@@ -12,147 +12,132 @@ import (
 
 var groupRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: "/groups", api: "/groups", under: "Groups", title: named("Groups")}, loadGroups, showGroups),
+		pageOf(page{pattern: "/groups", api: "/groups", under: "Groups", live: always, title: named("Groups")}, loadGroups, showGroups),
 		pageOf(page{pattern: "/groups/{group}", api: "/groups/{group}", under: "Groups", live: always, title: valueOf("group"),
-			requires: describeGroup}, loadGroup, showGroup),
+			requires: describeGroup, assets: chartAssets}, loadGroup, showGroup),
+		pageOf(page{pattern: "/groups/{group}/lag", api: "/groups/{group}/lag", under: "Groups", title: valueOf("group"),
+			requires: describeGroup}, loadLagHistory, showLagHistory),
 		pageOf(page{pattern: "/groups/{group}/seek", under: "Groups", title: valueOf("group"),
 			requires: describeGroup}, loadGroup, showSeek),
 	},
 	actions: []*action{
 		{"/groups/{group}/seek", "Groups", planSeek},
+		{"/groups/{group}/delete", "Groups", planDeleteGroup},
 	},
 }
 
-func loadGroups(v *pageRequest) (rows[admin.ListedGroup], error) {
-	all, err := v.cluster.ListGroups(v.ctx)
+// groupsPart is the key in Problems for groups that are missing from a list.
+const groupsPart = "groups"
+
+// groupList is one page of the group list.
+type groupList struct {
+	rows[*admin.GroupSummary]
+	// TotalLag is the lag of all groups that match the filter, on all pages. It is a lower bound if LagIncomplete is set.
+	TotalLag      int64 `json:"total_lag"`
+	LagIncomplete bool  `json:"lag_incomplete"`
+	// Problems explains why groups may be missing.
+	Problems map[string]string `json:"problems,omitempty"`
+
+	members int
+}
+
+var groupColumns = []widget.Column{
+	{Name: "Group"}, {Name: "State"}, {Name: "Protocol", Optional: true}, {Name: "Topics", Optional: true},
+	{Name: "Coordinator", Number: true, Optional: true}, {Name: "Members", Number: true}, {Name: "Lag", Number: true},
+}
+
+var groupOrders = orders[admin.GroupSummary]{
+	"group": func(a, b *admin.GroupSummary) int { return strings.Compare(a.Name, b.Name) },
+	"state": func(a, b *admin.GroupSummary) int { return strings.Compare(a.State, b.State) },
+	"protocol": func(a, b *admin.GroupSummary) int {
+		return cmp.Compare(groupProtocol(a.GroupType, a.ProtocolType), groupProtocol(b.GroupType, b.ProtocolType))
+	},
+	"topics": func(a, b *admin.GroupSummary) int {
+		return slices.CompareFunc(a.Topics, b.Topics, func(a, b admin.GroupTopicLag) int { return strings.Compare(a.Topic, b.Topic) })
+	},
+	"coordinator": func(a, b *admin.GroupSummary) int { return cmp.Compare(a.Coordinator, b.Coordinator) },
+	"members":     func(a, b *admin.GroupSummary) int { return cmp.Compare(a.Members, b.Members) },
+	"lag":         func(a, b *admin.GroupSummary) int { return cmp.Compare(a.TotalLag, b.TotalLag) },
+}
+
+func loadGroups(v *pageRequest) (list groupList, err error) {
+	found, err := v.cluster.SummarizeGroups(v.ctx)
+	if err != nil && isAPIRequest(v.Request) {
+		// A script can mistake a missing group for a deleted one, so the API waits for a coordinator failover, and fails if a broker stays unreachable.
+		if _, err := v.cluster.ListGroups(v.ctx); err != nil {
+			return list, err
+		}
+		found, err = v.cluster.SummarizeGroups(v.ctx)
+	}
 	if err != nil {
-		return rows[admin.ListedGroup]{}, err
-	}
-	return paginate(v, all, func(g admin.ListedGroup) string { return g.Name })
-}
-
-func showGroups(v *pageRequest, r rows[admin.ListedGroup]) markup.Part {
-	var lines [][]markup.Part
-	for _, g := range r.Items {
-		lines = append(lines, []markup.Part{widget.Link(g.Name, "groups", g.Name), groupState(g.State), widget.OrDash(g.Type), markup.Number(g.Coordinator)})
-	}
-	return markup.Parts{pagination(v, r, "/groups"), widget.Table("Groups", emptyListText(v), widget.TextColumns("Group", "State", "Type", "Coordinator"), lines)}
-}
-
-func loadGroup(v *pageRequest) (admin.Group, error) {
-	found, err := v.cluster.DescribeGroups(v.ctx, v.PathValue("group"))
-	if err != nil {
-		return admin.Group{}, err
-	}
-	return found[0], nil
-}
-
-func showGroup(v *pageRequest, g admin.Group) markup.Part {
-	name := v.PathValue("group")
-	how := markup.Parts{groupState(g.State)}
-	if n := len(g.Rebalances); n > 0 {
-		how = append(how, markup.Text("Last rebalance: "+g.Rebalances[n-1].Reason+"."))
-	}
-	return markup.Parts{
-		groupViews(v, name), widget.State(how),
-		widget.Stats(widget.StatOf("Total lag", widget.Grouped(g.TotalLag)), widget.StatOf("Members", widget.Grouped(len(g.Members))),
-			widget.StatOf("Coordinator", markup.Text("broker ")+markup.Number(g.Coordinator)), widget.StatOf("Protocol", widget.OrDash(g.Type))),
-		membersTable(&g), offsetsTable(&g), rebalancesTable(g.Rebalances),
-	}
-}
-
-// groupViews renders the tabs of a group.
-func groupViews(v *pageRequest, name string) markup.Part {
-	all := []widget.View{{Name: "Members and offsets", Address: markup.Path("groups", name)}}
-	if v.options.AllowChanges {
-		all = append(all, widget.View{Name: "Reset offsets", Address: markup.Path("groups", name, "seek")})
-	}
-	return widget.Views(v.URL, "Group", all...)
-}
-
-func groupState(name string) markup.Part {
-	switch strings.ToLower(name) {
-	case "stable":
-		return widget.Badge("good", name)
-	case "empty", "dead":
-		return widget.Badge("quiet", name)
-	}
-	return widget.Badge("warn", name) // rebalancing, or waiting for topics
-}
-
-// shownPartitions is the maximum number of partitions shown per member.
-const shownPartitions = 50
-
-// membersTable renders each member's assigned partitions and lag.
-func membersTable(g *admin.Group) markup.Part {
-	lags := map[string]int64{}
-	for _, o := range g.Offsets {
-		lags[o.Topic+"-"+string(markup.Number(o.Partition))] = o.Lag
-	}
-	var lines [][]markup.Part
-	for i := range g.Members {
-		m := &g.Members[i]
-		var reads markup.Parts
-		for _, p := range m.Assigned[:min(len(m.Assigned), shownPartitions)] {
-			switch lag, read := lags[p]; {
-			case lag > 0:
-				reads = append(reads, widget.Badge("warn", p+": "+widget.Grouped(lag).String()))
-			case read:
-				reads = append(reads, widget.Badge("good", p))
-			default: // a task, or a partition without a committed offset
-				reads = append(reads, widget.Badge("quiet", p))
-			}
+		if found == nil {
+			return list, err
 		}
-		if m.Partitions == 0 {
-			reads = markup.Parts{widget.Badge("warn", "unassigned")}
-		}
-		if more := m.Partitions - len(reads); more > 0 {
-			reads = append(reads, markup.Text("and "), widget.Grouped(more), markup.Text(" more"))
-		}
-		lines = append(lines, []markup.Part{
-			markup.Parts{markup.Text(cmp.Or(m.InstanceID, m.ClientID, m.ID)), markup.El("small", markup.Text(m.ID))},
-			markup.Text(strings.TrimPrefix(m.Host, "/")), reads, widget.Grouped(m.Lag),
-		})
+		list.LagIncomplete, list.Problems = true, map[string]string{groupsPart: incompleteGroups(err)}
 	}
-	what := "Partitions"
-	if g.Type == "streams" {
-		what = "Tasks (subtopology_partition)"
+	found = matching(v, found, func(g admin.GroupSummary) string { return g.Name })
+	all := make([]*admin.GroupSummary, len(found))
+	for i := range found {
+		g := &found[i]
+		all[i], list.members = g, list.members+g.Members
+		list.TotalLag, list.LagIncomplete = list.TotalLag+g.TotalLag, list.LagIncomplete || g.LagIncomplete
 	}
-	return markup.Parts{widget.Table("Members", "The group has no members.", append(widget.TextColumns("Member", "Host", what), widget.NumberColumns("Lag")...), lines),
-		unassignedHint(g)}
+	list.rows, err = groupOrders.page(v, all)
+	return list, err
 }
 
-// unassignedHint explains why no member of a share group has an assignment, if that is the case.
-func unassignedHint(g *admin.Group) markup.Part {
-	if g.Type != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Partitions > 0 }) {
+func incompleteGroups(err error) string {
+	return "The list of groups may be incomplete: " + err.Error()
+}
+
+// groupsWarning renders the reason why groups may be missing, if there is one.
+func groupsWarning(problems map[string]string) markup.Part {
+	if problems[groupsPart] == "" {
 		return markup.Parts{}
 	}
-	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created `__share_group_state`. With fewer than "+
-		"three brokers, set `share.coordinator.state.topic.replication.factor=1` and `share.coordinator.state.topic.min.isr=1`."))
+	return widget.Warning(problems[groupsPart])
 }
 
-func offsetsTable(g *admin.Group) markup.Part {
-	maximum := int64(0)
-	for _, o := range g.Offsets {
-		maximum = max(maximum, o.Lag)
+func showGroups(v *pageRequest, list groupList) markup.Part {
+	name := "Groups"
+	if v.URL.Query().Get("q") != "" {
+		name = "Matching groups"
 	}
-	var lines [][]markup.Part
-	for _, o := range g.Offsets {
-		lag := markup.Part(markup.Parts{widget.Bar(o.Lag, maximum, "warn"), widget.NumberOrDash(o.Lag)})
-		if o.Error != "" {
-			lag = widget.Badge("bad", o.Error)
+	note := "Lag is the end offset minus the committed offset. If a consumed partition has no committed offset, all its records count."
+	if len(v.options.Login) > 0 {
+		note += " The figures cover only the groups and topics that you may describe."
+	}
+	return markup.Parts{
+		groupsWarning(list.Problems),
+		widget.Stats(widget.StatOf(name, partial(widget.Grouped(list.Total), list.Problems != nil)),
+			widget.StatOf("Members", partial(widget.Grouped(list.members), list.Problems != nil)),
+			widget.StatOf("Total lag", partial(widget.Grouped(list.TotalLag), list.LagIncomplete))),
+		nameFilter(v), listTable(v, list.rows, "Groups", "No groups exist, or you may not describe any.", groupColumns, groupCells), widget.Notice(note),
+	}
+}
+
+// shownTopics is the maximum number of topics that are shown for a group in the list.
+const shownTopics = 3
+
+func groupCells(g *admin.GroupSummary) []markup.Part {
+	var topics markup.Parts
+	for i, t := range g.Topics[:min(len(g.Topics), shownTopics)] {
+		if i > 0 {
+			topics = append(topics, markup.Text(", "))
 		}
-		lines = append(lines, []markup.Part{widget.Link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), widget.NumberOrDash(o.Committed), widget.NumberOrDash(o.End), lag})
+		topics = append(topics, widget.Link(t.Topic, "topics", t.Topic))
 	}
-	return widget.Table("Offsets", "No committed offsets or assigned partitions.",
-		append(widget.TextColumns("Topic"), widget.NumberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
-}
-
-func rebalancesTable(all []admin.GroupRebalance) markup.Part {
-	var lines [][]markup.Part
-	for _, r := range slices.Backward(all) {
-		lines = append(lines, []markup.Part{markup.Text(widget.Time(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})
+	if more := len(g.Topics) - shownTopics; more > 0 {
+		topics = append(topics, markup.Text(" and "), widget.Grouped(more), markup.Text(" more"))
 	}
-	return widget.Table("Rebalances (latest first)", "The coordinator reported no rebalances. Only kvorum brokers report them.",
-		append(widget.TextColumns("Time (UTC)", "Reason"), widget.NumberColumns("Members", "Epoch")...), lines)
+	name := markup.Parts{widget.Link(g.Name, "groups", g.Name)}
+	members, lag := widget.Grouped(g.Members), widget.Grouped(g.TotalLag)
+	if g.Error != "" {
+		name = append(name, markup.El("small", markup.Text(g.Error)))
+		members, lag = widget.NumberOrDash(-1), widget.NumberOrDash(-1)
+	}
+	return []markup.Part{
+		name, groupState(g.State), groupProtocol(g.GroupType, g.ProtocolType), topics, widget.NumberOrDash(int64(g.Coordinator)), members,
+		partial(lag, g.LagIncomplete),
+	}
 }

@@ -31,6 +31,9 @@ type sample struct {
 	// Written is the records produced per second since the previous sample. Lag is the total lag of all groups.
 	Written float64 `json:"written_per_second"`
 	Lag     float64 `json:"lag"`
+	// WrittenIncomplete and LagIncomplete specify that the value is a lower bound, because partitions or groups were unavailable.
+	WrittenIncomplete bool `json:"written_per_second_incomplete,omitempty"`
+	LagIncomplete     bool `json:"lag_incomplete,omitempty"`
 	// AnswerMs is a broker's latency for a trivial request.
 	AnswerMs float64 `json:"answer_ms"`
 	// Node is set if a node hosts the console.
@@ -57,7 +60,8 @@ func (p *chartHistory) add(l *admin.Totals, s *Served) {
 	took := l.Time.Sub(before.Time)
 	m := sample{
 		TimeMs: l.Time.UnixMilli(), Written: float64(written(before, l)) / took.Seconds(), Lag: float64(l.Lag),
-		AnswerMs: float64(l.Answer.Microseconds()) / 1000,
+		AnswerMs: float64(l.Answer.Microseconds()) / 1000, LagIncomplete: l.LagIncomplete,
+		WrittenIncomplete: before.UnavailablePartitions > 0 || l.UnavailablePartitions > 0,
 	}
 	if s != nil && served != nil {
 		m.Node = s.since(served, took)
@@ -70,6 +74,9 @@ func (p *chartHistory) add(l *admin.Totals, s *Served) {
 
 // written returns the number of records produced between two samples.
 func written(before, now *admin.Totals) (n int64) {
+	if now.UnavailablePartitions < before.UnavailablePartitions {
+		return 0 // The whole log of a partition that has come back would count as new records.
+	}
 	for topic, end := range now.Ends {
 		if was, exists := before.Ends[topic]; exists { // A new or restored topic has no baseline.
 			n += max(0, end-was)
@@ -133,6 +140,8 @@ func (c *Console) collectSample(ctx context.Context, access admin.Access) {
 		s := c.options.Served()
 		served = &s
 	}
+	c.lagHistory.Record(l.Time.UnixMilli(), l.Groups, !l.LagIncomplete)
+	l.Groups = nil // The chart history retains l as its baseline.
 	c.chartHistory.add(l, served)
 }
 
@@ -148,7 +157,12 @@ func (v *pageRequest) visibleSamples() []sample {
 
 // loadSamples returns the samples after ?since=, a Unix time in milliseconds. Open charts use it to fetch only new samples.
 func loadSamples(v *pageRequest) ([]sample, error) {
-	all, text := v.visibleSamples(), v.URL.Query().Get("since")
+	return samplesSince(v, v.visibleSamples(), func(m sample) int64 { return m.TimeMs })
+}
+
+// samplesSince removes the samples up to ?since=.
+func samplesSince[T any](v *pageRequest, all []T, timeMs func(T) int64) ([]T, error) {
+	text := v.URL.Query().Get("since")
 	if text == "" {
 		return all, nil
 	}
@@ -156,7 +170,7 @@ func loadSamples(v *pageRequest) ([]sample, error) {
 	if err != nil {
 		return nil, badRequestError{fmt.Errorf("invalid since=%q: must be a Unix time in milliseconds", text)}
 	}
-	return slices.DeleteFunc(all, func(m sample) bool { return m.TimeMs <= since }), nil
+	return slices.DeleteFunc(all, func(m T) bool { return timeMs(m) <= since }), nil
 }
 
 // graphsOf returns the graphs that the samples have values for.
@@ -167,13 +181,17 @@ func graphsOf(all []sample) []graph {
 	return slices.Concat(graphs, nodeGraphs)
 }
 
-func showSamples(_ *pageRequest, all []sample) markup.Part {
+// sortPrecision scales a fractional value to the integer by which a table sorts it.
+const sortPrecision = 1000
+
+func showSamples(v *pageRequest, all []sample) markup.Part {
 	shown := graphsOf(all)
 	var lines [][]markup.Part
 	for i := len(all) - 1; i >= 0; i-- {
 		line := []markup.Part{markup.Text(widget.Time(all[i].TimeMs))}
 		for _, g := range shown {
-			line = append(line, markup.Text(formatValue(g.value(&all[i]))))
+			value, incomplete := g.value(&all[i])
+			line = append(line, partial(widget.Quantity{Text: markup.Text(formatValue(value)), Value: int64(value * sortPrecision)}, incomplete))
 		}
 		lines = append(lines, line)
 	}
@@ -181,6 +199,6 @@ func showSamples(_ *pageRequest, all []sample) markup.Part {
 	for _, g := range shown {
 		columns = append(columns, widget.NumberColumns(g.name+", "+g.unit)...)
 	}
-	return widget.Table("Cluster activity (latest first)", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a node "+
-		"collects samples, and viewing them requires the DESCRIBE permission on the cluster.", columns, lines)
+	return v.paging("").Table("Cluster activity", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a "+
+		"node collects samples, and viewing them requires the DESCRIBE permission on the cluster.", columns, lines)
 }

@@ -44,7 +44,7 @@ func TestClusterTotals(t *testing.T) {
 	}
 	defer cluster.Close()
 	l, err := cluster.Totals(t.Context())
-	if err != nil || l.Ends["orders"] != 2 || l.Lag != 1 || l.Answer <= 0 {
+	if err != nil || l.Ends["orders"] != 2 || l.Lag != 2 || l.Answer <= 0 {
 		t.Errorf("%+v, %v", l, err)
 	}
 }

@@ -14,12 +14,18 @@ import (
 )
 
 func showSeek(v *pageRequest, g admin.Group) markup.Part {
+	name := v.PathValue("group")
+	var warning markup.Part
+	if len(g.Members) > 0 {
+		warning = widget.Warning(fmt.Sprintf("Active members: %d. Stop the consumers before you reset the offsets or delete the group.", len(g.Members)))
+	}
 	return markup.Parts{
-		groupViews(v, v.PathValue("group")),
-		v.form(markup.Path("groups", v.PathValue("group"), "seek"), "Preview reset", widget.Input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
-			widget.Input("Topics", "topics", "", "all consumed topics")),
-		markup.El("p", markup.Class("quiet"),
-			markup.Text(fmt.Sprintf("Active members: %d. Offsets can be reset only while the group has no active members.", len(g.Members)))),
+		groupViews(v, name), warning,
+		widget.Card("Reset offsets", widget.Notice("Sets the position at which the consumers continue."),
+			v.form(markup.Path("groups", name, "seek"), "Preview reset", widget.Input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
+				widget.Input("Topics", "topics", "", "all consumed topics"))),
+		widget.Card("Delete group", widget.Notice("Deletes the group and its committed offsets. The records are not affected."),
+			v.dangerForm(markup.Path("groups", name, "delete"), "Delete this group")),
 	}
 }
 
@@ -48,7 +54,8 @@ func planSeek(v *pageRequest) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{title: "Reset offsets of group " + group, button: "Reset offsets", then: markup.Path("groups", group)}
+	p := &plan{title: "Reset offsets of group " + group, button: "Reset offsets", destructive: true, then: markup.Path("groups", group),
+		back: markup.Path("groups", group, "seek")}
 	listed := map[string]map[int32]int64{}
 	for _, s := range seeks {
 		if s.Old != s.New {

@@ -1,36 +1,29 @@
 package console
 
 import (
+	"slices"
+
 	"kvorum/admin"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
 
+var tieringColumns = slices.Concat(widget.TextColumns("Partition"),
+	widget.NumberColumns("Local start offset", "Remote end offset", "Local size", "Remote size", "Upload lag"), widget.TextColumns("Error"))
+
 // tieringTable renders the local size, remote size and upload lag of each partition. It renders nothing for a topic that is not tiered.
-func tieringTable(topic *admin.Topic) markup.Part {
-	offset := func(n *int64) markup.Part {
-		if n == nil {
-			return markup.Text("-")
-		}
-		return widget.Grouped(*n)
-	}
-	bytes := func(n *int64) markup.Part {
-		if n == nil {
-			return markup.Text("-")
-		}
-		return widget.Size(*n)
-	}
+func tieringTable(v *pageRequest, topic *admin.Topic) markup.Part {
 	var lines [][]markup.Part
 	for _, p := range topic.Partitions {
 		if t := p.Tiering; t != nil {
 			lines = append(lines, []markup.Part{
-				markup.Number(p.ID), offset(t.LocalStart), offset(t.RemoteEnd), bytes(t.LocalBytes), bytes(t.RemoteBytes), bytes(t.UploadLagBytes), widget.OrDash(t.Error),
+				markup.Number(p.ID), optional(t.LocalStart, widget.NumberOrDash), optional(t.RemoteEnd, widget.NumberOrDash),
+				optional(t.LocalBytes, widget.Size), optional(t.RemoteBytes, widget.Size), optional(t.UploadLagBytes, widget.Size), widget.OrDash(t.Error),
 			})
 		}
 	}
 	if len(lines) == 0 {
 		return markup.Parts{}
 	}
-	columns := append(widget.TextColumns("Partition"), widget.NumberColumns("Local start offset", "Remote end offset", "Local size", "Remote size", "Upload lag")...)
-	return widget.Table("Tiered storage", "No partitions.", append(columns, widget.TextColumns("Error")...), lines)
+	return v.paging("tiering").Table("Tiered storage", "No partitions.", tieringColumns, lines)
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/config"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
@@ -15,10 +17,13 @@ import (
 // topicDetails is everything about a topic except its records.
 type topicDetails struct {
 	admin.Topic
+	topicFigures
+	// Groups lists the groups that consume the topic or have offsets for it.
+	Groups   []topicGroup        `json:"groups"`
 	Replicas []admin.ReplicaSize `json:"replicas"`
 	// Effective lists all configs that apply to the topic, with their sources.
 	Effective []admin.BrokerConfig `json:"effective_configs"`
-	// Problems explains the parts that the user is not authorized to see.
+	// Problems explains the parts that are unavailable or incomplete.
 	Problems map[string]string `json:"problems,omitempty"`
 }
 
@@ -52,40 +57,47 @@ func loadTopicDetails(v *pageRequest) (topicDetails, error) {
 	}
 	topics := v.cluster.Topics()
 	defer topics.Close()
+	// The copy shares its partitions with d, and each request sets different fields of them.
 	found := []admin.Topic{d.Topic}
-	topics.Offsets(v.ctx, found)
-	topics.Tiers(v.ctx, found)
-	d.Topic, d.Replicas = found[0], topics.Sizes(v.ctx, found)
+	var groupsProblem string
+	var loading sync.WaitGroup
+	loading.Go(func() { d.Groups, groupsProblem = loadTopicGroups(v, d.Name) })
+	loading.Go(func() { topics.Offsets(v.ctx, found) })
+	loading.Go(func() { topics.Tiers(v.ctx, found) })
+	d.Replicas = topics.Sizes(v.ctx, found)
+	loading.Wait()
+	if groupsProblem != "" {
+		if d.Problems == nil {
+			d.Problems = map[string]string{}
+		}
+		d.Problems[groupsPart] = groupsProblem
+	}
+	values := map[string]string{}
+	for _, c := range d.Effective {
+		values[c.Key] = c.Value
+	}
+	d.countRecords(d.Partitions)
+	d.sumSizes(d.Partitions, d.Replicas)
+	d.setRetention(values)
 	return d, nil
 }
 
 func showTopic(v *pageRequest, d topicDetails) markup.Part {
-	records, onDisks := int64(0), int64(0)
-	for _, p := range d.Partitions {
-		if p.Start != nil && p.End != nil {
-			records += *p.End - *p.Start
-		}
-	}
-	for _, r := range d.Replicas {
-		onDisks += r.Bytes
-	}
-	if len(d.Replicas) == 0 { // The size is unknown, because only users with DESCRIBE on the cluster can see log directories.
-		onDisks = -1
-	}
-	configs := configsTable(d.Effective)
+	configs := topicConfigTables(v, d.Effective)
 	if why := d.Problems[configsPart]; why != "" {
 		configs = widget.Notice(why)
 	}
 	return markup.Parts{
 		topicViews(v, d.Name), widget.State(stateOf(&d.Topic)),
-		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(d.Partitions))), widget.StatOf("Records", widget.Grouped(records)), widget.StatOf("Size", widget.Size(onDisks))),
-		partitionsTable(&d), tieringTable(&d.Topic), configs,
+		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(d.Partitions))), widget.StatOf("Records", d.showRecords()),
+			widget.StatOf("Size", d.showSize()), widget.StatOf("Cleanup policy", markup.Text(d.policy())), widget.StatOf("Retention", d.showRetention())),
+		partitionsTable(v, &d), widget.Notice(recordsNote), tieringTable(v, &d.Topic), topicGroupsTable(v, &d), configs,
 	}
 }
 
 // topicViews renders the tabs of a topic.
 func topicViews(v *pageRequest, topic string) markup.Part {
-	all := []widget.View{{Name: "Partitions and configs", Address: markup.Path("topics", topic)}, {Name: "Records", Address: markup.Path("topics", topic, "records")}}
+	all := []widget.View{{Name: "Overview", Address: markup.Path("topics", topic)}, {Name: "Records", Address: markup.Path("topics", topic, "records")}}
 	if v.options.AllowChanges {
 		all = append(all, widget.View{Name: "Edit or delete", Address: markup.Path("topics", topic, "change")})
 	}
@@ -94,7 +106,7 @@ func topicViews(v *pageRequest, topic string) markup.Part {
 }
 
 // partitionsTable renders a matrix with a row per partition and a column per broker, showing the state of each replica.
-func partitionsTable(d *topicDetails) markup.Part {
+func partitionsTable(v *pageRequest, d *topicDetails) markup.Part {
 	var brokers []int32
 	for _, p := range d.Partitions {
 		brokers = append(brokers, p.Replicas...)
@@ -105,7 +117,9 @@ func partitionsTable(d *topicDetails) markup.Part {
 	for _, id := range brokers {
 		columns = append(columns, widget.Column{Name: "Broker " + string(markup.Number(id))})
 	}
-	columns = append(columns, widget.NumberColumns("Records", "Size")...)
+	columns = append(columns, widget.Column{Name: "Start offset", Number: true, Optional: true},
+		widget.Column{Name: "End offset", Number: true, Optional: true}, widget.Column{Name: "Records", Number: true},
+		widget.Column{Name: "Replica size", Number: true})
 	var lines [][]markup.Part
 	for i := range d.Partitions {
 		p, largest := &d.Partitions[i], int64(-1)
@@ -120,13 +134,19 @@ func partitionsTable(d *topicDetails) markup.Part {
 			}
 			line = append(line, replicaOf(p, id, lag))
 		}
-		records := markup.Part(markup.Text("-"))
-		if p.Start != nil && p.End != nil {
-			records = widget.Grouped(*p.End - *p.Start)
-		}
-		lines = append(lines, append(line, records, widget.Size(largest)))
+		one := topicFigures{CleanupPolicy: d.CleanupPolicy}
+		one.countRecords(d.Partitions[i : i+1])
+		lines = append(lines, append(line, optional(p.Start, widget.NumberOrDash), optional(p.End, widget.NumberOrDash), one.showRecords(), widget.Size(largest)))
 	}
-	return widget.Table("Partitions", "No partitions.", columns, lines)
+	return v.paging("partitions").Table("Partitions", "No partitions.", columns, lines)
+}
+
+// optional formats a number that is nil if it is unknown.
+func optional(n *int64, format func(int64) widget.Quantity) widget.Quantity {
+	if n == nil {
+		return format(-1)
+	}
+	return format(*n)
 }
 
 // replicaOf renders the state of a partition's replica on a broker.
@@ -153,7 +173,8 @@ var sources = []struct{ source, text string }{
 	{kmsg.ConfigSourceDefaultConfig.String(), "Kafka default"},
 }
 
-func configsTable(all []admin.BrokerConfig) markup.Part {
+// topicConfigTables renders the overrides of a topic, followed by the configs that it inherits.
+func topicConfigTables(v *pageRequest, all []admin.BrokerConfig) markup.Part {
 	place := func(c admin.BrokerConfig) int {
 		for i := range sources {
 			if sources[i].source == c.Source {
@@ -170,16 +191,41 @@ func configsTable(all []admin.BrokerConfig) markup.Part {
 		if i := place(c); i < len(sources) {
 			from = sources[i].text
 		}
-		line := []markup.Part{markup.Text(c.Key), markup.Text(c.Value), markup.Text(from), widget.OrDash(c.Default)}
+		line := []markup.Part{markup.Text(c.Key), readableConfig(c.Key, c.Value), markup.Text(from), readableConfig(c.Key, kafkaDefault(c))}
 		if place(c) == 0 {
 			own = append(own, line)
 		} else {
 			others = append(others, line)
 		}
 	}
-	columns := widget.TextColumns("Config", "Value", "Source", "Kafka default")
-	return markup.Parts{
-		widget.Table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
-		widget.Collapsible(string(markup.Number(len(others)))+" inherited configs", widget.Table("Inherited configs", "None.", columns, others)),
+	// The values have different units, so sorting by them would be meaningless.
+	columns := []widget.Column{{Name: "Config"}, {Name: "Value", Unsorted: true}, {Name: "Source", Optional: true}, {Name: "Kafka default", Unsorted: true}}
+	paging := v.paging("inherited")
+	var expanded markup.Part
+	if query := v.URL.Query(); query.Has("inherited.sort") || query.Has("inherited.from") { // The user has followed a link in this table.
+		expanded = markup.A("open", "")
 	}
+	return markup.Parts{
+		v.paging("overrides").Table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
+		widget.Collapsible(string(markup.Number(len(others)))+" inherited configs", expanded, paging.Table("Inherited configs", "None.", columns, others)),
+	}
+}
+
+// kafkaDefault returns the default of a topic config, or "" if it is empty or unknown. BrokerConfig.Default omits a default that equals the value.
+func kafkaDefault(c admin.BrokerConfig) string {
+	if c.Source == kmsg.ConfigSourceDefaultConfig.String() {
+		return c.Value
+	}
+	if key, known := config.Lookup(config.ScopeTopic, c.Key); known {
+		return cmp.Or(c.Default, key.Default.Text)
+	}
+	return c.Default
+}
+
+// readableConfig renders a duration or a size in a readable unit, followed by the exact value.
+func readableConfig(key, value string) markup.Part {
+	if readable := widget.ConfigValue(key, value); readable != value {
+		return markup.Parts{markup.Text(readable + " "), markup.El("span", markup.Class("quiet"), markup.Text("("+value+")"))}
+	}
+	return widget.OrDash(value)
 }

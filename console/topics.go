@@ -1,11 +1,11 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
-	"slices"
-	"strconv"
 	"strings"
+	"sync"
 
 	"kvorum/admin"
 	"kvorum/console/markup"
@@ -20,106 +20,168 @@ var topicRoutes = routes{
 	},
 }
 
-// shownRows is the number of topics or groups per page. Browsers are slow to render 10,000 rows.
-const shownRows = 200
-
-// rows is one page of a list, with its position in the list.
-type rows[T any] struct {
-	Total int `json:"total"`
-	From  int `json:"from"`
-	Items []T `json:"items"`
-}
-
-// paginate returns the items whose names contain ?q=, starting at row ?from=.
-func paginate[T any](v *pageRequest, all []T, name func(T) string) (rows[T], error) {
-	from := 0
-	if text := v.URL.Query().Get("from"); text != "" {
-		var err error
-		if from, err = strconv.Atoi(text); err != nil || from < 0 {
-			return rows[T]{}, badRequestError{fmt.Errorf("invalid from=%q: must be a row number", text)}
-		}
-	}
-	q := strings.ToLower(v.URL.Query().Get("q"))
-	all = slices.DeleteFunc(slices.Clone(all), func(t T) bool { return !strings.Contains(strings.ToLower(name(t)), q) })
-	from = min(from, len(all))
-	return rows[T]{len(all), from, all[from:min(from+shownRows, len(all))]}, nil
-}
-
-// pagination renders the filter and the page links above a list.
-func pagination[T any](v *pageRequest, r rows[T], path string) markup.Part {
-	q := v.URL.Query().Get("q")
-	to := func(from int, text string) markup.Part {
-		return markup.El("a", markup.Local("href", path+"?"+url.Values{"q": {q}, "from": {strconv.Itoa(from)}}.Encode()), markup.Text(text))
-	}
-	p := markup.Parts{markup.El("form", markup.El("label", markup.Text("Name contains"), markup.El("input", markup.A("type", "search"), markup.A("name", "q"),
-		markup.A("value", q))), markup.El("button", markup.Text("Search")))}
-	if r.From > 0 {
-		p = append(p, to(max(0, r.From-shownRows), "Previous"), markup.Text(" "))
-	}
-	if end := r.From + len(r.Items); end < r.Total {
-		p = append(p, markup.Text(fmt.Sprintf("%d to %d of %d ", r.From+1, end, r.Total)), to(end, "Next"))
-	}
-	return p
-}
-
-// emptyListText returns the message for an empty list.
-func emptyListText(v *pageRequest) string {
-	if v.URL.Query().Get("q") != "" {
-		return "No names match the filter."
-	}
-	return "None."
-}
-
-// listedTopic is a topic in the topic list. Bytes is the total size of all replicas, or -1 if no broker reported it.
+// listedTopic is a topic in the topic list.
 type listedTopic struct {
 	admin.Topic
-	Bytes int64 `json:"bytes"`
+	topicFigures
 }
 
-func loadTopics(v *pageRequest) (r rows[listedTopic], err error) {
+// topicList is one page of the topic list.
+type topicList struct {
+	rows[*listedTopic]
+	// Problems explains the figures that could not be loaded.
+	Problems map[string]string `json:"problems,omitempty"`
+
+	hidden int // number of internal topics that match the filter but are not listed
+}
+
+var topicColumns = []widget.Column{
+	{Name: "Topic"}, {Name: "State"}, {Name: "Partitions", Number: true, Optional: true}, {Name: "Replication factor", Number: true, Optional: true},
+	{Name: "Records", Number: true}, {Name: "Size", Number: true}, {Name: "Cleanup policy", Optional: true}, {Name: "Retention", Number: true, Optional: true},
+}
+
+var topicOrders = orders[listedTopic]{
+	"topic": func(a, b *listedTopic) int { return strings.Compare(a.Name, b.Name) },
+	"state": func(a, b *listedTopic) int { // The worst state comes first.
+		offlineA, behindA := unhealthyPartitions(&a.Topic)
+		offlineB, behindB := unhealthyPartitions(&b.Topic)
+		return cmp.Or(cmp.Compare(offlineB, offlineA), cmp.Compare(behindB, behindA))
+	},
+	"partitions": func(a, b *listedTopic) int { return cmp.Compare(len(a.Partitions), len(b.Partitions)) },
+	"replication-factor": func(a, b *listedTopic) int {
+		return cmp.Compare(replicationFactor(&a.Topic), replicationFactor(&b.Topic))
+	},
+	"records":        func(a, b *listedTopic) int { return cmp.Compare(a.Records, b.Records) },
+	"size":           func(a, b *listedTopic) int { return cmp.Compare(a.Bytes, b.Bytes) },
+	"cleanup-policy": func(a, b *listedTopic) int { return strings.Compare(a.policy(), b.policy()) },
+	"retention":      func(a, b *listedTopic) int { return cmp.Compare(a.retainedMs(), b.retainedMs()) },
+}
+
+// figureSource is a kind of request that supplies some of the topicFigures.
+type figureSource int
+
+const (
+	fromOffsets figureSource = iota + 1
+	fromLogDirs
+	fromConfigs
+)
+
+// sortSources maps a sort key to the request that it depends on. The other keys need only the metadata.
+var sortSources = map[string]figureSource{"records": fromOffsets, "size": fromLogDirs, "cleanup-policy": fromConfigs, "retention": fromConfigs}
+
+// listsInternal reports whether the list includes internal topics. By default, the JSON API includes them and the page does not.
+func listsInternal(v *pageRequest) bool {
+	if value := v.URL.Query().Get("internal"); value != "" {
+		return value != "0" && value != "false"
+	}
+	return isAPIRequest(v.Request)
+}
+
+// loadTopics requests only the sort column for all topics, and the other figures for the topics on the page.
+func loadTopics(v *pageRequest) (list topicList, err error) {
 	topics := v.cluster.Topics()
 	defer topics.Close()
-	all, err := topics.List(v.ctx, true)
+	found, err := topics.List(v.ctx, true)
 	if err != nil {
-		return r, err
+		return list, err
 	}
-	some, err := paginate(v, all, func(t admin.Topic) string { return t.Name })
-	if err != nil {
-		return r, err
-	}
-	sizes := map[string]int64{}
-	for _, one := range topics.Sizes(v.ctx, some.Items) {
-		sizes[one.Topic] += one.Bytes
-	}
-	r = rows[listedTopic]{some.Total, some.From, make([]listedTopic, len(some.Items))}
-	for i, t := range some.Items {
-		r.Items[i] = listedTopic{t, -1}
-		if n, reported := sizes[t.Name]; reported {
-			r.Items[i].Bytes = n
+	all, internal := make([]*listedTopic, 0, len(found)), listsInternal(v)
+	for _, t := range matching(v, found, func(t admin.Topic) string { return t.Name }) {
+		if t.Internal && !internal {
+			list.hidden++
+		} else {
+			all = append(all, &listedTopic{Topic: t})
 		}
 	}
-	return r, nil
+	sortSource := sortSources[v.paging("").Sort]
+	list.addFigures(v, topics, all, sortSource)
+	if list.rows, err = topicOrders.page(v, all); err != nil {
+		return list, err
+	}
+	var loading sync.WaitGroup
+	for source := fromOffsets; source <= fromConfigs; source++ {
+		if source != sortSource {
+			loading.Go(func() { list.addFigures(v, topics, list.Items, source) })
+		}
+	}
+	loading.Wait()
+	return list, nil
 }
 
-func showTopics(v *pageRequest, r rows[listedTopic]) markup.Part {
-	var lines [][]markup.Part
-	for i := range r.Items {
-		t, replicas := &r.Items[i], 0
-		for _, p := range t.Partitions {
-			replicas = max(replicas, len(p.Replicas))
-		}
-		lines = append(lines, []markup.Part{widget.Link(t.Name, "topics", t.Name), stateOf(&t.Topic), widget.Grouped(len(t.Partitions)), markup.Number(replicas), widget.Size(t.Bytes)})
+// addFigures loads the figures of one source. The sources write to different fields, so they can be loaded concurrently.
+func (list *topicList) addFigures(v *pageRequest, topics *admin.Topics, listed []*listedTopic, source figureSource) {
+	plain, names := make([]admin.Topic, len(listed)), make([]string, len(listed))
+	for i, t := range listed {
+		plain[i], names[i] = t.Topic, t.Name
 	}
-	return markup.Parts{
+	switch source {
+	case fromOffsets:
+		topics.Offsets(v.ctx, plain) // The copies share their partitions with listed.
+		for _, t := range listed {
+			t.countRecords(t.Partitions)
+		}
+	case fromLogDirs:
+		replicas := make(map[string][]admin.ReplicaSize, len(listed))
+		for _, r := range topics.Sizes(v.ctx, plain) {
+			replicas[r.Topic] = append(replicas[r.Topic], r)
+		}
+		for _, t := range listed {
+			t.sumSizes(t.Partitions, replicas[t.Name])
+		}
+	case fromConfigs:
+		configs, err := topics.ConfigValues(v.ctx, names, cleanupPolicyKey, retentionMsKey, retentionBytesKey)
+		if err != nil {
+			list.Problems = map[string]string{configsPart: "Cleanup policy and retention are unavailable: " + err.Error()}
+		}
+		for _, t := range listed {
+			t.setRetention(configs[t.Name])
+		}
+	}
+}
+
+func showTopics(v *pageRequest, list topicList) markup.Part {
+	parts := markup.Parts{
 		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
-		pagination(v, r, "/topics"), createForm(v),
-		widget.Table("Topics", emptyListText(v), append(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions", "Replication factor", "Size")...), lines),
+		createForm(v),
+	}
+	label, checked := "Show internal topics", url.Values{}
+	if listsInternal(v) {
+		checked.Set("internal", "1")
+	} else if list.hidden > 0 {
+		label += fmt.Sprintf(" (%d)", list.hidden)
+	}
+	parts = append(parts, nameFilter(v, widget.Checkbox(checked, label, "internal")))
+	if why := list.Problems[configsPart]; why != "" {
+		parts = append(parts, widget.Warning(why))
+	}
+	parts = append(parts, listTable(v, list.rows, "Topics", "No topics exist, or you may not describe any.", topicColumns, topicCells))
+	if len(list.Items) > 0 {
+		parts = append(parts, widget.Notice(figuresNote))
+	}
+	return parts
+}
+
+func topicCells(t *listedTopic) []markup.Part {
+	name := markup.Parts{widget.Link(t.Name, "topics", t.Name)}
+	if t.Internal {
+		name = append(name, markup.Text(" "), widget.Badge("quiet", "internal"))
+	}
+	return []markup.Part{
+		name, stateOf(&t.Topic), widget.Grouped(len(t.Partitions)), widget.Grouped(replicationFactor(&t.Topic)),
+		t.showRecords(), t.showSize(), markup.Text(t.policy()), t.showRetention(),
 	}
 }
 
-// stateOf renders a badge for the health of a topic's partitions.
-func stateOf(t *admin.Topic) markup.Part {
-	behind, leaderless := 0, 0
+// replicationFactor returns the largest number of replicas among the partitions of a topic.
+func replicationFactor(t *admin.Topic) (n int) {
+	for i := range t.Partitions {
+		n = max(n, len(t.Partitions[i].Replicas))
+	}
+	return n
+}
+
+// unhealthyPartitions counts the partitions of a topic that are offline and that are under-replicated.
+func unhealthyPartitions(t *admin.Topic) (leaderless, behind int) {
 	for _, p := range t.Partitions {
 		if len(p.ISR) < len(p.Replicas) {
 			behind++
@@ -128,7 +190,12 @@ func stateOf(t *admin.Topic) markup.Part {
 			leaderless++
 		}
 	}
-	switch {
+	return leaderless, behind
+}
+
+// stateOf renders a badge for the health of a topic's partitions.
+func stateOf(t *admin.Topic) markup.Part {
+	switch leaderless, behind := unhealthyPartitions(t); {
 	case leaderless > 0:
 		return widget.Badge("bad", fmt.Sprintf("%d offline", leaderless))
 	case behind > 0:

@@ -1,4 +1,4 @@
-// Charts of recent activity. Hovering or the arrow keys show a value, and dragging zooms in on a time range.
+// Charts of recent activity and of a group's lag. Hovering or the arrow keys show a value, and dragging zooms in on a time range.
 (() => {
   const main = document.getElementById("main"), gap = 10 * 60, height = 120; // gap: seconds without a sample that break the line; height: pixels
   const color = name => () => getComputedStyle(document.documentElement).getPropertyValue(name);
@@ -13,14 +13,15 @@
     const last = samples.at(-1).time_ms / 1000, first = samples[0].time_ms / 1000;
     return zoomed ?? [Math.max(first, last - hours * 3600), last];
   };
+  // dataOf returns the times, the values, and a second series that marks the values that are only lower bounds.
   const dataOf = field => {
-    const times = [], values = [];
+    const times = [], values = [], bounds = [];
     for (const m of samples) {
       const time = m.time_ms / 1000;
-      if (time - times.at(-1) > gap) times.push(time - 1), values.push(null);
-      times.push(time), values.push(valueOf(m, field));
+      if (time - times.at(-1) > gap) times.push(time - 1), values.push(null), bounds.push(null);
+      times.push(time), values.push(valueOf(m, field)), bounds.push(valueOf(m, field + "_incomplete") ? values.at(-1) : null);
     }
-    return [times, values];
+    return [times, values, bounds];
   };
   const draw = () => {
     const [min, max] = span();
@@ -41,10 +42,12 @@
   // read shows the value under the cursor. Without a cursor, the ARIA slider position is the latest sample.
   const read = (plot, figure) => {
     const at = plot.cursor.idx, value = at == null ? null : plot.data[1][at];
-    const text = value == null ? "" : `${utc(plot.data[0][at])} UTC: ${short(value)} ${figure.dataset.unit}`;
+    const qualifier = plot.data[2][at] == null ? "" : "at least ";
+    const text = value == null ? "" : `${utc(plot.data[0][at])} UTC: ${qualifier}${short(value)} ${figure.dataset.unit}`;
     const box = plot.root.parentElement;
     box.querySelector("output").textContent = text;
-    for (const [name, ariaValue] of [["text", text], ["now", at ?? plot.data[0].length - 1], ["max", plot.data[0].length - 1]]) box.setAttribute("aria-value" + name, ariaValue);
+    const last = plot.data[0].length - 1;
+    for (const [name, ariaValue] of [["text", text], ["now", at ?? last], ["max", last]]) box.setAttribute("aria-value" + name, ariaValue);
   };
 
   const make = figure => {
@@ -53,7 +56,8 @@
     const plot = new uPlot({
       width: box.clientWidth, height, legend: {show: false}, tzDate: seconds => uPlot.tzDate(new Date(seconds * 1000), "UTC"),
       cursor: {
-        y: false, sync: {key: "hours", filters: {pub: type => type.startsWith("mousemove") || type === "mouseleave"}}, drag: {x: true, y: false, setScale: false}, points: {size: 7},
+        y: false, sync: {key: "hours", filters: {pub: type => type.startsWith("mousemove") || type === "mouseleave"}},
+        drag: {x: true, y: false, setScale: false}, points: {size: 7},
         bind: {dblclick: () => () => zoom(null)},
       },
       scales: {y: {range: (_, __, max) => [0, max > 0 ? max * 1.05 : 1]}},
@@ -61,7 +65,10 @@
         {...axis, size: 22, space: 55, values: (_, all) => all.map(utc)},
         {...axis, size: 44, space: 30, values: (_, all) => all.map(short)},
       ],
-      series: [{}, {stroke: color("--link"), fill: color("--lead-soft"), width: 1.5, points: {show: false}}],
+      series: [
+        {}, {stroke: color("--link"), fill: color("--lead-soft"), width: 1.5, points: {show: false}},
+        {stroke: color("--warn"), width: 2, points: {show: true, size: 4, fill: color("--warn")}},
+      ],
       hooks: {
         setCursor: [plot => plot.root.parentElement && read(plot, figure)],
         setSelect: [plot => {
@@ -103,15 +110,17 @@
     if (!charts || fetching || samples.at(-1)?.time_ms >= latest) return;
     fetching = true;
     try {
-      const response = await fetch(`api/v1/load?since=${samples.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
+      const response = await fetch(`${charts.dataset.source}?since=${samples.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
       if (!response.ok) return; // live.js reports the error.
       const oldest = latest - 6 * 3600_000;
-      samples = samples.concat(await response.json()).filter(m => m.time_ms >= oldest);
+      const body = await response.json(); // The activity is a plain list, and the lag of a group is an object.
+      samples = samples.concat(body.samples ?? body).filter(m => m.time_ms >= oldest);
     } catch {
       return;
     } finally {
       fetching = false;
     }
+    if (!samples.length) return; // The history was discarded after the page was rendered.
     const choice = charts.querySelector("fieldset");
     if (choice.hidden) {
       choice.hidden = false;

@@ -1,0 +1,138 @@
+package console
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kvorum/console/markup"
+	"kvorum/console/widget"
+)
+
+// shownRows is the number of rows in a response of the JSON API.
+const shownRows = 200
+
+// rows is one page of a list, with its position in the list.
+type rows[T any] struct {
+	Total int `json:"total"`
+	From  int `json:"from"`
+	Items []T `json:"items"`
+}
+
+// matching returns the items whose names contain ?q=.
+func matching[T any](v *pageRequest, all []T, name func(T) string) []T {
+	q := strings.ToLower(v.URL.Query().Get("q"))
+	return slices.DeleteFunc(slices.Clone(all), func(t T) bool { return !strings.Contains(strings.ToLower(name(t)), q) })
+}
+
+// firstRow returns ?from=.
+func firstRow(v *pageRequest) (int, error) {
+	text := v.URL.Query().Get("from")
+	if text == "" {
+		return 0, nil
+	}
+	from, err := strconv.Atoi(text)
+	if err != nil || from < 0 {
+		return 0, badRequestError{fmt.Errorf("invalid from=%q: must be a row number", text)}
+	}
+	return from, nil
+}
+
+// rowsFrom returns up to size items, starting at row from.
+func rowsFrom[T any](all []T, from, size int) rows[T] {
+	from = min(from, len(all))
+	return rows[T]{len(all), from, all[from:min(from+size, len(all))]}
+}
+
+// orders maps the key of each column of a list to the comparison that sorts by it.
+type orders[T any] map[string]func(a, b *T) int
+
+// page sorts the whole list by ?sort= and returns the rows that start at ?from=. Items that compare equal keep their order.
+func (o orders[T]) page(v *pageRequest, all []*T) (rows[*T], error) {
+	from, err := firstRow(v)
+	if err != nil {
+		return rows[*T]{}, err
+	}
+	if paging := v.paging(""); paging.Sort != "" {
+		compare := o[paging.Sort]
+		if compare == nil {
+			keys := strings.Join(slices.Sorted(maps.Keys(o)), ", ")
+			return rows[*T]{}, badRequestError{fmt.Errorf("invalid sort=%.50q: use one of %s, with a leading - for descending order", paging.Sort, keys)}
+		}
+		slices.SortStableFunc(all, func(a, b *T) int {
+			if paging.Descending {
+				a, b = b, a
+			}
+			return compare(a, b)
+		})
+	}
+	if isAPIRequest(v.Request) {
+		return rowsFrom(all, from, shownRows), nil
+	}
+	if from >= len(all) { // The list has shrunk since the link was rendered.
+		from = max(len(all)-1, 0) / widget.PageRows * widget.PageRows
+	}
+	return rowsFrom(all, from, widget.PageRows), nil
+}
+
+// paging returns the sort order and the page of the table with the given ID.
+func (v *pageRequest) paging(id string) widget.Paging { return widget.PagingOf(v.URL.Query(), id) }
+
+// listTable renders the rows that orders.page selected.
+func listTable[T any](v *pageRequest, r rows[*T], caption, empty string, columns []widget.Column, cells func(*T) []markup.Part) markup.Part {
+	lines := make([][]markup.Part, len(r.Items))
+	for i, item := range r.Items {
+		lines[i] = cells(item)
+	}
+	if v.URL.Query().Get("q") != "" {
+		empty = "No names match the filter."
+	}
+	paging := v.paging("")
+	paging.From = r.From
+	return paging.Page(caption, empty, columns, lines, r.Total)
+}
+
+// nameFilter renders the search form of a list. A search keeps the sort order.
+func nameFilter(v *pageRequest, more ...markup.Part) markup.Part {
+	query := v.URL.Query()
+	if order := query.Get("sort"); order != "" {
+		more = append(more, widget.Hidden("sort", order))
+	}
+	input := markup.El("input", markup.A("type", "search"), markup.A("name", "q"), markup.A("value", query.Get("q")))
+	return markup.El("form", markup.A("role", "search"), markup.El("label", markup.Text("Name contains"), input), markup.Parts(more),
+		markup.El("button", markup.Text("Search")))
+}
+
+// partial renders a sum, and marks it if it omits partitions, replicas or groups that did not report.
+func partial(sum widget.Quantity, incomplete bool) markup.Part {
+	if !incomplete || sum.Value < 0 {
+		return sum
+	}
+	return markup.Parts{widget.Badge("warn", "incomplete"), markup.Text(" "), sum}
+}
+
+// paginate returns the items whose names contain ?q=, starting at row ?from=.
+func paginate[T any](v *pageRequest, all []T, name func(T) string) (rows[T], error) {
+	from, err := firstRow(v)
+	return rowsFrom(matching(v, all, name), from, shownRows), err
+}
+
+// pagination renders the filter and the page links above a list.
+func pagination[T any](v *pageRequest, r rows[T], path string) markup.Part {
+	q := v.URL.Query().Get("q")
+	to := func(from int, text string) markup.Part {
+		return markup.El("a", markup.Local("href", path+"?"+url.Values{"q": {q}, "from": {strconv.Itoa(from)}}.Encode()), markup.Text(text))
+	}
+	p := markup.Parts{markup.El("form", markup.El("label", markup.Text("Name contains"), markup.El("input", markup.A("type", "search"), markup.A("name", "q"),
+		markup.A("value", q))), markup.El("button", markup.Text("Search")))}
+	if r.From > 0 {
+		p = append(p, to(max(0, r.From-shownRows), "Previous"), markup.Text(" "))
+	}
+	if end := r.From + len(r.Items); end < r.Total {
+		p = append(p, markup.Text(fmt.Sprintf("%d to %d of %d ", r.From+1, end, r.Total)), to(end, "Next"))
+	}
+	return p
+}
