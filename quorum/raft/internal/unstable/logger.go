@@ -26,8 +26,8 @@ func RouteLogs(l *slog.Logger) {
 	})
 }
 
-// slogAdapter implements dragonboat's logger interface with slog. Dragonboat's info messages are logged at debug level, because they describe its
-// internals rather than the cluster.
+// slogAdapter implements dragonboat's logger interface with slog. Dragonboat's info messages and warnings are logged at debug level, because they
+// describe its internals rather than the cluster. Its errors stay visible.
 type slogAdapter struct {
 	log        *slog.Logger
 	mu         sync.Mutex
@@ -50,10 +50,10 @@ const withoutTLS = "mutual TLS disabled, communication is insecure"
 // manyTicks is dragonboat's warning about several ticks in one batch, which Injector.Tick sends deliberately.
 const manyTicks = "%s had %d LocalTick msgs in one batch"
 
-// Warningf logs at info level, at most once per format and logSuppressInterval.
+// Warningf logs at debug level, at most once per format and logSuppressInterval.
 func (b *slogAdapter) Warningf(format string, args ...any) {
 	if format != withoutTLS && format != manyTicks {
-		b.emit(slog.LevelInfo, format, args)
+		b.emit(slog.LevelDebug, format, args)
 	}
 }
 

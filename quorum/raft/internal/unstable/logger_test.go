@@ -11,12 +11,23 @@ import (
 // suggest that the certificates have no effect.
 func TestDragonboatLogFiltering(t *testing.T) {
 	var out strings.Builder
-	b := &slogAdapter{log: slog.New(slog.NewTextHandler(&out, nil)), lastLogged: map[string]time.Time{}}
+	b := &slogAdapter{log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), lastLogged: map[string]time.Time{}}
 	b.Warningf(withoutTLS)
 	b.Warningf("%s is slow", "peer 2")
 	b.Warningf("%s is slow", "peer 2")
 	if got := out.String(); strings.Contains(got, "TLS") || strings.Count(got, "peer 2 is slow") != 1 {
 		t.Errorf("got log %q, want one line about peer 2", got)
+	}
+}
+
+func TestOnlyDragonboatErrorsAreLoggedByDefault(t *testing.T) {
+	var out strings.Builder
+	b := &slogAdapter{log: slog.New(slog.NewTextHandler(&out, nil)), lastLogged: map[string]time.Time{}}
+	b.Infof("replaying raft logs")
+	b.Warningf("became candidate")
+	b.Errorf("failed to save the snapshot")
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "failed to save the snapshot") {
+		t.Errorf("got log %q, want only the error", got)
 	}
 }
 
