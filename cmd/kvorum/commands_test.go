@@ -144,8 +144,8 @@ func TestDevOnAPortInUse(t *testing.T) {
 	defer busy.Close()
 	_, port, _ := net.SplitHostPort(busy.Addr().String())
 	for _, args := range [][]string{{"--port", port, "--controller-port", "0"}, {"--port", "0", "--controller-port", port}} {
-		r := kvorum(t, append([]string{"dev", "--dir", t.TempDir()}, args...)...)
-		if r.code != exit.Failure || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose other ports with --port and --controller-port") {
+		r := kvorum(t, append([]string{"dev", "--console-port", "0", "--dir", t.TempDir()}, args...)...)
+		if r.code != exit.Failure || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose other ports with --port, --controller-port") {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
@@ -156,7 +156,7 @@ func TestDev(t *testing.T) {
 	address, port := freePort(t)
 	client, clientPort := freePort(t)
 	dir := t.TempDir()
-	dev := exec.Command(os.Args[0], "dev", "--port", clientPort, "--controller-port", port, "--dir", dir)
+	dev := exec.Command(os.Args[0], "dev", "--port", clientPort, "--controller-port", port, "--console-port", "0", "--dir", dir)
 	dev.Env = append(os.Environ(), "KVORUM_TEST_MAIN=1")
 	var out strings.Builder
 	dev.Stdout, dev.Stderr = &out, &out

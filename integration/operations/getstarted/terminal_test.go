@@ -39,7 +39,7 @@ var installers = []string{"mvn", "python3"}
 const processTimeout = time.Minute
 
 var (
-	devReady     = regexp.MustCompile(`(?m)^Kafka clients can connect to (\S+) .*\n`)
+	devReady     = regexp.MustCompile(`(?m)^Kafka clients can connect to (\S+) .*\n(?:  .*\n)*  Try next: .*\n`)
 	consoleReady = regexp.MustCompile(`(?m)^(http://\S+)\n`)
 )
 
@@ -48,15 +48,16 @@ type terminal struct {
 	*cluster.Shell
 	t *testing.T
 
-	broker, controller, console netip.AddrPort // Replace 127.0.0.1 with the ports 9092, 9093 and 8080. Not set for a secured cluster.
-	background                  []*process.Process
+	// These addresses replace 127.0.0.1 with the ports 9092, 9093, 9080 and 8080. They are not set for a secured cluster.
+	broker, controller, devConsole, console netip.AddrPort
+	background                              []*process.Process
 }
 
 // newTerminal returns a terminal for pages that start `kvorum dev`. A profile directs every command to the reserved port instead of the default one.
 func newTerminal(t *testing.T) *terminal {
 	t.Helper()
 	reserve := func() netip.AddrPort { return netip.MustParseAddrPort(loopback.Address(t)) }
-	term := &terminal{t: t, broker: reserve(), controller: reserve(), console: reserve()}
+	term := &terminal{t: t, broker: reserve(), controller: reserve(), devConsole: reserve(), console: reserve()}
 	// The shell's range of ports starts at the one that replaces 9091.
 	term.Shell = cluster.NewShell(t, cluster.Binary(t), []string{term.broker.Addr().String()}, int(term.broker.Port())-1)
 	term.Must(t.Context(), "./kvorum profile create dev --brokers "+term.broker.String())
@@ -70,7 +71,7 @@ func (term *terminal) follow(s step) {
 	if installs(s) {
 		return
 	}
-	sample := strings.ReplaceAll(term.Localize(s.output), "127.0.0.1:8080", term.console.String())
+	sample := strings.NewReplacer("127.0.0.1:8080", term.console.String(), "127.0.0.1:9080", term.devConsole.String()).Replace(term.Localize(s.output))
 	pattern, printed := `\A`+outputPattern(sample)+`\z`, ""
 	for _, c := range s.Commands {
 		switch {
@@ -152,12 +153,13 @@ func (term *terminal) stdout(line string) string {
 	return out
 }
 
-// startDev stops the earlier node, starts `kvorum dev` on the reserved ports, and returns the line that announces the node. It checks that clients
+// startDev stops the earlier node, starts `kvorum dev` on the reserved ports, and returns the lines that announce the node. It checks that clients
 // can use the announced address.
 func (term *terminal) startDev(line string) string {
 	term.t.Helper()
 	term.interrupt()
-	announced, address := term.start(fmt.Sprintf("%s --port %d --controller-port %d", line, term.broker.Port(), term.controller.Port()), devReady)
+	ports := fmt.Sprintf(" --port %d --controller-port %d --console-port %d", term.broker.Port(), term.controller.Port(), term.devConsole.Port())
+	announced, address := term.start(line+ports, devReady)
 	if address != term.broker.String() {
 		term.t.Fatalf("%s advertises %s, want %s", line, address, term.broker)
 	}

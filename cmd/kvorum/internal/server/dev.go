@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -16,7 +17,9 @@ import (
 	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/cmd/version"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/config"
+	"kvorum/config/external"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/node"
@@ -31,8 +34,13 @@ type devFlags struct {
 	listen         string
 	advertise      string
 	release        string
-	level          string
+	logs           logFlags
+	consolePort    uint16
+	noConsole      bool
+	overrides      []string
 	tiered         string
+	// movablePorts points to the ports that the user did not specify.
+	movablePorts []*uint16
 }
 
 // devShutdownTimeout limits the controlled shutdown of `kvorum dev`. The only controller is in the same process, so it responds either immediately or
@@ -48,37 +56,47 @@ func DevCommand() *cobra.Command {
 		Long: "Run a single-node cluster for local development. The command formats the data directory on first\n" +
 			"use, and runs a controller and a broker in one process. Any Kafka client can connect immediately.\n" +
 			"Topics are created automatically on first use.\n\n" +
+			"The node serves the web console on the loopback interface, and prints its URL. If the default port of the\n" +
+			"console or the controller is in use, the node picks a free port.\n\n" +
 			"By default the broker listens only on the loopback interface. To accept connections from containers\n" +
 			"or other machines, set --listen, and set --advertise to the host name that those clients use. There\n" +
 			"is no authentication: any client that can reach the broker can read, change and delete all data.\n\n" +
 			"With --tiered-storage, topics can set remote.storage.enable=true. Pass the flag on every start,\n" +
 			"because tiered topics are offline without it. S3 credentials come from AWS_ACCESS_KEY_ID and\n" +
 			"AWS_SECRET_ACCESS_KEY, or from the other standard AWS sources.",
-		Example: "  kvorum dev\n  kvorum dev --ephemeral\n  kvorum dev --tiered-storage\n  kvorum dev --dir ./data --port 9192 --controller-port 9193\n" +
+		Example: "  kvorum dev\n  kvorum dev --ephemeral\n  kvorum dev --tiered-storage\n  kvorum dev --dir ./data --port 9192\n" +
+			"  kvorum dev --override num.partitions=3 --override auto.create.topics.enable=false\n" +
 			"  kvorum dev --listen 0.0.0.0 --advertise host.docker.internal",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for flag, port := range map[string]*uint16{"controller-port": &f.controllerPort, "console-port": &f.consolePort} {
+				if !cmd.Flags().Changed(flag) {
+					f.movablePorts = append(f.movablePorts, port)
+				}
+			}
+			return f.logs.withLogger(os.Stderr, func(logger *slog.Logger) error { return f.run(cmd, logger) })
+		},
 	}
 	cmd.Flags().StringVar(&f.dir, "dir", "", "data directory (default: kvorum/dev in the user's data directory)")
 	cmd.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "use a temporary data directory that is deleted on exit")
 	cmd.Flags().Uint16Var(&f.port, "port", 9092, "broker port")
-	cmd.Flags().Uint16Var(&f.controllerPort, "controller-port", 9093, "controller port on 127.0.0.1")
+	cmd.Flags().Uint16Var(&f.controllerPort, "controller-port", defaultControllerPort, "controller port on 127.0.0.1; 0 picks a free port")
+	cmd.Flags().Uint16Var(&f.consolePort, "console-port", defaultConsolePort, "port of the web console and the metrics on 127.0.0.1; 0 picks a free port")
+	cmd.Flags().BoolVar(&f.noConsole, "no-console", false, "do not serve the web console and the metrics")
+	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "config as KEY=VALUE, as in server.properties (repeatable)")
 	cmd.Flags().StringVar(&f.listen, "listen", loopback, "address for the broker to listen on; 0.0.0.0 listens on all interfaces")
 	cmd.Flags().StringVar(&f.advertise, "advertise", "", "HOST or HOST:PORT to advertise to clients (default: the --listen address, or this machine's host name)")
 	cmd.Flags().StringVarP(&f.release, "release-version", "r", "", "Kafka release or metadata.version for a new cluster (default: the latest)")
-	cmd.Flags().StringVar(&f.level, "log-level", "warn", "log level: debug, info, warn or error")
+	f.logs.add(cmd, "warn")
 	cmd.Flags().StringVar(&f.tiered, "tiered-storage", "",
 		"enable tiered storage in the data directory, or with --tiered-storage=URL in s3://bucket/prefix or file:///path")
 	cmd.Flags().Lookup("tiered-storage").NoOptDefVal = localStore
 	cmd.MarkFlagsMutuallyExclusive("dir", "ephemeral")
-	return cmd
+	cmd.MarkFlagsMutuallyExclusive("console-port", "no-console")
+	return cli.Declare(cli.Serves, cmd)
 }
 
-func (f *devFlags) run(cmd *cobra.Command) (err error) {
-	logger, err := cli.NewLogger(os.Stderr, f.level)
-	if err != nil {
-		return err
-	}
+func (f *devFlags) run(cmd *cobra.Command, logger *slog.Logger) (err error) {
 	switch {
 	case f.ephemeral:
 		if f.dir, err = os.MkdirTemp("", "kvorum-dev-"); err != nil {
@@ -90,28 +108,65 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	cfg, err := f.node()
-	if err != nil {
-		return err
-	}
-	if err := f.format(cfg); err != nil {
-		return err
-	}
 	reduceStartupGC(startGCDuration)
+	logger = external.RedactingLogger(logger, redact.Text)
 	version.Current().Log(logger)
-	err = node.Run(cmd.Context(), cfg, node.Options{
-		Logger: logger, ShutdownTimeout: devShutdownTimeout,
-		Ready: func(s node.Serving) {
-			f.warn(cmd.ErrOrStderr())
-			output.Fprintf(cmd.OutOrStdout(), "Kafka clients can connect to %s (cluster %s, data in %s). Press Ctrl-C to stop.\n", advertisedAddress(cfg, s),
-				s.ClusterID,
-				f.dir)
-		},
-	})
+	err = f.serve(cmd, logger)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		err = fmt.Errorf("%w: another `kvorum dev` or Kafka may be running: stop it, or choose other ports with --port and --controller-port", err)
+		err = fmt.Errorf("%w: another `kvorum dev` or Kafka may be running: stop it, or choose other ports with --port, --controller-port and --console-port", err)
 	}
 	return err
+}
+
+// serve runs the node, and starts it again with another port if a default port is in use.
+func (f *devFlags) serve(cmd *cobra.Command, logger *slog.Logger) error {
+	for first := true; ; first = false {
+		cfg, err := f.node()
+		if err != nil {
+			return err
+		}
+		if first {
+			warnOfIgnoredConfigs(logger, cfg)
+		}
+		if err := f.format(cfg); err != nil {
+			return err
+		}
+		logListeners(logger, cfg)
+		err = node.Run(cmd.Context(), cfg, node.Options{
+			Logger: logger, ShutdownTimeout: devShutdownTimeout, Console: NewConsole,
+			Ready: func(s node.Serving) {
+				logServing(logger, s)
+				for _, warning := range f.warnings(cfg) {
+					if f.logs.format == cli.JSONLogs {
+						logger.Warn(warning)
+					} else {
+						output.Fprintln(cmd.ErrOrStderr(), "Warning:", warning)
+					}
+				}
+				output.Fprintln(cmd.OutOrStdout(), output.JoinLines(f.banner(cfg, s)))
+			},
+		})
+		if !f.yieldPort(err) {
+			return err
+		}
+	}
+}
+
+// banner returns the lines that tell the user how to use the cluster.
+func (f *devFlags) banner(cfg *config.Node, s node.Serving) []string {
+	broker := advertisedAddress(cfg, s)
+	lines := []string{fmt.Sprintf("Kafka clients can connect to %s (cluster %s, data in %s). Press Ctrl-C to stop.", broker, s.ClusterID, f.dir)}
+	if cfg.Console {
+		scheme := "http"
+		if cfg.MetricsTLS != nil {
+			scheme = "https"
+		}
+		lines = append(lines, fmt.Sprintf("  Web console: %s://%s/", scheme, s.HTTP))
+	}
+	if f.controllerPort == 0 {
+		lines = append(lines, fmt.Sprintf("  Controller:  %s", s.Controller))
+	}
+	return append(lines, "  Try next:    kvorum topic create orders -b "+output.ShellQuote(broker))
 }
 
 // dataDirectory returns the default data directory of `kvorum dev`.
@@ -125,28 +180,6 @@ func dataDirectory() (string, error) {
 		base = filepath.Join(home, ".local", "share")
 	}
 	return filepath.Join(base, "kvorum", "dev"), nil
-}
-
-// node returns the node's configuration, built from the flags instead of a server.properties file.
-func (f *devFlags) node() (*config.Node, error) {
-	listeners, err := f.listeners()
-	if err != nil {
-		return nil, err
-	}
-	tiering, err := f.tiering()
-	if err != nil {
-		return nil, err
-	}
-	properties, err := config.Parse("process.roles=broker,controller\nnode.id=1\n" + listeners + tiering +
-		"controller.quorum.bootstrap.servers=" + f.controller() + "\ncontroller.listener.names=CONTROLLER\n" +
-		"offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n" +
-		"transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n" +
-		"share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n" +
-		"log.dirs=" + filepath.ToSlash(filepath.Join(f.dir, "node-1")) + "\n")
-	if err != nil {
-		return nil, err
-	}
-	return config.ParseNode(properties)
 }
 
 // format formats the data directory unless it is already formatted.

@@ -1,13 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
-	"io"
 	"net"
 	"strconv"
 
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 	"kvorum/node"
 )
@@ -15,10 +14,9 @@ import (
 const loopback = "127.0.0.1"
 
 // reachableRemotely reports whether other machines or containers can reach the broker.
-func (f *devFlags) reachableRemotely() bool {
-	ip := net.ParseIP(f.listen)
-	return f.listen != "localhost" && (ip == nil || !ip.IsLoopback())
-}
+func (f *devFlags) reachableRemotely() bool { return !isLoopback(f.listen) }
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // controller returns the controller's address. It is always on loopback, because only this process needs it.
 func (f *devFlags) controller() string {
@@ -75,10 +73,17 @@ func advertisedAddress(cfg *config.Node, s node.Serving) string {
 	return s.Client.String()
 }
 
-// warn prints a security warning if the broker is reachable from outside this machine.
-func (f *devFlags) warn(w io.Writer) {
-	if f.reachableRemotely() {
-		output.Fprintf(w, "Warning: authentication is disabled. Any client that can reach port %d on %s can read, change and delete all data in this cluster. Use "+
-			"it only on a trusted network.\n", f.port, f.listen)
+// warnings returns a security warning for each listener that is reachable from outside this machine.
+func (f *devFlags) warnings(cfg *config.Node) (all []string) {
+	warn := func(host string, port uint16) {
+		all = append(all, fmt.Sprintf("authentication is disabled. Any client that can reach port %d on %s can read, change and delete all data in this "+
+			"cluster. Use it only on a trusted network.", port, cmp.Or(host, "this machine")))
 	}
+	if f.reachableRemotely() {
+		warn(f.listen, f.port)
+	}
+	if at := cfg.MetricsListener; cfg.Console && !isLoopback(at.Host) {
+		warn(at.Host, at.Port)
+	}
+	return all
 }

@@ -57,9 +57,11 @@ func TestDevListens(t *testing.T) {
 			if cfg.Listeners[0].Bind.Host != loopback {
 				t.Errorf("the controller listens on %s, want loopback", cfg.Listeners[0].Bind)
 			}
-			var warning strings.Builder
-			if c.flags.warn(&warning); strings.Contains(warning.String(), "Any client that can reach") != c.warns {
-				t.Errorf("got warning %q, want a warning: %t", warning.String(), c.warns)
+			if cfg.MetricsListener.Host != loopback {
+				t.Errorf("the console listens on %s, want loopback", cfg.MetricsListener)
+			}
+			if warning := strings.Join(c.flags.warnings(cfg), "\n"); strings.Contains(warning, "Any client that can reach") != c.warns {
+				t.Errorf("got warning %q, want a warning: %t", warning, c.warns)
 			}
 		})
 	}

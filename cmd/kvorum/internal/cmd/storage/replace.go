@@ -59,6 +59,7 @@ func replaceCommand() *cobra.Command {
 	flags.StringVar(&f.bootstrap, "bootstrap-controller", "", "comma-separated controller addresses, as HOST:PORT (default: from server.properties)")
 	flags.DurationVar(&f.timeout, "timeout", time.Minute, "timeout for the whole operation")
 	cli.AddDryRun(cmd, &f.dryRun)
+	cli.AddYes(cmd, nil)
 	out.Add(cmd)
 	return cmd
 }
@@ -71,8 +72,6 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	if len(cfg.Listeners) == 0 {
 		return fmt.Errorf("%s: no controller listener is configured", f.configFile)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), f.timeout)
-	defer cancel()
 	replace := &storage.Replace{
 		NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, ListenerName: cfg.Listeners[0].Name,
 		Bootstrap: f.bootstrap, Timeout: min(connect.ControllerTimeout, f.timeout),
@@ -86,6 +85,11 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	if err := checkNotMember(cfg); err != nil {
 		return err
 	}
+	if err := f.confirm(cmd, replace); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), f.timeout)
+	defer cancel()
 	plan, err := replace.Plan(ctx)
 	if err != nil {
 		return err
@@ -100,6 +104,21 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 		plan.Replaced = true
 	}
 	return out.Print(cmd, plan, replaceRows(plan))
+}
+
+// confirm asks for confirmation on a terminal. It makes its own plan, because the old controller may return while the prompt waits.
+func (f *replaceFlags) confirm(cmd *cobra.Command, replace *storage.Replace) error {
+	if !cli.Prompts(cmd) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), f.timeout)
+	defer cancel()
+	plan, err := replace.Plan(ctx)
+	if err != nil {
+		return err
+	}
+	return cli.Confirm(cmd, fmt.Sprintf("Permanently replace directory %s of controller %d with %s in cluster %s?",
+		plan.OldDirectoryID, plan.NodeID, plan.Directory, plan.ClusterID))
 }
 
 func replaceRows(plan *storage.ReplacePlan) [][]string {
@@ -146,7 +165,7 @@ func checkNotMember(cfg *config.Node) error {
 
 // joinQuorum asks the running controllers to add the formatted directory to the quorum.
 func joinQuorum(ctx context.Context, cfg *config.Node) (err error) {
-	logger, err := cli.NewLogger(os.Stderr, "warn")
+	logger, err := cli.NewLogger(os.Stderr, "warn", cli.TextLogs)
 	if err != nil {
 		return err
 	}
