@@ -82,7 +82,7 @@ var (
 // firstUnknownWord returns the first unknown command or flag in a command line, or "" if there is none.
 func firstUnknownWord(c *cobra.Command, words []string) string {
 	for len(words) > 0 {
-		i := slices.IndexFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == words[0] })
+		i := slices.IndexFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == words[0] || sub.HasAlias(words[0]) })
 		if i < 0 {
 			break
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestKafkaTermsSuggestGroupCommands(t *testing.T) {
-	for typed, want := range map[string]string{"lag": "describe", "reset-offsets": "seek"} {
+	for typed, want := range map[string]string{"lag": "describe"} {
 		if r := kvorum(t, "group", typed); r.code == exit.OK || !strings.Contains(r.stderr, want) {
 			t.Errorf("group %s: got %+v, want a suggestion of %s", typed, r, want)
 		}

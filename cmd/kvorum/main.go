@@ -56,7 +56,7 @@ func main() {
 	// A dependency redirects package log to its own format. This restores one format for all libraries that use a default logger.
 	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), redact.Text))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	code := run(ctx, compat.ProgramArgs(os.Args), os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
 }
@@ -120,18 +120,39 @@ func rootFor(args []string) *cobra.Command {
 }
 
 func rootCommand() *cobra.Command {
-	commands := []*cobra.Command{
-		server.DevCommand(), server.Command(), storage.Command(), quorum.Command(), topic.Command(), metadata.Command(), migrate.Command(),
-		group.Command(), transaction.Command(), cluster.Command(), partitions.Command(), profile.Command(), compat.Command(), version.Command(),
-		tls.Command(), acl.Command(), user.Command(), quota.Command(), token.Command(), console.Command(),
+	groups := []struct {
+		title    string
+		commands []*cobra.Command
+	}{
+		{"Getting started", []*cobra.Command{server.DevCommand(), console.Command(), profile.Command()}},
+		{"Topics and consumers", []*cobra.Command{topic.Command(), group.Command(), transaction.Command()}},
+		{"Topics as code", apply.Commands()},
+		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
+		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), token.Command(), tls.Command()}},
+		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command()}},
 	}
-	return rootOf(append(commands, apply.Commands()...)...)
+	commands := []*cobra.Command{version.Command()}
+	var titles []*cobra.Group
+	for _, g := range groups {
+		titles = append(titles, &cobra.Group{ID: g.title, Title: g.title})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.title
+			cli.AddAliases(cmd)
+		}
+		commands = append(commands, g.commands...)
+	}
+	root := rootOf(append(commands, compat.Command())...) // The Apache Kafka tools get no aliases.
+	root.AddGroup(titles...)
+	return root
 }
 
 func rootOf(commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
-		Use:           "kvorum",
-		Short:         "Run and manage a Kafka-compatible cluster, in one binary and without ZooKeeper",
+		Use:   "kvorum",
+		Short: "Run and manage a Kafka-compatible cluster, in one binary and without ZooKeeper",
+		Long: "Run and manage a Kafka-compatible cluster, in one binary and without ZooKeeper.\n\n" +
+			"To try it, run `kvorum dev`. It starts a local cluster with a web console, and needs no configuration.\n\n" +
+			"Commands that change something accept --dry-run. Commands that cannot be undone ask for confirmation on a terminal, unless you use --yes.",
 		Args:          cobra.NoArgs,
 		RunE:          cli.NeedSubcommand,
 		SilenceUsage:  true,
@@ -140,6 +161,7 @@ func rootOf(commands ...*cobra.Command) *cobra.Command {
 	root.AddCommand(commands...)
 	cli.AddVersionFlag(root, version.Current().Line())
 	root.SetFlagErrorFunc(cli.ExplainFlag)
+	cli.SetHelp(root)
 	cli.AddUsageHints(root)
 	cli.HidePlaceholderDefaults(root)
 	return root

@@ -56,6 +56,9 @@ func writeCommandSection(page *strings.Builder, c *cobra.Command, level string) 
 	if !c.HasSubCommands() {
 		help = append(help, "Usage: "+c.UseLine())
 	}
+	if len(c.Aliases) > 0 {
+		help = append(help, "Aliases: "+strings.Join(c.Aliases, ", "))
+	}
 	if c.Long != "" {
 		help = append(help, strings.TrimSpace(c.Long))
 	}

@@ -52,11 +52,19 @@ func TestTokenCommands(t *testing.T) {
 	if r := as("guest", "token expire "+created.ID); r.code != exit.Failure || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
 		t.Errorf("expire another user's token: %+v", r)
 	}
+	before := asOps("token list -o json").stdout
+	decline(t, "Expire delegation token "+created.ID+" on cluster ", "token", "expire", created.ID, "-b", broker, "-X", "user=ops", "-X", "pass=env:PASSWORD",
+		"-X", "sasl.mechanism=plain")
 	for _, c := range []struct {
 		words string
 		code  int
 		want  string
 	}{
+		{"token create --dry-run", exit.OK, "token for the caller: would create"},
+		{"token renew " + created.ID + " --dry-run", exit.OK, created.ID + ": would renew"},
+		{"token expire " + created.ID + " --dry-run", exit.OK, created.ID + ": would expire"},
+		{"token expire unknown --dry-run", exit.Failure, "token unknown not found"},
+		{"token list -o json", exit.OK, before},
 		{"token renew " + created.ID + " --by 1h", exit.OK, created.ID + ": expires 20"},
 		{"token expire " + created.ID, exit.OK, created.ID + ": expires 20"},
 		{"token expire " + created.ID, exit.Failure, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},

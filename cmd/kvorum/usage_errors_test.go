@@ -31,7 +31,7 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 		want string
 	}{
 		{"unknown command", []string{"statsu"}, "unknown command \"statsu\" for \"kvorum\": run `kvorum --help` for a list of commands"},
-		{"unknown subcommand", []string{"storage", "fromat"}, `unknown command "fromat" for "kvorum storage": did you mean format?`},
+		{"unknown subcommand", []string{"storage", "verfy"}, `unknown command "verfy" for "kvorum storage": did you mean verify?`},
 		{"incomplete command name", []string{"topic", "describ", "orders"}, `did you mean describe?`},
 		{"misspelled command with a flag", []string{"compat", "kafka-topic", "--list"},
 			`unknown command "kafka-topic" for "kvorum compat": did you mean kafka-topics?`},
@@ -60,6 +60,11 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 		{"unknown output", []string{"quorum", "status", "-o", "xml"}, `invalid --output "xml": must be table, json or yaml`},
 		{"unknown output for storage format", format("--standalone", "-o", "xml"), `invalid --output "xml": must be table, json or yaml`},
 		{"log level", []string{"server", "-c", done, "--log-level", "loud"}, "invalid --log-level: must be debug, info, warn or error"},
+		{"log format", []string{"server", done, "--log-format", "xml"}, "invalid --log-format: must be text or json"},
+		{"two config files", []string{"server", done, "-c", fresh}, "specify one server.properties file"},
+		{"config file as the argument", []string{"server", typo}, "unknown config log.dir.s"},
+		{"unknown dev override", []string{"dev", "--ephemeral", "--override", "num.partition=1"}, "did you mean num.partitions?"},
+		{"dev override with its own flag", []string{"dev", "--ephemeral", "--override", "log.dirs=x"}, "cannot set log.dirs in a development cluster: use --dir"},
 		{"server without a configuration", []string{"server"}, "no node configuration found: specify server.properties with --config"},
 		{"override without a value", []string{"server", "-c", fresh, "--override", "num.partitions"}, "--override num.partitions: expected KEY=VALUE"},
 		{"unknown override", []string{"server", "-c", fresh, "--override", "num.partition=1"},

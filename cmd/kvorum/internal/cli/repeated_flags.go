@@ -32,7 +32,7 @@ func WarnOfRepeatedFlags(root *cobra.Command, args []string) {
 		name := "--" + flag.Name
 		if key, _, ok := strings.Cut(value, "="); ok && slices.Contains(keyedFlags, flag.Name) {
 			name += " " + key
-		} else if IsList(flag) || flag.Value.Type() == "func" {
+		} else if IsList(flag) || flag.Value.Type() == "func" || flag.Name == "offset" && value == output.JSON { // topic consume accepts -o json too
 			return nil
 		}
 		if earlier, ok := values[name]; ok && earlier != value {

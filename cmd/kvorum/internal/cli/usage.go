@@ -34,7 +34,12 @@ func AddUsageHints(cmd *cobra.Command) {
 func unknownCommand(group *cobra.Command, word string) error {
 	group.SuggestionsMinimumDistance = 2
 	hint := fmt.Sprintf("run `%s --help` for a list of commands", group.CommandPath())
-	if meant := group.SuggestionsFor(word); len(meant) > 0 {
+	// A guess must be safe to accept, so it is never a command that changes something.
+	meant := slices.DeleteFunc(group.SuggestionsFor(word), func(name string) bool {
+		effect := EffectOf(subcommand(group, name))
+		return effect == Changes || effect == Irreversible
+	})
+	if len(meant) > 0 {
 		hint = "did you mean " + strings.Join(slices.Compact(meant), " or ") + "?"
 	}
 	return exit.UsageError(fmt.Sprintf("unknown command %q for %q: %s", word, group.CommandPath(), hint))

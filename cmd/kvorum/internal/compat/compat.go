@@ -3,6 +3,8 @@
 package compat
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/cli"
@@ -28,12 +30,28 @@ func Command() *cobra.Command {
 		Use: "compat", Short: "Run drop-in replacements for the Apache Kafka command-line tools", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
 		Long: "Run drop-in replacements for the Apache Kafka command-line tools. They accept the same options and\n" +
 			"print the same output as the tools in Apache Kafka 4.3, so a script can call\n" +
-			"`kvorum compat kafka-topics` instead of kafka-topics.sh.",
+			"`kvorum compat kafka-topics` instead of kafka-topics.sh.\n\n" +
+			"To run a script unchanged, create a symbolic link to kvorum with the name of the tool, with or without .sh.",
+		Example: "  kvorum compat kafka-topics --bootstrap-server 127.0.0.1:9092 --list\n  ln -s \"$(command -v kvorum)\" ~/bin/kafka-topics.sh",
 	}
 	cmd.AddCommand(topics.Command(), offsets.GetCommand(), offsets.DeleteRecordsCommand(), configs.Command(), groups.ConsumerCommand(), groups.Command(),
 		groups.ShareCommand(),
 		groups.StreamsCommand(), quorum.Command(),
 		apiversions.Command(), reassign.Command(), console.ProducerCommand(), console.ConsumerCommand(), acls.Command(), tokens.Command(),
 		transactions.Command(), features.Command())
+	declareChanges(cmd)
 	return cmd
+}
+
+// changing names the tools and subcommands that make a change without an option that selects the action.
+var changing = []string{"kafka-delete-records", "kafka-console-producer", "upgrade", "downgrade", "disable", "add-controller", "remove-controller", "abort"}
+
+// declareChanges keeps the changing commands out of the suggestions for a misspelled name. Their options and prompts remain those of Apache Kafka.
+func declareChanges(cmd *cobra.Command) {
+	if slices.Contains(changing, cmd.Name()) {
+		cli.Declare(cli.Changes, cmd)
+	}
+	for _, sub := range cmd.Commands() {
+		declareChanges(sub)
+	}
 }

@@ -55,6 +55,7 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	w.add(cmd)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -70,6 +71,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 			names = append(names, a.String())
 		} else {
 			output.Fprintf(cmd.OutOrStdout(), "%s: already exists\n", a)
+			output.Record(cmd, output.Result{Name: a.String(), Action: "none", DryRun: dryRun})
 		}
 	}
 	if len(toCreate) == 0 {
@@ -77,7 +79,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 	}
 	warnOfAccessChange(ctx, cmd, c, before, append(slices.Clone(before), toCreate...), ResourcesOf(toCreate))
 	if dryRun {
-		return output.ReportResult(cmd, true, "create", "", names)
+		return output.ReportEach(cmd, true, "create", "", names, connect.CheckMayAlter(ctx, c))
 	}
 	return connect.AwaitBrokers(ctx, cmd, c, output.ReportEach(cmd, false, "", "created", names, c.CreateACLs(ctx, toCreate)))
 }
@@ -139,7 +141,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringVar(&host, "host", "", "list only ACLs for this client address")
 	cmd.Flags().StringSliceVar(&operation, "operation", nil, "list only ACLs for these operations")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func aclRows(entries []admin.ACL) [][]string {
@@ -171,6 +173,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	w.add(cmd)
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -193,7 +197,13 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(toDelete, a) })
 	warnOfAccessChange(ctx, cmd, c, before, after, ResourcesOf(toDelete))
 	if dryRun {
-		return output.ReportResult(cmd, true, "delete", "", aclNames(toDelete))
+		return output.ReportEach(cmd, true, "delete", "", aclNames(toDelete), connect.CheckMayAlter(ctx, c))
+	}
+	if cli.Prompts(cmd) {
+		if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("ACL", aclNames(toDelete))); err != nil {
+			return err
+		}
+		like = toDelete // The filters could match ACLs that were created during the prompt.
 	}
 	gone, failed := c.DeleteACLs(ctx, like)
 	return connect.AwaitBrokers(ctx, cmd, c, errors.Join(output.ReportResult(cmd, false, "", "deleted", aclNames(gone)), failed))

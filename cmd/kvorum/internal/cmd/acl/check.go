@@ -50,7 +50,7 @@ func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
 	w.add(cmd)
 	cmd.Flags().StringVar(&host, "host", "", "IP address of the client")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, principal, host string, targets []admin.ACL) error {

@@ -35,7 +35,8 @@ func commandCommand() *cobra.Command {
 		Use: "apply -f FILE|DIR...", Short: "Apply topics, users, ACLs and quotas declared in files",
 		Long: "Apply topics, users, ACLs and quotas declared in YAML or JSON files. The command prints the changes\n" +
 			"needed to make the cluster match the files, and then makes them. Resources that the files do not\n" +
-			"declare are left unchanged. Applying the same files again changes nothing.\n\n" +
+			"declare are left unchanged. Applying the same files again changes nothing. On a terminal, the\n" +
+			"command asks for confirmation if the plan deletes topics, records, users or ACLs.\n\n" +
 			"    topics:\n" +
 			"      orders:\n" +
 			"        partitions: 12\n" +
@@ -61,6 +62,11 @@ func commandCommand() *cobra.Command {
 				if err != nil || plan.Empty() || dryRun {
 					return err
 				}
+				if losses := irreversibleChanges(plan); losses != "" {
+					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Apply this plan, which deletes "+losses+","); err != nil {
+						return err
+					}
+				}
 				return d.apply(ctx, cmd, c, want)
 			})
 		},
@@ -71,6 +77,7 @@ func commandCommand() *cobra.Command {
 		"replication throttle for reassignments, in bytes per second per broker, such as 50MB or 50MiB (default: from the files, or 50MB)")
 	cmd.Flags().IntVar(&d.maxConcurrent, "at-once", 0, "maximum number of concurrent partition reassignments (default: from the files, or unlimited)")
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -102,7 +109,7 @@ func diffCommand() *cobra.Command {
 	}
 	flags.Add(cmd)
 	d.add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // applyOptions holds the flags and state that apply and diff share, and the flags that apply uses to execute the plan.

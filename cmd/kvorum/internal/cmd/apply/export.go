@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/declared"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -58,7 +59,7 @@ func exportCommand() *cobra.Command {
 		}
 		return out.Check()
 	}
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // exportNeeds returns the resource types to export. If topics are named, the default is topics only.

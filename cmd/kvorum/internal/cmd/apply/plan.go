@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/declared"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -139,4 +140,36 @@ func configText(value *string) string {
 		return `""`
 	}
 	return *value
+}
+
+// irreversibleChanges names what a plan deletes permanently. It returns an empty string if the plan deletes nothing.
+func irreversibleChanges(p *declared.Plan) string {
+	var topics, records, users, acls, parts []string
+	for _, t := range p.Topics {
+		if t.Action == declared.Delete {
+			topics = append(topics, t.Name)
+		} else if len(t.DataLoss) > 0 {
+			records = append(records, t.Name)
+		}
+	}
+	for _, u := range p.Users {
+		if u.Action == declared.Delete {
+			users = append(users, u.Name)
+		}
+	}
+	for _, a := range p.ACLs {
+		if a.Action == declared.Delete {
+			acls = append(acls, admin.DeclaredACL(a.ACL).String())
+		}
+	}
+	add := func(prefix, noun string, names []string) {
+		if len(names) > 0 {
+			parts = append(parts, prefix+cli.Named(noun, names))
+		}
+	}
+	add("", "topic", topics)
+	add("records of ", "topic", records)
+	add("", "user", users)
+	add("", "ACL", acls)
+	return strings.Join(parts, " and ")
 }

@@ -13,9 +13,11 @@ import (
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
 	"kvorum/console"
 	"kvorum/internal/loglimit"
@@ -31,7 +33,7 @@ func Command() *cobra.Command {
 	var readOnly bool
 	var entry loginFlags
 	var controllerAddresses []string
-	var schemaRegistry, publicURL string
+	var schemaRegistry, publicURL, clusterName string
 	var port portFlags
 	cmd := &cobra.Command{
 		Use: "console", Short: "Start the web console", Args: cobra.NoArgs,
@@ -74,14 +76,21 @@ func Command() *cobra.Command {
 			if len(entry.mechanisms) > 0 && !cmd.Flags().Changed("read-only") {
 				readOnly = false
 			}
+			if clusterName == "" {
+				if clusterName, err = profileName(cmd, &flags); err != nil {
+					return err
+				}
+			}
 			return serve(cmd, console.Options{
-				Access: access, ControllerSecurity: controllers, Controllers: controllerAddresses, Login: entry.mechanisms, OAuth: provider,
+				ClusterName: clusterName,
+				Access:      access, ControllerSecurity: controllers, Controllers: controllerAddresses, Login: entry.mechanisms, OAuth: provider,
 				AllowChanges: !readOnly, Remedies: advice.AddCommands, PublicURL: public, SeparateControllerConfig: controllers != access.Security,
 			}, &port)
 		},
 	}
 	flags.AddWithTimeout(cmd, 10*time.Second)
 	port.add(cmd)
+	cmd.Flags().StringVar(&clusterName, "cluster-name", "", "name of the cluster in the page header (default: the profile's name, or the cluster ID)")
 	cmd.Flags().StringVar(&publicURL, "public-url", "", "`URL` at which browsers reach the console through a reverse proxy; it can have a path prefix")
 	cmd.Flags().BoolVar(&readOnly, "read-only", true, "disable all changes; with --login, the default is false")
 	entry.add(cmd)
@@ -90,7 +99,21 @@ func Command() *cobra.Command {
 		"comma-separated controller addresses (HOST:PORT), for a migration from ZooKeeper (default: as reported by the brokers)")
 	cmd.Flags().StringVar(&controllerConfig, "controller-config", "",
 		"client properties file for the controllers, which serve the timeline (default: from the profile, or the same as for brokers)")
-	return cmd
+	return cli.Declare(cli.Serves, cmd)
+}
+
+// profileName returns the name of the profile that supplies the broker addresses, or an empty string if no profile does.
+func profileName(cmd *cobra.Command, flags *connect.BrokerFlags) (string, error) {
+	options, err := flags.Resolve(cmd)
+	if err != nil || flags.Brokers+options.Brokers != "" {
+		return "", err
+	}
+	all, err := profiles.Read()
+	if err != nil {
+		return "", err
+	}
+	name, _, err := all.Select(options.Profile)
+	return name, err
 }
 
 func serve(cmd *cobra.Command, options console.Options, port *portFlags) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin/metadata"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -94,7 +95,7 @@ func atCommand() *cobra.Command {
 	}
 	from.add(cmd)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func diffCommand() *cobra.Command {
@@ -131,7 +132,7 @@ func diffCommand() *cobra.Command {
 	}
 	from.add(cmd)
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "output format: text, or json for one object per line")
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // isSaved reports whether an argument is a checkpoint file or a backup directory. An offset, a time or "now" keeps its meaning even if a directory
@@ -238,5 +239,5 @@ func blameCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&audits, "audit", nil, "comma-separated audit files to look up principals that the metadata log does not record")
 	cmd.Flags().BoolVar(&all, "all", false, "include the leader and ISR changes that controllers make automatically")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }

@@ -73,7 +73,7 @@ func dumpCommand() *cobra.Command {
 	cmd.Flags().Int64Var(&from, "from", 0, "first offset to print")
 	cmd.Flags().Int64Var(&to, "to", int64(metadata.EndOfLog), "stop before this offset (default: the end of the log)")
 	cli.Must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp)))
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // stateFlags selects the offset at which to show the metadata.
@@ -124,12 +124,13 @@ func catCommand() *cobra.Command {
 	}
 	flags.add(cmd)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func treeCommand() *cobra.Command {
 	var flags stateFlags
 	var depth int
+	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "tree PATH [NODE]", Short: "Print the metadata as a tree", Args: cobra.RangeArgs(1, 2),
 		Example: "  kvorum metadata tree /var/lib/kvorum/controller --depth 2\n" +
@@ -140,13 +141,38 @@ func treeCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if !out.IsTable() {
+					return out.Print(cmd, treeOf(node, max(depth, 0)), nil)
+				}
 				return node.WriteTree(w, max(depth, 0))
 			})
 		},
 	}
 	flags.add(cmd)
 	cmd.Flags().IntVar(&depth, "depth", 0, "number of levels to print (default: all)")
-	return cmd
+	out.Add(cmd)
+	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// treeNode is a node of the metadata tree in JSON or YAML output. Only a leaf has a value.
+type treeNode struct {
+	Name     string     `json:"name"`
+	Value    *string    `json:"value,omitempty"`
+	Children []treeNode `json:"children,omitempty"`
+}
+
+// treeOf converts depth levels of a tree, or all levels if depth is 0.
+func treeOf(n metadata.Node, depth int) treeNode {
+	tree := treeNode{Name: n.Name}
+	if !n.Directory() {
+		tree.Value = &n.Value
+	}
+	if depth != 1 {
+		for child := range n.Children() {
+			tree.Children = append(tree.Children, treeOf(child, depth-1))
+		}
+	}
+	return tree
 }
 
 func exportCommand() *cobra.Command {
@@ -187,7 +213,7 @@ func exportCommand() *cobra.Command {
 	out.Add(cmd)
 	cli.Must(cmd.MarkFlagRequired("to"))
 	cli.Must(cmd.MarkFlagRequired("node-id"))
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // printLeaf writes one value as a line of text, a JSON line or a YAML list item.

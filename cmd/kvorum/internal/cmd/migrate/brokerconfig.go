@@ -43,6 +43,7 @@ type brokerConfigFlags struct {
 	id        int32
 	out       string
 	overwrite bool
+	dryRun    bool
 	all       bool
 	jaasFile  string
 }
@@ -73,6 +74,7 @@ func brokerConfigCommand() *cobra.Command {
 	flags.BoolVar(&f.all, "all", false, "also list unchanged configs")
 	cli.Must(cmd.MarkFlagRequired("to"))
 	cli.Must(cmd.RegisterFlagCompletionFunc("to", cobra.FixedCompletions([]string{"migration", "apache-kraft", "kvorum"}, cobra.ShellCompDirectiveNoFileComp)))
+	cli.AddDryRun(cmd, &f.dryRun)
 	out.Add(cmd)
 	return cmd
 }
@@ -177,6 +179,10 @@ func (f *brokerConfigFlags) write(stdout, stderr io.Writer, from, text string) e
 		return exit.UsageError(fmt.Sprintf("--out must not be the input file %s: keep the original to be able to roll back", from))
 	case !f.overwrite:
 		return exit.UsageError(fmt.Sprintf("file %s already exists: use --overwrite to replace it", f.out))
+	}
+	if f.dryRun {
+		output.Fprintf(stderr, "dry run: would write %s\n", f.out)
+		return nil
 	}
 	mode := old.Mode().Perm()
 	if f.Target == brokerconfig.Kvorum && f.jaasFile != "" && mode&0o007 != 0 {

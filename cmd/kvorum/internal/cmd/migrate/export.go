@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/cli"
@@ -18,9 +20,10 @@ func exportCommand() *cobra.Command {
 			"(docs/internals/formats/zookeeper-export.md). ZooKeeper is not modified. The file contains secrets,\n" +
 			"so it is readable only by its owner.\n\n" +
 			"`kvorum migrate finalize` creates the same export before it ends a migration.",
-		Example: "  kvorum migrate export --zookeeper zk1:2181,zk2:2181/kafka --out zookeeper.jsonl",
+		Example: "  kvorum migrate export --zookeeper zk1:2181,zk2:2181/kafka --out zookeeper.jsonl\n" +
+			"  kvorum migrate export -b broker1:9092 --out zookeeper.jsonl",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			e, err := f.export(cmd, file)
+			e, err := f.export(cmd, file, slices.ContainsFunc([]string{"brokers", "profile", "option"}, cmd.Flags().Changed))
 			if err != nil {
 				return err
 			}
@@ -32,14 +35,22 @@ func exportCommand() *cobra.Command {
 		},
 	}
 	f.addZooKeeper(cmd)
+	f.addAuthFlags(cmd)
+	cmd.Flags().Lookup("brokers").Usage = "find ZooKeeper through these comma-separated brokers, as HOST:PORT"
+	cmd.Flags().Lookup("profile").Usage = "find ZooKeeper through the brokers of this connection profile"
 	cmd.Flags().StringVar(&file, "out", "", "output file, which must not exist")
 	cli.Must(cmd.MarkFlagRequired("out"))
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func (f *migrateFlags) export(cmd *cobra.Command, file string) (*export.Export, error) {
-	if err := f.load(cmd); err != nil {
+// export backs up ZooKeeper. If locate is true, the brokers that the flags select provide its address.
+func (f *migrateFlags) export(cmd *cobra.Command, file string, locate bool) (*export.Export, error) {
+	prepare := f.load
+	if locate {
+		prepare = f.connect
+	}
+	if err := prepare(cmd); err != nil {
 		return nil, err
 	}
 	defer f.watch(cmd)()

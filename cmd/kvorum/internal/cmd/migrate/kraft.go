@@ -92,7 +92,7 @@ func kRaftPlanCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&toBrokers, "to-kvorum-brokers", false, "with --check, also fail on features that kvorum brokers do not support")
 	cmd.Flags().StringSliceVar(&allow, "allow", nil, "with --check, comma-separated names of checks to ignore")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func printKRaftPlan(cmd *cobra.Command, out *output.Printer, p *kraft.Plan) error {
@@ -159,7 +159,7 @@ func kRaftVerifyCommand() *cobra.Command {
 	}
 	from.Add(cmd, 10*time.Second)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // maxNewPaths is the maximum number of new paths in text output. JSON output lists all of them.

@@ -229,7 +229,7 @@ func planCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if out.Format == "json" {
+			if !out.IsTable() {
 				return out.Print(cmd, p, nil)
 			}
 			return printPlan(cmd, &out, p)
@@ -237,7 +237,7 @@ func planCommand() *cobra.Command {
 	}
 	f.add(cmd)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // printPlan prints the plan in human-readable form.
@@ -324,7 +324,7 @@ func preflightCommand() *cobra.Command {
 				return err
 			}
 			stops := p.Stops(brokers, allow)
-			if out.Format == "json" {
+			if !out.IsTable() {
 				err = out.Print(cmd, struct {
 					Passed   bool                `json:"passed"`
 					Stops    []migration.Finding `json:"stops"`
@@ -343,7 +343,7 @@ func preflightCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&allow, "allow", nil, "comma-separated names of checks to ignore")
 	cmd.Flags().BoolVar(&brokers, "to-kvorum-brokers", false, "also fail on features that kvorum brokers do not support")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // checkNames returns the names of the findings' checks, without duplicates.

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -53,7 +54,7 @@ func statusCommand() *cobra.Command {
 	from.Add(cmd, 5*time.Second)
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep running and print each change")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // healthyProgress returns the error that sets the exit status of `kvorum migrate status`.
@@ -147,10 +148,11 @@ func printProgress(cmd *cobra.Command, out *output.Printer, p *migrating.Progres
 func migrateAlter(use, short, long string, action protocol.MigrationAction, does func(*migrating.Progress) string,
 	first func(cmd *cobra.Command, p *migrating.Progress, w connect.Routes, execute bool) error) *cobra.Command {
 	var from connect.ControllerFlags
-	var execute bool
+	var mode executeFlags
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: cobra.NoArgs, Long: long + "\n\nWithout --execute, the command shows what it would do and changes nothing.",
-		Example: fmt.Sprintf("  kvorum migrate %s\n  kvorum migrate %s --execute", use, use),
+		Use: use, Short: short, Args: cobra.NoArgs, Long: long + "\n\nWithout --execute, the command shows what it would do and changes nothing. " +
+			"With --dry-run, it also exits with status 1 if the state of the migration does not allow the action.",
+		Example: fmt.Sprintf("  kvorum migrate %s --dry-run\n  kvorum migrate %s --execute", use, use),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			w, err := from.RoutesFor(cmd, protocol.KeyAlterMigration, "")
 			if err != nil {
@@ -162,12 +164,21 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			}
 			output.Fprintf(cmd.OutOrStdout(), "The migration is in state %s, brokers in ZooKeeper mode: %s, in KRaft mode: %s.\n%s\n",
 				p.State, migrating.List(p.ZooKeeperMode), migrating.List(p.KRaftMode), output.Preformatted(does(p)))
-			if first != nil {
-				if err := first(cmd, p, w, execute); err != nil {
-					return err
-				}
+			switch {
+			case mode.dryRun:
+				err = checkAction(action, p)
+			case mode.execute && cli.EffectOf(cmd) == cli.Irreversible:
+				err = cli.ConfirmOnTerminal(cmd, fmt.Sprintf("Continue with %s for the migration of cluster %s?", use, p.ClusterID))
 			}
-			if !execute {
+			if err == nil && first != nil {
+				err = first(cmd, p, w, mode.execute)
+			}
+			if err != nil {
+				return err
+			}
+			result := output.Result{Name: p.ClusterID, Action: use, DryRun: !mode.execute, Details: p}
+			if !mode.execute {
+				output.Record(cmd, result)
 				output.Fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
 				return nil
 			}
@@ -176,14 +187,18 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 				return err
 			}
 			output.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(start).Round(time.Millisecond))
+			result.Details = nil // The status from before the action is outdated.
+			output.Record(cmd, result)
 			if p, _, err := w.Controllers.MigrationProgress(cmd.Context()); err == nil {
+				output.RecordDetails(cmd, p)
 				output.Fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
 			}
 			return nil
 		},
 	}
 	from.AddAddresses(cmd, time.Minute)
-	cmd.Flags().BoolVar(&execute, "execute", false, "perform the action instead of a dry run")
+	mode.add(cmd, "perform the action instead of a dry run")
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -201,7 +216,13 @@ func finalizeCommand() *cobra.Command {
 			return "Finalize commits POST_MIGRATION and stops all writes to ZooKeeper. After that, you can return to ZooKeeper only with kvorum migrate restore, " +
 				"which requires stopping the whole cluster."
 		}, func(cmd *cobra.Command, p *migrating.Progress, w connect.Routes, execute bool) error {
-			if !execute || without || p.State == driver.KRaft.String() {
+			if without || p.State == driver.KRaft.String() {
+				return nil
+			}
+			if !execute {
+				if _, err := os.Lstat(file); err == nil && cmd.Flags().Changed("dry-run") {
+					return fmt.Errorf("the ZooKeeper backup would fail, because %s exists: choose another file with --export", file)
+				}
 				return nil
 			}
 			f.Security = w.Controllers.Security
@@ -212,6 +233,7 @@ func finalizeCommand() *cobra.Command {
 	cmd.Flags().StringVar(&file, "export", "", "file for the ZooKeeper backup, which must not exist (default: ./zookeeper-CLUSTER-OFFSET.jsonl)")
 	cmd.Flags().BoolVar(&without, "without-export", false, "do not back up ZooKeeper")
 	cmd.MarkFlagsMutuallyExclusive("export", "without-export")
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -226,7 +248,7 @@ func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file stri
 	if file == "" {
 		file = fmt.Sprintf("zookeeper-%s-%d.jsonl", p.ClusterID, p.Written)
 	}
-	e, err := f.export(cmd, file)
+	e, err := f.export(cmd, file, false)
 	if err != nil {
 		return fmt.Errorf("migration not finalized because the ZooKeeper backup failed: %w; specify another address with --zookeeper, or skip the backup with "+
 			"--without-export", err)
@@ -236,7 +258,7 @@ func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file stri
 }
 
 func rollbackCommand() *cobra.Command {
-	return migrateAlter("rollback", "Roll back a migration and return control to ZooKeeper",
+	cmd := migrateAlter("rollback", "Roll back a migration and return control to ZooKeeper",
 		"Roll back a migration that has not been finalized. All brokers must be in ZooKeeper mode.\n\n"+
 			"The controllers freeze the metadata, write the remaining changes to ZooKeeper, and delete the\n"+
 			"/controller and /migration znodes. A broker in ZooKeeper mode then becomes the controller.",
@@ -254,6 +276,8 @@ func rollbackCommand() *cobra.Command {
 			return "Rollback freezes the metadata log, writes the remaining changes to ZooKeeper, raises /controller_epoch above every epoch in use, and deletes " +
 				"/migration and /controller. Topics cannot be changed until a broker is the controller again."
 		}, nil)
+	cli.AddYes(cmd, nil)
+	return cmd
 }
 
 func resumeCommand() *cobra.Command {

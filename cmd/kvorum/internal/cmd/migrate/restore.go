@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"kvorum/admin/migrate"
@@ -22,7 +24,7 @@ func restoreCommand() *cobra.Command {
 	var f migrateFlags
 	var out output.Printer
 	var path, export string
-	var execute bool
+	var mode executeFlags
 	cmd := &cobra.Command{
 		Use: "restore --metadata DIR", Short: "Restore ZooKeeper from the metadata log to undo a finalized migration", Args: cobra.NoArgs, Long: migrateRestoreLong,
 		Example: "  kvorum migrate restore --zookeeper zk1:2181/kafka --metadata /var/lib/kvorum/controller\n" +
@@ -31,14 +33,19 @@ func restoreCommand() *cobra.Command {
 			if err := f.load(cmd); err != nil {
 				return err
 			}
-			r, err := f.restore(cmd, path, export, execute)
+			if mode.execute && cli.Prompts(cmd) {
+				if err := f.confirmRestore(cmd, path, export); err != nil {
+					return err
+				}
+			}
+			r, err := f.restore(cmd, path, export, mode.execute)
 			if err != nil {
 				return err
 			}
 			if !out.IsTable() {
 				return out.Print(cmd, r, nil)
 			}
-			printRestore(cmd, r, execute)
+			printRestore(cmd, r, mode.execute)
 			return nil
 		},
 	}
@@ -46,9 +53,23 @@ func restoreCommand() *cobra.Command {
 	cmd.Flags().StringVar(&path, "metadata", "", "log directory of the last active controller, which must be stopped, or a .checkpoint file")
 	cli.Must(cmd.MarkFlagRequired("metadata"))
 	cmd.Flags().StringVar(&export, "export", "", "backup created by finalize, if ZooKeeper no longer has the cluster's data")
-	cmd.Flags().BoolVar(&execute, "execute", false, "write to ZooKeeper instead of a dry run")
+	mode.add(cmd, "write to ZooKeeper instead of a dry run")
+	cli.AddYes(cmd, nil)
 	out.Add(cmd)
 	return cmd
+}
+
+// confirmRestore asks for confirmation, after a dry run has shown that the restore is possible.
+func (f *migrateFlags) confirmRestore(cmd *cobra.Command, path, export string) error {
+	r, err := f.restore(cmd, path, export, false)
+	if err != nil {
+		return err
+	}
+	for _, text := range r.Lost {
+		output.Fprintln(cmd.ErrOrStderr(), "not restored:", text)
+	}
+	return cli.Confirm(cmd, fmt.Sprintf("Overwrite the cluster in ZooKeeper at %s with the metadata in %s (%s changed)?",
+		f.ZooKeeper, path, output.Count(len(r.Changed), "znode")))
 }
 
 func (f *migrateFlags) restore(cmd *cobra.Command, path, export string, execute bool) (*migrate.ZooKeeperRestore, error) {

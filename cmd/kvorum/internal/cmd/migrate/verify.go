@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/migration/mirror"
@@ -58,7 +59,7 @@ func verifyCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the running controllers")
 	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a stopped controller, or a .checkpoint file")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func (f *migrateFlags) verify(cmd *cobra.Command, path string) (*mirror.Comparison, error) {

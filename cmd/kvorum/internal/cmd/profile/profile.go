@@ -30,9 +30,10 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-// changeProfile returns the RunE function of a command that changes the profile named by its argument. The file is written only if change succeeds.
-func changeProfile(done string, change func(all *profiles.File, name string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
+// changeProfile completes a command that changes the profile named by its argument. The file is written only if change succeeds.
+func changeProfile(cmd *cobra.Command, would, done string, change func(all *profiles.File, name string) error) *cobra.Command {
+	var dryRun bool
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		all, err := profiles.Read()
 		if err != nil {
 			return err
@@ -40,12 +41,19 @@ func changeProfile(done string, change func(all *profiles.File, name string) err
 		if err := change(all, args[0]); err != nil {
 			return err
 		}
-		if err := all.Write(); err != nil {
-			return err
+		text := would
+		if !dryRun {
+			if text, err = done, all.Write(); err != nil {
+				return err
+			}
 		}
-		output.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], done)
+		output.Record(cmd, output.Result{Name: args[0], Action: cmd.Name(), DryRun: dryRun})
+		output.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], text)
 		return nil
 	}
+	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
+	return cmd
 }
 
 func createCommand() *cobra.Command {
@@ -53,22 +61,22 @@ func createCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create or replace a profile and make it the current profile", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile create prod --brokers broker1:9092,broker2:9092 --controllers controller1:9093",
-		RunE: changeProfile("is now the current profile", func(all *profiles.File, name string) (err error) {
-			for _, file := range []*string{&p.CommandConfig, &p.ControllerConfig} {
-				if *file == "" {
-					continue
-				}
-				if *file, err = filepath.Abs(*file); err == nil {
-					_, err = configfile.ReadProperties(*file) // placeholders are resolved when the profile is used
-				}
-				if err != nil {
-					return err
-				}
-			}
-			all.Profiles[name], all.Current = p, name
-			return nil
-		}),
 	}
+	changeProfile(cmd, "would be saved and become the current profile", "is now the current profile", func(all *profiles.File, name string) (err error) {
+		for _, file := range []*string{&p.CommandConfig, &p.ControllerConfig} {
+			if *file == "" {
+				continue
+			}
+			if *file, err = filepath.Abs(*file); err == nil {
+				_, err = configfile.ReadProperties(*file) // placeholders are resolved when the profile is used
+			}
+			if err != nil {
+				return err
+			}
+		}
+		all.Profiles[name], all.Current = p, name
+		return nil
+	})
 	cmd.Flags().StringSliceVarP(&p.Brokers, "brokers", "b", nil, "comma-separated broker addresses (HOST:PORT)")
 	cmd.Flags().StringSliceVar(&p.Controllers, "controllers", nil,
 		"comma-separated controller addresses, as HOST:PORT (default: reach the controllers through the brokers)")
@@ -103,23 +111,21 @@ func listCommand() *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func useCommand() *cobra.Command {
-	return &cobra.Command{
+	return changeProfile(&cobra.Command{
 		Use: "use NAME", Short: "Set the current profile", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile use prod",
-		RunE:    changeProfile("is now the current profile", (*profiles.File).Use),
-	}
+	}, "would become the current profile", "is now the current profile", (*profiles.File).Use)
 }
 
 func deleteCommand() *cobra.Command {
-	return &cobra.Command{
+	return changeProfile(&cobra.Command{
 		Use: "delete NAME", Short: "Delete a profile without affecting its cluster", Args: cobra.ExactArgs(1),
 		Example: "  kvorum profile delete staging",
-		RunE:    changeProfile("deleted", (*profiles.File).Delete),
-	}
+	}, "would be deleted", "deleted", (*profiles.File).Delete)
 }
 
 func printCommand() *cobra.Command {
@@ -145,5 +151,5 @@ func printCommand() *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }

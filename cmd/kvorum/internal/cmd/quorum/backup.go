@@ -51,7 +51,7 @@ func backupCommand() *cobra.Command {
 	from.Add(cmd, 30*time.Second)
 	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "exclude users, delegation tokens and sensitive configs")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func restoreCommand() *cobra.Command {

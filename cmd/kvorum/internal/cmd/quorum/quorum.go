@@ -59,6 +59,11 @@ func changeCommand(add bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if !add {
+			if err := confirmRemoval(cmd, access, args); err != nil {
+				return err
+			}
+		}
 		changes, err := changeQuorum(cmd.Context(), access, add, args, dryRun)
 		if err != nil {
 			return err
@@ -71,8 +76,23 @@ func changeCommand(add bool) *cobra.Command {
 	}
 	from.Add(cmd, time.Minute)
 	cli.AddDryRun(cmd, &dryRun)
+	if !add {
+		cli.AddYes(cmd, nil)
+	}
 	out.Add(cmd)
 	return cmd
+}
+
+// confirmRemoval asks for confirmation on a terminal, after a dry run has shown that the removal is possible.
+func confirmRemoval(cmd *cobra.Command, access admin.Access, ids []string) error {
+	if !cli.Prompts(cmd) {
+		return nil
+	}
+	plan, err := changeQuorum(cmd.Context(), access, false, ids, true)
+	if err != nil {
+		return err
+	}
+	return cli.Confirm(cmd, fmt.Sprintf("Remove %s from the quorum of cluster %s?", cli.Named("controller", ids), plan[0].ClusterID))
 }
 
 // changeQuorum adds or removes the controllers with the given IDs, one at a time.
@@ -172,7 +192,7 @@ func statusCommand() *cobra.Command {
 	from.Add(cmd, 5*time.Second)
 	connect.AddAsNode(cmd.Flags())
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // downgradeStatus returns a line that states whether the controllers can still be downgraded to a release without dynamic quorum support.

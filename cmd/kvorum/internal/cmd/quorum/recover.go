@@ -2,7 +2,11 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +27,7 @@ func recoverCommand() *cobra.Command {
 		Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
 	}
 	from.AddWithTimeout(cmd, 5*time.Second)
-	cmd.AddCommand(recoveryCommand(&from, false), recoveryCommand(&from, true), recoverShowCommand(&from), recoverAbortCommand(&from))
+	cmd.AddCommand(recoveryCommand(&from, false), recoveryCommand(&from, true), cli.Declare(cli.ReadOnly, recoverShowCommand(&from)), recoverAbortCommand(&from))
 	return cmd
 }
 
@@ -31,6 +35,7 @@ func recoverCommand() *cobra.Command {
 func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 	var r admin.Recovery
 	var lost []int32
+	var dryRun bool
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "plan [COPY...]", Short: "Show the metadata that a recovered quorum would start from, and what may be lost",
@@ -70,8 +75,14 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 			r.Lost = append(r.Lost, kafka.BrokerID(id))
 		}
 		do := r.Plan
-		if execute {
-			do = r.Run
+		switch {
+		case dryRun:
+			err = checkRecoveryDir(r.To)
+		case execute:
+			do, err = r.Run, confirmRecovery(cmd, &r, access)
+		}
+		if err != nil {
+			return err
 		}
 		plan, err := do(cmd.Context(), access)
 		if err != nil {
@@ -89,11 +100,43 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 	flags.StringVar(&r.Take, "take", "", "recover from this copy even if later metadata exists; the plan shows what is lost")
 	flags.Int32SliceVar(&lost, "lost", nil, "comma-separated IDs of unresponsive brokers to treat as lost instead of waiting for them")
 	out.Add(cmd)
-	if execute {
-		flags.StringVar(&r.To, "to", "", "output directory, which must be empty, not exist, or belong to an interrupted recovery")
-		cli.Must(cmd.MarkFlagRequired("to"))
+	if !execute {
+		return cli.Declare(cli.ReadOnly, cmd)
 	}
+	flags.StringVar(&r.To, "to", "", "output directory, which must be empty, not exist, or belong to an interrupted recovery")
+	cli.Must(cmd.MarkFlagRequired("to"))
+	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
 	return cmd
+}
+
+// checkRecoveryDir returns an error if a recovery would reject dir as its output directory.
+func checkRecoveryDir(dir string) error {
+	if entries, err := os.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
+		return nil
+	}
+	if _, err := metadata.BegunRecovery(dir); err != nil {
+		return fmt.Errorf("%s must be empty, not exist, or be the output directory of a recovery to resume: %w", dir, err)
+	}
+	return nil
+}
+
+// confirmRecovery shows the plan and asks for confirmation on a terminal.
+func confirmRecovery(cmd *cobra.Command, r *admin.Recovery, access admin.Access) error {
+	if !cli.Prompts(cmd) {
+		return nil
+	}
+	plan, err := r.Plan(cmd.Context(), access)
+	if err != nil {
+		return err
+	}
+	// The recovery gets its ID when it is executed, so the ID in this plan would be misleading.
+	summary := slices.DeleteFunc(recoveryRows(plan), func(row []string) bool { return row[0] == "recovery" })
+	err = errors.Join(plan.Refusal(), output.WriteTable(cmd.ErrOrStderr(), summary), output.WriteTable(cmd.ErrOrStderr(), recoveryLost(plan)))
+	if err != nil {
+		return err
+	}
+	return cli.Confirm(cmd, fmt.Sprintf("Replace the controller quorum of cluster %s? The brokers will no longer follow the old controllers.", plan.ClusterID))
 }
 
 func recoverShowCommand(from *connect.BrokerFlags) *cobra.Command {
@@ -106,19 +149,39 @@ func recoverShowCommand(from *connect.BrokerFlags) *cobra.Command {
 }
 
 func recoverAbortCommand(from *connect.BrokerFlags) *cobra.Command {
-	return recoveryStates(from, &cobra.Command{
+	var dryRun bool
+	cmd := &cobra.Command{
 		Use: "abort DIR|ID", Short: "Abort a quorum recovery", Args: cobra.ExactArgs(1),
 		Long: "Abort a quorum recovery. The brokers can then take part in another recovery, or follow the old\n" +
 			"controllers if those return. They never follow controllers created by the aborted recovery.\n\n" +
 			"Specify the directory that was passed to execute, or the recovery ID from\n" +
 			"`kvorum quorum recover show`.",
 		Example: "  kvorum quorum recover abort /tmp/new --brokers host1:9092",
-	}, func(ctx context.Context, access admin.Access, args []string) ([]metadata.RecoveryState, error) {
+	}
+	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	return recoveryStates(from, cmd, func(ctx context.Context, access admin.Access, args []string) ([]metadata.RecoveryState, error) {
 		id, err := kafka.ParseUUID(args[0])
 		if err != nil {
 			if id, err = metadata.BegunRecovery(args[0]); err != nil {
 				return nil, err
 			}
+		}
+		if !dryRun && !cli.Prompts(cmd) {
+			return access.GiveUpRecovery(ctx, id)
+		}
+		states, err := access.RecoveryStates(ctx)
+		if err != nil {
+			return nil, err
+		}
+		released := output.Count(len(slices.DeleteFunc(slices.Clone(states), func(s metadata.RecoveryState) bool { return s.Recovery != id })), "broker")
+		if dryRun {
+			output.Fprintf(cmd.ErrOrStderr(), "dry run: would abort recovery %s and release %s\n", id, released)
+			return states, nil
+		}
+		question := fmt.Sprintf("Abort recovery %s and release %s of the cluster at %s?", id, released, strings.Join(access.Brokers, ","))
+		if err := cli.Confirm(cmd, question); err != nil {
+			return nil, err
 		}
 		return access.GiveUpRecovery(ctx, id)
 	})

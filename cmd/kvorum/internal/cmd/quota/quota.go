@@ -167,6 +167,7 @@ func setCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	of.add(cmd)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -197,7 +198,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	of.add(cmd)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -232,6 +233,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	of.add(cmd)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 

@@ -87,7 +87,7 @@ func locateCommand() *cobra.Command {
 	cli.Must(cmd.MarkFlagRequired("offset"))
 	dirs.add(cmd)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // locationRows returns one row for each step of the lookup.

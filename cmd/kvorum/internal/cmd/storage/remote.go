@@ -68,7 +68,7 @@ func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&options.Checksums, "checksums", false, "download every segment and verify its checksums; encrypted segments need SERVER_PROPERTIES")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // locateBucket resolves a URL or a broker's configuration file. It reads the private keys only if they are needed.

@@ -38,7 +38,8 @@ func Command() *cobra.Command {
 }
 
 func randomUUIDCommand() *cobra.Command {
-	return &cobra.Command{
+	var out output.Printer
+	cmd := &cobra.Command{
 		Use: "random-uuid", Short: "Generate a random UUID for a cluster ID or a directory ID", Args: cobra.NoArgs,
 		Example: "  kvorum storage random-uuid",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,10 +47,11 @@ func randomUUIDCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			output.Fprintln(cmd.OutOrStdout(), id)
-			return nil
+			return out.Print(cmd, map[string]string{"uuid": id.String()}, [][]string{{id.String()}})
 		},
 	}
+	out.Add(cmd)
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // formatFlags holds the flags of `kvorum storage format`, which are the same as in kafka-storage.sh.
@@ -381,7 +383,7 @@ func infoCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&configFile, "config", "c", "", "the node's server.properties; optional if the node is configured by environment variables")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func inspectDir(dir string) dirInfo {

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin/storage"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -52,5 +53,5 @@ func verifyCommand() *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }

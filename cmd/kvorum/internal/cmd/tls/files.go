@@ -66,7 +66,11 @@ func (k pairKind) fileOf(pair *authority.Pair, dir, destination string) (File, e
 
 // write writes the files and prints what each one is for.
 func (f *tlsFlags) write(cmd *cobra.Command, files []File) error {
-	err := WriteAll(files)
+	write := WriteAll
+	if f.dryRun {
+		write = checkAbsent
+	}
+	err := write(files)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w: renew the certificate with `kvorum tls renew`, or choose another directory with --dir", err)
 	}
@@ -74,6 +78,21 @@ func (f *tlsFlags) write(cmd *cobra.Command, files []File) error {
 		return err
 	}
 	return f.show(cmd, files)
+}
+
+// checkAbsent returns the error that WriteAll would return for a file that exists or is listed twice, or for a directory that cannot be searched.
+func checkAbsent(files []File) error {
+	listed := map[string]bool{}
+	for _, file := range files {
+		switch _, err := os.Lstat(file.File); {
+		case err == nil || listed[file.File]:
+			return fmt.Errorf("%s: %w", file.File, fs.ErrExist)
+		case !errors.Is(err, fs.ErrNotExist):
+			return err
+		}
+		listed[file.File] = true
+	}
+	return nil
 }
 
 // WriteAll creates all the files or none of them. It never overwrites an existing file.
@@ -114,6 +133,9 @@ func (f *tlsFlags) show(cmd *cobra.Command, files []File) error {
 	rows := [][]string{{"FILE", "COPY TO", "CONFIG", "VALID UNTIL"}}
 	for _, file := range files {
 		rows = append(rows, []string{file.File, file.GoesTo, output.OrDash(file.Setting), file.Ends.Format(time.DateOnly)})
+	}
+	if f.dryRun {
+		output.Fprintln(cmd.ErrOrStderr(), "dry run: no files were written")
 	}
 	return f.out.Print(cmd, files, rows)
 }

@@ -63,7 +63,7 @@ func principalCommand() *cobra.Command {
 	cmd.Flags().StringVar(&password, "password", "", "keystore password, as file:PATH or env:NAME")
 	cmd.Flags().StringVar(&keyPassword, "key-password", "", "key password, as file:PATH or env:NAME (default: the keystore password)")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // principalsInFile returns the principals of the leaf certificates in a file.

@@ -27,6 +27,9 @@ func renewCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if f.dryRun {
+				return f.show(cmd, files)
+			}
 			for _, file := range files {
 				if err := replace(file); err != nil {
 					return err

@@ -23,14 +23,16 @@ func Command() *cobra.Command {
 
 // tlsFlags holds the flags that all commands that sign certificates share.
 type tlsFlags struct {
-	dir  string
-	days int
-	out  output.Printer
+	dir    string
+	days   int
+	dryRun bool
+	out    output.Printer
 }
 
 func (f *tlsFlags) add(cmd *cobra.Command, days int) {
 	cmd.Flags().StringVar(&f.dir, "dir", ".", "base directory that contains "+authoritiesDir+"/ and the node directories")
 	cmd.Flags().IntVar(&f.days, "days", days, "validity period in days")
+	cli.AddDryRun(cmd, &f.dryRun)
 	f.out.Add(cmd)
 }
 

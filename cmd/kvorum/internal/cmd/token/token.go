@@ -2,8 +2,11 @@
 package token
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +41,7 @@ type createdToken struct {
 
 func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var n admin.NewToken
+	var dryRun bool
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "create", Short: "Create a delegation token and print its password", Args: cobra.NoArgs,
@@ -53,6 +57,9 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if dryRun {
+					return checkCreate(ctx, cmd, c, &out, n)
+				}
 				t, err := c.CreateToken(ctx, n)
 				if err != nil {
 					return err
@@ -68,8 +75,41 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringVar(&n.Owner, "owner", "", "principal that the token acts as (default: the caller)")
 	cmd.Flags().StringArrayVar(&n.Renewers, "renewer", nil, "principal other than the owner that can renew and expire the token (repeatable)")
 	cmd.Flags().DurationVar(&n.Life, "life", 0, "maximum lifetime, including renewals (default: delegation.token.max.lifetime.ms)")
+	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
 	return cmd
+}
+
+// checkCreate is the dry run of the create command. Kafka has no validate-only mode for tokens, but it rejects a request to list them for the same
+// reasons: tokens are disabled, or the connection is not authenticated with a password or a certificate.
+func checkCreate(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, n admin.NewToken) error {
+	if _, err := c.Tokens(ctx); err != nil {
+		return err
+	}
+	name := "token for " + cmp.Or(n.Owner, "the caller")
+	if !out.IsTable() {
+		return out.Print(cmd, []output.Result{{Name: name, Action: "create", DryRun: true}}, nil)
+	}
+	return output.ReportResult(cmd, true, "create", "", []string{name})
+}
+
+// checkChange is the dry run of the renew and expire commands.
+func checkChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, id string) error {
+	tokens, err := c.Tokens(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(tokens, func(t admin.Token) bool { return t.ID == id }) {
+		return fmt.Errorf("token %s not found, or you are not authorized to describe it: list the tokens with `kvorum token list`", id)
+	}
+	return output.ReportResult(cmd, true, cmd.Name(), "", []string{id})
+}
+
+// reportExpiry prints the new expiry time of a token.
+func reportExpiry(cmd *cobra.Command, id string, until time.Time) error {
+	err := output.ReportResult(cmd, false, cmd.Name(), "expires "+output.Time(until), []string{id})
+	output.RecordDetails(cmd, map[string]time.Time{"expires": until})
+	return err
 }
 
 func listCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -94,43 +134,59 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&owners, "owner", nil, "list only tokens owned by this principal (repeatable)")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func renewCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var by time.Duration
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "renew TOKEN", Short: "Renew a delegation token", Args: cobra.ExactArgs(1),
 		Example: "  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw --by 12h",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if dryRun {
+					return checkChange(ctx, cmd, c, ids[0])
+				}
 				until, err := c.RenewToken(ctx, ids[0], by)
 				if err != nil {
 					return err
 				}
-				return output.ReportResult(cmd, false, "", "expires "+output.Time(until), ids)
+				return reportExpiry(cmd, ids[0], until)
 			})
 		},
 	}
 	cmd.Flags().DurationVar(&by, "by", 0, "renewal period, from now (default: delegation.token.expiry.time.ms)")
+	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
 func expireCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var after time.Duration
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "expire TOKEN", Short: "Expire a delegation token, immediately or after a delay", Args: cobra.ExactArgs(1),
 		Example: "  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw --after 10m",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if dryRun {
+					return checkChange(ctx, cmd, c, ids[0])
+				}
+				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Expire delegation token "+ids[0]); err != nil {
+					return err
+				}
 				until, err := c.ExpireToken(ctx, ids[0], after)
 				if err != nil {
 					return err
 				}
-				return connect.AwaitBrokers(ctx, cmd, c, output.ReportResult(cmd, false, "", "expires "+output.Time(until), ids))
+				return connect.AwaitBrokers(ctx, cmd, c, reportExpiry(cmd, ids[0], until))
 			})
 		},
 	}
 	cmd.Flags().DurationVar(&after, "after", 0, "delay before the token expires (default: immediately)")
+	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }

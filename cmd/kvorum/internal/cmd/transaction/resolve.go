@@ -31,7 +31,7 @@ func resolveCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return exit.UsageError("specify either transactional IDs or --all")
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				ids, err := c.ResolveTransactions(ctx, dryRun, commit, ids...)
+				ids, err := resolve(ctx, cmd, c, dryRun, commit, ids)
 				if len(ids) == 0 && err == nil {
 					_, err = output.Fprintln(cmd.OutOrStdout(), "no transactions are in state Unknown")
 					return err
@@ -46,5 +46,24 @@ func resolveCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.MarkFlagsOneRequired("commit", "abort")
 	cmd.MarkFlagsMutuallyExclusive("commit", "abort")
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
+}
+
+// resolve is ResolveTransactions with a confirmation. With --all, it resolves only the transactional IDs that the prompt named.
+func resolve(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryRun, commit bool, ids []string) (_ []string, err error) {
+	if len(ids) == 0 && cli.Prompts(cmd) {
+		if ids, err = c.ResolveTransactions(ctx, true, commit); err != nil || len(ids) == 0 {
+			return nil, err
+		}
+	}
+	verb := "Abort"
+	if commit {
+		verb = "Commit"
+	}
+	if err := cli.ConfirmOnCluster(ctx, cmd, c, verb+" the last transaction of "+cli.Named("transactional ID", ids)); err != nil {
+		return nil, err
+	}
+	return c.ResolveTransactions(ctx, dryRun, commit, ids...)
 }

@@ -57,7 +57,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringSliceVarP(&states, "states", "s", nil, "list only transactions in these comma-separated states, such as Ongoing")
 	cli.Must(cmd.RegisterFlagCompletionFunc("states", cobra.FixedCompletions(transactionStates, cobra.ShellCompDirectiveNoFileComp)))
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -86,7 +86,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func findHangingCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -121,7 +121,7 @@ func findHangingCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func abortCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -144,16 +144,25 @@ func abortCommand(flags *connect.BrokerFlags) *cobra.Command {
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if !hanging {
+					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Abort the open transactions of "+cli.Named("transactional ID", ids)); err != nil {
+						return err
+					}
 					return output.ReportEach(cmd, dryRun, "abort", "aborted", ids, c.AbortTransactions(ctx, dryRun, ids...))
 				}
+				name := fmt.Sprintf("%s at offset %d", output.PartitionName(topic, partition), start)
 				t, err := c.HangingAt(ctx, topic, partition, start)
+				if err == nil && cli.Prompts(cmd) {
+					if err = cli.ConfirmOnCluster(ctx, cmd, c, "Abort the hanging transaction in "+name); err == nil {
+						t, err = c.HangingAt(ctx, topic, partition, start) // The transaction may have ended during the prompt.
+					}
+				}
 				if err == nil && !dryRun {
 					err = c.AbortHanging(ctx, t)
 				}
 				if err != nil {
 					return err
 				}
-				return output.ReportResult(cmd, dryRun, "abort", "aborted", []string{fmt.Sprintf("%s at offset %d", output.PartitionName(topic, partition), start)})
+				return output.ReportResult(cmd, dryRun, "abort", "aborted", []string{name})
 			})
 		},
 	}
@@ -162,5 +171,7 @@ func abortCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().Int64Var(&start, "start-offset", 0, "start offset of the hanging transaction")
 	cmd.MarkFlagsRequiredTogether("topic", "partition", "start-offset")
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -36,6 +37,7 @@ type newPassword struct {
 	generate   bool
 	mechanisms []string
 	iterations int32
+	dryRun     bool
 }
 
 func (n *newPassword) add(cmd *cobra.Command) {
@@ -44,9 +46,11 @@ func (n *newPassword) add(cmd *cobra.Command) {
 	flags.BoolVar(&n.generate, "generate", false, "generate a random password and print it once")
 	flags.Int32Var(&n.iterations, "iterations", 0, "SCRAM iteration count, from 4096 to 16384; higher values resist brute force better (default 4096)")
 	cmd.MarkFlagsMutuallyExclusive("password", "generate")
+	cli.AddDryRun(cmd, &n.dryRun)
+	output.AddResults(cmd)
 }
 
-// read generates the password, reads it from its source, or prompts for it.
+// read generates the password, reads it from its source, or prompts for it. A dry run does not prompt.
 func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
 	switch {
 	case n.generate:
@@ -55,6 +59,8 @@ func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
 		return "", exit.UsageError("--password must not be empty") // probably an unset shell variable
 	case n.password != "":
 		return cli.ReadSecret(cmd.ErrOrStderr(), "--password", n.password)
+	case n.dryRun:
+		return "", nil
 	}
 	first, err := cli.PromptSecret(cmd.ErrOrStderr(), "--password", "new password for "+user)
 	if err != nil {
@@ -67,15 +73,44 @@ func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
 	return first, err
 }
 
-// set sets the user's password and prints the result.
-func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, done string) error {
+// The range of SCRAM iterations that Kafka accepts.
+const minIterations, maxIterations = 4096, 16384
+
+// check makes the checks of a dry run. Kafka cannot validate a credential without storing it.
+func (n *newPassword) check(ctx context.Context, c *admin.Cluster, password string) error {
+	if n.password != "" && password == "" {
+		return errors.New("the password is empty")
+	}
+	if n.iterations != 0 && (n.iterations < minIterations || n.iterations > maxIterations) {
+		return exit.UsageError(fmt.Sprintf("invalid --iterations %d: must be between %d and %d", n.iterations, minIterations, maxIterations))
+	}
+	for _, mechanism := range n.mechanisms {
+		if !slices.Contains(Mechanisms, mechanism) {
+			return exit.UsageError(fmt.Sprintf("invalid --mechanism %s: must be %s", mechanism, strings.Join(Mechanisms, " or ")))
+		}
+	}
+	return connect.CheckMayAlter(ctx, c)
+}
+
+// set sets the user's password, or checks the change in a dry run, and prints the result.
+func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, would, done string) error {
+	if n.dryRun {
+		if err := n.check(ctx, c, password); err != nil {
+			return err
+		}
+		return output.ReportResult(cmd, true, would, done, []string{user})
+	}
 	if err := c.SetPassword(ctx, user, password, n.mechanisms, n.iterations); err != nil {
 		return err
 	}
-	if err := output.ReportResult(cmd, false, "", done, []string{user}); err != nil {
+	if err := output.ReportResult(cmd, false, would, done, []string{user}); err != nil {
 		return err
 	}
-	if n.generate {
+	switch {
+	case !n.generate:
+	case output.Structured(cmd):
+		output.RecordDetails(cmd, map[string]string{"password": password})
+	default:
 		output.Fprintf(cmd.OutOrStdout(), "password: %s\n", password)
 	}
 	return connect.AwaitBrokers(ctx, cmd, c, nil)
@@ -86,7 +121,6 @@ var Mechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var n newPassword
-	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "create USER", Short: "Create a SCRAM user", Args: cobra.ExactArgs(1),
 		Example: "  kvorum user create orders                                # prompts for the password\n" +
@@ -97,12 +131,9 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if name, ok := strings.CutPrefix(user, "User:"); ok {
 				return exit.UsageError(fmt.Sprintf("%s is the principal of user %s: specify only the user name, %s", user, name, name))
 			}
-			password := ""
-			if !dryRun {
-				var err error
-				if password, err = n.read(cmd, user); err != nil {
-					return err
-				}
+			password, err := n.read(cmd, user)
+			if err != nil {
+				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				users, err := c.Users(ctx, user)
@@ -112,16 +143,12 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(users) > 0 {
 					return fmt.Errorf("user %s already exists: change the password with `kvorum user password`", user)
 				}
-				if dryRun {
-					return output.ReportResult(cmd, true, "create", "", names)
-				}
-				return n.set(ctx, cmd, c, user, password, "created")
+				return n.set(ctx, cmd, c, user, password, "create", "created")
 			})
 		},
 	}
 	n.add(cmd)
 	cmd.Flags().StringSliceVar(&n.mechanisms, "mechanism", Mechanisms, "SCRAM mechanisms to create credentials for")
-	cli.AddDryRun(cmd, &dryRun)
 	return cmd
 }
 
@@ -148,7 +175,7 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 				for _, cred := range users[0].Credentials {
 					n.mechanisms = append(n.mechanisms, cred.Mechanism)
 				}
-				return n.set(ctx, cmd, c, names[0], password, "password changed")
+				return n.set(ctx, cmd, c, names[0], password, "change the password", "password changed")
 			})
 		},
 	}
@@ -159,11 +186,11 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
-		Use: "list", Short: "List SCRAM users", Args: cobra.NoArgs,
-		Example: "  kvorum user list\n  kvorum user list -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use: "list [USER]...", Short: "List SCRAM users",
+		Example: "  kvorum user list\n  kvorum user list orders -o json",
+		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				users, err := c.Users(ctx)
+				users, err := existingUsers(ctx, c, names...)
 				if err != nil {
 					return err
 				}
@@ -178,7 +205,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -191,6 +218,9 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum user delete orders --dry-run\n  kvorum user delete orders",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("user", names)); err != nil {
+					return err
+				}
 				failed := admin.Failures{}
 				for _, name := range names {
 					if err := deleteUser(ctx, c, name, dryRun); err != nil {
@@ -210,6 +240,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -217,11 +249,24 @@ func deleteUser(ctx context.Context, c *admin.Cluster, name string, dryRun bool)
 	if !dryRun {
 		return c.DeleteUser(ctx, name)
 	}
-	users, err := c.Users(ctx, name)
-	if err == nil && len(users) == 0 {
-		err = fmt.Errorf("user %s not found: list the users with `kvorum user list`", name)
+	if _, err := existingUsers(ctx, c, name); err != nil {
+		return err
 	}
-	return err
+	return connect.CheckMayAlter(ctx, c)
+}
+
+// existingUsers returns the named users, or all users if there are no names. A user that does not exist is an error.
+func existingUsers(ctx context.Context, c *admin.Cluster, names ...string) ([]admin.User, error) {
+	users, err := c.Users(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(users, func(u admin.User) bool { return u.Name == name }) {
+			return nil, fmt.Errorf("user %s not found: list the users with `kvorum user list`", name)
+		}
+	}
+	return users, nil
 }
 
 // warnOfLeftoverACLs points out the remaining ACLs of deleted users, which would apply to a new user with the same name.

@@ -1,0 +1,39 @@
+package migrate
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"kvorum/internal/kafka"
+	"kvorum/migration/driver"
+	migrating "kvorum/migration/progress"
+	"kvorum/protocol"
+)
+
+func TestDryRunPredictsRejection(t *testing.T) {
+	in := func(state driver.State, log driver.LogState, zooKeeper, kRaft []kafka.BrokerID) *migrating.Progress {
+		return &migrating.Progress{State: state.String(), Log: migrating.LogName(log), ZooKeeperMode: zooKeeper, KRaftMode: kRaft}
+	}
+	one := []kafka.BrokerID{1}
+	for _, c := range []struct {
+		action protocol.MigrationAction
+		status *migrating.Progress
+		want   string
+	}{
+		{protocol.StartMigration, in(driver.WaitForBrokers, driver.PreMigration, nil, nil), "not all nodes have registered"},
+		{protocol.StartMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "<nil>"},
+		{protocol.FinalizeMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "the state is " + driver.WaitForStart.String()},
+		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, one, nil), "brokers 1 are in ZooKeeper mode"},
+		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, nil, one), "<nil>"},
+		{protocol.FinalizeMigration, in(driver.KRaft, driver.PostMigration, nil, one), "<nil>"},
+		{protocol.RollBackMigration, in(driver.Stopped, driver.PreMigration, one, nil), "stopped before dual write"},
+		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, nil, one), "brokers 1 are in KRaft mode"},
+		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, one, nil), "<nil>"},
+		{protocol.RollBackMigration, in(driver.KRaft, driver.PostMigration, nil, one), "the migration is finalized"},
+	} {
+		if got := fmt.Sprint(checkAction(c.action, c.status)); !strings.Contains(got, c.want) {
+			t.Errorf("action %v in %+v: got %s, want %s", c.action, c.status, got, c.want)
+		}
+	}
+}
