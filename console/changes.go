@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/console/changetext"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 	"kvorum/internal/kafka"
@@ -33,6 +34,10 @@ type event struct {
 	// Records is the total number of records. Changes holds the first shownChanges of them.
 	Records int            `json:"records"`
 	Changes []admin.Change `json:"changes"`
+	// Summary describes the records in sentences.
+	Summary []string `json:"summary"`
+
+	summary changetext.Summary
 }
 
 // timeline is a range of the metadata log, latest event first.
@@ -69,16 +74,53 @@ func loadTimeline(v *pageRequest) (t timeline, err error) {
 		if err != nil {
 			return err
 		}
-		return m.Changes(cmp.Or(query.Get("node"), "/"), query.Get("all") != "", func(c admin.Change) error {
-			if c.Offset <= until && matchesAuthor(c.Author, query.Get("who")) &&
-				(strings.Contains(c.Path, query.Get("q")) || strings.Contains(c.Record, query.Get("q"))) {
-				t.add(c)
+		scope := cmp.Or(query.Get("node"), "/")
+		history := changetext.NewHistory(scope, widget.ConfigValue)
+		if err := seed(history, m, scope); err != nil {
+			return err
+		}
+		// The history needs every record to know the values that a change replaces, so the filters apply afterwards.
+		all, who, text := query.Get("all") != "", query.Get("who"), query.Get("q")
+		var previous admin.Change
+		return m.Changes("/", true, func(c admin.Change) error {
+			if c.TimeMs != previous.TimeMs || c.Author != previous.Author {
+				history.StartRequest()
+			}
+			previous = c
+			entry, inScope := history.Apply(c.Path, c.Record)
+			if inScope && (all || !entry.Routine) && c.Offset <= until && matchesAuthor(c.Author, who) &&
+				(strings.Contains(c.Path, text) || strings.Contains(c.Record, text)) {
+				t.add(c).summary.Add(entry)
 			}
 			return nil
 		})
 	})
+	for i := range t.Events {
+		t.Events[i].Summary = t.Events[i].summary.Lines()
+	}
 	slices.Reverse(t.Events)
 	return t, err
+}
+
+// seed gives history the values at or below scope that precede the log's first record, if the controllers have deleted older records.
+func seed(history *changetext.History, m *admin.Metadata, scope string) error {
+	for first, err := range m.Batches(0, admin.EndOfLog) {
+		if err != nil || first.BaseOffset() == 0 {
+			return err
+		}
+		state, err := m.StateAt(first.BaseOffset() - 1)
+		if err != nil {
+			return err
+		}
+		if node, err := state.Tree().Find(scope); err == nil { // Otherwise the path did not exist yet.
+			return node.Leaves("/"+strings.Trim(scope, "/"), func(path, value string) error {
+				history.Seed(path, value)
+				return nil
+			})
+		}
+		break
+	}
+	return nil
 }
 
 // resolveOffset converts a position to a log offset. If clock skew between controllers makes a time match several offsets, it returns the last one.
@@ -95,14 +137,15 @@ func matchesAuthor(a *admin.Author, filter string) bool {
 	return filter == "" || a != nil && (strings.Contains(a.Principal, filter) || strings.Contains(a.Client, filter))
 }
 
-func (t *timeline) add(c admin.Change) {
+// add adds a change to the last event or to a new one, and returns that event.
+func (t *timeline) add(c admin.Change) *event {
 	if n := len(t.Events); n > 0 {
 		if e := &t.Events[n-1]; e.TimeMs == c.TimeMs && e.Author == c.Author {
 			e.Last, e.Records = c.Offset, e.Records+1
 			if len(e.Changes) < shownChanges {
 				e.Changes = append(e.Changes, c)
 			}
-			return
+			return e
 		}
 	}
 	if len(t.Events) == shownEvents {
@@ -110,50 +153,65 @@ func (t *timeline) add(c admin.Change) {
 		t.Older, t.Events = &older, slices.Delete(t.Events, 0, 1)
 	}
 	t.Events = append(t.Events, event{First: c.Offset, Last: c.Offset, TimeMs: c.TimeMs, Author: c.Author, Records: 1, Changes: []admin.Change{c}})
+	return &t.Events[len(t.Events)-1]
 }
 
+// showTimeline renders the events in log order. The table does not sort, because it holds only a part of the log.
 func showTimeline(v *pageRequest, t timeline) markup.Part {
 	var lines [][]markup.Part
 	for _, e := range t.Events {
-		author, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("controller"))), ""
+		author, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("not recorded"))), ""
 		if e.Author != nil {
-			author, request = markup.Text(e.Author.Principal+" from "+e.Author.Client), e.Author.Request
+			author, request = markup.Parts{markup.Text(e.Author.Principal), markup.El("small", markup.Text(" from "+e.Author.Client))}, e.Author.Request
 		}
-		lines = append(lines, []markup.Part{markup.Text(widget.Time(e.TimeMs)), author, widget.OrDash(request), changesOf(&e),
-			markup.El("a", markup.Local("href", "/quorum/diff?"+url.Values{"before": {offsetText(e.First - 1)}, "after": {offsetText(e.Last)}}.Encode()),
-				markup.Text("Diff"))})
+		date, clock, _ := strings.Cut(widget.Time(e.TimeMs), " ")
+		diff := "/quorum/diff?" + url.Values{"before": {offsetText(e.First - 1)}, "after": {offsetText(e.Last)}}.Encode()
+		lines = append(lines, []markup.Part{markup.El("span", markup.Class("nowrap"), markup.Text(clock), markup.El("small", markup.Text(" "+date))),
+			changesOf(&e), author, widget.OrDash(request), markup.El("a", markup.Local("href", diff), markup.Text("Diff"))})
 	}
-	parts := markup.Parts{
+	query := v.URL.Query()
+	return markup.Parts{
 		quorumViews(v),
-		markup.El("form", widget.Field(v.URL.Query(), "Path", "node", "/topics/orders"), widget.Field(v.URL.Query(), "Principal", "who", "principal or address"), widget.Field(v.URL.Query(), "Contains", "q", "any text"),
-			widget.Field(v.URL.Query(), "Until", "until", "now, @-1h, 1000"), widget.Checkbox(v.URL.Query(), "Include elections and ISR changes", "all"),
-			markup.El("button", markup.Text("Search"))),
-		widget.Table("Changes (latest first)", "No changes found. Try a broader filter or a later end time.",
-			widget.TextColumns("Time (UTC)", "Principal", "Request", "Records", "Diff"),
-			lines),
+		markup.El("form", widget.Field(query, "Path", "node", "/topics/orders"), widget.Field(query, "Principal", "who", "principal or address"),
+			widget.Field(query, "Contains", "q", "any text"), widget.Field(query, "Until", "until", "now, @-1h, 1000"),
+			widget.Checkbox(query, "Include elections and ISR changes", "all"), markup.El("button", markup.Text("Search"))),
+		widget.Table("Changes, latest first", "No changes found. Try a broader filter or a later end time.",
+			[]widget.Column{{Name: "Time (UTC)"}, {Name: "Change"}, {Name: "Principal"}, {Name: "Request", Optional: true}, {Name: "Diff"}}, lines),
+		timelinePages(v.URL.Query(), t.Older),
 	}
-	if t.Older != nil {
-		query := v.URL.Query()
-		query.Set("until", offsetText(*t.Older))
-		parts = append(parts, markup.El("a", markup.Local("href", "/quorum/changes?"+query.Encode()), markup.Text("Older")))
-	}
-	return parts
 }
 
-// changesOf renders the records of an event as an expandable list, summarized by the path of the first record.
+// timelinePages renders the links to the latest events and to the older ones.
+func timelinePages(query url.Values, older *kafka.Offset) markup.Part {
+	var links markup.Parts
+	if query.Get("until") != "" {
+		query.Del("until")
+		links = append(links, markup.El("a", markup.Local("href", "?"+query.Encode()), markup.Text("Latest")))
+	}
+	if older != nil {
+		query.Set("until", offsetText(*older))
+		links = append(links, markup.El("a", markup.Local("href", "?"+query.Encode()), markup.Text("Older")))
+	}
+	if links == nil {
+		return nil
+	}
+	return markup.El("nav", markup.Class("pages"), markup.A("aria-label", "Pages of changes"), links)
+}
+
+// changesOf renders the summary of an event, followed by its records in a collapsed list.
 func changesOf(e *event) markup.Part {
-	var records markup.Parts
+	var sentences, records markup.Parts
+	for _, line := range e.Summary {
+		sentences = append(sentences, markup.El("li", markup.Text(line)))
+	}
 	for _, c := range e.Changes {
-		records = append(records, markup.El("li", markup.Text(c.Path), markup.El("pre", markup.Text(c.Record))))
+		records = append(records, markup.El("li", markup.El("small", markup.Text(c.Path)), markup.El("pre", markup.Text(c.Record))))
 	}
 	if more := e.Records - len(e.Changes); more > 0 {
 		records = append(records, markup.El("li", markup.Text("and "+strconv.Itoa(more)+" more")))
 	}
-	summary := e.Changes[0].Path
-	if e.Records > 1 {
-		summary += " and " + strconv.Itoa(e.Records-1) + " more"
-	}
-	return markup.El("details", markup.El("summary", markup.Text(summary)), markup.El("ul", records))
+	return markup.El("div", markup.Class("event"), markup.El("ul", sentences),
+		widget.Collapsible("Records ("+widget.Grouped(e.Records).String()+")", markup.El("ul", records)))
 }
 
 func offsetText(o kafka.Offset) string { return strconv.FormatInt(int64(o), 10) }

@@ -60,3 +60,28 @@ func TestTimelineFilters(t *testing.T) {
 		t.Errorf("%d: %s", status, text)
 	}
 }
+
+func TestTimelineShowsOldAndNewValues(t *testing.T) {
+	c, s := open(t)
+	cluster, err := admin.Connect(t.Context(), c.options.Access)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	topics := cluster.Topics()
+	defer topics.Close()
+	for _, ms := range []string{"604800000", "86400000"} {
+		if err := topics.AlterConfigs(t.Context(), "orders", map[string]string{"retention.ms": ms}, nil, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for query, want := range map[string]string{
+		"q=86400000": "retention.ms: 7 d → 1 d (topic orders)", "node=/topics/orders/1": "Topic orders created with 3 partitions", "node=/brokers": "unfenced",
+	} {
+		for _, path := range []string{"/quorum/changes?", "/api/v1/quorum/changes?"} {
+			if _, text := get(t, s, path+query, c.Token()); !strings.Contains(text, want) {
+				t.Errorf("%s%s does not contain %q: %s", path, query, want, text)
+			}
+		}
+	}
+}

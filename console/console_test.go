@@ -114,8 +114,8 @@ func TestPagesAndAPI(t *testing.T) {
 		{group, group, "orders"},
 		{"/quorum", "/quorum", "epoch"},
 		{"/quorum/changes?node=/topics/orders", "/quorum/changes?node=/topics/orders", "createtopics"},
-		{"/quorum/diff?before=1&node=/topics", "/quorum/diff?before=1&node=/topics", "/topics/orders/2"},
-		{"/quorum/diff?node=/topics", "/quorum/diff?node=/topics", "/topics/orders/2"}, // The cluster is less than an hour old.
+		{"/quorum/diff?before=1&node=/topics", "/quorum/diff?before=1&node=/topics", "topic orders created with 3 partitions"},
+		{"/quorum/diff?node=/topics", "/quorum/diff?node=/topics", "/topics/orders"}, // The cluster is less than an hour old.
 		{"/security", "/security", "authorizer"},
 	} {
 		status, page := get(t, s, p.path, c.Token())

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvorum/admin"
+	"kvorum/console/changetext"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 	"kvorum/internal/kafka"
@@ -20,6 +21,10 @@ type difference struct {
 	Differences []admin.Difference `json:"differences"`
 	// More is true if the list is truncated.
 	More bool `json:"more"`
+	// Summary describes the differences in sentences. A new or deleted topic takes one line, so it can be complete although Differences is not.
+	Summary []changetext.Line `json:"summary"`
+	// SummaryTruncated is true if Summary is truncated.
+	SummaryTruncated bool `json:"summary_truncated"`
 }
 
 // loadDifference compares the metadata at ?before= and ?after=, at or below the path ?node=. By default it compares one hour ago with now. If the log
@@ -27,6 +32,7 @@ type difference struct {
 func loadDifference(v *pageRequest) (d difference, err error) {
 	query := v.URL.Query()
 	d.Differences = []admin.Difference{}
+	summary := changetext.NewDiff(shownDifferences, widget.ConfigValue)
 	err = v.history(func(m *admin.Metadata) error {
 		var states [2]*admin.State
 		for i, text := range []string{cmp.Or(query.Get("before"), "@-1h"), cmp.Or(query.Get("after"), "now")} {
@@ -42,17 +48,19 @@ func loadDifference(v *pageRequest) (d difference, err error) {
 			}
 		}
 		return admin.Diff(states[0], states[1], cmp.Or(query.Get("node"), "/"), func(one admin.Difference) error {
-			if len(d.Differences) == shownDifferences {
-				d.More = true
+			if d.More = len(d.Differences) == shownDifferences; !d.More {
+				d.Differences = append(d.Differences, one)
+			}
+			if !summary.Add(one.Path, one.Before, one.After) {
 				return errLimitReached
 			}
-			d.Differences = append(d.Differences, one)
 			return nil
 		})
 	})
 	if errors.Is(err, errLimitReached) {
-		err = nil
+		d.SummaryTruncated, err = true, nil
 	}
+	d.Summary = summary.Lines()
 	return d, err
 }
 
@@ -68,24 +76,21 @@ func beginning(m *admin.Metadata) (kafka.Offset, error) {
 }
 
 func showDifference(v *pageRequest, d difference) markup.Part {
-	value := func(kind string, text *string) markup.Part {
-		if text == nil {
-			return markup.El("span", markup.Class("quiet"), markup.Text("absent"))
-		}
-		return markup.El("pre", markup.Class(kind), markup.Text(*text))
-	}
 	var lines [][]markup.Part
-	for _, one := range d.Differences {
-		lines = append(lines, []markup.Part{markup.Text(one.Path), value("bad", one.Before), value("good", one.After)})
+	for _, line := range d.Summary {
+		lines = append(lines, []markup.Part{markup.Text(line.Text), markup.El("span", markup.Class("mono quiet"), markup.Text(line.Path))})
 	}
-	parts := markup.Parts{
+	var truncated markup.Part
+	if d.SummaryTruncated {
+		truncated = widget.Warning("Only the first " + widget.Grouped(shownDifferences).String() + " differences are listed. Compare a narrower path to see the rest.")
+	}
+	query := v.URL.Query()
+	return markup.Parts{
 		quorumViews(v),
-		markup.El("form", widget.Field(v.URL.Query(), "Before", "before", "@-1h"), widget.Field(v.URL.Query(), "After", "after", "now"), widget.Field(v.URL.Query(), "Path", "node", "/configs"),
-			markup.El("button", markup.Text("Compare"))),
-		widget.Table("Differences", "No differences.", widget.TextColumns("Path", "Before", "After"), lines),
+		markup.El("form", widget.Field(query, "Before", "before", "@-1h"), widget.Field(query, "After", "after", "now"),
+			widget.Field(query, "Path", "node", "/configs"), markup.El("button", markup.Text("Compare"))),
+		truncated,
+		widget.PagingOf(query, "").Table("Differences", "The metadata is the same at both positions.",
+			[]widget.Column{{Name: "Change"}, {Name: "Path", Optional: true}}, lines),
 	}
-	if d.More {
-		parts = append(parts, markup.El("p", markup.Text("The list is truncated. Compare a narrower path to see the rest.")))
-	}
-	return parts
 }
