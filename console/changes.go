@@ -82,7 +82,7 @@ func loadTimeline(v *pageRequest) (t timeline, err error) {
 		// The history needs every record to know the values that a change replaces, so the filters apply afterwards.
 		all, who, text := query.Get("all") != "", query.Get("who"), query.Get("q")
 		var previous admin.Change
-		return m.Changes("/", true, func(c admin.Change) error {
+		return m.Changes(history.Source(), true, func(c admin.Change) error {
 			if c.TimeMs != previous.TimeMs || c.Author != previous.Author {
 				history.StartRequest()
 			}

@@ -88,7 +88,7 @@ func TestOpenPagesReceiveUpdates(t *testing.T) {
 	lastEventID := ""
 	for _, tab := range tabs {
 		event, id, data := tab.next()
-		if lastEventID = id; event != "page" || id == "" || !strings.Contains(data, "<h1>Numbers</h1>value 0") {
+		if lastEventID = id; event != "page" || id == "" || !strings.Contains(data, "<h1>Numbers</h1></div>value 0") {
 			t.Errorf("%s %s %s", event, id, data)
 		}
 	}

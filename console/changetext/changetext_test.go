@@ -112,6 +112,14 @@ func TestSummaryCountsAllPartitionsOfNewTopic(t *testing.T) {
 	}
 }
 
+func TestSourceCoversTheRecordsThatAffectTheScope(t *testing.T) {
+	for scope, want := range map[string]string{"": "/", "acls/": "/acls", "/topics/a/0": "/topics/a", "/configs/topic/a": "/", "/configs/broker": "/configs/broker"} {
+		if got := NewHistory(scope, nil).Source(); got != want {
+			t.Errorf("scope %q: got %s, want %s", scope, got, want)
+		}
+	}
+}
+
 func TestSummaryIsBounded(t *testing.T) {
 	var s Summary
 	for range maxSummaryLines + 2 {

@@ -1,6 +1,7 @@
 package changetext
 
 import (
+	"cmp"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -28,6 +29,18 @@ type topicCreation struct {
 // NewHistory returns a History for the records at, above or below the path scope.
 func NewHistory(scope string, format Formatter) *History {
 	return &History{format: format, scope: strings.TrimSuffix("/"+strings.Trim(scope, "/"), "/"), values: map[string]map[string]string{}}
+}
+
+// Source returns the path whose records Apply needs. It can be wider than the scope: a topic's partition count depends on all of its partitions, and
+// deleting a topic deletes its configs without a record for each.
+func (h *History) Source() string {
+	switch at := locate(h.scope); {
+	case at[0] == "topics" && len(at) > 2:
+		return "/topics/" + at[1]
+	case at[0] == "configs" && (len(at) == 1 || at[1] == "topic"):
+		return "/"
+	}
+	return cmp.Or(h.scope, "/")
 }
 
 // Seed sets a value of the metadata tree as it was before the first record.
@@ -70,7 +83,7 @@ type Entry struct {
 // String returns the sentence that describes the record.
 func (e Entry) String() string { return e.text() }
 
-// Apply replays a record, given its path and its JSON. It must be called for the records outside the scope too, and returns false for them.
+// Apply replays a record, given its path and its JSON. It must be called for every record of Source, and returns false for those outside the scope.
 func (h *History) Apply(path, recordJSON string) (Entry, bool) {
 	inScope := path == h.scope || strings.HasPrefix(path, h.scope+"/") || strings.HasPrefix(h.scope, path+"/")
 	topic, isTopic := strings.CutPrefix(path, "/topics/")

@@ -37,8 +37,8 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 	p.visit(address)
 	for path, want := range map[string]string{
 		"": "healthy", "topics": "orders", "topics/orders": "leader", "topics/orders/records?from=start": "oat milk", "deleted": "No restorable topics",
-		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "/topics/orders",
-		"quorum/diff?node=/topics": "/topics/orders", "security": "Quotas", "migration": "No migration",
+		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "Topic orders created",
+		"quorum/diff?node=/topics": "Topic orders created", "security": "Quotas", "migration": "No migration",
 	} {
 		p.visit(host + path)
 		p.shows(want)

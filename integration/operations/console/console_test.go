@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"os"
@@ -27,7 +28,8 @@ var pages = []struct{ path, want string }{
 	{"/topics/orders/change", "Delete this topic"}, {"/deleted", "Deleted topics"},
 	{"/groups", markup}, {"/groups/billing", "billing-1"}, {"/groups/GROUP", "payments"}, {"/groups/" + packers, "shipments-"}, {"/groups/" + counter, "0_0"},
 	{"/groups/GROUP/seek", "Preview reset"},
-	{"/quorum", "Controllers"}, {"/quorum/changes?node=/topics", "CreateTopics"}, {"/quorum/diff?node=/topics/orders", "leader"},
+	{"/quorum", "Controllers"}, {"/quorum/changes", "retention.ms set to 7 d (topic orders)"},
+	{"/quorum/diff", "Topic orders created with 6 partitions"},
 	{"/security", markup}, {"/migration", "ZooKeeper"},
 }
 
@@ -56,45 +58,69 @@ func (s *shop) injectMarkup() {
 	reader.PollFetches(s.ctx)
 }
 
-// TestConsole opens every page and performs every action while the shop cluster is under load.
+// TestConsole opens every page and performs every action while the reference cluster is under load. The subtests share the cluster and
+// the browser.
 func TestConsole(t *testing.T) {
 	b := launch(t)
-	s := openShop(t, 1)
+	nodes := newNodeConsoles(t)
+	s := openShop(t, nodes.configs()...)
 	s.startTraffic(func(int) (int, time.Duration) { return 10, 50 * time.Millisecond })
 	s.injectMarkup()
 	s.newGroups()
 	s.awaitCommit("billing")
-	t.Run("open", func(t *testing.T) { s.open(t, b) })
-	t.Run("login", func(t *testing.T) { s.login(t, b) })
-	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
-	s.migrating(b)
-}
-
-func (s *shop) open(t *testing.T, b *chromium) {
 	direct := s.console("--read-only=false")
 	address := byName(direct)
-	host, _, _ := strings.Cut(address, "?")
-	p := b.tab(t)
+	t.Run("live", func(t *testing.T) { b.tab(t).staysUpToDate(direct) })
+	t.Run("pages", func(t *testing.T) { b.tab(t).auditPages(address) })
+	t.Run("shell", func(t *testing.T) { b.tab(t).shell(address) })
+	t.Run("actions", func(t *testing.T) {
+		p := b.tab(t)
+		host := p.enter(address)
+		p.actions(host)
+		p.checkNoErrors(host)
+	})
+	t.Run("login", func(t *testing.T) { s.login(t, b) })
+	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
+	t.Run("nodes", func(t *testing.T) { s.onNodes(t, b, nodes) })
+	t.Run("migration", func(t *testing.T) { s.migrating(t, b) })
+}
+
+// enter opens the URL with the console's token, and returns the URL without it.
+func (p *tab) enter(address string) (host string) {
+	p.Helper()
 	p.visit(address)
+	host, _, _ = strings.Cut(address, "?")
+	return host
+}
+
+// auditPages opens and audits every page.
+func (p *tab) auditPages(address string) {
+	host := p.enter(address)
 	p.charts()
-	b.tab(t).staysUpToDate(direct)
 	for _, one := range pages {
 		path := strings.ReplaceAll(one.path, "GROUP", group)
 		p.visit(host + path[1:])
 		p.shows(one.want)
 		p.auditPage(path)
 	}
-	p.actions(host)
 	p.checkNoErrors(host)
 }
 
-// auditPage runs the accessibility and layout audit on the current page, at desktop size in light mode and at phone size in dark mode.
+// screen is a viewport width and a color scheme.
+type screen struct {
+	name, colors string
+	width        int
+}
+
+// auditPage runs the accessibility and layout audit on the current page, at desktop size in light mode and at phone size in dark mode. If
+// KVORUM_BROWSER_PICTURES names a directory, it also uses the other two combinations, and saves screenshots there for visual review.
 func (p *tab) auditPage(path string) {
 	p.Helper()
-	for _, screen := range []struct {
-		name, colors string
-		width        int
-	}{{"screen", "light", 1200}, {"phone", "dark", 360}} {
+	screens, dir := []screen{{"desktop", "light", 1200}, {"phone", "dark", 360}}, os.Getenv("KVORUM_BROWSER_PICTURES")
+	if dir != "" {
+		screens = append(screens, screen{"phone", "light", 360}, screen{"desktop", "dark", 1200})
+	}
+	for _, screen := range screens {
 		p.size(screen.width, 800)
 		p.colors(screen.colors)
 		var wrong []string
@@ -102,8 +128,9 @@ func (p *tab) auditPage(path string) {
 		for _, text := range wrong {
 			p.Errorf("%s on a %s: %s", path, screen.name, text)
 		}
-		if dir := os.Getenv("KVORUM_BROWSER_PICTURES"); dir != "" { // Save a screenshot of each page for visual review.
-			p.saveScreenshot(filepath.Join(dir, strings.Trim(regexp.MustCompile(`\W+`).ReplaceAllString(path, "-"), "-")+"."+screen.name+".png"))
+		if dir != "" {
+			name := cmp.Or(strings.Trim(regexp.MustCompile(`\W+`).ReplaceAllString(path, "-"), "-"), "cluster")
+			p.saveScreenshot(filepath.Join(dir, name+"."+screen.name+"."+screen.colors+".png"))
 		}
 	}
 	p.size(1200, 800)
@@ -116,7 +143,7 @@ func (p *tab) saveScreenshot(file string) {
 	p.value("document.documentElement.scrollHeight", &high)
 	var wide int
 	p.value("innerWidth", &wide)
-	p.size(wide, min(high, 4000))
+	p.size(wide, min(high, 2000))
 	if err := os.WriteFile(file, p.picture(), 0o600); err != nil {
 		p.Fatal(err)
 	}

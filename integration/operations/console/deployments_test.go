@@ -12,27 +12,37 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// TestDeployments uses the console on the README's cluster. The user anna can only produce to and consume from one topic, and the user auditor can read the
-// metadata log.
-func TestDeployments(t *testing.T) {
-	b, ctx := launch(t), t.Context()
-	d := cluster.FormatReference(ctx, t, cluster.Binary(t), nil)
-	plain, proxied := loopback.Address(t), loopback.Address(t)
-	public := startNginx(t, proxied)
-	const enable = "kvorum.console.enable=true\nkvorum.console.changes.enable=true\nkvorum.metrics.listener="
-	addLine(t, d.Nodes[0].PropertiesFile(), enable+plain)
-	addLine(t, d.Nodes[1].PropertiesFile(), enable+proxied+"\nkvorum.console.public.url="+public)
-	d.Start(ctx)
+// nodeConsoles holds the addresses of the consoles that two nodes serve: one on plain HTTP, and one behind nginx at the URL public.
+type nodeConsoles struct{ plain, proxied, public string }
+
+func newNodeConsoles(t *testing.T) nodeConsoles {
+	n := nodeConsoles{plain: loopback.Address(t), proxied: loopback.Address(t)}
+	n.public = startNginx(t, n.proxied)
+	return n
+}
+
+// configs returns the configs of the two nodes.
+func (n nodeConsoles) configs() []string {
+	const enable = "kvorum.console.enable=true\nkvorum.console.changes.enable=true\nkvorum.console.cluster.name=shop-prod\nkvorum.metrics.listener="
+	return []string{enable + n.plain, enable + n.proxied + "\nkvorum.console.public.url=" + n.public}
+}
+
+// clerk is a user who can only produce to and consume from the topic claims.
+const clerk = "clerk"
+
+// onNodes uses the consoles that the nodes serve. The user auditor can read the metadata log.
+func (s *shop) onNodes(t *testing.T, b *chromium, nodes nodeConsoles) {
+	d, plain, public := s.deployment, nodes.plain, nodes.public
 	for _, line := range []string{
-		"tls issue --client admin", "topic create returns", "user create anna --password " + annasPassword, "user create auditor --password " + annasPassword,
-		"acl create --allow User:anna --produce --consume topic:returns group:anna",
+		"tls issue --client admin", "topic create claims", "user create clerk --password " + annasPassword, "user create auditor --password " + annasPassword,
+		"acl create --allow User:clerk --produce --consume topic:claims group:clerk",
 		"acl create --allow User:auditor --operation cluster-action,describe cluster",
 	} {
-		d.Must(ctx, "kvorum "+line)
+		d.Must(t.Context(), "kvorum "+line)
 	}
 	t.Run("node on plain HTTP", func(t *testing.T) {
 		p, host := b.tab(t), "http://"+byName(plain)+"/"
-		p.produceAsAnna(host)
+		p.produceAsClerk(host)
 		if p.text("String(isSecureContext)") != "false" {
 			t.Errorf("the browser treats %s as loopback", host)
 		}
@@ -40,13 +50,13 @@ func TestDeployments(t *testing.T) {
 	t.Run("node behind nginx", func(t *testing.T) {
 		p := b.tab(t)
 		p.acceptTestCertificates()
-		p.produceAsAnna(public)
+		p.produceAsClerk(public)
 		p.checkProxiedCookies()
-		p.visit(public + "topics/returns")
-		if update := p.text(firstUpdate); !strings.Contains(update, "/kafka/topics/returns/records") {
+		p.visit(public + "topics/claims")
+		if update := p.text(firstUpdate); !strings.Contains(update, "/kafka/topics/claims/records") {
 			t.Errorf("the live update has no link with the path prefix: %s", update)
 		}
-		p.follow("header button")
+		p.follow("header form button")
 		p.awaitURL(public)
 		p.shows("Log in")
 	})
@@ -61,18 +71,19 @@ const firstUpdate = `(async () => {
 	return text;
 })()`
 
-// produceAsAnna logs in and produces a record. It navigates only by links and forms, so that a URL without the path prefix fails the test.
-func (p *tab) produceAsAnna(host string) {
+// produceAsClerk logs in and produces a record. It navigates only by links and forms, so that a URL without the path prefix fails the test.
+func (p *tab) produceAsClerk(host string) {
 	p.Helper()
 	p.visit(host)
 	p.expectError("403 (Forbidden)")
-	p.fill("[name=user]", anna)
+	p.fill("[name=user]", clerk)
 	p.fill("[name=password]", annasPassword)
 	p.follow("main button")
 	p.shows("3 of 3")
+	p.shows("shop-prod")
 	p.auditPage("/ with minimal ACLs")
 	p.follow("a[href$='/topics']")
-	p.follow("a[href$='/returns']")
+	p.follow("a[href$='/claims']")
 	p.shows("leader")
 	p.follow("a[href$='/records']")
 	p.focus("main summary")
@@ -96,12 +107,12 @@ func checkHistoryAccess(t *testing.T, d *cluster.Deployment, onNode string) {
 	direct := s.console("--login", "--controller-config", file, controllers)
 	for _, host := range []string{onNode, s.console("--login", "--controller-config", file), direct} {
 		for _, path := range []string{"api/v1/quorum/changes", "api/v1/quorum/diff"} {
-			expectResponse(t, host+path, "auditor", annasPassword, http.StatusOK, "returns")
-			expectResponse(t, host+path, anna, annasPassword, http.StatusForbidden, "CLUSTER_ACTION")
+			expectResponse(t, host+path, "auditor", annasPassword, http.StatusOK, "claims")
+			expectResponse(t, host+path, clerk, annasPassword, http.StatusForbidden, "CLUSTER_ACTION")
 		}
 	}
 	expectResponse(t, direct+"api/v1/quorum/changes", "auditor", "wrong", http.StatusForbidden, "error")
-	expectResponse(t, direct+"api/v1/migration", anna, annasPassword, http.StatusOK, `"progress":null`)
+	expectResponse(t, direct+"api/v1/migration", clerk, annasPassword, http.StatusOK, `"progress":null`)
 }
 
 func expectResponse(t *testing.T, address, user, password string, status int, text string) {

@@ -41,12 +41,7 @@ func TestPictures(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := launch(t)
-	s := openShop(t, 3)
-	// The controllers' cluster-wide default of 1 overrides the brokers' static config, and would put a warning in the first picture.
-	altered, err := s.admin.AlterBrokerConfigs(s.ctx, []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("2")}})
-	if err != nil || altered[0].Err != nil {
-		t.Fatalf("set min.insync.replicas: %+v, %v", altered, err)
-	}
+	s := openShop(t)
 	start := time.Now()
 	s.startTraffic(func(int) (int, time.Duration) {
 		busy := 1.2 + math.Sin(time.Since(start).Minutes()*1.7) + math.Sin(time.Since(start).Minutes()*5)/4
@@ -62,7 +57,7 @@ func TestPictures(t *testing.T) {
 	address := s.console("--read-only=false")
 	p := b.tab(t)
 	p.visit(address)
-	time.Sleep(5 * time.Minute) // Collect samples for the charts.
+	time.Sleep(3 * time.Minute) // Collect samples for the charts.
 	for _, one := range pictures {
 		p.size(one.width, one.height)
 		p.colors(one.colors)

@@ -2,10 +2,8 @@ package console
 
 import (
 	"context"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,61 +18,47 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testcert"
 	"kvorum/internal/testoauth"
 )
 
-// shop is the secured cluster of a fictional shop, with its producers and consumers.
+// shop is the reference cluster with the topics, users, producers and consumers of a fictional shop.
 type shop struct {
 	testing.TB
-	ctx     context.Context
-	secured *cluster.Secured
-	brokers []*cluster.Node
-	client  *kgo.Client
-	admin   *kadm.Client
-	file    string // path of the client properties file
+	ctx        context.Context
+	deployment *cluster.Deployment
+	brokers    []*cluster.Node
+	client     *kgo.Client
+	admin      *kadm.Client
+	file       string // path of the client properties file
 	// provider is the OAuth provider through which users can also log in.
 	provider *testoauth.Provider
 }
 
-// topics maps the shop's topics to their partition counts. All have replication factor 3.
-var topics = map[string]int32{"orders": 6, "payments": 3, "shipments": 3, "customers": 3, "page-views": 6, "invoices": 1}
+// topics maps the shop's topics to their partition counts, except for the README's topic orders. All have replication factor 3.
+var topics = map[string]int32{"payments": 3, "shipments": 3, "customers": 3, "page-views": 6, "invoices": 1}
 
 // anna is a support employee with permission to read the topic orders.
 const anna, annasPassword = "anna", "annas-own"
 
-// openShop starts the shop cluster with the given number of controllers.
-func openShop(t testing.TB, controllers int) *shop {
+// openShop starts the README's three-node cluster, with racks and OAuth in addition. The i-th node also gets the configs in more[i].
+func openShop(t testing.TB, more ...string) *shop {
 	t.Helper()
-	s := &shop{TB: t, secured: cluster.NewSecured(t), file: filepath.Join(t.TempDir(), "client.properties")}
-	pair := s.secured.CA.Issue(t, pkix.Name{CommonName: "shop"}, 300*24*time.Hour) // A shorter validity would trigger an expiry warning.
-	if err := os.WriteFile(s.secured.Keys, testcert.PEM(t, pair), 0o600); err != nil {
-		t.Fatal(err)
+	d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
+	s := &shop{TB: t, ctx: d.Context(t.Context()), deployment: d, brokers: d.Brokers, file: filepath.Join(d.Dir, "admin.properties"),
+		provider: testoauth.At(t, crossSiteHost, time.Hour)}
+	for i, n := range d.Nodes {
+		addLine(t, n.PropertiesFile(), strings.Join([]string{
+			fmt.Sprintf("broker.rack=berlin-%c", 'a'+i), "listener.name.clients.sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
+			"sasl.oauthbearer.jwks.endpoint.url=" + s.provider.Keys, "sasl.oauthbearer.expected.issuer=" + s.provider.URL,
+			"sasl.oauthbearer.expected.audience=" + testoauth.Audience,
+		}, "\n"))
+		if i < len(more) {
+			addLine(t, n.PropertiesFile(), more[i])
+		}
 	}
-	s.ctx = peer.WithClientOptions(t.Context(), s.secured.Client()...)
-	quorum := cluster.FormatKvorum(s.ctx, t, cluster.Options{Size: controllers, Properties: s.secured.Properties(), Scram: s.secured.Scram()})
-	properties := s.secured.Properties()
-	s.provider = testoauth.At(t, crossSiteHost, time.Hour)
-	maps.Copy(properties, map[string]string{
-		"sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": s.provider.Keys,
-		"sasl.oauthbearer.expected.issuer": s.provider.URL, "sasl.oauthbearer.expected.audience": testoauth.Audience,
-	})
-	maps.Copy(properties, map[string]string{"min.insync.replicas": "2", "group.share.record.lock.duration.ms": "15000"})
-	s.brokers = quorum.FormatKvorumBrokers(s.ctx, t, 3, properties)
-	for i, b := range s.brokers {
-		addLine(t, b.PropertiesFile(), fmt.Sprintf("broker.rack=berlin-%c", 'a'+i))
-	}
-	quorum.Start(s.ctx, t)
-	quorum.RunKvorumBrokers(s.ctx, t, s.brokers)
+	d.Start(t.Context())
 	s.client = s.newClient("checkout-1", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	s.admin = kadm.NewClient(s.client)
-	login := fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;",
-		cluster.SecuredUser, cluster.SecuredPassword)
-	text := "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=" + login +
-		"\nssl.truststore.type=PEM\nssl.truststore.location=" + s.secured.Trusted + "\n"
-	if err := os.WriteFile(s.file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	s.populate()
 	return s
 }
@@ -93,13 +77,7 @@ func addLine(t testing.TB, file, line string) {
 // newClient returns a client of the shop cluster with the given client ID.
 func (s *shop) newClient(id string, o ...kgo.Opt) *kgo.Client {
 	s.Helper()
-	o = append(append(o, s.secured.Client()...), kgo.SeedBrokers(s.brokers[0].Client), kgo.ClientID(id))
-	c, err := kgo.NewClient(o...)
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.Cleanup(c.Close)
-	return c
+	return s.deployment.Client(append(o, kgo.ClientID(id))...)
 }
 
 // populate creates the topics, users, ACLs and quotas.
@@ -114,6 +92,9 @@ func (s *shop) populate() {
 		if _, err := s.admin.CreateTopic(s.ctx, partitions, 3, configs, name); err != nil {
 			s.Fatal(err)
 		}
+	}
+	if _, err := s.admin.AlterTopicConfigs(s.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: &week}}, cluster.Topic); err != nil {
+		s.Fatal(err)
 	}
 	for user, password := range map[string]string{anna: annasPassword, "checkout": "c", "billing": "b", "warehouse": "w"} {
 		_, err := s.admin.AlterUserSCRAMs(s.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})

@@ -42,6 +42,10 @@ func (c *chromium) tab(t testing.TB) *tab {
 		p.call(domain+".enable", map[string]any{}, nil)
 	}
 	p.size(1200, 800)
+	// An abandoned tab would keep refreshing its page. An error means that the browser has already exited.
+	t.Cleanup(func() {
+		_, _ = c.send("", "Target.disposeBrowserContext", map[string]any{"browserContextId": context.BrowserContextID})
+	})
 	return p
 }
 
@@ -182,15 +186,18 @@ func (p *tab) key(does string, key map[string]any) {
 }
 
 // maxTabPresses limits the number of Tab presses to reach an element.
-const maxTabPresses = 60
+const maxTabPresses = 150
 
-// focus presses Tab until the element that matches selector has the focus.
+// focus presses Tab until the element that matches selector has the focus. Like the skip link, it bypasses the navigation if the element is in
+// the page's content.
 func (p *tab) focus(selector string) {
 	p.Helper()
 	quoted, err := json.Marshal(selector)
 	if err != nil {
 		p.Fatal(err)
 	}
+	p.value(`(main => document.activeElement === document.body && main?.contains(document.querySelector(`+string(quoted)+`)) && !main.focus())`+
+		`(document.getElementById("main")) === true`, new(bool))
 	for range maxTabPresses {
 		p.key("keyDown", tabKey) // Omit keyUp, as if the key were held down, because each event takes a frame.
 		var found bool

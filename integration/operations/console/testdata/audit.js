@@ -13,9 +13,9 @@
   each("svg", e => e.getAttribute("aria-hidden") || e.getAttribute("aria-label") || report("image without a label", e));
   each("main h3, main h4", e => report("heading that skips a level", e));
   each("img, iframe, object, embed, b, style, form[action^=http]", e => report("user input rendered as an element", e));
-  each("script", e => e.src.startsWith(document.querySelector("header nav a").href + "assets/") || report("script outside /assets/", e));
+  each("script", e => e.src.startsWith(document.querySelector("header .brand").href + "assets/") || report("script outside /assets/", e));
   each("*", e => [...e.attributes].forEach(a => a.name.startsWith("on") && report("inline event handler", e)));
-  const wide = document.documentElement.scrollWidth - innerWidth;
+  const wide = document.documentElement.scrollWidth - document.documentElement.clientWidth;
   if (wide > 0) report(`${wide} pixels wider than the window`);
 
   const parts = color => color.match(/[\d.]+/g).map(Number);
