@@ -16,7 +16,7 @@ import (
 var clusterRoutes = routes{
 	pages: []*page{
 		pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster"),
-			assets: []string{"uplot.min.css", "uplot.min.js", "chart.js"}}, loadOverview, showOverview),
+			assets: chartAssets}, loadOverview, showOverview),
 		pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("Recent activity")}, loadSamples, showSamples),
 	},
 }

@@ -123,7 +123,7 @@ func TestPagesAndAPI(t *testing.T) {
 			t.Errorf("%s: got status %d, want a page containing %q: %s", p.path, status, p.holds, page)
 		}
 		want := baseScripts
-		if p.path == "/" {
+		if p.path == "/" || p.path == group {
 			want += chartScripts
 		}
 		if n := scripts(t, page); n != want {
