@@ -57,7 +57,7 @@ func BenchmarkLargeCluster(b *testing.B) {
 		measurePages(b, browser, &shop{TB: b, ctx: b.Context(), brokers: []*cluster.Node{node.Server.(*cluster.Node)}})
 	})
 	b.Run("secured", func(b *testing.B) {
-		s := openShop(b, 1)
+		s := openShop(b)
 		fillCluster(b, s.client)
 		measurePages(b, browser, s)
 	})
