@@ -52,11 +52,12 @@ func (m *Log) Changes(path string, all bool, each func(Change) error) error {
 		if v.Control() {
 			continue
 		}
-		if err := h.batch(v, func(c Change, r record.Record) error {
+		if err := h.batch(v, func(c Change, m record.Message) error {
 			within := wanted == "/" || c.Path == wanted || strings.HasPrefix(c.Path, wanted+"/") || strings.HasPrefix(wanted, c.Path+"/")
-			if c.Path == "" || !within || !all && routine(r) {
+			if c.Path == "" || !within || !all && routine(m.Record) {
 				return nil
 			}
+			c.Record = string(m.AppendJSON(nil, secretFields(m.Record)...)) // Encoding takes longer than reading, so it follows the filter.
 			return each(c)
 		}); err != nil {
 			return err
@@ -101,7 +102,8 @@ func (h *changeReader) load(im *image.Image) {
 	}
 }
 
-func (h *changeReader) batch(v batch.View, each func(Change, record.Record) error) error {
+// batch calls each for every record of a batch. Change.Record is not set.
+func (h *changeReader) batch(v batch.View, each func(Change, record.Message) error) error {
 	it := v.MetadataRecords()
 	for it.Next() {
 		m, err := record.Decode(it.Value())
@@ -111,10 +113,7 @@ func (h *changeReader) batch(v batch.View, each func(Change, record.Record) erro
 		c := Change{Offset: it.Offset(), Epoch: v.Epoch(), TimeMs: v.MaxTimestamp()}
 		c.Author = h.authorOf(&c, m.Record)
 		c.Path, c.about = h.pathOf(m.Record)
-		if c.Path != "" {
-			c.Record = string(m.AppendJSON(nil, secretFields(m.Record)...))
-		}
-		if err := each(c, m.Record); err != nil {
+		if err := each(c, m); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
@@ -40,30 +39,31 @@ func Describe(ctx context.Context, c *conn.Cluster) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := c.Metadata(ctx)
+	m, err := c.AllTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	info := &Info{ClusterID: m.Cluster, Controller: m.Controller, Brokers: brokers, Topics: len(m.Topics), Features: []Feature{}}
-	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
-		info.Partitions++
-		info.Replicas += len(p.Replicas)
-	})
-	countReplicas(brokers, m.Topics)
+	info := &Info{ClusterID: conn.OrEmpty(m.ClusterID), Controller: m.ControllerID, Brokers: brokers, Topics: len(m.Topics), Features: []Feature{}}
+	info.countPartitions(m.Topics)
 	return info, features(ctx, c, info)
 }
 
-// countReplicas sets the leader and replica counts of each broker.
-func countReplicas(brokers []BrokerInfo, topics kadm.TopicDetails) {
+// countPartitions sets the partition and replica counts of the cluster, and the leader and replica counts of each broker.
+func (info *Info) countPartitions(topics []kmsg.MetadataResponseTopic) {
 	leaders, replicas := map[int32]int{}, map[int32]int{}
-	topics.EachPartition(func(p kadm.PartitionDetail) {
-		leaders[p.Leader]++
-		for _, r := range p.Replicas {
-			replicas[r]++
+	for i := range topics {
+		for j := range topics[i].Partitions {
+			p := &topics[i].Partitions[j]
+			info.Partitions++
+			info.Replicas += len(p.Replicas)
+			leaders[p.Leader]++
+			for _, r := range p.Replicas {
+				replicas[r]++
+			}
 		}
-	})
-	for i := range brokers {
-		b := &brokers[i]
+	}
+	for i := range info.Brokers {
+		b := &info.Brokers[i]
 		b.Leaders, b.Replicas = leaders[b.ID], replicas[b.ID]
 	}
 }

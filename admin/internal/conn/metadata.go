@@ -1,9 +1,12 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,6 +43,50 @@ func (c *Cluster) Metadata(ctx context.Context, topics ...string) (kadm.Metadata
 		return m, fmt.Errorf("fetch cluster metadata: %w", err)
 	}
 	return m, nil
+}
+
+// AllTopics returns the current metadata of all topics, sorted by name and partition. It is several times faster than Metadata on a large cluster,
+// because it bypasses the client's metadata cache, and neither builds maps nor has the broker compute authorized operations.
+func (c *Cluster) AllTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	// A request for no topics finds a broker that responds, and refreshes the client's list of brokers.
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{}
+	first := c.Client.RequestSharded(ctx, req)[0]
+	if first.Err != nil {
+		return nil, fmt.Errorf("fetch cluster metadata: %w", first.Err)
+	}
+	got, err := c.Client.Broker(int(first.Meta.NodeID)).Request(ctx, kmsg.NewPtrMetadataRequest())
+	if err != nil { // That broker has failed in between, so the client must choose another one.
+		if got, err = c.Client.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
+			return nil, fmt.Errorf("fetch cluster metadata: %w", err)
+		}
+	}
+	resp := got.(*kmsg.MetadataResponse)
+	slices.SortFunc(resp.Topics, func(a, b kmsg.MetadataResponseTopic) int { return strings.Compare(OrEmpty(a.Topic), OrEmpty(b.Topic)) })
+	for i := range resp.Topics {
+		slices.SortFunc(resp.Topics[i].Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+	}
+	return resp, nil
+}
+
+// TopicDetails converts the topics of a Metadata response.
+func TopicDetails(topics []kmsg.MetadataResponseTopic) kadm.TopicDetails {
+	details := make(kadm.TopicDetails, len(topics))
+	for i := range topics {
+		t, name := &topics[i], OrEmpty(topics[i].Topic)
+		partitions := make(kadm.PartitionDetails, len(t.Partitions))
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			partitions[p.Partition] = kadm.PartitionDetail{
+				Topic: name, Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR,
+				OfflineReplicas: p.OfflineReplicas, Err: kerr.ErrorForCode(p.ErrorCode),
+			}
+		}
+		details[name] = kadm.TopicDetail{Topic: name, ID: t.TopicID, IsInternal: t.IsInternal, Partitions: partitions, Err: kerr.ErrorForCode(t.ErrorCode)}
+	}
+	return details
 }
 
 // CheckTopics returns an error if one of the topics does not exist.

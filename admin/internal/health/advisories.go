@@ -28,11 +28,10 @@ func (h *Report) checkDurability(ctx context.Context, c *conn.Cluster, details k
 	h.checkStateTopics(details)
 	h.checkSingleReplicas(details)
 	var weak []string
-	for _, t := range details.Sorted() {
-		if minISR[t.Topic] == 1 && slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return len(p.Replicas) >= safeReplicas }) {
-			weak = append(weak, t.Topic)
-		}
+	for _, p := range partitionsWhere(details, func(p kadm.PartitionDetail) bool { return len(p.Replicas) >= safeReplicas && minISR[p.Topic] == 1 }) {
+		weak = append(weak, p.Topic)
 	}
+	weak = slices.Compact(weak)
 	overridden := map[string]bool{}
 	err := topics.EachConfig(ctx, c, weak, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
 		overridden[topic] = config.Source == kmsg.ConfigSourceDynamicTopicConfig || config.Source == kmsg.ConfigSourceDynamicBrokerConfig

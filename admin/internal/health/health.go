@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -108,11 +109,19 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 	if quorum.finding != nil {
 		h.Findings = append(h.Findings, *quorum.finding)
 	}
-	m, err := c.Metadata(ctx)
+	// The nodes are queried while the topics are, because both take long on a large cluster.
+	ctx, cancel := context.WithCancel(ctx)
+	var nodes nodeChecks
+	var checking sync.WaitGroup
+	defer checking.Wait()
+	defer cancel()
+	checking.Go(func() { nodes = checkNodes(ctx, c, brokers, quorum) })
+	m, err := c.AllTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	needed, throttled, err := reassign.ReplicationConfigs(ctx, c, m.Topics.Names())
+	topics := conn.TopicDetails(m.Topics)
+	needed, throttled, err := reassign.ReplicationConfigs(ctx, c, topics.Names())
 	if err != nil {
 		return nil, err
 	}
@@ -126,27 +135,25 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 			adding[topicpart.Key{Topic: one.Topic, Partition: one.Partition}] = len(one.Adding)
 		}
 	}
-	h.checkBrokerStates(brokers, m.Topics)
-	disks, offline := checkDisks(ctx, c, brokers)
-	controllers := quorum.dedicatedControllers(brokers)
-	h.Findings = append(append(h.Findings, disks...), checkControllerDisks(ctx, c, controllers)...) // never null in JSON
-	h.checkSecurity(ctx, c, brokers, controllers)
-	h.addReports(collectProblems(ctx, c, brokers, controllers, quorum))
-	h.checkOffline(m.Topics, &outage{
-		reported: h.takeElectionReports(), eligible: eligibleReplicas(ctx, c, m.Topics), failedDisks: offline, noController: !quorum.active,
+	h.checkBrokerStates(brokers, topics)
+	checking.Wait()
+	h.Findings, h.Warnings = append(h.Findings, nodes.Findings...), append(h.Warnings, nodes.Warnings...)
+	h.addReports(nodes.reports)
+	h.checkOffline(topics, &outage{
+		reported: h.takeElectionReports(), eligible: eligibleReplicas(ctx, c, topics), failedDisks: nodes.failedDisks, noController: !quorum.active,
 	})
-	h.checkPartitions(m.Topics, needed, adding, offline)
+	h.checkPartitions(topics, needed, adding, nodes.failedDisks)
 	if quorum.active {
-		if err := h.checkLatentProblems(ctx, c, m.Topics, throttled); err != nil {
+		if err := h.checkLatentProblems(ctx, c, topics, throttled); err != nil {
 			return nil, err
 		}
 	}
 	if quorum.active && len(h.Missing) == 0 {
-		if err := h.checkDurability(ctx, c, m.Topics, needed); err != nil {
+		if err := h.checkDurability(ctx, c, topics, needed); err != nil {
 			return nil, err
 		}
 	}
-	h.checkTransactions(ctx, c, m.Topics)
+	h.checkTransactions(ctx, c, topics)
 	h.checkGroups(ctx, c, brokers)
 	if !quorum.active {
 		h.postponeChanges()
@@ -173,6 +180,38 @@ func (h *Report) sortFindings(quorum *quorumView) {
 	slices.SortStableFunc(h.Findings, func(a, b Finding) int { return rank(a) - rank(b) })
 }
 
+// nodeChecks is the result of the checks that do not depend on the topics.
+type nodeChecks struct {
+	Report              // only Findings and Warnings are set
+	failedDisks []int32 // the brokers with a failed log directory
+	reports     []nodeReport
+}
+
+func checkNodes(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo, quorum *quorumView) (n nodeChecks) {
+	controllers := quorum.dedicatedControllers(brokers)
+	var reporting sync.WaitGroup
+	reporting.Go(func() { n.reports = collectProblems(ctx, c, brokers, controllers, quorum) })
+	n.Findings, n.failedDisks = checkDisks(ctx, c, brokers)
+	n.Findings = append(n.Findings, checkControllerDisks(ctx, c, controllers)...)
+	n.checkSecurity(ctx, c, brokers, controllers)
+	reporting.Wait()
+	return n
+}
+
+// partitionsWhere returns the partitions for which keep returns true, sorted by topic and ID. It calls keep once for each partition. Sorting only the
+// result is much faster than sorting all partitions, because few of them have a problem.
+func partitionsWhere(topics kadm.TopicDetails, keep func(kadm.PartitionDetail) bool) (found []kadm.PartitionDetail) {
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		if keep(p) {
+			found = append(found, p)
+		}
+	})
+	slices.SortFunc(found, func(a, b kadm.PartitionDetail) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return found
+}
+
 // postponeChanges removes the advice that only an active controller can carry out.
 func (h *Report) postponeChanges() {
 	for i := range h.Findings {
@@ -191,16 +230,18 @@ func (h *Report) postponeChanges() {
 // the brokers with a failed log directory.
 func (h *Report) checkPartitions(topics kadm.TopicDetails, needed map[string]int, adding map[topicpart.Key]int, offline []int32) {
 	found, lacking := make([][]string, len(problems)), make([][]int32, len(problems))
-	for _, t := range topics.Sorted() {
-		for _, p := range t.Partitions.Sorted() {
-			h.Partitions++
-			if i := worstProblem(p, needed[t.Topic], adding[topicpart.Key{Topic: p.Topic, Partition: p.Partition}]); i >= 0 {
-				found[i], lacking[i] = append(found[i], topicpart.Name(p.Topic, p.Partition)), append(lacking[i], topicpart.Without(p.Replicas, p.ISR)...)
-			}
-			if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
-				h.NotPreferred++
-			}
+	worst := func(p kadm.PartitionDetail) int {
+		return worstProblem(p, needed[p.Topic], adding[topicpart.Key{Topic: p.Topic, Partition: p.Partition}])
+	}
+	for _, p := range partitionsWhere(topics, func(p kadm.PartitionDetail) bool {
+		h.Partitions++
+		if p.Leader >= 0 && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
+			h.NotPreferred++
 		}
+		return worst(p) >= 0
+	}) {
+		i := worst(p)
+		found[i], lacking[i] = append(found[i], topicpart.Name(p.Topic, p.Partition)), append(lacking[i], topicpart.Without(p.Replicas, p.ISR)...)
 	}
 	for i, partitions := range found {
 		if len(partitions) > 0 {

@@ -96,28 +96,23 @@ func (h *Report) checkOffline(topics kadm.TopicDetails, o *outage) {
 	}
 	var groups []*offlineGroup
 	byKey := map[string]*offlineGroup{}
-	for _, t := range topics.Sorted() {
-		for _, p := range t.Partitions.Sorted() {
-			if p.Leader >= 0 {
-				continue
-			}
-			name, reachable := topicpart.Name(p.Topic, p.Partition), topicpart.ReachableReplicas(p, h.Brokers)
-			eligible := o.eligible[topicpart.Key{Topic: p.Topic, Partition: p.Partition}]
-			g := &offlineGroup{report: reports[name], electable: len(reachable) > 0}
-			if g.report != nil {
-				g.awaited = g.report.Brokers
-				g.unreported = len(g.awaited) > 0 && len(topicpart.Without(g.awaited, reachable)) == 0
-			} else if g.awaited = topicpart.Without(slices.Concat(p.ISR, eligible), reachable); len(g.awaited) == 0 {
-				g.awaited = topicpart.Without(p.Replicas, reachable)
-			}
-			g.awaited = slices.Compact(slices.Sorted(slices.Values(g.awaited)))
-			key := fmt.Sprintf("%p %v %t %t", g.report, g.awaited, g.electable, g.unreported)
-			if byKey[key] == nil {
-				byKey[key], groups = g, append(groups, g)
-			}
-			g = byKey[key]
-			g.partitions, g.topics = append(g.partitions, name), append(g.topics, p.Topic)
+	for _, p := range partitionsWhere(topics, func(p kadm.PartitionDetail) bool { return p.Leader < 0 }) {
+		name, reachable := topicpart.Name(p.Topic, p.Partition), topicpart.ReachableReplicas(p, h.Brokers)
+		eligible := o.eligible[topicpart.Key{Topic: p.Topic, Partition: p.Partition}]
+		g := &offlineGroup{report: reports[name], electable: len(reachable) > 0}
+		if g.report != nil {
+			g.awaited = g.report.Brokers
+			g.unreported = len(g.awaited) > 0 && len(topicpart.Without(g.awaited, reachable)) == 0
+		} else if g.awaited = topicpart.Without(slices.Concat(p.ISR, eligible), reachable); len(g.awaited) == 0 {
+			g.awaited = topicpart.Without(p.Replicas, reachable)
 		}
+		g.awaited = slices.Compact(slices.Sorted(slices.Values(g.awaited)))
+		key := fmt.Sprintf("%p %v %t %t", g.report, g.awaited, g.electable, g.unreported)
+		if byKey[key] == nil {
+			byKey[key], groups = g, append(groups, g)
+		}
+		g = byKey[key]
+		g.partitions, g.topics = append(g.partitions, name), append(g.topics, p.Topic)
 	}
 	for _, g := range groups {
 		h.Findings = append(h.Findings, h.offlineFinding(g, o))

@@ -115,13 +115,17 @@ func (v *quorumView) dedicatedControllers(brokers []cluster.BrokerInfo) []cluste
 func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.TopicDetails) {
 	leads, hosts := map[int32][]string{}, map[int32][]string{}
 	widest := 0 // the highest replication factor
-	for _, t := range topics.Sorted() {
-		for _, p := range t.Partitions.Sorted() {
-			leads[p.Leader] = append(leads[p.Leader], topicpart.Name(p.Topic, p.Partition))
-			widest = max(widest, len(p.Replicas))
-			for _, r := range p.Replicas {
-				hosts[r] = append(hosts[r], topicpart.Name(p.Topic, p.Partition))
-			}
+	up := map[int32]bool{}
+	for _, b := range brokers {
+		up[b.ID] = b.State == cluster.BrokerUp
+	}
+	for _, p := range partitionsWhere(topics, func(p kadm.PartitionDetail) bool {
+		widest = max(widest, len(p.Replicas))
+		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return !up[id] })
+	}) {
+		leads[p.Leader] = append(leads[p.Leader], topicpart.Name(p.Topic, p.Partition))
+		for _, r := range p.Replicas {
+			hosts[r] = append(hosts[r], topicpart.Name(p.Topic, p.Partition))
 		}
 	}
 	for _, b := range brokers {

@@ -142,6 +142,9 @@ func (t *Client) Describe(ctx context.Context, names []string) ([]Topic, error) 
 
 // Lookup describes the named topics, or all topics if names is nil. If only some topics fail, the error is Failures.
 func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
+	if len(names) == 0 {
+		return t.lookupAll(ctx)
+	}
 	m, err := t.Cluster.Metadata(ctx, names...)
 	if err != nil {
 		return nil, err
@@ -149,12 +152,8 @@ func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
 	topics := []Topic{} // JSON shows an empty list, not null
 	failed := failure.Failures{}
 	for _, d := range m.Topics.Sorted() {
-		if errors.Is(d.Err, kerr.UnknownTopicOrPartition) || errors.Is(d.Err, kerr.InvalidTopicException) {
-			failed[d.Topic] = conn.NoTopic(d.Topic)
-			continue
-		}
 		if d.Err != nil {
-			failed[d.Topic] = fmt.Errorf("topic %s: %w", d.Topic, d.Err)
+			failed[d.Topic] = lookupError(d.Topic, d.Err)
 			continue
 		}
 		topic := Topic{Name: d.Topic, Internal: IsInternal(d)}
@@ -164,6 +163,38 @@ func (t *Client) Lookup(ctx context.Context, names []string) ([]Topic, error) {
 		topics = append(topics, topic)
 	}
 	return topics, failed.Err()
+}
+
+// lookupAll is Lookup for all topics. It converts the response directly, because a cluster can have tens of thousands.
+func (t *Client) lookupAll(ctx context.Context) ([]Topic, error) {
+	m, err := t.Cluster.AllTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topics, failed := make([]Topic, 0, len(m.Topics)), failure.Failures{}
+	for i := range m.Topics {
+		found, name := &m.Topics[i], conn.OrEmpty(m.Topics[i].Topic)
+		if err := kerr.ErrorForCode(found.ErrorCode); err != nil {
+			failed[name] = lookupError(name, err)
+			continue
+		}
+		topic := Topic{Name: name, Internal: IsInternal(kadm.TopicDetail{Topic: name, IsInternal: found.IsInternal})}
+		for j := range found.Partitions {
+			p := &found.Partitions[j]
+			topic.Partitions = append(topic.Partitions, partitionOf(kadm.PartitionDetail{
+				Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, OfflineReplicas: p.OfflineReplicas,
+			}))
+		}
+		topics = append(topics, topic)
+	}
+	return topics, failed.Err()
+}
+
+func lookupError(topic string, err error) error {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException) {
+		return conn.NoTopic(topic)
+	}
+	return fmt.Errorf("topic %s: %w", topic, err)
 }
 
 func partitionOf(p kadm.PartitionDetail) Partition {
