@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -89,6 +90,8 @@ type Console struct {
 	viewed       chan struct{} // capacity 1; signals a page view to Watch
 	logReadSlots chan struct{} // semaphore for reads of the metadata log
 	mux          *http.ServeMux
+
+	recordStreams atomic.Int32 // number of running record searches, live tails and downloads
 }
 
 //go:embed assets

@@ -113,7 +113,7 @@ const noAlert = `!role="alert"`
 func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u := newRestrictedUser(t)
 	for _, p := range pages {
-		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle").Replace(p.pattern)
+		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0").Replace(p.pattern)
 		if p.requires == "" {
 			u.sees(path, noAlert, "!/orders", "!/idle")
 		} else {

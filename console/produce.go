@@ -9,6 +9,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 // planProduce plans to produce one record from the form fields "value" and, optionally, "key", "headers" and "partition". If "value_schema" or
@@ -70,4 +71,19 @@ func (p *plan) record(v *pageRequest, topic string) (*admin.Record, error) {
 		p.Steps = append(p.Steps, step{What: what, After: &created.Text})
 	}
 	return record, nil
+}
+
+// produceForm renders the form that planProduce reads, if the console allows changes.
+func produceForm(v *pageRequest) markup.Part {
+	if !v.options.AllowChanges {
+		return nil
+	}
+	fields := []markup.Part{widget.Input("Key", "key", "", "none"), widget.Input("Partition", "partition", "", "by key"),
+		widget.Textarea("Value", "value", "", ""), widget.Textarea("Headers", "headers", "", "NAME=VALUE")}
+	if v.access.Schemas != nil {
+		const which = "none, topic, ID or SUBJECT:VERSION"
+		fields = append(fields, widget.Input("Value schema (enter the value as JSON)", "value_schema", "", which),
+			widget.Input("Protobuf message", "value_message", "", "first message"), widget.Input("Key schema", "key_schema", "", which))
+	}
+	return widget.Collapsible("Produce a record", v.form(markup.Path("topics", v.PathValue("topic"), "produce"), "Preview", fields...))
 }

@@ -1,135 +1,109 @@
 package console
 
 import (
-	"encoding/hex"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"kvorum/admin"
+	"kvorum/console/browse"
 	"kvorum/console/markup"
+	"kvorum/console/recordview"
 	"kvorum/console/widget"
 )
 
+const (
+	recordsPath = "/topics/{topic}/records"
+	recordPath  = recordsPath + "/{partition}/{offset}"
+)
+
+var recordAssets = []string{"records.css", "records.js"}
+
 var recordRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: "/topics/{topic}/records", api: "/topics/{topic}/records", under: "Topics", title: recordsOf,
-			requires: readTopic, ifDenied: showProduceOnly}, loadRecords, showRecords),
+		pageOf(page{pattern: recordsPath, api: recordsPath + "/page", under: "Topics", title: recordsOf, requires: readTopic, ifDenied: showProduceOnly,
+			assets: recordAssets}, loadRecords, showRecords),
+		pageOf(page{pattern: recordPath, api: recordPath, under: "Topics", title: recordOf, requires: readTopic, assets: recordAssets}, loadRecord, showRecord),
 	},
 	actions: []*action{
 		{"/topics/{topic}/produce", "Topics", planProduce},
 	},
+	handlers: slices.Concat(
+		[]handler{{"GET /api/v1" + recordsPath, (*Console).listRecords}},
+		withAPITwin(recordsPath+"/search", (*Console).searchRecords),
+		withAPITwin(recordsPath+"/tail", (*Console).tailRecords),
+		withAPITwin(recordsPath+"/export", (*Console).exportRecords),
+		withAPITwin(recordPath+"/{part}", (*Console).downloadRecord)),
+}
+
+func withAPITwin(path string, serve func(*Console, http.ResponseWriter, *http.Request)) []handler {
+	return []handler{{"GET " + path, serve}, {"GET /api/v1" + path, serve}}
 }
 
 const (
-	// shownRecords is the maximum number of records on a page, and maxScanned is the maximum number that a search reads.
-	shownRecords, maxScanned = 100, 100_000
-	// maxPageBytes ends a page early once its keys and values reach this size, because memory holds several copies of them.
-	maxPageBytes = 16 << 20
-	// shownBytes is how much of a key or value a page shows. The JSON API returns all of it.
-	shownBytes = 4096
+	// pageScanTime is the time after which a page shows the records that it has.
+	pageScanTime = 5 * time.Second
+	// A search holds a page load slot only for this many records or bytes. The page continues it as a stream.
+	pageSearchRecords, pageSearchBytes = 20_000, 16 << 20
 )
 
-// defaultFrom is the start position if ?from= is not set.
-const defaultFrom = "-20"
+// recordPage is a page of records, latest first, and what was read to find them.
+type recordPage struct {
+	Records []admin.Record `json:"records"`
+	Report  *browse.Report `json:"report"`
 
-// searchResult holds the records that contain the search text. It is encoded as a JSON array.
-type searchResult struct {
-	records       []admin.Record
-	text          string
-	size, scanned int // bytes of matching keys and values; number of records scanned
+	request *recordview.Request
+	invalid error // an error in the form, which replaces the records
 }
 
-// MarshalJSON implements json.Marshaler.
-func (f *searchResult) MarshalJSON() ([]byte, error) { return json.Marshal(f.records) }
-
-// add scans a record and keeps it if it matches. It reports whether the page can hold more.
-func (f *searchResult) add(r admin.Record) (more bool) {
-	f.scanned++
-	if containsText(r.Key, r.KeyBase64, f.text) || containsText(r.Value, r.ValueBase64, f.text) {
-		f.records = append(f.records, r)
-		f.size += sizeOf(r.Key, r.KeyBase64) + sizeOf(r.Value, r.ValueBase64)
-	}
-	return !f.full()
-}
-
-func (f *searchResult) full() bool { return len(f.records) >= shownRecords || f.size >= maxPageBytes }
-
-// truncationNote renders a note that there may be more records, if the scan stopped early.
-func (f *searchResult) truncationNote() markup.Part {
-	why := "The page is full, and there may be more records. Select a partition, or start at a later offset."
-	switch {
-	case len(f.records) == 0 || !f.full() && f.scanned < maxScanned: // The empty table has its own message.
-		return nil
-	case !f.full():
-		why = fmt.Sprintf("The search stopped after %d records, and there may be more matches. Select a partition, or start at another offset.", maxScanned)
-	}
-	return markup.El("p", markup.Class("quiet"), markup.Text(why))
-}
-
-// loadRecords reads the records that contain the text ?q=, starting at ?from=, from ?partition= or from all partitions.
-func loadRecords(v *pageRequest) (*searchResult, error) {
-	query := v.URL.Query()
-	from := query.Get("from")
-	if from == "" {
-		from = defaultFrom
-	}
-	at, err := admin.ParseOffsetAt(from, time.Now())
+func parseRecordRequest(r *http.Request) (*recordview.Request, error) {
+	request, err := recordview.Parse(r.PathValue("topic"), r.URL.Query(), time.Now())
 	if err != nil {
-		return nil, badRequestError{err}
+		return request, badRequestError{err}
 	}
-	end := admin.EndOfPartition
-	c := &admin.Consume{Topics: []string{v.PathValue("topic")}, Span: admin.Span{From: at, To: &end}, Count: maxScanned, Decode: true}
-	if text := query.Get("partition"); text != "" {
-		id, err := strconv.ParseInt(text, 10, 32)
-		if err != nil || id < 0 {
-			return nil, badRequestError{fmt.Errorf("invalid partition %q", text)}
-		}
-		c.Partitions = []int32{int32(id)}
-	}
-	f := &searchResult{records: []admin.Record{}, text: query.Get("q")}
-	return f, v.cluster.Records(v.ctx, c, f.add)
+	return request, nil
 }
 
-func containsText(text *string, bytes []byte, q string) bool {
-	return text != nil && strings.Contains(*text, q) || strings.Contains(string(bytes), q)
+// classifyRecordError marks the errors of package browse that the request caused.
+func classifyRecordError(err error) error {
+	if errors.As(err, &browse.QueryError{}) || errors.Is(err, browse.ErrNoRecord) {
+		return badRequestError{err}
+	}
+	return err
 }
 
-func sizeOf(text *string, bytes []byte) int {
-	if text != nil {
-		return len(*text)
+func loadRecords(v *pageRequest) (*recordPage, error) {
+	request, err := parseRecordRequest(v.Request)
+	if bad := (badRequestError{}); errors.As(err, &bad) && errors.As(bad.error, &recordview.FormError{}) && !isAPIRequest(v.Request) {
+		return &recordPage{request: request, invalid: err}, nil
+	} else if err != nil {
+		return nil, err
 	}
-	return len(bytes)
+	scan, err := browse.Start(v.ctx, v.cluster, &request.Query)
+	if err != nil {
+		return nil, classifyRecordError(err)
+	}
+	deadline := time.Now().Add(pageScanTime)
+	records, err := scan.Page(v.ctx, func(scanned browse.Counts) bool {
+		return time.Now().After(deadline) || request.Filtered() && (scanned.Records >= pageSearchRecords || scanned.Bytes >= pageSearchBytes)
+	})
+	if request.Forward {
+		slices.Reverse(records)
+	}
+	return &recordPage{Records: records, Report: scan.Report(), request: request}, err
 }
 
-func showRecords(v *pageRequest, f *searchResult) markup.Part {
-	var lines [][]markup.Part
-	for _, r := range f.records {
-		var headers []string
-		for _, h := range r.Headers {
-			headers = append(headers, h.Key+"="+displayValue(h.Value, h.ValueBase64))
-		}
-		lines = append(lines, []markup.Part{markup.Number(r.Partition), markup.Number(r.Offset),
-			markup.Text(widget.Time(r.Timestamp)), decoded(displayValue(r.Key, r.KeyBase64), r.KeyProblem),
-			decoded(displayValue(r.Value, r.ValueBase64), r.ValueProblem), markup.Text(strings.Join(headers, ", "))})
+func showRecords(v *pageRequest, p *recordPage) markup.Part {
+	if p.invalid != nil {
+		return markup.Parts{showProduceOnly(v), p.request.Form(), problem(p.invalid.Error())}
 	}
-	topic := v.PathValue("topic")
-	return markup.Parts{
-		topicViews(v, topic),
-		markup.El("form", widget.Field(v.URL.Query(), "Contains", "q", "any text"), widget.Field(v.URL.Query(), "From", "from", defaultFrom+", start, 1000, @-1h"),
-			widget.Field(v.URL.Query(), "Partition", "partition", "all"),
-			markup.El("button", markup.Text("Search"))),
-		produceForm(v),
-		widget.Table("Records",
-			fmt.Sprintf("No matching records among up to %d from this position. Select a partition, start at another offset, or change the search text.", maxScanned),
-			append(widget.NumberColumns("Partition", "Offset"), widget.TextColumns("Time (UTC)", "Key", "Value", "Headers")...), lines),
-		f.truncationNote(),
-	}
+	return markup.Parts{showProduceOnly(v), p.request.Form(), p.request.Results(p.Records, p.Report)}
 }
 
-// showProduceOnly renders the records page for a user who cannot read the topic but may be allowed to write to it.
+// showProduceOnly renders the part of the records page that needs no READ permission, because a user without it may be allowed to write.
 func showProduceOnly(v *pageRequest) markup.Part {
 	var confirmation markup.Part
 	if v.URL.Query().Has("produced") {
@@ -138,28 +112,36 @@ func showProduceOnly(v *pageRequest) markup.Part {
 	return markup.Parts{topicViews(v, v.PathValue("topic")), confirmation, produceForm(v)}
 }
 
-// decoded renders a key or value, followed by the error if schema decoding failed.
-func decoded(text, problem string) markup.Part {
-	if problem == "" {
-		return markup.El("pre", markup.Text(text))
+// fetchRecord returns the record that the path names, as it is stored and after schema decoding.
+func fetchRecord(v *pageRequest) (raw, decoded *admin.RawRecord, err error) {
+	partition, badPartition := strconv.ParseUint(v.PathValue("partition"), 10, 31)
+	offset, badOffset := strconv.ParseUint(v.PathValue("offset"), 10, 63)
+	if badPartition != nil || badOffset != nil {
+		return nil, nil, badRequestError{fmt.Errorf("invalid partition %q or offset %q: use numbers", v.PathValue("partition"), v.PathValue("offset"))}
 	}
-	return markup.Parts{markup.El("pre", markup.Text(text)), markup.El("small", markup.Text("not decoded: "+problem))}
+	raw, decoded, err = browse.Fetch(v.ctx, v.cluster, v.PathValue("topic"), int32(partition), int64(offset))
+	return raw, decoded, classifyRecordError(err)
 }
 
-// displayValue formats a key or value: text as is, and binary data in hexadecimal. A null is shown as (null), to distinguish it from the text null.
-func displayValue(text *string, bytes []byte) string {
-	switch {
-	case text == nil && bytes == nil:
-		return "(null)"
-	case text == nil:
-		if len(bytes) > shownBytes/2 {
-			return hex.EncodeToString(bytes[:shownBytes/2]) + fmt.Sprintf(" … (%d bytes)", len(bytes))
-		}
-		return hex.EncodeToString(bytes)
-	case len(*text) > shownBytes:
-		return strings.ToValidUTF8((*text)[:shownBytes], "") + fmt.Sprintf(" … (%d bytes)", len(*text))
+func loadRecord(v *pageRequest) (*recordview.Detail, error) {
+	raw, decoded, err := fetchRecord(v)
+	if err != nil {
+		return nil, err
 	}
-	return *text
+	size := func(data []byte) int {
+		if data == nil {
+			return -1
+		}
+		return len(data)
+	}
+	return &recordview.Detail{Record: admin.RecordOf(decoded), KeyBytes: size(raw.Key), ValueBytes: size(raw.Value)}, nil
+}
+
+func showRecord(v *pageRequest, d *recordview.Detail) markup.Part {
+	following := fmt.Sprintf("%s?partition=%d&from=%d", markup.Path("topics", d.Topic, "records"), d.Partition, d.Offset)
+	return markup.Parts{topicViews(v, d.Topic), markup.El("div", markup.Class("card"), d.Render()), widget.ButtonLink("Browse from this offset", following)}
 }
 
 func recordsOf(v *pageRequest) string { return "Records in " + v.PathValue("topic") }
+
+func recordOf(v *pageRequest) string { return "Record in " + v.PathValue("topic") }

@@ -1,60 +1,312 @@
 package console
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sr"
+	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"kvorum/admin"
+	"kvorum/admin/schemas"
+	"kvorum/broker/kvorumtest"
+	"kvorum/console/browse"
 )
 
-// TestLargeRecords checks that a page of large records is limited in size, so that it cannot exhaust the node's memory.
-func TestLargeRecords(t *testing.T) {
-	c, s := open(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.options.Access.Brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+// recordConsole is a console for a cluster with the topics events, odd, large and avro.
+type recordConsole struct {
+	*testing.T
+	console *Console
+	server  *httptest.Server
+	cluster *kvorumtest.Cluster
+}
+
+const (
+	eventCount = 3000
+	// oddValue is not valid UTF-8, and a browser would interpret it as a page.
+	oddValue = "<html>\xff\x00\r\n" + xssPayload
+)
+
+func TestRecordBrowser(t *testing.T) {
+	var events, large []*kgo.Record
+	base := time.Now().Add(-time.Hour)
+	for i := range eventCount {
+		events = append(events, &kgo.Record{Partition: int32(i % 12), Value: fmt.Appendf(nil, `{"n":%d}`, i), Timestamp: base.Add(time.Duration(i) * time.Second)})
+	}
+	for range browse.MaxPageBytes/900_000 + 4 {
+		large = append(large, &kgo.Record{Value: bytes.Repeat([]byte("x"), 900_000)})
+	}
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "events", Partitions: 12, Records: events},
+		kvorumtest.Topic{Name: "large", Records: large},
+		kvorumtest.Topic{Name: "odd", Records: []*kgo.Record{{Value: []byte(oddValue)},
+			{Key: []byte(xssPayload), Value: fmt.Appendf(nil, "{%q:%[1]q}", xssPayload), Headers: []kgo.RecordHeader{{Key: xssPayload, Value: []byte(xssPayload)}}}}},
+		kvorumtest.Topic{Name: "avro", Records: []*kgo.Record{{Value: []byte{0, 0, 0, 0, 7, 16}}, {Value: []byte{0, 0, 0, 0, 9, 16}}}}))
+	registry := srfake.New()
+	t.Cleanup(registry.Close)
+	registry.SeedSchema("avro-value", 1, 7, sr.Schema{Schema: `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}`})
+	decoder, err := schemas.Open(map[string]string{schemas.URLKey: registry.URL()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer client.Close()
-	value := bytes.Repeat([]byte("x"), 900_000)
-	const want = maxPageBytes/900_000 + 1
-	for range want + 3 {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1, Value: value}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	status, text := get(t, s, "/api/v1/topics/orders/records?partition=1&from=start", c.Token())
-	var records []admin.Record
-	if err := json.Unmarshal([]byte(text), &records); err != nil || status != http.StatusOK || len(records) != want {
-		t.Errorf("%d: %d records, want %d: %v", status, len(records), want, err)
+	for name, test := range map[string]func(*recordConsole){
+		"list": (*recordConsole).list, "search": (*recordConsole).search, "downloads": (*recordConsole).downloads, "bad input": (*recordConsole).badInput,
+		"hostile values": (*recordConsole).hostileValues, "unreadable": (*recordConsole).unreadable, "stream limits": (*recordConsole).streamLimits,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := New(Options{Access: admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute, Schemas: decoder}})
+			s := httptest.NewServer(c)
+			t.Cleanup(s.Close)
+			test(&recordConsole{t, c, s, cluster})
+		})
 	}
 }
 
-// TestTruncatedSearchShowsNote checks that a partial result is not presented as complete.
-func TestTruncatedSearchShowsNote(t *testing.T) {
-	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/topics/orders/records", nil), options: &Options{}}
-	for _, c := range []struct {
-		before, matching int // records already scanned; matching records added afterwards
-		want             string
-	}{{0, 1, ""}, {maxScanned - 1, 1, "stopped after 100000 records"}, {0, shownRecords, "The page is full"}} {
-		f := &searchResult{text: "x", scanned: c.before}
-		for range c.matching {
-			f.add(admin.Record{Value: new("axe")})
+// open sends a request and returns the response before its body has been read.
+func (c *recordConsole) open(path string) *http.Response {
+	c.Helper()
+	return openStream(c.T, c.server.Client(), c.server.URL+path, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+c.console.Token()) })
+}
+
+func openStream(t *testing.T, client *http.Client, address string, with func(*http.Request)) *http.Response {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	with(req)
+	resp, err := client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { resp.Body.Close() })
+	return resp
+}
+
+func (c *recordConsole) get(path string) (int, string) {
+	return get(c.T, c.server, path, c.console.Token())
+}
+
+// jsonValues returns the JSON values in the response to a request.
+func jsonValues[T any](c *recordConsole, path string) (all []T) {
+	c.Helper()
+	status, text := c.get(path)
+	for line := range strings.Lines(text) {
+		var value T
+		if err := json.Unmarshal([]byte(line), &value); err != nil || status != http.StatusOK {
+			c.Fatalf("%s: %d %.200s: %v", path, status, line, err)
 		}
-		if page := renderHTML(showRecords(v, f)); !strings.Contains(page, c.want) || strings.Contains(page, "may be more") != (c.want != "") {
-			t.Errorf("%d of %d: %s, want %q", c.matching, f.scanned, page, c.want)
+		all = append(all, value)
+	}
+	return all
+}
+
+// recordsResponse is a recordPage as a client decodes it.
+type recordsResponse struct {
+	Records []admin.Record
+	Report  struct {
+		browse.Counts
+		Complete     bool
+		Older, Newer string
+	}
+}
+
+func (c *recordConsole) list() {
+	for query, want := range map[string][2]int{
+		"": {eventCount - 100, eventCount - 1}, "from=start&limit=x": {0, 99}, "partition=0": {eventCount - 240, eventCount - 12}, "q=:7}": {7, 7},
+	} {
+		records := jsonValues[[]admin.Record](c, "/api/v1/topics/events/records?"+query)[0]
+		if got := *records[0].Value + *records[len(records)-1].Value; got != fmt.Sprintf(`{"n":%d}{"n":%d}`, want[0], want[1]) {
+			c.Errorf("?%s: the first and last records are %s, want %v", query, got, want)
+		}
+	}
+	if _, text := c.get("/api/v1/topics/events/records?q=absent"); text != "[]\n" {
+		c.Errorf("no match: got %s", text)
+	}
+	if records := jsonValues[[]admin.Record](c, "/api/v1/topics/large/records?from=start")[0]; len(records) != browse.MaxPageBytes/900_000+1 {
+		c.Errorf("a page of large records has %d", len(records))
+	}
+}
+
+func (c *recordConsole) search() {
+	for path, want := range map[string]struct {
+		value  string
+		counts browse.Counts
+	}{
+		"events/records/search?filter=value.n=5&filter=key=null": {`{"n":5}`, browse.Counts{Records: eventCount, Bytes: 28890}},
+		"avro/records/search?filter=value.id=8":                  {`{"id":8}`, browse.Counts{Records: 2, Bytes: 12, Undecoded: 1}},
+	} {
+		var found []admin.Record
+		events := jsonValues[recordsResponse](c, "/api/v1/topics/"+path)
+		for _, event := range events {
+			found = append(found, event.Records...)
+		}
+		if last := events[len(events)-1].Report; len(found) != 1 || *found[0].Value != want.value || last.Counts != want.counts || !last.Complete {
+			c.Errorf("%s: got %+v with %+v", path, found, last)
 		}
 	}
 }
 
-// TestNullDiffersFromTextNull matters because some applications produce the text null when they mean to write a tombstone.
-func TestNullDiffersFromTextNull(t *testing.T) {
-	if none, text, empty := displayValue(nil, nil), displayValue(new("null"), nil), displayValue(new(""), nil); none != "(null)" || text != "null" || empty != "" {
-		t.Errorf("%q %q %q", none, text, empty)
+func (c *recordConsole) downloads() {
+	for path, want := range map[string][2]string{
+		"odd/records/0/0/value":  {"odd-0-0-value.bin", oddValue},
+		"odd/records/0/1/key":    {"odd-0-1-key.bin", xssPayload},
+		"avro/records/0/0/value": {"avro-0-0-value.bin", "\x00\x00\x00\x00\x07\x10"},
+	} {
+		resp := c.open("/topics/" + path)
+		body, err := io.ReadAll(resp.Body)
+		if err != nil || string(body) != want[1] || resp.Header.Get("Content-Type") != "application/octet-stream" ||
+			resp.Header.Get("Content-Disposition") != "attachment; filename="+want[0] {
+			c.Errorf("%s: %q %v: %v", path, body, resp.Header, err)
+		}
+	}
+	if r := jsonValues[admin.Record](c, "/topics/odd/records/0/0/record")[0]; string(r.ValueBase64) != oddValue {
+		c.Errorf("got record %+v", r)
+	}
+	first := jsonValues[recordsResponse](c, "/api/v1/topics/events/records/page")[0]
+	page := jsonValues[recordsResponse](c, "/api/v1/topics/events/records/page?before="+first.Report.Older)[0]
+	exported := jsonValues[admin.Record](c, "/topics/events/records/export?before="+page.Report.Newer+"&after="+page.Report.Older)
+	if len(exported) != 50 || !slices.EqualFunc(exported, page.Records, func(a, b admin.Record) bool { return *a.Value == *b.Value }) {
+		c.Errorf("the download has %d records and differs from the page", len(exported))
+	}
+	for path, want := range map[string]int{"events/records/export?filter=value.n~0$": eventCount / 10, "large/records/export": browse.MaxPageBytes/900_000 + 4} {
+		if got := len(jsonValues[struct{}](c, "/topics/"+path)); got != want {
+			c.Errorf("%s: got %d records, want %d", path, got, want)
+		}
+	}
+}
+
+func (c *recordConsole) badInput() {
+	for path, want := range map[string]string{
+		"page?before=x": "invalid cursor", "page?after=AAAAAAA": "another topic", "page?limit=0": "invalid limit", "search?filter=size>3": "invalid filter",
+		"tail?partition=12": "no partition 12", "export?time=noon": "invalid time", "page?from=1&time=2026-01-01": "clear one", "0/x": "invalid partition",
+		"0/9999": "no record", "0/0/key": "is null", "0/0/body": "invalid record part", "search?q=" + strings.Repeat("x", 5000): "too large",
+	} {
+		if status, text := c.get("/api/v1/topics/events/records/" + path); status/100 != 4 || !strings.Contains(text, want) {
+			c.Errorf("%.40s: %d %s, want %q", path, status, text, want)
+		}
+	}
+	if _, text := c.get("/topics/events/records?filter=size>3"); !strings.Contains(text, `value="size&gt;3"`) || !strings.Contains(text, "invalid filter") {
+		c.Errorf("the page does not retain an invalid filter: %s", text)
+	}
+}
+
+func (c *recordConsole) hostileValues() {
+	search := "?q=" + url.QueryEscape(xssPayload) + "&filter=" + url.QueryEscape("header."+xssPayload+"!=x")
+	_, page := c.get("/topics/odd/records" + search)
+	_, detail := c.get("/topics/odd/records/0/1")
+	var tail struct{ Rows string }
+	if err := json.NewDecoder(c.open("/topics/odd/records/tail?from=start").Body).Decode(&tail); err != nil {
+		c.Fatal(err)
+	}
+	streamed := fmt.Sprint(jsonValues[map[string]string](c, "/topics/odd/records/search"+search))
+	for name, html := range map[string]string{"page": page, "detail": detail, "search": streamed, "tail": tail.Rows} {
+		if strings.Contains(html, "<script>") || !strings.Contains(html, "&lt;script&gt;alert(1)") {
+			c.Errorf("%s: the value is missing or not escaped: %s", name, html)
+		}
+	}
+}
+
+// unreadable checks that no route presents a failed read as an absence of records.
+func (c *recordConsole) unreadable() {
+	defer c.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Error: kerr.UnknownServerError}).Remove()
+	for _, path := range []string{"?q=x", "", "/export", "/0/0"} {
+		if status, text := c.get("/api/v1/topics/events/records" + path); status == http.StatusOK || !strings.Contains(text, "UNKNOWN_SERVER_ERROR") {
+			c.Errorf("%s: %d %s", path, status, text)
+		}
+	}
+	if _, text := c.get("/topics/events/records?q=x"); !strings.Contains(text, "Incomplete") || !strings.Contains(text, "Partition 0: not read") {
+		c.Errorf("the page does not report the failure: %s", text)
+	}
+}
+
+func (c *recordConsole) streamLimits() {
+	const tail = "/api/v1/topics/events/records/tail"
+	var tails []*http.Response
+	for range maxRecordTails {
+		tails = append(tails, c.open(tail))
+	}
+	if status, text := c.get(tail); status != http.StatusServiceUnavailable || len(c.console.loadSlots) != 0 {
+		c.Errorf("one tail too many: %d %s, with %d load slots in use", status, text, len(c.console.loadSlots))
+	}
+	c.search() // Tails cannot block searches.
+
+	// A search whose client disconnects stops, even while a broker does not respond.
+	delay := c.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Delay: time.Hour})
+	ctx, cancel := context.WithCancel(c.Context())
+	var searching sync.WaitGroup
+	searching.Go(func() {
+		c.console.searchRecords(httptest.NewRecorder(), searchRequest(c.console.tokenSession().in(ctx)))
+	})
+	c.awaitStreams(maxRecordTails + 1)
+	cancel()
+	searching.Wait()
+	delay.Remove()
+
+	tails[0].Body.Close()
+	c.awaitStreams(maxRecordTails - 1)
+	c.console.livePages.end()
+	if got := lastLine(tails[1].Body); !strings.Contains(got, errConsoleStopped.Error()) {
+		c.Errorf("the last event is %s", got)
+	}
+	c.awaitStreams(0)
+}
+
+func searchRequest(ctx context.Context) *http.Request {
+	r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/api/v1/topics/events/records/search?q=x", nil)
+	r.SetPathValue("topic", "events")
+	return r
+}
+
+func (c *recordConsole) awaitStreams(n int32) {
+	for c.console.recordStreams.Load() != n {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func lastLine(r io.Reader) (last string) {
+	for lines := bufio.NewScanner(r); lines.Scan(); {
+		last = lines.Text()
+	}
+	return last
+}
+
+func TestRecordsAreReadAsTheLoggedInPrincipal(t *testing.T) {
+	u := newRestrictedUser(t)
+	u.allow(kadm.OpDescribe, kadm.NewACLs().Topics("hidden"))
+	u.allow(kadm.OpRead, kadm.NewACLs().Topics("orders"))
+	how := &admin.Produce{Topic: "hidden", Acks: "all", Compression: "none", MaxBytes: 1 << 20}
+	_, err := u.cluster.Write(t.Context(), how, &admin.Record{Value: new("first secret")})
+	u.check(err)
+	for _, route := range []string{"", "?q=first", "/page", "/search?q=first", "/export", "/0/0", "/0/0/value", "/tail?from=start"} {
+		for topic, want := range map[string]int{"orders": http.StatusOK, "hidden": http.StatusForbidden} {
+			resp := openStream(t, u.server.Client(), u.server.URL+"/api/v1/topics/"+topic+"/records"+route, func(r *http.Request) { r.SetBasicAuth("anna", "a") })
+			line, _ := bufio.NewReader(resp.Body).ReadString('\n') // A downloaded value has no newline.
+			if resp.StatusCode != want || strings.Contains(line, "first") != (want == http.StatusOK) {
+				t.Errorf("%s%s: %d %s, want status %d", topic, route, resp.StatusCode, line, want)
+			}
+		}
+	}
+
+	tail := openStream(t, &u.Client, u.server.URL+"/topics/orders/records/tail", func(*http.Request) {})
+	c := u.server.Config.Handler.(*Console)
+	c.sessions.end(c.sessions.find(u.Jar.Cookies(u.at("/"))[0].Value, false, time.Now()))
+	if got := lastLine(tail.Body); !strings.Contains(got, errSessionExpired.Error()) {
+		t.Errorf("after the logout, the last event is %s", got)
 	}
 }

@@ -58,20 +58,6 @@ func showChange(v *pageRequest, t topicDetails) markup.Part {
 	}
 }
 
-func produceForm(v *pageRequest) markup.Part {
-	if !v.options.AllowChanges {
-		return markup.Parts{}
-	}
-	fields := []markup.Part{widget.Input("Key", "key", "", "none"), widget.Input("Partition", "partition", "", "by key"), widget.Textarea("Value", "value", "", ""),
-		widget.Textarea("Headers", "headers", "", "NAME=VALUE")}
-	if v.access.Schemas != nil {
-		const which = "none, topic, ID or SUBJECT:VERSION"
-		fields = append(fields, widget.Input("Value schema (enter the value as JSON)", "value_schema", "", which),
-			widget.Input("Protobuf message", "value_message", "", "first message"), widget.Input("Key schema", "key_schema", "", which))
-	}
-	return widget.Collapsible("Produce a record", v.form(markup.Path("topics", v.PathValue("topic"), "produce"), "Preview", fields...))
-}
-
 func loadDeleted(v *pageRequest) ([]*admin.DeletedTopic, error) {
 	topics, err := v.access.DeletedTopics(v.ctx)
 	if errors.Is(err, io.EOF) {

@@ -79,6 +79,7 @@ func TestConsole(t *testing.T) {
 		p.actions(host)
 		p.checkNoErrors(host)
 	})
+	t.Run("records", func(t *testing.T) { s.records(t, b, address) })
 	t.Run("login", func(t *testing.T) { s.login(t, b) })
 	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
 	t.Run("nodes", func(t *testing.T) { s.onNodes(t, b, nodes) })
