@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -31,7 +32,7 @@ var (
 )
 
 // ParsePosition parses start, end, N, +N (after the start), -N (before the end) or @TIMESTAMP. A timestamp is Unix milliseconds, a date, an RFC 3339
-// time, or -DURATION before now.
+// time, or -DURATION before now, such as -90m, -1d or -2w.
 func ParsePosition(text string, now time.Time) (Position, error) {
 	switch {
 	case text == "start" || text == "earliest":
@@ -61,8 +62,8 @@ var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05.999", "2006-01
 // ParseTimestamp converts a date, a time, a number or a negative duration from now to Unix milliseconds.
 func ParseTimestamp(text string, now time.Time) (int64, error) {
 	if rest, ok := strings.CutPrefix(text, "-"); ok {
-		if d, err := time.ParseDuration(rest); err == nil {
-			return now.Add(-d).UnixMilli(), nil
+		if d, err := parseDuration(rest); err == nil {
+			return max(now.Add(-d).UnixMilli(), 0), nil // ListOffsets gives negative timestamps special meanings.
 		}
 	}
 	if ms, err := strconv.ParseUint(text, 10, 63); err == nil {
@@ -73,7 +74,24 @@ func ParseTimestamp(text string, now time.Time) (int64, error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z or -1h", text)
+	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z, -1h or -7d", text)
+}
+
+// daysOrWeeks matches the parts of a duration that time.ParseDuration does not support.
+var daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
+
+// parseDuration is like time.ParseDuration, and also accepts the units d for 24 hours and w for 7 days.
+func parseDuration(text string) (time.Duration, error) {
+	return time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
+		days, err := strconv.ParseFloat(part[:len(part)-1], 64)
+		if err != nil {
+			return part
+		}
+		if strings.HasSuffix(part, "w") {
+			days *= 7
+		}
+		return strconv.FormatFloat(days*24, 'f', -1, 64) + "h"
+	}))
 }
 
 // Span is a range of offsets. The end is exclusive.

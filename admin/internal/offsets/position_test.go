@@ -43,3 +43,20 @@ func TestParseSpan(t *testing.T) {
 		}
 	}
 }
+
+func TestRelativeTimesAcceptDaysAndWeeks(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	for text, ago := range map[string]time.Duration{
+		"-1d": 24 * time.Hour, "-2w": 336 * time.Hour, "-1.5d": 36 * time.Hour, "-1w1d30m": 192*time.Hour + 30*time.Minute, "-90m": 90 * time.Minute,
+		"-5000w": now.Sub(time.UnixMilli(0)),
+	} {
+		if got, err := ParseTimestamp(text, now); err != nil || got != now.Add(-ago).UnixMilli() {
+			t.Errorf("ParseTimestamp(%q) = %d, %v; want %v before now", text, got, err, ago)
+		}
+	}
+	for _, text := range []string{"-d", "-1.2.3d", "-1day", "1d", "-99999999999w"} {
+		if got, err := ParseTimestamp(text, now); err == nil {
+			t.Errorf("ParseTimestamp(%q) = %d, want an error", text, got)
+		}
+	}
+}
