@@ -29,6 +29,9 @@ var forwardedRequests = []kmsg.Key{
 // controllerCheckDelay is the delay before the client checks for an active controller. A controller normally responds within milliseconds.
 const controllerCheckDelay = time.Second
 
+// diagnosisTimeout limits each request that looks for the cause of a timeout. It is short because the caller has already waited as long as it wanted to.
+const diagnosisTimeout = time.Second
+
 // forwardedTracker counts the in-flight requests that need the active controller. It is a client hook, so callers do not need to maintain it.
 type forwardedTracker struct {
 	waiting atomic.Int32
@@ -62,21 +65,23 @@ func (w *forwardedTracker) end() { w.waiting.Add(-1) }
 func (c *Cluster) Within(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, c.Access.Timeout)
 	timer := time.AfterFunc(controllerCheckDelay, func() {
-		if c.ForwardedTracker.waiting.Load() > 0 && c.noController(ctx) != nil {
+		if c.ForwardedTracker.waiting.Load() > 0 && c.noController(ctx, ResponseTimeout) != nil {
 			cancel()
 		}
 	})
 	return ctx, func() { timer.Stop(); cancel() }
 }
 
-// noController describes the quorum. It returns a NoController if no controller is active, and nil otherwise.
-func (c *Cluster) noController(ctx context.Context) *NoController {
-	_, _, err := QuorumFrom(ctx, c.Access.Brokers[0], false, ResponseTimeout, c.Access.ConnectOptions()...)
+// noController describes the quorum. It returns a NoController if no controller is active, and nil otherwise. timeout limits each request.
+func (c *Cluster) noController(ctx context.Context, timeout time.Duration) *NoController {
+	_, _, err := QuorumFrom(ctx, c.Access.Brokers[0], false, timeout, c.Access.ConnectOptions()...)
 	var none *NoController
 	if !errors.As(err, &none) {
 		return nil
 	}
-	if other, ok := c.Access.QuorumElsewhere(ctx); ok {
+	elsewhere := c.Access
+	elsewhere.Timeout = min(elsewhere.Timeout, timeout)
+	if other, ok := elsewhere.QuorumElsewhere(ctx); ok {
 		none.Isolated, none.Connected = c.Access.Brokers[0], other.Address
 	} else if ctx.Err() != nil {
 		return nil // The other brokers had no time to respond.
@@ -94,7 +99,7 @@ func (c *Cluster) Explain(ctx context.Context, err error) error {
 	}
 	none := c.ForwardedTracker.none.Load()
 	if none == nil {
-		none = c.noController(ctx)
+		none = c.noController(ctx, diagnosisTimeout)
 	}
 	switch {
 	case none == nil:
