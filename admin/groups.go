@@ -52,6 +52,22 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
 	return groups.Delete(ctx, c.conn, names...)
 }
 
+// GroupConfigs returns all effective configs of a group, including inherited ones, sorted by name. Configs that are set on the group have the Source
+// DYNAMIC_GROUP_CONFIG. The group does not need to exist.
+func (c *Cluster) GroupConfigs(ctx context.Context, group string) ([]BrokerConfig, error) {
+	return groups.Configs(ctx, c.conn, group)
+}
+
+// AlterGroupConfigs sets and removes configs of a group. If dryRun is set, it only validates the change.
+func (c *Cluster) AlterGroupConfigs(ctx context.Context, group string, set map[string]string, remove []string, dryRun bool) error {
+	return groups.AlterConfigs(ctx, c.conn, group, set, remove, dryRun)
+}
+
+// GroupConfigChanges returns the changes that AlterGroupConfigs would make.
+func (c *Cluster) GroupConfigChanges(ctx context.Context, group string, set map[string]string, remove []string) ([]ConfigChange, error) {
+	return groups.ConfigChanges(ctx, c.conn, group, set, remove)
+}
+
 // Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions
 // are missing from the result. Other errors are returned unchanged.
 func Answered[T any](found T, err error) (T, error) { return groups.Answered(found, err) }

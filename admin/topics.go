@@ -142,6 +142,12 @@ func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
 	return undelete.DeletedTopics(ctx, a.internal())
 }
 
+// PlanPurge returns the topic that PurgeTopic would remove. If no broker retains the logs of a topic that is given by ID, only ID and Name are set, and
+// Name is the ID.
+func (a Access) PlanPurge(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
+	return undelete.PlanPurge(ctx, a.internal(), nameOrID)
+}
+
 // PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
 func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
 	return undelete.PurgeTopic(ctx, a.internal(), nameOrID)

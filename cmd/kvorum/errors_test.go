@@ -72,11 +72,13 @@ func TestErrorsFromTheBroker(t *testing.T) {
 		{"topic trim a --offset end -p 77", "topic a has no partition 77: its partitions are 0 to 2"},
 		{"topic create b -c retention=1", "create topic b: Unknown topic config name: retention: did you mean retention.ms?"},
 		{"topic create b -c log.retention.hours=1 --dry-run", "create topic b: Unknown topic config name: log.retention.hours: did you mean retention.ms?"},
-		{"topic create b -c retention.ms=soon", "create topic b: Invalid value soon for configuration retention.ms: Not a number of type LONG"},
+		{"topic create b -c retention.ms=soon", "create topic b: Invalid value soon for configuration retention.ms: Not a number of type LONG: " +
+			"use a number without a unit, such as 86400000 for one day in milliseconds"},
 		{"topic alter-config a -s retention=1", "alter configs of topic a: Unknown topic config name: retention: did you mean retention.ms?"},
 		{"topic alter-config a -d clean.policy", "clean.policy is not a known topic config and is not set on a: did you mean cleanup.policy?"},
 		{"topic alter-config gone -s retention.ms=1", "alter configs of topic gone: topic not found: list the topics with `kvorum topic list`"},
-		{"topic add-partitions a --total 1", "add partitions to topic a: The topic a currently has 3 partition(s); 1 would not be an increase"},
+		{"topic add-partitions a --total 1", "add partitions to topic a: The topic a currently has 3 partition(s); 1 would not be an increase: " +
+			"--total must exceed the current partition count, which cannot be decreased"},
 		{"cluster config set nosuch=1",
 			"nosuch is not a known broker config and would have no effect: see docs/reference/configuration.md (use --any-key to set it anyway)"},
 		{"cluster config set retention.ms=1",

@@ -30,7 +30,7 @@ type Consume struct {
 	Span offsets.Span
 	// Count limits the number of records; 0 means no limit.
 	Count int
-	// For limits the duration of the read; 0 means no limit.
+	// For limits the duration of the read; 0 means no limit. The read fails if a partition is stalled when that time has elapsed.
 	For time.Duration
 	// Group is the consumer group to join, if any. The consumer commits its offsets and shares the partitions with the other members.
 	Group string
@@ -81,6 +81,10 @@ func Read(ctx context.Context, c *conn.Cluster, o *Consume, each func(*kgo.Fetch
 	options := []kgo.Opt{kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors()}
 	if o.ReadCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if o.For > 0 && o.For < 3*defaultFetchWait {
+		// A leader holds a failed fetch for the whole wait, and the error must arrive before the read ends.
+		options = append(options, kgo.FetchMaxWait(max(o.For/3, minFetchWait)))
 	}
 	r := &reading{Consume: o, cluster: c, each: each, polled: polled, unknown: map[topicpart.Key]int{}, stalls: map[topicpart.Key]stallState{}}
 	if o.Group != "" {
@@ -217,16 +221,19 @@ func (r *reading) plan(ctx context.Context, c *conn.Cluster, topics []string) (m
 
 // pollFor runs the poll loop for at most Consume.For.
 func (r *reading) pollFor(ctx context.Context, client *kgo.Client) error {
+	limited := ctx
 	if r.For > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.For)
+		limited, cancel = context.WithTimeout(ctx, r.For)
 		defer cancel()
 	}
-	err := r.poll(ctx, client)
-	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		return nil // canceled during a request
+	switch err := r.poll(limited, client); {
+	case limited.Err() == nil, err != nil && !errors.Is(err, limited.Err()):
+		return err
+	case ctx.Err() != nil:
+		return nil // interrupted
 	}
-	return err
+	return r.unfinishedStall(ctx, client)
 }
 
 func (r *reading) poll(ctx context.Context, client *kgo.Client) error {

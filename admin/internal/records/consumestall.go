@@ -1,8 +1,12 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +24,9 @@ const (
 	stallGap = 2 * time.Minute
 	// stallLookupTimeout limits the lookup of a stalled partition's offset, which delays the other partitions.
 	stallLookupTimeout = 2 * time.Second
+	// defaultFetchWait and minFetchWait are franz-go's default and minimum for the maximum wait of a fetch.
+	defaultFetchWait = 5 * time.Second
+	minFetchWait     = 10 * time.Millisecond
 )
 
 // Stall describes a partition whose leader keeps responding with REPLICA_NOT_AVAILABLE, as it does if it cannot read remote records.
@@ -43,18 +50,39 @@ func (r *reading) watchStall(ctx context.Context, client *kgo.Client, p kgo.Fetc
 		delete(r.stalls, at)
 		return
 	}
-	if r.Stalled == nil || !errors.Is(p.Err, kerr.ReplicaNotAvailable) {
+	if !errors.Is(p.Err, kerr.ReplicaNotAvailable) {
 		return
 	}
 	s, now := r.stalls[at], time.Now()
 	if now.Sub(s.last) > stallGap {
 		s = stallState{first: now}
 	}
-	if s.last = now; !s.reported && now.Sub(s.first) >= stallDelay {
+	if s.last = now; !s.reported && r.Stalled != nil && now.Sub(s.first) >= stallDelay {
 		s.reported = true
 		r.Stalled(Stall{Topic: p.Topic, Partition: p.Partition, Offset: r.awaitedOffset(ctx, client, at)})
 	}
 	r.stalls[at] = s
+}
+
+// unfinishedStall returns an error if a partition has records that its leader has failed to serve. A read that ends at its time limit would otherwise
+// look as if there were no more records.
+func (r *reading) unfinishedStall(ctx context.Context, client *kgo.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, stallLookupTimeout)
+	defer cancel()
+	for _, at := range slices.SortedFunc(maps.Keys(r.stalls), func(a, b topicpart.Key) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	}) {
+		where := topicpart.Name(at.Topic, at.Partition)
+		if offset := r.awaitedOffset(ctx, client, at); offset >= 0 {
+			ends, err := offsets.ListAt(ctx, r.cluster, map[string]map[int32]int64{at.Topic: {at.Partition: offsets.LatestTimestamp}})
+			if err == nil && ends[at.Topic][at.Partition] <= offset {
+				continue // The error was brief, and the partition has had no new records since.
+			}
+			where += fmt.Sprint(" at offset ", offset)
+		}
+		return fmt.Errorf("the time limit expired while the leader could not serve %s: %w", where, kerr.ReplicaNotAvailable)
+	}
+	return nil
 }
 
 // awaitedOffset returns the consumer's position in a partition, or -1. A group without a committed offset is at the start of the span.

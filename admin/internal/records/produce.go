@@ -13,6 +13,7 @@ import (
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/offsets"
 )
 
@@ -264,6 +265,9 @@ func (w *producer) write(ctx context.Context, r *kgo.Record) {
 // explain returns an actionable error for a record that was not acknowledged.
 func (w *producer) explain(r *kgo.Record, err error) error {
 	switch {
+	case errors.Is(err, kerr.MessageTooLarge) && errors.Is(w.rejections.why(), kerr.MessageTooLarge): // The broker's limit, not MaxBytes.
+		return failure.FromBroker(kerr.MessageTooLarge,
+			fmt.Sprintf("the batch with a record of %d bytes exceeds the max.message.bytes of topic %s", len(r.Key)+len(r.Value), r.Topic), err)
 	case errors.Is(err, kerr.MessageTooLarge):
 		return advice.Errorf(advice.SendLarger, "a record of %d bytes for topic %s exceeds the limit of %d bytes or the topic's max.message.bytes",
 			len(r.Key)+len(r.Value), r.Topic, w.MaxBytes)

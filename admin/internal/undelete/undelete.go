@@ -66,8 +66,8 @@ func DeletedTopics(ctx context.Context, a conn.Access) ([]*DeletedTopic, error) 
 	return k.topics, nil
 }
 
-// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
-func PurgeTopic(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTopic, error) {
+// PlanPurge returns the topic that PurgeTopic would remove.
+func PlanPurge(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTopic, error) {
 	k, err := queryRetained(ctx, a, protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
@@ -76,6 +76,12 @@ func PurgeTopic(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTo
 	if id, invalid := kafka.ParseUUID(nameOrID); err != nil && invalid == nil {
 		t, err = unlistedTopic(ctx, a, id)
 	}
+	return t, err
+}
+
+// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
+func PurgeTopic(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTopic, error) {
+	t, err := PlanPurge(ctx, a, nameOrID)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"kvorum/admin"
 	"kvorum/admin/declared"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -108,6 +110,8 @@ func insertAdvice(err error) string {
 	text, rest := "", err.Error()
 	var parts []error
 	switch wrapping := err.(type) {
+	case *kadm.ShardErrors:
+		return printable.Escape(describeShards(wrapping))
 	case interface{ Unwrap() error }:
 		parts = []error{wrapping.Unwrap()}
 	case interface{ Unwrap() []error }:

@@ -1,9 +1,15 @@
 package advice
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/output"
@@ -45,6 +51,27 @@ func TestOnlyJoinedErrorsStartNewLines(t *testing.T) {
 	for _, err := range []error{err, Unhealthy(err)} {
 		if got, want := Message(err), `group a\nb: c\nd`+"\ne"; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestExplainAddsOneActionToEachError(t *testing.T) {
+	refused := &net.OpError{Op: "dial", Err: errors.New("refused")}
+	shards := &kadm.ShardErrors{Name: "ListOffsets", Errs: []kadm.ShardError{
+		{Err: refused, Broker: kadm.BrokerDetail{NodeID: 3}}, {Err: refused, Broker: kadm.BrokerDetail{NodeID: 2}},
+	}}
+	timeout := fmt.Errorf("list: %w", context.DeadlineExceeded)
+	const timedOut = "list: context deadline exceeded: check `kvorum cluster health`, or increase --timeout"
+	for want, err := range map[string]error{
+		"list: the ListOffsets request failed on brokers 2, 3: dial: refused: " + checkHealth: fmt.Errorf("list: %w", shards),
+		timedOut + "\nplain":            errors.Join(timeout, errors.New("plain")),
+		"plain\n" + timedOut:            admin.Failures{"a": errors.New("plain"), "b": timeout},
+		"slow (--topics)":               &advice{"slow", timeout, admin.NameTopics},
+		`Get "registry": dial: refused`: &url.Error{Op: "Get", URL: "registry", Err: refused},
+		kerr.UnsupportedCompressionType.Error() + " Choose another codec with -z": kerr.UnsupportedCompressionType,
+	} {
+		if got := Message(Explain(err)); got != want {
+			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}
 }

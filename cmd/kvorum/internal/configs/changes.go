@@ -30,5 +30,9 @@ func ReportChanges(cmd *cobra.Command, dryRun bool, name string, changes []admin
 	if err := output.ReportResult(cmd, dryRun, "alter", "altered", []string{name}); err != nil || !dryRun {
 		return err
 	}
+	if output.Structured(cmd) {
+		output.RecordDetails(cmd, changes)
+		return nil
+	}
 	return output.WriteTable(cmd.OutOrStdout(), ChangeTable(changes))
 }

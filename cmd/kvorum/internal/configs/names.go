@@ -1,4 +1,4 @@
-// Package configs checks config names and prints config changes, for the commands that alter topics, brokers and quotas.
+// Package configs checks config names and prints configs and their changes, for the commands that manage topics, groups, brokers and quotas.
 package configs
 
 import (
@@ -42,7 +42,7 @@ func SuggestName(err error, scope config.Scope, keys []string) error {
 	return fmt.Errorf("%w%s", err, hint)
 }
 
-// unknownConfigError returns the error for an unknown topic or broker config.
+// unknownConfigError returns the error for an unknown config.
 func unknownConfigError(scope config.Scope, of, name, more string) error {
 	hint := "see docs/reference/configuration.md"
 	if meant, ok := config.Suggest(scope, name); ok {

@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/schemas"
+	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
@@ -46,13 +47,16 @@ func (f *BrokerFlags) AddWithTimeout(cmd *cobra.Command, timeout time.Duration) 
 	flags := cmd.PersistentFlags()
 	flags.StringVarP(&f.Brokers, "brokers", "b", "", "comma-separated bootstrap brokers, as HOST:PORT (default: from the profile, or "+DefaultBrokers+")")
 	f.addAuthFlags(flags, timeout)
-	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
+	cmd.SetGlobalNormalizationFunc(flagAliases)
 }
 
-// bootstrapServerAlias accepts Apache Kafka's name for --brokers.
-func bootstrapServerAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-	if name == "bootstrap-server" {
+// flagAliases accepts the names that the Apache Kafka tools have for --brokers and --replicas.
+func flagAliases(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	switch name {
+	case "bootstrap-server":
 		name = "brokers"
+	case "replication-factor":
+		name = "replicas"
 	}
 	return pflag.NormalizedName(name)
 }
@@ -186,10 +190,15 @@ func CheckCommandConfig(cmd *cobra.Command, commandConfig string) error {
 
 // WithTopics connects to the cluster and calls do with the topic admin client.
 func (f *BrokerFlags) WithTopics(cmd *cobra.Command, do func(context.Context, *admin.Topics) error) error {
+	return f.WithClusterAndTopics(cmd, func(ctx context.Context, _ *admin.Cluster, t *admin.Topics) error { return do(ctx, t) })
+}
+
+// WithClusterAndTopics is like WithTopics, for commands that also need the cluster.
+func (f *BrokerFlags) WithClusterAndTopics(cmd *cobra.Command, do func(context.Context, *admin.Cluster, *admin.Topics) error) error {
 	return f.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 		topics := c.Topics()
 		defer topics.Close()
-		return do(ctx, topics)
+		return do(ctx, c, topics)
 	})
 }
 
@@ -205,7 +214,7 @@ func (f *BrokerFlags) WithCluster(cmd *cobra.Command, do func(context.Context, *
 		return f.withProfileHint(err)
 	}
 	defer c.Close()
-	return c.Explain(cmd.Context(), do(cmd.Context(), c))
+	return advice.Explain(c.Explain(cmd.Context(), do(cmd.Context(), c)))
 }
 
 // withProfileHint adds a hint to a connection error if --brokers kept the command from using the credentials of the current profile.

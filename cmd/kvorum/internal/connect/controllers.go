@@ -38,7 +38,7 @@ type ControllerFlags struct {
 // Add adds the flags to cmd, with the given default request timeout.
 func (f *ControllerFlags) Add(cmd *cobra.Command, timeout time.Duration) {
 	f.AddAddresses(cmd, timeout)
-	cmd.SetGlobalNormalizationFunc(bootstrapServerAlias)
+	cmd.SetGlobalNormalizationFunc(flagAliases)
 }
 
 // AddAddresses is like Add, for commands in which --bootstrap-server is not an alias of --brokers.

@@ -70,7 +70,7 @@ func infoCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringSliceVar(&metrics, "metrics", nil,
 		"comma-separated kvorum.metrics.listener addresses of the nodes, as HOST:PORT or https://HOST:PORT (default: from the profile)")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // nodeQueryTimeout is the timeout for querying one node. It is short so that an overview does not wait long for a node that is down.
@@ -133,7 +133,7 @@ func brokersCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func unregisterCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -146,6 +146,14 @@ func unregisterCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster unregister --broker 7 --dry-run\n  kvorum cluster unregister --broker 7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if cli.Prompts(cmd) { // Check the preconditions before asking.
+					if err := c.Unregister(ctx, broker, true); err != nil {
+						return err
+					}
+				}
+				if err := cli.ConfirmOnCluster(ctx, cmd, c, fmt.Sprintf("Unregister broker %d", broker)); err != nil {
+					return err
+				}
 				if err := c.Unregister(ctx, broker, dryRun); err != nil {
 					return err
 				}
@@ -155,6 +163,8 @@ func unregisterCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	addRequiredBrokerFlag(cmd, &broker)
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -208,5 +218,5 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().Int32SliceVar(&brokers, "of", nil, "comma-separated broker IDs (default: all brokers)")
 	cmd.Flags().BoolVar(&topics, "topics", false, "show disk usage per topic")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }

@@ -37,22 +37,18 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster config describe\n  kvorum cluster config describe --broker 1\n  kvorum cluster config describe --broker 1 --all -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				configs, err := c.BrokerConfigs(ctx, broker)
+				described, err := c.BrokerConfigs(ctx, broker)
 				if err != nil {
 					return err
 				}
 				shown := []admin.BrokerConfig{}
 				rows := [][]string{{"KEY", "VALUE", "SOURCE", "DEFAULT"}}
-				for _, f := range configs {
+				for _, f := range described {
 					if !all && f.Source == "DEFAULT_CONFIG" {
 						continue
 					}
 					shown = append(shown, f)
-					value := f.Value
-					if f.Sensitive {
-						value = "(hidden)"
-					}
-					rows = append(rows, []string{f.Key, output.OrDash(value), f.Source, output.OrDash(f.Default)})
+					rows = append(rows, []string{f.Key, configs.DisplayValue(f), f.Source, output.OrDash(f.Default)})
 				}
 				return out.Print(cmd, shown, rows)
 			})
@@ -61,7 +57,7 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	addBroker(cmd, &broker)
 	cmd.Flags().BoolVar(&all, "all", false, "include configs that have their default value")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -84,6 +80,7 @@ func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
 	addBroker(cmd, &broker)
 	cmd.Flags().BoolVar(&anyKey, "any-key", false, "allow configs that no broker recognizes, such as plugin configs")
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -99,6 +96,7 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	addBroker(cmd, &broker)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 

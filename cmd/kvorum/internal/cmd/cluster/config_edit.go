@@ -55,6 +55,7 @@ func configEditCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&anyKey, "any-key", false, "allow configs that no broker recognizes, such as plugin configs")
 	cli.AddYes(cmd, &yes)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
@@ -93,8 +94,12 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 	if err != nil {
 		return err
 	}
-	if err := output.WriteTable(cmd.OutOrStdout(), configs.ChangeTable(changes)); err != nil || e.dryRun {
+	if err := output.WriteTable(cmd.OutOrStdout(), configs.ChangeTable(changes)); err != nil {
 		return err
+	}
+	if e.dryRun {
+		output.Record(cmd, output.Result{Name: brokerName(e.broker), Action: "alter", DryRun: true, Details: changes})
+		return nil
 	}
 	if !e.yes {
 		if err := cli.Confirm(cmd, "apply these changes to "+brokerName(e.broker)+"?"); err != nil {
@@ -104,7 +109,9 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 	if err := a.do(ctx, e.cluster, false); err != nil {
 		return err
 	}
-	return output.ReportResult(cmd, false, "", "altered", []string{brokerName(e.broker)})
+	err = output.ReportResult(cmd, false, "alter", "altered", []string{brokerName(e.broker)})
+	output.RecordDetails(cmd, changes)
+	return err
 }
 
 // dynamicConfigs returns the dynamic configs and, separately, the names of the sensitive ones.

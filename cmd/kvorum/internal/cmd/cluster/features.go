@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -36,7 +37,7 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	out.Add(cmd)
 	cmd.AddCommand(featuresChange(flags, admin.Raise), featuresChange(flags, admin.Lower))
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func featureRows(features []admin.FeatureState) [][]string {
@@ -131,6 +132,11 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 			if err != nil {
 				return err
 			}
+			if len(changes) > 0 && d == admin.Raise {
+				if err := cli.ConfirmPlan(ctx, cmd, c, changeRows(changes, true), "Upgrade these feature levels"); err != nil {
+					return err
+				}
+			}
 			if len(changes) > 0 {
 				if err := c.ChangeFeatures(ctx, changes, d, dryRun); err != nil {
 					return err
@@ -144,6 +150,10 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 	cmd.MarkFlagsOneRequired("dry-run", "execute")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
 	out.Add(cmd)
+	cli.Declare(cli.Changes, cmd)
+	if d == admin.Raise {
+		cli.AddYes(cmd, nil)
+	}
 	return cmd
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -62,7 +63,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health) {

@@ -36,8 +36,8 @@ func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the ID of the local node. This is for commands in a broker's
-// container, where the ID cannot always be substituted into the command line.
-func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
+// container, where the ID cannot always be substituted into the command line. If the flag is optional and no ID is known, broker is negative.
+func addLocalBrokerFlag(cmd *cobra.Command, broker *int32, required bool) {
 	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: the node.id of --as-node, or $"+nodeVariable+")")
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // Cobra checks the required flags after this hook.
 		if cmd.Flags().Changed("broker") || !cmd.Flags().Changed(connect.AsNodeFlag) {
@@ -49,12 +49,11 @@ func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
 		}
 		return cmd.Flags().Set("broker", strconv.Itoa(int(cfg.ID)))
 	}
-	id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32)
-	if err != nil {
+	if id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32); err == nil {
+		*broker = int32(id)
+	} else if required {
 		cli.Must(cmd.MarkFlagRequired("broker"))
-		return
 	}
-	*broker = int32(id)
 }
 
 // nodeVariable is the environment variable that holds a container's node ID.
@@ -115,7 +114,7 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 			return showMaintenance(cmd, &out, m, start && !dryRun, dryRun)
 		})
 	}
-	addLocalBrokerFlag(cmd, &broker)
+	addLocalBrokerFlag(cmd, &broker, true)
 	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
 	return cmd
@@ -136,15 +135,21 @@ func healthy(ctx context.Context, c *admin.Cluster) error {
 
 func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
+	var all bool
 	var out output.Printer
 	cmd := &cobra.Command{
-		Use: "status", Short: "Check whether a broker can be stopped safely", Args: cobra.NoArgs,
-		Long: "Check whether a broker can be stopped safely.\n\n" +
-			"Exits with status 2 if the broker is the leader or preferred leader of a partition, or if stopping\n" +
-			"it would make partitions go offline or reject acks=all writes.",
-		Example: "  kvorum cluster maintenance status --broker 3\n  kvorum cluster maintenance status --broker 3 -o json",
+		Use: "status", Short: "Show which brokers are drained, or check whether one can be stopped safely", Args: cobra.NoArgs,
+		Long: "With --broker, check whether a broker can be stopped safely. The command exits with status 2 if the\n" +
+			"broker is the leader or preferred leader of a partition, or if stopping it would make partitions go\n" +
+			"offline or reject acks=all writes.\n\n" +
+			"Without a broker ID, show all brokers and exit with status 0. Each row assumes that the other brokers\n" +
+			"keep running.",
+		Example: "  kvorum cluster maintenance status\n  kvorum cluster maintenance status --broker 3\n  kvorum cluster maintenance status --all -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if all || broker < 0 && !cmd.Flags().Changed("broker") {
+					return showAllMaintenance(ctx, cmd, c, &out)
+				}
 				m, err := c.Maintenance(ctx, broker, true)
 				if err != nil {
 					return err
@@ -156,9 +161,10 @@ func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 			})
 		},
 	}
-	addLocalBrokerFlag(cmd, &broker)
+	addLocalBrokerFlag(cmd, &broker, false)
+	cmd.Flags().BoolVar(&all, "all", false, "show all brokers, even if a local broker ID is known")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // pollInterval is the interval between polls. Polling is necessary because the broker that responds may not have applied the change yet.
@@ -204,12 +210,15 @@ func showMaintenance(cmd *cobra.Command, out *output.Printer, m *admin.Maintenan
 	rows = append(rows, []string{strconv.Itoa(int(m.Broker)), strconv.FormatBool(m.Live), strconv.Itoa(m.Replicas),
 		strconv.Itoa(m.Leads), strconv.Itoa(m.Preferred), output.OrDash(output.AbbreviateList(m.Alone)), output.OrDash(output.AbbreviateList(m.Short)),
 		strconv.Itoa(len(m.Reordered))})
-	if err := out.Print(cmd, m, rows); err != nil {
+	if err := out.Print(cmd, m, rows); err != nil || !check {
 		return err
 	}
+	return checkStoppable(m)
+}
+
+// checkStoppable returns an exit.UnhealthyError if the broker cannot be stopped safely.
+func checkStoppable(m *admin.Maintenance) error {
 	switch {
-	case !check:
-		return nil
 	case len(m.Alone) > 0 && !m.Live:
 		return exit.UnhealthyError(fmt.Sprintf("broker %d is not responding, and %s offline without it: start the broker (run `kvorum cluster health` for details)",
 			m.Broker, output.CountWithVerb(len(m.Alone), "partition")))

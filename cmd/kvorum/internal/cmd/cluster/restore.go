@@ -236,5 +236,6 @@ func finalizeRestoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cli.AddYes(cmd, &yes)
 	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -50,6 +51,7 @@ func cloneCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "comma-separated TOPIC or TOPIC=COPY (default: all topics with committed offsets)")
 	cli.AddDryRun(cmd, &f.dryRun)
 	f.out.Add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -81,19 +83,24 @@ func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admi
 	if len(plan) == 0 {
 		return missing
 	}
+	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "OLD", "NEW", "FOUND BY"}}
+	for _, o := range plan {
+		rows = append(rows, []string{o.Topic, strconv.Itoa(int(o.Partition)), output.NumberOrDash(o.Committed), output.NumberOrDash(o.Old),
+			output.NumberOrDash(o.New), string(o.FoundBy)})
+	}
 	if !f.dryRun {
 		seeks := make([]admin.Seek, len(plan))
 		for i := range plan {
 			seeks[i] = plan[i].Seek
 		}
+		if slices.ContainsFunc(seeks, func(s admin.Seek) bool { return s.Old >= 0 }) {
+			if err := cli.ConfirmPlan(ctx, cmd, to, rows, "Overwrite the committed offsets of group "+name); err != nil {
+				return err
+			}
+		}
 		if err := to.Seek(ctx, name, seeks); err != nil {
 			return err
 		}
-	}
-	rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "OLD", "NEW", "FOUND BY"}}
-	for _, o := range plan {
-		rows = append(rows, []string{o.Topic, strconv.Itoa(int(o.Partition)), output.NumberOrDash(o.Committed), output.NumberOrDash(o.Old),
-			output.NumberOrDash(o.New), string(o.FoundBy)})
 	}
 	return errors.Join(f.out.Print(cmd, plan, rows), missing)
 }

@@ -4,7 +4,6 @@ package group
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -23,36 +22,7 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "group", Short: "Manage consumer groups and their offsets", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
 	flags.Add(cmd)
 	cmd.AddCommand(listCommand(&flags), describeCommand(&flags), deleteCommand(&flags), seekCommand(&flags), cloneCommand(&flags), offsetDeleteCommand(&flags),
-		watchCommand(&flags))
-	return cmd
-}
-
-func listCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var states []string
-	var out output.Printer
-	cmd := &cobra.Command{
-		Use: "list", Short: "List groups", Args: cobra.NoArgs,
-		Example: "  kvorum group list\n  kvorum group list --states Empty,Stable -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cli.NormalizeStates(states, slices.Concat(States, []string{"NotReady"})); err != nil {
-				return err
-			}
-			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				groups, err := c.ListGroups(ctx, states...)
-				if err != nil {
-					return err
-				}
-				rows := [][]string{{"GROUP", "COORDINATOR", "STATE", "PROTOCOL TYPE"}}
-				for _, g := range groups {
-					rows = append(rows, []string{g.Name, strconv.Itoa(int(g.Coordinator)), g.State, output.OrDash(g.Type)})
-				}
-				return out.Print(cmd, groups, rows)
-			})
-		},
-	}
-	cmd.Flags().StringSliceVarP(&states, "states", "s", nil,
-		"list only groups in these states: Empty, Stable, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady")
-	out.Add(cmd)
+		resetOffsetsCommand(&flags), watchCommand(&flags), configCommand(&flags))
 	return cmd
 }
 
@@ -82,7 +52,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&summary, "summary", false, "omit the per-partition table")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 // warnOfUnknownLag keeps a total lag that omits partitions from looking like a group that has caught up.
@@ -92,6 +62,9 @@ func warnOfUnknownLag(cmd *cobra.Command, groups []admin.Group) {
 		if len(unknown) > 0 {
 			output.Fprintf(cmd.ErrOrStderr(), "warning: the total lag of group %s omits %s, such as %s-%d (%s): run `kvorum cluster health`\n",
 				g.Name, output.Count(len(unknown), "partition"), unknown[0].Topic, unknown[0].Partition, unknown[0].Error)
+		} else if g.LagIncomplete {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: the total lag of group %s omits topics that the principal may not describe, or whose lag the "+
+				"coordinator does not report\n", g.Name)
 		}
 	}
 }
@@ -137,38 +110,6 @@ func rebalanceTable(groups []admin.Group) [][]string {
 		}
 	}
 	return rows
-}
-
-func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var dryRun bool
-	cmd := &cobra.Command{
-		Use: "delete GROUP...", Short: "Delete empty groups and their committed offsets", Args: cobra.MinimumNArgs(1),
-		Example: "  kvorum group delete billing --dry-run\n  kvorum group delete billing",
-		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				if !dryRun {
-					return output.ReportEach(cmd, false, "", "deleted", names, c.DeleteGroups(ctx, names...))
-				}
-				groups, err := c.DescribeGroups(ctx, names...)
-				failed := admin.Failures{}
-				if err != nil && !errors.As(err, &failed) {
-					return err
-				}
-				for _, g := range groups {
-					if len(g.Members) > 0 {
-						failed[g.Name] = fmt.Errorf("group %s has %s and is %s: stop its consumers before deleting it",
-							g.Name, output.Count(len(g.Members), "member"), g.State)
-					}
-				}
-				if len(failed) > 0 {
-					err = failed
-				}
-				return output.ReportEach(cmd, true, "delete", "", names, err)
-			})
-		},
-	}
-	cli.AddDryRun(cmd, &dryRun)
-	return cmd
 }
 
 // States lists the valid values of --state, in the order in which the Apache Kafka tool prints them.

@@ -40,6 +40,9 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(plan) == 0 {
 					return missing
 				}
+				if err := cli.ConfirmPlan(ctx, cmd, c, deletionTable(plan, "TO DELETE"), "Delete these committed offsets of group "+args[0]); err != nil {
+					return err
+				}
 				var failed error
 				deleted := "WOULD DELETE"
 				if !dryRun {
@@ -51,11 +54,7 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 					}
 					plan = slices.DeleteFunc(plan, func(s admin.Seek) bool { return rejected[output.PartitionName(s.Topic, s.Partition)] != nil })
 				}
-				rows := [][]string{{"TOPIC", "PARTITION", deleted}}
-				for _, s := range plan {
-					rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), output.NumberOrDash(s.Old)})
-				}
-				return errors.Join(out.PrintTables(cmd, plan, rows), missing, failed)
+				return errors.Join(out.PrintTables(cmd, plan, deletionTable(plan, deleted)), missing, failed)
 			})
 		},
 	}
@@ -63,7 +62,16 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cli.Must(cmd.MarkFlagRequired("topic"))
 	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
+}
+
+func deletionTable(plan []admin.Seek, heading string) [][]string {
+	rows := [][]string{{"TOPIC", "PARTITION", heading}}
+	for _, s := range plan {
+		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), output.NumberOrDash(s.Old)})
+	}
+	return rows
 }
 
 // topicPartitions parses TOPIC and TOPIC:PARTITION,... arguments. A nil slice means all partitions of the topic.

@@ -31,11 +31,13 @@ type seekFlags struct {
 func seekCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var f seekFlags
 	cmd := &cobra.Command{
-		Use: "seek GROUP", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1), SuggestFor: []string{"reset", "reset-offsets"},
+		Use: "seek GROUP", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
 		Long: "Reset the committed offsets of a group. The group must have no members.\n\n" +
 			"Use --to for the start or end of the log, an absolute offset (N), a relative offset (+N, -N), or a\n" +
-			"time (@TIMESTAMP, or @ followed by Unix milliseconds). Use --to-group to copy the offsets of another\n" +
-			"group, or --to-file to read them from a CSV file of TOPIC,PARTITION,OFFSET.",
+			"time (@2026-01-31T12:00, @-1d, or Unix milliseconds). Use --to-group to copy the offsets of another\n" +
+			"group, or --to-file to read them from a CSV file of TOPIC,PARTITION,OFFSET.\n\n" +
+			"Unlike `kvorum group reset-offsets`, the command needs no --execute. On a terminal, it shows the new\n" +
+			"offsets and asks for confirmation.",
 		Example: "  kvorum group seek billing --to start --dry-run\n" +
 			"  kvorum group seek billing --to @2026-01-31T12:00 --topics orders\n" +
 			"  kvorum group seek billing --to-group audit\n" +
@@ -56,6 +58,7 @@ func seekCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.MarkFlagsOneRequired("to", "to-group", "to-file")
 	cli.AddDryRun(cmd, &f.dryRun)
 	f.out.Add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -79,19 +82,27 @@ func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	if err != nil {
 		return err
 	}
-	if !f.dryRun {
-		if err := c.Seek(ctx, group, plan); err != nil {
-			return err
-		}
-	}
+	return commitPlan(ctx, cmd, c, &f.out, group, plan, f.dryRun)
+}
+
+// commitPlan asks for confirmation, commits the new offsets and prints them. A dry run only prints them.
+func commitPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, group string, plan []admin.Seek, dryRun bool) error {
 	rows := [][]string{{"TOPIC", "PARTITION", "OLD", "NEW"}}
 	for _, s := range plan {
 		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), output.NumberOrDash(s.Old), output.NumberOrDash(s.New)})
 	}
-	if err := f.out.Print(cmd, plan, rows); err != nil || !f.dryRun || !f.out.IsTable() {
+	if !dryRun {
+		if err := cli.ConfirmPlan(ctx, cmd, c, rows, "Reset these offsets of group "+group); err != nil {
+			return err
+		}
+		if err := c.Seek(ctx, group, plan); err != nil {
+			return err
+		}
+	}
+	if err := out.Print(cmd, plan, rows); err != nil || !dryRun || !out.IsTable() {
 		return err
 	}
-	_, err = output.Fprintf(cmd.OutOrStdout(), "\ndry run: no changes made\n")
+	_, err := output.Fprintf(cmd.OutOrStdout(), "\ndry run: no changes made\n")
 	return err
 }
 

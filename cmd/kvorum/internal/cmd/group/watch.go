@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -47,7 +48,7 @@ func watchCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cmd.Flags().DurationVar(&limit, "for", 0, "exit after this duration, such as 10m (default: run until interrupted)")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func printEvent(cmd *cobra.Command, out *output.Printer, e *admin.GroupEvent) error {
@@ -78,7 +79,11 @@ func eventText(e *admin.GroupEvent) string {
 		if e.AssignmentEpoch != e.Epoch {
 			text += fmt.Sprintf(" (assignment epoch %d)", e.AssignmentEpoch)
 		}
-		return text + ", " + output.Count(*e.Members, "member") + ", lag " + output.Decimal(*e.TotalLag)
+		text += ", " + output.Count(*e.Members, "member") + ", lag " + lagText(*e.TotalLag, e.LagIncomplete)
+		if e.LagIncomplete {
+			text += " (the lag of some partitions is unknown)"
+		}
+		return text
 	case admin.GroupRebalanced:
 		return fmt.Sprintf("rebalance reason for epoch %d: %s", e.Epoch, e.Reason)
 	case admin.GroupJoined:

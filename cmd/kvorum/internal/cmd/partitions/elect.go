@@ -43,9 +43,13 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				var described []admin.UncleanElection
-				if unclean {
+				described := []admin.UncleanElection{}
+				if unclean && len(plan) > 0 {
 					if described, err = c.DescribeUnclean(ctx, plan); err != nil {
+						return err
+					}
+					rows, _ := uncleanTable(described)
+					if err := cli.ConfirmPlan(ctx, cmd, c, rows, "Elect unclean leaders, which can lose acknowledged records,"); err != nil {
 						return err
 					}
 				}
@@ -72,6 +76,7 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 		"run an unclean leader election for offline partitions, giving up their unreachable replicas; may lose records")
 	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -91,8 +96,9 @@ func showElections(cmd *cobra.Command, out *output.Printer, plan []admin.Electio
 	return output.ReportResult(cmd, dryRun, "elect the preferred leader", "preferred leader elected", []string{output.PartitionCount(len(plan))})
 }
 
-func showUncleanElections(cmd *cobra.Command, out *output.Printer, plan []admin.UncleanElection, dryRun bool) error {
-	rows, impossible := [][]string{{"PARTITION", "LEADER", "PREFERRED", "CANDIDATES", "GIVEN UP"}}, 0
+// uncleanTable returns the table of a plan, and the number of partitions without a candidate.
+func uncleanTable(plan []admin.UncleanElection) (rows [][]string, impossible int) {
+	rows = [][]string{{"PARTITION", "LEADER", "PREFERRED", "CANDIDATES", "GIVEN UP"}}
 	for _, e := range plan {
 		givenUp := e.Unreachable
 		if len(e.Candidates) == 0 {
@@ -100,6 +106,11 @@ func showUncleanElections(cmd *cobra.Command, out *output.Printer, plan []admin.
 		}
 		rows = append(rows, append(electionRow(e.Election), output.IDs(e.Candidates), output.IDs(givenUp)))
 	}
+	return rows, impossible
+}
+
+func showUncleanElections(cmd *cobra.Command, out *output.Printer, plan []admin.UncleanElection, dryRun bool) error {
+	rows, impossible := uncleanTable(plan)
 	if err := out.PrintOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.IsTable() {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package partitions implements `kvorum partitions`, which reassigns partitions, elects leaders and manages set-aside records.
+// Package partitions implements `kvorum partitions`, which lists and reassigns partitions, elects leaders and manages set-aside records.
 package partitions
 
 import (
@@ -22,9 +22,9 @@ import (
 // Command returns the `kvorum partitions` command.
 func Command() *cobra.Command {
 	var flags connect.BrokerFlags
-	cmd := &cobra.Command{Use: "partitions", Short: "Reassign partitions, balance brokers and elect leaders", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
+	cmd := &cobra.Command{Use: "partitions", Short: "List and reassign partitions, balance brokers and elect leaders", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
 	flags.Add(cmd)
-	cmd.AddCommand(moveCommand(&flags), balanceCommand(&flags), statusCommand(&flags),
+	cmd.AddCommand(listCommand(&flags), moveCommand(&flags), balanceCommand(&flags), statusCommand(&flags),
 		waitCommand(&flags), throttleCommand(&flags), cancelCommand(&flags), electCommand(&flags), setAsideCommand(&flags))
 	return cmd
 }
@@ -85,7 +85,7 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringSliceVar(&o.Topics, "topics", nil, "comma-separated topics (default: all)")
 	cmd.Flags().Int32SliceVar(&o.Onto, "onto", nil, "comma-separated IDs of the brokers to place the replicas on (default: all brokers)")
 	cmd.Flags().Int32SliceVar(&o.Without, "without", nil, "comma-separated IDs of the brokers to drain")
-	cmd.Flags().IntVar(&o.Replicas, "replicas", 0, "new replication factor for --topics (default: unchanged)")
+	cmd.Flags().IntVar(&o.Replicas, "replicas", 0, "new replication factor for --topics, also --replication-factor (default: unchanged)")
 	f.add(cmd)
 	return cmd
 }

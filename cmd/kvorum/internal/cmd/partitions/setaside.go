@@ -74,7 +74,7 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func setAsideExportCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -114,8 +114,10 @@ func setAsideExportCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&layout, "format", "f", output.JSON, "record format; json prints one object per line")
 	cmd.Flags().BoolVar(&segment, "segment", false, "write the raw record batches as a log segment, for kafka-dump-log.sh")
+	output.AddRecordOutput(cmd, "o")
 	cmd.MarkFlagsMutuallyExclusive("format", "segment")
-	return cmd
+	cmd.MarkFlagsMutuallyExclusive("output", "segment")
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 type setAsideDeleteFlags struct {

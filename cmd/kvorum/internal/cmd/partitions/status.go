@@ -1,9 +1,11 @@
 package partitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -47,7 +49,7 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	addTopics(cmd, &topics)
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving) error {
@@ -62,6 +64,7 @@ func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving) 
 
 func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var topics []string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "wait", Short: "Wait for reassignments to complete and remove their throttle", Args: cobra.NoArgs,
 		Long: "Wait for all reassignments in progress to complete, including those started by other tools, and then\n" +
@@ -76,15 +79,50 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				if len(moving) == 0 {
 					output.Fprintln(cmd.OutOrStdout(), "no reassignments in progress")
+				}
+				switch {
+				case dryRun:
+					return previewWait(ctx, cmd, c, moving, topics)
+				case len(moving) == 0:
 					return c.Unthrottle(ctx, topics)
 				}
 				w := Waiter{Cluster: c, Moves: movesOf(moving), Topics: topics}
-				return w.Wait(ctx, cmd, true)
+				if err := w.Wait(ctx, cmd, true); err != nil {
+					return err
+				}
+				recordMoves(cmd, moving, output.Result{Action: "wait"})
+				return nil
 			})
 		},
 	}
 	addTopics(cmd, &topics)
+	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
+}
+
+// previewWait prints the reassignments that the command would wait for, and the topics whose throttle it would then remove.
+func previewWait(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, moving []admin.Moving, topics []string) error {
+	throttled, err := c.Throttled(ctx)
+	if err != nil {
+		return err
+	}
+	recordMoves(cmd, moving, output.Result{Action: "wait", DryRun: true})
+	if len(moving) > 0 {
+		output.Fprintf(cmd.OutOrStdout(), "would wait for the reassignment of %s\n", output.PartitionCount(len(moving)))
+	}
+	if throttled = slices.DeleteFunc(throttled, func(t string) bool { return len(topics) > 0 && !slices.Contains(topics, t) }); len(throttled) > 0 {
+		output.Fprintf(cmd.OutOrStdout(), "would remove the throttle of the finished reassignments of %s\n", output.AbbreviateList(throttled))
+	}
+	return nil
+}
+
+// recordMoves adds a copy of result to the JSON output for each reassigned partition.
+func recordMoves(cmd *cobra.Command, moving []admin.Moving, result output.Result) {
+	for _, m := range moving {
+		result.Name = output.PartitionName(m.Topic, m.Partition)
+		output.Record(cmd, result)
+	}
 }
 
 func movesOf(moving []admin.Moving) []admin.Move {
@@ -96,13 +134,14 @@ func movesOf(moving []admin.Moving) []admin.Move {
 }
 
 func throttleCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "throttle RATE|off", Short: "Change or remove the replication throttle", Args: cobra.ExactArgs(1),
 		Long: "Set the replication throttle for the reassignments in progress. RATE is the maximum number of bytes\n" +
 			"per second that each broker sends and receives.\n\n" +
 			"Specify off to remove all replication throttles, including those left over from earlier\n" +
 			"reassignments.",
-		Example: "  kvorum partitions throttle 50MB\n  kvorum partitions throttle off",
+		Example: "  kvorum partitions throttle 50MB\n  kvorum partitions throttle off --dry-run\n  kvorum partitions throttle off",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			off := args[0] == "off"
 			var rate cli.ByteRate
@@ -111,24 +150,35 @@ func throttleCommand(flags *connect.BrokerFlags) *cobra.Command {
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if off {
-					return throttleOff(ctx, cmd, c)
+					return throttleOff(ctx, cmd, c, dryRun)
 				}
-				return throttleMoves(ctx, cmd, c, rate)
+				return throttleMoves(ctx, cmd, c, rate, dryRun)
 			})
 		},
 	}
+	cli.AddDryRun(cmd, &dryRun)
+	output.AddResults(cmd)
 	return cmd
 }
 
-func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) error {
-	if err := c.UnthrottleAll(ctx); err != nil {
+func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryRun bool) error {
+	result, text := output.Result{Name: "all brokers", Action: "remove throttles", DryRun: dryRun}, "all replication throttles removed"
+	if dryRun {
+		throttled, err := c.Throttled(ctx)
+		if err != nil {
+			return err
+		}
+		result.Details = map[string][]string{"topics": append([]string{}, throttled...)}
+		text = "would remove all replication throttles; throttled topics: " + cmp.Or(output.AbbreviateList(throttled), "none")
+	} else if err := c.UnthrottleAll(ctx); err != nil {
 		return err
 	}
-	output.Fprintln(cmd.OutOrStdout(), "all replication throttles removed")
+	output.Record(cmd, result)
+	output.Fprintln(cmd.OutOrStdout(), text)
 	return nil
 }
 
-func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, rate cli.ByteRate) error {
+func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, rate cli.ByteRate, dryRun bool) error {
 	moving, err := c.Moves(ctx)
 	if err != nil {
 		return err
@@ -136,10 +186,14 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 	if len(moving) == 0 {
 		return errors.New("no reassignments in progress to throttle: start a throttled one with `kvorum partitions move --throttle`")
 	}
-	if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
+	verb := "throttled"
+	if dryRun {
+		verb = "would throttle"
+	} else if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
 		return err
 	}
-	output.Fprintf(cmd.OutOrStdout(), "throttled to %[2]s/s per broker for the reassignment of %[1]s\n", output.PartitionCount(len(moving)),
+	recordMoves(cmd, moving, output.Result{Action: "throttle", DryRun: dryRun, Details: map[string]int64{"bytes_per_second": int64(rate)}})
+	output.Fprintf(cmd.OutOrStdout(), "%[1]s to %[3]s/s per broker for the reassignment of %[2]s\n", verb, output.PartitionCount(len(moving)),
 		output.Bytes(int64(rate)))
 	return nil
 }

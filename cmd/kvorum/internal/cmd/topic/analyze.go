@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -52,7 +53,7 @@ func analyzeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().Int32SliceVarP(&analyze.Partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
 	cmd.Flags().DurationVar(&analyze.For, "for", 0, "stop after this duration, such as 30s or 5m (default: read to the end)")
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func analysisTables(a *admin.TopicAnalysis) [][][]string {

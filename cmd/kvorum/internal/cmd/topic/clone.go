@@ -47,7 +47,7 @@ func cloneCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	f.to.Add(cmd)
-	cmd.Flags().IntVarP(&f.replicas, "replicas", "r", -1, "replication factor of a new copy; -1 uses the source topic's")
+	cmd.Flags().IntVarP(&f.replicas, "replicas", "r", -1, "replication factor of a new copy (also --replication-factor); -1 uses the source topic's")
 	cmd.Flags().StringVarP(&f.compression, "compression", "z", "zstd", "compression codec: none, gzip, snappy, lz4 or zstd")
 	cmd.Flags().Int64Var(&f.maxBytes, "max-message-bytes", 0, "maximum uncompressed record size (default: max.message.bytes of the copy)")
 	cli.AddDryRun(cmd, &f.dryRun)

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/schemas"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -20,7 +21,7 @@ import (
 // consumeFlags holds the flags of `kvorum topic consume`, which have the same names as in rpk.
 type consumeFlags struct {
 	consume admin.Consume
-	offset  string
+	offset  offsetFlag
 	format  string
 	filter  []string
 
@@ -40,13 +41,15 @@ const registryHelp = "With --registry, or with schema.registry.url in the --comm
 	"form. Data that cannot be decoded is printed unchanged."
 
 func consumeCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var f consumeFlags
+	f := consumeFlags{offset: offsetFlag{text: "start"}}
 	cmd := &cobra.Command{
 		Use: "consume TOPIC...", Short: "Consume records from topics", Args: cobra.MinimumNArgs(1),
-		Long: "Consume records and print them until Ctrl-C, or until the limit set by -n, --for or an offset range.\n\n" +
+		Long: "Consume records and print them until Ctrl-C, or until the limit set by -n, --for or an offset range.\n" +
+			"The command exits with status 1 if --for expires while a leader cannot serve the next record.\n\n" +
 			"--offset is start, end, an absolute offset N, +N from the start, -N from the end, or @TIMESTAMP\n" +
-			"(Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z or -1h). It can also be a range A:B, where B is\n" +
-			"exclusive. For example, :end reads the existing records and exits.\n\n" +
+			"(Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z, -1h or -7d). It can also be a range A:B, where\n" +
+			"B is exclusive. For example, :end reads the existing records and exits. -o json is the same as\n" +
+			"--format json.\n\n" +
 			"--format uses the same syntax as rpk.\n\n" + output.RecordFormatHelp +
 			"\nAlso available: %e leader epoch, %x producer ID, %y producer epoch, %a{compression} attributes.\n\n" +
 			"With --share, the group is a share group. Each record is delivered to one member, and is\n" +
@@ -66,7 +69,8 @@ func consumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c) })
 		},
 	}
-	cmd.Flags().StringVarP(&f.offset, "offset", "o", "start", "start offset or offset range")
+	cmd.Flags().VarP(&f.offset, "offset", "o", "start offset or offset range")
+	cmd.Flags().Bool("from-beginning", false, "start at the log start offset, or at the committed offsets of --group; this is the default")
 	cmd.Flags().StringVarP(&f.format, "format", "f", output.JSON, "output format for records; json prints one object per line")
 	cmd.Flags().Int32SliceVarP(&f.consume.Partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
 	cmd.Flags().IntVarP(&f.consume.Count, "num", "n", 0, "stop after N records (with --filter, N matching records); 0 means no limit")
@@ -79,14 +83,34 @@ func consumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&f.consume.ReadCommitted, "read-committed", false, "skip records of open or aborted transactions (isolation.level=read_committed)")
 	cmd.Flags().BoolVar(&f.consume.Control, "print-control-records", false, "also print transaction markers")
 	cmd.MarkFlagsMutuallyExclusive("group", "partitions")
-	for _, other := range []string{"offset", "filter", "read-committed", "print-control-records"} {
+	output.AddRecordOutput(cmd, "")
+	for _, other := range []string{"from-beginning", "filter", "read-committed", "print-control-records"} {
 		cmd.MarkFlagsMutuallyExclusive("share", other)
 	}
-	return cmd
+	// With --group, the command commits offsets as any consumer does. It changes no topic and no other group.
+	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// offsetFlag is the value of --offset. Its shorthand is -o, as in rpk, so it also accepts the -o json of the other commands.
+type offsetFlag struct {
+	text        string
+	given, json bool
+}
+
+func (o *offsetFlag) String() string { return o.text }
+func (o *offsetFlag) Type() string   { return "string" }
+
+func (o *offsetFlag) Set(value string) error {
+	if value == output.JSON {
+		o.json = true
+	} else {
+		o.text, o.given = value, true
+	}
+	return nil
 }
 
 func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) error {
-	if err := f.parse(); err != nil {
+	if err := f.parse(cmd); err != nil {
 		return err
 	}
 	format, err := output.RecordFormatter(cmd.OutOrStdout(), "--format", f.format)
@@ -129,11 +153,19 @@ func (f *consumeFlags) warn(cmd *cobra.Command, r *kgo.Record) {
 }
 
 // parse parses and validates the flags that have their own syntax.
-func (f *consumeFlags) parse() (err error) {
+func (f *consumeFlags) parse(cmd *cobra.Command) (err error) {
+	switch {
+	case f.offset.given && f.consume.Share:
+		return exit.UsageError("--offset and --share cannot be used together")
+	case f.offset.given && cmd.Flags().Changed("from-beginning"):
+		return exit.UsageError("--from-beginning and --offset cannot be used together")
+	case f.offset.json && f.format != output.JSON:
+		return exit.UsageError("-o json and --format cannot be used together")
+	}
 	if f.consume.Share && f.consume.Group == "" {
 		return exit.UsageError("--share requires --group, the name of the share group")
 	}
-	if f.consume.Span, err = admin.ParseSpan(f.offset, time.Now()); err != nil {
+	if f.consume.Span, err = admin.ParseSpan(f.offset.text, time.Now()); err != nil {
 		return exit.UsageError("--offset: " + err.Error())
 	}
 	if f.consume.Span.To != nil && f.consume.Group != "" {

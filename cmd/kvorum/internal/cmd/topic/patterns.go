@@ -2,7 +2,10 @@ package topic
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -39,8 +42,23 @@ func expandTopics(ctx context.Context, t *admin.Topics, args []string, regex boo
 	return names, true, failed
 }
 
-// confirmDelete lists the topics that the patterns matched and asks for confirmation.
-func confirmDelete(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) error {
+// expandExisting is like expandTopics. If ifExists is set, it skips the names and patterns that match no topic.
+func expandExisting(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args []string, regex, ifExists bool) (names []string, several bool, err error) {
+	names, several, err = expandTopics(ctx, t, args, regex)
+	if unmatched, ok := errors.AsType[admin.Failures](err); ok && ifExists {
+		for _, name := range slices.Sorted(maps.Keys(unmatched)) {
+			output.ReportSkipped(cmd, name, "does not exist")
+		}
+		return names, several, nil
+	}
+	if err == nil && !several {
+		names, err = skipMissing(ctx, cmd, t, names, ifExists)
+	}
+	return names, several, err
+}
+
+// confirmDelete lists the topics that the patterns matched and asks for confirmation, even without a terminal.
+func confirmDelete(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, action string, names []string) error {
 	topics, err := t.Describe(ctx, names)
 	if err != nil {
 		return err
@@ -48,6 +66,9 @@ func confirmDelete(ctx context.Context, cmd *cobra.Command, t *admin.Topics, nam
 	t.Offsets(ctx, topics)
 	if err := output.WriteTable(cmd.ErrOrStderr(), sizesOf(topics)); err != nil {
 		return err
+	}
+	if cli.Prompts(cmd) {
+		return cli.ConfirmOnCluster(ctx, cmd, c, action+output.Count(len(topics), "topic"))
 	}
 	question := "delete this topic?"
 	if len(topics) > 1 {

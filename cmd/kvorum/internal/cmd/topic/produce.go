@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -68,7 +69,7 @@ func produceCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the records instead of producing them")
 	f.schemas.add(flags, cmd)
 	cmd.Flags().BoolVar(&f.produce.CreateTopics, "allow-auto-topic-creation", false, "allow the broker to create the topic if it does not exist")
-	return cmd
+	return cli.Declare(cli.Changes, cmd)
 }
 
 func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) error {

@@ -41,7 +41,7 @@ func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	return cmd
+	return cli.Declare(cli.ReadOnly, cmd)
 }
 
 func deletedRow(t *admin.DeletedTopic) []string {
@@ -80,7 +80,7 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			if how.Replace {
-				if err := reportReplaced(cmd, flags, access, args[0], how); err != nil {
+				if err := confirmReplace(cmd, flags, access, args[0], how); err != nil {
 					return fmt.Errorf("restore topic %s: %w", args[0], err)
 				}
 			}
@@ -96,20 +96,23 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&how.AcceptLoss, "accept-loss", false, "if no in-sync replica remains, restore from the longest log, which may lack records")
 	cmd.Flags().StringVar(&transactions, "transactions", "", "how to end the transactions that were open at deletion: commit or abort")
 	cli.AddDryRun(cmd, &how.DryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
 }
 
-// reportReplaced reports whether the topic that --replace deletes can be restored. A dry run finds its name, because the
-// argument may be a topic ID.
-func reportReplaced(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, how admin.Restoration) error {
+// confirmReplace reports whether the topic that --replace deletes can be restored, and asks for confirmation. A dry run finds the topic's name, because
+// the argument may be a topic ID.
+func confirmReplace(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, how admin.Restoration) error {
 	how.DryRun = true
 	deleted, err := access.RestoreTopic(cmd.Context(), nameOrID, how)
 	if err != nil {
 		return err
 	}
-	return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
-		reportRestorable(ctx, cmd, t, []string{cmp.Or(how.As, deleted.Name)})
-		return nil
+	return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
+		name := cmp.Or(how.As, deleted.Name)
+		reportRestorable(ctx, cmd, t, []string{name})
+		return cli.ConfirmOnCluster(ctx, cmd, c, "Delete the current topic "+name+" and replace it with the restored one")
 	})
 }
 
@@ -136,23 +139,50 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 }
 
 func purgeCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "purge TOPIC|ID", Short: "Permanently remove the retained data of a deleted topic", Args: cobra.ExactArgs(1),
 		Long: "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.\n\n" +
 			"The brokers also delete the remote segments of a tiered topic. If no broker retains the topic's logs\n" +
 			"any longer, specify the topic ID; this requires DELETE on the cluster.",
-		Example: "  kvorum topic purge orders",
+		Example: "  kvorum topic purge orders --dry-run\n  kvorum topic purge orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := flags.Access(cmd)
 			if err != nil {
 				return err
 			}
-			t, err := access.PurgeTopic(cmd.Context(), args[0])
-			if err != nil {
+			if err := purge(cmd, flags, access, args[0], dryRun); err != nil {
 				return fmt.Errorf("purge topic %s: %w", args[0], err)
 			}
-			return output.ReportResult(cmd, false, "purge", "purged", []string{t.Name})
+			return nil
 		},
 	}
+	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
 	return cmd
+}
+
+func purge(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, dryRun bool) error {
+	t, err := access.PlanPurge(cmd.Context(), nameOrID)
+	if err != nil {
+		return err
+	}
+	if cli.Prompts(cmd) {
+		err := flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+			return cli.ConfirmOnCluster(ctx, cmd, c, fmt.Sprintf("Permanently remove the deleted topic %s (%s)", t.Name, output.Bytes(t.Bytes)))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !dryRun {
+		// The ID selects the topic that was confirmed, even if another topic with its name has been deleted since.
+		if _, err := access.PurgeTopic(cmd.Context(), t.ID.String()); err != nil {
+			return err
+		}
+	}
+	err = output.ReportResult(cmd, dryRun, "purge", "purged", []string{t.Name})
+	output.RecordDetails(cmd, t)
+	return err
 }

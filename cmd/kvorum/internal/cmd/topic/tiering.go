@@ -68,14 +68,14 @@ func warnOfUnusedLocalRetention(w io.Writer, values map[string]string, tiered fu
 	}
 }
 
-// discardedByDisabling describes, for each partition, the offsets that values would delete because they disable tiered storage.
-func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, values map[string]string) (discarded []string) {
-	if _, set := values[tieringConfig]; !set || (&admin.Topic{Configs: values}).Tiered() {
-		return nil
+// discardedByDisabling reports whether a config change disables tiered storage, and describes the offsets that each partition would lose.
+func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, values map[string]string, remove []string) (discarded []string, disables bool) {
+	if _, set := values[tieringConfig]; !set && !slices.Contains(remove, tieringConfig) || (&admin.Topic{Configs: values}).Tiered() {
+		return nil, false
 	}
 	topics, _ := t.Describe(ctx, []string{name}) // The change itself reports any error.
 	if len(topics) == 0 || !topics[0].Tiered() {
-		return nil
+		return nil, false
 	}
 	t.Offsets(ctx, topics)
 	t.Tiers(ctx, topics)
@@ -87,7 +87,7 @@ func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, val
 			discarded = append(discarded, fmt.Sprintf("offsets %d to %d of %s", *p.Start, *p.Tiering.LocalStart-1, partition))
 		}
 	}
-	return discarded
+	return discarded, true
 }
 
 // remainsTiered reports whether a topic is tiered after the removal of configs. It returns true if in doubt, so that no wrong warning is printed.

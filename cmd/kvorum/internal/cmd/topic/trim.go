@@ -28,7 +28,7 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Disk space is freed when an entire segment lies before the offset.",
 		Example: "  kvorum topic trim orders --offset 1000 --partitions 0 --dry-run\n" +
 			"  kvorum topic trim orders --offset @2026-01-31\n" +
-			"  kvorum topic trim orders --offset @-24h -o json\n" +
+			"  kvorum topic trim orders --offset @-7d -o json\n" +
 			"  kvorum topic trim orders --offset end",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			at, err := admin.ParseOffsetAt(before, time.Now())
@@ -40,6 +40,9 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if err := cli.ConfirmPlan(ctx, cmd, c, trimTable(plan, "TO DELETE"), "Permanently delete these records of topic "+names[0]); err != nil {
+					return err
+				}
 				removed := "DELETED"
 				failed := admin.Failures{}
 				if dryRun {
@@ -48,12 +51,7 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				plan = slices.DeleteFunc(plan, func(t admin.Trimmed) bool { return failed[output.PartitionName(t.Topic, t.Partition)] != nil })
-				rows := [][]string{{"TOPIC", "PARTITION", "START", "NEW START", "END", removed}}
-				for _, t := range plan {
-					rows = append(rows, []string{t.Topic, strconv.Itoa(int(t.Partition)), output.Decimal(t.Start), output.Decimal(t.NewStart),
-						output.Decimal(t.End), output.Decimal(t.NewStart - t.Start)})
-				}
-				return errors.Join(out.Print(cmd, plan, rows), err)
+				return errors.Join(out.Print(cmd, plan, trimTable(plan, removed)), err)
 			})
 		},
 	}
@@ -62,5 +60,15 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cli.Must(cmd.MarkFlagRequired("offset"))
 	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
+}
+
+func trimTable(plan []admin.Trimmed, removed string) [][]string {
+	rows := [][]string{{"TOPIC", "PARTITION", "START", "NEW START", "END", removed}}
+	for _, t := range plan {
+		rows = append(rows, []string{t.Topic, strconv.Itoa(int(t.Partition)), output.Decimal(t.Start), output.Decimal(t.NewStart),
+			output.Decimal(t.End), output.Decimal(t.NewStart - t.Start)})
+	}
+	return rows
 }

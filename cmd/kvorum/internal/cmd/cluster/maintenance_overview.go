@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// maintenanceState is a broker's row in the overview of all brokers.
+type maintenanceState struct {
+	*admin.Maintenance
+	// Drained is set if other brokers lead, and are the preferred leaders of, all partitions that they can lead. The cluster stores no other record of
+	// maintenance mode.
+	Drained bool `json:"drained"`
+	// SafeToStop is set if the status command would succeed for this broker.
+	SafeToStop bool `json:"safe_to_stop"`
+}
+
+func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
+	drained := m.Off() || m.Preferred == 0 && m.Leads <= len(m.Alone) && m.Replicas > len(m.Alone)
+	return maintenanceState{Maintenance: m, Drained: drained, SafeToStop: checkStoppable(m) == nil}
+}
+
+// showAllMaintenance prints the maintenance state of every registered broker.
+func showAllMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer) error {
+	info, err := c.Info(ctx)
+	if err != nil {
+		return err
+	}
+	states := []maintenanceState{}
+	rows := [][]string{{"BROKER", "LIVE", "DRAINED", "SAFE TO STOP", "REPLICAS", "LEADER OF", "OFFLINE IF STOPPED", "UNDER MIN ISR IF STOPPED"}}
+	for _, b := range info.Brokers {
+		m := &admin.Maintenance{Broker: b.ID, Alone: []string{}, Short: []string{}, Reordered: []admin.Move{}}
+		if b.Replicas > 0 {
+			if m, err = c.Maintenance(ctx, b.ID, true); err != nil {
+				return err
+			}
+		}
+		m.Live = b.Answers()
+		s := maintenanceStateOf(m)
+		states = append(states, s)
+		rows = append(rows, []string{strconv.Itoa(int(b.ID)), strconv.FormatBool(m.Live), strconv.FormatBool(s.Drained), strconv.FormatBool(s.SafeToStop),
+			strconv.Itoa(m.Replicas), strconv.Itoa(m.Leads), strconv.Itoa(len(m.Alone)), strconv.Itoa(len(m.Short))})
+	}
+	return out.Print(cmd, states, rows)
+}

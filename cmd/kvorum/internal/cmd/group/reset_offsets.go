@@ -1,0 +1,163 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// resetFlags holds the flags of `kvorum group reset-offsets`, which have the same names and meanings as in kafka-consumer-groups.sh.
+type resetFlags struct {
+	group, datetime, file       string
+	topics                      []string
+	offset, shift               int64
+	earliest, latest, allTopics bool
+	dryRun, execute             bool
+	out                         output.Printer
+}
+
+func resetOffsetsCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var f resetFlags
+	cmd := &cobra.Command{
+		Use: "reset-offsets GROUP", Short: "Reset a group's offsets with the flags of kafka-consumer-groups.sh", Args: cobra.MaximumNArgs(1),
+		Long: "Reset the committed offsets of a group, like kafka-consumer-groups.sh --reset-offsets. The group must\n" +
+			"have no members. Without --execute, the command only shows the new offsets.\n\n" +
+			"Without --topic, it resets the partitions for which the group has committed offsets. A new offset\n" +
+			"outside the log is moved to the start or end of the log, except with --from-file.",
+		Example: "  kvorum group reset-offsets billing --to-earliest\n" +
+			"  kvorum group reset-offsets billing --to-earliest --execute\n" +
+			"  kvorum group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute\n" +
+			"  kvorum group reset-offsets --group billing --all-topics --to-datetime 2026-01-31T12:00:00.000",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if (len(args) == 0) == (f.group == "") {
+				return exit.UsageError("specify the group either as an argument or with --group")
+			} else if len(args) > 0 {
+				f.group = args[0]
+			}
+			wanted, err := topicPartitions(f.topics)
+			if err != nil {
+				return err
+			}
+			to, err := f.target(cmd)
+			if err != nil {
+				return err
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c, wanted, to) })
+		},
+	}
+	set := cmd.Flags()
+	set.StringVar(&f.group, "group", "", "group to reset, instead of the argument")
+	set.StringArrayVarP(&f.topics, "topic", "t", nil, "TOPIC or TOPIC:PARTITION,... to reset (repeatable)")
+	set.BoolVar(&f.allTopics, "all-topics", false, "reset all partitions with committed offsets, which is the default")
+	set.BoolVar(&f.earliest, "to-earliest", false, "reset to the log start offset")
+	set.BoolVar(&f.latest, "to-latest", false, "reset to the end offset")
+	set.Int64Var(&f.offset, "to-offset", 0, "reset to this offset")
+	set.StringVar(&f.datetime, "to-datetime", "", "reset to the first record at or after a time, such as 2026-01-31T12:00:00.000 (UTC) or -1d")
+	set.Int64Var(&f.shift, "shift-by", 0, "add this positive or negative number to the committed offsets")
+	set.StringVar(&f.file, "from-file", "", "read the offsets from a CSV file of TOPIC,PARTITION,OFFSET")
+	set.BoolVar(&f.execute, "execute", false, "commit the new offsets")
+	cli.AddDryRun(cmd, &f.dryRun)
+	cli.AddYes(cmd, nil)
+	f.out.Add(cmd)
+	targets := []string{"to-earliest", "to-latest", "to-offset", "to-datetime", "shift-by", "from-file"}
+	cmd.MarkFlagsOneRequired(targets...)
+	cmd.MarkFlagsMutuallyExclusive(targets...)
+	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
+	return cmd
+}
+
+// target converts the flags to a target. For --shift-by it is the start of the log, which is the lower bound of the shift.
+func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
+	var position string
+	switch given := cmd.Flags().Changed; {
+	case given("from-file"):
+		listed, err := ReadOffsets(f.file, f.group)
+		return admin.SeekTo{Listed: listed}, err
+	case f.earliest || given("shift-by"):
+		position = "start"
+	case f.latest:
+		position = "end"
+	case given("to-offset"):
+		position = strconv.FormatInt(max(f.offset, 0), 10)
+	case given("to-datetime"):
+		position = "@" + f.datetime
+	default:
+		return admin.SeekTo{}, exit.UsageError("specify the new offsets, for example with --to-earliest")
+	}
+	at, err := admin.ParseOffsetAt(position, time.Now())
+	if err != nil {
+		return admin.SeekTo{}, exit.UsageError("--to-datetime: " + err.Error())
+	}
+	return admin.SeekTo{At: &at}, nil
+}
+
+func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) error {
+	plan, err := f.plan(ctx, c, wanted, to)
+	if err == nil && cmd.Flags().Changed("shift-by") {
+		err = f.shiftPlan(ctx, c, wanted, plan)
+	}
+	if err != nil {
+		return err
+	}
+	if !f.execute && !f.dryRun {
+		defer output.Fprintln(cmd.ErrOrStderr(), "note: add --execute to commit these offsets")
+	}
+	return commitPlan(ctx, cmd, c, &f.out, f.group, plan, !f.execute)
+}
+
+// plan returns the new offsets of the wanted partitions or, if none are wanted, of the partitions with committed offsets.
+func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) ([]admin.Seek, error) {
+	plan, err := c.PlanSeek(ctx, f.group, slices.Sorted(maps.Keys(wanted)), to)
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range slices.Sorted(maps.Keys(wanted)) {
+		for _, p := range wanted[topic] {
+			if !slices.ContainsFunc(plan, func(s admin.Seek) bool { return s.Topic == topic && s.Partition == p }) {
+				return nil, fmt.Errorf("no new offset for %s: check that the partition exists with `kvorum partitions list %s`", output.PartitionName(topic, p), topic)
+			}
+		}
+	}
+	return slices.DeleteFunc(plan, func(s admin.Seek) bool {
+		if len(wanted) == 0 {
+			return s.Old < 0 && to.Listed == nil
+		}
+		return wanted[s.Topic] != nil && !slices.Contains(wanted[s.Topic], s.Partition)
+	}), nil
+}
+
+// shiftPlan turns a plan that resets to the start of the log into one that shifts the committed offsets.
+func (f *resetFlags) shiftPlan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, plan []admin.Seek) error {
+	end, err := admin.ParseOffsetAt("end", time.Now())
+	if err != nil {
+		return err
+	}
+	ends, err := f.plan(ctx, c, wanted, admin.SeekTo{At: &end})
+	if err != nil {
+		return err
+	}
+	if !slices.EqualFunc(plan, ends, func(a, b admin.Seek) bool { return a.Topic == b.Topic && a.Partition == b.Partition }) {
+		return fmt.Errorf("the partitions of group %s changed while the command ran: run it again", f.group)
+	}
+	for i := range plan {
+		s := &plan[i]
+		if s.Old < 0 {
+			return fmt.Errorf("cannot shift %s, for which group %s has no committed offset: select other partitions with --topic TOPIC:PARTITION,...",
+				output.PartitionName(s.Topic, s.Partition), f.group)
+		}
+		s.New = s.Old + max(s.New-s.Old, min(f.shift, ends[i].New-s.Old)) // Clamping the shift rather than the sum cannot overflow.
+	}
+	return nil
+}

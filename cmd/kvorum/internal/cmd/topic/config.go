@@ -1,0 +1,148 @@
+package topic
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/configs"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/config"
+)
+
+func configCommand(flags *connect.BrokerFlags) *cobra.Command {
+	cmd := &cobra.Command{Use: "config", Short: "View and change a topic's configs", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
+	cmd.AddCommand(configDescribeCommand(flags), configSetCommand(flags), configDeleteCommand(flags))
+	return cmd
+}
+
+func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "describe TOPIC [KEY]...", Short: "Show a topic's effective configs and the source of each value", Args: cobra.MinimumNArgs(1),
+		Long: "Show the configs that apply to a topic, including inherited ones. The sources are:\n\n" +
+			"  DYNAMIC_TOPIC_CONFIG           Set on the topic.\n" + configs.SourceHelp,
+		Example: "  kvorum topic config describe orders\n  kvorum topic config describe orders retention.ms cleanup.policy -o json",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
+				if _, err := t.Metadata(ctx, args[0]); err != nil {
+					return err
+				}
+				all, err := t.Configs(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				selected, err := configs.Select(all, args[1:], config.ScopeTopic, "topic")
+				if err != nil {
+					return err
+				}
+				return configs.PrintEffective(cmd, &out, selected)
+			})
+		},
+	}
+	out.Add(cmd)
+	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// disablingHelp describes the only config change that asks for confirmation.
+const disablingHelp = "Disabling tiered storage permanently deletes the remote segments. On a terminal, the command asks\n" +
+	"for confirmation first."
+
+func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var a alteration
+	return a.add(&cobra.Command{
+		Use: "set TOPIC KEY=VALUE...", Short: "Set topic configs", Long: "Set topic configs.\n\n" + disablingHelp, Args: cobra.MinimumNArgs(2),
+		Example: "  kvorum topic config set orders retention.ms=86400000 --dry-run\n  kvorum topic config set orders retention.ms=86400000",
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.run(cmd, flags, args[0], args[1:], nil) },
+	})
+}
+
+func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var a alteration
+	return a.add(&cobra.Command{
+		Use: "delete TOPIC KEY...", Short: "Delete topic configs, reverting to the brokers' defaults", Args: cobra.MinimumNArgs(2),
+		Long:    "Delete topic configs, reverting to the brokers' defaults.\n\n" + disablingHelp,
+		Example: "  kvorum topic config delete orders retention.ms --dry-run\n  kvorum topic config delete orders retention.ms",
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.run(cmd, flags, args[0], nil, args[1:]) },
+	})
+}
+
+func alterConfigCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var set, remove []string
+	var a alteration
+	cmd := &cobra.Command{
+		Use: "alter-config TOPIC", Short: "Set or delete topic configs", Args: cobra.ExactArgs(1),
+		Long: "Set and delete topic configs in one atomic change.\n\n" + disablingHelp,
+		Example: "  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes --dry-run\n" +
+			"  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if len(set)+len(remove) == 0 {
+				return exit.UsageError("nothing to change: use --set KEY=VALUE or --delete KEY")
+			}
+			return a.run(cmd, flags, names[0], set, remove)
+		},
+	}
+	cmd.Flags().StringArrayVarP(&set, "set", "s", nil, "config to set, as KEY=VALUE (repeatable)")
+	cmd.Flags().StringArrayVarP(&remove, "delete", "d", nil, "config to delete, which reverts it to its default (repeatable)")
+	return a.add(cmd)
+}
+
+// alteration holds the flags that the commands that change topic configs share.
+type alteration struct{ dryRun, ifExists bool }
+
+func (a *alteration) add(cmd *cobra.Command) *cobra.Command {
+	addIfExists(cmd, &a.ifExists)
+	cli.AddDryRun(cmd, &a.dryRun)
+	cli.AddYes(cmd, nil)
+	output.AddResults(cmd)
+	return cmd
+}
+
+func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name string, set, remove []string) error {
+	values, err := cli.KeyValues(set)
+	if err != nil {
+		return err
+	}
+	return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
+		if names, err := skipMissing(ctx, cmd, t, []string{name}, a.ifExists); len(names) == 0 {
+			return err
+		}
+		if err := configs.CheckDeletable(ctx, t, name, remove); err != nil {
+			return err
+		}
+		alter := func(dryRun bool) error {
+			return configs.SuggestName(t.AlterConfigs(ctx, name, values, remove, dryRun), config.ScopeTopic, slices.Sorted(maps.Keys(values)))
+		}
+		discarded, disables := discardedByDisabling(ctx, t, name, values, remove)
+		if disables || a.dryRun {
+			if err := alter(true); err != nil {
+				return err
+			}
+		}
+		for _, offsets := range discarded {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: disabling tiered storage permanently deletes %s\n", offsets)
+		}
+		if disables {
+			if err := cli.ConfirmOnCluster(ctx, cmd, c, "Disable tiered storage and delete the remote segments of topic "+name); err != nil {
+				return err
+			}
+		}
+		var changes []admin.ConfigChange
+		if a.dryRun {
+			changes, err = t.ConfigChanges(ctx, name, values, remove)
+		} else {
+			err = alter(false)
+		}
+		if err != nil {
+			return err
+		}
+		warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, t, name, remove) })
+		return configs.ReportChanges(cmd, a.dryRun, name, changes)
+	})
+}

@@ -1,0 +1,73 @@
+package topic
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// deleteFlags holds the flags of `kvorum topic delete`.
+type deleteFlags struct{ dryRun, purge, regex, yes, ifExists bool }
+
+func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var f deleteFlags
+	cmd := &cobra.Command{
+		Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
+		Long: "Delete topics. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as long as\n" +
+			"kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing.\n" +
+			"Before deleting, and with --dry-run, the command reports whether `kvorum topic restore` will be able\n" +
+			"to restore each topic.\n\n" +
+			"--purge removes the records immediately and cannot be undone. Set-aside records are not removed.\n\n" +
+			patternHelp + "\n\nThe command asks for confirmation on a terminal. With a pattern, it lists the matching topics and\n" +
+			"always asks. --yes skips the prompt.",
+		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders --if-exists\n  kvorum topic delete customers --purge\n" +
+			"  kvorum topic delete 'test-*' --yes",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error { return f.run(ctx, cmd, c, t, args) })
+		},
+	}
+	cmd.Flags().BoolVar(&f.purge, "purge", false, "permanently remove the records immediately")
+	addRegex(cmd, &f.regex)
+	addIfExists(cmd, &f.ifExists)
+	cli.AddYes(cmd, &f.yes)
+	cli.AddDryRun(cmd, &f.dryRun)
+	output.AddResults(cmd)
+	return cmd
+}
+
+func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, args []string) error {
+	names, several, missing := expandExisting(ctx, cmd, t, args, f.regex, f.ifExists)
+	if len(names) == 0 {
+		return missing
+	}
+	remove, action := t.DeleteForGood, "Permanently delete "
+	if !f.purge {
+		remove, action = t.Delete, "Delete "
+		reportRestorable(ctx, cmd, t, names)
+	}
+	if f.dryRun {
+		// DeleteTopics has no validate-only mode, so a dry run can only check that the topics exist.
+		_, err := t.Describe(ctx, names)
+		return errors.Join(output.ReportEach(cmd, true, "delete", "deleted", names, err), missing)
+	}
+	var err error
+	if several && !f.yes {
+		err = confirmDelete(ctx, cmd, c, t, action, names)
+	} else {
+		err = cli.ConfirmOnCluster(ctx, cmd, c, action+cli.Named("topic", names))
+	}
+	if err != nil {
+		return err
+	}
+	if err = remove(ctx, names); f.ifExists { // Another client may have deleted a topic in the meantime.
+		names, err = output.SkipFailures(cmd, names, err, kerr.UnknownTopicOrPartition, "does not exist")
+	}
+	return errors.Join(output.ReportEach(cmd, false, "delete", "deleted", names, err), missing)
+}

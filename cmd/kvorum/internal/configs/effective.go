@@ -1,0 +1,50 @@
+package configs
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/config"
+)
+
+// SourceHelp explains the SOURCE column for the configs that a topic or a group inherits.
+const SourceHelp = "  DYNAMIC_BROKER_CONFIG          Set for one broker with `kvorum cluster config set --broker`.\n" +
+	"  DYNAMIC_DEFAULT_BROKER_CONFIG  Set for all brokers with `kvorum cluster config set`.\n" +
+	"  STATIC_BROKER_CONFIG           Set in the broker's server.properties.\n" +
+	"  DEFAULT_CONFIG                 The built-in default."
+
+// Select returns the configs with the given keys, or all configs if there are no keys. kind is the kind of resource, such as "topic".
+func Select(all []admin.BrokerConfig, keys []string, scope config.Scope, kind string) ([]admin.BrokerConfig, error) {
+	if len(keys) == 0 {
+		return all, nil
+	}
+	var selected []admin.BrokerConfig
+	for _, key := range keys {
+		i := slices.IndexFunc(all, func(f admin.BrokerConfig) bool { return f.Key == key })
+		if i < 0 {
+			return nil, unknownConfigError(scope, kind, key, "")
+		}
+		selected = append(selected, all[i])
+	}
+	return selected, nil
+}
+
+// PrintEffective prints configs with the source of each value.
+func PrintEffective(cmd *cobra.Command, out *output.Printer, configs []admin.BrokerConfig) error {
+	rows := [][]string{{"KEY", "VALUE", "SOURCE"}}
+	for _, f := range configs {
+		rows = append(rows, []string{f.Key, DisplayValue(f), f.Source})
+	}
+	return out.Print(cmd, configs, rows)
+}
+
+// DisplayValue returns the value of a config for a table cell.
+func DisplayValue(f admin.BrokerConfig) string {
+	if f.Sensitive {
+		return "(hidden)"
+	}
+	return output.OrDash(f.Value)
+}
