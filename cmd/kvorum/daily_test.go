@@ -26,7 +26,8 @@ func prints(t *testing.T, code int, want string, args ...string) {
 // TestDailyQuestionsInAnOutage runs the listing commands before and after one of two brokers stops.
 func TestDailyQuestionsInAnOutage(t *testing.T) {
 	records := []*kgo.Record{{Partition: 0}, {Partition: 1}}
-	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Property("offsets.topic.num.partitions", "2"), kvorumtest.Property("offsets.topic.replication.factor", "2"),
+	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Property("offsets.topic.num.partitions", "2"),
+		kvorumtest.Property("offsets.topic.replication.factor", "2"),
 		kvorumtest.Topics(kvorumtest.Topic{Name: "single", Partitions: 2, Replicas: 1, Records: records}, kvorumtest.Topic{Name: "double", Replicas: 2}))
 	on := func(line string) []string { return append(words(line), "-b", cluster.Bootstrap) }
 	prints(t, exit.OK, "single 1 - 0", on("group seek billing --topics single --to start")...)
@@ -60,6 +61,7 @@ func TestDailyQuestionsInAnOutage(t *testing.T) {
 		!strings.Contains(r.stderr, "`kvorum cluster health`") {
 		t.Errorf("trimming an offline partition: got %+v", r)
 	}
+	decline(t, "can lose acknowledged records", on("partitions elect --unclean --topics single")...)
 }
 
 func TestConsumeFailsIfTheTimeLimitExpiresAtAnUnreadableOffset(t *testing.T) {

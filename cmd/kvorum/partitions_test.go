@@ -221,6 +221,9 @@ func TestMoveInterrupted(t *testing.T) {
 
 	other := startInBackground(t.Context(), "partitions", "wait", "--topics", "orders")
 	<-other.shows
+	want(t, done(t, "partitions", "throttle", "1GB", "--dry-run", "-o", "json"), `"name": "orders-0"`, `"bytes_per_second": 1000000000`)
+	want(t, done(t, "partitions", "throttle", "off", "--dry-run"), "would remove all replication throttles; throttled topics: orders")
+	want(t, done(t, "partitions", "wait", "--dry-run"), "would wait for the reassignment of 1 partition", "would remove the throttle")
 	want(t, done(t, "partitions", "throttle", "2KiB"), "throttled to 2.0 KiB/s", "of 1 partition\n")
 	want(t, done(t, "partitions", "cancel", "--dry-run"), "1 partition: would cancel the reassignment")
 	want(t, done(t, "partitions", "cancel"), "1 partition: reassignment canceled")

@@ -22,7 +22,9 @@ import (
 // Command returns the `kvorum partitions` command.
 func Command() *cobra.Command {
 	var flags connect.BrokerFlags
-	cmd := &cobra.Command{Use: "partitions", Short: "List and reassign partitions, balance brokers and elect leaders", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
+	cmd := &cobra.Command{
+		Use: "partitions", Short: "List and reassign partitions, balance brokers and elect leaders", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+	}
 	flags.Add(cmd)
 	cmd.AddCommand(listCommand(&flags), moveCommand(&flags), balanceCommand(&flags), statusCommand(&flags),
 		waitCommand(&flags), throttleCommand(&flags), cancelCommand(&flags), electCommand(&flags), setAsideCommand(&flags))
