@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -26,11 +28,30 @@ func grantsOf(entries []admin.ACL) (all []grant) {
 	for _, e := range entries {
 		all = append(all, grant{Principal: e.Principal, Host: e.Host, ACLResource: e.ACLResource})
 	}
-	key := func(g grant) string {
-		return strings.Join([]string{string(rune(g.Type)), g.Principal, g.Name, string(rune(g.Pattern)), g.Host}, "\x00")
+	compare := func(a, b grant) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), strings.Compare(a.Principal, b.Principal), strings.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern),
+			strings.Compare(a.Host, b.Host))
 	}
-	slices.SortFunc(all, func(a, b grant) int { return strings.Compare(key(a), key(b)) })
-	return slices.CompactFunc(all, func(a, b grant) bool { return key(a) == key(b) })
+	slices.SortFunc(all, compare)
+	return slices.CompactFunc(all, func(a, b grant) bool { return compare(a, b) == 0 })
+}
+
+// searchText returns the text that the filter ?q= searches.
+func (g grant) searchText() string { return g.Principal + " " + g.String() }
+
+// evaluateGrants evaluates each grant. Pass only the visible grants, because each one scans all ACLs.
+func evaluateGrants(grants []grant, by *admin.Authorizer, entries []admin.ACL) {
+	for i := range grants {
+		g := &grants[i]
+		// Rule indexes its ACLs on every call, so it gets only those that can match the resource.
+		var applicable []admin.ACL
+		for _, e := range entries {
+			if e.Type == g.Type && (e.Name == "*" || strings.HasPrefix(g.Name, e.Name)) {
+				applicable = append(applicable, e)
+			}
+		}
+		g.evaluate(by, applicable)
+	}
 }
 
 // evaluate fills in Allowed and Denied with the brokers' authorization logic. A wildcard host is evaluated as a host that no ACL names.
@@ -59,10 +80,12 @@ func operationsOn(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 	return slices.DeleteFunc(admin.ACLOperations(kind), func(o kmsg.ACLOperation) bool { return o == kmsg.ACLOperationAll })
 }
 
-// grantsTables renders one permission matrix per resource type.
-func grantsTables(all []grant) markup.Part {
-	if len(all) == 0 {
+// grantsTables renders one permission matrix per resource type, with the sort order and pages that query selects.
+func grantsTables(query url.Values, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
+	if len(entries) == 0 {
 		return widget.Table("Permissions", "No ACLs are defined.", nil, nil)
+	} else if len(all) == 0 {
+		return widget.Table("Permissions", "No names match the filter.", nil, nil)
 	}
 	var tables markup.Parts
 	for len(all) > 0 {
@@ -71,20 +94,30 @@ func grantsTables(all []grant) markup.Part {
 		if n < 0 {
 			n = len(all)
 		}
-		tables = append(tables, grantsTable(kind, all[:n]))
+		tables = append(tables, grantsTable(widget.PagingOf(query, strings.ToLower(kind.String())), all[:n], by, entries))
 		all = all[n:]
 	}
 	return tables
 }
 
-func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
-	columns := widget.TextColumns("Principal", "Resource")
+// grantsTable renders the current page of the grants on one resource type.
+func grantsTable(paging widget.Paging, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
+	kind, columns := all[0].Type, widget.TextColumns("Principal", "Resource")
+	if paging.Sort == "resource" { // The grants are already sorted by principal.
+		slices.SortStableFunc(all, func(a, b grant) int { return strings.Compare(a.Name, b.Name) })
+	}
+	if paging.Descending {
+		slices.Reverse(all)
+	}
+	paging.From = min(paging.From, (len(all)-1)/widget.PageRows*widget.PageRows)
+	shown := rowsFrom(all, paging.From, widget.PageRows).Items
+	evaluateGrants(shown, by, entries)
 	for _, operation := range operationsOn(kind) {
-		columns = append(columns, widget.Column{Name: displayName(operation.String())})
+		columns = append(columns, widget.Column{Name: displayName(operation.String()), Unsorted: true})
 	}
 	var lines [][]markup.Part
-	for i := range all {
-		g := &all[i]
+	for i := range shown {
+		g := &shown[i]
 		on := g.String()
 		if g.Host != "*" {
 			on += " from " + g.Host
@@ -102,7 +135,7 @@ func grantsTable(kind kmsg.ACLResourceType, all []grant) markup.Part {
 		}
 		lines = append(lines, line)
 	}
-	return widget.Table("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines)
+	return paging.Page("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines, len(all))
 }
 
 // displayName converts a Kafka constant such as DESCRIBE_CONFIGS to "Describe configs".

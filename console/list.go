@@ -3,7 +3,6 @@ package console
 import (
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -118,21 +117,4 @@ func partial(sum widget.Quantity, incomplete bool) markup.Part {
 func paginate[T any](v *pageRequest, all []T, name func(T) string) (rows[T], error) {
 	from, err := firstRow(v)
 	return rowsFrom(matching(v, all, name), from, shownRows), err
-}
-
-// pagination renders the filter and the page links above a list.
-func pagination[T any](v *pageRequest, r rows[T], path string) markup.Part {
-	q := v.URL.Query().Get("q")
-	to := func(from int, text string) markup.Part {
-		return markup.El("a", markup.Local("href", path+"?"+url.Values{"q": {q}, "from": {strconv.Itoa(from)}}.Encode()), markup.Text(text))
-	}
-	p := markup.Parts{markup.El("form", markup.El("label", markup.Text("Name contains"), markup.El("input", markup.A("type", "search"), markup.A("name", "q"),
-		markup.A("value", q))), markup.El("button", markup.Text("Search")))}
-	if r.From > 0 {
-		p = append(p, to(max(0, r.From-shownRows), "Previous"), markup.Text(" "))
-	}
-	if end := r.From + len(r.Items); end < r.Total {
-		p = append(p, markup.Text(fmt.Sprintf("%d to %d of %d ", r.From+1, end, r.Total)), to(end, "Next"))
-	}
-	return p
 }

@@ -75,9 +75,15 @@ func (p *page) content(shown markup.Part) markup.Part {
 // badRequestError is an error caused by invalid request parameters.
 type badRequestError struct{ error }
 
+// notFoundError reports that the resource in a request does not exist.
+type notFoundError struct{ error }
+
 func statusOf(err error) int {
-	// Advice to list the topics or groups means that the named one does not exist.
-	if a := admin.Advising(nil); errors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups}, a.Advice().Step) {
+	// Advice to list the topics, groups or brokers means that the named one does not exist.
+	if a := admin.Advising(nil); errors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups, admin.ListBrokers}, a.Advice().Step) {
+		return http.StatusNotFound
+	}
+	if errors.As(err, new(notFoundError)) {
 		return http.StatusNotFound
 	}
 	if bad := (badRequestError{}); errors.As(err, &bad) {

@@ -20,10 +20,13 @@ type handler struct {
 // pages, actions and handlers list everything that the console serves.
 var pages, actions, handlers = joinRoutes(
 	clusterRoutes,
+	brokerRoutes,
 	topicRoutes,
 	recordRoutes,
 	topicChangeRoutes,
 	groupRoutes,
+	reassignmentRoutes,
+	transactionRoutes,
 	quorumRoutes,
 	securityRoutes,
 	migrationRoutes,

@@ -80,11 +80,7 @@ func (u *restrictedUser) sees(path string, texts ...string) {
 	if _, main, ok := strings.Cut(page, "<main"); ok {
 		page = main
 	}
-	for _, text := range texts {
-		if part, absent := strings.CutPrefix(text, "!"); strings.Contains(page, part) == absent {
-			u.Errorf("%s: want %q in %s", path, text, page)
-		}
-	}
+	containsAll(u.T, path+": "+page, texts...)
 }
 
 // submits previews and confirms an action, and checks the final status.
@@ -113,7 +109,8 @@ const noAlert = `!role="alert"`
 func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u := newRestrictedUser(t)
 	for _, p := range pages {
-		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0").Replace(p.pattern)
+		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0",
+			"{broker}", "1", "{acl}", "a", "{user}", "boss").Replace(p.pattern)
 		if p.requires == "" {
 			u.sees(path, noAlert, "!/orders", "!/idle")
 		} else {
@@ -122,14 +119,19 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	}
 	u.sees("/", "1 of 1", "unknown", "!healthy", "!mark bad")
 	u.sees("/api/v1/cluster", `"health":null`, `"problems"`)
-	u.sees("/security", "!No ACLs", "!No SCRAM", "!No quotas", "users: this part requires "+describeCluster, "requires the DESCRIBE_CONFIGS")
+	u.sees("/security", "!No ACLs", "access control list: this part requires "+describeCluster)
+	u.sees("/api/v1/security", `"users":"this part requires `+describeCluster, `"quotas":"this part requires `+describeClusterConfigs)
+	u.sees("/brokers/1", "log directories requires "+describeCluster, "configs requires "+describeClusterConfigs, "!log directory failed", "!0 B")
+	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
 	u.sees("/migration", describeCluster, "!No migration")
 
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))
 	u.sees("/", noAlert, "1 of 1")
 	u.sees("/topics", "/topics/orders", "!/topics/hidden")
 	u.sees("/topics/orders", noAlert, "leader", "DESCRIBE_CONFIGS", "!987654321", "!No overrides", "!0 B")
-	u.sees("/topics/orders/change", noAlert, "Delete this topic", "!<textarea")
+	u.sees("/topics/orders/change", noAlert, "Delete this topic", "!config.retention.ms")
+	u.sees("/brokers/1", "/topics/orders", "!/topics/hidden")
+	u.sees("/transactions", "lack the READ permission", "≥ 0")
 	u.sees("/topics/orders/records?produced", "Produce a record", "was produced", readTopic, "!first order")
 
 	u.allow(kadm.OpRead, kadm.NewACLs().Topics("orders").Groups("idle", "busy"))
@@ -140,12 +142,15 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/groups/idle/seek", noAlert, "Preview reset")
 
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Clusters())
-	for _, path := range []string{"/", "/quorum", "/security", "/migration"} {
+	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", aclsPath, usersPath} {
 		u.sees(path, noAlert, "!"+describeCluster)
 	}
 	u.sees("/quorum/changes", readMetadataLog)
 	u.allow(kadm.OpDescribeConfigs, kadm.NewACLs().Clusters())
 	u.sees("/", "healthy")
+	for _, path := range []string{"/brokers/1", "/brokers/1/configs", "/brokers/1/change", quotasPath} {
+		u.sees(path, noAlert, "!"+describeClusterConfigs)
+	}
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
 	u.sees("/deleted", noAlert)
 	u.allow(kadm.OpDescribeConfigs, kadm.NewACLs().Topics("orders"))
@@ -173,4 +178,40 @@ func TestEachActionNeedsOnlyItsOwnPermission(t *testing.T) {
 		u.submits(try.path, try.fields, http.StatusOK)
 	}
 	u.submits("/deleted/hidden/restore", "", http.StatusForbidden)
+}
+
+func TestClusterActionsNeedTheirPermission(t *testing.T) {
+	u := newRestrictedUser(t)
+	cluster := func() *kadm.ACLBuilder { return kadm.NewACLs().Clusters() }
+	u.allow(kadm.OpDescribe, cluster().Topics("orders"))
+	u.allow(kadm.OpDescribeConfigs, cluster().Topics("orders"))
+	u.applied(u.boss.CreateACLs(t.Context(),
+		kadm.NewACLs().Topics("a", "b").Allow("User:bob").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)))
+	u.applied(nil, u.cluster.SetPassword(t.Context(), "bob", "secret", scramMechanisms[:1], 0))
+	u.applied(nil, u.cluster.AlterQuota(t.Context(), admin.QuotaEntity{User: "bob"}, map[string]float64{"request_percentage": 50}, nil, false))
+	acls, err := u.cluster.ACLs(t.Context(), admin.ACL{Principal: "User:bob"})
+	u.check(err)
+	for _, group := range []struct {
+		operation kadm.ACLOperation
+		on        *kadm.ACLBuilder
+		actions   [][2]string
+	}{
+		{kadm.OpAlterConfigs, kadm.NewACLs().Topics("orders"), [][2]string{{"/topics/orders/configure", "config.retention.ms=1d"}}},
+		{kadm.OpAlterConfigs, cluster(), [][2]string{
+			{"/brokers/1/configure", "config.log.retention.ms=1d"}, {quotasPath, "user=bob&config.producer_byte_rate=1MiB"}, {quotasPath + "/delete", "user=bob"},
+		}},
+		{kadm.OpAlter, cluster(), [][2]string{
+			{aclsPath, "principal=User:carol&resource=a&operation=READ"},
+			{aclsPath + "/" + aclID(acls[0]), "principal=User:bob&resource=a&operation=WRITE"}, {aclsPath + "/" + aclID(acls[1]) + "/delete", ""},
+			{usersPath, "user=carol&password=secret"}, {usersPath + "/bob", "password=other"}, {usersPath + "/bob/delete", ""},
+		}},
+	} {
+		for _, a := range group.actions {
+			u.submits(a[0], a[1], http.StatusForbidden)
+		}
+		u.allow(group.operation, group.on)
+		for _, a := range group.actions {
+			u.submits(a[0], a[1], http.StatusOK)
+		}
+	}
 }

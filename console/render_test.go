@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
@@ -64,7 +65,7 @@ func TestGrantsMatchBrokerAuthorization(t *testing.T) {
 			t.Errorf("%+v", g)
 		}
 	}
-	if page := renderHTML(grantsTables(all)); strings.Count(page, ">denied<") != 1 || !strings.Contains(page, "topic:ord*") {
+	if page := renderHTML(grantsTables(nil, all, nil, entries)); strings.Count(page, ">denied<") != 1 || !strings.Contains(page, "topic:ord*") {
 		t.Errorf("%s", page)
 	}
 }
@@ -75,7 +76,7 @@ func TestExpiringCertificatesAreHighlighted(t *testing.T) {
 	for _, left := range []time.Duration{90 * 24 * time.Hour, 24 * time.Hour, -time.Hour} {
 		all = append(all, admin.Certificate{Ends: now.Add(left)})
 	}
-	page := renderHTML(certificatesTable(all, now))
+	page := renderHTML(certificatesTable(widget.Paging{}, all, now))
 	for _, want := range []string{`good">90 days left`, `bad">expires within 2 days`, `bad">expired`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%s not found in %s", want, page)

@@ -18,7 +18,36 @@ import (
 var securityRoutes = routes{
 	pages: []*page{
 		pageOf(page{pattern: "/security", api: "/security", under: "Security", title: named("Security")}, loadSecurity, showSecurity),
+		pageOf(securityPage(aclsPath, named("Security"), describeCluster), loadACLs, showACLs),
+		pageOf(securityPage(aclsPath+"/{acl}", named("Edit an ACL"), describeCluster), loadACL, showACL),
+		pageOf(securityPage("/security/create-acl", named("Create an ACL"), ""), loadACLOperations, showNewACL),
+		pageOf(securityPage(usersPath, named("Security"), describeCluster), loadUsers, showUsers),
+		pageOf(securityPage(usersPath+"/{user}", func(v *pageRequest) string { return "User " + v.PathValue("user") }, describeCluster), loadUser, showUser),
+		pageOf(securityPage("/security/create-user", named("Create a user"), ""), loadMechanisms, showNewUser),
+		pageOf(securityPage(quotasPath, named("Security"), describeClusterConfigs), loadQuotas, showQuotas),
+		pageOf(securityPage("/security/quota", quotaTitle, ""), loadQuota, showQuota),
 	},
+	actions: []*action{
+		{aclsPath, "Security", planSaveACLs},
+		{aclsPath + "/{acl}", "Security", planSaveACLs},
+		{aclsPath + "/{acl}/delete", "Security", planDeleteACL},
+		{usersPath, "Security", planCreateUser},
+		{usersPath + "/{user}", "Security", planChangePassword},
+		{usersPath + "/{user}/delete", "Security", planDeleteUser},
+		{quotasPath, "Security", planSaveQuota},
+		{quotasPath + "/delete", "Security", planDeleteQuota},
+	},
+}
+
+// securityPage returns a page that lists or edits ACLs, users or quotas.
+func securityPage(path string, title func(*pageRequest) string, requires string) page {
+	return page{pattern: path, api: path, under: "Security", title: title, requires: requires, ifDenied: securityViews, assets: editorAssets}
+}
+
+// securityViews renders the tabs of the security pages.
+func securityViews(v *pageRequest) markup.Part {
+	return widget.Views(v.URL, "Security", widget.View{Name: "Overview", Address: "/security"}, widget.View{Name: "ACLs", Address: aclsPath},
+		widget.View{Name: "Users", Address: usersPath}, widget.View{Name: "Quotas", Address: quotasPath})
 }
 
 // security is the data of the security page. Problems lists the parts that could not be loaded, such as the ACLs of a cluster without an authorizer.
@@ -32,7 +61,8 @@ type security struct {
 	Certificates []admin.Certificate `json:"certificates"`
 	Problems     map[string]string   `json:"problems,omitempty"`
 
-	open bool // set if the cluster has no authorizer
+	authorizer *admin.Authorizer
+	open       bool // set if the cluster has no authorizer
 }
 
 // accessList is the key in Problems for the ACLs, which are unavailable on an unsecured cluster.
@@ -50,95 +80,56 @@ func loadSecurity(v *pageRequest) (s security, err error) {
 	s.ACLs, err = v.cluster.ACLs(v.ctx, admin.ACL{})
 	s.open = errors.Is(err, kerr.SecurityDisabled)
 	note(accessList, describeCluster, err)
+	s.Certificates, err = v.cluster.Certificates(v.ctx)
+	note("certificates", describeCluster, err)
+	s.authorizer, s.SuperUsers = v.cluster.Authorizer(v.ctx), []string{}
+	if s.authorizer != nil {
+		s.SuperUsers = append(s.SuperUsers, s.authorizer.SuperUsers...)
+	}
+	if !isAPIRequest(v.Request) { // Users and quotas have their own HTML pages, and the tables select their own rows.
+		return s, nil
+	}
 	s.Users, err = v.cluster.Users(v.ctx)
 	note("users", describeCluster, err)
 	s.Quotas, err = v.cluster.Quotas(v.ctx, admin.QuotaEntity{})
-	note("quotas", "the DESCRIBE_CONFIGS permission on the cluster", err)
-	s.Certificates, err = v.cluster.Certificates(v.ctx)
-	note("certificates", describeCluster, err)
-	authorizer := v.cluster.Authorizer(v.ctx)
-	s.SuperUsers = []string{}
-	if authorizer != nil {
-		s.SuperUsers = append(s.SuperUsers, authorizer.SuperUsers...)
-	}
-	s.Grants, err = paginate(v, grantsOf(s.ACLs), func(g grant) string { return g.Principal + " " + g.String() })
-	for i := range s.Grants.Items { // Evaluate only the visible rows, because each one scans all ACLs.
-		s.Grants.Items[i].evaluate(authorizer, s.ACLs)
-	}
+	note("quotas", describeClusterConfigs, err)
+	s.Grants, err = paginate(v, grantsOf(s.ACLs), grant.searchText)
+	evaluateGrants(s.Grants.Items, s.authorizer, s.ACLs)
 	return s, err
 }
 
 func showSecurity(v *pageRequest, s security) markup.Part {
-	var problems markup.Parts
+	parts := markup.Parts{securityViews(v)}
 	for _, of := range slices.Sorted(maps.Keys(s.Problems)) {
-		if s.open && of == accessList {
-			continue
+		if !s.open || of != accessList {
+			parts = append(parts, widget.Notice("Could not load "+of+": "+s.Problems[of]))
 		}
-		problems = append(problems, markup.El("p", markup.Class("quiet"), markup.Text("Could not load "+of+": "+s.Problems[of])))
-	}
-	var userLines, quotaLines [][]markup.Part
-	for _, u := range s.Users {
-		var by []string
-		for _, c := range u.Credentials {
-			by = append(by, c.Mechanism)
-		}
-		userLines = append(userLines, []markup.Part{markup.Text(u.Name), markup.Text(strings.Join(by, ", "))})
-	}
-	for _, q := range s.Quotas {
-		var limits []string
-		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
-			limits = append(limits, limitText(key, q.Limits[key]))
-		}
-		quotaLines = append(quotaLines, []markup.Part{markup.Text(q.String()), markup.Text(strings.Join(limits, ", "))})
 	}
 	if len(s.SuperUsers) > 0 {
-		problems = append(problems, markup.El("p", markup.El("strong", markup.Text("Super users: ")), markup.Text(strings.Join(s.SuperUsers, ", "))))
+		parts = append(parts, markup.El("p", markup.El("strong", markup.Text("Super users: ")), markup.Text(strings.Join(s.SuperUsers, ", "))))
 	}
-	loaded := func(of string, part markup.Part) markup.Part { // An empty table would claim that nothing exists.
-		if s.Problems[of] != "" {
-			return nil
-		}
-		return part
-	}
-	return markup.Parts{problems, showGrants(v, &s),
-		loaded("users", widget.Table("SCRAM users", "No SCRAM users.", widget.TextColumns("User", "Mechanisms"), userLines)),
-		loaded("quotas", widget.Table("Quotas", "No quotas.", widget.TextColumns("Entity", "Limits"), quotaLines)),
-		loaded("certificates", certificatesTable(s.Certificates, time.Now()))}
-}
-
-func showGrants(v *pageRequest, s *security) markup.Part {
+	// A part that failed to load has no table, because an empty table would claim that nothing exists.
 	if s.open {
-		return widget.State(widget.Badge("warn", "unsecured"),
-			widget.Prose("The cluster has no authorizer, so all operations are allowed. To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
+		parts = append(parts, unsecuredState())
+	} else if s.Problems[accessList] == "" {
+		parts = append(parts, listToolbar(v, "Create an ACL", "/security/create-acl"),
+			grantsTables(v.URL.Query(), matching(v, grantsOf(s.ACLs), grant.searchText), s.authorizer, s.ACLs))
 	}
-	if s.Problems[accessList] != "" {
-		return nil
+	if s.Problems["certificates"] == "" {
+		parts = append(parts, certificatesTable(v.paging("certificates"), s.Certificates, time.Now()))
 	}
-	return markup.Parts{pagination(v, s.Grants, "/security"), grantsTables(s.Grants.Items)}
+	return parts
 }
 
-// limitText formats a quota limit for display.
-func limitText(key string, value float64) string {
-	number := strconv.FormatFloat(value, 'f', -1, 64)
-	switch key {
-	case "producer_byte_rate":
-		return "produce " + widget.Size(int64(value)).String() + "/s"
-	case "consumer_byte_rate":
-		return "fetch " + widget.Size(int64(value)).String() + "/s"
-	case "request_percentage":
-		return number + "% of a thread's time"
-	case "controller_mutation_rate":
-		return number + " partition mutations/s"
-	case "connection_creation_rate":
-		return number + " connections/s"
-	}
-	return key + "=" + number
+func unsecuredState() markup.Part {
+	return widget.State(widget.Badge("warn", "unsecured"), widget.Prose("The cluster has no authorizer, so all operations are allowed. "+
+		"To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
 }
 
 // expiryWarning is the remaining validity below which a certificate is highlighted.
 const expiryWarning = 30 * 24 * time.Hour
 
-func certificatesTable(all []admin.Certificate, now time.Time) markup.Part {
+func certificatesTable(paging widget.Paging, all []admin.Certificate, now time.Time) markup.Part {
 	var lines [][]markup.Part
 	for _, c := range all {
 		kind, left := "good", c.Ends.Sub(now)
@@ -152,7 +143,9 @@ func certificatesTable(all []admin.Certificate, now time.Time) markup.Part {
 		case left > 0:
 			text = "expires within 2 days"
 		}
-		lines = append(lines, []markup.Part{markup.Number(c.Node), widget.Badge(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)), markup.Text(c.Address)})
+		lines = append(lines, []markup.Part{markup.Number(c.Node), widget.Badge(kind, text), markup.Text(c.Ends.UTC().Format(time.DateOnly)),
+			markup.Text(c.Address)})
 	}
-	return widget.Table("Node certificates", "The nodes present no certificates to this console.", widget.TextColumns("Node", "State", "Expires", "Address"), lines)
+	return paging.Table("Node certificates", "The nodes present no certificates to this console.",
+		widget.TextColumns("Node", "State", "Expires", "Address"), lines)
 }

@@ -5,20 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
 
 var topicChangeRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: "/topics/{topic}/change", under: "Topics", title: valueOf("topic"),
-			requires: describeTopic}, loadEditable, showChange),
+		pageOf(page{pattern: "/create-topic", api: "/create-topic", under: "Topics", title: named("Create a topic"), assets: editorAssets},
+			loadNewTopicForm, showNewTopic),
+		pageOf(page{pattern: "/topics/{topic}/change", api: "/topics/{topic}/change", under: "Topics", title: valueOf("topic"),
+			requires: describeTopic, assets: editorAssets}, loadTopicForm, showChange),
 		pageOf(page{pattern: "/deleted", api: "/deleted", under: "Topics", title: named("Deleted topics"),
 			requires: alterCluster}, loadDeleted, showDeleted),
 	},
@@ -30,32 +35,101 @@ var topicChangeRoutes = routes{
 	},
 }
 
+// featuredTopicConfigs lists the configs that the forms show without expanding them.
+var featuredTopicConfigs = []string{"cleanup.policy", "compression.type", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"}
+
+// createForm renders the link to the form that creates a topic.
 func createForm(v *pageRequest) markup.Part {
-	if !v.options.AllowChanges {
-		return markup.Parts{}
-	}
-	return widget.Collapsible("Create a topic", v.form("/topics", "Preview", widget.Input("Name", "name", "", "orders"),
-		widget.Input("Partitions", "partitions", "", "cluster default"), widget.Input("Replication factor", "replicas", "", "cluster default"),
-		widget.Textarea("Configs", "configs", "", "retention.ms=86400000")))
+	return v.editLink("button primary", "Create a topic", "/create-topic")
 }
 
-// showChange renders the forms that edit a topic. They have their own page, because the topic page would refresh while the user types.
-func showChange(v *pageRequest, t topicDetails) markup.Part {
-	var configs strings.Builder
-	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-		configs.WriteString(key + "=" + t.Configs[key] + "\n")
+// newTopicForm is the data of the form that creates a topic. The defaults are empty if the principal may not describe the brokers' configs.
+type newTopicForm struct {
+	DefaultPartitions        string          `json:"default_partitions"`
+	DefaultReplicationFactor string          `json:"default_replication_factor"`
+	Configs                  configform.Form `json:"configs"`
+}
+
+func loadNewTopicForm(v *pageRequest) (form newTopicForm, err error) {
+	brokers, err := v.cluster.Brokers(v.ctx)
+	if err != nil {
+		return form, err
 	}
-	overrides := widget.Textarea("Config overrides, one per line (omitted configs use the cluster default)", "configs", configs.String(), "retention.ms=86400000")
-	if why := t.Problems[configsPart]; why != "" {
-		overrides = widget.Notice(why)
+	var configs []admin.ConfigDescription
+	if i := slices.IndexFunc(brokers, func(b admin.BrokerInfo) bool { return b.State == admin.BrokerUp }); i >= 0 {
+		if configs, err = v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(brokers[i].ID))); err != nil && !isDenied(err) {
+			return form, err
+		}
 	}
-	return markup.Parts{
-		topicViews(v, t.Name),
-		v.form(markup.Path("topics", t.Name, "configure"), "Preview changes",
-			overrides,
-			widget.Input("Partitions", "partitions", string(markup.Number(len(t.Partitions))), "")),
-		markup.El("div", markup.Class("danger"), v.form(markup.Path("topics", t.Name, "delete"), "Delete this topic")),
+	for _, c := range configs {
+		switch {
+		case c.Value == nil:
+		case c.Key == "num.partitions":
+			form.DefaultPartitions = *c.Value
+		case c.Key == "default.replication.factor":
+			form.DefaultReplicationFactor = *c.Value
+		}
 	}
+	form.Configs = configform.ForNewTopic(configs)
+	return form, nil
+}
+
+func showNewTopic(v *pageRequest, form newTopicForm) markup.Part {
+	return newTopicEditor(v, form, inputs{}, &configform.Submission{})
+}
+
+func newTopicEditor(v *pageRequest, form newTopicForm, in inputs, edits *configform.Submission) markup.Part {
+	hint := func(standard string) string { return strings.TrimSuffix("Cluster default: "+standard, ": ") }
+	return v.editor("/topics", "Preview", "/topics",
+		widget.Card("Topic", inputGrid(in.text("Name", "name", "orders", "Letters, digits, periods, underscores and hyphens."),
+			in.text("Partitions", "partitions", hint(form.DefaultPartitions), "Partitions can be added later, but not removed."),
+			in.text("Replication factor", "replicas", hint(form.DefaultReplicationFactor), "At most the number of brokers."))),
+		widget.Card("Configs", widget.Notice("An empty field inherits the cluster's value."), form.Configs.Render(edits, featuredTopicConfigs)))
+}
+
+// topicForm is the data of the form that edits a topic. Configs is nil if the principal may not describe them.
+type topicForm struct {
+	Name       string          `json:"name"`
+	Partitions int             `json:"partitions"`
+	Configs    configform.Form `json:"configs"`
+}
+
+func loadTopicForm(v *pageRequest) (form topicForm, err error) {
+	topic, err := loadTopic(v)
+	if err != nil {
+		return form, err
+	}
+	form = topicForm{Name: topic.Name, Partitions: len(topic.Partitions)}
+	configs, err := v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeTopic, topic.Name)
+	if isDenied(err) {
+		return form, nil
+	}
+	form.Configs = configform.ForTopic(configs)
+	return form, err
+}
+
+// showChange renders the forms that edit and delete a topic. They have their own page, because the topic page would refresh while the user types.
+func showChange(v *pageRequest, t topicForm) markup.Part {
+	count := strconv.Itoa(t.Partitions)
+	parts := markup.Parts{topicViews(v, t.Name),
+		topicEditor(v, t, inputs{values: url.Values{"partitions": {count}, wasPartitions: {count}}}, &configform.Submission{})}
+	if !v.options.AllowChanges {
+		return parts
+	}
+	return append(parts, markup.El("div", markup.Class("danger-zone"), widget.Card("Delete the topic",
+		widget.Notice("Deleting the topic deletes its records and the committed offsets of its consumer groups. The preview shows whether it can be restored."),
+		v.dangerForm(markup.Path("topics", t.Name, "delete"), "Delete this topic"))))
+}
+
+func topicEditor(v *pageRequest, t topicForm, in inputs, edits *configform.Submission) markup.Part {
+	configs := widget.Notice("Viewing the configs requires the DESCRIBE_CONFIGS permission on the topic.")
+	if t.Configs != nil {
+		configs = markup.Parts{widget.Notice("Clear a field to remove the override and inherit the cluster's value."), t.Configs.Render(edits, featuredTopicConfigs)}
+	}
+	return v.editor(markup.Path("topics", t.Name, "configure"), "Preview changes", markup.Path("topics", t.Name),
+		widget.Card("Partitions", inputGrid(in.text("Number of partitions", "partitions", "", "Partitions can be added, but not removed.")),
+			widget.Hidden(wasPartitions, in.values.Get(wasPartitions))),
+		widget.Card("Configs", configs))
 }
 
 func loadDeleted(v *pageRequest) ([]*admin.DeletedTopic, error) {
@@ -79,13 +153,15 @@ func showDeleted(v *pageRequest, topics []*admin.DeletedTopic) markup.Part {
 		case len(t.Transactions) > 0:
 			state = widget.Badge("bad", "had open transactions")
 		}
-		left := (time.Duration(t.LeftMs) * time.Millisecond).Round(time.Second)
-		rows = append(rows, []markup.Part{markup.Text(t.Name), state, markup.Number(t.Partitions), widget.Size(t.Bytes), markup.Text(left.String()),
-			v.form(markup.Path("deleted", t.ID.String(), "restore"), "Restore")})
+		rows = append(rows, []markup.Part{markup.Text(t.Name), state, markup.Number(t.Partitions), widget.Size(t.Bytes), wholeSeconds(max(t.LeftMs, 0)),
+			v.postForm(markup.Path("deleted", t.ID.String(), "restore"), markup.El("button", markup.Text("Restore")))})
 	}
-	return markup.Parts{widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
-		widget.Table("Restorable topics", "No restorable topics. kvorum brokers retain deleted topics for a limited time.",
-			append(widget.TextColumns("Topic", "State"), append(widget.NumberColumns("Partitions", "Size", "Expires in"), widget.TextColumns("Action")...)...), rows)}
+	columns := slices.Concat(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions", "Size", "Expires in"),
+		[]widget.Column{{Name: "Action", Number: true, Unsorted: true}})
+	return markup.Parts{
+		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
+		v.paging("").Table("Restorable topics", "No restorable topics. kvorum brokers retain deleted topics for a limited time.", columns, rows),
+	}
 }
 
 // planRestore plans to restore a deleted topic. The field "as" gives it a new name, in case the original name is in use.
@@ -99,7 +175,7 @@ func planRestore(v *pageRequest) (*plan, error) {
 	if how.As != "" {
 		name = how.As
 	}
-	p := &plan{title: "Restore topic " + t.Name, button: "Restore", then: markup.Path("topics", name)}
+	p := &plan{title: "Restore topic " + t.Name, button: "Restore", back: "/deleted", then: markup.Path("topics", name)}
 	p.Steps = []step{{What: "topic " + name, After: &now}}
 	p.do = func(ctx context.Context) error {
 		how.DryRun = false

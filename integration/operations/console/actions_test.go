@@ -1,6 +1,7 @@
 package console
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -23,8 +24,7 @@ func (p *tab) confirm(texts ...string) {
 func (p *tab) actions(host string) {
 	p.Helper()
 	p.visit(host + "topics")
-	p.focus("main summary")
-	p.press(enterKey)
+	p.follow("main a[href='/create-topic']")
 	p.fill("[name=name]", "returns")
 	p.fill("[name=partitions]", "2")
 	p.follow("form[action='/topics'] button")
@@ -32,12 +32,11 @@ func (p *tab) actions(host string) {
 	p.shows("Topic history")
 
 	p.follow("a[href$='/change']")
-	p.fill("[name=configs]", "retention.ms="+markup)
+	p.fill("[name='config.retention.ms']", markup)
 	p.follow("form[action$=configure] button")
-	p.shows(markup) // The value is rejected, and the error shows it as text.
+	p.holds(`document.querySelector("[aria-invalid]").value === ` + strconv.Quote(markup)) // The rejected value is retained as text.
 	p.expectError("400 (Bad Request)")
-	p.visit(host + "topics/returns/change")
-	p.fill("[name=configs]", "retention.ms=86400000")
+	p.set("config.retention.ms", "1 d")
 	p.follow("form[action$=configure] button")
 	p.confirm("retention.ms", "86400000")
 	p.shows("86400000")

@@ -30,7 +30,7 @@ var pages = []struct{ path, want string }{
 	{"/groups/GROUP/seek", "Preview reset"},
 	{"/quorum", "Controllers"}, {"/quorum/changes", "retention.ms set to 7 d (topic orders)"},
 	{"/quorum/diff", "Topic orders created with 6 partitions"},
-	{"/security", markup}, {"/migration", "ZooKeeper"},
+	{"/security", "Permissions: topic"}, {"/create-topic", "retention.ms"}, {"/migration", "ZooKeeper"},
 }
 
 // group is markup escaped as a URL path segment, for the consumer group with that name.
@@ -80,6 +80,7 @@ func TestConsole(t *testing.T) {
 		p.checkNoErrors(host)
 	})
 	t.Run("records", func(t *testing.T) { s.records(t, b, address) })
+	t.Run("administration", func(t *testing.T) { s.administration(t, b, address) })
 	t.Run("login", func(t *testing.T) { s.login(t, b) })
 	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
 	t.Run("nodes", func(t *testing.T) { s.onNodes(t, b, nodes) })

@@ -31,6 +31,8 @@ var largePages = []struct{ path, want string }{
 	{"groups", "group-0001"}, {"groups?sort=-lag", "group-0001"}, {"groups/group-0001", "topic-00001"}, {"groups/group-0001/lag", "Lag history"},
 	{"groups/group-0001/seek", "Preview reset"},
 	{"quorum", "Controllers"}, {"quorum/changes?node=/topics/topic-00001", "topic-00001"}, {"quorum/diff?node=/topics/topic-00001", "topic-00001"},
+	{"brokers", "Brokers up"}, {"brokers/ID", "topic-00"}, {"brokers/ID/configs", "Kafka default"}, {"brokers/ID/change", "Dynamic configs"},
+	{"reassignments", "No partitions"}, {"transactions", "Hanging transactions"}, {"create-topic", "retention.ms"}, {"security/users", "SCRAM users"},
 	{"security", "Quotas"}, {"migration", "ZooKeeper"},
 }
 
@@ -73,7 +75,7 @@ func measurePages(b *testing.B, browser *chromium, s *shop) {
 			var content, response []float64
 			cpu := serverCPU(b)
 			for b.Loop() {
-				p.visit(host + page.path)
+				p.visit(host + strings.Replace(page.path, "ID", fmt.Sprint(s.brokers[0].ID), 1))
 				var painted, ended float64
 				p.value(`new Promise(done => requestAnimationFrame(() => setTimeout(done))).then(() => `+contentPainted+`)`, &painted)
 				p.value(`performance.getEntriesByType("navigation")[0].responseEnd`, &ended)

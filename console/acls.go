@@ -1,0 +1,300 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/console/markup"
+	"kvorum/console/widget"
+)
+
+const aclsPath = "/security/acls"
+
+// aclResourceTypes lists the resource types that an ACL can apply to.
+var aclResourceTypes = []kmsg.ACLResourceType{
+	kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup, kmsg.ACLResourceTypeCluster, kmsg.ACLResourceTypeTransactionalId,
+	kmsg.ACLResourceTypeDelegationToken, kmsg.ACLResourceTypeUser,
+}
+
+// listedACL is an ACL with the ID that identifies it in paths. Kafka identifies an ACL by all of its fields, which a form would not return unaltered if
+// they contain line breaks or invalid characters.
+type listedACL struct {
+	ID string `json:"id"`
+	admin.ACL
+}
+
+func aclID(a admin.ACL) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %d %q %q %d %d", a.Type, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission))
+	return hex.EncodeToString(sum[:16])
+}
+
+// aclList is the data of the ACL list.
+type aclList struct {
+	// Authorizer is false if the cluster has no authorizer, and therefore no ACLs.
+	Authorizer bool `json:"authorizer"`
+	rows[*listedACL]
+}
+
+var aclOrders = orders[listedACL]{
+	"principal":  byText(func(a *listedACL) string { return a.Principal }),
+	"permission": byText(func(a *listedACL) string { return a.Permission.String() }),
+	"operation":  byText(func(a *listedACL) string { return a.Operation.String() }),
+	"host":       byText(func(a *listedACL) string { return a.Host }),
+	"resource": func(a, b *listedACL) int {
+		return cmp.Or(strings.Compare(a.Type.String(), b.Type.String()), strings.Compare(a.Name, b.Name))
+	},
+}
+
+func loadACLs(v *pageRequest) (list aclList, err error) {
+	all, err := v.cluster.ACLs(v.ctx, admin.ACL{})
+	if list.Authorizer = !errors.Is(err, kerr.SecurityDisabled); err != nil && list.Authorizer {
+		return list, err
+	}
+	listed := []*listedACL{}
+	for _, a := range matching(v, all, admin.ACL.String) {
+		listed = append(listed, &listedACL{ACL: a})
+	}
+	list.rows, err = aclOrders.page(v, listed)
+	for _, a := range list.Items {
+		a.ID = aclID(a.ACL)
+	}
+	return list, err
+}
+
+func showACLs(v *pageRequest, list aclList) markup.Part {
+	if !list.Authorizer {
+		return markup.Parts{securityViews(v), unsecuredState()}
+	}
+	cells := func(a *listedACL) []markup.Part {
+		kind := "good"
+		if a.Permission == kmsg.ACLPermissionTypeDeny {
+			kind = "bad"
+		}
+		return []markup.Part{markup.Text(a.Principal), widget.Badge(kind, a.Permission.String()), markup.Text(a.Operation.String()),
+			markup.Text(a.ACLResource.String()), markup.Text(a.Host)}
+	}
+	actions := func(a *listedACL) markup.Part {
+		return v.rowActions("Edit", aclsPath+"/"+a.ID, aclsPath+"/"+a.ID+"/delete")
+	}
+	return markup.Parts{securityViews(v), listToolbar(v, "Create an ACL", "/security/create-acl"),
+		editableTable(v, list.rows, "ACLs", "No ACLs are defined.", widget.TextColumns("Principal", "Permission", "Operation", "Resource", "Host"), cells, actions)}
+}
+
+// findACL returns the ACL in the request's path.
+func findACL(v *pageRequest, all []admin.ACL) (admin.ACL, error) {
+	i := slices.IndexFunc(all, func(a admin.ACL) bool { return aclID(a) == v.PathValue("acl") })
+	if i < 0 {
+		return admin.ACL{}, notFoundError{errors.New("ACL not found: it may have been changed or deleted")}
+	}
+	return all[i], nil
+}
+
+func loadACL(v *pageRequest) (admin.ACL, error) {
+	all, err := v.cluster.ACLs(v.ctx, admin.ACL{})
+	if err != nil {
+		return admin.ACL{}, err
+	}
+	return findACL(v, all)
+}
+
+func showACL(v *pageRequest, a admin.ACL) markup.Part {
+	return aclEditor(v, inputs{values: url.Values{
+		"principal": {a.Principal}, "host": {a.Host}, "permission": {a.Permission.String()}, "operation": {a.Operation.String()},
+		"resource_type": {a.Type.String()}, "resource": {a.Name}, "pattern": {a.Pattern.String()},
+	}})
+}
+
+// loadACLOperations returns the operations that apply to each resource type.
+func loadACLOperations(*pageRequest) (map[kmsg.ACLResourceType][]kmsg.ACLOperation, error) {
+	operations := map[kmsg.ACLResourceType][]kmsg.ACLOperation{}
+	for _, kind := range aclResourceTypes {
+		operations[kind] = admin.ACLOperations(kind)
+	}
+	return operations, nil
+}
+
+func showNewACL(v *pageRequest, _ map[kmsg.ACLResourceType][]kmsg.ACLOperation) markup.Part {
+	return aclEditor(v, inputs{})
+}
+
+// aclEditor renders the form that creates ACLs or, if the path names an ACL, replaces that ACL.
+func aclEditor(v *pageRequest, in inputs) markup.Part {
+	var kinds, operations []string
+	var applicable markup.Parts // configs.js hides the operations that do not apply to the selected resource type.
+	for _, kind := range aclResourceTypes {
+		var names []string
+		for _, o := range admin.ACLOperations(kind) {
+			if names = append(names, o.String()); !slices.Contains(operations, o.String()) {
+				operations = append(operations, o.String())
+			}
+		}
+		kinds = append(kinds, kind.String())
+		applicable = append(applicable, markup.A("data-"+strings.ToLower(kind.String()), strings.Join(names, " ")))
+	}
+	path := aclsPath
+	if id := v.PathValue("acl"); id != "" {
+		path = markup.Path("security", "acls", id)
+	}
+	return v.editor(path, "Preview", aclsPath,
+		widget.Card("Principal", inputGrid(in.text("Principal", "principal", "User:alice", "`User:*` matches every principal."),
+			in.choice("Permission", "permission", "A DENY takes precedence over every ALLOW.", "ALLOW", "DENY"),
+			in.text("Host", "host", "*", "The client's IP address, or `*` for any host."))),
+		widget.Card("Resource and operations", inputGrid(in.choice("Resource type", "resource_type", "", kinds...),
+			in.text("Resource name", "resource", "orders", "`*` matches every resource of the type. The cluster needs no name."),
+			in.choice("Pattern", "pattern", "A prefixed ACL matches every name that starts with the resource name.", "LITERAL", "PREFIXED")),
+			markup.El("div", markup.Class("operations"), applicable, in.checkboxes("Operations (one ACL each)", "operation", operations...))))
+}
+
+// postedACLs returns one ACL for each operation in a submitted form. Names are not trimmed if they equal those of the replaced ACL.
+func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error) {
+	text := func(field, was string) string {
+		if v.posted(field) == was {
+			return was
+		}
+		return strings.TrimSpace(v.posted(field))
+	}
+	a := admin.ACL{Principal: text("principal", replaced.Principal), Host: cmp.Or(text("host", replaced.Host), "*")}
+	if kind, name, _ := strings.Cut(a.Principal, ":"); kind == "" || name == "" {
+		return nil, invalidInput("principal", fmt.Errorf("invalid principal %q: must have the form User:NAME", a.Principal))
+	}
+	if a.Host != replaced.Host && !validACLHost(a.Host) {
+		return nil, invalidInput("host", fmt.Errorf("invalid host %q: must be an IP address, a CIDR range or *", a.Host))
+	}
+	if a.Permission, err = postedConstant(v, "permission", kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny); err != nil {
+		return nil, err
+	}
+	if a.ACLResource, err = postedResource(v, text("resource", replaced.Name)); err != nil {
+		return nil, err
+	}
+	valid := admin.ACLOperations(a.Type)
+	for _, name := range v.PostForm["operation"] {
+		if a.Operation, err = kmsg.ParseACLOperation(name); err != nil || !slices.Contains(valid, a.Operation) {
+			return nil, invalidInput("operation", fmt.Errorf("invalid operation %q for a resource of type %s: must be one of %v", name, a.Type, valid))
+		}
+		if !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
+	if len(all) == 0 {
+		return nil, invalidInput("operation", errors.New("no operation specified: select at least one"))
+	}
+	return all, nil
+}
+
+// validACLHost rejects host names, because the brokers compare the host with the client's IP address.
+func validACLHost(host string) bool {
+	_, notAddress := netip.ParseAddr(host)
+	_, notRange := netip.ParsePrefix(host)
+	return host == "*" || notAddress == nil || notRange == nil
+}
+
+func postedResource(v *pageRequest, name string) (r admin.ACLResource, err error) {
+	if r.Type, err = postedConstant(v, "resource_type", aclResourceTypes...); err != nil {
+		return r, err
+	}
+	if r.Type == kmsg.ACLResourceTypeCluster {
+		return admin.ParseACLResource("cluster")
+	}
+	if r.Pattern, err = postedConstant(v, "pattern", kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed); err != nil {
+		return r, err
+	}
+	switch r.Name = name; {
+	case name == "":
+		err = errors.New("no resource name specified: enter a name, or * for every resource of the type")
+	case r.Type == kmsg.ACLResourceTypeTopic && strings.Contains(name, "*") && (name != "*" || r.Pattern != kmsg.ACLResourcePatternTypeLiteral):
+		err = fmt.Errorf("invalid resource name %q: it matches no topic; for a prefix, omit the * and select the pattern PREFIXED", name)
+	default:
+		return r, nil
+	}
+	return r, invalidInput("resource", err)
+}
+
+// postedConstant returns the valid constant that a field names. The first one is the default.
+func postedConstant[T fmt.Stringer](v *pageRequest, field string, valid ...T) (T, error) {
+	text := cmp.Or(v.posted(field), valid[0].String())
+	if i := slices.IndexFunc(valid, func(c T) bool { return strings.EqualFold(c.String(), text) }); i >= 0 {
+		return valid[i], nil
+	}
+	return valid[0], invalidInput(field, fmt.Errorf("invalid %s %q: must be one of %v", field, text, valid))
+}
+
+// planSaveACLs plans to create one ACL for each field "operation", from the fields "principal", "host", "permission", "resource_type", "resource" and
+// "pattern". If the path names an ACL, the new ACLs replace it.
+func planSaveACLs(v *pageRequest) (*plan, error) {
+	state, err := loadAuthorization(v)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{title: "Create an ACL", button: "Create"}
+	var replaced admin.ACL
+	var deleted []admin.ACL
+	if v.PathValue("acl") != "" {
+		if replaced, err = findACL(v, state.ACLs); err != nil {
+			return nil, err
+		}
+		p.title, p.button, deleted = "Edit an ACL", "Apply changes", []admin.ACL{replaced}
+	}
+	wanted, err := postedACLs(v, replaced)
+	if err != nil {
+		return nil, redisplay(err, p.title, aclEditor(v, inputs{v.PostForm, err}))
+	}
+	if slices.Contains(wanted, replaced) {
+		deleted = nil
+	}
+	created := slices.DeleteFunc(wanted, func(a admin.ACL) bool { return slices.Contains(state.ACLs, a) })
+	p.Warnings = state.ChangeACLs(created, deleted)
+	return p, p.changeACLs(v, created, deleted)
+}
+
+// planDeleteACL plans to delete the ACL in the path.
+func planDeleteACL(v *pageRequest) (*plan, error) {
+	state, err := loadAuthorization(v)
+	if err != nil {
+		return nil, err
+	}
+	a, err := findACL(v, state.ACLs)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{title: "Delete an ACL", button: "Delete ACL", destructive: true, Warnings: state.ChangeACLs(nil, []admin.ACL{a})}
+	return p, p.changeACLs(v, nil, []admin.ACL{a})
+}
+
+// changeACLs completes a plan that creates and then deletes ACLs. In that order, a client does not lose its access while an ALLOW is replaced.
+func (p *plan) changeACLs(v *pageRequest, created, deleted []admin.ACL) error {
+	for _, a := range deleted {
+		// A deletion is a filter in which an empty or unknown field matches every value.
+		if a.Name == "" || a.Principal == "" || a.Host == "" || a.Type == 0 || a.Pattern == 0 || a.Operation == 0 || a.Permission == 0 {
+			return badRequestError{fmt.Errorf("cannot delete only the ACL %s: it has an empty field, which would match other ACLs too", a)}
+		}
+		p.Steps = append(p.Steps, step{What: "ACL", Before: new(a.String())})
+	}
+	for _, a := range created {
+		p.Steps = append(p.Steps, step{What: "ACL", After: new(a.String())})
+	}
+	p.then, p.back, p.destructive = aclsPath, aclsPath, p.destructive || len(p.Warnings) > 0
+	p.do = func(ctx context.Context) (err error) {
+		if len(created) > 0 {
+			err = v.cluster.CreateACLs(ctx, created)
+		}
+		if err == nil && len(deleted) > 0 {
+			if _, err = v.cluster.DeleteACLs(ctx, deleted); err != nil && len(created) > 0 {
+				err = fmt.Errorf("the new ACLs were created, but the old ACL remains: %w", err)
+			}
+		}
+		return v.awaitApplied(err)
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package configform
+
+import (
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+)
+
+func TestInputsAcceptUnits(t *testing.T) {
+	for _, c := range []struct{ name, input, want string }{
+		{"retention.ms", "7 d", "604800000"}, {"retention.ms", "1h30m", "5400000"}, {"retention.ms", "1.5 Hours", "5400000"}, {"retention.ms", "-1", "-1"},
+		{"retention.ms", "250", "250"}, {"log.retention.hours", "2 w", "336"}, {"retention.bytes", "1 GiB", "1073741824"}, {"retention.bytes", "5mb", "5000000"},
+		{"leader.replication.throttled.rate", "1 MiB/s", "1048576"}, {"retention.ms", "9223372036854775807", "9223372036854775807"},
+
+		{"retention.ms", "1 GiB", "must be a duration"}, {"retention.ms", "-1 d", "must be a duration"}, {"retention.ms", "1 h 30", "must be a duration"},
+		{"retention.ms", strings.Repeat("1s", 1000), "must be a duration"}, {"retention.bytes", "1 G", "must be a size"}, {"retention.ms", "1e3", "must be a whole"},
+		{"log.retention.hours", "90 min", "must be a whole number of hours"}, {"retention.ms", "9223372036854775807 d", "must be between"},
+		{"flush.messages", "1 d", "must be a whole"},
+	} {
+		got, err := (&Field{Name: c.name, Type: kmsg.ConfigTypeLong}).parse(c.input)
+		if err != nil && !strings.HasPrefix(err.Error(), c.want) || err == nil && got != c.want {
+			t.Errorf("%s=%.40s: got %q, %v; want %s", c.name, c.input, got, err, c.want)
+		}
+	}
+}
+
+// FuzzInputsPreserveValues checks that every value survives the round trip through an input, whose line breaks and outer spaces are lost.
+func FuzzInputsPreserveValues(f *testing.F) {
+	for i, text := range []string{"", " a", "a\r\nb", `"quoted"`, "\xff\x00", "<b>"} {
+		f.Add(text, []int64{0, -1, 1048588, 604800000, 1 << 62, 1<<63 - 1}[i])
+	}
+	f.Fuzz(func(t *testing.T, text string, n int64) {
+		number := strconv.FormatInt(n, 10)
+		for _, field := range []Field{
+			{Name: "x", Type: kmsg.ConfigTypeString, Value: &text}, {Name: "x.ms", Type: kmsg.ConfigTypeLong, Value: &number},
+			{Name: "x.minutes", Type: kmsg.ConfigTypeLong, Value: &number}, {Name: "x.bytes", Type: kmsg.ConfigTypeLong, Value: &number},
+		} {
+			field.Overridden = true
+			input := strings.ToValidUTF8(strings.NewReplacer("\r", "", "\n", "").Replace(field.text()), "?")
+			if s := (Form{field}).Read(url.Values{inputPrefix + field.Name: {input}}); len(s.Set)+len(s.Remove) > 0 || s.Err() != nil {
+				t.Errorf("%s=%q is shown as %q and read as %v, %v, %v", field.Name, *field.Value, input, s.Set, s.Remove, s.Err())
+			}
+		}
+	})
+}
+
+func TestInheritedValuesAreConvertedToTheConfigsUnit(t *testing.T) {
+	f := ForTopic([]admin.ConfigDescription{{
+		Key: "retention.ms", Value: new("5"), Source: kmsg.ConfigSourceDynamicTopicConfig, Documentation: "Use <code>a</code> &amp; <name>.<p>More.</p>",
+		Synonyms: []admin.ConfigSynonym{
+			{Key: "retention.ms", Value: new("5"), Source: kmsg.ConfigSourceDynamicTopicConfig},
+			{Key: "log.retention.minutes", Value: new("2"), Source: kmsg.ConfigSourceStaticBrokerConfig},
+			{Key: "log.retention.hours", Value: new("168"), Source: kmsg.ConfigSourceDefaultConfig},
+		},
+	}})[0]
+	if !f.Overridden || *f.Inherited != "120000" || *f.Default != "604800000" || f.Type != kmsg.ConfigTypeLong || f.Description != "Use a & <name>. More." {
+		t.Errorf("got %+v, inherited %s, default %s", f, *f.Inherited, *f.Default)
+	}
+}
+
+func TestSensitiveOverridesAreKeptAndRedacted(t *testing.T) {
+	form := Form{{Name: "key.password", Sensitive: true, Overridden: true}}
+	for _, s := range []*Submission{form.Read(url.Values{"config.key.password": {""}}), form.Replace(map[string]string{"key.password": ""})} {
+		if len(s.Set)+len(s.Remove) > 0 {
+			t.Errorf("an empty input sets %v and removes %v", s.Set, s.Remove)
+		}
+	}
+	s := form.Read(url.Values{"config.key.password": {"s3cr3t"}})
+	if got := s.Reject("Invalid value s3cr3t for configuration key.password: too short"); strings.Contains(got, "s3cr3t") || s.Err() == nil {
+		t.Errorf("got the reason %q and the problems %v", got, s.Err())
+	}
+}

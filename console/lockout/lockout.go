@@ -1,0 +1,134 @@
+// Package lockout predicts whether a change of ACLs or SCRAM credentials locks the operator or the cluster's nodes out. The console shows its warnings
+// in the preview of the change.
+//
+// The Kafka protocol reports neither the principals of the nodes nor the address from which a client connects. Every principal with the CLUSTER_ACTION
+// permission is therefore treated as a possible node, and every host in an ACL as a possible address.
+package lockout
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+)
+
+const (
+	anyPrincipal, anyHost = "User:*", "*"
+	nodeImpact            = "If a node authenticates as this principal, it can no longer replicate or reach the controllers."
+)
+
+// clusterResource is the resource whose ACLs decide who can manage ACLs and act as a node.
+var clusterResource = admin.ACLResource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral}
+
+// Cluster is the authorization state before a change.
+type Cluster struct {
+	ACLs []admin.ACL
+	// Authorizer is nil if the brokers do not report super.users and allow.everyone.if.no.acl.found.
+	Authorizer *admin.Authorizer
+	// Operator is the principal that makes the change, or "" if it is unknown.
+	Operator string
+}
+
+// client is a principal that connects from a host.
+type client struct{ principal, host string }
+
+func (c client) String() string {
+	name := c.principal
+	if name == anyPrincipal {
+		name = "Every principal without an ACL of its own"
+	}
+	if c.host != anyHost {
+		name += " from host " + c.host
+	}
+	return name
+}
+
+// ChangeACLs returns the warnings for creating and deleting ACLs.
+func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
+	before := onCluster(c.ACLs)
+	after := slices.DeleteFunc(slices.Concat(before, onCluster(created)), func(a admin.ACL) bool { return slices.Contains(deleted, a) })
+	if len(before) == 0 && len(after) > 0 && (c.Authorizer == nil || c.Authorizer.AllowEveryone) {
+		warnings = append(warnings, "This is the first ACL on the cluster resource, so allow.everyone.if.no.acl.found stops applying to it. "+
+			"Nodes and operators that are not super users are locked out unless an ACL allows them CLUSTER_ACTION and ALTER, respectively.")
+	}
+	unless := "."
+	if c.Authorizer == nil {
+		unless = ", unless it is a super user."
+	}
+	for _, who := range c.affected(onCluster(slices.Concat(created, deleted)), before) {
+		loses := func(operation kmsg.ACLOperation) bool {
+			return c.allows(before, who, operation) && !c.allows(after, who, operation)
+		}
+		switch {
+		case who.principal == c.Operator && loses(kmsg.ACLOperationAlter):
+			warnings = append(warnings, fmt.Sprintf("This change locks you out. %s loses the ALTER permission on the cluster%s "+
+				"Another administrator would have to undo the change.", who, unless))
+		case c.Operator == "" && loses(kmsg.ACLOperationAlter):
+			warnings = append(warnings, fmt.Sprintf("%s loses the ALTER permission on the cluster%s "+
+				"If this console authenticates as this principal, it cannot undo the change.", who, unless))
+		}
+		if loses(kmsg.ACLOperationClusterAction) {
+			warnings = append(warnings, fmt.Sprintf("This change can lock out the nodes. %s loses the CLUSTER_ACTION permission%s %s", who, unless, nodeImpact))
+		}
+	}
+	return warnings
+}
+
+// affected returns the clients whose permissions a change can affect. A wildcard in a changed ACL stands for each principal or host in the existing ACLs.
+func (c Cluster) affected(changed, existing []admin.ACL) (all []client) {
+	for _, change := range changed {
+		for _, a := range append(slices.Clone(existing), change) {
+			who := client{change.Principal, change.Host}
+			if who.host == anyHost && (a.Principal == who.principal || a.Principal == anyPrincipal || who.principal == anyPrincipal) {
+				who.host = a.Host
+			}
+			if who.principal == anyPrincipal {
+				who.principal = a.Principal
+			}
+			all = append(all, who)
+			if c.Operator != "" {
+				all = append(all, client{c.Operator, who.host})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b client) int {
+		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.host, b.host))
+	})
+	return slices.Compact(all)
+}
+
+// ChangeCredentials returns the warnings for replacing or deleting the SCRAM credentials of a user.
+func (c Cluster) ChangeCredentials(user string) (warnings []string) {
+	principal, acls := "User:"+user, onCluster(c.ACLs)
+	allowed := func(operation kmsg.ACLOperation) bool {
+		return c.allows(acls, client{principal, anyHost}, operation) ||
+			slices.ContainsFunc(acls, func(a admin.ACL) bool { return c.allows(acls, client{principal, a.Host}, operation) })
+	}
+	switch {
+	case principal == c.Operator:
+		warnings = append(warnings, "This change locks you out if you logged in with this user's SCRAM password. That password stops working immediately.")
+	case c.Operator == "" && allowed(kmsg.ACLOperationAlter):
+		warnings = append(warnings, principal+" is an administrator. If this console authenticates as this user, it can no longer connect.")
+	}
+	switch {
+	case allowed(kmsg.ACLOperationClusterAction):
+		warnings = append(warnings, "This change can lock out the nodes. "+principal+" has the CLUSTER_ACTION permission. "+nodeImpact)
+	case c.Authorizer == nil:
+		warnings = append(warnings, "The cluster does not report its super users, so check that no node uses "+principal+". "+nodeImpact)
+	}
+	return warnings
+}
+
+func (c Cluster) allows(acls []admin.ACL, who client, operation kmsg.ACLOperation) bool {
+	if who.host == anyHost {
+		who.host = "" // a host that no ACL names
+	}
+	return c.Authorizer.Rule(acls, who.principal, who.host, []admin.ACL{{ACLResource: clusterResource, Operation: operation}})[0].Allowed
+}
+
+func onCluster(all []admin.ACL) []admin.ACL {
+	return slices.DeleteFunc(slices.Clone(all), func(a admin.ACL) bool { return a.Type != kmsg.ACLResourceTypeCluster })
+}

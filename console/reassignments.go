@@ -1,0 +1,88 @@
+package console
+
+import (
+	"fmt"
+
+	"kvorum/admin"
+	"kvorum/console/markup"
+	"kvorum/console/widget"
+)
+
+var reassignmentRoutes = routes{
+	pages: []*page{
+		pageOf(page{pattern: "/reassignments", api: "/reassignments", under: "Reassignments", live: always, title: named("Reassignments"),
+			requires: describeCluster}, loadReassignments, showReassignments),
+	},
+}
+
+func loadReassignments(v *pageRequest) ([]admin.Moving, error) {
+	all, err := v.cluster.Moves(v.ctx)
+	if err != nil {
+		return nil, err
+	}
+	return all, v.cluster.Measure(v.ctx, all)
+}
+
+func showReassignments(v *pageRequest, all []admin.Moving) markup.Part {
+	if len(all) == 0 {
+		return widget.Empty("No partitions are being reassigned. Start a reassignment with `kvorum partitions move` or `kvorum partitions balance`.")
+	}
+	var lines [][]markup.Part
+	var copied, total int64
+	unknown := 0
+	for i := range all {
+		m := &all[i]
+		remaining := int64(-1)
+		if m.Bytes < 0 {
+			unknown++
+		} else {
+			copied, total, remaining = copied+m.Copied, total+m.Bytes, m.Bytes-m.Copied
+		}
+		move := m.Move()
+		inSync := widget.Quantity{Text: markup.Text(fmt.Sprintf("%d of %d", len(m.CaughtUp), len(m.Adding))), Value: int64(len(m.CaughtUp))}
+		lines = append(lines, []markup.Part{widget.Link(m.Topic, "topics", m.Topic), markup.Number(m.Partition), brokerLinks(move.From), brokerLinks(move.To),
+			copyProgress(m.Copied, m.Bytes), widget.Size(remaining), inSync})
+	}
+	var incomplete markup.Part
+	if unknown > 0 {
+		incomplete = widget.Warning(fmt.Sprintf("The totals omit %d of %d partitions, because no broker reported their sizes.", unknown, len(all)))
+	}
+	remaining := total - copied
+	if unknown == len(all) {
+		total, remaining = -1, -1
+	}
+	columns := append(widget.TextColumns("Topic", "Partition", "From brokers", "To brokers", "Progress"),
+		widget.NumberColumns("Remaining", "New replicas in sync")...)
+	return markup.Parts{
+		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(all))), widget.StatOf("Copied", copyProgress(copied, total)),
+			widget.StatOf("Remaining", widget.Size(remaining))), incomplete,
+		v.paging("").Table("Reassignments in progress", "", withOptional(columns, "Remaining", "New replicas in sync"), lines),
+		widget.Notice("Progress compares the size of the new replicas with the size of the leader. " +
+			"A partition leaves the list and the totals when its new replicas are in sync."),
+	}
+}
+
+// copyProgress renders the copied part of total bytes, or a dash if total is negative (unknown).
+func copyProgress(copied, total int64) markup.Part {
+	if total < 0 {
+		return widget.NumberOrDash(total)
+	}
+	percent := int64(0)
+	if total > 0 {
+		percent = int64(100 * float64(copied) / float64(total))
+	}
+	return markup.Parts{widget.Quantity{Text: markup.Number(percent) + "% of ", Value: percent}, widget.Size(total), widget.Bar(copied, total, "lead")}
+}
+
+// brokerLinks renders a list of links to brokers.
+func brokerLinks(ids []int32) markup.Part {
+	var links markup.Parts
+	for i, id := range ids {
+		if i > 0 {
+			links = append(links, markup.Text(", "))
+		}
+		text := string(markup.Number(id))
+		links = append(links, widget.Link(text, "brokers", text))
+	}
+	return links
+}
