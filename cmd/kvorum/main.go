@@ -30,6 +30,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/cluster"
 	"kvorum/cmd/kvorum/internal/cmd/console"
 	"kvorum/cmd/kvorum/internal/cmd/group"
+	"kvorum/cmd/kvorum/internal/cmd/kubernetes"
 	"kvorum/cmd/kvorum/internal/cmd/metadata"
 	"kvorum/cmd/kvorum/internal/cmd/migrate"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
@@ -129,7 +130,7 @@ func rootCommand() *cobra.Command {
 		{"Topics as code", apply.Commands()},
 		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
 		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), token.Command(), tls.Command()}},
-		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command()}},
+		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command(), kubernetes.Command()}},
 	}
 	commands := []*cobra.Command{version.Command()}
 	var titles []*cobra.Group
