@@ -40,18 +40,26 @@ install() {
   DEBIAN_FRONTEND=noninteractive "${root[@]}" apt-get install -y -qq --no-install-recommends "$2" > /dev/null
 }
 
-# install_minio installs the S3 server for the tests of tiered storage, which Debian does not package. The tests look for it on the PATH and then in this
-# directory, so the stages can run separately.
-install_minio() {
-  local cache=${XDG_CACHE_HOME:-$HOME/.cache}
+# install_conda NAME COMMANDS PACKAGE... installs programs that Debian does not package from conda-forge, unless all COMMANDS exist. The tests look for them on
+# the PATH and in the directory kvorum-NAME of the user's cache, so the stages can run separately.
+install_conda() {
+  local cache=${XDG_CACHE_HOME:-$HOME/.cache} name missing=
   [[ $(uname) != Darwin ]] || cache=$HOME/Library/Caches
-  if command -v minio > /dev/null || [[ -x $cache/kvorum-minio/bin/minio ]]; then return 0; fi
-  command -v micromamba > /dev/null || { echo "minio not found and micromamba is not available: install either one manually" >&2; return 1; }
-  micromamba create -y -q -p "$cache/kvorum-minio" --override-channels -c conda-forge minio-server > /dev/null
+  for name in $2; do command -v "$name" > /dev/null || [[ -x $cache/kvorum-$1/bin/$name ]] || missing=$name; done
+  [[ -n $missing ]] || return 0
+  command -v micromamba > /dev/null || { echo "$missing not found and micromamba is not available: install either one manually" >&2; return 1; }
+  micromamba create -y -q -p "$cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
+}
+
+# install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on.
+install_kubernetes() {
+  [[ $(uname) == Linux ]] || { install_conda kubernetes helm kubernetes-helm; return; }
+  install_conda kubernetes 'helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler' kubernetes-helm kubernetes-client kubernetes-server etcd
 }
 
 # tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in
-# other languages, Prometheus, Chromium, nginx, MinIO, a KDC, and the GSSAPI module for kcat. integration/compat/clients downloads the client libraries itself.
+# other languages, Prometheus, Chromium, nginx, MinIO, Helm, Kubernetes, a KDC, and the GSSAPI module for kcat. integration/compat/clients downloads the client
+# libraries itself.
 tools() {
   command -v go > /dev/null || { echo "go not found: install the version specified in go.mod" >&2; return 1; }
   install git git && install cc gcc && install javac default-jdk-headless && install mvn maven
@@ -61,7 +69,7 @@ tools() {
   PATH=$PATH:/usr/sbin install kadmin.local krb5-admin-server && install kinit krb5-user
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so*' > /dev/null || install libgssapiv2 libsasl2-modules-gssapi-mit
   python3 -c 'import ensurepip, venv' 2> /dev/null || install python3-venv python3-venv
-  install_minio || return
+  install_conda minio minio minio-server && install_kubernetes || return
   go version
   java -version 2>&1 | head -n 1
 }

@@ -3,10 +3,12 @@ module kvorum/deploy/check
 go 1.26.0
 
 require (
+	github.com/cert-manager/cert-manager v1.21.3
 	github.com/compose-spec/compose-go/v2 v2.16.0
 	github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring v0.95.2
 	k8s.io/api v0.37.4
 	k8s.io/apimachinery v0.37.4
+	sigs.k8s.io/gateway-api v1.6.0
 )
 
 require (
@@ -32,6 +34,7 @@ require (
 	golang.org/x/sys v0.49.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
+	k8s.io/apiextensions-apiserver v0.37.2 // indirect
 	k8s.io/klog/v2 v2.140.0 // indirect
 	k8s.io/kube-openapi v0.0.0-20260821135717-be32def86098 // indirect
 	k8s.io/utils v0.0.0-20261023123148-ca04ba58ecab // indirect

@@ -10,31 +10,25 @@ import (
 	"slices"
 	"testing"
 
+	certmanagerv1 "github.com/cert-manager/cert-manager/pkg/apis/certmanager/v1"
 	monitoringv1 "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/json"
 	"k8s.io/apimachinery/pkg/util/yaml"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
 
-// manifests decodes all objects as strictly as `kubectl apply --validate=strict`.
+// manifests returns the objects in the plain manifests.
 func manifests(t *testing.T) (all []runtime.Object) {
 	t.Helper()
-	scheme := runtime.NewScheme()
-	groups := []func(*runtime.Scheme) error{
-		corev1.AddToScheme, appsv1.AddToScheme, batchv1.AddToScheme, policyv1.AddToScheme, monitoringv1.AddToScheme,
-	}
-	for _, add := range groups {
-		if err := add(scheme); err != nil {
-			t.Fatal(err)
-		}
-	}
-	strict := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
 	files, err := filepath.Glob("../kubernetes/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no manifests found: %v", err)
@@ -44,14 +38,32 @@ func manifests(t *testing.T) (all []runtime.Object) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, document := range documents(t, path, text) {
-			o, _, err := strict.Decode(document, nil, nil)
-			if err != nil {
-				t.Errorf("%s: %v", path, err)
-				continue
-			}
-			all = append(all, o)
+		all = append(all, decode(t, path, text)...)
+	}
+	return all
+}
+
+// decode decodes the objects in a file as strictly as `kubectl apply --validate=strict`.
+func decode(t *testing.T, path string, text []byte) (all []runtime.Object) {
+	t.Helper()
+	scheme := runtime.NewScheme()
+	groups := []func(*runtime.Scheme) error{
+		corev1.AddToScheme, appsv1.AddToScheme, batchv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme, networkingv1.AddToScheme,
+		monitoringv1.AddToScheme, certmanagerv1.AddToScheme, gatewayv1.Install,
+	}
+	for _, add := range groups {
+		if err := add(scheme); err != nil {
+			t.Fatal(err)
 		}
+	}
+	strict := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
+	for _, document := range documents(t, path, text) {
+		o, _, err := strict.Decode(document, nil, nil)
+		if err != nil {
+			t.Errorf("%s: %v", path, err)
+			continue
+		}
+		all = append(all, o)
 	}
 	return all
 }

@@ -1,0 +1,212 @@
+{{/* The metadata of a pod template. The argument is (list ROOT COMPONENT ANNOTATIONS LABELS). */}}
+{{- define "kvorum.podMetadata" -}}
+{{- $root := first . -}}
+labels:
+  {{- merge (dict "app.kubernetes.io/component" (index . 1)) (include "kvorum.selector" $root | fromYaml) (index . 3) $root.Values.podLabels | toYaml | nindent 2 }}
+annotations:
+  {{- merge (dict) (index . 2) $root.Values.podAnnotations | toYaml | nindent 2 }}
+{{- end }}
+
+{{/* The fields that all pods have. The argument is (list ROOT POOL), where POOL is .Values.brokers or .Values.controllers. */}}
+{{- define "kvorum.podCommon" -}}
+{{- $v := (first .).Values -}}
+enableServiceLinks: false
+securityContext: {{ toJson $v.podSecurityContext }}
+nodeSelector: {{ toJson (last .).nodeSelector }}
+tolerations: {{ toJson (last .).tolerations }}
+{{- with $v.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with $v.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers have. */}}
+{{- define "kvorum.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{/* The volume for /etc/kvorum, with the admin's profile. The argument is (list ROOT OPTIONAL). */}}
+{{- define "kvorum.clientVolume" -}}
+{{- $root := first . -}}
+- name: client
+  projected:
+    defaultMode: 0440
+    sources:
+      - configMap: {name: {{ include "kvorum.name" $root }}-client, optional: {{ last . }}}
+      {{- if $root.Values.security.enabled }}
+      {{- $ca := include "kvorum.clientCA" $root | fromYaml }}
+      - secret: {name: {{ quote $ca.secret }}, optional: {{ last . }}, items: [{key: {{ $ca.key }}, path: ca.crt}]}
+      - secret: {name: {{ include "kvorum.adminSecret" $root | quote }}, optional: {{ last . }}, items: [{key: password, path: password}]}
+      {{- end }}
+{{- end }}
+
+{{/* The container of a job that connects as the admin, without its name and arguments. */}}
+{{- define "kvorum.clientContainer" -}}
+{{ include "kvorum.container" . }}
+env:
+  - {name: XDG_CONFIG_HOME, value: /etc}
+resources:
+  requests: {cpu: 50m, memory: 128Mi}
+volumeMounts:
+  - {name: client, mountPath: /etc/kvorum, readOnly: true}
+{{- end }}
+
+{{/*
+The certificates that the nodes of a component use, as a YAML map from the directory in /mnt/tls to a Secret. With cert-manager, that Secret has the
+certificate, and otherwise it has the CA. The argument is (list ROOT COMPONENT), as in the remaining templates.
+*/}}
+{{- define "kvorum.certificates" -}}
+{{- $root := first . }}
+{{- $certManager := $root.Values.tls.certManager }}
+{{- $name := include "kvorum.name" $root }}
+{{- if $root.Values.security.enabled }}
+node: {{ ternary (printf "%s-node-tls" $name) (include "kvorum.caSecret" $root) $certManager.enabled | quote }}
+{{- end }}
+{{- if eq (last .) (include "kvorum.controllerComponent" $root) }}
+raft: {{ ternary (printf "%s-raft-tls" $name) (include "kvorum.raftCASecret" $root) $certManager.enabled | quote }}
+{{- end }}
+{{- if and (eq (last .) "broker") $certManager.issuerRef }}
+clients: {{ $name }}-clients-tls
+{{- end }}
+{{- end }}
+
+{{/* The volumes of a node, except for its data. Only the init container mounts the CA keys and the Kubernetes API credentials. */}}
+{{- define "kvorum.nodeVolumes" -}}
+{{- $root := first . }}
+{{- $v := $root.Values -}}
+- {name: config, emptyDir: {medium: Memory}}
+- {name: tmp, emptyDir: {}}
+- name: templates
+  downwardAPI:
+    items:
+      {{- range $key, $_ := include "kvorum.templates" . | fromYaml }}
+      - {path: {{ base $key }}, fieldRef: {fieldPath: "metadata.annotations['{{ $key }}']"}}
+      {{- end }}
+- name: api
+  projected:
+    sources:
+      - serviceAccountToken: {path: token}
+      - configMap: {name: kube-root-ca.crt}
+      - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+{{ include "kvorum.clientVolume" (list $root false) }}
+{{- range $kind, $secret := include "kvorum.certificates" . | fromYaml }}
+{{- if $v.tls.certManager.enabled }}
+- {name: tls-{{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
+{{- else }}
+- {name: tls-{{ $kind }}, secret: {secretName: {{ quote $secret }}, items: [{key: tls.crt, path: ca.crt}]}}
+- {name: ca-{{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
+{{- end }}
+{{- end }}
+{{- with $v.tls.trustedCAConfigMap }}
+- {name: trusted, configMap: {name: {{ quote . }}, items: [{key: ca.crt, path: ca-certificates.crt}]}}
+{{- end }}
+{{- with $v.extraVolumes }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* The fields of a container that reads the node's configuration and data. */}}
+{{- define "kvorum.nodeContainer" -}}
+{{- $root := first . }}
+{{- $v := $root.Values }}
+{{- $resources := (get $v (printf "%ss" (last .))).resources -}}
+{{ include "kvorum.container" $root }}
+resources: {{ toJson $resources }}
+env:
+  - {name: XDG_CONFIG_HOME, value: /etc}
+  - name: CLUSTER_ID
+    valueFrom:
+      configMapKeyRef: {name: {{ include "kvorum.name" $root }}-identity, key: clusterId}
+  {{- $limit := dig "limits" "memory" "" $resources | toString }}
+  {{- if regexMatch "^[0-9]+[MG]i$" $limit }}
+  # A quarter of the memory limit remains for the page cache.
+  - {name: GOMEMLIMIT, value: {{ div (mul (regexFind "[0-9]+" $limit) (ternary 1024 1 (hasSuffix "Gi" $limit)) 3) 4 }}MiB}
+  {{- end }}
+  {{- if and (eq (last .) "broker") $v.tieredStorage.credentialsSecret }}
+  {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+  - name: {{ . }}
+    valueFrom:
+      secretKeyRef: {name: {{ quote $v.tieredStorage.credentialsSecret }}, key: {{ . }}}
+  {{- end }}
+  {{- end }}
+  {{- with $v.extraEnv }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+volumeMounts:
+  - {name: data, mountPath: /var/lib/kafka/data}
+  - {name: tmp, mountPath: /tmp}
+  - {name: config, mountPath: /mnt/shared/config, readOnly: true}
+  - {name: client, mountPath: /etc/kvorum, readOnly: true}
+  {{- range $kind, $_ := include "kvorum.certificates" . | fromYaml }}
+  - {name: tls-{{ $kind }}, mountPath: /mnt/tls/{{ $kind }}, readOnly: true}
+  {{- end }}
+  {{- if $v.tls.trustedCAConfigMap }}
+  - {name: trusted, mountPath: /etc/ssl/certs, readOnly: true}
+  {{- end }}
+  {{- with $v.extraVolumeMounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{/* The init container that writes a node's configuration. The argument is (list ROOT POD COMPONENT). */}}
+{{- define "kvorum.configure" -}}
+{{- $root := first . }}
+{{- $v := $root.Values }}
+{{- $pod := index . 1 }}
+{{- $cas := ternary dict (include "kvorum.certificates" (list $root (last .)) | fromYaml) $v.tls.certManager.enabled -}}
+- name: configure
+  {{- include "kvorum.container" $root | nindent 2 }}
+  resources: {{ toJson (get $v (printf "%ss" (last .))).resources }}
+  args:
+    - kubernetes
+    - configure
+    - --pod={{ $pod }}
+    - --domain={{ include "kvorum.domain" $root }}
+    - --dir=/mnt/shared/config
+    - --controllers={{ $v.controllers.replicas }}
+    {{- if eq (last .) (include "kvorum.controllerComponent" $root) }}
+    - --controller-template=/mnt/templates/controller.properties
+    {{- end }}
+    {{- if $cas.node }}
+    - --ca=/mnt/ca/node
+    {{- end }}
+    {{- if $cas.raft }}
+    - --raft-ca=/mnt/ca/raft
+    {{- end }}
+    {{- if eq (last .) "broker" }}
+    - --broker-template=/mnt/templates/broker.properties
+    - --node=$(NODE_NAME)
+    - --names={{ include "kvorum.sharedNames" $root }}
+    {{- if $v.rack.enabled }}
+    - --rack-label={{ $v.rack.nodeLabel }}
+    {{- end }}
+    {{- if eq $v.external.type "TLSPassthrough" }}
+    - --external-port={{ include "kvorum.externalPort" $root }}
+    {{- else if $v.external.type }}
+    - --service={{ $pod }}-external
+    {{- end }}
+    {{- if and $v.external.type $v.external.domain }}
+    - --external-host={{ $pod }}.{{ $v.external.domain }}
+    {{- else if $v.external.type }}
+    - --bootstrap-service={{ include "kvorum.name" $root }}-external
+    {{- end }}
+    {{- end }}
+  env:
+    - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+    - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+  volumeMounts:
+    - {name: config, mountPath: /mnt/shared/config}
+    - {name: templates, mountPath: /mnt/templates, readOnly: true}
+    - {name: api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+    {{- range $kind, $_ := $cas }}
+    - {name: ca-{{ $kind }}, mountPath: /mnt/ca/{{ $kind }}, readOnly: true}
+    {{- end }}
+{{- end }}
