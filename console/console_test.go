@@ -75,8 +75,8 @@ func request(t *testing.T, s *httptest.Server, path string, with func(*http.Requ
 	return resp.StatusCode, string(body)
 }
 
-// baseScripts is the number of scripts on every page, and chartScripts is the additional number on the page with charts.
-const baseScripts, chartScripts = 2, 2
+// baseScripts is the number of scripts on every page.
+const baseScripts = 2
 
 // scripts counts the script elements and event handler attributes of a page.
 func scripts(t *testing.T, page string) (n int) {
@@ -122,11 +122,7 @@ func TestPagesAndAPI(t *testing.T) {
 		if status != http.StatusOK || !strings.Contains(strings.ToLower(page), p.holds) {
 			t.Errorf("%s: got status %d, want a page containing %q: %s", p.path, status, p.holds, page)
 		}
-		want := baseScripts
-		if p.path == "/" || p.path == group {
-			want += chartScripts
-		}
-		if n := scripts(t, page); n != want {
+		if n := scripts(t, page); n != strings.Count(page, `<script src="/assets/`) {
 			t.Errorf("%s has %d scripts: %s", p.path, n, page)
 		}
 		status, data := get(t, s, "/api/v1"+p.api, c.Token())

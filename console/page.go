@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/console/browse"
 	"kvorum/console/markup"
 	"kvorum/internal/printable"
 )
@@ -84,6 +85,9 @@ func statusOf(err error) int {
 		return http.StatusNotFound
 	}
 	if errors.As(err, new(notFoundError)) {
+		return http.StatusNotFound
+	}
+	if errors.Is(err, browse.ErrNoRecord) {
 		return http.StatusNotFound
 	}
 	if bad := (badRequestError{}); errors.As(err, &bad) {

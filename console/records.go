@@ -69,7 +69,7 @@ func parseRecordRequest(r *http.Request) (*recordview.Request, error) {
 
 // classifyRecordError marks the errors of package browse that the request caused.
 func classifyRecordError(err error) error {
-	if errors.As(err, &browse.QueryError{}) || errors.Is(err, browse.ErrNoRecord) {
+	if errors.As(err, &browse.QueryError{}) {
 		return badRequestError{err}
 	}
 	return err

@@ -101,12 +101,17 @@ func TestSummaryCountsAllPartitionsOfNewTopic(t *testing.T) {
 			}
 		}
 		apply("/topics/orders", jsonOf(&record.TopicRecord{}))
+		apply("/configs/topic/orders/retention.ms", jsonOf(&record.ConfigRecord{Value: new("-1")}))
 		for i := range 120 {
 			apply("/topics/orders/"+strconv.Itoa(i), partition)
 		}
 		h.StartRequest()
 		h.Apply("/topics/orders/120", partition)
-		if got := s.Lines(); !slices.Equal(got, []string{"Topic orders created with 120 partitions"}) {
+		want := []string{"Topic orders created with 120 partitions"}
+		if scope == "" {
+			want = append(want, "retention.ms set to unlimited")
+		}
+		if got := s.Lines(); !slices.Equal(got, want) {
 			t.Errorf("scope %q: got %q", scope, got)
 		}
 	}

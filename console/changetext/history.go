@@ -236,8 +236,12 @@ func (s *Summary) Add(e Entry) {
 // Lines returns the sentences. Call it after History has replayed the whole request.
 func (s *Summary) Lines() []string {
 	lines := make([]string, len(s.entries))
+	repeated := "" // The configs of a new topic need not name it again.
 	for i, e := range s.entries {
-		lines[i] = e.String()
+		lines[i] = strings.TrimSuffix(e.String(), repeated)
+		if e.startsCreation {
+			repeated = " (" + configResource("topic", locate(e.creation.path).last()) + ")"
+		}
 	}
 	if s.omitted > 0 {
 		lines = append(lines, "and "+count(s.omitted, "more change", "more changes"))

@@ -65,6 +65,7 @@ func (p *tab) staysUpToDate(address string) {
 		const state = document.querySelector(".state");
 		state.textContent = "something else";
 		getSelection().selectAllChildren(state);
+		dispatchEvent(new Event("online")); // Reconnecting gets an update immediately. A slow page would otherwise refresh rarely.
 		return true;
 	})()`, new(bool))
 	if text := late(` !== ""`); !strings.Contains(text, "paused while you select text") {

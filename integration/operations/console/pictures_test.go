@@ -22,11 +22,12 @@ var pictures = []struct {
 	file, path, colors string
 	width, height      int
 }{
-	{"cluster", "", "light", 1100, 680},
-	{"topic", "topics/orders", "light", 1100, 612},
-	{"group", "groups/billing", "dark", 1100, 500},
-	{"timeline", "quorum/changes?node=/topics", "light", 1100, 520},
-	{"phone", "quorum", "dark", 390, 700},
+	{"cluster", "", "light", 1280, 720},
+	{"records", "topics/orders/records", "light", 1280, 720},
+	{"topic", "topics/orders", "light", 1280, 720},
+	{"group", "groups/billing", "dark", 1280, 720},
+	{"timeline", "quorum/changes?who=User:admin", "light", 1280, 720},
+	{"phone", "topics", "dark", 390, 720},
 }
 
 // maxPictureBytes limits the size of a screenshot, because every reader of the manual downloads all of them.
@@ -54,7 +55,8 @@ func TestPictures(t *testing.T) {
 	if err := s.admin.CommitAllOffsets(s.ctx, "accounting", offsets); err != nil {
 		t.Fatal(err)
 	}
-	address := s.console("--read-only=false")
+	s.deployment.Must(s.ctx, "kvorum topic alter-config page-views --set retention.ms=86400000")
+	address := s.console("--read-only=false", "--cluster-name=shop-prod")
 	p := b.tab(t)
 	p.visit(address)
 	time.Sleep(3 * time.Minute) // Collect samples for the charts.

@@ -8,6 +8,12 @@ func (p *tab) shell(address string) {
 	if text := p.text("document.querySelector('header').innerText"); strings.Contains(text, "Migration") || !strings.Contains(text, "Transactions") {
 		p.Errorf("want a navigation without Migration, got: %s", text)
 	}
+	for _, key := range []map[string]any{tabKey, enterKey, tabKey} { // The first link skips the navigation.
+		p.press(key)
+	}
+	if p.text("String(document.getElementById('main').contains(document.activeElement))") != "true" {
+		p.Errorf("the skip link moved the focus to %s", p.text("document.activeElement.outerHTML"))
+	}
 	for _, want := range []string{"1", "3"} {
 		p.follow("th a[href*='brokers.sort'][href$=broker]")
 		if first := p.text("document.querySelector('tbody th').textContent"); first != want {
@@ -39,6 +45,9 @@ func (p *tab) shell(address string) {
 	p.visit(host + "topics/invoices/change")
 	p.follow("form[action$=delete] button")
 	p.auditPage("/preview")
+	if p.text("document.querySelector('form.confirm button').className") != "destructive" {
+		p.Error("the button that deletes a topic does not look destructive")
+	}
 	p.follow("form.confirm a")
 	p.visit(host + "topics/invoices")
 	p.shows("leader")
@@ -48,5 +57,11 @@ func (p *tab) shell(address string) {
 	p.follow("form[action$=seek] button")
 	p.expectError("400 (Bad Request)")
 	p.auditPage("/rejected")
+	p.focus("[data-back]")
+	p.press(enterKey)
+	p.awaitURL(host + "groups/" + group + "/seek")
+	if typed := p.text("document.querySelector('[name=to]').value"); typed != "never" {
+		p.Errorf("after Go back, the form has %q", typed)
+	}
 	p.checkNoErrors(host)
 }

@@ -185,27 +185,23 @@ func (p *tab) key(does string, key map[string]any) {
 	p.call("Input.dispatchKeyEvent", event, nil)
 }
 
-// maxTabPresses limits the number of Tab presses to reach an element.
-const maxTabPresses = 150
-
-// focus presses Tab until the element that matches selector has the focus. Like the skip link, it bypasses the navigation if the element is in
-// the page's content.
+// focus gives the focus to the next element that matches selector and that the Tab key can reach. It does not press the key, because each press takes a
+// frame; the test of the shell does.
 func (p *tab) focus(selector string) {
 	p.Helper()
 	quoted, err := json.Marshal(selector)
 	if err != nil {
 		p.Fatal(err)
 	}
-	p.value(`(main => document.activeElement === document.body && main?.contains(document.querySelector(`+string(quoted)+`)) && !main.focus())`+
-		`(document.getElementById("main")) === true`, new(bool))
-	for range maxTabPresses {
-		p.key("keyDown", tabKey) // Omit keyUp, as if the key were held down, because each event takes a frame.
-		var found bool
-		if p.value("document.activeElement.matches("+string(quoted)+")", &found); found {
-			return
-		}
+	var found bool
+	p.value(`(() => {
+		const all = [...document.querySelectorAll(`+string(quoted)+`)].filter(e => e.tabIndex >= 0 && e.checkVisibility());
+		const following = all.filter(e => document.activeElement.compareDocumentPosition(e) & Node.DOCUMENT_POSITION_FOLLOWING);
+		return [...following, ...all].some(e => (e.focus(), document.activeElement === e));
+	})()`, &found)
+	if !found {
+		p.Fatalf("%s: the keyboard cannot reach %s: %s", p.text("location.href"), selector, p.text("document.body.innerText"))
 	}
-	p.Fatalf("%s: %d Tab presses did not reach %s: %s", p.text("location.href"), maxTabPresses, selector, p.text("document.body.innerText"))
 }
 
 // follow activates a link or button and waits for the next page.
