@@ -27,7 +27,7 @@ var pages = []struct{ path, want string }{
 	{"/topics", "page-views"}, {"/topics/orders", "leader"}, {"/topics/orders/records?q=onerror&from=start", markup},
 	{"/topics/orders/change", "Delete this topic"}, {"/deleted", "Deleted topics"},
 	{"/groups", markup}, {"/groups/billing", "billing-1"}, {"/groups/GROUP", "payments"}, {"/groups/" + packers, "shipments-"}, {"/groups/" + counter, "0_0"},
-	{"/groups/GROUP/seek", "Preview reset"},
+	{"/groups/GROUP/seek", "Preview reset"}, {"/groups/billing/lag", "Lag history"},
 	{"/quorum", "Controllers"}, {"/quorum/changes", "retention.ms set to 7 d (topic orders)"},
 	{"/quorum/diff", "Topic orders created with 6 partitions"},
 	{"/security", "Permissions: topic"}, {"/create-topic", "retention.ms"}, {"/migration", "ZooKeeper"},

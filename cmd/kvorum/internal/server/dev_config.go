@@ -69,5 +69,6 @@ func (f *devFlags) console() string {
 	if f.noConsole {
 		return ""
 	}
-	return fmt.Sprintf("kvorum.metrics.listener=%s:%d\nkvorum.console.enable=true\nkvorum.console.changes.enable=true\n", loopback, f.consolePort)
+	return fmt.Sprintf("kvorum.metrics.listener=%s:%d\nkvorum.console.enable=true\nkvorum.console.changes.enable=true\nkvorum.console.cluster.name=dev\n",
+		loopback, f.consolePort)
 }
