@@ -39,9 +39,9 @@ func failurePanel(r *http.Request, status int, why, under string, title markup.P
 	}
 	switch path := sectionPath(under); {
 	case path != "/" && path != r.URL.Path:
-		buttons = append(buttons, widget.ButtonLink("Open "+under, path))
+		buttons = append(buttons, widget.ButtonLink("Go to "+under, path))
 	case r.URL.Path != "/":
-		buttons = append(buttons, widget.ButtonLink("Open Cluster", "/"))
+		buttons = append(buttons, widget.ButtonLink("Go to Cluster", "/"))
 	}
 	return markup.El("section", markup.Class("failure"), title, problem(why), markup.El("p", markup.Text(next)),
 		markup.El("div", markup.Class("toolbar"), buttons))

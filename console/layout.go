@@ -49,7 +49,7 @@ func sectionPath(name string) string {
 	return "/"
 }
 
-// assetElements returns the elements that load the shared scripts and style sheets, followed by those of one page.
+// assetElements returns the elements that load the shared scripts and style sheets, followed by the assets of one page.
 func assetElements(own []string) (all markup.Parts) {
 	for _, name := range append([]string{"style.css", "htmx.min.js", "live.js"}, own...) {
 		if strings.HasSuffix(name, ".css") {

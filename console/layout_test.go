@@ -51,7 +51,7 @@ func TestMigrationIsListedOnlyWhileRelevant(t *testing.T) {
 
 func TestErrorPagesOfferNextStep(t *testing.T) {
 	c, s := open(t)
-	for path, want := range map[string]string{"/nope": "Open Cluster", "/topics/nope": "Open Topics", "/quorum/changes?until=never": "Go back"} {
+	for path, want := range map[string]string{"/nope": "Go to Cluster", "/topics/nope": "Go to Topics", "/quorum/changes?until=never": "Go back"} {
 		if _, page := get(t, s, path, c.Token()); !strings.Contains(page, want) || !strings.Contains(page, `role="alert"`) {
 			t.Errorf("%s has no alert or no button %q: %s", path, want, page)
 		}
