@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -21,6 +22,8 @@ type recordTerm struct {
 	path   []string // JSON path; nil for the whole part
 	holds  func([]byte) bool
 	not    bool
+	// literal is text that every value for which holds is true contains. It is nil if there is no such text.
+	literal []byte
 }
 
 type recordPart int
@@ -65,6 +68,10 @@ func parseRecordTerm(text string) (term recordTerm, err error) {
 	default:
 		part, term.not = strings.CutSuffix(part, "!")
 		term.holds = func(b []byte) bool { return string(b) == wanted }
+	}
+	// JSON decoding turns invalid UTF-8 into U+FFFD, which therefore need not be in the record.
+	if text[at] == '=' && !strings.ContainsRune(wanted, utf8.RuneError) {
+		term.literal = []byte(wanted)
 	}
 	return term, term.of(part)
 }
@@ -121,6 +128,10 @@ func (t *recordTerm) found(r *kgo.Record) bool {
 func (t *recordTerm) foundIn(b []byte) bool {
 	if b == nil {
 		b = []byte("null")
+	}
+	// Parsing JSON costs far more than a substring search. Without escapes, every value in a document is a substring of it.
+	if len(t.path) > 0 && !bytes.Contains(b, t.literal) && bytes.IndexByte(b, '\\') < 0 {
+		return false
 	}
 	for _, step := range t.path {
 		if b = jsonStep(b, step); b == nil {

@@ -76,3 +76,15 @@ func FuzzRecordFilter(f *testing.F) {
 		}
 	})
 }
+
+// TestPathFilterMatchesDecodedText covers values that are not a substring of the record.
+func TestPathFilterMatchesDecodedText(t *testing.T) {
+	for term, value := range map[string]string{
+		"value.a=é": `{"a":"\u00e9"}`, "value.a*=x/y": `{"a":"x\/y"}`, "value.a=\uFFFD": "{\"a\":\"\xff\"}", "value.a!=b": `{"a":"c"}`,
+	} {
+		filter, err := ParseFilter([]string{term})
+		if err != nil || !filter.Matches(&kgo.Record{Value: []byte(value)}) {
+			t.Errorf("%s does not match %s: %v", term, value, err)
+		}
+	}
+}
