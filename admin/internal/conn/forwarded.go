@@ -30,7 +30,8 @@ var forwardedRequests = []kmsg.Key{
 const controllerCheckDelay = time.Second
 
 // diagnosisTimeout limits each request that looks for the cause of a timeout. It is short because the caller has already waited as long as it wanted to.
-const diagnosisTimeout = time.Second
+// It exceeds the second that a broker waits before it reports how long it has had no controller.
+const diagnosisTimeout = 1500 * time.Millisecond
 
 // forwardedTracker counts the in-flight requests that need the active controller. It is a client hook, so callers do not need to maintain it.
 type forwardedTracker struct {

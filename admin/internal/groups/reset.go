@@ -120,7 +120,8 @@ func Committed(ctx context.Context, c *conn.Cluster, group string) (map[string]m
 	if err == nil {
 		err = responses.Error()
 	}
-	if errors.Is(err, kerr.GroupIDNotFound) {
+	// For a share group, kvorum returns GROUP_ID_NOT_FOUND, and Apache Kafka returns no offsets.
+	if errors.Is(err, kerr.GroupIDNotFound) || err == nil && len(responses) == 0 && isShareGroup(ctx, c, group) {
 		if shared, err := committedShares(ctx, c, group); err == nil && len(shared) > 0 {
 			return shared, nil
 		}
