@@ -21,7 +21,7 @@ type maintenanceState struct {
 }
 
 func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
-	drained := m.Off() || m.Preferred == 0 && m.Leads <= len(m.Alone) && m.Replicas > len(m.Alone)
+	drained := m.Replicas == 0 || m.Preferred == 0 && m.Leads <= len(m.Alone) && m.Replicas > len(m.Alone)
 	return maintenanceState{Maintenance: m, Drained: drained, SafeToStop: checkStoppable(m) == nil}
 }
 

@@ -52,8 +52,8 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 // coordinators with an error.
 func summarizeAll(ctx context.Context, c *admin.Cluster) ([]admin.GroupSummary, error) {
 	groups, err := c.SummarizeGroups(ctx)
-	if err == nil {
-		return groups, nil
+	if err == nil || groups == nil && errors.Is(err, context.DeadlineExceeded) {
+		return groups, err
 	}
 	if _, failed := c.ListGroups(ctx); failed == nil { // ListGroups is the call that waits.
 		groups, err = c.SummarizeGroups(ctx)
