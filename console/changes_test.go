@@ -4,10 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
 	"kvorum/internal/kafka"
 )
 
@@ -84,4 +87,36 @@ func TestTimelineShowsOldAndNewValues(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestTimelineTakesOldValuesFromSnapshot changes a config until the controller has deleted the record that first set it.
+func TestTimelineTakesOldValuesFromSnapshot(t *testing.T) {
+	brokers := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1}),
+		kvorumtest.Property("metadata.log.max.record.bytes.between.snapshots", "500"), kvorumtest.Property("metadata.max.retention.bytes", "1"))
+	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}})
+	s := httptest.NewServer(c)
+	defer s.Close()
+	cluster, err := admin.Connect(t.Context(), c.options.Access)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	topics := cluster.Topics()
+	defer topics.Close()
+	for changes := 1; changes < shownEvents; changes++ {
+		if err := topics.AlterConfigs(t.Context(), "orders", map[string]string{"retention.ms": fmt.Sprint(changes)}, nil, false); err != nil {
+			t.Fatal(err)
+		}
+		var tl timeline
+		// A read fails if the controller deletes the snapshot during the copy.
+		status, text := get(t, s, "/api/v1/quorum/changes?node=/configs/topic/orders", c.Token())
+		if status != http.StatusOK || json.Unmarshal([]byte(text), &tl) != nil || len(tl.Events) == 0 || len(tl.Events) == changes {
+			continue
+		}
+		if oldest := tl.Events[len(tl.Events)-1].Summary[0]; !strings.Contains(oldest, " ms → ") {
+			t.Errorf("the oldest change has no old value: %s", oldest)
+		}
+		return
+	}
+	t.Fatal("the timeline never started at a snapshot")
 }
