@@ -57,9 +57,7 @@ func (p *tab) shell(address string) {
 	p.follow("form[action$=seek] button")
 	p.expectError("400 (Bad Request)")
 	p.auditPage("/rejected")
-	p.focus("[data-back]")
-	p.press(enterKey)
-	p.awaitURL(host + "groups/" + group + "/seek")
+	p.follow("[data-back]")
 	if typed := p.text("document.querySelector('[name=to]').value"); typed != "never" {
 		p.Errorf("after Go back, the form has %q", typed)
 	}
