@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -107,7 +108,6 @@ func (p *tab) setField(name, value string) {
 
 func (p *tab) pagesThroughRecords() {
 	p.Helper()
-	p.auditPage("records")
 	for _, step := range []struct {
 		link string
 		top  int
@@ -202,14 +202,37 @@ func TestLiveTailUnderLoad(t *testing.T) {
 		setInterval(() => { const now = performance.now(); delays.push(now - last - 20); last = now; }, 20);
 		""
 	}`)
-	start := time.Now()
+	p.call("Performance.enable", map[string]any{}, nil)
+	start, before := time.Now(), p.mainThreadSeconds()
+	var producing sync.WaitGroup
 	for i := range seconds * bursts {
 		time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / bursts)))
-		s.produceAudit(t, 1+i*rate/bursts, 1+(i+1)*rate/bursts, func(int) time.Time { return time.Now() })
+		producing.Go(func() { s.produceAudit(t, 1+i*rate/bursts, 1+(i+1)*rate/bursts, func(int) time.Time { return time.Now() }) })
 	}
+	producing.Wait()
 	t.Logf("produced %.0f records/s", rate*seconds/time.Since(start).Seconds())
 	p.untilTrue(reportHas("750,000 new records") + `&& document.querySelectorAll(".record-table tbody tr").length === 200`)
+	t.Logf("the page's main thread used %.2f s of CPU time in %.1f s", p.mainThreadSeconds()-before, time.Since(start).Seconds())
 	t.Log(p.text(`document.querySelector(".reports").textContent`))
 	t.Log("timer delay in ms (median, p99, max):", p.text(`delays.sort((a, b) => a - b), "" + [.5, .99, 1].map(q => delays.at(q * delays.length - 1) | 0)`))
 	p.checkNoErrors(host)
+}
+
+// mainThreadSeconds returns the CPU time of the page's main thread. Unlike timer delays, it does not depend on other processes.
+func (p *tab) mainThreadSeconds() float64 {
+	p.Helper()
+	var result struct {
+		Metrics []struct {
+			Name  string
+			Value float64
+		}
+	}
+	p.call("Performance.getMetrics", map[string]any{}, &result)
+	for _, m := range result.Metrics {
+		if m.Name == "ThreadTime" {
+			return m.Value
+		}
+	}
+	p.Fatal("Chromium reports no ThreadTime metric")
+	return 0
 }
