@@ -55,10 +55,11 @@ func showBrokerConfigs(v *pageRequest, all configform.Form) markup.Part {
 }
 
 func brokerConfigsTable(paging widget.Paging, caption, empty string, all configform.Form) markup.Part {
+	wrapped := func(value markup.Part) markup.Part { return markup.El("div", markup.Class("config-value"), value) }
 	var lines [][]markup.Part
 	for i := range all {
 		f := &all[i]
-		source, updates, standard := markup.Part(markup.Text(f.SourceName())), "restart", "-"
+		source, updates, standard := unbroken(markup.Text(f.SourceName())), "restart", "-"
 		if f.Overridden {
 			source = widget.Badge("lead", f.SourceName())
 		}
@@ -73,7 +74,7 @@ func brokerConfigsTable(paging widget.Paging, caption, empty string, all configf
 			value = append(value, markup.El("small", markup.Text(*f.Value)))
 		}
 		name := markup.El("span", markup.Class("mono"), markup.A("title", f.Description), markup.Text(f.Name))
-		lines = append(lines, []markup.Part{name, value, source, markup.Text(standard), markup.Text(updates)})
+		lines = append(lines, []markup.Part{name, wrapped(value), source, wrapped(markup.Text(standard)), markup.Text(updates)})
 	}
 	return paging.Table(caption, empty, withOptional(widget.TextColumns("Config", "Value", "Source", "Kafka default", "Update"), "Kafka default", "Update"), lines)
 }

@@ -20,9 +20,10 @@ import (
 var brokerRoutes = routes{
 	pages: []*page{
 		pageOf(page{pattern: "/brokers", api: "/brokers", under: "Brokers", live: always, title: named("Brokers")}, loadBrokers, showBrokers),
-		pageOf(page{pattern: "/brokers/{broker}", api: "/brokers/{broker}", under: "Brokers", live: always, title: brokerTitle}, loadBroker, showBroker),
+		pageOf(page{pattern: "/brokers/{broker}", api: "/brokers/{broker}", under: "Brokers", live: always, title: brokerTitle,
+			assets: []string{"configs.css"}}, loadBroker, showBroker),
 		pageOf(page{pattern: "/brokers/{broker}/configs", api: "/brokers/{broker}/configs", under: "Brokers", title: brokerTitle,
-			requires: describeClusterConfigs}, loadBrokerConfigs, showBrokerConfigs),
+			requires: describeClusterConfigs, assets: []string{"configs.css"}}, loadBrokerConfigs, showBrokerConfigs),
 		pageOf(page{pattern: "/brokers/{broker}/change", api: "/brokers/{broker}/change", under: "Brokers", title: brokerTitle,
 			requires: describeClusterConfigs, assets: editorAssets}, loadBrokerForm, showBrokerForm),
 	},
@@ -170,19 +171,19 @@ func showBrokers(v *pageRequest, list brokerList) markup.Part {
 		produced, unmeasured = produced+b.ProducedRate, unmeasured+b.Unmeasured
 		size, sizeComplete = size+b.size(), sizeComplete && b.size() >= 0
 		id := string(markup.Number(b.ID))
-		lines = append(lines, []markup.Part{widget.Link(id, "brokers", id), b.stateBadges(), markup.Text(b.Address()), widget.OrDash(b.Rack),
-			widget.OrDash(b.MetadataVersion), diskUsage(b.fullestDisk()), widget.Size(b.size()), widget.Grouped(b.Leaders), widget.Grouped(b.Replicas),
-			recordRate(b.ProducedRate, b.Unmeasured), recordRate(b.ReplicatedRate, b.Unmeasured)})
+		lines = append(lines, []markup.Part{widget.Link(id, "brokers", id), b.stateBadges(), markup.Text(b.Address()), unbroken(widget.OrDash(b.Rack)),
+			unbroken(widget.OrDash(b.MetadataVersion)), diskUsage(b.fullestDisk()), widget.Size(b.size()), widget.Grouped(b.Leaders), widget.Grouped(b.Replicas),
+			recordRate(b.ProducedRate, b.Unmeasured)})
 	}
 	if !sizeComplete {
 		size = -1
 	}
 	columns := append(widget.TextColumns("Broker", "State", "Address", "Rack", "Version", "Disk usage"),
-		widget.NumberColumns("Size", "Leaders", "Replicas", "Produced", "Replicated")...)
+		widget.NumberColumns("Size", "Leaders", "Replicas", "Produced")...)
 	return markup.Parts{
 		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(list.Brokers)))),
 			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", widget.Size(size))),
-		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Rack", "Version", "Replicated"), lines),
+		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Rack", "Version"), lines),
 		noticeIf(list.Problems[logDirsPart]), brokerFigures(),
 	}
 }
@@ -191,6 +192,9 @@ func showBroker(v *pageRequest, d brokerDetails) markup.Part {
 	location := d.Address()
 	if d.Rack != "" {
 		location += " in rack " + d.Rack
+	}
+	if d.MetadataVersion != "" {
+		location += ", version " + d.MetadataVersion
 	}
 	dirs, configs := noticeIf(d.Problems[logDirsPart]), noticeIf(d.Problems[configsPart])
 	if dirs == nil {
@@ -201,7 +205,7 @@ func showBroker(v *pageRequest, d brokerDetails) markup.Part {
 	}
 	return markup.Parts{
 		brokerViews(v), widget.State(d.stateBadges(), markup.Text(location)),
-		widget.Stats(widget.StatOf("Version", widget.OrDash(d.MetadataVersion)), widget.StatOf("Leaders", widget.Grouped(d.Leaders)),
+		widget.Stats(widget.StatOf("Leaders", widget.Grouped(d.Leaders)),
 			widget.StatOf("Replicas", widget.Grouped(d.Replicas)), widget.StatOf("Size", widget.Size(d.size())),
 			widget.StatOf("Records produced", recordRate(d.ProducedRate, d.Unmeasured)),
 			widget.StatOf("Records replicated", recordRate(d.ReplicatedRate, d.Unmeasured))),
@@ -293,7 +297,7 @@ func diskUsage(d admin.LogDir) markup.Part {
 	} else if used > fullDiskPercent {
 		kind = "bad"
 	}
-	return markup.Parts{widget.Quantity{Text: markup.Number(used) + "% of ", Value: used}, widget.Size(d.TotalBytes), widget.Bar(used, 100, kind)}
+	return markup.Parts{widget.Quantity{Text: markup.Number(used) + "%", Value: used}, widget.Bar(used, 100, kind)}
 }
 
 // recordRate formats records per second. If some replicas are unmeasured, it shows the rate as a lower bound.
@@ -318,9 +322,10 @@ func brokerDisksTable(v *pageRequest, dirs []admin.LogDir) markup.Part {
 			state = widget.Badge("warn", "cordoned")
 		}
 		lines = append(lines,
-			[]markup.Part{widget.OrDash(d.Dir), state, diskUsage(d), widget.Size(d.UsableBytes), widget.Size(size), widget.NumberOrDash(replicas)})
+			[]markup.Part{widget.OrDash(d.Dir), state, diskUsage(d), widget.Size(d.TotalBytes), widget.Size(d.UsableBytes),
+				widget.Size(size), widget.NumberOrDash(replicas)})
 	}
-	columns := append(widget.TextColumns("Directory", "State", "Disk usage"), widget.NumberColumns("Free", "Size", "Replicas")...)
+	columns := append(widget.TextColumns("Directory", "State", "Disk usage"), widget.NumberColumns("Capacity", "Free", "Size", "Replicas")...)
 	return v.paging("disks").Table("Log directories", "The broker reported no log directories.", columns, lines)
 }
 
@@ -374,6 +379,9 @@ func withOptional(columns []widget.Column, names ...string) []widget.Column {
 	}
 	return columns
 }
+
+// unbroken keeps a short text on one line.
+func unbroken(text markup.Text) markup.Part { return markup.El("span", markup.Class("nowrap"), text) }
 
 // noticeIf renders text as a notice, or returns nil if text is empty.
 func noticeIf(text string) markup.Part {

@@ -190,7 +190,7 @@ func TestInvalidInputIsShownNextToItsField(t *testing.T) {
 
 func TestCreateFormShowsTheClustersDefaults(t *testing.T) {
 	b, _, cluster := openAsOperator(t)
-	b.openForm("/brokers/1/change", "/configure").apply("config.log.retention.ms", "2 d")
+	containsAll(t, b.openForm("/brokers/1/change", "/configure").apply("config.log.retention.ms", "2 d"), "7 d (inherited)")
 	_, page := b.request(http.MethodGet, b.console+"/create-topic", nil)
 	containsAll(t, page, "Effective: 2 d (broker override). Kafka default: 7 d.", "Age after which segments are deleted")
 	b.formIn(page, "/topics").apply("name", "new", "config.cleanup.policy", "compact,delete", "config.segment.bytes", "64 MiB")

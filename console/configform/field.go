@@ -58,7 +58,24 @@ func ForBroker(all []admin.ConfigDescription) Form {
 		f.Dynamic = f.Dynamic || f.Overridden // Brokers report the configs with a listener prefix as read-only.
 		form = append(form, f)
 	}
+	for _, key := range config.Keys(config.ScopeTopic) {
+		form.inheritFromSynonyms(key.Fallback)
+	}
 	return form
+}
+
+// inheritFromSynonyms sets the value that applies while the first of some equivalent broker configs is unset, such as log.retention.hours for
+// log.retention.ms. Brokers do not report it.
+func (form Form) inheritFromSynonyms(names []config.Fallback) {
+	if len(names) < 2 {
+		return
+	}
+	first := form.index(names[0].Name)
+	for _, other := range names[1:] {
+		if i := form.index(other.Name); first >= 0 && form[first].Inherited == nil && i >= 0 && form[i].Value != nil {
+			form[first].Inherited = new(convert(*form[i].Value, other.Name, names[0].Name))
+		}
+	}
 }
 
 // ForNewTopic returns the form for a topic that does not exist yet. Kafka has no request that describes such a topic, so the fields come from the config

@@ -163,7 +163,9 @@ func (f *Field) secretInput(attributes markup.Part, e edit) markup.Part {
 // summary returns the line below an input: the effective value, the default, and the accepted format.
 func (f *Field) summary() string {
 	var parts []string
-	if source := f.SourceName(); source != "" {
+	if source := f.SourceName(); f.Value == nil && f.Inherited != nil {
+		parts = append(parts, "Effective: "+f.Readable(f.Inherited)+" (from an equivalent config).")
+	} else if source != "" {
 		parts = append(parts, "Effective: "+f.Readable(f.Value)+" ("+source+").")
 	}
 	if f.Default != nil && f.Source != kmsg.ConfigSourceDefaultConfig {

@@ -62,7 +62,7 @@ func (p *tab) brokerPages(host string) {
 	p.inspect("/brokers", "berlin-c")
 	p.click("main tbody a")
 	p.inspect("/brokers/ID", "page-views")
-	p.holds(`[...document.querySelectorAll("[data-label=Produced]")].some(cell => parseFloat(cell.textContent) > 0)`)
+	p.holds(`parseFloat(document.querySelector("tr:has(a[href$='/topics/orders']) td").textContent) > 0`)
 	p.click("main a[href$='/configs']")
 	p.inspect("/brokers/ID/configs", "Kafka default")
 	p.click("main a[href$='/change']")
@@ -159,7 +159,7 @@ func (s *shop) transactionsPage(p *tab, host string) {
 	}
 }
 
-// reassignmentsPage throttles a reassignment so that it stalls. It then lifts the throttle, and waits for the open page to show the completion.
+// reassignmentsPage throttles a reassignment so that it stalls. It then lifts the throttle, so that the reassignment completes.
 func (s *shop) reassignmentsPage(p *tab, host string) {
 	p.Helper()
 	check := func(_ any, err error) {
@@ -182,9 +182,7 @@ func (s *shop) reassignmentsPage(p *tab, host string) {
 	check(cluster.Move(s.ctx, moves, 0, 1024))
 	p.visit(host + "reassignments")
 	p.inspect("/reassignments", "0 of 1")
+	p.holds(`document.querySelector("main [data-follow]")`)
 	check(nil, cluster.UnthrottleAll(s.ctx))
-	p.text(`new Promise(done => {
-		const poll = () => document.querySelector("main").textContent.includes("No partitions are being reassigned") ? done("") : setTimeout(poll, 50);
-		poll();
-	})`)
+	p.shows("No partitions are being reassigned")
 }
