@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -59,10 +58,9 @@ func Activity(ctx context.Context, c *conn.Cluster, since time.Time, wanted []in
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	// The raw response is used, because converting the metadata of a large cluster takes longer than fetching it.
-	m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.Client.SeedBrokers()[0])
+	m, err := c.AllTopics(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("fetch cluster metadata: %w", err)
+		return nil, err
 	}
 	counts := make([]recordCounts, len(brokers))
 	EachBroker(brokers, func(i int, b *BrokerInfo) {

@@ -47,16 +47,11 @@ func (t *Hanging) written() written {
 // Coordinators omit transactional IDs that the caller may not describe, so those transactions appear to hang. If some partitions cannot be queried,
 // FindHanging returns the results for the others together with an error.
 func FindHanging(ctx context.Context, c *conn.Cluster, topics ...string) ([]Hanging, error) {
-	m, err := c.Metadata(ctx, topics...)
+	partitions, err := candidates(ctx, c, topics)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range topics {
-		if !m.Topics.Has(name) {
-			return nil, conn.NoTopic(name)
-		}
-	}
-	open, queryErr := ListOpen(ctx, c, m.Topics.TopicsSet())
+	open, queryErr := ListOpen(ctx, c, partitions)
 	coordinated, err := coordinated(ctx, c, open)
 	if err != nil {
 		return nil, err
