@@ -157,7 +157,7 @@ func aclEditor(v *pageRequest, in inputs) markup.Part {
 			markup.El("div", markup.Class("operations"), applicable, in.checkboxes("Operations (one ACL each)", "operation", operations...))))
 }
 
-// postedACLs returns one ACL for each operation in a submitted form. Names are not trimmed if they equal those of the replaced ACL.
+// postedACLs returns one ACL for each operation in a submitted form. A name is not trimmed if the replaced ACL has exactly that name.
 func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error) {
 	text := func(field, was string) string {
 		if v.posted(field) == was {

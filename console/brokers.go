@@ -358,9 +358,18 @@ func (b *brokerStatus) hostedTopics() (all []hostedTopic) {
 	return all
 }
 
+var hostedTopicOrders = map[string]func(a, b hostedTopic) int{
+	"topic":      func(a, b hostedTopic) int { return strings.Compare(a.Topic, b.Topic) },
+	"produced":   func(a, b hostedTopic) int { return cmp.Compare(a.Produced, b.Produced) },
+	"replicated": func(a, b hostedTopic) int { return cmp.Compare(a.Replicated, b.Replicated) },
+	"size":       func(a, b hostedTopic) int { return cmp.Compare(a.bytes, b.bytes) },
+	"replicas":   func(a, b hostedTopic) int { return cmp.Compare(a.replicas, b.replicas) },
+}
+
 func brokerTopicsTable(v *pageRequest, b *brokerStatus) markup.Part {
+	all, paging := b.hostedTopics(), v.paging("topics")
 	var lines [][]markup.Part
-	for _, t := range b.hostedTopics() {
+	for _, t := range visibleItems(&paging, all, hostedTopicOrders) {
 		lines = append(lines, []markup.Part{widget.Link(t.Topic, "topics", t.Topic), recordRate(perSecond(t.Produced), b.Unmeasured),
 			recordRate(perSecond(t.Replicated), b.Unmeasured), widget.Size(t.bytes), widget.NumberOrDash(t.replicas)})
 	}
@@ -369,7 +378,19 @@ func brokerTopicsTable(v *pageRequest, b *brokerStatus) markup.Part {
 		empty = "No traffic was measured in the last minute."
 	}
 	columns := append(widget.TextColumns("Topic"), widget.NumberColumns("Produced", "Replicated", "Size", "Replicas")...)
-	return v.paging("topics").Table("Topics on this broker", empty, withOptional(columns, "Replicas"), lines)
+	return paging.Page("Topics on this broker", empty, withOptional(columns, "Replicas"), lines, len(all))
+}
+
+// visibleItems sorts all and returns the items on the current page, so that a page with several long tables builds only the visible rows.
+func visibleItems[T any](paging *widget.Paging, all []T, by map[string]func(a, b T) int) []T {
+	if compare := by[paging.Sort]; compare != nil {
+		slices.SortStableFunc(all, compare)
+		if paging.Descending {
+			slices.Reverse(all)
+		}
+	}
+	paging.From = min(paging.From, max(len(all)-1, 0)/widget.PageRows*widget.PageRows)
+	return rowsFrom(all, paging.From, widget.PageRows).Items
 }
 
 // withOptional hides the named columns on narrow screens.

@@ -94,6 +94,7 @@ func TestBrokerPagesShowTrafficDisksAndFailures(t *testing.T) {
 	}
 	containsAll(t, w.page("/brokers"), "2 of 2", `href="/brokers/2"`, ">2/s<", "!≥ 2")
 	containsAll(t, w.page("/brokers/2"), `href="/topics/orders"`, "node.id", "server.properties", "!Edit configs")
+	containsAll(t, w.page("/brokers/2?topics.sort=-size&topics.from=999"), `href="/topics/orders"`, `aria-sort="descending"`)
 	containsAll(t, w.page("/brokers/2/configs?q=log.retention.hours"), "7 d", "Kafka default", "!node.id")
 
 	w.check(client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1, Timestamp: time.Now().Add(50 * time.Minute)}).FirstErr())

@@ -100,17 +100,15 @@ func grantsTables(query url.Values, all []grant, by *admin.Authorizer, entries [
 	return tables
 }
 
+var grantOrders = map[string]func(a, b grant) int{
+	"principal": func(a, b grant) int { return strings.Compare(a.Principal, b.Principal) },
+	"resource":  func(a, b grant) int { return strings.Compare(a.Name, b.Name) },
+}
+
 // grantsTable renders the current page of the grants on one resource type.
 func grantsTable(paging widget.Paging, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
 	kind, columns := all[0].Type, widget.TextColumns("Principal", "Resource")
-	if paging.Sort == "resource" { // The grants are already sorted by principal.
-		slices.SortStableFunc(all, func(a, b grant) int { return strings.Compare(a.Name, b.Name) })
-	}
-	if paging.Descending {
-		slices.Reverse(all)
-	}
-	paging.From = min(paging.From, (len(all)-1)/widget.PageRows*widget.PageRows)
-	shown := rowsFrom(all, paging.From, widget.PageRows).Items
+	shown := visibleItems(&paging, all, grantOrders)
 	evaluateGrants(shown, by, entries)
 	for _, operation := range operationsOn(kind) {
 		columns = append(columns, widget.Column{Name: displayName(operation.String()), Unsorted: true})

@@ -12,8 +12,7 @@ import (
 	"kvorum/admin/internal/conn"
 )
 
-// candidates returns the partitions to search for hanging transactions: those of the given topics or, if none is given, those of all topics that may
-// have an open transaction.
+// candidates returns the partitions of the given topics. If no topic is given, it returns every partition that may have an open transaction.
 func candidates(ctx context.Context, c *conn.Cluster, topics []string) (kadm.TopicsSet, error) {
 	if len(topics) == 0 {
 		return possiblyOpen(ctx, c)

@@ -47,6 +47,15 @@ func (p *tab) holds(expression string) {
 	}
 }
 
+// accept is like confirm, but clicks the button.
+func (p *tab) accept(texts ...string) {
+	p.Helper()
+	for _, text := range texts {
+		p.holds(`document.querySelector("main").innerText.includes(` + strconv.Quote(text) + `)`)
+	}
+	p.click("form.confirm button")
+}
+
 // inspect waits until the current page contains text, and audits it.
 func (p *tab) inspect(name, text string) {
 	p.Helper()
@@ -75,7 +84,7 @@ func (p *tab) brokerPages(host string) {
 	p.auditPage("/brokers/ID/change")
 	p.set("config.log.roll.ms", "3 d")
 	p.click(previewButton)
-	p.confirm("log.roll.ms", "259200000", "3 d")
+	p.accept("log.roll.ms", "259200000", "3 d")
 	p.shows("broker override")
 }
 
@@ -86,17 +95,17 @@ func (p *tab) aclForms(host string) {
 	p.holds(`!document.querySelector("[value=WRITE]").checkVisibility() && (document.querySelector("[value=READ]").checked = true)`)
 	p.auditPage("/security/create-acl")
 	p.click(previewButton)
-	p.confirm("ALLOW User:" + markup + " READ on group:" + markup)
+	p.accept("ALLOW User:" + markup + " READ on group:" + markup)
 	p.inspect("/security/acls", markup)
 	p.visit(host + "security/acls?q=onerror")
 	p.click(".row-actions a")
 	p.set("permission", "DENY")
 	p.click(previewButton)
-	p.confirm("ALLOW User:"+markup, "DENY User:"+markup)
+	p.accept("ALLOW User:"+markup, "DENY User:"+markup)
 	p.visit(host + "security/acls?q=DENY")
 	p.shows(markup)
 	p.click(".row-actions button")
-	p.confirm("DENY User:" + markup)
+	p.accept("DENY User:" + markup)
 	p.visit(host + "security/acls?q=onerror")
 	p.shows("No names match")
 }
@@ -110,15 +119,15 @@ func (p *tab) userForms(host string) {
 	p.auditPage("/security/create-user")
 	p.click(previewButton)
 	p.holds(hidden)
-	p.confirm(markup, "SCRAM-SHA-256, SCRAM-SHA-512")
+	p.accept(markup, "SCRAM-SHA-256, SCRAM-SHA-512")
 	p.inspect("/security/users", markup)
 	p.click(".row-actions a[href*=onerror]")
 	p.set("password", password+"2", "repeated", password+"2")
 	p.click(previewButton)
 	p.holds(hidden)
-	p.confirm("password of user " + markup)
+	p.accept("password of user " + markup)
 	p.click("form[action*=onerror] button")
-	p.confirm("user " + markup)
+	p.accept("user " + markup)
 	p.visit(host + "security/users?q=onerror")
 	p.shows("No names match")
 }
@@ -129,15 +138,15 @@ func (p *tab) quotaForms(host string) {
 	p.set("user", markup, "config.producer_byte_rate", "5 MiB")
 	p.auditPage("/security/quota")
 	p.click(previewButton)
-	p.confirm("user "+markup, "5242880")
+	p.accept("user "+markup, "5242880")
 	p.inspect("/security/quotas", "produce 5 MiB/s")
 	p.click(".row-actions a[href*='user=%22']")
 	p.set("config.producer_byte_rate", "6 MiB")
 	p.click(previewButton)
-	p.confirm("5242880", "6291456")
+	p.accept("5242880", "6291456")
 	p.shows("produce 6 MiB/s")
 	p.click("form:has([value^='user=%22']) button")
-	p.confirm("6291456")
+	p.accept("6291456")
 	p.visit(host + "security/quotas?q=user+%22")
 	p.shows("No names match")
 }
