@@ -67,6 +67,16 @@ func TestChangesToAClusterAreGuarded(t *testing.T) {
 		decline(t, "Commit the last transaction of transactional ID payer on cluster "+info.ID, at("transaction resolve payer --commit")...)
 		want(t, done(t, at("transaction get payer")...), "Ongoing")
 	})
+	t.Run("offline JSON", func(t *testing.T) {
+		backup := filepath.Join(t.TempDir(), "backup")
+		done(t, at("quorum backup "+backup)...)
+		checkpoints, err := filepath.Glob(filepath.Join(backup, "*.checkpoint"))
+		if err != nil || len(checkpoints) != 1 {
+			t.Fatalf("the backup has checkpoints %v: %v", checkpoints, err)
+		}
+		want(t, done(t, "metadata", "tree", checkpoints[0], "/features", "-o", "json"), `"children": [`, `"name": "metadata.version"`)
+		want(t, done(t, "storage", "random-uuid", "-o", "json"), `"uuid": "`)
+	})
 	t.Run("password", func(t *testing.T) {
 		r := kvorum(t, at("user create dave --generate -o json")...)
 		var results []struct {

@@ -270,7 +270,16 @@ func (l *recoveryTest) stateAt(dir string, at kafka.Offset) *admin.State {
 // concurrentRecoveries starts two recoveries. The second is rejected until the first is aborted.
 func (l *recoveryTest) concurrentRecoveries(to string, copies []string) []string {
 	first := filepath.Join(l.t.TempDir(), "first")
+	l.recover("execute", append(copies, "--to", first, "--dry-run")...)
+	l.decline("Replace the controller quorum of cluster "+l.q.ClusterID, append([]string{"quorum", "recover", "execute", "--to", first}, copies...)...)
+	if _, err := os.Stat(first); !os.IsNotExist(err) {
+		l.t.Errorf("the dry run or the declined recovery left %s: %v", first, err)
+	}
 	l.recover("execute", append(copies, "--to", first)...)
+	if out, code := l.run("quorum", "recover", "abort", first, copies[0], "--dry-run"); code != 0 {
+		l.t.Fatalf("dry run of the abort: exit status %d\n%s", code, out)
+	}
+	l.decline("Abort recovery ", "quorum", "recover", "abort", first, copies[0])
 	l.expectFailure([]string{"is already part of recovery", "recover abort"}, append([]string{"quorum", "recover", "execute", "--to", to}, copies...)...)
 	if out, code := l.run("quorum", "recover", "abort", first, copies[0]); code != 0 {
 		l.t.Fatalf("abort the first recovery: exit status %d\n%s", code, out)

@@ -20,6 +20,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testterminal"
 )
 
 // waitTimeout limits each wait for an operation that normally takes a second or two.
@@ -327,6 +328,12 @@ func (s *testCluster) exists(names ...string) {
 	}
 }
 
+// decline runs a command on a terminal, and declines the question that it must ask.
+func (s *testCluster) decline(question string, args ...string) {
+	s.t.Helper()
+	testterminal.Decline(s.ctx, s.t, question, s.node(0).Binary, args...)
+}
+
 // loseDisk deletes a node's log directory and checks that the node then fails to start.
 func (s *testCluster) loseDisk(n *cluster.Node) {
 	s.t.Helper()
@@ -382,8 +389,11 @@ func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
 		plan.Replaced {
 		s.t.Fatalf("dry run: exit status %d, %v\n%s", code, err, out)
 	}
+	s.decline(fmt.Sprintf("directory %s of controller %d with %s in cluster %s?", plan.Old, n.ID, n.DataDir(), s.q.ClusterID), command...)
+	s.decline(fmt.Sprintf("Remove controller %d from the quorum of cluster %s?", n.ID, s.q.ClusterID),
+		"quorum", "remove", fmt.Sprint(n.ID), "--bootstrap-controller", strings.Join(s.q.Addresses, ","))
 	if _, err := os.Stat(n.DataDir()); !os.IsNotExist(err) {
-		s.t.Errorf("the dry run left %s: %v", n.DataDir(), err)
+		s.t.Errorf("the dry run or the declined command left %s: %v", n.DataDir(), err)
 	}
 	start := time.Now()
 	out, code = s.run(command...)

@@ -14,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testterminal"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
@@ -80,6 +81,16 @@ func checkStatusOutput(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	}
 	if out, err := migrate("finalize"); err != nil || !strings.Contains(out, "No changes made") {
 		t.Errorf("finalize dry run: %v: %s", err, out)
+	}
+	if out, err := migrate("finalize", "--dry-run"); err == nil || !strings.Contains(out, "finalize would be rejected: brokers 1,2,3") {
+		t.Errorf("finalize --dry-run with brokers in ZooKeeper mode: %v: %s", err, out)
+	}
+	for _, verb := range []string{"finalize", "rollback"} {
+		testterminal.Decline(ctx, t, "Continue with "+verb+" for the migration of cluster "+p.ClusterID, cluster.Binary(t),
+			"migrate", verb, "--execute", "--bootstrap-controller", strings.Join(q.Addresses, ","))
+	}
+	if out, err := migrate("resume", "--dry-run", "-o", "json"); err != nil || !strings.Contains(out, `"dry_run": true`) {
+		t.Errorf("resume --dry-run -o json: %v: %s", err, out)
 	}
 	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "brokers [1 2 3] are still in ZooKeeper mode") {
 		t.Errorf("finalize with brokers in ZooKeeper mode: %v: %s", err, out)

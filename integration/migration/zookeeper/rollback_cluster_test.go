@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testterminal"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
@@ -368,7 +369,10 @@ func (b *rollbackRun) finish() {
 	}
 	b.status("KRaft mode", func(p *progress.Progress) bool { return len(p.KRaftMode) == 3 && inState(driver.DualWrite)(p) })
 	backup := filepath.Join(b.t.TempDir(), "kept.jsonl")
-	out := b.must("finalize", "--execute", "--export", backup)
+	if out := b.must("finalize", "--dry-run", "--export", backup, "-o", "json"); !strings.Contains(out, `"dry_run": true`) {
+		b.t.Errorf("unexpected output of the dry run: %s", out)
+	}
+	out := b.must("finalize", "--execute", "--export", backup) // fails if the dry run has created the backup
 	b.t.Logf("finalize: %s", out)
 	if info, err := os.Stat(backup); err != nil || info.Size() < 10_000 || !strings.Contains(out, backup) {
 		b.t.Errorf("unexpected ZooKeeper backup: %v, %v", info, err)
@@ -405,8 +409,10 @@ func (b *rollbackRun) restore() {
 		b.t.Fatal(err)
 	}
 	var r admin.ZooKeeperRestore
-	kvorum(b.ctx, b.t, 0, &r, "migrate", "restore", "--zookeeper", b.c.Connect, "--password-encoder-secret-file", secret,
-		"--metadata", b.q.Controllers[active].(*cluster.Node).DataDir(), "--execute", "-o", "json")
+	command := []string{"migrate", "restore", "--zookeeper", b.c.Connect, "--password-encoder-secret-file", secret,
+		"--metadata", b.q.Controllers[active].(*cluster.Node).DataDir(), "--execute", "-o", "json"}
+	testterminal.Decline(b.ctx, b.t, "Overwrite the cluster in ZooKeeper at "+b.c.Connect, cluster.Binary(b.t), command...)
+	kvorum(b.ctx, b.t, 0, &r, command...)
 	b.t.Logf("restored to offset %d: %d znodes differed, %d writes, not preserved: %q", r.Offset, len(r.Changed), r.Written, r.Lost)
 	checkRolledBack(b.ctx, b.t, b.z)
 	for _, n := range b.c.Brokers {
