@@ -82,7 +82,8 @@ func showDifference(v *pageRequest, d difference) markup.Part {
 	}
 	var truncated markup.Part
 	if d.SummaryTruncated {
-		truncated = widget.Warning("Only the first " + widget.Grouped(shownDifferences).String() + " differences are listed. Compare a narrower path to see the rest.")
+		truncated = widget.Warning("Only the first " + widget.Grouped(shownDifferences).String() + " differences are listed. " +
+			"Compare a narrower path to see the rest.")
 	}
 	query := v.URL.Query()
 	return markup.Parts{

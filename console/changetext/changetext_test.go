@@ -118,7 +118,9 @@ func TestSummaryCountsAllPartitionsOfNewTopic(t *testing.T) {
 }
 
 func TestSourceCoversTheRecordsThatAffectTheScope(t *testing.T) {
-	for scope, want := range map[string]string{"": "/", "acls/": "/acls", "/topics/a/0": "/topics/a", "/configs/topic/a": "/", "/configs/broker": "/configs/broker"} {
+	for scope, want := range map[string]string{
+		"": "/", "acls/": "/acls", "/topics/a/0": "/topics/a", "/configs/topic/a": "/", "/configs/broker": "/configs/broker",
+	} {
 		if got := NewHistory(scope, nil).Source(); got != want {
 			t.Errorf("scope %q: got %s, want %s", scope, got, want)
 		}
