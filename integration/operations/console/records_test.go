@@ -57,7 +57,7 @@ func (s *shop) records(t *testing.T, b *chromium, address string) {
 	s.produceAudit(t, 0, auditRecords, func(id int) time.Time { return auditStart.Add(time.Duration(id) * time.Millisecond) })
 	p.visit(records)
 	p.pagesThroughRecords()
-	p.searchesRecords(records)
+	p.searchesRecords()
 	p.inspectsRecord()
 
 	p.visit(records)
@@ -123,6 +123,12 @@ func (p *tab) pagesThroughRecords() {
 	p.setField("limit", "25")
 	p.awaitLoad(func() { p.clickOn(".record-query button") })
 	p.untilTrue(firstKey + `=== "k30024"`)
+	p.fill(".record-query [name=from]", "7") // Typing an offset clears the time.
+	p.setField("partition", "2")
+	p.text(`(document.querySelector("[name=committed]").click(), "")`)
+	p.awaitLoad(func() { p.clickOn(".record-query button") })
+	p.untilTrue(`[...document.querySelector("tr.record").cells].slice(1, 3).map(c => c.textContent).join() === "2,31"`)
+	p.untilTrue(`document.querySelector("[name=committed]").checked`)
 }
 
 // download returns the content of the file that a link points to.
@@ -146,9 +152,9 @@ const holdAfterFirstEvent = `{
 	};
 }`
 
-func (p *tab) searchesRecords(records string) {
+func (p *tab) searchesRecords() {
 	p.Helper()
-	p.visit(records)
+	p.awaitLoad(func() { p.clickOn(".record-query a") }) // Clear
 	p.setField("q", "onerror")
 	p.setField("filter", "value.lines.0.sku=tea")
 	var script struct{ Identifier string }
