@@ -55,8 +55,10 @@ func loadAuthorization(v *pageRequest) (state lockout.Cluster, err error) {
 	if err := requireAlter(v); err != nil {
 		return state, err
 	}
-	if user := sessionOf(v.Context()).user; user != "" {
-		state.Operator = "User:" + user
+	sess := sessionOf(v.Context())
+	_, oauth := sess.credential.(*tokens) // The brokers may derive the principal from another claim than the name that the console shows.
+	if sess.user != "" && !oauth {
+		state.Operator = "User:" + sess.user
 	} else if v.access.Security.SASL() == nil && v.access.Security.TLS("") == nil {
 		state.Operator = "User:ANONYMOUS"
 	}

@@ -68,7 +68,7 @@ func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
 				"Another administrator would have to undo the change.", who, unless))
 		case c.Operator == "" && loses(kmsg.ACLOperationAlter):
 			warnings = append(warnings, fmt.Sprintf("%s loses the ALTER permission on the cluster%s "+
-				"If this console authenticates as this principal, it cannot undo the change.", who, unless))
+				"If your session uses this principal, you cannot undo the change.", who, unless))
 		}
 		if loses(kmsg.ACLOperationClusterAction) {
 			warnings = append(warnings, fmt.Sprintf("This change can lock out the nodes. %s loses the CLUSTER_ACTION permission%s %s", who, unless, nodeImpact))
@@ -111,7 +111,7 @@ func (c Cluster) ChangeCredentials(user string) (warnings []string) {
 	case principal == c.Operator:
 		warnings = append(warnings, "This change locks you out if you logged in with this user's SCRAM password. That password stops working immediately.")
 	case c.Operator == "" && allowed(kmsg.ACLOperationAlter):
-		warnings = append(warnings, principal+" is an administrator. If this console authenticates as this user, it can no longer connect.")
+		warnings = append(warnings, principal+" is an administrator. If your session uses this password, you are locked out.")
 	}
 	switch {
 	case allowed(kmsg.ACLOperationClusterAction):

@@ -60,7 +60,7 @@ func TestACLChanges(t *testing.T) {
 		{"DENY for a host", strict, "User:me", "+me ALTER *", "-me ALL 10.0.0.1", "", []string{"User:me from host 10.0.0.1 loses"}},
 		{"DENY over a host's ALLOW", strict, "User:me", "+me ALTER 10.0.0.1", "-* ALTER *", "", []string{"User:me from host 10.0.0.1 loses"}},
 		{"nodes", strict, "User:root", "+node CLUSTER_ACTION *", "-* ALL *", "", []string{"lock out the nodes. User:node loses"}},
-		{"unknown operator", strict, "", "+you ALTER *", "", "+you ALTER *", []string{"If this console authenticates"}},
+		{"unknown operator", strict, "", "+you ALTER *", "", "+you ALTER *", []string{"If your session uses"}},
 		{"unknown super users", nil, "User:me", "+me ALTER *", "", "+me ALTER *", []string{"unless it is a super user"}},
 		{"first ACL", permissive, "User:me", "", "+you DESCRIBE *", "", []string{"first ACL", "locks you out"}},
 		{"first ACL, denied by default", strict, "User:root", "", "+you DESCRIBE *", "", nil},
@@ -78,5 +78,5 @@ func TestCredentialChanges(t *testing.T) {
 	checkWarnings(t, c.ChangeCredentials("root"), "lock out the nodes")
 	checkWarnings(t, c.ChangeCredentials("app"))
 	c.Operator, c.Authorizer = "", nil
-	checkWarnings(t, c.ChangeCredentials("me"), "If this console authenticates", "does not report its super users")
+	checkWarnings(t, c.ChangeCredentials("me"), "If your session uses", "does not report its super users")
 }
