@@ -81,6 +81,7 @@ func TestConsole(t *testing.T) {
 	})
 	t.Run("records", func(t *testing.T) { s.records(t, b, address) })
 	t.Run("administration", func(t *testing.T) { s.administration(t, b, address) })
+	t.Run("lists", func(t *testing.T) { s.lists(t, b, address) })
 	t.Run("login", func(t *testing.T) { s.login(t, b) })
 	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
 	t.Run("nodes", func(t *testing.T) { s.onNodes(t, b, nodes) })
