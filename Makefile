@@ -95,9 +95,9 @@ bench-commits:
 bench-provision:
 	$(BENCH) -run '^TestProvision$$'
 
-# Page load times of the console in Chromium, with 10,000 topics and 1,000 groups. Takes about a minute.
+# Page load times of the console in Chromium, with 10,000 topics and 1,000 groups. Takes about two minutes.
 bench-console:
-	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 20x ./integration/operations/console
+	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 5x ./integration/operations/console
 
 # Regenerates the screenshots of docs/operate/console.md after six minutes of load. Needs the Debian packages chromium and fonts-liberation.
 pictures:

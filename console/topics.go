@@ -142,15 +142,8 @@ func (list *topicList) addFigures(v *pageRequest, topics *admin.Topics, listed [
 func showTopics(v *pageRequest, list topicList) markup.Part {
 	parts := markup.Parts{
 		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
-		createForm(v),
+		topicsToolbar(v, list.hidden),
 	}
-	label, checked := "Show internal topics", url.Values{}
-	if listsInternal(v) {
-		checked.Set("internal", "1")
-	} else if list.hidden > 0 {
-		label += fmt.Sprintf(" (%d)", list.hidden)
-	}
-	parts = append(parts, nameFilter(v, widget.Checkbox(checked, label, "internal")))
 	if why := list.Problems[configsPart]; why != "" {
 		parts = append(parts, widget.Warning(why))
 	}
@@ -159,6 +152,24 @@ func showTopics(v *pageRequest, list topicList) markup.Part {
 		parts = append(parts, widget.Notice(figuresNote))
 	}
 	return parts
+}
+
+// topicsToolbar renders the filter, the switch for internal topics, and the link that creates a topic.
+func topicsToolbar(v *pageRequest, hidden int) markup.Part {
+	query, label := v.URL.Query(), "Show internal topics"
+	query.Del("from")
+	var keep markup.Part
+	if listsInternal(v) {
+		query.Del("internal")
+		label, keep = "Hide internal topics", widget.Hidden("internal", "1")
+	} else {
+		query.Set("internal", "1")
+	}
+	if hidden > 0 {
+		label += fmt.Sprintf(" (%d)", hidden)
+	}
+	return markup.El("div", markup.Class("toolbar"), nameFilter(v, keep),
+		markup.El("div", markup.Class("actions"), widget.ButtonLink(label, "/topics?"+query.Encode()), createForm(v)))
 }
 
 func topicCells(t *listedTopic) []markup.Part {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
 )
 
 // lists sorts, filters and pages the topic and group lists, and deletes a group.
@@ -19,6 +20,7 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 	}
 	last := batch + "z" + markup
 	names = append(names, last)
+	var committing errgroup.Group
 	for _, name := range names {
 		topic := "invoices"
 		if name == last {
@@ -26,9 +28,10 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 		}
 		var offsets kadm.Offsets
 		offsets.AddOffset(topic, 0, 0, -1)
-		if err := s.admin.CommitAllOffsets(s.ctx, name, offsets); err != nil {
-			t.Fatal(err)
-		}
+		committing.Go(func() error { return s.admin.CommitAllOffsets(s.ctx, name, offsets) })
+	}
+	if err := committing.Wait(); err != nil {
+		t.Fatal(err)
 	}
 	defer func() {
 		if _, err := s.admin.DeleteGroups(s.ctx, names...); err != nil {
@@ -40,8 +43,7 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 
 	p.visit(host + "topics")
 	p.expectFirstRow("customers")
-	p.text(`document.querySelector("[name=internal]").click(), ""`)
-	p.clickText("Search")
+	p.clickText("Show internal topics")
 	p.expectFirstRow("__")
 
 	p.visit(host + "groups?q=" + batch)
@@ -54,10 +56,10 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 	p.drawsLagChart()
 	p.clickText("Reset or delete")
 	p.clickText("Delete this group")
-	p.clickText("Cancel")
-	p.clickText("Reset or delete")
-	p.clickText("Delete this group")
 	p.shows("offset of payments-0")
+	if cancel := p.text(`[...document.links].find(a => a.textContent === "Cancel").pathname`); !strings.HasPrefix(cancel, "/groups/"+batch) {
+		t.Errorf("Cancel leads to %s", cancel)
+	}
 	p.clickText("Delete group")
 	if text := p.text("document.querySelector('main').textContent"); p.text("location.pathname") != "/groups" || strings.Contains(text, last) {
 		t.Errorf("after the deletion, %s shows %s", p.text("location.href"), text)
@@ -68,11 +70,11 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 	p.checkNoErrors(host)
 }
 
-// clickText clicks the link or button with the given text, and waits for the next page.
+// clickText clicks the first link or button that starts with text, and waits for the next page.
 func (p *tab) clickText(text string) {
 	p.Helper()
 	p.awaitLoad(func() {
-		p.text(`[...document.querySelectorAll("main a, main button")].find(e => e.textContent === ` + strconv.Quote(text) + `).click(), ""`)
+		p.text(`[...document.querySelectorAll("main a, main button")].find(e => e.textContent.startsWith(` + strconv.Quote(text) + `)).click(), ""`)
 	})
 }
 
@@ -88,16 +90,20 @@ func (p *tab) expectFirstRow(prefix string) {
 func (p *tab) drawsLagChart() {
 	p.Helper()
 	got := p.text(`(async () => {
-		const samples = [{time_ms: 60000, lag: 5}, {time_ms: 120000, lag: 7, lag_incomplete: true}], realFetch = window.fetch;
-		window.fetch = async (url, init) => url === "history?since=0" ? new Response(JSON.stringify({samples})) : realFetch(url, init);
-		const main = document.getElementById("main");
-		main.insertAdjacentHTML("beforeend", '<section class="charts" data-source="history" data-newest="120000">' +
+		// The samples are in the future, so that they replace any real ones. A live update must not remove the chart.
+		const latest = Date.parse("2100-01-01T00:02:00Z"), realFetch = window.fetch, main = document.getElementById("main");
+		const samples = [{time_ms: latest - 60000, lag: 5}, {time_ms: latest, lag: 7, lag_incomplete: true}];
+		window.fetch = async (url, init) => url.startsWith("history?") ? new Response(JSON.stringify({samples})) : realFetch(url, init);
+		htmx.swap = async () => {};
+		main.innerHTML = '<section class="charts" data-source="history" data-newest="' + latest + '">' +
 			'<fieldset hidden><input type="radio" value="6"><button></button></fieldset>' +
-			'<figure data-field="lag" data-unit="records"><figcaption>Lag</figcaption><div class="plot"></div></figure></section>');
+			'<figure data-field="lag" data-unit="records"><figcaption>Lag</figcaption><div class="plot"></div></figure></section>' +
+			main.querySelector(".views").outerHTML;
 		const plot = main.querySelector(".plot");
-		const drawn = new Promise(done => new MutationObserver(() => plot.querySelector("output") && done()).observe(plot, {childList: true}));
-		document.dispatchEvent(new Event("htmx:after:swap"));
-		await drawn;
+		while (!plot.querySelector("output")) {
+			document.dispatchEvent(new Event("htmx:after:swap"));
+			await new Promise(requestAnimationFrame);
+		}
 		await new Promise(requestAnimationFrame);
 		plot.dispatchEvent(new KeyboardEvent("keydown", {key: "End"}));
 		await new Promise(requestAnimationFrame);
