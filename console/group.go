@@ -148,8 +148,9 @@ func unassignedHint(g *admin.Group) markup.Part {
 	if g.GroupType != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Partitions > 0 }) {
 		return markup.Parts{}
 	}
-	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created `__share_group_state`. With fewer than "+
-		"three brokers, set `share.coordinator.state.topic.replication.factor=1` and `share.coordinator.state.topic.min.isr=1`."))
+	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created "+
+		"`__share_group_state`. With fewer than three brokers, set `share.coordinator.state.topic.replication.factor=1` and "+
+		"`share.coordinator.state.topic.min.isr=1`."))
 }
 
 func offsetsTable(v *pageRequest, g *admin.Group) markup.Part {
