@@ -153,7 +153,7 @@ func (p *tab) quotaForms(host string) {
 
 func (s *shop) transactionsPage(p *tab, host string) {
 	p.Helper()
-	producer := s.newClient("refunds-1", kgo.TransactionalID(markup))
+	producer := s.newClient("refunds-1", kgo.TransactionalID(markup), kgo.TransactionTimeout(10*waitTimeout))
 	if err := producer.BeginTransaction(); err != nil {
 		p.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "Topic orders created",
 		"quorum/diff?node=/topics": "Topic orders created", "security": "Quotas", "migration": "No migration",
 		"brokers": "1 of 1", "brokers/1": "orders", "brokers/1/configs": "Kafka default", "brokers/1/change": "log.retention.ms",
-		"topics/orders/change": "Inherit: 7 d", "create-topic": "Inherit: 7 d", "reassignments": "No partitions", "transactions": "no transactional IDs",
+		"topics/orders/change": "Effective: 7 d", "create-topic": "Effective: 7 d", "reassignments": "No partitions", "transactions": "no transactional IDs",
 		"security/acls": "unsecured", "security/users": "No SCRAM users", "security/quotas": "No quotas",
 	} {
 		p.visit(host + path)
