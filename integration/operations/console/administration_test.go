@@ -27,7 +27,9 @@ func (s *shop) administration(t *testing.T, b *chromium, address string) {
 // click activates a link or a button without tabbing to it, which is slow on long forms, and waits for the next page.
 func (p *tab) click(selector string) {
 	p.Helper()
-	p.awaitLoad(func() { p.text(fmt.Sprintf(`(e => (setTimeout(() => e.click()), e.tagName))(document.querySelector(%q))`, selector)) })
+	p.awaitLoad(func() {
+		p.text(fmt.Sprintf(`(e => (setTimeout(() => e.click()), e.tagName))(document.querySelector(%q))`, selector))
+	})
 }
 
 // set replaces the values of form fields, given as pairs of name and value.
