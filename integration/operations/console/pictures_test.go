@@ -30,6 +30,9 @@ var pictures = []struct {
 	{"phone", "topics", "dark", 390, 720},
 }
 
+// pictureSamples is the number of samples in the charts. The console takes one every 30 seconds.
+const pictureSamples = 6
+
 // maxPictureBytes limits the size of a screenshot, because every reader of the manual downloads all of them.
 const maxPictureBytes = 100_000
 
@@ -59,7 +62,9 @@ func TestPictures(t *testing.T) {
 	address := s.console("--read-only=false", "--cluster-name=shop-prod")
 	p := b.tab(t)
 	p.visit(address)
-	time.Sleep(3 * time.Minute) // Collect samples for the charts.
+	for samples := 0; samples < pictureSamples; time.Sleep(time.Second) { // A busy machine is sampled less often.
+		p.value(`fetch("api/v1/load").then(response => response.json()).then(all => all.length)`, &samples)
+	}
 	for _, one := range pictures {
 		p.size(one.width, one.height)
 		p.colors(one.colors)
