@@ -55,8 +55,16 @@ func publicAccess(a conn.Access) Access {
 
 // Cluster is a client for the brokers of a cluster. Create it with Connect and release it with Close.
 type Cluster struct {
+	handle
 	conn  *conn.Cluster
 	moves *reassign.Client
+}
+
+// handle keeps the name of the embedded field unexported.
+type handle = conn.Handle
+
+func clusterOf(c *conn.Cluster) *Cluster {
+	return &Cluster{handle: conn.NewHandle(c), conn: c, moves: &reassign.Client{Cluster: c}}
 }
 
 // Connect returns a client for a cluster. It fails if none of a.Brokers responds.
@@ -65,14 +73,13 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Cluster{conn: c, moves: &reassign.Client{Cluster: c}}, nil
+	return clusterOf(c), nil
 }
 
 // NewCluster returns a Cluster that sends its requests with a client from a.Open, for callers that also send their own requests. Close closes the
 // client. If no controller is active, the client's requests wait for one until a.Timeout, whereas a Cluster from Connect fails early.
 func NewCluster(client *kgo.Client, a Access) *Cluster {
-	c := conn.Wrap(client, a.internal())
-	return &Cluster{conn: c, moves: &reassign.Client{Cluster: c}}
+	return clusterOf(conn.Wrap(client, a.internal()))
 }
 
 // Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not

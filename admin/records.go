@@ -110,30 +110,6 @@ func (c *Cluster) Records(ctx context.Context, o *Consume, each func(Record) (mo
 	return records.Browse(ctx, c.conn, o, each)
 }
 
-// RangeReader reads offset ranges of one topic and accounts for every offset in them. Unlike Consume, it reports an unavailable partition and continues
-// with the others. It is not safe for concurrent use. See [records.RangeReader].
-type RangeReader = records.RangeReader
-
-// RangeReader returns a reader for a topic. If committed is set, the reader omits the records of open and aborted transactions.
-func (c *Cluster) RangeReader(ctx context.Context, topic string, committed bool) (*RangeReader, error) {
-	return records.NewRangeReader(ctx, c.conn, topic, committed)
-}
-
-// OffsetRange is the offsets [From, To) of a partition. See [records.OffsetRange].
-type OffsetRange = records.OffsetRange
-
-// PartitionBounds is the result of RangeReader.Bounds for one partition. See [records.PartitionBounds].
-type PartitionBounds = records.PartitionBounds
-
-// RangeChunk is a part of a range that RangeReader.Read has processed. The chunks of a range are contiguous and in order. See [records.RangeChunk].
-type RangeChunk = records.RangeChunk
-
-// RawRecord is a record whose key, value and headers are bytes, as in RangeChunk.Records. RecordOf converts it to a Record.
-type RawRecord = kgo.Record
-
-// ErrRecordsDeleted is the error for offsets that were deleted before they could be read.
-var ErrRecordsDeleted = records.ErrRecordsDeleted
-
 // RecordFilter selects the records that match all of its terms. The zero value matches every record. See [records.Filter].
 type RecordFilter = records.Filter
 

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
+	"kvorum/console/recordlist"
 	"kvorum/console/recordview"
 	"kvorum/console/widget"
 )
@@ -24,9 +26,10 @@ var recordAssets = []string{"records.css", "records.js"}
 
 var recordRoutes = routes{
 	pages: []*page{
-		pageOf(page{pattern: recordsPath, api: recordsPath + "/page", under: "Topics", title: recordsOf, requires: readTopic, ifDenied: showProduceOnly,
-			assets: recordAssets}, loadRecords, showRecords),
-		pageOf(page{pattern: recordPath, api: recordPath, under: "Topics", title: recordOf, requires: readTopic, assets: recordAssets}, loadRecord, showRecord),
+		pageOf(page{pattern: recordsPath, api: recordsPath + "/page", under: "Topics", title: valueOf("topic"), requires: readTopic,
+			ifDenied: showProduceOnly, assets: recordAssets}, loadRecords, showRecords),
+		pageOf(page{pattern: recordPath, api: recordPath, under: "Topics", title: valueOf("topic"), requires: readTopic, assets: recordAssets},
+			loadRecord, showRecord),
 	},
 	actions: []*action{
 		{"/topics/{topic}/produce", "Topics", planProduce},
@@ -113,7 +116,7 @@ func showProduceOnly(v *pageRequest) markup.Part {
 }
 
 // fetchRecord returns the record that the path names, as it is stored and after schema decoding.
-func fetchRecord(v *pageRequest) (raw, decoded *admin.RawRecord, err error) {
+func fetchRecord(v *pageRequest) (raw, decoded *ranges.Record, err error) {
 	partition, badPartition := strconv.ParseUint(v.PathValue("partition"), 10, 31)
 	offset, badOffset := strconv.ParseUint(v.PathValue("offset"), 10, 63)
 	if badPartition != nil || badOffset != nil {
@@ -142,6 +145,24 @@ func showRecord(v *pageRequest, d *recordview.Detail) markup.Part {
 	return markup.Parts{topicViews(v, d.Topic), markup.El("div", markup.Class("card"), d.Render()), widget.ButtonLink("Browse from this offset", following)}
 }
 
-func recordsOf(v *pageRequest) string { return "Records in " + v.PathValue("topic") }
+// truncatedHeader is true if the response of listRecords may lack matches. An array has no field to report that.
+const truncatedHeader = "Kvorum-Scan-Truncated"
 
-func recordOf(v *pageRequest) string { return "Record in " + v.PathValue("topic") }
+func (c *Console) listRecords(w http.ResponseWriter, r *http.Request) {
+	q, err := recordlist.Parse(r.PathValue("topic"), r.URL.Query(), time.Now())
+	if err != nil {
+		c.failRead(w, r, badRequestError{err})
+		return
+	}
+	var records []admin.Record
+	var truncated bool
+	if _, err := c.withCluster(r, func(v *pageRequest) (err error) {
+		records, truncated, err = recordlist.Load(v.ctx, v.cluster, q)
+		return err
+	}); err != nil {
+		c.failRead(w, r, err)
+		return
+	}
+	w.Header().Set(truncatedHeader, strconv.FormatBool(truncated))
+	writeJSON(w, http.StatusOK, records)
+}

@@ -27,9 +27,10 @@ import (
 	"kvorum/admin/schemas"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/browse"
+	"kvorum/console/recordlist"
 )
 
-// recordConsole is a console for a cluster with the topics events, odd, large and avro.
+// recordConsole is a console for a cluster with the topics events, odd, large, long and avro.
 type recordConsole struct {
 	*testing.T
 	console *Console
@@ -52,9 +53,14 @@ func TestRecordBrowser(t *testing.T) {
 	for range browse.MaxPageBytes/900_000 + 4 {
 		large = append(large, &kgo.Record{Value: bytes.Repeat([]byte("x"), 900_000)})
 	}
+	long := make([]*kgo.Record, 2*recordlist.MaxScanned) // A scan stops at the end of the round that reaches the limit.
+	for i := range long {
+		long[i] = &kgo.Record{}
+	}
+	long[len(long)-1].Value = []byte("last")
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "events", Partitions: 12, Records: events},
-		kvorumtest.Topic{Name: "large", Records: large},
-		kvorumtest.Topic{Name: "odd", Records: []*kgo.Record{{Value: []byte(oddValue)},
+		kvorumtest.Topic{Name: "large", Records: large}, kvorumtest.Topic{Name: "long", Records: long},
+		kvorumtest.Topic{Name: "odd", Records: []*kgo.Record{{Value: []byte(oddValue), Headers: []kgo.RecordHeader{{Key: "header-only"}}},
 			{Key: []byte(xssPayload), Value: fmt.Appendf(nil, "{%q:%[1]q}", xssPayload), Headers: []kgo.RecordHeader{{Key: xssPayload, Value: []byte(xssPayload)}}}}},
 		kvorumtest.Topic{Name: "avro", Records: []*kgo.Record{{Value: []byte{0, 0, 0, 0, 7, 16}}, {Value: []byte{0, 0, 0, 0, 9, 16}}}}))
 	registry := srfake.New()
@@ -67,6 +73,7 @@ func TestRecordBrowser(t *testing.T) {
 	for name, test := range map[string]func(*recordConsole){
 		"list": (*recordConsole).list, "search": (*recordConsole).search, "downloads": (*recordConsole).downloads, "bad input": (*recordConsole).badInput,
 		"hostile values": (*recordConsole).hostileValues, "unreadable": (*recordConsole).unreadable, "stream limits": (*recordConsole).streamLimits,
+		"list search": (*recordConsole).listSearch, "failed download": (*recordConsole).failedDownload,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := New(Options{Access: admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute, Schemas: decoder}})
@@ -143,6 +150,29 @@ func (c *recordConsole) list() {
 	}
 }
 
+// listSearch checks that the array route matches only keys and values, and that a search succeeds regardless of the older records.
+func (c *recordConsole) listSearch() {
+	check := func(path string, records int, truncated string) {
+		c.Helper()
+		resp := c.open("/api/v1/topics/" + path)
+		var got []admin.Record
+		if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || len(got) != records || resp.Header.Get(truncatedHeader) != truncated {
+			c.Errorf("%.50s: status %d with %d records, truncated %q: %v", path, resp.StatusCode, len(got), resp.Header.Get(truncatedHeader), err)
+		}
+	}
+	c.console.recordStreams.Store(maxRecordStreams) // The route does not depend on a free stream.
+	check("long/records?q=last", 1, "true")
+	check("long/records?q=last&from=start", 0, "true")
+	check("long/records?q=last&from=-20", 1, "false")
+	check("odd/records?q=header-only", 0, "false")
+	check("odd/records?q=0xff00", 0, "false")
+	check("odd/records?q="+strings.Repeat("x", 5000), 0, "false")
+	defer c.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Error: kerr.UnknownServerError, Match: func(r kmsg.Request) bool {
+		return r.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < eventCount/12-recordlist.Depth
+	}}).Remove()
+	check("events/records?q=:2999}", 1, "true")
+}
+
 func (c *recordConsole) search() {
 	for path, want := range map[string]struct {
 		value  string
@@ -188,6 +218,16 @@ func (c *recordConsole) downloads() {
 		if got := len(jsonValues[struct{}](c, "/topics/"+path)); got != want {
 			c.Errorf("%s: got %d records, want %d", path, got, want)
 		}
+	}
+}
+
+func (c *recordConsole) failedDownload() {
+	defer c.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Error: kerr.UnknownServerError, Match: func(r kmsg.Request) bool {
+		return r.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < 2*recordlist.MaxScanned-exportPageRecords-1
+	}}).Remove()
+	body, err := io.ReadAll(c.open("/topics/long/records/export?q=last").Body)
+	if last := lastLine(bytes.NewReader(body)); err == nil || !bytes.Contains(body, []byte(`"last"`)) || !strings.HasPrefix(last, `{"error":"the download`) {
+		c.Errorf("got %s with the error %v", body, err)
 	}
 }
 

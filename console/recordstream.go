@@ -153,6 +153,11 @@ func (s *recordStream) send(event any) error {
 	return s.write(line)
 }
 
+// sendError writes the last line of a response that has failed.
+func (s *recordStream) sendError(err error) {
+	_ = s.send(map[string]string{"error": err.Error()}) // A write error means that the client disconnected.
+}
+
 // write sends JSON Lines to the client immediately.
 func (s *recordStream) write(lines []byte) error {
 	if !s.started {
@@ -179,7 +184,7 @@ func appendJSONLine(to []byte, v any) ([]byte, error) {
 // streamEvents is streamRecords for a response of events. An error becomes the last event.
 func (c *Console) streamEvents(w http.ResponseWriter, r *http.Request, limit int32, do func(context.Context, *recordStream) error) {
 	if s, err := c.streamRecords(w, r, limit, do); err != nil {
-		_ = s.send(map[string]string{"error": err.Error()}) // A write error means that the client disconnected.
+		s.sendError(err)
 	}
 }
 

@@ -87,7 +87,7 @@
   const toggleDetail = async link => {
     const row = link.closest("tr"), expanded = link.getAttribute("aria-expanded") === "true";
     link.setAttribute("aria-expanded", !expanded);
-    if (expanded) return row.nextElementSibling.remove();
+    if (expanded) return row.nextElementSibling?.remove(); // A live tail may have removed the details with the oldest rows.
     if (root.dataset.running === "tail") running.abort(); // New rows would push the record out of view.
     const detail = wideRow("detail", "Loading…"), cell = detail.cells[0];
     row.after(detail);

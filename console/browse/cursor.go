@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
+	"slices"
 )
 
 // unknown is the offset of a partition that has been unavailable since the first page.
@@ -11,7 +13,7 @@ const unknown = -1
 
 // Cursor is a position between records in each selected partition, in partition order. The zero value is no position.
 type Cursor struct {
-	topic   [4]byte // prefix of the topic ID, which detects a topic that was created again
+	scope   scope
 	offsets []int64
 }
 
@@ -23,7 +25,7 @@ func (c Cursor) String() string {
 	if c.IsZero() {
 		return ""
 	}
-	data, previous := c.topic[:], int64(0)
+	data, previous := c.scope[:], int64(0)
 	for _, offset := range c.offsets {
 		data, previous = binary.AppendVarint(data, offset-previous), offset
 	}
@@ -38,10 +40,10 @@ func ParseCursor(text string) (Cursor, error) {
 	invalid := errors.New("invalid cursor: start again from the latest records")
 	var c Cursor
 	data, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil || len(data) <= len(c.topic) {
+	if err != nil || len(data) <= len(c.scope) {
 		return Cursor{}, invalid
 	}
-	data = data[copy(c.topic[:], data):]
+	data = data[copy(c.scope[:], data):]
 	for offset := int64(0); len(data) > 0; {
 		delta, n := binary.Varint(data)
 		if offset += delta; n <= 0 || offset < unknown {
@@ -65,6 +67,16 @@ func (c Cursor) offset(i int, fallback int64) int64 {
 	return c.offsets[i]
 }
 
-func newCursor(topicID [16]byte, partitions int) Cursor {
-	return Cursor{topic: [4]byte(topicID[:]), offsets: make([]int64, partitions)}
+// scope is a checksum of the topic ID and the selected partitions. With another scope, the offsets of a cursor would apply to the wrong partitions.
+type scope [4]byte
+
+func scopeOf(topicID [16]byte, partitions []int32) (s scope) {
+	data := topicID[:]
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(partitions))) {
+		data = binary.AppendVarint(data, int64(p))
+	}
+	binary.BigEndian.PutUint32(s[:], crc32.ChecksumIEEE(data))
+	return s
 }
+
+func (s scope) newCursor(partitions int) Cursor { return Cursor{s, make([]int64, partitions)} }

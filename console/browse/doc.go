@@ -1,4 +1,4 @@
-// Package browse is the engine of the console's record browser. It pages through a topic, searches it and follows its end, through admin.RangeReader.
+// Package browse is the engine of the console's record browser. It pages through a topic, searches it and follows its end, through ranges.Reader.
 //
 // A page and a search are the same operation, a scan. A scan starts at a cursor, which holds one offset per partition, and moves toward older or newer
 // records until it has a page of matches. It returns the cursors on both sides of the offsets that it covered, and every match between them. Paging

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 )
 
 // Query selects records.
@@ -18,7 +19,9 @@ type Query struct {
 	// Partitions are the partitions to read; nil means all.
 	Partitions []int32
 	// Text must occur in the key, the value, or a header's name or value, before or after schema decoding. Text of the form 0xCAFE also matches those bytes.
-	Text   string
+	Text string
+	// Plain restricts Text to a literal match in the decoded key or value.
+	Plain  bool
 	Filter admin.RecordFilter
 	// Committed omits the records of open and aborted transactions.
 	Committed bool
@@ -45,20 +48,24 @@ type QueryError struct{ error }
 // source reads the partitions that a query selects and tests their records.
 type source struct {
 	*Query
-	reader  *admin.RangeReader
+	reader  *ranges.Reader
+	scope   scope
 	needles [][]byte // the byte sequences that Text stands for
 }
 
 func open(ctx context.Context, c *admin.Cluster, q *Query) (*source, error) {
-	reader, err := c.RangeReader(ctx, q.Topic, q.Committed)
+	reader, err := ranges.NewReader(ctx, c, q.Topic, q.Committed)
 	if err != nil {
 		return nil, err
 	}
-	if id := reader.TopicID(); !q.Cursor.IsZero() && q.Cursor.topic != [4]byte(id[:]) {
-		return nil, QueryError{errors.New("the cursor belongs to another topic, or the topic was created again: start again from the latest records")}
+	s := &source{Query: q, reader: reader, scope: scopeOf(reader.TopicID(), q.Partitions), needles: [][]byte{[]byte(q.Text)}}
+	for _, cursor := range []Cursor{q.Cursor, q.Until} {
+		if !cursor.IsZero() && cursor.scope != s.scope {
+			return nil, QueryError{errors.New(
+				"the cursor belongs to another topic or other partitions, or the topic was created again: start again from the latest records")}
+		}
 	}
-	s := &source{Query: q, reader: reader, needles: [][]byte{[]byte(q.Text)}}
-	if digits, ok := strings.CutPrefix(q.Text, "0x"); ok {
+	if digits, ok := strings.CutPrefix(q.Text, "0x"); ok && !q.Plain {
 		if binary, err := hex.DecodeString(digits); err == nil && len(binary) > 0 {
 			s.needles = append(s.needles, binary)
 		}
@@ -67,7 +74,7 @@ func open(ctx context.Context, c *admin.Cluster, q *Query) (*source, error) {
 }
 
 // bounds returns the offsets of the selected partitions, with From resolved.
-func (s *source) bounds(ctx context.Context) ([]admin.PartitionBounds, error) {
+func (s *source) bounds(ctx context.Context) ([]ranges.Bounds, error) {
 	at := admin.EndOfPartition
 	if s.From != nil {
 		at = *s.From
@@ -79,11 +86,11 @@ func (s *source) bounds(ctx context.Context) ([]admin.PartitionBounds, error) {
 	if last := slices.Max(s.Partitions); int(last) >= len(all) {
 		return nil, QueryError{fmt.Errorf("topic %s has no partition %d: its partitions are 0 to %d", s.Topic, last, len(all)-1)}
 	}
-	return slices.DeleteFunc(all, func(b admin.PartitionBounds) bool { return !slices.Contains(s.Partitions, b.Partition) }), nil
+	return slices.DeleteFunc(all, func(b ranges.Bounds) bool { return !slices.Contains(s.Partitions, b.Partition) }), nil
 }
 
 // test reports whether a record matches, and whether a search had to test its encoded form because schema decoding failed.
-func (s *source) test(ctx context.Context, raw *admin.RawRecord) (matches, undecoded bool) {
+func (s *source) test(ctx context.Context, raw *ranges.Record) (matches, undecoded bool) {
 	if !s.Filtered() {
 		return true, false
 	}
@@ -92,25 +99,26 @@ func (s *source) test(ctx context.Context, raw *admin.RawRecord) (matches, undec
 		key, value := admin.SchemaNotes(decoded)
 		undecoded = key.Problem != "" || value.Problem != ""
 	}
-	return (s.Text == "" || s.containsText(decoded) || decoded != raw && s.containsText(raw)) && s.Filter.Matches(decoded), undecoded
+	return (s.Text == "" || s.containsText(decoded) || decoded != raw && !s.Plain && s.containsText(raw)) && s.Filter.Matches(decoded), undecoded
 }
 
-func (s *source) containsText(r *admin.RawRecord) bool {
+func (s *source) containsText(r *ranges.Record) bool {
 	for _, needle := range s.needles {
 		if bytes.Contains(r.Value, needle) || bytes.Contains(r.Key, needle) {
 			return true
 		}
-		for _, h := range r.Headers {
-			if bytes.Contains(h.Value, needle) || strings.Contains(h.Key, string(needle)) {
-				return true
-			}
+		inHeader := func(h ranges.Header) bool {
+			return bytes.Contains(h.Value, needle) || strings.Contains(h.Key, string(needle))
+		}
+		if !s.Plain && slices.ContainsFunc(r.Headers, inHeader) {
+			return true
 		}
 	}
 	return false
 }
 
 // retain returns a decoded copy of a record that shares no memory with the fetch response, and the size of the copy.
-func (s *source) retain(ctx context.Context, raw *admin.RawRecord) (admin.Record, int64) {
+func (s *source) retain(ctx context.Context, raw *ranges.Record) (admin.Record, int64) {
 	decoded := s.reader.Decode(ctx, raw)
 	r := admin.RecordOf(decoded)
 	r.KeyBase64, r.ValueBase64 = bytes.Clone(r.KeyBase64), bytes.Clone(r.ValueBase64)
@@ -123,7 +131,7 @@ func (s *source) retain(ctx context.Context, raw *admin.RawRecord) (admin.Record
 }
 
 // sizeOf returns the bytes in a record's key, value and headers.
-func sizeOf(r *admin.RawRecord) int64 {
+func sizeOf(r *ranges.Record) int64 {
 	n := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		n += len(h.Key) + len(h.Value)
@@ -135,7 +143,7 @@ func sizeOf(r *admin.RawRecord) int64 {
 var ErrNoRecord = errors.New("no record at this offset: it was deleted or compacted, is a transaction marker, or has not been written")
 
 // Fetch returns one record as it is stored, and after schema decoding.
-func Fetch(ctx context.Context, c *admin.Cluster, topic string, partition int32, offset int64) (raw, decoded *admin.RawRecord, err error) {
+func Fetch(ctx context.Context, c *admin.Cluster, topic string, partition int32, offset int64) (raw, decoded *ranges.Record, err error) {
 	s, err := open(ctx, c, &Query{Topic: topic, Partitions: []int32{partition}})
 	if err != nil {
 		return nil, nil, err
@@ -146,7 +154,7 @@ func Fetch(ctx context.Context, c *admin.Cluster, topic string, partition int32,
 	}
 	failure := bounds[0].Err
 	if failure == nil && bounds[0].Start <= offset && offset < bounds[0].End {
-		err = s.reader.Read(ctx, []admin.OffsetRange{{Partition: partition, From: offset, To: offset + 1}}, func(chunk admin.RangeChunk) bool {
+		err = s.reader.Read(ctx, []ranges.Range{{Partition: partition, From: offset, To: offset + 1}}, func(chunk ranges.Chunk) bool {
 			if failure = chunk.Err; len(chunk.Records) > 0 {
 				raw = chunk.Records[0]
 			}
@@ -156,7 +164,7 @@ func Fetch(ctx context.Context, c *admin.Cluster, topic string, partition int32,
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case failure != nil && !errors.Is(failure, admin.ErrRecordsDeleted):
+	case failure != nil && !errors.Is(failure, ranges.ErrDeleted):
 		return nil, nil, fmt.Errorf("read %s-%d at offset %d: %w", topic, partition, offset, failure)
 	case raw == nil:
 		return nil, nil, fmt.Errorf("%s-%d, offset %d: %w", topic, partition, offset, ErrNoRecord)

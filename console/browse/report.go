@@ -88,7 +88,7 @@ func (s *Scan) Report() *Report {
 		reached[m.partition] = m.before
 	}
 	n := len(s.partitions)
-	r := &Report{State: Scanning, Matches: s.matches, Older: newCursor(s.reader.TopicID(), n), Newer: newCursor(s.reader.TopicID(), n)}
+	r := &Report{State: Scanning, Matches: s.matches, Older: s.scope.newCursor(n), Newer: s.scope.newCursor(n)}
 	intact, more := true, false
 	for i, p := range s.partitions {
 		at, ok := reached[p]

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 )
 
 const (
@@ -14,12 +15,14 @@ const (
 	MaxPageBytes = 16 << 20
 	// roundPartitions is the number of partitions that a round reads. Their windows share MaxPageBytes, but each may hold one match of any size.
 	roundPartitions = 64
+	// roundBytes limits the matches of a round if the records are large. The windows that exceed it are read in a later round.
+	roundBytes = 2 * MaxPageBytes
 )
 
 // partition is the state of one partition in a scan.
 type partition struct {
 	id     int32
-	bounds admin.PartitionBounds
+	bounds ranges.Bounds
 	// The scan covers the offsets between origin and at.offset, and ends at stop.
 	origin, stop int64
 	at           mark
@@ -94,7 +97,7 @@ func Start(ctx context.Context, c *admin.Cluster, q *Query) (*Scan, error) {
 
 // scanRange returns where a scan from an offset starts and stops in a partition. A forward scan may start below the log start offset, so that it reports
 // the records that were deleted since the previous page.
-func scanRange(q *Query, b admin.PartitionBounds, offset int64) (origin, stop int64) {
+func scanRange(q *Query, b ranges.Bounds, offset int64) (origin, stop int64) {
 	origin = min(offset, b.HighWatermark)
 	switch {
 	case q.Forward:
@@ -104,6 +107,13 @@ func scanRange(q *Query, b admin.PartitionBounds, offset int64) (origin, stop in
 	}
 	origin = min(origin, b.End)
 	return origin, min(origin, b.Start)
+}
+
+// IgnoreDepth extends a backward scan with Query.Depth to the start of each partition. The current page continues.
+func (s *Scan) IgnoreDepth() {
+	for _, p := range s.partitions {
+		p.stop = min(p.stop, p.bounds.Start)
+	}
 }
 
 // Done reports whether the page is complete: it is full, or no partition has more to read.
@@ -125,12 +135,22 @@ func (s *Scan) unread() []*partition {
 func (s *Scan) Step(ctx context.Context) ([]admin.Record, error) {
 	unread := s.unread()
 	unread = unread[:min(len(unread), roundPartitions)]
-	windows, ranges := map[int32]*window{}, make([]admin.OffsetRange, len(unread))
+	windows, wanted := map[int32]*window{}, make([]ranges.Range, len(unread))
 	for i, p := range unread {
 		windows[p.id] = s.nextWindow(p, MaxPageBytes/int64(len(unread)))
-		ranges[i] = windows[p.id].OffsetRange
+		wanted[i] = windows[p.id].Range
 	}
-	err := s.reader.Read(ctx, ranges, func(chunk admin.RangeChunk) bool { return s.add(ctx, windows[chunk.Partition], chunk) })
+	var held int64
+	err := s.reader.Read(ctx, wanted, func(chunk ranges.Chunk) bool {
+		w := windows[chunk.Partition]
+		if held -= w.matchBytes; held > roundBytes { // Other windows hold these matches, so the round still makes progress.
+			w.postponed, w.matches = true, nil
+			return false
+		}
+		more := s.add(ctx, w, chunk)
+		held += w.matchBytes
+		return more
+	})
 	if err = cmp.Or(err, ctx.Err()); err != nil { // Schema decoding fails once ctx has ended, so the windows may lack matches.
 		return nil, err
 	}

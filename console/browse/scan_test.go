@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testtier"
 )
@@ -32,6 +34,8 @@ func TestScan(t *testing.T) {
 		"compaction gaps":                      compactionGaps,
 		"retention during a scan":              retentionDuringAScan,
 		"large records":                        largeRecords,
+		"large records in every partition":     largeRecordsInEveryPartition,
+		"millions of headers":                  millionsOfHeaders,
 		"more partitions than a round":         func(t *testing.T, on *kvorumtest.Cluster) { manyPartitions(t, on, 2*roundPartitions+1) },
 		"cursors survive topic changes":        cursorsSurviveTopicChanges,
 		"a tail accounts for every new record": tailAccountsForEveryRecord,
@@ -218,7 +222,7 @@ func retentionDuringAScan(t *testing.T, on *kvorumtest.Cluster) {
 		f.check(err)
 		report := scan.Report()
 		if !slices.Equal(names(records), []string{"0@600"}) || report.Records != 400 || !report.Complete ||
-			!slices.Equal(report.Partitions[0].Gaps, []Gap{{0, 600, admin.ErrRecordsDeleted.Error(), true}}) {
+			!slices.Equal(report.Partitions[0].Gaps, []Gap{{0, 600, ranges.ErrDeleted.Error(), true}}) {
 			t.Errorf("got %v with %+v", names(records), report)
 		}
 	}
@@ -245,6 +249,43 @@ func largeRecords(t *testing.T, on *kvorumtest.Cluster) {
 	_, report := f.page(Query{Limit: 5, Text: "y", Partitions: []int32{1}})
 	if gaps := report.Partitions[0].Gaps; report.Complete || report.Records != total/8 || len(gaps) != 1 || !strings.Contains(gaps[0].Reason, "too large") {
 		t.Errorf("an oversized batch is not reported: %+v", report)
+	}
+}
+
+// millionsOfHeaders uses a batch that is small even when decompressed, but would take 20 times as much memory when decoded.
+func millionsOfHeaders(t *testing.T, on *kvorumtest.Cluster) {
+	f := newFixture(t, on, "headers", 1)
+	f.client = f.producer(kgo.ProducerBatchMaxBytes(4<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	for _, headers := range []int{1000, 1_000_001, 1000} {
+		f.produce(&kgo.Record{Headers: make([]kgo.RecordHeader, headers)})
+	}
+	records, report := f.page(Query{Limit: 5})
+	gaps := report.Partitions[0].Gaps
+	if !slices.Equal(names(records), []string{"0@2", "0@0"}) || len(gaps) != 1 || !strings.Contains(gaps[0].Reason, "too large") {
+		t.Errorf("got %v with %+v", names(records), report)
+	}
+}
+
+func largeRecordsInEveryPartition(t *testing.T, on *kvorumtest.Cluster) {
+	const partitions, size = 7, roundBytes/4 + 1
+	f := newFixture(t, on, "heavy", partitions)
+	f.client = f.producer(kgo.ProducerBatchMaxBytes(2*size), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	var want []string
+	value, base := make([]byte, size), time.Now().Add(-time.Hour)
+	for p := range int32(partitions) {
+		f.produce(&kgo.Record{Partition: p, Value: value, Timestamp: base.Add(time.Duration(p) * time.Second)})
+		want = append(want, name(p, 0))
+	}
+	scan := f.start(Query{Limit: 50})
+	_, err := scan.Step(t.Context())
+	f.check(err)
+	postponed := slices.DeleteFunc(slices.Clone(scan.partitions), func(p *partition) bool { return p.at.rank != math.MinInt64 })
+	if len(postponed) != partitions-4 {
+		t.Errorf("the first round held %d records, want 4", partitions-len(postponed))
+	}
+	slices.Reverse(want)
+	if got, _ := f.walk(Query{Limit: 50}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -287,6 +328,9 @@ func cursorsSurviveTopicChanges(t *testing.T, on *kvorumtest.Cluster) {
 	other := newFixture(t, on, "other", 1)
 	if _, err := Start(t.Context(), f.cluster, &Query{Topic: other.topic, Limit: 5, Cursor: report.Newer}); !errors.As(err, &QueryError{}) {
 		t.Errorf("the cursor of another topic: got %v", err)
+	}
+	if _, err := Start(t.Context(), f.cluster, &Query{Topic: f.topic, Limit: 5, Cursor: report.Newer, Partitions: []int32{1}}); !errors.As(err, &QueryError{}) {
+		t.Errorf("the cursor of other partitions: got %v", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 )
 
 const (
@@ -52,8 +53,8 @@ func (t *Tail) Poll(ctx context.Context) (*Update, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &Update{Records: []admin.Record{}, Cursor: newCursor(t.reader.TopicID(), len(bounds))}
-	var ranges []admin.OffsetRange
+	u := &Update{Records: []admin.Record{}, Cursor: t.scope.newCursor(len(bounds))}
+	var wanted []ranges.Range
 	index := map[int32]int{}
 	for i, b := range bounds {
 		if index[b.Partition] = i; b.Err != nil {
@@ -62,10 +63,10 @@ func (t *Tail) Poll(ctx context.Context) (*Update, error) {
 			continue
 		}
 		from := min(t.cursor.offset(i, b.Offset), b.HighWatermark)
-		u.Cursor.offsets[i], ranges = max(from, b.End), append(ranges, admin.OffsetRange{Partition: b.Partition, From: from, To: b.End})
+		u.Cursor.offsets[i], wanted = max(from, b.End), append(wanted, ranges.Range{Partition: b.Partition, From: from, To: b.End})
 	}
 	var latest []*match
-	err = t.reader.Read(ctx, ranges, func(chunk admin.RangeChunk) bool {
+	err = t.reader.Read(ctx, wanted, func(chunk ranges.Chunk) bool {
 		switch i := index[chunk.Partition]; {
 		case chunk.Unavailable:
 			u.Cursor.offsets[i] = chunk.From
@@ -91,7 +92,7 @@ func (t *Tail) Poll(ctx context.Context) (*Update, error) {
 }
 
 // add counts the matches among records as dropped, and returns the latest matches of the poll so far.
-func (t *Tail) add(ctx context.Context, u *Update, latest []*match, records []*admin.RawRecord) []*match {
+func (t *Tail) add(ctx context.Context, u *Update, latest []*match, records []*ranges.Record) []*match {
 	retained := 0
 	for _, r := range slices.Backward(records) {
 		matches, undecoded := t.test(ctx, r)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/admin"
+	"kvorum/admin/ranges"
 )
 
 const (
@@ -27,7 +28,7 @@ type Counts struct {
 	Undecoded int64 `json:"undecoded"`
 }
 
-func (c *Counts) count(r *admin.RawRecord, undecoded bool) {
+func (c *Counts) count(r *ranges.Record, undecoded bool) {
 	c.Records++
 	c.Bytes += sizeOf(r)
 	if undecoded {
@@ -62,7 +63,7 @@ type match struct {
 
 // window is the range of one partition that a round reads. Brokers read only forward, so a backward scan takes windows from the end and reverses them.
 type window struct {
-	admin.OffsetRange
+	ranges.Range
 	partition *partition
 	maxBytes  int64 // limits the matches, except for the first one
 
@@ -76,6 +77,7 @@ type window struct {
 	gaps       []Gap
 	overflowed bool // matches were dropped, so the window ends at the last retained match
 	abandoned  bool // the window holds far more data than expected and must be read again in smaller parts
+	postponed  bool // the round has no memory left for the window
 	failure    error
 }
 
@@ -91,13 +93,13 @@ func (s *Scan) nextWindow(p *partition, maxBytes int64) *window {
 }
 
 // add processes a chunk of the window and reports whether the rest is needed.
-func (s *Scan) add(ctx context.Context, w *window, chunk admin.RangeChunk) (more bool) {
+func (s *Scan) add(ctx context.Context, w *window, chunk ranges.Chunk) (more bool) {
 	if chunk.Unavailable {
 		w.failure = chunk.Err
 		return false
 	}
 	if chunk.Err != nil {
-		w.gaps = append(w.gaps, Gap{chunk.From, chunk.To, chunk.Err.Error(), errors.Is(chunk.Err, admin.ErrRecordsDeleted)})
+		w.gaps = append(w.gaps, Gap{chunk.From, chunk.To, chunk.Err.Error(), errors.Is(chunk.Err, ranges.ErrDeleted)})
 	}
 	for _, r := range chunk.Records {
 		matches, undecoded := s.test(ctx, r)
@@ -149,6 +151,8 @@ func (s *Scan) finish(w *window) []*match {
 	switch {
 	case w.failure != nil:
 		p.failure = w.failure
+		return nil
+	case w.postponed:
 		return nil
 	case w.abandoned:
 		p.window = max((w.To-w.From)/windowGrowth, 1)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,15 +17,18 @@ import (
 const (
 	// chunkBytes and chunkRecords end a chunk at the next batch boundary. The remaining batches are fetched again.
 	chunkBytes, chunkRecords = 16 << 20, 100_000
-	// maxBatchBytes and maxBatchRecords limit a single decompressed batch. A larger batch is reported instead of read.
-	maxBatchBytes, maxBatchRecords = batch.DefaultInflateLimit, 500_000
+	// maxBatchBytes, maxBatchRecords and maxBatchHeaders limit a single decompressed batch. A larger batch is reported instead of read.
+	maxBatchBytes, maxBatchRecords, maxBatchHeaders = batch.DefaultInflateLimit, 500_000, 1_000_000
+	// decodedHeaderBytes is the size of a kgo.RecordHeader. An empty header takes only 2 bytes in a batch.
+	decodedHeaderBytes = 40
 )
 
-// oversizedBatchError is the error for a batch that exceeds maxBatchBytes or maxBatchRecords.
+// oversizedBatchError is the error for a batch that exceeds maxBatchBytes, maxBatchRecords or maxBatchHeaders.
 type oversizedBatchError struct{ next int64 }
 
 func (*oversizedBatchError) Error() string {
-	return fmt.Sprintf("the batch is too large to read: it exceeds %d MiB or %d records when decompressed", maxBatchBytes>>20, maxBatchRecords)
+	return fmt.Sprintf("the batch is too large to read: it exceeds %d MiB, %d records or %d headers when decompressed",
+		maxBatchBytes>>20, maxBatchRecords, maxBatchHeaders)
 }
 
 // decodeBatches returns the data records of a response that are in a range, and the offset after the last batch that it decoded.
@@ -80,8 +84,28 @@ func (d *chunkDecompressor) Decompress(src []byte, codec kgo.CompressionCodecTyp
 		return nil, errChunkFull
 	}
 	out, err := batchDecompressor().Decompress(src, codec)
-	d.bytes += len(out)
+	headers := countHeaders(out)
+	if headers > maxBatchHeaders {
+		return nil, kgo.ErrMaxDecompress
+	}
+	d.bytes += len(out) + headers*decodedHeaderBytes
 	return out, err
+}
+
+// countHeaders returns the number of headers for which franz-go allocates memory when it decodes the records of a batch.
+func countHeaders(records []byte) (n int) {
+	for all := (kbin.Reader{Src: records}); len(all.Src) > 0; {
+		record := kbin.Reader{Src: all.VarintBytes()}
+		record.Int8()        // attributes
+		record.Varlong()     // timestamp delta
+		record.Varint()      // offset delta
+		record.VarintBytes() // key
+		record.VarintBytes() // value
+		if n += max(int(record.VarintArrayLen()), 0); !record.Ok() {
+			break
+		}
+	}
+	return n
 }
 
 // batchDecompressor returns a decompressor that is limited to maxBatchBytes. franz-go creates a limited decompressor only as part of a client, which

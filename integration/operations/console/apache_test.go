@@ -37,6 +37,7 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 	p.visit(address)
 	for path, want := range map[string]string{
 		"": "healthy", "topics": "orders", "topics/orders": "leader", "topics/orders/records?from=start": "oat milk", "deleted": "No restorable topics",
+		"topics/orders/records?q=oat&committed=1": "Found 1 match", "topics/orders/records/0/0": "oat milk",
 		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "Topic orders created",
 		"quorum/diff?node=/topics": "Topic orders created", "security": "Quotas", "migration": "No migration",
 		"brokers": "1 of 1", "brokers/1": "orders", "brokers/1/configs": "Kafka default", "brokers/1/change": "log.retention.ms",
