@@ -53,6 +53,9 @@ const (
 	// observerWait is how long PlanVoterChange waits for a new controller to appear as an observer. A controller contacts the active controller within
 	// a second of starting.
 	observerWait = 3 * time.Second
+	// silentAfter is how long after it last caught up a voter stops counting toward the majority that a change needs. The active controller applies the
+	// same limit. A voter is reported as lagging only later, after staleAfter.
+	silentAfter = 2 * time.Second
 )
 
 // PlanVoterChange plans adding or removing a controller, based on the current state of the quorum. It returns an error for a change that the quorum
@@ -110,12 +113,22 @@ func (s *Status) applyChange(done *VoterChange) {
 func (s *Status) retryWindow(add bool, id kafka.NodeID) time.Duration {
 	is := func(r Replica) bool { return r.ID == id }
 	switch {
-	case slices.ContainsFunc(s.Voters, func(v Replica) bool { return v.ID != s.Leader && v.CaughtUpMs < 0 }):
+	case slices.ContainsFunc(s.Voters, func(v Replica) bool { return v.ID != s.Leader && v.CaughtUpMs < 0 }), s.silentVoters(id, time.Now()) > 0:
 		return electionWait
 	case add && !slices.ContainsFunc(s.Voters, is) && !s.follows(id, time.Now()):
 		return observerWait
 	}
 	return 0
+}
+
+// silentVoters counts the voters, other than except, that may have just stopped: they are not lagging yet, but have missed several fetches.
+func (s *Status) silentVoters(except kafka.NodeID, now time.Time) (n int) {
+	for _, v := range s.Voters {
+		if age := now.Sub(time.UnixMilli(v.CaughtUpMs)); v.ID != s.Leader && v.ID != except && v.CaughtUpMs >= 0 && age > silentAfter && age < staleAfter {
+			n++
+		}
+	}
+	return n
 }
 
 // observer returns the index of an observer, or -1 if there is none. After a disk replacement, a node may be listed twice for a few minutes; the
@@ -172,10 +185,10 @@ func (s *Status) change(add bool, id kafka.NodeID, now time.Time) (*VoterChange,
 		plan.Current++ // the quorum waits for a new voter to catch up
 	}
 	slices.Sort(plan.Voters)
-	if !plan.nonVoter && 2*plan.Current <= len(plan.Voters) {
+	if running := plan.Current - s.silentVoters(id, now); !plan.nonVoter && 2*running <= len(plan.Voters) {
 		return nil, advice.Errorf(advice.ShowQuorum,
 			"the change would leave only %d of %d controllers up to date, which is not a majority, and would block all metadata "+
-				"changes: start the other controllers first", plan.Current, len(plan.Voters))
+				"changes: start the other controllers first", running, len(plan.Voters))
 	}
 	return plan, nil
 }
@@ -216,7 +229,8 @@ func changeVoters(ctx context.Context, a conn.Access, plan *VoterChange, control
 			return controllerError(err)
 		}
 		if !clock.Sleep(ctx, RetryBackoff) {
-			return err
+			return advice.Errorf(advice.ShowQuorum, "the change was not confirmed in time and may still take effect: start any stopped controller, "+
+				"and do not stop controller %d before the same change succeeds: %w", plan.NodeID, err)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package quorum
 
 import (
+	"context"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -142,5 +144,30 @@ func TestPlanUnregistration(t *testing.T) {
 	}
 	if left := s.Left(now); !slices.Equal(left, []kafka.NodeID{5, 7}) {
 		t.Errorf("Left() = %v, want [5 7]", left)
+	}
+}
+
+func TestRemovalDoesNotCountAVoterThatJustStopped(t *testing.T) {
+	now := time.Now()
+	s := Status{Leader: 1, Voters: []Replica{{ID: 1}, {ID: 2, CaughtUpMs: now.UnixMilli()}, {ID: 3, CaughtUpMs: now.UnixMilli() - 3000}}}
+	if _, err := s.change(false, 2, now); err == nil || !strings.Contains(err.Error(), "only 1 of 2") {
+		t.Errorf("removal of a running voter: %v", err)
+	}
+	if _, err := s.change(false, 3, now); err != nil {
+		t.Errorf("removal of the stopped voter: %v", err)
+	}
+}
+
+func TestUnconfirmedChangeIsReportedAsPending(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	err = ChangeVoters(ctx, conn.Access{Brokers: []string{silent.Addr().String()}, Timeout: time.Second}, &VoterChange{NodeID: 2}, false)
+	if err == nil || !strings.Contains(err.Error(), "may still take effect") {
+		t.Errorf("got %v", err)
 	}
 }
