@@ -90,7 +90,8 @@ func imageLayer(p *program, shared []file) (v1.Layer, error) {
 	var out bytes.Buffer
 	t := &tree{Writer: tar.NewWriter(&out), time: p.time}
 	for _, dir := range []string{
-		"etc/", "etc/kafka/", "etc/kafka/docker/", "usr/", "usr/bin/", "usr/share/", "usr/share/doc/", "usr/share/doc/kvorum/", "var/", "var/lib/",
+		"etc/", "etc/kafka/", "etc/kafka/docker/", "etc/ssl/", "etc/ssl/certs/",
+		"usr/", "usr/bin/", "usr/share/", "usr/share/doc/", "usr/share/doc/kvorum/", "var/", "var/lib/",
 	} {
 		t.add(tar.Header{Name: dir, Mode: 0o755}, nil)
 	}
@@ -100,6 +101,8 @@ func imageLayer(p *program, shared []file) (v1.Layer, error) {
 	}
 	t.add(tar.Header{Name: "etc/passwd", Mode: 0o644}, []byte("root:x:0:0::/:/\nkafka:x:1000:1000::/var/lib/kafka:/\n"))
 	t.add(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\nkafka:x:1000:\n"))
+	t.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, rootsPEM())
+	t.add(tar.Header{Name: "usr/share/doc/kvorum/CA-CERTIFICATES-LICENSE", Mode: 0o644}, []byte(rootsNotice))
 	for _, f := range shared {
 		if f.name == licenseFile || f.name == modulesFile {
 			t.add(tar.Header{Name: "usr/share/doc/kvorum/" + f.name, Mode: 0o644}, f.data)

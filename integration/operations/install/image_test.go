@@ -28,6 +28,7 @@ func (f *fixture) testImage(t *testing.T) {
 	m.run(f.page.block(t, imageSection, 1)...)
 	m.await("docker exec kvorum " + health)
 	m.produce("second", "first")
+	m.run("docker cp kvorum:/etc/ssl/certs/ca-certificates.crt roots.pem && test $(grep -c 'BEGIN CERTIFICATE' roots.pem) -gt 50")
 	m.run(f.page.inline(t, "docker stop -"))
 	m.expect("docker inspect --format '{{.State.ExitCode}}' kvorum", "0")
 	m.run(f.page.inline(t, "kvorum storage random-uuid") + " | grep -xE '[A-Za-z0-9_-]{22}'")
