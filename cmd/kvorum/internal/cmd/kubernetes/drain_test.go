@@ -1,9 +1,13 @@
 package kubernetes
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
@@ -45,20 +49,23 @@ func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 		}
 		return info.Brokers[2].Replicas + info.Brokers[3].Replicas
 	}
+	// check waits, because a broker applies a config some time after the controller has acknowledged it.
 	check := func(after string, replicas, cordoned int) {
 		t.Helper()
-		dirs, err := c.LogDirs(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		gotCordoned := 0
-		for _, d := range dirs {
-			if d.Cordoned {
-				gotCordoned++
+		ctx, cancel := withMaxWait(t.Context(), time.Minute)
+		defer cancel()
+		log := &cobra.Command{}
+		log.SetErr(t.Output())
+		err := retry(ctx, log, func() error {
+			dirs, err := c.LogDirs(ctx, nil)
+			gotCordoned := len(slices.DeleteFunc(dirs, func(d admin.LogDir) bool { return !d.Cordoned }))
+			if got := leaving(); err == nil && (got != replicas || gotCordoned != cordoned) {
+				err = fmt.Errorf("got %d replicas and %d cordoned brokers, want %d and %d", got, gotCordoned, replicas, cordoned)
 			}
-		}
-		if got := leaving(); got != replicas || gotCordoned != cordoned {
-			t.Fatalf("after %s: got %d replicas and %d cordoned brokers, want %d and %d", after, got, gotCordoned, replicas, cordoned)
+			return err
+		})
+		if err != nil {
+			t.Fatalf("after %s: %v", after, err)
 		}
 	}
 	must := func(args string) {
@@ -78,12 +85,28 @@ func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 	if err := c.AlterBrokerConfigs(t.Context(), 3, map[string]string{cordonConfig: "*"}, nil, false); err != nil {
 		t.Fatal(err)
 	}
+	check("the operator's cordon", before, 1)
 	must(drain + " --replicas 2")
 	must(finish + " --dry-run")
 	check("the drain", 0, 2)
 
 	must(finish)
 	check("an abandoned scale-down, which keeps the operator's cordon", 0, 1)
+
+	// The job of a scale-up to five brokers waits for broker 5, while the next upgrade drains broker 4.
+	waiting, progress := finishFlags{scaleFlags{statefulSet: "b", replicas: 5}, 1}, &finishProgress{}
+	for range 2 {
+		if err := waiting.step(t.Context(), c, progress); err == nil || err.Error() != "broker 5 is not running" {
+			t.Fatalf("finish-scaling without broker 5 returned %v", err)
+		}
+		if _, err := cordon(t.Context(), c, 4); err != nil {
+			t.Fatal(err)
+		}
+		check("a drain during an unfinished scale-up", 0, 2)
+	}
+	if len(progress.actions) > 0 {
+		t.Errorf("the waiting job interfered with the drain: %v", progress.actions)
+	}
 }
 
 func TestOnlyPodsBeyondTheStatefulSetAreUnregistered(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
 )
 
 // finishFlags holds the flags of `kvorum kubernetes finish-scaling`.
@@ -22,6 +23,20 @@ type finishFlags struct {
 type brokerAction struct {
 	Broker int32  `json:"broker"`
 	Action string `json:"action"` // "unregister" or "uncordon"
+}
+
+// finishProgress is the state of `finish-scaling` between attempts.
+type finishProgress struct {
+	actions []brokerAction
+	// uncordoned lists the brokers that were found without a drain's cordon, or whose cordon was removed. They are not checked again. While a new broker
+	// fails to start, the job keeps running, and must not undo the cordon of the drain that reverts the scale-up.
+	uncordoned []int32
+}
+
+func (p *finishProgress) note(a brokerAction) {
+	if !slices.Contains(p.actions, a) {
+		p.actions = append(p.actions, a)
+	}
 }
 
 func finishCommand() *cobra.Command {
@@ -46,15 +61,10 @@ func (f *finishFlags) run(cmd *cobra.Command) error {
 	}
 	ctx, cancel := withMaxWait(cmd.Context(), f.maxWait)
 	defer cancel()
-	actions := []brokerAction{}
-	note := func(a brokerAction) {
-		if !slices.Contains(actions, a) {
-			actions = append(actions, a)
-		}
-	}
+	progress := finishProgress{actions: []brokerAction{}}
 	// Each attempt connects again, because the job starts together with the brokers.
 	err := retry(ctx, cmd, func() error {
-		return f.brokers.WithCluster(cmd, func(_ context.Context, c *admin.Cluster) error { return f.step(ctx, c, note) })
+		return f.brokers.WithCluster(cmd, func(_ context.Context, c *admin.Cluster) error { return f.step(ctx, c, &progress) })
 	})
 	if err != nil {
 		return err
@@ -63,15 +73,15 @@ func (f *finishFlags) run(cmd *cobra.Command) error {
 	if f.dryRun {
 		rows[0][1] = "PLANNED ACTION"
 	}
-	for _, a := range actions {
+	for _, a := range progress.actions {
 		rows = append(rows, []string{strconv.Itoa(int(a.Broker)), a.Action})
 	}
-	return f.out.PrintOr(cmd, "nothing to change", actions, rows)
+	return f.out.PrintOr(cmd, "nothing to change", progress.actions, rows)
 }
 
 // step makes the changes that are possible now, and returns what the others are waiting for. It unregisters first, because restarted brokers are not
 // ready while a registered broker is down.
-func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, note func(brokerAction)) error {
+func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, p *finishProgress) error {
 	brokers, err := c.Brokers(ctx)
 	if err != nil {
 		return err
@@ -81,20 +91,28 @@ func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, note func(brok
 			if err := c.Unregister(ctx, b.ID, f.dryRun); err != nil {
 				return err
 			}
-			note(brokerAction{b.ID, "unregister"})
+			p.note(brokerAction{b.ID, "unregister"})
 		}
 	}
+	var down []int32
 	for id := f.first; id < f.first+f.replicas; id++ {
+		if slices.Contains(p.uncordoned, id) {
+			continue
+		}
 		if !slices.ContainsFunc(brokers, func(b admin.BrokerInfo) bool { return b.ID == id && b.State == admin.BrokerUp }) {
-			return fmt.Errorf("broker %d is not running", id)
+			down = append(down, id)
+			continue
 		}
 		changed, err := uncordon(ctx, c, id, f.dryRun)
 		if err != nil {
 			return err
 		}
-		if changed {
-			note(brokerAction{id, "uncordon"})
+		if p.uncordoned = append(p.uncordoned, id); changed {
+			p.note(brokerAction{id, "uncordon"})
 		}
+	}
+	if len(down) > 0 {
+		return fmt.Errorf("broker %s is not running", output.IDs(down))
 	}
 	return nil
 }
