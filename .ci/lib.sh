@@ -51,10 +51,11 @@ install_conda() {
   micromamba create -y -q -p "$cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
 }
 
-# install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on.
+# install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on. docs/operate/kubernetes.md states these versions.
 install_kubernetes() {
-  [[ $(uname) == Linux ]] || { install_conda kubernetes helm kubernetes-helm; return; }
-  install_conda kubernetes 'helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler' kubernetes-helm kubernetes-client kubernetes-server etcd
+  [[ $(uname) == Linux ]] || { install_conda kubernetes helm kubernetes-helm=4.2; return; }
+  install_conda kubernetes 'helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler' \
+    kubernetes-helm=4.2 kubernetes-client=1.34 kubernetes-server=1.34 etcd
 }
 
 # tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	certmanagerv1 "github.com/cert-manager/cert-manager/pkg/apis/certmanager/v1"
 	monitoringv1 "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -60,6 +61,8 @@ func only[T runtime.Object](all []runtime.Object) (found []T) {
 var examples = map[string]string{
 	"default":   `{}`,
 	"unsecured": `{security: {enabled: false}, rack: {enabled: false}, console: {enabled: false}, hostSpread: preferred}`,
+	"host racks": `{rack: {nodeLabel: kubernetes.io/hostname}, hostSpread: preferred, tieredStorage: {url: "s3://bucket"},
+		config: {sasl.enabled.mechanisms: "SCRAM-SHA-512,OAUTHBEARER"}}`,
 	"node port": `{mode: separate, controllers: {replicas: 5, replace: 0}, external: {type: NodePort, firstNodePort: 31000}, serviceMonitor: {enabled: true}}`,
 	"gateway": `{external: {type: TLSPassthrough, domain: example.com, passthrough: {parentRefs: [{name: edge, sectionName: tls}]}},
 		tls: {certManager: {enabled: true, issuerRef: {kind: ClusterIssuer, name: company}}}}`,
@@ -88,6 +91,7 @@ func TestChart(t *testing.T) {
 				pods = append(pods, s.Spec.Template)
 				probes(t, &s.Spec.Template.Spec.Containers[0])
 				mounts(t, &s.Spec.Template.Spec)
+				spread(t, &s.Spec.Template.Spec)
 				if len(s.Name) > 52 {
 					t.Errorf("StatefulSet %s cannot create pods, because its name makes their revision label too long", s.Name)
 				}
@@ -97,6 +101,11 @@ func TestChart(t *testing.T) {
 			}
 			for _, b := range only[*policyv1.PodDisruptionBudget](all) {
 				selected(t, b.Name, pods, selectorOf(t, b.Spec.Selector))
+			}
+			for _, c := range only[*certmanagerv1.Certificate](all) {
+				if s := c.Spec.SecretTemplate; s == nil || s.Labels["app.kubernetes.io/name"] != "kvorum" || s.Labels["app.kubernetes.io/instance"] == "" {
+					t.Errorf("the Secret of Certificate %s lacks the labels by which the manual deletes it", c.Name)
+				}
 			}
 			services(t, all, pods)
 		})
@@ -114,7 +123,23 @@ func mounts(t *testing.T, pod *corev1.PodSpec) {
 			if (m.Name == "api" || strings.HasPrefix(m.Name, "ca-")) && c.Name != "configure" {
 				t.Errorf("container %s mounts the volume %s", c.Name, m.Name)
 			}
+			if strings.HasPrefix(m.MountPath, "/etc/ssl") {
+				t.Errorf("container %s hides the image's CA certificates with the volume %s", c.Name, m.Name)
+			}
 		}
+	}
+}
+
+// spread checks that a pod has no duplicate topology spread constraints, which the API server rejects.
+func spread(t *testing.T, pod *corev1.PodSpec) {
+	t.Helper()
+	seen := map[string]bool{}
+	for _, c := range pod.TopologySpreadConstraints {
+		key := c.TopologyKey + " " + string(c.WhenUnsatisfiable)
+		if seen[key] {
+			t.Errorf("duplicate topology spread constraint %s", key)
+		}
+		seen[key] = true
 	}
 }
 
@@ -180,6 +205,32 @@ func TestConfigValuesAreWrittenAsProperties(t *testing.T) {
 	}
 }
 
+// A namespace whose ResourceQuota covers limits rejects a pod without them. For the hook, that would block every upgrade.
+func TestEveryContainerCanHaveLimits(t *testing.T) {
+	const limits = "{resources: {limits: {cpu: 1, memory: 1Gi}}}"
+	all := render(t, "kvorum", "{mode: separate, brokers: "+limits+", controllers: "+limits+", jobs: "+limits+"}")
+	var containers []corev1.Container
+	for _, s := range only[*appsv1.StatefulSet](all) {
+		containers = slices.Concat(containers, s.Spec.Template.Spec.InitContainers, s.Spec.Template.Spec.Containers)
+	}
+	for _, j := range only[*batchv1.Job](all) {
+		containers = append(containers, j.Spec.Template.Spec.Containers...)
+	}
+	for _, c := range containers {
+		if len(c.Resources.Limits) != 2 {
+			t.Errorf("container %s has the limits %v", c.Name, c.Resources.Limits)
+		}
+	}
+}
+
+func TestChartRejectsReleaseNamesThatServicesCannotHave(t *testing.T) {
+	for _, release := range []string{"1st", "kafka.prod"} {
+		if out, err := helm(t, "{}", "template", release, chart); err == nil || !strings.Contains(out, "must start with a letter") {
+			t.Errorf("release %s: got %.300q (%v), want an error", release, out, err)
+		}
+	}
+}
+
 func TestChartRejectsBadValues(t *testing.T) {
 	for values, want := range map[string]string{
 		`broker: {replicas: 3}`:                                             "broker",
@@ -199,7 +250,8 @@ func TestChartRejectsBadValues(t *testing.T) {
 		`controllers: {replace: 3}`:                                         "controllers.replace must be",
 		`config: {advertised.listeners: x}`:                                 "cannot set advertised.listeners",
 		`external: {type: TLSPassthrough}`:                                  "requires external.domain",
-		`tieredStorage: {url: "s3://bucket"}`:                               "requires tls.trustedCAConfigMap",
+		`config: {sasl.enabled.mechanisms: OAUTHBEARER}`:                    "must include SCRAM-SHA-512",
+		`config: {listener.name.clients.sasl.enabled.mechanisms: PLAIN}`:    "must include SCRAM-SHA-512",
 		`tls: {caSecret: a, raftCASecret: a}`:                               "must be different CAs",
 		`tls: {certManager: {issuerRef: {name: a}}}`:                        "issuerRef requires",
 		`tls: {caSecret: a, certManager: {enabled: true}}`:                  "cannot be combined",

@@ -66,7 +66,7 @@ security:
   superUsers: []
 
 tls:
-  # Secrets with the tls.crt and tls.key of two different CAs. If a name is empty, the chart generates that CA.
+  # Secrets with the tls.crt and tls.key of two different CAs. If a name is empty, the chart generates that CA. Use them for nothing else.
   caSecret: ""
   raftCASecret: ""
   # Additional DNS names for the brokers' certificates.
@@ -76,7 +76,7 @@ tls:
     enabled: false
     # The issuer of the certificate that clients see, such as {kind: ClusterIssuer, name: company}. The default is the chart's CA.
     issuerRef: {}
-  # A ConfigMap whose key "ca.crt" has the CAs for outbound HTTPS, such as to S3. The image contains no CA certificates.
+  # A ConfigMap whose key "ca.crt" has private CAs for outbound HTTPS, such as to S3 or an OIDC provider. The public CAs remain trusted.
   trustedCAConfigMap: ""
 
 external:
@@ -129,6 +129,11 @@ scaleDown:
   throttle: ""
   # The time after which the drain fails. Pass a longer --timeout to `helm upgrade`.
   maxWait: 1h
+
+# The jobs that drain and unregister brokers.
+jobs:
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
 
 serviceAccount:
   annotations: {}

@@ -2,6 +2,8 @@ package helm
 
 import (
 	"bytes"
+	"crypto/tls"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -12,7 +14,7 @@ import (
 )
 
 // TestRequestedCertificatesAndTLSPassthrough checks that the certificates from cert-manager work for the nodes, for clients in Kubernetes, and for
-// outside clients behind a proxy that routes by server name.
+// outside clients behind a proxy that routes by server name. It then renews them while the pods run.
 func TestRequestedCertificatesAndTLSPassthrough(t *testing.T) {
 	testtier.Soak(t)
 	k := newKubernetes(t)
@@ -21,7 +23,8 @@ func TestRequestedCertificatesAndTLSPassthrough(t *testing.T) {
 	notes := k.sh(install + "--set tls.certManager.enabled=true,tls.certManager.issuerRef.name=company" +
 		" --set external.type=TLSPassthrough,external.domain=kafka.example.com")
 	company := k.newCA("company")
-	k.issueCertificates(map[string]*authority.Pair{"company": company})
+	issuers := map[string]*authority.Pair{"company": company}
+	k.issueCertificates(issuers)
 	k.runNotes(notes)
 	if saved, err := os.ReadFile(k.path("ca.crt")); err != nil || !bytes.Equal(saved, company.CertificatePEM()) {
 		t.Errorf("the notes saved %q (%v), want the CA of issuerRef", saved, err)
@@ -30,6 +33,39 @@ func TestRequestedCertificatesAndTLSPassthrough(t *testing.T) {
 	k.produceOrders(external, "payments")
 	k.checkOrders(external, "payments")
 	k.checkConsole(k.pod("kvorum-broker-0"), "/api/v1/topics", "payments")
+
+	k.issueCertificates(issuers)
+	for id := range 3 {
+		p := k.pod(fmt.Sprintf("kvorum-broker-%d", id))
+		p.refreshVolumes()
+		for port, secret := range map[string]string{"kafka": "clients", "external": "clients", "internal": "node", "controller": "node", "raft": "raft"} {
+			k.until(func() error { return p.presents(port, "kvorum-"+secret+"-tls") })
+		}
+	}
+	k.checkOrders(external, "payments")
+}
+
+// presents returns an error unless the pod's named port presents the certificate in a Secret.
+func (p *pod) presents(port, secret string) error {
+	data, err := p.k.data(secret, true)
+	if err != nil {
+		return err
+	}
+	want, err := tls.X509KeyPair(data["tls.crt"], data["tls.key"])
+	if err != nil {
+		return err
+	}
+	// Comparing the certificate replaces its verification.
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{want}}}
+	c, err := dialer.DialContext(p.ctx, "tcp", fmt.Sprintf("%s:%d", p.k.network.Address(p.host), p.port(port)))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if !c.(*tls.Conn).ConnectionState().PeerCertificates[0].Equal(want.Leaf) {
+		return fmt.Errorf("port %s of pod %s does not present the certificate in %s", port, p.Metadata.Name, secret)
+	}
+	return nil
 }
 
 func (k *kubernetes) newCA(name string) *authority.Pair {
@@ -39,7 +75,7 @@ func (k *kubernetes) newCA(name string) *authority.Pair {
 	return ca
 }
 
-// issueCertificates stands in for cert-manager. It creates the Secret of each Certificate, using the given CAs and the chart's Issuers.
+// issueCertificates stands in for cert-manager. It creates or replaces the Secret of each Certificate, and adds the chart's CAs to issuers.
 func (k *kubernetes) issueCertificates(issuers map[string]*authority.Pair) {
 	k.Helper()
 	var requested, declared struct {
@@ -59,7 +95,7 @@ func (k *kubernetes) issueCertificates(issuers map[string]*authority.Pair) {
 	k.must(k.call("GET", "/apis/cert-manager.io/v1/issuers", nil, &declared))
 	for _, issuer := range declared.Items {
 		for _, c := range requested.Items {
-			if c.Spec.IsCA && c.Spec.SecretName == issuer.Spec.CA.SecretName {
+			if c.Spec.IsCA && c.Spec.SecretName == issuer.Spec.CA.SecretName && issuers[issuer.Metadata.Name] == nil {
 				issuers[issuer.Metadata.Name] = k.newCA(c.Spec.CommonName)
 			}
 		}
@@ -82,6 +118,8 @@ func (k *kubernetes) issueCertificates(issuers map[string]*authority.Pair) {
 				data["tls-combined.pem"] = bytes.Join([][]byte{key, pair.CertificatePEM()}, []byte("\n"))
 			}
 		}
-		k.must(k.call("POST", core("secrets"), object{"metadata": object{"name": c.Spec.SecretName}, "data": data}, nil))
+		if secret := (object{"metadata": object{"name": c.Spec.SecretName}, "data": data}); k.call("POST", core("secrets"), secret, nil) != nil {
+			k.must(k.call("PUT", core("secrets/"+c.Spec.SecretName), secret, nil))
+		}
 	}
 }

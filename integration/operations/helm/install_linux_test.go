@@ -15,6 +15,7 @@ func TestInstallAndScaleDown(t *testing.T) {
 	}
 	first := k.pod("kvorum-broker-0")
 	first.checkBrokers(0, 1, 2, 3)
+	first.kvorum("topic list --command-config /etc/kvorum/client.properties -b kvorum.kafka.svc:9092")
 	bootstrap := k.address("service/kvorum-external") + ":9095"
 	external := k.externalClient(bootstrap)
 	k.produceOrders(external, "payments")
@@ -23,9 +24,15 @@ func TestInstallAndScaleDown(t *testing.T) {
 	}
 	guest := []string{"topic", "produce", "payments", "-b", bootstrap, "-X", "tls.ca=" + k.path("ca.crt"), "-X", "user=guest", "-X", "pass=guest-password"}
 	first.kvorum("user create guest --password guest-password")
-	if _, err := k.outside("x\n", guest...); err == nil || !strings.Contains(strings.ToLower(err.Error()), "authoriz") {
-		t.Errorf("a user without ACLs got %v, want an authorization error", err)
-	}
+	k.until(func() error { // Authentication fails until every broker knows the new user.
+		_, err := k.outside("x\n", guest...)
+		if err == nil {
+			t.Error("a user without ACLs produced a record")
+		} else if !strings.Contains(strings.ToLower(err.Error()), "authoriz") {
+			return err
+		}
+		return nil
+	})
 	k.checkConsole(first, "/api/v1/topics", "payments")
 
 	k.rejected(upgrade+"--set controllers.replicas=1", "from combined-3-secured to combined-1-secured")

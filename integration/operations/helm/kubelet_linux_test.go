@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -216,7 +215,8 @@ func (p *pod) command(c *container, args []string) ([]string, error) {
 		command, references = append(command, name+"="+value), append(references, "$("+name+")", value)
 	}
 	user := p.Spec.SecurityContext
-	command = append(command, chroot, fmt.Sprintf("--userspec=%d:%d", user.RunAsUser, user.FSGroup), p.path("root", c.Name), "/usr/bin/kvorum")
+	command = append(command, chroot, fmt.Sprintf("--userspec=%d:%d", user.RunAsUser, user.RunAsGroup), fmt.Sprintf("--groups=%d", user.FSGroup),
+		p.path("root", c.Name), "/usr/bin/kvorum")
 	for _, arg := range args {
 		command = append(command, strings.NewReplacer(references...).Replace(arg))
 	}
@@ -257,67 +257,6 @@ func (k *kubernetes) data(name string, secret bool) (map[string][]byte, error) {
 		data[key] = []byte(value)
 	}
 	return data, err
-}
-
-// createVolumes creates the pod's volumes and the root directories of its containers.
-func (p *pod) createVolumes() error {
-	for _, v := range p.Spec.Volumes {
-		dir := p.path("volumes", v.Name)
-		if v.PersistentVolumeClaim != nil {
-			var claim struct{ Metadata metadata }
-			if err := p.k.call("GET", core("persistentvolumeclaims/"+v.PersistentVolumeClaim.ClaimName), nil, &claim); err != nil {
-				return err
-			}
-			dir = p.k.path("claims", claim.Metadata.UID)
-		}
-		p.volumes[v.Name] = dir
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, p.Spec.SecurityContext.RunAsUser, p.Spec.SecurityContext.FSGroup)); err != nil {
-			return err
-		}
-		for _, s := range append(v.Projected.Sources, v.source) {
-			files, err := p.files(s)
-			for name, content := range files {
-				err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), content, 0o444))
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-		p.createRoot(&c)
-	}
-	return nil
-}
-
-// files returns the files that a source provides, by name.
-func (p *pod) files(s source) (map[string][]byte, error) {
-	files := map[string][]byte{}
-	switch from := cmp.Or(s.ConfigMap, s.Secret); {
-	case s.ServiceAccountToken != nil:
-		var request struct{ Status struct{ Token string } }
-		err := p.k.call("POST", core("serviceaccounts/"+p.Spec.ServiceAccountName+"/token"), object{"spec": object{}}, &request)
-		return map[string][]byte{s.ServiceAccountToken.Path: []byte(request.Status.Token)}, err
-	case s.DownwardAPI != nil:
-		for _, item := range s.DownwardAPI.Items {
-			files[item.Path] = []byte(p.field(item.FieldRef))
-		}
-	case from != nil:
-		data, err := p.k.data(cmp.Or(from.Name, from.SecretName), from == s.Secret)
-		if err != nil && from.Optional {
-			return nil, nil
-		}
-		if len(from.Items) == 0 {
-			maps.Copy(files, data)
-		}
-		for _, item := range from.Items {
-			if files[item.Path] = data[item.Key]; err == nil && data[item.Key] == nil {
-				err = fmt.Errorf("%s has no key %s", cmp.Or(from.Name, from.SecretName), item.Key)
-			}
-		}
-		return files, err
-	}
-	return files, nil
 }
 
 // createRoot creates a container's root directory, which only root can write to, and the list of its mounts.

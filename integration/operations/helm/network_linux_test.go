@@ -12,6 +12,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -64,16 +65,37 @@ func (k *kubernetes) reconcileNetwork(s *state) {
 		k.listen("ingress", 443, k.passThrough)
 	}
 	for file, text := range map[string]string{"hosts": inside, "outside-hosts": outside} {
-		if old, _ := os.ReadFile(k.path(file)); string(old) != text {
-			k.write(file, []byte(text)) // in place, because running processes have the file mounted
+		if err := overwrite(k.path(file), text); err != nil {
+			k.Error(err)
 		}
 	}
+}
+
+// overwrite changes a hosts file in place, because running processes have it mounted. It pads the text instead of truncating the file, because a process
+// that reads an empty file cannot resolve any name.
+func overwrite(path, text string) error {
+	old, _ := os.ReadFile(path) // The first call creates the file.
+	if text += strings.Repeat("\n", max(0, len(old)-len(text))); text == string(old) {
+		return nil
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
 }
 
 // serve opens the ports of a service, and returns an IP address at which outside clients reach it.
 func (k *kubernetes) serve(s *serviceObject) string {
 	name, port := s.Metadata.Name, s.Spec.Ports[0]
-	k.listen("service/"+name, port.Port, func(c net.Conn) { k.forward(c, c, k.endpoints(name, "")) })
+	k.listen("service/"+name, port.Port, func(c net.Conn) {
+		addresses := k.endpoints(name, "")
+		if s.Spec.Type == "ClusterIP" { // kube-proxy selects one pod, and does not try another if that one is down.
+			addresses = addresses[:min(1, len(addresses))]
+		}
+		k.forward(c, c, addresses)
+	})
 	if s.Spec.Type == "NodePort" {
 		for i := range 3 {
 			node := fmt.Sprintf("node-%d", i)

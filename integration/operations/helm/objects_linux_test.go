@@ -1,5 +1,7 @@
 package helm
 
+import "io/fs"
+
 // The types in this file hold the fields of Kubernetes objects that the tests use.
 
 type metadata struct {
@@ -11,7 +13,7 @@ type podObject struct {
 	Metadata metadata
 	Spec     struct {
 		NodeName, Subdomain, RestartPolicy, ServiceAccountName string
-		SecurityContext                                        struct{ RunAsUser, FSGroup int }
+		SecurityContext                                        struct{ RunAsUser, RunAsGroup, FSGroup int }
 		InitContainers, Containers                             []container
 		Volumes                                                []volume
 	}
@@ -50,7 +52,10 @@ type volume struct {
 	Name string
 	source
 	PersistentVolumeClaim *struct{ ClaimName string }
-	Projected             struct{ Sources []source }
+	Projected             struct {
+		Sources     []source
+		DefaultMode fs.FileMode
+	}
 }
 
 // source provides files to a volume.
@@ -62,6 +67,7 @@ type source struct {
 type selection struct {
 	Name, SecretName string
 	Optional         bool
+	DefaultMode      fs.FileMode
 	Items            []struct {
 		Key, Path string
 		FieldRef  fieldRef

@@ -12,7 +12,7 @@ import (
 
 const (
 	install = "helm install kvorum $CHART --timeout 5m "
-	upgrade = "helm upgrade kvorum $CHART --timeout 5m --reuse-values "
+	upgrade = "helm upgrade kvorum $CHART --timeout 5m --reset-then-reuse-values "
 	// orders is the number of records in the topic "orders".
 	orders = 600
 )

@@ -53,8 +53,7 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
 {{ include "kvorum.container" . }}
 env:
   - {name: XDG_CONFIG_HOME, value: /etc}
-resources:
-  requests: {cpu: 50m, memory: 128Mi}
+resources: {{ toJson .Values.jobs.resources }}
 volumeMounts:
   - {name: client, mountPath: /etc/kvorum, readOnly: true}
 {{- end }}
@@ -106,7 +105,7 @@ clients: {{ $name }}-clients-tls
 {{- end }}
 {{- end }}
 {{- with $v.tls.trustedCAConfigMap }}
-- {name: trusted, configMap: {name: {{ quote . }}, items: [{key: ca.crt, path: ca-certificates.crt}]}}
+- {name: trusted, configMap: {name: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
 {{- end }}
 {{- with $v.extraVolumes }}
 {{ toYaml . }}
@@ -137,6 +136,9 @@ env:
       secretKeyRef: {name: {{ quote $v.tieredStorage.credentialsSecret }}, key: {{ . }}}
   {{- end }}
   {{- end }}
+  {{- if $v.tls.trustedCAConfigMap }}
+  - {name: SSL_CERT_DIR, value: /mnt/trusted} # in addition to the image's public CAs
+  {{- end }}
   {{- with $v.extraEnv }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
@@ -149,7 +151,7 @@ volumeMounts:
   - {name: tls-{{ $kind }}, mountPath: /mnt/tls/{{ $kind }}, readOnly: true}
   {{- end }}
   {{- if $v.tls.trustedCAConfigMap }}
-  - {name: trusted, mountPath: /etc/ssl/certs, readOnly: true}
+  - {name: trusted, mountPath: /mnt/trusted, readOnly: true}
   {{- end }}
   {{- with $v.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}

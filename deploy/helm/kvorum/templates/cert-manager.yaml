@@ -3,6 +3,8 @@ The nodes always authenticate each other with CAs of their own. With a shared is
 */}}
 {{- if .Values.tls.certManager.enabled }}
 {{- $name := include "kvorum.name" . }}
+{{- /* cert-manager's Secrets outlive the release. The labels let the operator find and delete them. */}}
+{{- $secretTemplate := dict "labels" (include "kvorum.selector" . | fromYaml) | toJson }}
 {{- $pods := printf "*.%s" (include "kvorum.domain" .) }}
 {{- $names := prepend (include "kvorum.sharedNames" . | splitList ",") $pods }}
 {{- if .Values.external.type }}
@@ -30,6 +32,7 @@ spec:
   isCA: true
   commonName: {{ $issuer }}
   secretName: {{ $issuer }}
+  secretTemplate: {{ $secretTemplate }}
   duration: 87600h
   privateKey: {algorithm: ECDSA, rotationPolicy: Never} # certificates from before a renewal of the CA stay valid
   issuerRef: {name: {{ $name }}-self-signed}
@@ -52,6 +55,7 @@ metadata:
   {{- include "kvorum.metadata" (list $ (print "-" $kind)) | nindent 2 }}
 spec:
   secretName: {{ $name }}-{{ $kind }}-tls
+  secretTemplate: {{ $secretTemplate }}
   {{- if eq $kind "clients" }}
   usages: [digital signature, server auth]
   {{- else }}

@@ -5,11 +5,12 @@ values from a tool that renders the chart without `lookup`.
 {{- $name := include "kvorum.name" . }}
 {{- $layout := include "kvorum.layout" . }}
 {{- $installed := (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-identity" $name)).data | default dict }}
+{{- $hint := ternary ". To create a new cluster instead, first delete the old one's data: see \"Uninstallation\" in docs/operate/kubernetes.md" "" .Release.IsInstall }}
 {{- if and $installed (ne $installed.layout $layout) }}
-{{- fail (printf "cannot change the cluster from %s to %s, because the controllers would lose their quorum: restore mode, controllers.replicas, security.enabled and tls.certManager.enabled" $installed.layout $layout) }}
+{{- fail (printf "cannot change the cluster from %s to %s, because the controllers would lose their quorum: restore mode, controllers.replicas, security.enabled and tls.certManager.enabled%s" $installed.layout $layout $hint) }}
 {{- end }}
 {{- if and $installed .Values.clusterId (ne $installed.clusterId .Values.clusterId) }}
-{{- fail (printf "cannot change clusterId: the volumes belong to cluster %s" $installed.clusterId) }}
+{{- fail (printf "cannot change clusterId: the volumes belong to cluster %s%s" $installed.clusterId $hint) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

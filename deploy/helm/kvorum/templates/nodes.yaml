@@ -55,11 +55,14 @@ spec:
           {{- else }}
           whenUnsatisfiable: ScheduleAnyway
           {{- end }}
+        {{- /* The API server rejects a second constraint with the same key and policy. */}}
+        {{- if ne $v.rack.nodeLabel "kubernetes.io/hostname" }}
         - maxSkew: 1
           topologyKey: {{ quote $v.rack.nodeLabel }}
           nodeTaintsPolicy: Honor
           labelSelector: {matchLabels: {{ toJson $selector }}}
           whenUnsatisfiable: ScheduleAnyway
+        {{- end }}
       initContainers:
         {{- include "kvorum.configure" (list $ "$(POD_NAME)" $component) | nindent 8 }}
         - name: format

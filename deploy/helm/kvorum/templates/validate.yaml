@@ -2,6 +2,9 @@
 {{- $v := .Values }}
 {{- $brokers := int $v.brokers.replicas }}
 {{- $controllers := int $v.controllers.replicas }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" (include "kvorum.name" .)) }}
+{{- fail (printf "release name %s must start with a letter and contain no dot, because service names start with it" .Release.Name) }}
+{{- end }}
 {{- if and (eq $v.mode "combined") (lt $brokers $controllers) }}
 {{- fail (printf "brokers.replicas=%d would remove controllers from the quorum: in combined mode, it must be at least controllers.replicas (%d)" $brokers $controllers) }}
 {{- end }}
@@ -32,14 +35,14 @@
 {{- if eq (include "kvorum.caSecret" .) (include "kvorum.raftCASecret" .) }}
 {{- fail "tls.caSecret and tls.raftCASecret must be different CAs: any certificate from the Raft CA can write metadata" }}
 {{- end }}
-{{- if and (hasPrefix "s3:" $v.tieredStorage.url) (not (regexMatch "[?&]endpoint=http(:|%3[Aa])" $v.tieredStorage.url)) (not $v.tls.trustedCAConfigMap) }}
-{{- fail "tieredStorage.url uses HTTPS, which requires tls.trustedCAConfigMap, because the image contains no CA certificates" }}
-{{- end }}
 {{- $managed := list "node\\.id" "broker\\.id" "process\\.roles" "(advertised\\.)?listeners" "listener\\.security\\.protocol\\.map"
   "inter\\.broker\\.listener\\.name" "controller\\.listener\\.names" "controller\\.quorum\\.(voters|bootstrap\\.servers)" "(metadata\\.)?log\\.dirs?"
   "kvorum\\.raft\\.(listener|voters|tls\\..*)" "kvorum\\.metrics\\.(listener|security\\.protocol)" "kvorum\\.remote\\.storage\\.url" "super\\.users"
   "authorizer\\.class\\.name" "ssl\\.(keystore|truststore)\\.location" "ssl\\.principal\\.mapping\\.rules" }}
-{{- range $key, $_ := $v.config }}
+{{- range $key, $value := $v.config }}
+{{- if and $v.security.enabled (regexMatch "^(listener\\.name\\.clients\\.)?sasl\\.enabled\\.mechanisms$" $key) (not (contains "SCRAM-SHA-512" (toString $value))) }}
+{{- fail (printf "config %s must include SCRAM-SHA-512, because the chart's jobs authenticate with it" $key) }}
+{{- end }}
 {{- if regexMatch (printf "^(%s)$" (join "|" $managed)) $key }}
 {{- fail (printf "config cannot set %s, because the chart derives it from other values" $key) }}
 {{- end }}
