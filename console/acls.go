@@ -18,6 +18,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
+	"kvorum/internal/kafka"
 )
 
 const aclsPath = "/security/acls"
@@ -169,8 +170,10 @@ func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error)
 	if kind, name, _ := strings.Cut(a.Principal, ":"); kind == "" || name == "" {
 		return nil, invalidInput("principal", fmt.Errorf("invalid principal %q: must have the form User:NAME", a.Principal))
 	}
-	if a.Host != replaced.Host && !validACLHost(a.Host) {
-		return nil, invalidInput("host", fmt.Errorf("invalid host %q: must be an IP address, a CIDR range or *", a.Host))
+	if a.Host != replaced.Host {
+		if a.Host, err = parseACLHost(a.Host); err != nil {
+			return nil, invalidInput("host", err)
+		}
 	}
 	if a.Permission, err = postedConstant(v, "permission", kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny); err != nil {
 		return nil, err
@@ -193,11 +196,15 @@ func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error)
 	return all, nil
 }
 
-// validACLHost rejects host names, because the brokers compare the host with the client's IP address.
-func validACLHost(host string) bool {
-	_, notAddress := netip.ParseAddr(host)
-	_, notRange := netip.ParsePrefix(host)
-	return host == "*" || notAddress == nil || notRange == nil
+// parseACLHost rejects host names and expands IPv6 addresses, because Apache Kafka compares the host with the text of the client's IP address.
+func parseACLHost(host string) (string, error) {
+	if address, err := netip.ParseAddr(host); err == nil {
+		return kafka.HostText(address), nil
+	}
+	if _, err := netip.ParsePrefix(host); err != nil && host != "*" {
+		return "", fmt.Errorf("invalid host %q: must be an IP address, a CIDR range or *", host)
+	}
+	return host, nil
 }
 
 func postedResource(v *pageRequest, name string) (r admin.ACLResource, err error) {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"kvorum/console/markup"
+	"kvorum/console/sealed"
 	"kvorum/console/widget"
 )
 
@@ -74,9 +75,9 @@ type formError struct {
 
 func (e formError) Unwrap() error { return e.error }
 
-// identify sets the plan's ID. Plans with the same path, steps and fields get the same ID.
+// identify sets the plan's ID. Plans with the same path, steps, fields and warnings get the same ID.
 func (p *plan) identify(r *http.Request) error {
-	text, err := json.Marshal([]any{r.URL.EscapedPath(), p.Steps, p.Fields})
+	text, err := json.Marshal([]any{r.URL.EscapedPath(), p.Steps, p.Fields, p.Warnings})
 	sum := sha256.Sum256(text)
 	p.ID = hex.EncodeToString(sum[:16])
 	return err
@@ -97,7 +98,7 @@ func (c *Console) act(a *action) http.HandlerFunc {
 			c.fail(w, r, http.StatusForbidden, "This form is not from this console, or is from an earlier session. Reload the page.")
 			return
 		}
-		fields, err := unsealFields(sessionOf(r.Context()), r.PostForm)
+		fields, err := sealed.Open(sessionOf(r.Context()).secret, r.PostForm)
 		if err != nil {
 			c.fail(w, r, http.StatusBadRequest, err.Error())
 			return
@@ -176,7 +177,7 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	}
 	fields.Set("plan", p.ID)
 	fields.Del("form")
-	if err := sealFields(sessionOf(v.Context()), fields, p.secrets); err != nil {
+	if err := sealed.Seal(sessionOf(v.Context()).secret, fields, p.secrets); err != nil {
 		return problem("Cannot encrypt the secret fields of the form: " + err.Error())
 	}
 	var again markup.Parts

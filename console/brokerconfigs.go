@@ -33,7 +33,10 @@ func loadBrokerConfigs(v *pageRequest) (configform.Form, error) {
 		return nil, brokerUnavailable(v, id)
 	}
 	all, err := v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(id)))
-	return configform.ForBroker(all), err
+	if err != nil {
+		return nil, err
+	}
+	return configform.ForBroker(all), nil
 }
 
 // brokerUnavailable returns the error for a broker that is not registered or does not respond.

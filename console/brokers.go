@@ -183,7 +183,7 @@ func showBrokers(v *pageRequest, list brokerList) markup.Part {
 	return markup.Parts{
 		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(list.Brokers)))),
 			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", widget.Size(size))),
-		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Rack", "Version"), lines),
+		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Rack", "Version", "Size", "Leaders", "Replicas"), lines),
 		noticeIf(list.Problems[logDirsPart]), brokerFigures(),
 	}
 }
@@ -297,7 +297,7 @@ func diskUsage(d admin.LogDir) markup.Part {
 	} else if used > fullDiskPercent {
 		kind = "bad"
 	}
-	return markup.Parts{widget.Quantity{Text: markup.Number(used) + "%", Value: used}, widget.Bar(used, 100, kind)}
+	return markup.Parts{widget.Bar(used, 100, kind), widget.Quantity{Text: markup.Number(used) + "%", Value: used}}
 }
 
 // recordRate formats records per second. If some replicas are unmeasured, it shows the rate as a lower bound.
@@ -326,7 +326,7 @@ func brokerDisksTable(v *pageRequest, dirs []admin.LogDir) markup.Part {
 				widget.Size(size), widget.NumberOrDash(replicas)})
 	}
 	columns := append(widget.TextColumns("Directory", "State", "Disk usage"), widget.NumberColumns("Capacity", "Free", "Size", "Replicas")...)
-	return v.paging("disks").Table("Log directories", "The broker reported no log directories.", columns, lines)
+	return v.paging("disks").Table("Log directories", "The broker reported no log directories.", withOptional(columns, "Capacity", "Free", "Replicas"), lines)
 }
 
 // hostedTopic is the traffic and disk usage of one broker's replicas of a topic. replicas and bytes are -1 if unknown.
@@ -378,7 +378,7 @@ func brokerTopicsTable(v *pageRequest, b *brokerStatus) markup.Part {
 		empty = "No traffic was measured in the last minute."
 	}
 	columns := append(widget.TextColumns("Topic"), widget.NumberColumns("Produced", "Replicated", "Size", "Replicas")...)
-	return paging.Page("Topics on this broker", empty, withOptional(columns, "Replicas"), lines, len(all))
+	return paging.Page("Topics on this broker", empty, withOptional(columns, "Replicated", "Replicas"), lines, len(all))
 }
 
 // visibleItems sorts all and returns the items on the current page, so that a page with several long tables builds only the visible rows.

@@ -148,6 +148,9 @@ func (p *plan) addEdits(v *pageRequest, edits *configform.Submission) {
 		p.Steps = append(p.Steps, step{What: c.Name, Before: c.Before, After: c.After})
 	}
 	p.secrets = append(p.secrets, edits.Secrets()...)
+	if risks := edits.Risks(); len(risks) > 0 {
+		p.Warnings, p.destructive = append(p.Warnings, risks...), true
+	}
 	if len(edits.Overtaken) > 0 {
 		p.Warnings = append(p.Warnings, "Another client changed "+strings.Join(edits.Overtaken, ", ")+" after you opened the form. Your value replaces that change.")
 	}

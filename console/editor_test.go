@@ -151,7 +151,7 @@ func TestTopicFormChangesOnlyEditedFields(t *testing.T) {
 	other.do(path, url.Values{"partitions": {"5"}, "config.segment.ms": {"2h"}, "config.flush.messages": {""}, "config.max.message.bytes": {"2 MiB"},
 		"config.retention.ms": {"3 d"}})
 	preview := form.apply("config.retention.ms", "1 d 12 h", "config.retention.bytes", "1.5 GiB", "config.flush.ms", "")
-	containsAll(t, preview, "Another client changed retention.ms after", "unlimited (inherited)")
+	containsAll(t, preview, "Another client changed retention.ms after", "unlimited (inherited)", "Lowering retention.ms", `class="destructive"`)
 	const want = "cleanup.policy= max.message.bytes=2097152 retention.bytes=1610612736 retention.ms=129600000 segment.ms=7200000"
 	if got := overridesOf(t, cluster, kmsg.ConfigResourceTypeTopic, "orders"); got != want {
 		t.Errorf("got overrides %s, want %s", got, want)
@@ -191,7 +191,9 @@ func TestInvalidInputIsShownNextToItsField(t *testing.T) {
 func TestCreateFormShowsTheClustersDefaults(t *testing.T) {
 	b, _, cluster := openAsOperator(t)
 	containsAll(t, b.openForm("/brokers/1/change", "/configure").apply("config.log.retention.ms", "2 d"), "7 d (inherited)")
-	_, page := b.request(http.MethodGet, b.console+"/create-topic", nil)
+	_, page := b.request(http.MethodGet, b.console+"/brokers/1/change", nil)
+	containsAll(t, page, "!config.log.retention.hours", "!config.log.retention.minutes") // They share the source of their synonym, but are not overrides.
+	_, page = b.request(http.MethodGet, b.console+"/create-topic", nil)
 	containsAll(t, page, "Effective: 2 d (broker override). Kafka default: 7 d.", "Age after which segments are deleted")
 	b.formIn(page, "/topics").apply("name", "new", "config.cleanup.policy", "compact,delete", "config.segment.bytes", "64 MiB")
 	if got := overridesOf(t, cluster, kmsg.ConfigResourceTypeTopic, "new"); got != "cleanup.policy=compact,delete segment.bytes=67108864" {

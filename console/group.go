@@ -70,8 +70,8 @@ func planDeleteGroup(v *pageRequest) (*plan, error) {
 	p := &plan{
 		title: "Delete group " + name, button: "Delete group", destructive: true, back: markup.Path("groups", name), then: "/groups",
 		Steps: []step{{What: "group " + name, Before: &g.State}},
-		Note: "All committed offsets of the group are deleted and cannot be restored. A consumer that uses this group ID again starts at the position " +
-			"that its auto.offset.reset specifies.",
+		Note: "All committed offsets of the group are deleted, including any for topics that you may not describe. They cannot be restored. " +
+			"A consumer that uses this group ID again starts at the position that its auto.offset.reset specifies.",
 	}
 	for _, o := range g.Offsets {
 		if o.Committed >= 0 {

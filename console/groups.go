@@ -38,7 +38,8 @@ type groupList struct {
 	// Problems explains why groups may be missing.
 	Problems map[string]string `json:"problems,omitempty"`
 
-	members int
+	members           int
+	membersIncomplete bool
 }
 
 var groupColumns = []widget.Column{
@@ -80,6 +81,7 @@ func loadGroups(v *pageRequest) (list groupList, err error) {
 	for i := range found {
 		g := &found[i]
 		all[i], list.members = g, list.members+g.Members
+		list.membersIncomplete = list.membersIncomplete || g.Error != ""
 		list.TotalLag, list.LagIncomplete = list.TotalLag+g.TotalLag, list.LagIncomplete || g.LagIncomplete
 	}
 	list.rows, err = groupOrders.page(v, all)
@@ -95,7 +97,7 @@ func groupsWarning(problems map[string]string) markup.Part {
 	if problems[groupsPart] == "" {
 		return markup.Parts{}
 	}
-	return widget.Warning(problems[groupsPart])
+	return markup.El("p", markup.Class("warning"), markup.Text(problems[groupsPart])) // widget.Warning would alter backquotes in a group's name.
 }
 
 func showGroups(v *pageRequest, list groupList) markup.Part {
@@ -110,7 +112,7 @@ func showGroups(v *pageRequest, list groupList) markup.Part {
 	return markup.Parts{
 		groupsWarning(list.Problems),
 		widget.Stats(widget.StatOf(name, partial(widget.Grouped(list.Total), list.Problems != nil)),
-			widget.StatOf("Members", partial(widget.Grouped(list.members), list.Problems != nil)),
+			widget.StatOf("Members", partial(widget.Grouped(list.members), list.Problems != nil || list.membersIncomplete)),
 			widget.StatOf("Total lag", partial(widget.Grouped(list.TotalLag), list.LagIncomplete))),
 		nameFilter(v), listTable(v, list.rows, "Groups", "No groups exist, or you may not describe any.", groupColumns, groupCells), widget.Notice(note),
 	}

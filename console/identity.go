@@ -57,7 +57,7 @@ func (i *clusterIdentity) observe(data any) {
 }
 
 // identify reads the cluster's identity on the first page view, so that later pages need no request for their header. A cluster in KRaft mode cannot
-// start a migration, so one successful attempt is enough.
+// start a migration, so one attempt is enough, provided that its principal may see the migration.
 func (c *Console) identify(r *http.Request) {
 	if !c.identity.startAttempt(time.Now()) {
 		return
@@ -70,12 +70,13 @@ func (c *Console) identify(r *http.Request) {
 		if err != nil {
 			return err
 		}
-		if status, err := loadMigration(v); err == nil { // The controllers may be unreachable from here.
+		status, err := loadMigration(v)
+		if err == nil { // The controllers may be unreachable from here.
 			c.identity.observe(status)
 		}
 		c.identity.mu.Lock()
 		defer c.identity.mu.Unlock()
-		c.identity.id, c.identity.identified = id, true
+		c.identity.id, c.identity.identified = id, status.requires == ""
 		return nil
 	})
 }

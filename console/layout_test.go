@@ -7,8 +7,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"kvorum/console/markup"
+	"kvorum/console/sealed"
 	"kvorum/migration/progress"
 )
 
@@ -49,6 +51,14 @@ func TestMigrationIsListedOnlyWhileRelevant(t *testing.T) {
 	}
 }
 
+func TestRestrictedViewerDoesNotHideMigration(t *testing.T) {
+	u := newRestrictedUser(t)
+	u.sees("/topics")
+	if !u.server.Config.Handler.(*Console).identity.startAttempt(time.Now().Add(identifyRetry)) {
+		t.Error("the console stopped looking for a migration after the page view of a user who may not see one")
+	}
+}
+
 func TestErrorPagesOfferNextStep(t *testing.T) {
 	c, s := open(t)
 	for path, want := range map[string]string{"/nope": "Go to Cluster", "/topics/nope": "Go to Topics", "/quorum/changes?until=never": "Go back"} {
@@ -72,10 +82,10 @@ func TestPreviewPassesSecretsOnEncrypted(t *testing.T) {
 	for _, field := range regexp.MustCompile(`name="(.*?)" value="(.*?)"`).FindAllStringSubmatch(preview, -1) {
 		sent.Add(field[1], field[2])
 	}
-	if got, err := unsealFields(sess, sent); err != nil || got.Get("password") != password || len(got["operation"]) != 2 {
+	if got, err := sealed.Open(sess.secret, sent); err != nil || got.Get("password") != password || len(got["operation"]) != 2 {
 		t.Errorf("the confirming request has the fields %v: %v", got, err)
 	}
-	if _, err := unsealFields(&session{secret: "other"}, sent); err == nil {
+	if _, err := sealed.Open("other", sent); err == nil {
 		t.Error("another session can decrypt the password")
 	}
 }

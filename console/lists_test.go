@@ -186,7 +186,7 @@ func TestGroupsAreAuthorizedAsTheUser(t *testing.T) {
 	u.sees("/api/v1/groups/idle/lag", `"lag":1`)
 	u.sees("/groups/idle", "<figure")
 	// DESCRIBE on the cluster lists every group, but does not reveal its lag.
-	u.sees("/groups", "/groups/busy", "GROUP_AUTHORIZATION_FAILED", ">incomplete<")
+	u.sees("/groups", "/groups/busy", "GROUP_AUTHORIZATION_FAILED", ">incomplete<", `Members</dt><dd><span class="mark warn">incomplete`)
 	u.sees("/topics/orders", "1 of 2 groups could not be described")
 
 	u.submits("/groups/idle/delete", "", http.StatusForbidden)

@@ -122,6 +122,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/security", "!No ACLs", "access control list: this part requires "+describeCluster)
 	u.sees("/api/v1/security", `"users":"this part requires `+describeCluster, `"quotas":"this part requires `+describeClusterConfigs)
 	u.sees("/brokers/1", "log directories requires "+describeCluster, "configs requires "+describeClusterConfigs, "!log directory failed", "!0 B")
+	u.sees("/api/v1/brokers/1", `"configs":null`)
 	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
 	u.sees("/migration", describeCluster, "!No migration")
 

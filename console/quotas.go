@@ -93,7 +93,12 @@ func hiddenEntity(e admin.QuotaEntity) markup.Part {
 
 // postedEntity returns the entity in the field "entity", or else in the fields "user", "client_id" and "ip".
 func postedEntity(v *pageRequest) (e admin.QuotaEntity, err error) {
-	fields := v.PostForm
+	fields := v.postedValues()
+	if !isAPIRequest(v.Request) { // A space around a typed name is an accident, and the quota would apply to no client.
+		for _, values := range fields {
+			values[0] = strings.TrimSpace(values[0])
+		}
+	}
 	if fields.Has("entity") {
 		if fields, err = url.ParseQuery(fields.Get("entity")); err != nil {
 			return e, badRequestError{fmt.Errorf("invalid entity: %w", err)}
@@ -160,6 +165,9 @@ func planSaveQuota(v *pageRequest) (*plan, error) {
 	}
 	// The form that creates a quota has the limits of all entity types, and the cluster rejects the ones that do not apply.
 	edits := configform.ForQuota(admin.Quota{Limits: q.Limits}).Read(v.postedValues())
+	if !v.PostForm.Has("entity") {
+		edits.Overtaken = nil // The form that creates a quota did not show the existing limits.
+	}
 	set := map[string]float64{}
 	for key, value := range edits.Set {
 		set[key], _ = strconv.ParseFloat(value, 64) // Read has validated the number.

@@ -66,6 +66,8 @@ func TestACLsAreCreatedAndChanged(t *testing.T) {
 	containsAll(t, u.openForm(edit, edit).submit(http.StatusOK), "No changes are needed")
 	u.openForm(edit, edit).apply("host", "10.0.0.1")
 	has("[ALLOW User:bob READ on topic:ord* ALLOW User:bob WRITE on topic:ord* from 10.0.0.1]")
+	u.submits(aclsPath, "principal=User:bob&resource=z&operation=READ&host=2001:db8::1", http.StatusOK)
+	u.sees(aclsPath, "2001:db8:0:0:0:0:0:1")
 	u.submits(aclsPath, "principal=User:bob&resource_type=GROUP&resource=g&operation=WRITE", http.StatusBadRequest)
 }
 
@@ -75,6 +77,14 @@ func TestPreviewsWarnOfLockouts(t *testing.T) {
 	own, err := u.cluster.ACLs(t.Context(), admin.ACL{})
 	u.check(err)
 	containsAll(t, u.openForm(aclsPath, aclID(own[0])+"/delete").submit(http.StatusOK), "locks you out")
+	// A warning that arises after the preview stops the confirmation.
+	redundant := own[0]
+	redundant.Operation = kmsg.ACLOperationAlter
+	u.applied(nil, u.cluster.CreateACLs(t.Context(), []admin.ACL{redundant}))
+	preview := u.openForm(aclsPath, aclID(own[0])+"/delete").submit(http.StatusOK)
+	containsAll(t, preview, "!locks you out")
+	u.applied(u.cluster.DeleteACLs(t.Context(), []admin.ACL{redundant}))
+	containsAll(t, u.formIn(preview, "/delete").submit(http.StatusConflict), "locks you out")
 	deny := func(principal string) string {
 		return u.openForm("/security/create-acl", aclsPath).submit(http.StatusOK, "principal", principal, "permission", "DENY", "resource_type", "CLUSTER",
 			"operation", "ALL")
@@ -142,6 +152,11 @@ func TestQuotasAreCreatedChangedAndDeleted(t *testing.T) {
 			t.Fatalf("got quotas %v, %v; want %s", got, err, want)
 		}
 	}
+	for _, limit := range []string{"5", "6"} {
+		containsAll(t, b.openForm("/security/quota", quotasPath).apply("client_id", " padded ", "config.request_percentage", limit), "!Another client")
+	}
+	has("paddedmap[request_percentage:6]")
+	b.openForm(quotasPath, "/delete").apply()
 	const user = xssPayload + "\n&"
 	other.do(quotasPath, url.Values{"user": {user}, "client_id": {"app"}, "config.request_percentage": {"10"}})
 	containsAll(t, b.openForm("/security/quota", quotasPath).apply("user", user, "config.producer_byte_rate", "1 KiB/s", "config.request_percentage", "12.5"),

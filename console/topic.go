@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/config"
+	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
@@ -164,35 +165,20 @@ func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 	return widget.Badge("bad", "out of sync")
 }
 
-// sources maps config sources to labels, in order of precedence.
-var sources = []struct{ source, text string }{
-	{kmsg.ConfigSourceDynamicTopicConfig.String(), "topic override"},
-	{kmsg.ConfigSourceDynamicBrokerConfig.String(), "broker override"},
-	{kmsg.ConfigSourceDynamicDefaultBrokerConfig.String(), "cluster default"},
-	{kmsg.ConfigSourceStaticBrokerConfig.String(), "server.properties"},
-	{kmsg.ConfigSourceDefaultConfig.String(), "Kafka default"},
-}
-
 // topicConfigTables renders the overrides of a topic, followed by the configs that it inherits.
 func topicConfigTables(v *pageRequest, all []admin.BrokerConfig) markup.Part {
-	place := func(c admin.BrokerConfig) int {
-		for i := range sources {
-			if sources[i].source == c.Source {
-				return i
-			}
-		}
-		return len(sources)
+	sourceOf := func(c admin.BrokerConfig) kmsg.ConfigSource {
+		source, _ := kmsg.ParseConfigSource(c.Source) // The result for an invalid name is UNKNOWN.
+		return source
 	}
 	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(place(a), place(b)) })
+	// Kafka numbers the sources in order of precedence.
+	slices.SortStableFunc(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(sourceOf(a), sourceOf(b)) })
 	var own, others [][]markup.Part
 	for _, c := range all {
-		from := strings.ToLower(c.Source)
-		if i := place(c); i < len(sources) {
-			from = sources[i].text
-		}
+		from := cmp.Or(configform.SourceNames[sourceOf(c)], strings.ToLower(c.Source))
 		line := []markup.Part{markup.Text(c.Key), readableConfig(c.Key, c.Value), markup.Text(from), readableConfig(c.Key, kafkaDefault(c))}
-		if place(c) == 0 {
+		if sourceOf(c) == kmsg.ConfigSourceDynamicTopicConfig {
 			own = append(own, line)
 		} else {
 			others = append(others, line)

@@ -16,6 +16,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/widget"
 )
 
 func inTopics(do func(*admin.Topics) error) func(*pageRequest) error {
@@ -164,11 +165,17 @@ func planDelete(v *pageRequest) (*plan, error) {
 		return nil, err
 	}
 	was := fmt.Sprintf("%d partitions and their records", len(topic.Partitions))
+	if len(topic.Partitions) == 1 {
+		was = "1 partition and its records"
+	}
 	p := &plan{title: "Delete topic " + topic.Name, button: "Delete topic", then: "/topics", back: markup.Path("topics", topic.Name), destructive: true,
 		Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
 	err = inTopics(func(t *admin.Topics) error {
 		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
 			p.Note = "This topic " + forecast.String() + "."
+			if forecast.Restorable == admin.FullyRestorable {
+				p.Note = strings.Replace(p.Note, forecast.Window.String(), widget.Duration(forecast.Window.Milliseconds()).String(), 1)
+			}
 			mayList, _ := v.cluster.May(v.ctx, kmsg.ACLOperationAlter) // This only selects the next page.
 			if mayList && forecast.Restorable == admin.FullyRestorable {
 				p.then = "/deleted"

@@ -20,7 +20,7 @@ func TestInputsAcceptUnits(t *testing.T) {
 		{"retention.ms", "1 GiB", "must be a duration"}, {"retention.ms", "-1 d", "must be a duration"}, {"retention.ms", "1 h 30", "must be a duration"},
 		{"retention.ms", strings.Repeat("1s", 1000), "must be a duration"}, {"retention.bytes", "1 G", "must be a size"}, {"retention.ms", "1e3", "must be a whole"},
 		{"log.retention.hours", "90 min", "must be a whole number of hours"}, {"retention.ms", "9223372036854775807 d", "must be between"},
-		{"flush.messages", "1 d", "must be a whole"},
+		{"flush.messages", "1 d", "must be a whole"}, {"retention.ms", "6M", "must be a duration"},
 	} {
 		got, err := (&Field{Name: c.name, Type: kmsg.ConfigTypeLong}).parse(c.input)
 		if err != nil && !strings.HasPrefix(err.Error(), c.want) || err == nil && got != c.want {
@@ -60,6 +60,21 @@ func TestInheritedValuesAreConvertedToTheConfigsUnit(t *testing.T) {
 	}})[0]
 	if !f.Overridden || *f.Inherited != "120000" || *f.Default != "604800000" || f.Type != kmsg.ConfigTypeLong || f.Description != "Use a & <name>. More." {
 		t.Errorf("got %+v, inherited %s, default %s", f, *f.Inherited, *f.Default)
+	}
+}
+
+func TestRiskyEditsHaveWarnings(t *testing.T) {
+	for _, c := range []struct{ name, value, inherited, input, want string }{
+		{"retention.ms", "9", "7", "8", "Lowering"}, {"retention.ms", "9", "7", "", "Lowering"}, {"log.retention.bytes", "-1", "-1", "5", "Lowering"},
+		{"retention.ms", "9", "7", "10", ""}, {"retention.ms", "9", "7", "-1", ""}, {"retention.ms", "9", "-1", "", ""}, {"delete.retention.ms", "9", "7", "8", ""},
+		{"cleanup.policy", "compact", "delete", "", "policy delete"}, {"cleanup.policy", "delete", "delete", "compact,delete", "policy compact"},
+		{"cleanup.policy", "compact,delete", "delete", "compact", ""}, {"listener.name.a.max.connections", "9", "7", "8", "lock out"},
+	} {
+		form := Form{{Name: c.name, Value: &c.value, Inherited: &c.inherited, Overridden: true}}
+		got := form.Read(url.Values{inputPrefix + c.name: {c.input}}).Risks()
+		if len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }
 

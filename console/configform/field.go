@@ -54,7 +54,9 @@ func ForTopic(all []admin.ConfigDescription) Form {
 func ForBroker(all []admin.ConfigDescription) Form {
 	form := Form{}
 	for i := range all {
-		f := fieldOf(&all[i], config.ScopeNode, kmsg.ConfigSourceDynamicBrokerConfig)
+		d := all[i]
+		d.Source = ownSource(&d)
+		f := fieldOf(&d, config.ScopeNode, kmsg.ConfigSourceDynamicBrokerConfig)
 		f.Dynamic = f.Dynamic || f.Overridden // Brokers report the configs with a listener prefix as read-only.
 		form = append(form, f)
 	}
@@ -62,6 +64,18 @@ func ForBroker(all []admin.ConfigDescription) Form {
 		form.inheritFromSynonyms(key.Fallback)
 	}
 	return form
+}
+
+// ownSource returns the source that sets a broker config under its own name. Brokers report the source of the first synonym instead, so an override of
+// log.retention.ms would make log.retention.hours appear to be overridden too.
+func ownSource(d *admin.ConfigDescription) kmsg.ConfigSource {
+	if i := slices.IndexFunc(d.Synonyms, func(s admin.ConfigSynonym) bool { return s.Key == d.Key }); i >= 0 {
+		return d.Synonyms[i].Source
+	}
+	if len(d.Synonyms) > 0 && d.Value == nil && !d.Sensitive {
+		return kmsg.ConfigSourceDefaultConfig
+	}
+	return d.Source
 }
 
 // inheritFromSynonyms sets the value that applies while the first of some equivalent broker configs is unset, such as log.retention.hours for

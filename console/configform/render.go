@@ -12,8 +12,8 @@ import (
 	"kvorum/console/widget"
 )
 
-// sourceNames maps config sources to their labels.
-var sourceNames = map[kmsg.ConfigSource]string{
+// SourceNames maps config sources to their labels.
+var SourceNames = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDynamicTopicConfig:         "topic override",
 	kmsg.ConfigSourceDynamicBrokerConfig:        "broker override",
 	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "cluster default",
@@ -22,7 +22,7 @@ var sourceNames = map[kmsg.ConfigSource]string{
 }
 
 // SourceName returns the label of the source that sets the effective value, or "" if it is unknown.
-func (f *Field) SourceName() string { return sourceNames[f.Source] }
+func (f *Field) SourceName() string { return SourceNames[f.Source] }
 
 // Readable formats one of the field's values for display. The result may be rounded.
 func (f *Field) Readable(value *string) string {

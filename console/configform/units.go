@@ -112,6 +112,9 @@ func (m measure) parse(text string) (string, error) {
 
 // factorOf returns the factor of a unit, or 0 if the scale has no such unit.
 func (s *scale) factorOf(name string) int64 {
+	if name == "M" { // It can mean months, and a retention of as many minutes would delete records.
+		return 0
+	}
 	for _, units := range [][]unit{s.units, s.inputOnly} {
 		for _, u := range units {
 			for spelling := range strings.FieldsSeq(u.name + " " + u.aliases) {

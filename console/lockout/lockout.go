@@ -8,7 +8,9 @@ package lockout
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -77,12 +79,14 @@ func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
 	return warnings
 }
 
-// affected returns the clients whose permissions a change can affect. A wildcard in a changed ACL stands for each principal or host in the existing ACLs.
+// affected returns the clients whose permissions a change can affect. A wildcard or a CIDR range in a changed ACL stands for each principal or host
+// in the existing ACLs.
 func (c Cluster) affected(changed, existing []admin.ACL) (all []client) {
 	for _, change := range changed {
 		for _, a := range append(slices.Clone(existing), change) {
 			who := client{change.Principal, change.Host}
-			if who.host == anyHost && (a.Principal == who.principal || a.Principal == anyPrincipal || who.principal == anyPrincipal) {
+			manyHosts := who.host == anyHost || strings.Contains(who.host, "/")
+			if manyHosts && (a.Principal == who.principal || a.Principal == anyPrincipal || who.principal == anyPrincipal) {
 				who.host = a.Host
 			}
 			if who.principal == anyPrincipal {
@@ -125,6 +129,8 @@ func (c Cluster) ChangeCredentials(user string) (warnings []string) {
 func (c Cluster) allows(acls []admin.ACL, who client, operation kmsg.ACLOperation) bool {
 	if who.host == anyHost {
 		who.host = "" // a host that no ACL names
+	} else if hosts, err := netip.ParsePrefix(who.host); err == nil {
+		who.host = hosts.Masked().Addr().String()
 	}
 	return c.Authorizer.Rule(acls, who.principal, who.host, []admin.ACL{{ACLResource: clusterResource, Operation: operation}})[0].Allowed
 }

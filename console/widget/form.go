@@ -33,12 +33,6 @@ func Textarea(label, name, value, hint string) markup.Part {
 		markup.El("textarea", markup.A("name", name), markup.A("rows", "4"), markup.A("placeholder", hint), markup.Text(value)))
 }
 
-// Password renders an input for a new secret. It is never prefilled.
-func Password(label, name string) markup.Part {
-	return markup.El("label", markup.Text(label),
-		markup.El("input", markup.A("type", "password"), markup.A("name", name), markup.A("autocomplete", "new-password")))
-}
-
 // Select renders a drop-down list in which value is selected.
 func Select(label, name, value string, options ...string) markup.Part {
 	var list markup.Parts

@@ -73,7 +73,7 @@ func (p *tab) brokerPages(host string) {
 	p.inspect("/brokers", "berlin-c")
 	p.click("main tbody a")
 	p.inspect("/brokers/ID", "page-views")
-	p.holds(`parseFloat(document.querySelector("tr:has(a[href$='/topics/orders']) td").textContent) > 0`)
+	p.holds(`parseFloat(document.querySelector("tr:has(a[href$='/topics/orders']) td").textContent.replace("≥", "")) > 0`)
 	p.click("main a[href$='/configs']")
 	p.inspect("/brokers/ID/configs", "Kafka default")
 	p.click("main a[href$='/change']")

@@ -1,4 +1,6 @@
-package console
+// Package sealed encrypts the secret fields of a form. A preview must pass a password on to the confirming request, but the password must not be in the
+// page, and the console stores no state between the two requests.
+package sealed
 
 import (
 	"crypto/aes"
@@ -11,13 +13,12 @@ import (
 	"strings"
 )
 
-// sealedPrefix starts the name of a form field whose value is encrypted. A preview must pass a password on to the confirming request, but the
-// password must not be in the page, and the console stores no state between the two requests.
-const sealedPrefix = "sealed."
+// prefix starts the name of a form field whose value is encrypted.
+const prefix = "sealed."
 
 // fieldCipher returns the cipher for the secret form fields of a session.
-func fieldCipher(s *session) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, []byte(s.secret), nil, "secret form fields", 32)
+func fieldCipher(secret string) (cipher.AEAD, error) {
+	key, err := hkdf.Key(sha256.New, []byte(secret), nil, "secret form fields", 32)
 	if err != nil {
 		return nil, err
 	}
@@ -28,30 +29,30 @@ func fieldCipher(s *session) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// sealFields replaces the named fields with encrypted ones.
-func sealFields(s *session, fields url.Values, names []string) error {
-	aead, err := fieldCipher(s)
+// Seal replaces the named fields with ones that are encrypted with the secret of a session.
+func Seal(secret string, fields url.Values, names []string) error {
+	aead, err := fieldCipher(secret)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		for _, value := range fields[name] {
-			fields.Add(sealedPrefix+name, base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, []byte(value), []byte(name))))
+			fields.Add(prefix+name, base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, []byte(value), []byte(name))))
 		}
 		fields.Del(name)
 	}
 	return nil
 }
 
-// unsealFields returns fields with every encrypted field replaced by its original.
-func unsealFields(s *session, fields url.Values) (url.Values, error) {
-	aead, err := fieldCipher(s)
+// Open returns fields with every encrypted field replaced by its original.
+func Open(secret string, fields url.Values) (url.Values, error) {
+	aead, err := fieldCipher(secret)
 	if err != nil {
 		return nil, err
 	}
 	opened := url.Values{}
 	for key, values := range fields {
-		name, sealed := strings.CutPrefix(key, sealedPrefix)
+		name, sealed := strings.CutPrefix(key, prefix)
 		for _, value := range values {
 			if sealed {
 				raw, malformed := base64.RawURLEncoding.DecodeString(value)
