@@ -333,6 +333,9 @@ func TestRecordsAreReadAsTheLoggedInPrincipal(t *testing.T) {
 	how := &admin.Produce{Topic: "hidden", Acks: "all", Compression: "none", MaxBytes: 1 << 20}
 	_, err := u.cluster.Write(t.Context(), how, &admin.Record{Value: new("first secret")})
 	u.check(err)
+	u.deniedProduce("orders") // The principal may write to no topic, so the broker denies the producer ID.
+	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))
+	u.deniedProduce("hidden")
 	for _, route := range []string{"", "?q=first", "/page", "/search?q=first", "/export", "/0/0", "/0/0/value", "/tail?from=start"} {
 		for topic, want := range map[string]int{"orders": http.StatusOK, "hidden": http.StatusForbidden} {
 			resp := openStream(t, u.server.Client(), u.server.URL+"/api/v1/topics/"+topic+"/records"+route, func(r *http.Request) { r.SetBasicAuth("anna", "a") })
@@ -348,5 +351,18 @@ func TestRecordsAreReadAsTheLoggedInPrincipal(t *testing.T) {
 	c.sessions.end(c.sessions.find(u.Jar.Cookies(u.at("/"))[0].Value, false, time.Now()))
 	if got := lastLine(tail.Body); !strings.Contains(got, errSessionExpired.Error()) {
 		t.Errorf("after the logout, the last event is %s", got)
+	}
+}
+
+func (u *restrictedUser) deniedProduce(topic string) {
+	u.Helper()
+	path, form := "/api/v1/topics/"+topic+"/produce", url.Values{"value": {"x"}}
+	asAnna := func(r *http.Request) { r.SetBasicAuth("anna", "a") }
+	_, text := post(u.T, u.server, path, form, asAnna)
+	var p plan
+	u.check(json.Unmarshal([]byte(text), &p))
+	form.Set("plan", p.ID)
+	if status, text := post(u.T, u.server, path, form, asAnna); status != http.StatusForbidden || !strings.Contains(text, "WRITE permission on topic "+topic) {
+		u.Errorf("producing to %s: %d %s", topic, status, text)
 	}
 }

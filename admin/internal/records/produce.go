@@ -264,6 +264,7 @@ func (w *producer) write(ctx context.Context, r *kgo.Record) {
 
 // explain returns an actionable error for a record that was not acknowledged.
 func (w *producer) explain(r *kgo.Record, err error) error {
+	denied := "authorization failed: producing requires the WRITE permission on topic " + r.Topic
 	switch {
 	case errors.Is(err, kerr.MessageTooLarge) && errors.Is(w.rejections.why(), kerr.MessageTooLarge): // The broker's limit, not MaxBytes.
 		return failure.FromBroker(kerr.MessageTooLarge,
@@ -275,6 +276,10 @@ func (w *producer) explain(r *kgo.Record, err error) error {
 		return fmt.Errorf("invalid topic name %q", r.Topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return advice.Errorf(advice.CreateTopic, "topic %s does not exist", r.Topic)
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return failure.FromBroker(kerr.TopicAuthorizationFailed, denied, err)
+	case errors.Is(err, kerr.ClusterAuthorizationFailed): // InitProducerId fails with this code if the principal may write to no topic.
+		return failure.FromBroker(kerr.ClusterAuthorizationFailed, denied, err)
 	case w.Partition >= 0:
 		return fmt.Errorf("a record for %s-%d was not acknowledged: %w", r.Topic, w.Partition, w.rejections.withMessage(err))
 	}
