@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/config"
 )
 
 // ConfigChange holds the value of a config before and after a change. Old or New is nil if the config is unset and has no default, as with
@@ -59,7 +60,7 @@ func ChangesOf(all kadm.ResourceConfigs, err error, source kmsg.ConfigSource, se
 }
 
 func configChanged(from kadm.Config, key string, to *string) ConfigChange {
-	if from.Sensitive {
+	if from.Sensitive || config.IsSecret(key) { // Brokers do not describe a listener config that is not set.
 		hidden := "(hidden)"
 		return ConfigChange{Key: key, Old: &hidden, New: &hidden}
 	}
