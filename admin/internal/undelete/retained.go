@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
@@ -14,6 +16,12 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+)
+
+var (
+	errRetainsNothing  = errors.New("a broker does not retain deleted topics")
+	errNoBrokerRetains = errors.New("the brokers do not retain deleted topics, so there is nothing to restore or purge: " +
+		"only kvorum brokers retain them, whereas Apache Kafka removes the records when a topic is deleted")
 )
 
 // queryRetained queries every broker for its retained topics. Brokers that do not respond and Apache Kafka brokers count as retaining nothing.
@@ -36,11 +44,17 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	group.SetLimit(conn.NodeConcurrency)
 	for i, b := range described.Brokers {
 		group.Go(func() error {
-			resp, err := a.QueryNode(ctx, "broker", kafka.HostPort(b.Host, uint16(b.Port)), protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
+			address := kafka.HostPort(b.Host, uint16(b.Port))
+			resp, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
 			if err == nil {
 				body := resp.(*protocol.DocumentResponse)
 				if err = conn.DocumentError(body); err == nil {
 					err = json.Unmarshal(body.Document, &retained[i])
+				}
+			}
+			if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // A broker closes the connection if it does not know a request.
+				if serves, unknown := a.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDeletedTopics); unknown == nil && !serves {
+					err = errRetainsNothing
 				}
 			}
 			failed[i] = err
@@ -59,6 +73,9 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	}
 	if len(k.addresses) == 0 {
 		failed = slices.CompactFunc(failed, func(a, b error) bool { return a.Error() == b.Error() }) // all brokers report the same denial
+		if len(failed) == 1 && errors.Is(failed[0], errRetainsNothing) {
+			return nil, errNoBrokerRetains
+		}
 		return nil, fmt.Errorf("no broker reported its retained topics: %w", errors.Join(failed...))
 	}
 	slices.SortFunc(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
