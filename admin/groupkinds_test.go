@@ -46,7 +46,7 @@ func TestDescribeConsumerGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.PlanSeek(ctx, "billing", []string{"orders"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 active members") {
+	if _, err := c.PlanSeek(ctx, "billing", []string{"orders"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has active members") {
 		t.Errorf("PlanSeek with an active member: got %v", err)
 	}
 	if _, err := c.DescribeGroups(ctx, "missing"); err == nil || !strings.Contains(err.Error(), "group not found") {

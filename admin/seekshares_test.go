@@ -65,7 +65,7 @@ func TestSeekOfAShareGroup(t *testing.T) {
 		if err := worker.FlushAcks(ctx); err != nil || fmt.Sprint(got) != "[a b c]" {
 			t.Fatalf("round %d: got %v, %v", round, got, err)
 		}
-		if _, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has 1 active members") {
+		if _, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has active members") {
 			t.Errorf("PlanSeek with an active member: got %v", err)
 		}
 		worker.Close()

@@ -143,9 +143,9 @@ func TestDevOnAPortInUse(t *testing.T) {
 	}
 	defer busy.Close()
 	_, port, _ := net.SplitHostPort(busy.Addr().String())
-	for _, args := range [][]string{{"--port", port, "--controller-port", "0"}, {"--port", "0", "--controller-port", port}} {
+	for _, args := range [][]string{{"--port", port, "--controller-port", "0"}, {"--controller-port", port, "--port", "0"}} {
 		r := kvorum(t, append([]string{"dev", "--console-port", "0", "--dir", t.TempDir()}, args...)...)
-		if r.code != exit.Failure || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose other ports with --port, --controller-port") {
+		if r.code != exit.Failure || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose another port with "+args[0]) {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/internal/testcert"
 )
 
@@ -38,25 +38,10 @@ func TestConsoleOverHTTPS(t *testing.T) {
 		}
 	}
 
-	ctx, stop := context.WithCancel(t.Context())
-	reported, to := io.Pipe()
-	ended := make(chan int, 1)
-	var stderr bytes.Buffer
-	go func() {
-		ended <- run(ctx, []string{"console", "-b", broker, "--port", "0", "--tls-cert", both}, strings.NewReader(""), to, &stderr)
-		_ = to.Close() // closing a pipe cannot fail
-	}()
-	defer func() {
-		stop()
-		if code := <-ended; code != exit.OK {
-			t.Errorf("the console exited with status %d: %s", code, &stderr)
-		}
-	}()
-	address, err := bufio.NewReader(reported).ReadString('\n')
-	if err != nil || !strings.HasPrefix(address, "https://") {
-		t.Fatalf("the console printed %q, %v", address, err)
+	host, token := serveConsole(t, "-b", broker, "--tls-cert", both)
+	if !strings.HasPrefix(host, "https://") {
+		t.Fatalf("the console printed %q", host)
 	}
-	host, token, _ := strings.Cut(strings.TrimSpace(address), "?token=")
 	for _, name := range []string{"first", "renewed"} {
 		if name == "renewed" {
 			clitest.WriteFile(t, both, issue(name))
@@ -74,6 +59,52 @@ func TestConsoleOverHTTPS(t *testing.T) {
 		resp.Body.Close()
 		if shown := resp.TLS.PeerCertificates[0].Subject.CommonName; resp.StatusCode != http.StatusOK || shown != name {
 			t.Errorf("got status %d with certificate %q, want certificate %q", resp.StatusCode, shown, name)
+		}
+	}
+}
+
+// serveConsole runs `kvorum console` on a free port until the test ends, and returns its URL and its access token.
+func serveConsole(t *testing.T, args ...string) (url, token string) {
+	t.Helper()
+	reported, to := io.Pipe()
+	ended := make(chan int, 1)
+	var stderr bytes.Buffer
+	go func() {
+		ended <- run(t.Context(), append([]string{"console", "--port", "0"}, args...), strings.NewReader(""), to, &stderr)
+		_ = to.Close() // closing a pipe cannot fail
+	}()
+	t.Cleanup(func() {
+		if code := <-ended; code != exit.OK {
+			t.Errorf("the console exited with status %d: %s", code, &stderr)
+		}
+	})
+	address, err := bufio.NewReader(reported).ReadString('\n')
+	if err != nil {
+		t.Fatalf("the console printed %q, %v", address, err)
+	}
+	url, token, _ = strings.Cut(strings.TrimSpace(address), "?token=")
+	return url, token
+}
+
+func TestConsoleNamesTheCluster(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv(profiles.Variable, "")
+	broker := kvorumtest.Start(t)
+	done(t, "profile", "create", "staging", "-b", broker)
+	for flags, name := range map[string]string{"--cluster-name eu-west": "eu-west", "": "staging", "-b " + broker: "kvorum"} {
+		url, token := serveConsole(t, strings.Fields(flags)...)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"topics", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page, err := io.ReadAll(resp.Body)
+		if resp.Body.Close(); err != nil || !strings.Contains(string(page), " · "+name+"</title>") {
+			t.Errorf("with %q, the title does not name %s (%v):\n%s", flags, name, err, page)
 		}
 	}
 }

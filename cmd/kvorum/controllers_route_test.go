@@ -66,6 +66,7 @@ func TestRoutesToTheControllers(t *testing.T) {
 		{"plaintext controllers and secured brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + local,
 			"metadata at now /", exit.OK, ""},
 		{"plan queries the brokers of -b", "-b " + down, "migrate plan -b " + secured.broker, exit.Failure, "--zookeeper HOST:PORT"},
+		{"export queries the brokers of -b", "-b " + down, "migrate export --out " + t.TempDir() + "/export -b " + secured.broker, exit.Failure, "cannot find ZooKeeper"},
 		{"preflight queries the profile's brokers", "-b " + secured.broker, "migrate preflight --profile test", exit.Failure, noMigration},
 		{"verify ignores an unrelated profile", "-b " + down, "migrate verify --zookeeper " + down, exit.Failure, "not using the current profile"},
 		{"-X timeout does not select the profile", "-b " + down, "migrate verify -X timeout=1s --zookeeper " + down, exit.Failure, "not using the current profile"},

@@ -37,6 +37,7 @@ func TestDailyQuestionsInAnOutage(t *testing.T) {
 	prints(t, exit.Failure, "topic missing does not exist", on("partitions list missing")...)
 
 	prints(t, exit.Unhealthy, "would be offline without broker 2", on("cluster maintenance start --broker 2")...)
+	prints(t, exit.Failure, "cannot be used together", on("cluster maintenance status --broker 2 --all")...)
 	var states []struct {
 		Broker     int
 		Drained    bool
@@ -77,4 +78,13 @@ func TestConsumeFailsIfTheTimeLimitExpiresAtAnUnreadableOffset(t *testing.T) {
 		}
 	}
 	prints(t, exit.OK, "", "topic", "consume", "orders", "-o", "end", "--for", "500ms", "-b", cluster.Bootstrap)
+}
+
+// TestGroupListKeepsAGroupThatCannotBeDescribed covers a coordinator that lists a type of group, but does not support describing it.
+func TestGroupListKeepsAGroupThatCannotBeDescribed(t *testing.T) {
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{{}}}))
+	mustRun(t, cluster.Bootstrap, "group config set workers share.auto.offset.reset=earliest")
+	mustRun(t, cluster.Bootstrap, "topic consume jobs -g workers --share -n 1")
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ShareGroupDescribe}, Error: kerr.UnsupportedVersion})
+	prints(t, exit.OK, "- - - warning: the members and lag of 1 group are unknown, such as workers", "group", "list", "-b", cluster.Bootstrap)
 }

@@ -56,5 +56,5 @@ func TestGroupClone(t *testing.T) {
 	if fetches := member.PollFetches(ctx); fetches.Err() != nil {
 		t.Fatal(fetches.Err())
 	}
-	do(exit.Failure, "has 1 active members", here, "group clone first"+to)
+	do(exit.Failure, "has active members", here, "group clone first"+to)
 }

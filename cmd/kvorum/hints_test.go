@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
 )
 
@@ -15,6 +16,18 @@ func TestKafkaTermsSuggestGroupCommands(t *testing.T) {
 		if r := kvorum(t, "group", typed); r.code == exit.OK || !strings.Contains(r.stderr, want) {
 			t.Errorf("group %s: got %+v, want a suggestion of %s", typed, r, want)
 		}
+	}
+}
+
+func TestHabitsOfOtherToolsGetAHint(t *testing.T) {
+	for typed, hint := range map[string]string{
+		"get topics": "as in `kvorum topic list`", "config get": "`kvorum topic config`", "consumer-groups": "did you mean group?",
+		"topic del x": "run `kvorum topic --help`", "topic consum x": "did you mean consume?", "topic --list": "did you mean `kvorum topic list`?",
+		"topic --delete": "run `kvorum topic --help`", "topic create --topic x": "specify the topic as an argument",
+		"topic consume x --max-messages 1": "did you mean --num?", "topic delete x --force": "did you mean --yes?",
+		"topic add-partitions x --partitions 4": "did you mean --total?",
+	} {
+		prints(t, exit.Failure, hint, strings.Fields(typed)...)
 	}
 }
 
@@ -58,4 +71,11 @@ func TestConnectionErrorMentionsUnusedProfileCredentials(t *testing.T) {
 	if r := kvorum(t, list...); r.code != exit.Failure || !strings.Contains(r.stderr, hint) {
 		t.Errorf("with a profile: got %+v, want an error with the hint", r)
 	}
+}
+
+func TestServerMentionsTheWorkingDirectoryOfRelativeLogDirectories(t *testing.T) {
+	file, _ := clitest.ControllerConfig(t)
+	t.Chdir(t.TempDir())
+	prints(t, exit.Failure, "relative log directories are resolved in", "server", file, "--log-level", "error",
+		"--override", "log.dirs=./data", "--override", "metadata.log.dir=./data")
 }

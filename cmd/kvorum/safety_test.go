@@ -67,6 +67,11 @@ func TestChangesToAClusterAreGuarded(t *testing.T) {
 		decline(t, "Commit the last transaction of transactional ID payer on cluster "+info.ID, at("transaction resolve payer --commit")...)
 		want(t, done(t, at("transaction get payer")...), "Ongoing")
 	})
+	t.Run("partitions", func(t *testing.T) {
+		done(t, at("topic create grown")...)
+		clitest.WriteFile(t, file, "topics:\n  grown: {partitions: 2}\n")
+		decline(t, "which permanently adds partitions to topic grown,", at("apply -f "+file)...)
+	})
 	t.Run("offline JSON", func(t *testing.T) {
 		backup := filepath.Join(t.TempDir(), "backup")
 		done(t, at("quorum backup "+backup)...)
@@ -91,12 +96,14 @@ func TestChangesToAClusterAreGuarded(t *testing.T) {
 		want(t, done(t, at("user password dave --generate --iterations 8192 --dry-run")...), "dave: would change the password")
 		for line, problem := range map[string]string{
 			"user password dave --iterations 5": "invalid --iterations 5", "user password erin": "user erin not found",
-			"user password dave --password env:KVORUM_NO_SUCH_VARIABLE": "is not set", "user create erin --mechanism MD5": "invalid --mechanism MD5",
+			"user create erin --mechanism MD5": "invalid --mechanism MD5",
 		} {
 			if r := kvorum(t, at(line+" --dry-run")...); r.code != exit.Failure || !strings.Contains(r.stderr, problem) {
 				t.Errorf("%s: got %+v, want %q", line, r, problem)
 			}
 		}
+		prints(t, exit.OK, "erin: would create warning: the real change would fail", at("user create erin --password env:KVORUM_NO_SUCH_VARIABLE --dry-run")...)
+		decline(t, "Replace the password of user dave on cluster", at("user password dave --generate")...)
 		if after := done(t, at("user ls")...); after != before {
 			t.Errorf("the dry runs changed the users from\n%s\nto\n%s", before, after)
 		}

@@ -44,7 +44,7 @@ func nativeCommands() map[string]*cobra.Command {
 // checkSafety returns an error if the flags of a command do not match the effect that it declares.
 func checkSafety(c *cobra.Command) error {
 	effect := cli.EffectOf(c)
-	switch changes := effect == cli.Changes || effect == cli.Irreversible; {
+	switch changes := effect == cli.ChangesOnRequest || effect == cli.Changes || effect == cli.Irreversible; {
 	case effect == "":
 		return fmt.Errorf("%s declares no effect: call cli.Declare, cli.AddDryRun or cli.AddYes", c.CommandPath())
 	case changes != (c.Flag("dry-run") != nil):

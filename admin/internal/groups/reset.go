@@ -44,8 +44,8 @@ func PlanReset(ctx context.Context, c *conn.Cluster, group string, topics []stri
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, groupError("describe", group, err)
 	}
-	if members := len(g.Members); members > 0 {
-		return nil, fmt.Errorf("group %s has %d active members (state %s): stop them first, or they will overwrite the new offsets", group, members, g.State)
+	if len(g.Members) > 0 {
+		return nil, fmt.Errorf("group %s has active members (state %s): stop them first, or they will overwrite the new offsets", group, g.State)
 	}
 	old, err := Committed(ctx, c, group)
 	if err != nil {

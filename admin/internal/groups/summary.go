@@ -59,6 +59,9 @@ func Summarize(ctx context.Context, c *conn.Cluster, names ...string) ([]Summary
 		names = slices.Collect(maps.Keys(listed))
 	}
 	all := describeWithLag(ctx, c, names)
+	if listed != nil {
+		markUndescribable(ctx, c, all)
+	}
 	summaries := make([]Summary, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		d := all[name]
@@ -76,6 +79,19 @@ func Summarize(ctx context.Context, c *conn.Cluster, names ...string) ([]Summary
 		}
 	}
 	return summaries, failed.Err()
+}
+
+// errUndescribable is the error for a group that its coordinator lists but does not describe.
+var errUndescribable = errors.New("the coordinator does not describe groups of this type: their feature may be disabled")
+
+// markUndescribable distinguishes the listed groups that were not found. Either they have just been deleted, or their type cannot be described.
+func markUndescribable(ctx context.Context, c *conn.Cluster, all descriptions) {
+	missing := all.names(func(d *description) bool { return errors.Is(d.err, kerr.GroupIDNotFound) })
+	if len(missing) == 0 {
+		return
+	}
+	remaining, _, _ := listAll(ctx, c) // Without a response, the groups count as deleted.
+	all.fail(slices.DeleteFunc(missing, func(name string) bool { _, exists := remaining[name]; return !exists }), errUndescribable)
 }
 
 func (d *description) summary() Summary {

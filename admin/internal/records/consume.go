@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/groups"
 	"kvorum/admin/internal/offsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/internal/topics"
@@ -37,6 +38,8 @@ type Consume struct {
 	// Share makes Group a share group: each record is delivered to one member, which acknowledges the record after processing it. The group's configs
 	// set the start offset and the isolation level. Of the other fields that select records, only Topics, Regex, Count and For apply.
 	Share bool
+	// DryRun reads all partitions from the committed offsets of Group, without joining the group or committing offsets. It cannot be used with Share.
+	DryRun bool
 	// ReadCommitted omits the records of open and aborted transactions.
 	ReadCommitted bool
 	// Control includes control records.
@@ -53,6 +56,8 @@ type Consume struct {
 
 	// from, if set, holds the partitions to read and their start offsets. It replaces Partitions and Span.From.
 	from map[string]map[int32]int64
+	// committed holds the offsets that replace Span.From in their partitions, if they are within the log.
+	committed map[string]map[int32]int64
 }
 
 var (
@@ -72,6 +77,11 @@ func Read(ctx context.Context, c *conn.Cluster, o *Consume, each func(*kgo.Fetch
 	topics, err := consumed(ctx, c, o, names)
 	if err != nil {
 		return err
+	}
+	if o.DryRun && o.Group != "" {
+		if o, err = withoutJoining(ctx, c, *o); err != nil {
+			return err
+		}
 	}
 	if o.Share {
 		return consumeShared(ctx, c, o, topics, each, polled)
@@ -113,6 +123,16 @@ func Read(ctx context.Context, c *conn.Cluster, o *Consume, each func(*kgo.Fetch
 		}
 	}
 	return err
+}
+
+// withoutJoining returns options that read the records that the only member of o.Group would receive.
+func withoutJoining(ctx context.Context, c *conn.Cluster, o Consume) (_ *Consume, err error) {
+	if o.Share {
+		return nil, errors.New("a share group has no dry run, because only its members can tell which records are already acknowledged")
+	}
+	o.committed, err = groups.Committed(ctx, c, o.Group)
+	o.Group = ""
+	return &o, err
 }
 
 // consumed returns the existing topics that match the requested names.
@@ -203,6 +223,9 @@ func (r *reading) plan(ctx context.Context, c *conn.Cluster, topics []string) (m
 		for partition, first := range partitions {
 			if r.Partitions != nil && !slices.Contains(r.Partitions, partition) {
 				continue
+			}
+			if at, ok := r.committed[topic][partition]; ok && b.Start[topic][partition].Offset <= at && at <= b.End[topic][partition].Offset {
+				first = at
 			}
 			if r.bounded {
 				if first >= to[topic][partition] {

@@ -27,6 +27,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 	"kvorum/migration/convert"
+	"kvorum/migration/export"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 )
@@ -47,6 +48,11 @@ func TestPlanMatchesCluster(t *testing.T) {
 	var plan migration.Plan
 	kvorum(ctx, t, 0, &plan, "migrate", "plan", "--zookeeper", c.Connect, "--password-encoder-secret-file", secret, "-o", "json")
 	checkPlan(t, &plan, filled)
+	var exported export.Export
+	kvorum(ctx, t, 0, &exported, "migrate", "export", "-b", c.Brokers[0].Listener, "--out", filepath.Join(t.TempDir(), "export"), "-o", "json")
+	if exported.Nodes < 60 {
+		t.Errorf("the export through a broker has %d znodes, want at least one for each topic", exported.Nodes)
+	}
 	if !slices.ContainsFunc(plan.Findings, func(f migration.Finding) bool {
 		t.Logf("%s: %s: %s", f.Check, f.Text, f.Do)
 		return f.Check == "old-clients" && strings.Contains(f.Text, "billing at /127.0.0.1 (group old)")

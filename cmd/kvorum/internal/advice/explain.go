@@ -17,7 +17,7 @@ import (
 
 const (
 	checkHealth = "run `kvorum cluster health` to find the unavailable brokers and partitions"
-	checkACLs   = "the principal is not authorized: `kvorum acl list` shows the ACLs, and `kvorum acl check` tests an operation"
+	checkACLs   = "the principal lacks an ACL: ask an administrator, who can test an operation with `kvorum acl check`"
 	stopMembers = "the group has active members: stop its consumers first; `kvorum group describe GROUP` lists them"
 )
 
@@ -38,7 +38,7 @@ var remedies = []struct {
 
 	{kerr.TopicAlreadyExists, "create topic", "use --if-not-exists to skip existing topics"},
 	{kerr.InvalidTopicException, "collides", "metric names do not distinguish '.' from '_', so choose another name"},
-	{kerr.InvalidReplicationFactor, "", "the replication factor must be between 1 and the number of brokers that `kvorum cluster brokers` lists"},
+	{kerr.InvalidReplicationFactor, "", "choose another --replication-factor"},
 	{kerr.InvalidPartitions, "add partitions", "--total must exceed the current partition count, which cannot be decreased"},
 	{kerr.InvalidPartitions, "non-positive", "use --partitions 1 or more"},
 	{kerr.InvalidConfig, "not a number", "use a number without a unit, such as 86400000 for one day in milliseconds"},
@@ -54,6 +54,8 @@ var remedies = []struct {
 	{kerr.InconsistentGroupProtocol, "", "the group's members use another protocol or assignor: use another group ID"},
 	{kerr.GroupMaxSizeReached, "", "stop another member, or raise the brokers' maximum group size"},
 
+	// An idempotent producer gets this error if it may write to no topic.
+	{kerr.ClusterAuthorizationFailed, "was not acknowledged", "the principal needs WRITE on the topic: ask an administrator"},
 	{kerr.TopicAuthorizationFailed, "", checkACLs},
 	{kerr.GroupAuthorizationFailed, "", checkACLs},
 	{kerr.ClusterAuthorizationFailed, "", checkACLs},

@@ -5,7 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,15 +16,22 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 )
 
-// Prompts reports whether ConfirmOnTerminal would prompt: standard input and standard error are terminals, and neither --yes nor --dry-run is set.
-// Commands use it to skip work that only the prompt needs.
+// NoPromptVariable is the environment variable that makes commands behave as they do without a terminal. It is for existing scripts that inherit one.
+const NoPromptVariable = "KVORUM_NO_PROMPT"
+
+// Prompts reports whether ConfirmOnTerminal would prompt: standard input and standard error are terminals, the process is in the foreground, and none
+// of --yes, --dry-run and NoPromptVariable is set. Commands use it to skip work that only the prompt needs.
 func Prompts(cmd *cobra.Command) bool {
 	for _, name := range []string{yesFlag, dryRunFlag} {
 		if flag := cmd.Flag(name); flag != nil && flag.Value.String() == "true" {
 			return false
 		}
 	}
-	return output.IsTerminal(cmd.InOrStdin()) && output.IsTerminal(cmd.ErrOrStderr())
+	if disabled, _ := strconv.ParseBool(os.Getenv(NoPromptVariable)); disabled { // An invalid value keeps the prompt.
+		return false
+	}
+	stdin, isFile := cmd.InOrStdin().(*os.File)
+	return isFile && output.IsTerminal(stdin) && output.IsTerminal(cmd.ErrOrStderr()) && !inBackground(stdin)
 }
 
 // ConfirmOnTerminal is like Confirm if Prompts is true. Otherwise it returns nil, so that scripts run without a prompt. The question must name the
@@ -46,8 +54,8 @@ func ConfirmOnCluster(ctx context.Context, cmd *cobra.Command, c *admin.Cluster,
 		return fmt.Errorf("cannot identify the cluster for the confirmation prompt (--yes skips it): %w", err)
 	}
 	name := info.ClusterID
-	if len(info.Brokers) > 0 {
-		name += " (" + net.JoinHostPort(info.Brokers[0].Host, strconv.Itoa(int(info.Brokers[0].Port))) + ")"
+	if i := slices.IndexFunc(info.Brokers, func(b admin.BrokerInfo) bool { return b.Answers() }); i >= 0 {
+		name += " (" + info.Brokers[i].Address() + ")"
 	}
 	return Confirm(cmd, fmt.Sprintf("%s on cluster %s?", action, name))
 }

@@ -12,6 +12,8 @@ const (
 	ReadOnly Effect = "read-only"
 	// Serves is the effect of commands that run a server until they are stopped.
 	Serves Effect = "serves"
+	// ChangesOnRequest commands are read-only unless a flag requests a change. They have --dry-run.
+	ChangesOnRequest Effect = "changes on request"
 	// Changes is the effect of commands that change something. They have --dry-run.
 	Changes Effect = "changes"
 	// Irreversible commands can make a change that cannot be undone. They have --dry-run and --yes, and ask for confirmation on a terminal.

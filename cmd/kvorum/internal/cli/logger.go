@@ -26,7 +26,7 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	case TextLogs:
 		return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l, ReplaceAttr: plainErrors})), nil
 	case JSONLogs:
-		return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: l, ReplaceAttr: plainValues})), nil
+		return slog.New(withUniqueKeys(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: l, ReplaceAttr: plainValues}))), nil
 	}
 	return nil, exit.UsageError("invalid --log-format: must be text or json")
 }

@@ -1,9 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/config"
 )
 
 // AddUsageHints makes cmd and its subcommands report invalid arguments with a usage hint or a suggestion.
@@ -32,16 +31,7 @@ func AddUsageHints(cmd *cobra.Command) {
 }
 
 func unknownCommand(group *cobra.Command, word string) error {
-	group.SuggestionsMinimumDistance = 2
-	hint := fmt.Sprintf("run `%s --help` for a list of commands", group.CommandPath())
-	// A guess must be safe to accept, so it is never a command that changes something.
-	meant := slices.DeleteFunc(group.SuggestionsFor(word), func(name string) bool {
-		effect := EffectOf(subcommand(group, name))
-		return effect == Changes || effect == Irreversible
-	})
-	if len(meant) > 0 {
-		hint = "did you mean " + strings.Join(slices.Compact(meant), " or ") + "?"
-	}
+	hint := cmp.Or(commandHint(group, word), fmt.Sprintf("run `%s --help` for a list of commands", group.CommandPath()))
 	return exit.UsageError(fmt.Sprintf("unknown command %q for %q: %s", word, group.CommandPath(), hint))
 }
 
@@ -81,40 +71,12 @@ func ExplainFlag(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	switch {
 	case errors.As(err, &unknown):
-		hint := fmt.Sprintf("run `%s --help` for a list of flags", cmd.CommandPath())
-		if meant, ok := likelyFlag(cmd, unknown.GetSpecifiedName()); ok {
-			hint = "did you mean --" + meant + "?"
-		}
+		hint := cmp.Or(flagHint(cmd, unknown.GetSpecifiedName()), fmt.Sprintf("run `%s --help` for a list of flags", cmd.CommandPath()))
 		return exit.UsageError(fmt.Sprintf("%v: %s", err, hint))
 	case errors.As(err, &value):
 		return exit.UsageError(fmt.Sprintf("--%s %q: %s", value.GetFlag().Name, value.GetValue(), expectedValue(value)))
 	}
 	return exit.UsageError(err.Error())
-}
-
-// maxSuggestions is the maximum number of flags to suggest for one name.
-const maxSuggestions = 3
-
-// likelyFlag suggests flags for an unknown name. It first looks for flags that contain the name as a hyphen-separated word, preferring the command's
-// own flags to inherited ones, and then for a flag with a similar spelling.
-func likelyFlag(cmd *cobra.Command, name string) (string, bool) {
-	if len(name) < 2 {
-		return "", false // a single letter is too ambiguous
-	}
-	var names []string
-	for _, flags := range []*pflag.FlagSet{cmd.LocalNonPersistentFlags(), cmd.Flags()} {
-		var partly []string
-		flags.VisitAll(func(f *pflag.Flag) {
-			names = append(names, f.Name)
-			if slices.Contains(strings.Split(f.Name, "-"), strings.TrimSuffix(name, "s")) {
-				partly = append(partly, f.Name)
-			}
-		})
-		if len(partly) > 0 && len(partly) <= maxSuggestions {
-			return strings.Join(partly, " or --"), true
-		}
-	}
-	return config.Nearest(name, names)
 }
 
 // expectedValue describes the kind of value that a flag expects.

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,7 +56,8 @@ func DevCommand() *cobra.Command {
 			"use, and runs a controller and a broker in one process. Any Kafka client can connect immediately.\n" +
 			"Topics are created automatically on first use.\n\n" +
 			"The node serves the web console on the loopback interface, and prints its URL. If the default port of the\n" +
-			"console or the controller is in use, the node picks a free port.\n\n" +
+			"console or the controller is in use, the node picks a free port. Raft always uses a free port on the\n" +
+			"loopback interface.\n\n" +
 			"By default the broker listens only on the loopback interface. To accept connections from containers\n" +
 			"or other machines, set --listen, and set --advertise to the host name that those clients use. There\n" +
 			"is no authentication: any client that can reach the broker can read, change and delete all data.\n\n" +
@@ -111,15 +111,12 @@ func (f *devFlags) run(cmd *cobra.Command, logger *slog.Logger) (err error) {
 	reduceStartupGC(startGCDuration)
 	logger = external.RedactingLogger(logger, redact.Text)
 	version.Current().Log(logger)
-	err = f.serve(cmd, logger)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		err = fmt.Errorf("%w: another `kvorum dev` or Kafka may be running: stop it, or choose other ports with --port, --controller-port and --console-port", err)
-	}
-	return err
+	return f.explain(f.serve(cmd, logger))
 }
 
 // serve runs the node, and starts it again with another port if a default port is in use.
 func (f *devFlags) serve(cmd *cobra.Command, logger *slog.Logger) error {
+	f.avoidChosenPorts()
 	for first := true; ; first = false {
 		cfg, err := f.node()
 		if err != nil {

@@ -97,3 +97,11 @@ func TestDevOverrides(t *testing.T) {
 		t.Errorf("got warnings %q, want one about the exposed console", warnings)
 	}
 }
+
+func TestDevMovesADefaultPortThatTheUserChose(t *testing.T) {
+	f := &devFlags{port: defaultControllerPort, controllerPort: defaultControllerPort, consolePort: defaultConsolePort}
+	f.movablePorts = []*uint16{&f.controllerPort, &f.consolePort}
+	if f.avoidChosenPorts(); f.port != defaultControllerPort || f.controllerPort != 0 || f.consolePort != defaultConsolePort {
+		t.Errorf("got ports %d, %d and %d, want only the controller to move", f.port, f.controllerPort, f.consolePort)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -32,6 +33,10 @@ func formatOnFirstStart(s *configfile.Settings, logger *slog.Logger) error {
 
 // withDirectoryHint adds a hint to a permission or read-only error on one of the node's directories.
 func withDirectoryHint(s *configfile.Settings, err error) error {
+	relative := slices.ContainsFunc(s.Node.Directories(), func(dir string) bool { return !filepath.IsAbs(dir) })
+	if cwd, unknown := os.Getwd(); relative && unknown == nil && errors.Is(err, nodedir.ErrNotFormatted) {
+		return fmt.Errorf("%w; first check the working directory, because relative log directories are resolved in %s", err, cwd)
+	}
 	var rejected *fs.PathError
 	if !errors.As(err, &rejected) {
 		return err

@@ -37,6 +37,7 @@ func TestJSONLogsCoverEveryLineAndHideSecrets(t *testing.T) {
 	err = f.withLogger(&stderr, func(logger *slog.Logger) error {
 		logListeners(logger, cfg)
 		logger.Info("values", "credentials", hidden{secret}, "broker", kafka.BrokerID(3), "after", time.Second)
+		logger.With("component", "broker").With("component", "groups").Info("nested", "component", "loader", "level", 7)
 		log.Print("from package log")
 		slog.Warn("from the default logger", "error", fmt.Errorf("dial %s", secret))
 		return fmt.Errorf("resolve %s:\nfailed", secret)
@@ -53,6 +54,7 @@ func TestJSONLogsCoverEveryLineAndHideSecrets(t *testing.T) {
 	for _, want := range []string{
 		`"roles":"controller","listeners":"CONTROLLER://127.0.0.1:19091"`, `"credentials":"[hidden]","broker":3,"after":"1s"`, `"msg":"from package log"`,
 		`"msg":"from the default logger"`, `"level":"ERROR","msg":"exiting"`,
+		`"component":"broker","component_2":"groups","component_3":"loader","level_2":7`,
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the log lacks %s:\n%s", want, text)

@@ -71,7 +71,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 			names = append(names, a.String())
 		} else {
 			output.Fprintf(cmd.OutOrStdout(), "%s: already exists\n", a)
-			output.Record(cmd, output.Result{Name: a.String(), Action: "none", DryRun: dryRun})
+			output.Record(cmd, output.Result{Name: a.String(), Action: "skip", DryRun: dryRun, Details: "already exists"})
 		}
 	}
 	if len(toCreate) == 0 {
@@ -79,7 +79,8 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 	}
 	warnOfAccessChange(ctx, cmd, c, before, append(slices.Clone(before), toCreate...), ResourcesOf(toCreate))
 	if dryRun {
-		return output.ReportEach(cmd, true, "create", "", names, connect.CheckMayAlter(ctx, c))
+		connect.WarnUnlessMayAlter(ctx, cmd, c)
+		return output.ReportResult(cmd, true, "create", "", names)
 	}
 	return connect.AwaitBrokers(ctx, cmd, c, output.ReportEach(cmd, false, "", "created", names, c.CreateACLs(ctx, toCreate)))
 }
@@ -197,7 +198,8 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(toDelete, a) })
 	warnOfAccessChange(ctx, cmd, c, before, after, ResourcesOf(toDelete))
 	if dryRun {
-		return output.ReportEach(cmd, true, "delete", "", aclNames(toDelete), connect.CheckMayAlter(ctx, c))
+		connect.WarnUnlessMayAlter(ctx, cmd, c)
+		return output.ReportResult(cmd, true, "delete", "", aclNames(toDelete))
 	}
 	if cli.Prompts(cmd) {
 		if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("ACL", aclNames(toDelete))); err != nil {

@@ -36,7 +36,7 @@ func commandCommand() *cobra.Command {
 		Long: "Apply topics, users, ACLs and quotas declared in YAML or JSON files. The command prints the changes\n" +
 			"needed to make the cluster match the files, and then makes them. Resources that the files do not\n" +
 			"declare are left unchanged. Applying the same files again changes nothing. On a terminal, the\n" +
-			"command asks for confirmation if the plan deletes topics, records, users or ACLs.\n\n" +
+			"command asks for confirmation if the plan adds partitions, or deletes topics, records, users or ACLs.\n\n" +
 			"    topics:\n" +
 			"      orders:\n" +
 			"        partitions: 12\n" +
@@ -62,8 +62,8 @@ func commandCommand() *cobra.Command {
 				if err != nil || plan.Empty() || dryRun {
 					return err
 				}
-				if losses := irreversibleChanges(plan); losses != "" {
-					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Apply this plan, which deletes "+losses+","); err != nil {
+				if changes := irreversibleChanges(plan); changes != "" {
+					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Apply this plan, which "+changes+","); err != nil {
 						return err
 					}
 				}

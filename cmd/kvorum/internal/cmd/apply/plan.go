@@ -142,14 +142,17 @@ func configText(value *string) string {
 	return *value
 }
 
-// irreversibleChanges names what a plan deletes permanently. It returns an empty string if the plan deletes nothing.
+// irreversibleChanges describes the changes in a plan that cannot be undone. It returns an empty string if there are none.
 func irreversibleChanges(p *declared.Plan) string {
-	var topics, records, users, acls, parts []string
+	var topics, records, grown, users, acls, parts []string
 	for _, t := range p.Topics {
 		if t.Action == declared.Delete {
 			topics = append(topics, t.Name)
 		} else if len(t.DataLoss) > 0 {
 			records = append(records, t.Name)
+		}
+		if t.Action == declared.Change && t.Partitions != nil {
+			grown = append(grown, t.Name)
 		}
 	}
 	for _, u := range p.Users {
@@ -167,9 +170,10 @@ func irreversibleChanges(p *declared.Plan) string {
 			parts = append(parts, prefix+cli.Named(noun, names))
 		}
 	}
-	add("", "topic", topics)
-	add("records of ", "topic", records)
-	add("", "user", users)
-	add("", "ACL", acls)
+	add("deletes ", "topic", topics)
+	add("deletes records of ", "topic", records)
+	add("permanently adds partitions to ", "topic", grown)
+	add("deletes ", "user", users)
+	add("deletes ", "ACL", acls)
 	return strings.Join(parts, " and ")
 }

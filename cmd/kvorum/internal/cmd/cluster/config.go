@@ -67,7 +67,7 @@ func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "set KEY=VALUE...", Short: "Set dynamic configs for one broker or the whole cluster", Args: cobra.MinimumNArgs(1),
 		Long: "Set dynamic configs for one broker or the whole cluster. The values are stored in the cluster\n" +
 			"metadata and take effect immediately, without a restart.\n\n" +
-			"A config that no broker recognizes would have no effect, so it is rejected unless you use --any-key.",
+			"A config that no broker recognizes would have no effect, so it is rejected unless you use --any-key.\n\n" + retentionHelp,
 		Example: "  kvorum cluster config set log.retention.ms=86400000 --dry-run\n  kvorum cluster config set log.cleaner.threads=2 --broker 1",
 		RunE: func(cmd *cobra.Command, items []string) error {
 			values, err := cli.KeyValues(items)
@@ -80,6 +80,7 @@ func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
 	addBroker(cmd, &broker)
 	cmd.Flags().BoolVar(&anyKey, "any-key", false, "allow configs that no broker recognizes, such as plugin configs")
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
 	output.AddResults(cmd)
 	return cmd
 }
@@ -89,6 +90,7 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete KEY...", Short: "Delete dynamic configs, reverting to the values in server.properties", Args: cobra.MinimumNArgs(1),
+		Long:    "Delete dynamic configs, reverting to the values in server.properties.\n\n" + retentionHelp,
 		Example: "  kvorum cluster config delete log.retention.ms\n  kvorum cluster config delete log.cleaner.threads --broker 1 --dry-run",
 		RunE: func(cmd *cobra.Command, keys []string) error {
 			return alterBrokers(cmd, flags, broker, nil, keys, dryRun, false)
@@ -96,6 +98,7 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	}
 	addBroker(cmd, &broker)
 	cli.AddDryRun(cmd, &dryRun)
+	cli.AddYes(cmd, nil)
 	output.AddResults(cmd)
 	return cmd
 }
@@ -103,6 +106,9 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 func alterBrokers(cmd *cobra.Command, flags *connect.BrokerFlags, broker int32, set map[string]string, remove []string, dryRun, anyKey bool) error {
 	a := alteration{broker: broker, set: set, remove: remove, anyKey: anyKey}
 	return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+		if err := a.confirm(ctx, cmd, c); err != nil {
+			return err
+		}
 		var changes []admin.ConfigChange
 		var err error
 		if dryRun {
@@ -148,6 +154,29 @@ func (a *alteration) check(ctx context.Context, c *admin.Cluster) ([]admin.Confi
 		return nil, err
 	}
 	return c.BrokerConfigChanges(ctx, a.broker, a.set, a.remove)
+}
+
+// retentionDefaults are the dynamic broker configs that determine when the records of a topic without overrides are deleted.
+var retentionDefaults = []string{
+	"log.retention.ms", "log.retention.bytes", "log.cleanup.policy", "log.cleaner.min.compaction.lag.ms", "log.cleaner.delete.retention.ms",
+}
+
+const retentionHelp = "A change of the default retention or cleanup policy can permanently delete records of every topic that\n" +
+	"does not override it. On a terminal, the command asks for confirmation first."
+
+// confirm asks for confirmation on a terminal if the alteration changes one of retentionDefaults. It does not compare the old and new limits, because
+// each broker can have its own.
+func (a *alteration) confirm(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) error {
+	keys := slices.AppendSeq(slices.Clone(a.remove), maps.Keys(a.set))
+	if !cli.Prompts(cmd) || !slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(retentionDefaults, key) }) {
+		return nil
+	}
+	changes, err := a.check(ctx, c)
+	if err != nil {
+		return err
+	}
+	return cli.ConfirmPlan(ctx, cmd, c, configs.ChangeTable(changes),
+		"Change the default retention of "+brokerName(a.broker)+", which can permanently delete records,")
 }
 
 func (a *alteration) do(ctx context.Context, c *admin.Cluster, dryRun bool) error {

@@ -40,7 +40,7 @@ func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 func addLocalBrokerFlag(cmd *cobra.Command, broker *int32, required bool) {
 	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: the node.id of --as-node, or $"+nodeVariable+")")
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // Cobra checks the required flags after this hook.
-		if cmd.Flags().Changed("broker") || !cmd.Flags().Changed(connect.AsNodeFlag) {
+		if cmd.Flags().Changed("broker") || showsAll(cmd) || !cmd.Flags().Changed(connect.AsNodeFlag) {
 			return nil
 		}
 		cfg, err := connect.LocalNode(cmd)
@@ -54,6 +54,12 @@ func addLocalBrokerFlag(cmd *cobra.Command, broker *int32, required bool) {
 	} else if required {
 		cli.Must(cmd.MarkFlagRequired("broker"))
 	}
+}
+
+// showsAll reports whether --all is true. Only the status command has that flag.
+func showsAll(cmd *cobra.Command) bool {
+	all, _ := cmd.Flags().GetBool("all")
+	return all
 }
 
 // nodeVariable is the environment variable that holds a container's node ID.
@@ -135,7 +141,6 @@ func healthy(ctx context.Context, c *admin.Cluster) error {
 
 func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
-	var all bool
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show which brokers are drained, or check whether one can be stopped safely", Args: cobra.NoArgs,
@@ -143,11 +148,12 @@ func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 			"broker is the leader or preferred leader of a partition, or if stopping it would make partitions go\n" +
 			"offline or reject acks=all writes.\n\n" +
 			"Without a broker ID, show all brokers and exit with status 0. Each row assumes that the other brokers\n" +
-			"keep running.",
+			"keep running.\n\n" +
+			"The check covers only the topics that the principal may describe.",
 		Example: "  kvorum cluster maintenance status\n  kvorum cluster maintenance status --broker 3\n  kvorum cluster maintenance status --all -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				if all || broker < 0 && !cmd.Flags().Changed("broker") {
+				if showsAll(cmd) || broker < 0 && !cmd.Flags().Changed("broker") {
 					return showAllMaintenance(ctx, cmd, c, &out)
 				}
 				m, err := c.Maintenance(ctx, broker, true)
@@ -162,7 +168,8 @@ func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	addLocalBrokerFlag(cmd, &broker, false)
-	cmd.Flags().BoolVar(&all, "all", false, "show all brokers, even if a local broker ID is known")
+	cmd.Flags().Bool("all", false, "show all brokers, even if a local broker ID is known")
+	cmd.MarkFlagsMutuallyExclusive("all", "broker")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }

@@ -21,12 +21,14 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum group delete billing --dry-run\n  kvorum group delete billing\n  kvorum group delete billing audit --if-exists --yes",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) (err error) {
-				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("group", names)+" and all committed offsets"); err != nil {
-					return err
-				}
-				if dryRun {
+				if dryRun || cli.Prompts(cmd) {
 					err = checkDeletable(ctx, c, names)
-				} else {
+				}
+				// There is nothing to confirm if the check has rejected every group.
+				if rejected, _ := errors.AsType[admin.Failures](err); !dryRun && len(rejected) < len(names) {
+					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("group", names)+" and all committed offsets"); err != nil {
+						return err
+					}
 					err = c.DeleteGroups(ctx, names...)
 				}
 				if ifExists {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,11 +100,18 @@ func lagText(lag int64, incomplete bool) string {
 }
 
 func warnOfIncompleteLag(cmd *cobra.Command, groups []admin.GroupSummary) {
-	var names []string
+	var names, undescribed []string
+	var cause string
 	for _, g := range groups {
-		if g.LagIncomplete {
+		if g.Error != "" {
+			undescribed, cause = append(undescribed, g.Name), cmp.Or(cause, g.Error)
+		} else if g.LagIncomplete {
 			names = append(names, g.Name)
 		}
+	}
+	if len(undescribed) > 0 {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: the members and lag of %s are unknown, such as %s: %s\n",
+			output.Count(len(undescribed), "group"), undescribed[0], cause)
 	}
 	if len(names) > 0 {
 		output.Fprintf(cmd.ErrOrStderr(), "warning: the lag of %s is incomplete (%s): `kvorum group describe GROUP` shows the cause\n",

@@ -2,10 +2,13 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,7 +22,8 @@ import (
 
 // resetFlags holds the flags of `kvorum group reset-offsets`, which have the same names and meanings as in kafka-consumer-groups.sh.
 type resetFlags struct {
-	group, datetime, file       string
+	group, file                 string
+	datetime, duration          string
 	topics                      []string
 	offset, shift               int64
 	earliest, latest, allTopics bool
@@ -34,7 +38,8 @@ func resetOffsetsCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Long: "Reset the committed offsets of a group, like kafka-consumer-groups.sh --reset-offsets. The group must\n" +
 			"have no members. Without --execute, the command only shows the new offsets.\n\n" +
 			"Without --topic, it resets the partitions for which the group has committed offsets. A new offset\n" +
-			"outside the log is moved to the start or end of the log, except with --from-file.",
+			"outside the log is moved to the start or end of the log.\n\n" +
+			"For --to-current, --all-groups and --export, use `kvorum compat kafka-consumer-groups`.",
 		Example: "  kvorum group reset-offsets billing --to-earliest\n" +
 			"  kvorum group reset-offsets billing --to-earliest --execute\n" +
 			"  kvorum group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute\n" +
@@ -64,13 +69,14 @@ func resetOffsetsCommand(flags *connect.BrokerFlags) *cobra.Command {
 	set.BoolVar(&f.latest, "to-latest", false, "reset to the end offset")
 	set.Int64Var(&f.offset, "to-offset", 0, "reset to this offset")
 	set.StringVar(&f.datetime, "to-datetime", "", "reset to the first record at or after a time, such as 2026-01-31T12:00:00.000 (UTC) or -1d")
+	set.StringVar(&f.duration, "by-duration", "", "reset to the first record within a duration before now, as PnDTnHnMnS, such as PT1H30M")
 	set.Int64Var(&f.shift, "shift-by", 0, "add this positive or negative number to the committed offsets")
-	set.StringVar(&f.file, "from-file", "", "read the offsets from a CSV file of TOPIC,PARTITION,OFFSET")
+	set.StringVar(&f.file, "from-file", "", "read the offsets from a CSV file of [GROUP,]TOPIC,PARTITION,OFFSET")
 	set.BoolVar(&f.execute, "execute", false, "commit the new offsets")
 	cli.AddDryRun(cmd, &f.dryRun)
 	cli.AddYes(cmd, nil)
 	f.out.Add(cmd)
-	targets := []string{"to-earliest", "to-latest", "to-offset", "to-datetime", "shift-by", "from-file"}
+	targets := []string{"to-earliest", "to-latest", "to-offset", "to-datetime", "by-duration", "shift-by", "from-file"}
 	cmd.MarkFlagsOneRequired(targets...)
 	cmd.MarkFlagsMutuallyExclusive(targets...)
 	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics")
@@ -78,13 +84,12 @@ func resetOffsetsCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-// target converts the flags to a target. For --shift-by it is the start of the log, which is the lower bound of the shift.
+// target converts the flags to a target. For --shift-by, the target only selects the partitions.
 func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 	var position string
 	switch given := cmd.Flags().Changed; {
 	case given("from-file"):
-		listed, err := ReadOffsets(f.file, f.group)
-		return admin.SeekTo{Listed: listed}, err
+		return fileTarget(cmd, f.file, f.group)
 	case f.earliest || given("shift-by"):
 		position = "start"
 	case f.latest:
@@ -92,7 +97,16 @@ func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 	case given("to-offset"):
 		position = strconv.FormatInt(max(f.offset, 0), 10)
 	case given("to-datetime"):
-		position = "@" + f.datetime
+		position = "@" + strings.TrimPrefix(f.datetime, "@") // The other commands require the prefix.
+		if at, ok := ParseDatetime(f.datetime); ok {
+			position = "@" + output.Decimal(max(at.UnixMilli(), 0))
+		}
+	case given("by-duration"):
+		at, ok := TimeBefore(time.Now(), f.duration)
+		if !ok {
+			return admin.SeekTo{}, exit.UsageError(fmt.Sprintf("invalid --by-duration %q: use PnDTnHnMnS, such as PT1H30M", f.duration))
+		}
+		position = "@" + output.Decimal(at.UnixMilli())
 	default:
 		return admin.SeekTo{}, exit.UsageError("specify the new offsets, for example with --to-earliest")
 	}
@@ -105,8 +119,12 @@ func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 
 func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) error {
 	plan, err := f.plan(ctx, c, wanted, to)
-	if err == nil && cmd.Flags().Changed("shift-by") {
-		err = f.shiftPlan(ctx, c, wanted, plan)
+	shifts := cmd.Flags().Changed("shift-by")
+	if err == nil && shifts {
+		err = f.shiftPlan(plan)
+	}
+	if err == nil && (shifts || to.Listed != nil) {
+		err = f.clampPlan(ctx, cmd, c, plan)
 	}
 	if err != nil {
 		return err
@@ -120,7 +138,9 @@ func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 // plan returns the new offsets of the wanted partitions or, if none are wanted, of the partitions with committed offsets.
 func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) ([]admin.Seek, error) {
 	plan, err := c.PlanSeek(ctx, f.group, slices.Sorted(maps.Keys(wanted)), to)
-	if err != nil {
+	if advised, ok := errors.AsType[admin.Advising](err); ok && advised.Advice().Step == admin.NameTopics {
+		return nil, errors.New(err.Error() + " (--topic)") // The general advice names the flag of `kvorum group seek`.
+	} else if err != nil {
 		return nil, err
 	}
 	for _, topic := range slices.Sorted(maps.Keys(wanted)) {
@@ -138,26 +158,50 @@ func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[stri
 	}), nil
 }
 
-// shiftPlan turns a plan that resets to the start of the log into one that shifts the committed offsets.
-func (f *resetFlags) shiftPlan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, plan []admin.Seek) error {
-	end, err := admin.ParseOffsetAt("end", time.Now())
-	if err != nil {
-		return err
-	}
-	ends, err := f.plan(ctx, c, wanted, admin.SeekTo{At: &end})
-	if err != nil {
-		return err
-	}
-	if !slices.EqualFunc(plan, ends, func(a, b admin.Seek) bool { return a.Topic == b.Topic && a.Partition == b.Partition }) {
-		return fmt.Errorf("the partitions of group %s changed while the command ran: run it again", f.group)
-	}
+// shiftPlan sets the new offsets to the shifted committed offsets.
+func (f *resetFlags) shiftPlan(plan []admin.Seek) error {
 	for i := range plan {
 		s := &plan[i]
 		if s.Old < 0 {
 			return fmt.Errorf("cannot shift %s, for which group %s has no committed offset: select other partitions with --topic TOPIC:PARTITION,...",
 				output.PartitionName(s.Topic, s.Partition), f.group)
 		}
-		s.New = s.Old + max(s.New-s.Old, min(f.shift, ends[i].New-s.Old)) // Clamping the shift rather than the sum cannot overflow.
+		s.New = s.Old + min(f.shift, math.MaxInt64-s.Old)
+	}
+	return nil
+}
+
+// clampPlan moves the new offsets that are outside the log to its start or end, as Apache Kafka does. A consumer would otherwise discard them and apply
+// auto.offset.reset.
+func (f *resetFlags) clampPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan []admin.Seek) error {
+	var topics []string
+	for _, s := range plan {
+		topics = append(topics, s.Topic)
+	}
+	topics = slices.Compact(topics) // The plan is sorted by topic.
+	bounds := map[string][]int64{}  // the start and end offset of each partition
+	for _, at := range []admin.OffsetAt{admin.StartOfPartition, admin.EndOfPartition} {
+		found, err := c.PlanSeek(ctx, f.group, topics, admin.SeekTo{At: &at})
+		if err != nil {
+			return err
+		}
+		for _, s := range found {
+			name := output.PartitionName(s.Topic, s.Partition)
+			bounds[name] = append(bounds[name], s.New)
+		}
+	}
+	var moved []string
+	for i, s := range plan {
+		name := output.PartitionName(s.Topic, s.Partition)
+		if len(bounds[name]) != 2 {
+			return fmt.Errorf("the start and end offsets of %s are unknown: run the command again", name)
+		}
+		if plan[i].New = max(bounds[name][0], min(s.New, bounds[name][1])); plan[i].New != s.New {
+			moved = append(moved, name)
+		}
+	}
+	if len(moved) > 0 {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: the requested offset is outside the log of %s: using the nearest offset\n", output.AbbreviateList(moved))
 	}
 	return nil
 }

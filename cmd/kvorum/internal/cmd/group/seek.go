@@ -2,12 +2,7 @@ package group
 
 import (
 	"context"
-	"encoding/csv"
-	"errors"
-	"fmt"
-	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +12,6 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/textfile"
 )
 
 // seekFlags holds the flags of `kvorum group seek`, which have the same names as in rpk.
@@ -43,7 +37,7 @@ func seekCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  kvorum group seek billing --to-group audit\n" +
 			"  kvorum group seek billing --to-file offsets.csv",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			to, err := f.target()
+			to, err := f.target(cmd)
 			if err != nil {
 				return err
 			}
@@ -62,13 +56,12 @@ func seekCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func (f *seekFlags) target() (admin.SeekTo, error) {
+func (f *seekFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 	switch {
 	case f.toGroup != "":
 		return admin.SeekTo{Group: f.toGroup}, nil
 	case f.toFile != "":
-		listed, err := ReadOffsets(f.toFile, "")
-		return admin.SeekTo{Listed: listed}, err
+		return fileTarget(cmd, f.toFile, "")
 	}
 	at, err := admin.ParseOffsetAt(f.to, time.Now())
 	if err != nil {
@@ -104,61 +97,4 @@ func commitPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *
 	}
 	_, err := output.Fprintf(cmd.OutOrStdout(), "\ndry run: no changes made\n")
 	return err
-}
-
-// offsetFields parses the fields of one line of an offsets file.
-func offsetFields(fields []string) (partition int32, offset int64, ok bool) {
-	if len(fields) != 3 {
-		return 0, 0, false
-	}
-	p, errP := strconv.ParseInt(fields[1], 10, 32)
-	offset, errO := strconv.ParseInt(fields[2], 10, 64)
-	return int32(p), offset, errP == nil && errO == nil && p >= 0 && offset >= 0
-}
-
-// ReadOffsets reads a CSV file of TOPIC,PARTITION,OFFSET, the format that kafka-consumer-groups.sh also reads and writes. For several groups, that
-// tool adds the group as the first field. If group is not empty, ReadOffsets uses the lines of that group and the lines without a group.
-func ReadOffsets(path, group string) (map[string]map[int32]int64, error) {
-	text, err := textfile.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	offsets := map[string]map[int32]int64{}
-	lines := csv.NewReader(strings.NewReader(text))
-	lines.FieldsPerRecord, lines.Comment = -1, '#'
-	for {
-		fields, err := lines.Read()
-		if errors.Is(err, io.EOF) {
-			return offsets, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", path, err)
-		}
-		first := fields[0]
-		for i := range fields {
-			fields[i] = strings.TrimSpace(fields[i])
-		}
-		if len(fields) == 1 && fields[0] == "" {
-			continue
-		}
-		if len(fields) == 4 && group != "" {
-			// Spaces in a quoted group ID are part of the ID. Only quotes can move the second field from its expected column.
-			if _, column := lines.FieldPos(1); column != len(first)+2 {
-				fields[0] = first
-			}
-			if fields[0] != group {
-				continue
-			}
-			fields = fields[1:]
-		}
-		partition, offset, ok := offsetFields(fields)
-		if !ok {
-			line, _ := lines.FieldPos(0)
-			return nil, fmt.Errorf("%s: line %d: expected TOPIC,PARTITION,OFFSET, got %q", path, line, strings.Join(fields, ","))
-		}
-		if offsets[fields[0]] == nil {
-			offsets[fields[0]] = map[int32]int64{}
-		}
-		offsets[fields[0]][partition] = offset
-	}
 }

@@ -46,7 +46,8 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"'orders-*'.\n\n" +
 			"A partition is offline if it has no leader, and under-replicated if a replica is not in the ISR,\n" +
 			"including a replica that a reassignment is adding. --under-replicated also lists offline partitions.\n" +
-			"--broker, --under-replicated and --offline include internal topics.",
+			"--broker, --under-replicated and --offline include internal topics. Topics that the principal may not\n" +
+			"describe are omitted.",
 		Example: "  kvorum partitions list orders\n  kvorum partitions list --under-replicated\n  kvorum partitions list --broker 3 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			names, err := admin.ParseTopicNames(slices.Concat(args, f.topics), false)

@@ -3,6 +3,7 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -117,6 +118,10 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 			within, cancel := context.WithTimeout(ctx, totalTimeout)
 			err = access.ChangeVoters(within, plan, !access.ThroughBrokers)
 			cancel()
+			if errors.Is(err, context.DeadlineExceeded) {
+				return nil, fmt.Errorf("controller %d: timed out after %v, but the change may be in progress and may still complete: "+
+					"check `kvorum quorum status`, and start the controllers that are down", id, totalTimeout)
+			}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("controller %d: %w", id, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/declared"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -50,14 +51,14 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-// disablingHelp describes the only config change that asks for confirmation.
-const disablingHelp = "Disabling tiered storage permanently deletes the remote segments. On a terminal, the command asks\n" +
-	"for confirmation first."
+// lossHelp describes the config changes that ask for confirmation.
+const lossHelp = "Lowering a retention limit, enabling a cleanup policy or disabling tiered storage permanently deletes\n" +
+	"records. On a terminal, the command asks for confirmation first."
 
 func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var a alteration
 	return a.add(&cobra.Command{
-		Use: "set TOPIC KEY=VALUE...", Short: "Set topic configs", Long: "Set topic configs.\n\n" + disablingHelp, Args: cobra.MinimumNArgs(2),
+		Use: "set TOPIC KEY=VALUE...", Short: "Set topic configs", Long: "Set topic configs.\n\n" + lossHelp, Args: cobra.MinimumNArgs(2),
 		Example: "  kvorum topic config set orders retention.ms=86400000 --dry-run\n  kvorum topic config set orders retention.ms=86400000",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.run(cmd, flags, args[0], args[1:], nil) },
 	})
@@ -67,7 +68,7 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var a alteration
 	return a.add(&cobra.Command{
 		Use: "delete TOPIC KEY...", Short: "Delete topic configs, reverting to the brokers' defaults", Args: cobra.MinimumNArgs(2),
-		Long:    "Delete topic configs, reverting to the brokers' defaults.\n\n" + disablingHelp,
+		Long:    "Delete topic configs, reverting to the brokers' defaults.\n\n" + lossHelp,
 		Example: "  kvorum topic config delete orders retention.ms --dry-run\n  kvorum topic config delete orders retention.ms",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.run(cmd, flags, args[0], nil, args[1:]) },
 	})
@@ -78,7 +79,7 @@ func alterConfigCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var a alteration
 	cmd := &cobra.Command{
 		Use: "alter-config TOPIC", Short: "Set or delete topic configs", Args: cobra.ExactArgs(1),
-		Long: "Set and delete topic configs in one atomic change.\n\n" + disablingHelp,
+		Long: "Set and delete topic configs in one atomic change.\n\n" + lossHelp,
 		Example: "  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes --dry-run\n" +
 			"  kvorum topic alter-config orders --set retention.ms=86400000 --delete segment.bytes",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -120,7 +121,11 @@ func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name st
 			return configs.SuggestName(t.AlterConfigs(ctx, name, values, remove, dryRun), config.ScopeTopic, slices.Sorted(maps.Keys(values)))
 		}
 		discarded, disables := discardedByDisabling(ctx, t, name, values, remove)
-		if disables || a.dryRun {
+		var losses []string
+		if a.dryRun || cli.Prompts(cmd) {
+			losses = retentionLosses(ctx, c, name, values, remove)
+		}
+		if disables || len(losses) > 0 || a.dryRun {
 			if err := alter(true); err != nil {
 				return err
 			}
@@ -128,10 +133,17 @@ func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name st
 		for _, offsets := range discarded {
 			output.Fprintf(cmd.ErrOrStderr(), "warning: disabling tiered storage permanently deletes %s\n", offsets)
 		}
-		if disables {
-			if err := cli.ConfirmOnCluster(ctx, cmd, c, "Disable tiered storage and delete the remote segments of topic "+name); err != nil {
-				return err
-			}
+		for _, loss := range losses {
+			output.Fprintln(cmd.ErrOrStderr(), "warning:", loss)
+		}
+		switch {
+		case disables:
+			err = cli.ConfirmOnCluster(ctx, cmd, c, "Disable tiered storage and delete the remote segments of topic "+name)
+		case len(losses) > 0:
+			err = cli.ConfirmOnCluster(ctx, cmd, c, "Change these configs, which can permanently delete records of topic "+name+",")
+		}
+		if err != nil {
+			return err
 		}
 		var changes []admin.ConfigChange
 		if a.dryRun {
@@ -145,4 +157,27 @@ func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name st
 		warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, t, name, remove) })
 		return configs.ReportChanges(cmd, a.dryRun, name, changes)
 	})
+}
+
+// retentionLosses explains how a change of the retention configs deletes records. It uses the plan of `kvorum apply`, so that both commands agree.
+func retentionLosses(ctx context.Context, c *admin.Cluster, name string, values map[string]string, remove []string) []string {
+	changed := map[string]*string{}
+	for _, key := range declared.RetentionConfigs() {
+		if value, set := values[key]; set {
+			changed[key] = &value
+		} else if slices.Contains(remove, key) {
+			changed[key] = nil
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	plan, err := c.Declare(ctx, &declared.Desired{Topics: []declared.Topic{{Name: name, Configs: changed}}}, false)
+	switch {
+	case err != nil:
+		return []string{"the change may delete records, because the current retention configs could not be read: " + err.Error()}
+	case len(plan.Topics) == 0:
+		return nil
+	}
+	return plan.Topics[0].DataLoss
 }

@@ -87,8 +87,8 @@ func consumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	for _, other := range []string{"from-beginning", "filter", "read-committed", "print-control-records"} {
 		cmd.MarkFlagsMutuallyExclusive("share", other)
 	}
-	// With --group, the command commits offsets as any consumer does. It changes no topic and no other group.
-	return cli.Declare(cli.ReadOnly, cmd)
+	cmd.Flags().BoolVar(&f.consume.DryRun, "dry-run", false, "read from the committed offsets of --group without joining the group or committing offsets")
+	return cli.Declare(cli.ChangesOnRequest, cmd)
 }
 
 // offsetFlag is the value of --offset. Its shorthand is -o, as in rpk, so it also accepts the -o json of the other commands.
@@ -168,7 +168,7 @@ func (f *consumeFlags) parse(cmd *cobra.Command) (err error) {
 	if f.consume.Span, err = admin.ParseSpan(f.offset.text, time.Now()); err != nil {
 		return exit.UsageError("--offset: " + err.Error())
 	}
-	if f.consume.Span.To != nil && f.consume.Group != "" {
+	if f.consume.Span.To != nil && f.consume.Group != "" && !f.consume.DryRun {
 		return exit.UsageError("--offset: a range cannot be used with --group, because the group's committed offsets determine its position")
 	}
 	if f.consume.Filter, err = admin.ParseRecordFilter(f.filter); err != nil {

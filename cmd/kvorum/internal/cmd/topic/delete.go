@@ -13,6 +13,12 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 )
 
+// internalState describes what each coordinator stores in its topic.
+var internalState = map[string]string{
+	"__consumer_offsets": "all groups and their committed offsets", "__transaction_state": "the state of all transactions",
+	"__share_group_state": "the offsets of all share groups",
+}
+
 // deleteFlags holds the flags of `kvorum topic delete`.
 type deleteFlags struct{ dryRun, purge, regex, yes, ifExists bool }
 
@@ -47,6 +53,11 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	if len(names) == 0 {
 		return missing
 	}
+	for _, name := range names {
+		if state := internalState[name]; state != "" {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: %s is an internal topic: deleting it discards %s\n", name, state)
+		}
+	}
 	remove, action := t.DeleteForGood, "Permanently delete "
 	if !f.purge {
 		remove, action = t.Delete, "Delete "
@@ -58,6 +69,11 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 		return errors.Join(output.ReportEach(cmd, true, "delete", "deleted", names, err), missing)
 	}
 	var err error
+	if !several && cli.Prompts(cmd) {
+		if found, err := lookUp(ctx, t, names); len(found) == 0 {
+			return err
+		}
+	}
 	if several && !f.yes {
 		err = confirmDelete(ctx, cmd, c, t, action, names)
 	} else {

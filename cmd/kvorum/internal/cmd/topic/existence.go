@@ -2,9 +2,11 @@ package topic
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/output"
@@ -34,4 +36,26 @@ func skipMissing(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names
 		}
 		return !exists[name]
 	}), nil
+}
+
+// lookUp returns the partitions of the topics, and Failures for the others. Unlike Topics.Describe, it does not require DESCRIBE_CONFIGS.
+func lookUp(ctx context.Context, t *admin.Topics, names []string) ([]admin.Topic, error) {
+	parsed, err := admin.ParseTopicNames(names, false)
+	if err != nil {
+		return nil, err
+	}
+	return t.Find(ctx, parsed)
+}
+
+// describeAllowed is like Topics.Describe. If the principal may not describe the configs, it returns the topics without them, together with an error.
+func describeAllowed(ctx context.Context, t *admin.Topics, names []string) ([]admin.Topic, error) {
+	topics, err := t.Describe(ctx, names)
+	if len(topics) > 0 || !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return topics, err
+	}
+	topics, failed := lookUp(ctx, t, names)
+	if len(topics) == 0 {
+		return nil, err
+	}
+	return topics, errors.Join(failed, errors.New("the config overrides are not shown, because the principal needs DESCRIBE_CONFIGS on each topic"))
 }

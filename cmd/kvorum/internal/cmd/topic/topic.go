@@ -130,7 +130,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				} else if len(names) == 0 {
 					return missing
 				}
-				topics, failed := t.Describe(ctx, names)
+				topics, failed := describeAllowed(ctx, t, names)
 				if len(topics) == 0 {
 					return failed
 				}
@@ -181,6 +181,11 @@ func addPartitionsCommand(flags *connect.BrokerFlags) *cobra.Command {
 			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
 				if names, err := skipMissing(ctx, cmd, t, names, ifExists); len(names) == 0 {
 					return err
+				}
+				if cli.Prompts(cmd) { // Check the preconditions before asking.
+					if err := t.AddPartitions(ctx, names[0], total, true); err != nil {
+						return err
+					}
 				}
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, fmt.Sprintf("Permanently increase topic %s to %d partitions", names[0], total)); err != nil {
 					return err

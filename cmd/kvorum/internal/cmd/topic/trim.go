@@ -3,8 +3,10 @@ package topic
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,8 +37,11 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return exit.UsageError("--offset: " + err.Error())
 			}
-			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
 				plan, err := c.PlanTrim(ctx, names[0], partitions, at)
+				if err == nil && (dryRun || cli.Prompts(cmd)) {
+					err = checkTrimmable(ctx, t, names[0])
+				}
 				if err != nil {
 					return err
 				}
@@ -62,6 +67,17 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 	out.Add(cmd)
 	cli.AddYes(cmd, nil)
 	return cmd
+}
+
+// checkTrimmable returns an error if the brokers would reject trimming a topic. DeleteRecords has no validate-only mode.
+func checkTrimmable(ctx context.Context, t *admin.Topics, name string) error {
+	all, _ := t.Configs(ctx, name) // A principal may be allowed to trim a topic but not to describe its configs.
+	for _, f := range all {
+		if f.Key == "cleanup.policy" && strings.TrimSpace(f.Value) == "compact" {
+			return fmt.Errorf("topic %s cannot be trimmed, because its cleanup.policy does not include delete: produce tombstones instead", name)
+		}
+	}
+	return nil
 }
 
 func trimTable(plan []admin.Trimmed, removed string) [][]string {

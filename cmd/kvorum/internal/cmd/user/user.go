@@ -50,8 +50,21 @@ func (n *newPassword) add(cmd *cobra.Command) {
 	output.AddResults(cmd)
 }
 
-// read generates the password, reads it from its source, or prompts for it. A dry run does not prompt.
+// read generates the password, reads it from its source, or prompts for it. A dry run does not prompt, and only warns of a password that is
+// unavailable, because a pipeline often previews a change without its secrets.
 func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
+	password, err := n.obtain(cmd, user)
+	if n.dryRun && err == nil && n.password != "" && password == "" {
+		err = errors.New("the password is empty")
+	}
+	if n.dryRun && err != nil {
+		output.Fprintln(cmd.ErrOrStderr(), "warning: the real change would fail:", err)
+		return "", nil
+	}
+	return password, err
+}
+
+func (n *newPassword) obtain(cmd *cobra.Command, user string) (string, error) {
 	switch {
 	case n.generate:
 		return rand.Text(), nil
@@ -77,10 +90,7 @@ func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
 const minIterations, maxIterations = 4096, 16384
 
 // check makes the checks of a dry run. Kafka cannot validate a credential without storing it.
-func (n *newPassword) check(ctx context.Context, c *admin.Cluster, password string) error {
-	if n.password != "" && password == "" {
-		return errors.New("the password is empty")
-	}
+func (n *newPassword) check() error {
 	if n.iterations != 0 && (n.iterations < minIterations || n.iterations > maxIterations) {
 		return exit.UsageError(fmt.Sprintf("invalid --iterations %d: must be between %d and %d", n.iterations, minIterations, maxIterations))
 	}
@@ -89,15 +99,16 @@ func (n *newPassword) check(ctx context.Context, c *admin.Cluster, password stri
 			return exit.UsageError(fmt.Sprintf("invalid --mechanism %s: must be %s", mechanism, strings.Join(Mechanisms, " or ")))
 		}
 	}
-	return connect.CheckMayAlter(ctx, c)
+	return nil
 }
 
 // set sets the user's password, or checks the change in a dry run, and prints the result.
 func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, would, done string) error {
 	if n.dryRun {
-		if err := n.check(ctx, c, password); err != nil {
+		if err := n.check(); err != nil {
 			return err
 		}
+		connect.WarnUnlessMayAlter(ctx, cmd, c)
 		return output.ReportResult(cmd, true, would, done, []string{user})
 	}
 	if err := c.SetPassword(ctx, user, password, n.mechanisms, n.iterations); err != nil {
@@ -175,11 +186,15 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 				for _, cred := range users[0].Credentials {
 					n.mechanisms = append(n.mechanisms, cred.Mechanism)
 				}
+				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Replace the password of user "+names[0]); err != nil {
+					return err
+				}
 				return n.set(ctx, cmd, c, names[0], password, "change the password", "password changed")
 			})
 		},
 	}
 	n.add(cmd)
+	cli.AddYes(cmd, nil)
 	return cmd
 }
 
@@ -218,7 +233,9 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum user delete orders --dry-run\n  kvorum user delete orders",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("user", names)); err != nil {
+				if dryRun {
+					connect.WarnUnlessMayAlter(ctx, cmd, c)
+				} else if err := confirmDelete(ctx, cmd, c, names); err != nil {
 					return err
 				}
 				failed := admin.Failures{}
@@ -245,14 +262,23 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
+// confirmDelete asks for confirmation on a terminal, after it has checked that the users exist.
+func confirmDelete(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) error {
+	if !cli.Prompts(cmd) {
+		return nil
+	}
+	if _, err := existingUsers(ctx, c, names...); err != nil {
+		return err
+	}
+	return cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("user", names))
+}
+
 func deleteUser(ctx context.Context, c *admin.Cluster, name string, dryRun bool) error {
 	if !dryRun {
 		return c.DeleteUser(ctx, name)
 	}
-	if _, err := existingUsers(ctx, c, name); err != nil {
-		return err
-	}
-	return connect.CheckMayAlter(ctx, c)
+	_, err := existingUsers(ctx, c, name)
+	return err
 }
 
 // existingUsers returns the named users, or all users if there are no names. A user that does not exist is an error.

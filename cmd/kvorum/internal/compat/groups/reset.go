@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -249,36 +248,21 @@ func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []in
 	return topic, ids, nil
 }
 
-// isoDuration matches the commonly used subset of the java.time.Duration syntax.
-var isoDuration = regexp.MustCompile(`^(?i)P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
-
 // position parses the options that select the same position in every partition. The default is the end of the partition.
 func (r *offsetsReset) position(cmd *cobra.Command) (admin.OffsetAt, error) {
 	var at time.Time
+	var ok bool
 	switch {
 	case r.toEarliest:
 		return admin.StartOfPartition, nil
 	case cmd.Flags().Changed("to-offset"):
 		return kafkatools.AtOffset(r.toOffset), nil
 	case r.byDuration != "":
-		m := isoDuration.FindStringSubmatch(r.byDuration)
-		if m == nil {
+		if at, ok = group.TimeBefore(time.Now(), r.byDuration); !ok {
 			return admin.OffsetAt{}, exit.UsageError("--by-duration " + r.byDuration + " is not PnDTnHnMnS")
 		}
-		seconds := 0.0
-		for i, unit := range []float64{24 * 3600, 3600, 60, 1} {
-			n, _ := strconv.ParseFloat("0"+m[i+1], 64)
-			seconds += n * unit
-		}
-		at = time.Now().Add(-time.Duration(seconds * float64(time.Second)))
 	case r.toDatetime != "":
-		var err error
-		for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"} {
-			if at, err = time.Parse(layout, r.toDatetime); err == nil {
-				break
-			}
-		}
-		if err != nil {
+		if at, ok = group.ParseDatetime(r.toDatetime); !ok {
 			return admin.OffsetAt{}, exit.UsageError("--to-datetime " + r.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
 		}
 	default:
