@@ -14,6 +14,7 @@ import (
 // LogDirs provides access to this broker's log directories. It is implemented by logdirs.Dirs.
 type LogDirs interface {
 	Describe() []logdirs.DirectoryState
+	DescribeOnly(wanted func(kafka.TopicPartition) bool) []logdirs.DirectoryState
 	// RetainedLogs returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
 	// removes them.
 	RetainedLogs() []logdirs.RetainedLog
@@ -26,24 +27,15 @@ type LogDirs interface {
 // the disk size, and v5 adds whether the directory is cordoned.
 func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
-	wanted := map[kafka.TopicPartition]bool{}
-	for i := range req.Topics {
-		for _, p := range req.Topics[i].Partitions {
-			wanted[kafka.TopicPartition{Topic: req.Topics[i].Topic, Partition: kafka.PartitionID(p)}] = true
-		}
-	}
-	for _, d := range h.cfg.LogDirs.Describe() {
+	for _, d := range h.logDirsWith(req.Topics) {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir, out.TotalBytes, out.UsableBytes = d.Path, d.TotalBytes, d.UsableBytes
 		out.IsCordoned = d.Cordoned && !c.image.MetadataVersion().Before(image.MV43IV0)
 		if d.Err != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
 		}
-		byTopic := map[string]int{}
+		byTopic := make(map[string]int, len(d.Replicas))
 		for _, r := range d.Replicas {
-			if req.Topics != nil && !wanted[r.Partition] {
-				continue
-			}
 			at, ok := byTopic[r.Partition.Topic]
 			if !ok {
 				at = len(out.Topics)
@@ -57,4 +49,18 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 		res.Dirs = append(res.Dirs, out)
 	}
 	return res
+}
+
+// logDirsWith describes the log directories with the replicas of the requested partitions, or with all replicas if topics is nil.
+func (h *Handlers) logDirsWith(topics []kmsg.DescribeLogDirsRequestTopic) []logdirs.DirectoryState {
+	if topics == nil {
+		return h.cfg.LogDirs.Describe()
+	}
+	wanted := make(map[kafka.TopicPartition]bool, len(topics))
+	for i := range topics {
+		for _, p := range topics[i].Partitions {
+			wanted[partitionOf(topics[i].Topic, p)] = true
+		}
+	}
+	return h.cfg.LogDirs.DescribeOnly(func(p kafka.TopicPartition) bool { return wanted[p] })
 }

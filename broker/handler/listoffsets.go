@@ -83,7 +83,7 @@ func partitionOf(topic string, partition int32) kafka.TopicPartition {
 
 // duplicatePartitions returns the partitions that a request lists more than once.
 func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[kafka.TopicPartition]bool {
-	seen, duplicate := map[kafka.TopicPartition]bool{}, map[kafka.TopicPartition]bool{}
+	seen, duplicate := make(map[kafka.TopicPartition]bool, len(req.Topics)), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		for _, p := range req.Topics[i].Partitions {
 			tp := kafka.TopicPartition{Topic: req.Topics[i].Topic, Partition: kafka.PartitionID(p.Partition)}

@@ -35,17 +35,18 @@ type Node struct {
 // only the responding node and the cluster-wide defaults (ConfigHelper.describeConfigs).
 func Configs(im *image.Image, node Node, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	res := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+	res.Resources = slices.Grow(res.Resources, len(req.Resources))
 	for i := range req.Resources {
 		requested := &req.Resources[i]
 		r := image.Resource{Type: image.ResourceType(requested.ResourceType), Name: requested.ResourceName}
 		out := kmsg.NewDescribeConfigsResponseResource()
 		out.ResourceType, out.ResourceName = requested.ResourceType, requested.ResourceName
-		out.Configs = []kmsg.DescribeConfigsResponseResourceConfig{}
 		err := node.authorize(r)
 		var entries []config.Entry
 		if err == nil {
 			entries, err = node.describe(im, r)
 		}
+		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, 0, min(len(requested.ConfigNames), len(entries)))
 		for j := range entries {
 			if len(requested.ConfigNames) == 0 || slices.Contains(requested.ConfigNames, entries[j].Name) {
 				out.Configs = append(out.Configs, describedConfig(req, &entries[j]))

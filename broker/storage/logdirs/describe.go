@@ -3,6 +3,7 @@ package logdirs
 import (
 	"errors"
 	"io/fs"
+	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -29,6 +30,11 @@ type ReplicaState struct {
 // Describe returns the state and the replicas of every log directory. The size of a log that is not open is taken from its files. An offline
 // directory has Err set and lists no replicas.
 func (d *Dirs) Describe() []DirectoryState {
+	return d.DescribeOnly(func(kafka.TopicPartition) bool { return true })
+}
+
+// DescribeOnly is like Describe, but lists only the replicas of the wanted partitions. It does not measure the other logs.
+func (d *Dirs) DescribeOnly(wanted func(kafka.TopicPartition) bool) []DirectoryState {
 	states := make([]DirectoryState, 0, len(d.dirs))
 	for _, dir := range d.dirs {
 		state := DirectoryState{Directory: dir.Directory, TotalBytes: -1, UsableBytes: -1}
@@ -47,7 +53,9 @@ func (d *Dirs) Describe() []DirectoryState {
 				state.UsableBytes = 0 // The protocol has no field for inodes.
 			}
 		}
-		for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir }) {
+		entries := d.listAll(func(e *logEntry) bool { return e.parent == dir && wanted(e.partition) })
+		state.Replicas = slices.Grow(state.Replicas, len(entries))
+		for _, e := range entries {
 			state.Replicas = append(state.Replicas, d.describe(e))
 		}
 		states = append(states, state)
