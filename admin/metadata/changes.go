@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +35,29 @@ type resourceName struct{ kind, name string }
 // Changes calls each for every record that affects path or its descendants in the metadata tree, starting with the oldest available record. Unless
 // all is set, it skips records that change only a partition's leader or ISR, which controllers write on their own.
 func (m *Log) Changes(path string, all bool, each func(Change) error) error {
+	return ScanChanges(m, path, func(c Change, r LazyRecord) error {
+		if !all && routine(r.message.Record) {
+			return nil
+		}
+		c.Record = r.JSON()
+		return each(c)
+	})
+}
+
+// LazyRecord is a metadata record that is encoded as JSON only on demand, because encoding takes several times longer than reading. It remains valid
+// after the scan.
+type LazyRecord struct{ message record.Message }
+
+// Name returns the name of the record's schema, such as TopicRecord.
+func (r LazyRecord) Name() string { return r.message.Record.RecordName() }
+
+// JSON returns the record as JSON, with secrets redacted.
+func (r LazyRecord) JSON() string {
+	return string(r.message.AppendJSON(nil, secretFields(r.message.Record)...))
+}
+
+// ScanChanges is like Log.Changes for all records, but leaves Change.Record empty.
+func ScanChanges(m *Log, path string, each func(Change, LazyRecord) error) error {
 	h := &changeReader{topics: map[kafka.TopicID]string{}, acls: map[kafka.UUID]record.AccessControlEntryRecord{}}
 	from := kafka.Offset(0)
 	if len(m.checkpoints) > 0 && !m.logStartsAtZero() {
@@ -54,11 +78,10 @@ func (m *Log) Changes(path string, all bool, each func(Change) error) error {
 		}
 		if err := h.batch(v, func(c Change, m record.Message) error {
 			within := wanted == "/" || c.Path == wanted || strings.HasPrefix(c.Path, wanted+"/") || strings.HasPrefix(wanted, c.Path+"/")
-			if c.Path == "" || !within || !all && routine(m.Record) {
+			if c.Path == "" || !within {
 				return nil
 			}
-			c.Record = string(m.AppendJSON(nil, secretFields(m.Record)...)) // Encoding takes longer than reading, so it follows the filter.
-			return each(c)
+			return each(c, LazyRecord{m})
 		}); err != nil {
 			return err
 		}
@@ -160,9 +183,9 @@ func (h *changeReader) pathOf(r record.Record) (path string, about resourceName)
 	case *record.RemoveTopicRecord:
 		return at("topics", h.topics[r.TopicID]), resourceName{"topic", h.topics[r.TopicID]}
 	case *record.PartitionRecord:
-		return at("topics", h.topics[r.TopicID], fmt.Sprint(r.PartitionID)), resourceName{"topic", h.topics[r.TopicID]}
+		return h.partitionPath(r.TopicID, r.PartitionID)
 	case *record.PartitionChangeRecord:
-		return at("topics", h.topics[r.TopicID], fmt.Sprint(r.PartitionID)), resourceName{"topic", h.topics[r.TopicID]}
+		return h.partitionPath(r.TopicID, r.PartitionID)
 	case *record.ConfigRecord:
 		kind, name := image.ResourceType(r.ResourceType).Name(), r.ResourceName
 		if name == "" {
@@ -175,6 +198,11 @@ func (h *changeReader) pathOf(r record.Record) (path string, about resourceName)
 		return at("quotas", quotaName(r.Entity), r.Key), quotaResource(r.Entity)
 	}
 	return h.accessPathOf(r)
+}
+
+func (h *changeReader) partitionPath(topic kafka.TopicID, id kafka.PartitionID) (path string, about resourceName) {
+	name := h.topics[topic]
+	return "/topics/" + escaped(name) + "/" + strconv.Itoa(int(id)), resourceName{"topic", name}
 }
 
 // accessPathOf handles the ACL, credential, broker and controller records for pathOf.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -29,8 +30,9 @@ func fetchMetadata(ctx context.Context, a Access, dir string, fullHistory bool) 
 	if err != nil {
 		return err
 	}
-	a = a.WithDialer()
-	f := &metadataFetch{access: a, dir: dir, target: kafka.NoOffset, fullHistory: fullHistory}
+	reader := &conn.LogReader{Access: a.WithDialer()}
+	defer reader.Close()
+	f := &metadataFetch{access: a, reader: reader, dir: dir, target: kafka.NoOffset, fullHistory: fullHistory}
 	for {
 		done, err := f.step(ctx)
 		if err != nil || done {
@@ -42,6 +44,7 @@ func fetchMetadata(ctx context.Context, a Access, dir string, fullHistory bool) 
 // metadataFetch holds the state of a Fetch call.
 type metadataFetch struct {
 	access  Access
+	reader  *conn.LogReader
 	next    int // index of the address to try
 	dir     string
 	epoch   kafka.LeaderEpoch // latest known leader epoch
@@ -120,7 +123,7 @@ func (f *metadataFetch) nextController(ctx context.Context, err error) error {
 
 // fetch requests the records that follow at.
 func (f *metadataFetch) fetch(ctx context.Context, address string, at kafka.EpochOffset) (*kmsg.FetchResponseTopicPartition, error) {
-	body, err := f.access.ReadMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: at.Offset, Epoch: at.Epoch})
+	body, err := f.reader.Read(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: at.Offset, Epoch: at.Epoch})
 	resp, _ := body.(*kmsg.FetchResponse)
 	if err == nil {
 		err = errcode.Code(resp.ErrorCode).Err()
@@ -211,7 +214,7 @@ func (f *metadataFetch) snapshot(ctx context.Context, address string, id kafka.E
 // piece fetches a non-empty chunk of a snapshot.
 func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.EpochOffset, position int64) (*kmsg.FetchSnapshotResponseTopicPartition, error) {
 	q := protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: id.Offset, Epoch: id.Epoch, Snapshot: true, Position: position}
-	body, err := f.access.ReadMetadataLog(ctx, address, q)
+	body, err := f.reader.Read(ctx, address, q)
 	resp, _ := body.(*kmsg.FetchSnapshotResponse)
 	if err == nil {
 		err = errcode.Code(resp.ErrorCode).Err()

@@ -2,6 +2,8 @@ package metadata
 
 import (
 	"fmt"
+	"iter"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"kvorum/admin/internal/offsets"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/image"
 	"kvorum/snapshot"
 )
 
@@ -95,7 +98,7 @@ type Difference struct {
 func Diff(before, after *State, path string, each func(Difference) error) error {
 	old := map[string]string{}
 	var gone []string
-	err := leavesAt(before, path, func(at, value string) error {
+	err := leavesAt(before.treeOf(changedTopics(before, after, path)), path, func(at, value string) error {
 		old[at] = value
 		gone = append(gone, at)
 		return nil
@@ -103,7 +106,7 @@ func Diff(before, after *State, path string, each func(Difference) error) error 
 	if err != nil {
 		return err
 	}
-	err = leavesAt(after, path, func(at, value string) error {
+	err = leavesAt(after.treeOf(changedTopics(after, before, path)), path, func(at, value string) error {
 		was, exists := old[at]
 		delete(old, at)
 		switch {
@@ -127,10 +130,40 @@ func Diff(before, after *State, path string, each func(Difference) error) error 
 	return nil
 }
 
+// changedTopics returns the topics of s that differ in the other state, sorted by name. If path is within a topic, it compares only that topic. Comparing
+// topics is much faster than encoding their partitions as JSON.
+func changedTopics(s, other *State, path string) iter.Seq[*image.Topic] {
+	below, inTopic := strings.CutPrefix(strings.Trim(path, "/"), "topics/")
+	wanted, _, _ := strings.Cut(below, "/")
+	return func(yield func(*image.Topic) bool) {
+		for t := range s.Image.TopicsByName("") {
+			if inTopic && wanted != "" && escaped(t.Name) != wanted {
+				continue
+			}
+			if !sameTopic(t, other.Image.TopicByName(t.Name)) && !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// sameTopic reports whether two topics have the same ID and partitions. other may be nil.
+func sameTopic(t, other *image.Topic) bool {
+	if other == nil || t.ID != other.ID || t.PartitionCount() != other.PartitionCount() {
+		return false
+	}
+	for id, p := range t.Partitions() {
+		if !reflect.DeepEqual(p, other.Partition(id)) {
+			return false
+		}
+	}
+	return true
+}
+
 // leavesAt calls each for the values at or below path, if the path exists. It skips the log position, which differs between any two states, and the
 // owner of the last producer ID block, which snapshots do not store.
-func leavesAt(s *State, path string, each func(path, value string) error) error {
-	node, err := s.Tree().Find(path)
+func leavesAt(tree Node, path string, each func(path, value string) error) error {
+	node, err := tree.Find(path)
 	if err != nil {
 		return nil
 	}

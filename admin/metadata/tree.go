@@ -137,14 +137,17 @@ func each[T any](values iter.Seq[T], node func(T) Node) iter.Seq[Node] {
 }
 
 // Tree returns the state as a tree, similar to the tree in Apache Kafka's metadata shell.
-func (s *State) Tree() Node {
+func (s *State) Tree() Node { return s.treeOf(s.Image.TopicsByName("")) }
+
+// treeOf returns the tree with only the given topics in /topics.
+func (s *State) treeOf(topics iter.Seq[*image.Topic]) Node {
 	im := s.Image
 	return Node{Name: "/", children: nodes(
 		directory("brokers", each(im.Brokers(), func(b *image.Broker) Node { return leaf(fmt.Sprint(b.ID), brokerJSON(b)) })),
 		directory("controllers", each(im.Controllers(), func(c *image.Controller) Node { return leaf(fmt.Sprint(c.ID), controllerJSON(c)) })),
 		directory("quorum", nodes(s.quorum()...)),
 		directory("features", features(im)),
-		directory("topics", each(im.TopicsByName(""), topicNode)),
+		directory("topics", each(topics, topicNode)),
 		directory("configs", configTypes(im)),
 		directory("quotas", each(im.ClientQuotas(), quotaNode)),
 		directory("acls", each(im.ACLs(), func(a *image.ACL) Node { return leaf(a.ID.String(), aclJSON(a)) })),

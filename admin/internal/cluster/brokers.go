@@ -84,8 +84,15 @@ func Registered(ctx context.Context, c *conn.Cluster) ([]BrokerInfo, error) {
 
 // probe sends ApiVersions to a broker and updates its state.
 func probe(ctx context.Context, c *conn.Cluster, b *BrokerInfo) {
+	node := conn.NewNode(b.Address(), c.Access.ConnectOptions()...)
+	defer node.Close()
+	probeOn(ctx, node, b)
+}
+
+// probeOn is probe for a caller that sends more requests to the broker. The probe must be the first request to node.
+func probeOn(ctx context.Context, node *conn.Node, b *BrokerInfo) {
 	// The dialer times out first, and then keeps this client's other requests away from the hung broker.
-	_, err := conn.Send[*kmsg.ApiVersionsResponse](ctx, b.Address(), 3*conn.ResponseTimeout, kmsg.NewPtrApiVersionsRequest(), c.Access.ConnectOptions()...)
+	_, err := conn.SendTo[*kmsg.ApiVersionsResponse](ctx, node, 3*conn.ResponseTimeout, kmsg.NewPtrApiVersionsRequest())
 	switch {
 	case err == nil:
 	case b.State == BrokerFenced:

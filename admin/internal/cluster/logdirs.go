@@ -42,7 +42,7 @@ type LogDirTopic struct {
 // LogDirs describes the log directories of the wanted brokers, or of all registered brokers if wanted is empty. A broker that does not respond
 // appears in the result with its error.
 func LogDirs(ctx context.Context, c *conn.Cluster, wanted []int32) ([]LogDir, error) {
-	brokers, err := Brokers(ctx, c)
+	brokers, err := Registered(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -69,10 +69,12 @@ func LogDirs(ctx context.Context, c *conn.Cluster, wanted []int32) ([]LogDir, er
 var errNoResponse = errors.New("the broker is not responding")
 
 func logDirsOf(ctx context.Context, c *conn.Cluster, b *BrokerInfo) ([]LogDir, error) {
-	if !b.Answers() {
+	node := conn.NewNode(b.Address(), c.Access.ConnectOptions()...)
+	defer node.Close()
+	if probeOn(ctx, node, b); !b.Answers() {
 		return nil, errNoResponse
 	}
-	resp, err := conn.Send[*kmsg.DescribeLogDirsResponse](ctx, b.Address(), c.Access.Timeout, kmsg.NewPtrDescribeLogDirsRequest(), c.Access.ConnectOptions()...)
+	resp, err := conn.SendTo[*kmsg.DescribeLogDirsResponse](ctx, node, c.Access.Timeout, kmsg.NewPtrDescribeLogDirsRequest())
 	if err == nil {
 		err = errcode.Code(resp.ErrorCode).Err()
 	}
@@ -88,7 +90,8 @@ func logDirsOf(ctx context.Context, c *conn.Cluster, b *BrokerInfo) ([]LogDir, e
 }
 
 func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {
-	dir := LogDir{Broker: broker, Dir: d.Dir, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Topics: []LogDirTopic{}, Cordoned: d.IsCordoned}
+	dir := LogDir{Broker: broker, Dir: d.Dir, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Topics: make([]LogDirTopic, 0, len(d.Topics)),
+		Cordoned: d.IsCordoned}
 	if err := errcode.Code(d.ErrorCode).Err(); err != nil {
 		dir.Error = err.Error()
 	}

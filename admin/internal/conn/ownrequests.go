@@ -29,24 +29,45 @@ const maxResponseBytes = 16 << 20
 
 // QueryNode sends a kvorum-specific request, which client libraries do not support, to the node at address. peer is "controller" or "broker".
 func (a Access) QueryNode(ctx context.Context, peer, address string, req kmsg.Request) (kmsg.Response, error) {
-	at, err := config.ParseEndpoint(kafka.BootstrapAddress(address))
+	node := ownNode{access: a, peer: peer, address: address}
+	defer node.close()
+	return node.query(ctx, req)
+}
+
+// ownNode is like Node, for kvorum-specific requests.
+type ownNode struct {
+	access        Access
+	peer, address string
+	conn          *link.Conn // nil until the first request has connected
+}
+
+func (n *ownNode) query(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	at, err := config.ParseEndpoint(kafka.BootstrapAddress(n.address))
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, n.access.Timeout)
 	defer cancel()
-	conn, err := link.Open(ctx, kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{
-		Dial: link.DialWith(a.Security), ClientID: ClientID, Peer: peer, MaxResponse: maxResponseBytes,
-	})
-	if err != nil {
-		return nil, err
+	if n.conn == nil {
+		n.conn, err = link.Open(ctx, kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{
+			Dial: link.DialWith(n.access.Security), ClientID: ClientID, Peer: n.peer, MaxResponse: maxResponseBytes,
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
-	defer conn.Close()
-	resp, err := conn.Do(ctx, req)
+	resp, err := n.conn.Do(ctx, req)
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("%s %s: timed out after %v", peer, at, a.Timeout)
+		return nil, fmt.Errorf("%s %s: timed out after %v", n.peer, at, n.access.Timeout)
 	}
 	return resp, err
+}
+
+func (n *ownNode) close() {
+	if n.conn != nil {
+		n.conn.Close()
+		n.conn = nil
+	}
 }
 
 // DocumentError returns the error in the response to a kvorum-specific request, or nil.

@@ -115,7 +115,9 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if controllers {
 		cluster.EndpointType = 2
 	}
-	found, err := Send[*kmsg.DescribeClusterResponse](ctx, address, timeout, cluster, more...)
+	node := NewNode(address, more...)
+	defer node.Close()
+	found, err := SendTo[*kmsg.DescribeClusterResponse](ctx, node, timeout, cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +129,8 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 		if !ok {
 			return nil, nil, &NoController{}
 		}
-		address = active
+		address, node = active, NewNode(active, more...)
+		defer node.Close()
 	}
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
@@ -135,7 +138,7 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
 	protocol.QueryOwnRequests(&req.UnknownTags)
-	resp, err := Send[*kmsg.DescribeQuorumResponse](ctx, address, timeout, req, more...)
+	resp, err := SendTo[*kmsg.DescribeQuorumResponse](ctx, node, timeout, req)
 	if err == nil {
 		err = CheckQuorum(resp)
 	}

@@ -28,17 +28,40 @@ const ResponseTimeout = 5 * time.Second
 
 // Send sends one request to one node and returns the response.
 func Send[S kmsg.Response](ctx context.Context, address string, timeout time.Duration, req kmsg.Request, more ...kgo.Opt) (S, error) {
-	var none S
-	address = kafka.BootstrapAddress(address)
-	options := []kgo.Opt{kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.ClientID(ClientID), kgo.Dialer(newDialer(nil).dial)}
+	node := NewNode(address, more...)
+	defer node.Close()
+	return SendTo[S](ctx, node, timeout, req)
+}
+
+// Node sends consecutive requests to one node on a shared connection. On a secured cluster, a TLS handshake and SCRAM authentication cost more than most
+// requests. A Node does not retry a request if the connection has failed, so it must not be kept idle.
+type Node struct {
+	client *kgo.Client
+	err    error // the reason that client is nil
+}
+
+// NewNode returns a client for the node at address. It connects on the first request, which also reports invalid options.
+func NewNode(address string, more ...kgo.Opt) *Node {
+	options := []kgo.Opt{kgo.SeedBrokers(kafka.BootstrapAddress(address)), kgo.RequestRetries(0), kgo.ClientID(ClientID), kgo.Dialer(newDialer(nil).dial)}
 	client, err := kgo.NewClient(append(options, more...)...)
-	if err != nil {
-		return none, err
+	return &Node{client, err}
+}
+
+// Close closes the connection.
+func (n *Node) Close() {
+	if n.err == nil {
+		n.client.Close()
 	}
-	defer client.Close()
+}
+
+// SendTo sends a request to a node and returns the response.
+func SendTo[S kmsg.Response](ctx context.Context, n *Node, timeout time.Duration, req kmsg.Request) (none S, _ error) {
+	if n.err != nil {
+		return none, n.err
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	got, err := client.SeedBrokers()[0].Request(ctx, req)
+	got, err := n.client.SeedBrokers()[0].Request(ctx, req)
 	if err != nil {
 		return none, err
 	}

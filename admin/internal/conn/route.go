@@ -2,9 +2,7 @@ package conn
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -86,35 +84,13 @@ func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string
 		case !serves:
 			return "", errors.Join(errors.ErrUnsupported, err)
 		case key == protocol.KeyReadMetadataLog:
-			_, err = a.ReadMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: kafka.NoEpoch}) // returns no records
+			reader := LogReader{Access: a}
+			defer reader.Close()
+			_, err = reader.Read(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: kafka.NoEpoch}) // returns no records
 		}
 		return address, err
 	}, func(string) {})
 	return address, slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed })
-}
-
-// ReadMetadataLog sends the Fetch or FetchSnapshot request of q to the controller at address, or with ThroughBrokers to
-// the active controller through the broker at address.
-func (a Access) ReadMetadataLog(ctx context.Context, address string, q protocol.MetadataLogQuery) (kmsg.Response, error) {
-	if !a.ThroughBrokers {
-		return Send[kmsg.Response](ctx, address, a.Timeout, q.Request(), a.ConnectOptions()...)
-	}
-	document, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	body, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyReadMetadataLog, "", document))
-	if err != nil {
-		return nil, err
-	}
-	forwarded, resp := body.(*protocol.DocumentResponse), q.Request().ResponseKind()
-	if err := DocumentError(forwarded); err != nil {
-		return nil, err
-	}
-	if err := resp.ReadFrom(forwarded.Data); err != nil {
-		return nil, fmt.Errorf("invalid ReadMetadataLog response: %w", err)
-	}
-	return resp, nil
 }
 
 // SecurityProtocolOf returns the security protocol that client settings use.
