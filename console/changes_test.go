@@ -11,34 +11,15 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/console/timeline"
 	"kvorum/internal/kafka"
 )
-
-func TestTimelineIsBounded(t *testing.T) {
-	var tl timeline
-	anna, bert := &admin.Author{Principal: "User:anna"}, &admin.Author{Principal: "User:bert"}
-	for i := range kafka.Offset(3 * shownEvents * 30) {
-		author := anna
-		if i/30%2 == 1 {
-			author = bert // Each request writes 30 records.
-		}
-		tl.add(admin.Change{Offset: i, TimeMs: 7, Author: author})
-	}
-	if len(tl.Events) != shownEvents || *tl.Older != 2*shownEvents*30-1 {
-		t.Fatalf("got %d events, older offset %d", len(tl.Events), *tl.Older)
-	}
-	for _, e := range tl.Events {
-		if e.Records != 30 || e.Last-e.First != 29 || len(e.Changes) != shownChanges {
-			t.Fatalf("got an event with %d records, offsets %d to %d, and %d changes", e.Records, e.First, e.Last, len(e.Changes))
-		}
-	}
-}
 
 func TestTimelineFilters(t *testing.T) {
 	c, s := open(t)
 	count := func(query string) (events int, older kafka.Offset) {
 		status, text := get(t, s, "/api/v1/quorum/changes?"+query, c.Token())
-		var tl timeline
+		var tl timeline.Page
 		if err := json.Unmarshal([]byte(text), &tl); err != nil || status != http.StatusOK {
 			t.Fatalf("%s: %d, %v: %s", query, status, err, text)
 		}
@@ -103,11 +84,11 @@ func TestTimelineTakesOldValuesFromSnapshot(t *testing.T) {
 	defer cluster.Close()
 	topics := cluster.Topics()
 	defer topics.Close()
-	for changes := 1; changes < shownEvents; changes++ {
+	for changes := 1; changes < timeline.MaxEvents; changes++ {
 		if err := topics.AlterConfigs(t.Context(), "orders", map[string]string{"retention.ms": fmt.Sprint(changes)}, nil, false); err != nil {
 			t.Fatal(err)
 		}
-		var tl timeline
+		var tl timeline.Page
 		// A read fails if the controller deletes the snapshot during the copy.
 		status, text := get(t, s, "/api/v1/quorum/changes?node=/configs/topic/orders", c.Token())
 		if status != http.StatusOK || json.Unmarshal([]byte(text), &tl) != nil || len(tl.Events) == 0 || len(tl.Events) == changes {

@@ -10,14 +10,19 @@ import (
 	"kvorum/metadatalog/record"
 )
 
+type encoded struct{ name, json string }
+
+func (e encoded) Name() string { return e.name }
+func (e encoded) JSON() string { return e.json }
+
 // jsonOf encodes a record as package admin does, at a version that has all of its fields.
-func jsonOf(r record.Record, hidden ...string) string {
-	return string(record.Message{Record: r, Version: 9}.AppendJSON(nil, hidden...))
+func jsonOf(r record.Record, hidden ...string) Record {
+	return encoded{r.RecordName(), string(record.Message{Record: r, Version: 9}.AppendJSON(nil, hidden...))}
 }
 
 func brokers(ids ...kafka.BrokerID) []kafka.BrokerID { return append([]kafka.BrokerID{}, ids...) }
 
-func change(c record.PartitionChangeRecord) string {
+func change(c record.PartitionChangeRecord) Record {
 	if c.Leader == 0 {
 		c.Leader = unknownLeader
 	}
@@ -31,13 +36,17 @@ func change(c record.PartitionChangeRecord) string {
 func TestHistoryDescribesEveryRecordType(t *testing.T) {
 	const retention, key, p3 = "/configs/topic/orders/retention.ms", "/configs/broker/1/ssl.key.password", "/topics/orders/3"
 	const quota, scram = "/quotas/user=a%2Fb/producer_byte_rate", "/scram/SCRAM-SHA-512:anna"
-	config := func(value *string, hidden ...string) string {
+	config := func(value *string, hidden ...string) Record {
 		return jsonOf(&record.ConfigRecord{Value: value}, hidden...)
 	}
 	at := []record.Endpoint{{Host: "::1", Port: 9092}}
 	h := NewHistory("/", widget.ConfigValue)
 	h.Seed(retention, "604800000")
-	for _, c := range []struct{ path, record, want string }{
+	for _, c := range []struct {
+		path   string
+		record Record
+		want   string
+	}{
 		{retention, config(new("86400000")), "retention.ms: 7 d → 1 d (topic orders)"},
 		{retention, config(new("86400001")), "retention.ms: 86400000 → 86400001 (topic orders)"},
 		{retention, config(nil), "retention.ms removed, was 1 d (topic orders)"},
@@ -95,7 +104,7 @@ func TestSummaryCountsAllPartitionsOfNewTopic(t *testing.T) {
 	for _, scope := range []string{"", "topics/orders", "/topics/orders/7"} {
 		h, partition := NewHistory(scope, widget.ConfigValue), jsonOf(&record.PartitionRecord{Replicas: brokers(1)})
 		var s Summary
-		apply := func(path, record string) {
+		apply := func(path string, record Record) {
 			if e, inScope := h.Apply(path, record); inScope {
 				s.Add(e)
 			}
@@ -114,6 +123,26 @@ func TestSummaryCountsAllPartitionsOfNewTopic(t *testing.T) {
 		if got := s.Lines(); !slices.Equal(got, want) {
 			t.Errorf("scope %q: got %q", scope, got)
 		}
+	}
+}
+
+// unencodable is a record that fails the test if it is encoded.
+type unencodable struct {
+	Record
+	t *testing.T
+}
+
+func (u unencodable) JSON() string {
+	u.t.Errorf("a %s was encoded", u.Name())
+	return u.Record.JSON()
+}
+
+func TestNewTopicIsDescribedWithoutEncodingItsRecords(t *testing.T) {
+	h := NewHistory("/", widget.ConfigValue)
+	created, _ := h.Apply("/topics/orders", unencodable{jsonOf(&record.TopicRecord{}), t})
+	h.Apply("/topics/orders/0", unencodable{jsonOf(&record.PartitionRecord{}), t})
+	if got := created.String(); got != "Topic orders created with 1 partition" {
+		t.Errorf("got %q", got)
 	}
 }
 

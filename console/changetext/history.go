@@ -15,9 +15,35 @@ type History struct {
 	// scope is the path whose ancestors and descendants are described, or "" for all paths.
 	scope string
 	// values holds the latest value of each path in scope, by directory and name. It is no larger than the metadata that it mirrors.
-	values map[string]map[string]string
+	values map[string]map[string]value
 	// creating is the topic that the current request has created, if any.
 	creating *topicCreation
+}
+
+// Record is a metadata record.
+type Record interface {
+	// Name returns the name of the record's schema, such as TopicRecord.
+	Name() string
+	// JSON encodes the record. History may call it long after Apply, or never.
+	JSON() string
+}
+
+// value returns the text at a path, and is nil if the path is absent. It is a function, because most partition records are never shown and so need not
+// be encoded.
+type value func() string
+
+func valueOf(text *string) value {
+	if text == nil {
+		return nil
+	}
+	return func() string { return *text }
+}
+
+func (v value) text() *string {
+	if v == nil {
+		return nil
+	}
+	return new(v())
 }
 
 // topicCreation counts the partition records that follow a topic record.
@@ -28,7 +54,7 @@ type topicCreation struct {
 
 // NewHistory returns a History for the records at, above or below the path scope.
 func NewHistory(scope string, format Formatter) *History {
-	return &History{format: format, scope: strings.TrimSuffix("/"+strings.Trim(scope, "/"), "/"), values: map[string]map[string]string{}}
+	return &History{format: format, scope: strings.TrimSuffix("/"+strings.Trim(scope, "/"), "/"), values: map[string]map[string]value{}}
 }
 
 // Source returns the path whose records Apply needs. It can be wider than the scope: a topic's partition count depends on all of its partitions, and
@@ -44,25 +70,23 @@ func (h *History) Source() string {
 }
 
 // Seed sets a value of the metadata tree as it was before the first record.
-func (h *History) Seed(path, value string) { h.swap(path, &value) }
+func (h *History) Seed(path, text string) { h.swap(path, valueOf(&text)) }
 
 // StartRequest marks the boundary between the records of two requests.
 func (h *History) StartRequest() { h.creating = nil }
 
-// swap replaces the value at path, and returns the previous one. nil stands for an absent value.
-func (h *History) swap(path string, value *string) (before *string) {
+// swap replaces the value at path, and returns the previous one.
+func (h *History) swap(path string, after value) (before value) {
 	i := strings.LastIndexByte(path, '/')
 	dir, name := path[:i], path[i+1:]
-	if old, exists := h.values[dir][name]; exists {
-		before = &old
-	}
+	before = h.values[dir][name]
 	switch {
-	case value == nil:
+	case after == nil:
 		delete(h.values[dir], name)
 	case h.values[dir] == nil:
-		h.values[dir] = map[string]string{name: *value}
+		h.values[dir] = map[string]value{name: after}
 	default:
-		h.values[dir][name] = *value
+		h.values[dir][name] = after
 	}
 	return before
 }
@@ -83,8 +107,8 @@ type Entry struct {
 // String returns the sentence that describes the record.
 func (e Entry) String() string { return e.text() }
 
-// Apply replays a record, given its path and its JSON. It must be called for every record of Source, and returns false for those outside the scope.
-func (h *History) Apply(path, recordJSON string) (Entry, bool) {
+// Apply replays the record at path. It must be called for every record of Source, and returns false for those outside the scope.
+func (h *History) Apply(path string, r Record) (Entry, bool) {
 	inScope := path == h.scope || strings.HasPrefix(path, h.scope+"/") || strings.HasPrefix(h.scope, path+"/")
 	topic, isTopic := strings.CutPrefix(path, "/topics/")
 	if isTopic = isTopic && !strings.Contains(topic, "/"); isTopic { // Creating or deleting a topic discards the partitions and configs of that name.
@@ -101,32 +125,40 @@ func (h *History) Apply(path, recordJSON string) (Entry, bool) {
 		}
 		return Entry{}, false
 	}
-	r := decode(recordJSON, struct {
-		Type string
-		Data json.RawMessage
-	}{})
-	data := string(r.Data)
-	switch r.Type {
-	case "TOPIC_RECORD":
+	switch r.Name() {
+	case "TopicRecord":
 		created := &topicCreation{path: path}
 		h.creating = created
 		return Entry{creation: created, startsCreation: true, text: func() string { return topicSentence(topic, "created", created.partitions) }}, true
-	case "PARTITION_RECORD":
+	case "PartitionRecord":
 		if creation != nil {
 			creation.partitions++
 		}
-		e := h.set(path, &data)
+		e := h.replace(path, func() string {
+			_, data := unwrap(r)
+			return data
+		})
 		e.creation = creation
 		return e, true
-	case "PARTITION_CHANGE_RECORD":
-		return h.changePartition(path, data), true
 	}
-	return h.apply(path, r.Type, data), true
+	kind, data := unwrap(r)
+	return h.apply(path, kind, data), true
+}
+
+// unwrap returns a record's type, such as TOPIC_RECORD, and the JSON of its fields.
+func unwrap(r Record) (kind, data string) {
+	envelope := decode(r.JSON(), struct {
+		Type string
+		Data json.RawMessage
+	}{})
+	return envelope.Type, string(envelope.Data)
 }
 
 // apply handles the records that do not depend on their neighbors.
 func (h *History) apply(path, kind, data string) Entry {
 	switch kind {
+	case "PARTITION_CHANGE_RECORD":
+		return h.changePartition(path, data)
 	case "REMOVE_TOPIC_RECORD":
 		return fixed(topicSentence(locate(path).last(), "deleted", 0))
 	case "CONFIG_RECORD":
@@ -162,15 +194,17 @@ func (h *History) apply(path, kind, data string) Entry {
 
 func fixed(text string) Entry { return Entry{text: func() string { return text }} }
 
-func (h *History) set(path string, after *string) Entry {
+func (h *History) set(path string, after *string) Entry { return h.replace(path, valueOf(after)) }
+
+func (h *History) replace(path string, after value) Entry {
 	before := h.swap(path, after)
-	return Entry{text: func() string { return describe(h.format, path, before, after) }}
+	return Entry{text: func() string { return describe(h.format, path, before.text(), after.text()) }}
 }
 
 func (h *History) changePartition(path, data string) Entry {
-	before := h.swap(path, nil)
+	before := h.swap(path, nil).text()
 	after := applyChange(before, data)
-	h.swap(path, &after)
+	h.swap(path, valueOf(&after))
 	if before == nil {
 		before = new("{}") // The partition exists, but its state is unknown.
 	}
