@@ -2,9 +2,11 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,17 +40,32 @@ const shownFindingPartitions = 200
 // healthPart is the key in Problems for the health check.
 const healthPart = "health"
 
-// loadOverview must succeed for a user without ACLs, because every user lands on this page after login. Its requests are concurrent, because each
-// takes tens of milliseconds on a large cluster.
+// figuresHeadStart is the longest time that the health check waits for the figures, so that the two do not compete for the brokers' CPU time.
+const figuresHeadStart = 200 * time.Millisecond
+
+// loadOverview must succeed for a user without ACLs, because every user lands on this page after login. The health check takes several times
+// longer than the figures on a large cluster, and seconds during an outage, so the page shows the figures first.
 func loadOverview(v *pageRequest) (o overview, err error) {
+	var health *admin.Health
 	var healthErr, infoErr, disksErr error
-	var loading sync.WaitGroup
-	loading.Go(func() { o.Health, healthErr = v.cluster.Health(v.ctx) })
+	var checking, loading sync.WaitGroup
+	headStart, endHeadStart := context.WithTimeout(v.ctx, figuresHeadStart)
+	checking.Go(func() {
+		<-headStart.Done()
+		health, healthErr = v.cluster.Health(v.ctx)
+	})
 	loading.Go(func() { o.Info, infoErr = v.cluster.Info(v.ctx) })
 	loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
 	o.samples = v.visibleSamples()
 	loading.Wait()
-	switch {
+	endHeadStart()
+	if infoErr == nil && disksErr == nil {
+		v.showPartial(func() markup.Part {
+			return showFigures(v, &o, markup.Parts{widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")}, nil)
+		})
+	}
+	checking.Wait()
+	switch o.Health = health; {
 	case isDenied(healthErr):
 		o.Problems = map[string]string{healthPart: "The health check requires the DESCRIBE and DESCRIBE_CONFIGS permissions on the cluster. " +
 			"The figures include only the topics that you can access."}
@@ -98,6 +115,15 @@ func showHealth(o *overview) (how, findings markup.Parts) {
 
 func showOverview(v *pageRequest, o overview) markup.Part {
 	how, findings := showHealth(&o)
+	samples := charts(o.samples)
+	if len(o.samples) < 2 && len(v.options.Login) == 0 {
+		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
+	}
+	return showFigures(v, &o, how, markup.Parts{findings, samples})
+}
+
+// showFigures renders the page with the given status line. details follows the summary cards.
+func showFigures(v *pageRequest, o *overview, status, details markup.Parts) markup.Part {
 	dirs := disksTable(widget.PagingOf(v.URL.Query(), "dirs"), o.Disks)
 	if o.Health == nil && o.Disks == nil {
 		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
@@ -117,16 +143,12 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 	if capacity > 0 {
 		disks = markup.Text(strconv.FormatInt((100*used+capacity/2)/capacity, 10) + "% used")
 	}
-	samples := charts(o.samples)
-	if len(o.samples) < 2 && len(v.options.Login) == 0 {
-		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
-	}
 	return markup.Parts{
-		widget.State(how),
+		widget.State(status),
 		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))),
 			widget.StatOf("Topics", widget.Grouped(o.Info.Topics)),
 			widget.StatOf("Partitions", widget.Grouped(o.Info.Partitions)), widget.StatOf("Disk usage", disks)),
-		findings, samples, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
+		details, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "), markup.El("code", markup.Text(o.Info.ClusterID))),
 	}
 }

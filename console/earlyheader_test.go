@@ -9,6 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
 	"kvorum/console/markup"
 )
 
@@ -40,6 +44,33 @@ func TestSlowPageSendsHeaderEarly(t *testing.T) {
 	page := head + string(rest)
 	if err != nil || !strings.Contains(page, "alert(1)") || scripts(t, page) != baseScripts || strings.Count(page, "</main></body></html>") != 1 {
 		t.Errorf("%v: %s", err, page)
+	}
+}
+
+func TestClusterPageShowsFiguresWhileHealthIsPending(t *testing.T) {
+	cluster := kvorumtest.StartCluster(t, 1)
+	stalled := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListPartitionReassignments}, Delay: time.Hour}) // Only the health check sends it.
+	c := New(Options{Access: admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute}})
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.serve(w, r, c.tokenSession()) }))
+	defer s.Close()
+	resp, err := s.Client().Get(s.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, partial := bufio.NewReader(resp.Body), ""
+	for !strings.Contains(partial, "Log directories") {
+		part, err := body.ReadString('>')
+		if partial += part; err != nil {
+			t.Fatalf("%v after %s", err, partial)
+		}
+	}
+	if !strings.Contains(partial, "1 of 1") || !strings.Contains(partial, "health check is still running") || strings.Contains(partial, "healthy") {
+		t.Errorf("while the health check is pending, the page is %s", partial)
+	}
+	stalled.Remove()
+	if rest, err := io.ReadAll(body); err != nil || !strings.Contains(string(rest), ">healthy<") || !strings.Contains(string(rest), "1 of 1") {
+		t.Errorf("%v: the page ends with %s", err, rest)
 	}
 }
 

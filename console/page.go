@@ -113,7 +113,7 @@ func (c *Console) html(p *page) http.HandlerFunc {
 		c.identify(r)
 		top := c.startEarlyHeader(w, r, p)
 		defer top.finish() // If the page panics, the timer must not write the header afterwards.
-		v, data, err := c.load(r, p)
+		v, data, err := c.load(top.attach(r), p)
 		status, content := http.StatusOK, markup.Part(nil)
 		if err != nil { // A live page keeps refreshing, because the cluster may recover.
 			status = statusOf(err)

@@ -6,6 +6,7 @@
   let lastEventID = "-", updatedAt = Date.now(), reconnecting = false, failures = 0, waiting = null, stream = null, retryTimer, idleTimer, slowTimer;
   let known = true, staleReason = ""; // whether the content is known to be current, and why updates are not arriving
 
+  main.querySelectorAll(".waiting").forEach(placeholder => placeholder.remove()); // The complete content has arrived and hides them.
   const follows = () => main.querySelector("[data-follow]");
   const state = () => main.querySelector(".state")?.textContent ?? "";
   let announced = state();

@@ -24,7 +24,7 @@ const manyTopics, manyGroups = 10_000, 1_000
 
 // largePages lists the pages that BenchmarkLargeCluster measures, each with a text that shows that its data has arrived.
 var largePages = []struct{ path, want string }{
-	{"", "Brokers up"}, {"load", "Cluster activity"},
+	{"", "healthy"}, {"load", "Cluster activity"},
 	{"topics", "topic-00001"}, {"topics?q=99", "topic-00099"}, {"topics?sort=-records", "topic-00001"}, {"topics?sort=-size", "topic-00"},
 	{"topics?sort=retention", "topic-00001"}, {"topics/topic-00001", "group-0001"}, {"topics/topic-00001/records", "first record"},
 	{"topics/topic-00001/records?q=first", "first record"}, {"topics/topic-00001/records/0/0", "first record"},
@@ -32,7 +32,8 @@ var largePages = []struct{ path, want string }{
 	{"groups", "group-0001"}, {"groups?sort=-lag", "group-0001"}, {"groups/group-0001", "topic-00001"}, {"groups/group-0001/lag", "Lag history"},
 	{"groups/group-0001/seek", "Preview reset"},
 	{"quorum", "Controllers"}, {"quorum/changes", "Changes"},
-	{"quorum/changes?node=/topics/topic-00001", "topic-00001"}, {"quorum/diff?node=/topics/topic-00001", "topic-00001"},
+	{"quorum/changes?node=/topics/topic-00001", "topic-00001"}, {"quorum/changes?q=topic-00001", "topic-00001"},
+	{"quorum/diff?node=/topics/topic-00001", "topic-00001"}, {"quorum/diff?before=now", "same at both positions"},
 	{"brokers", "Brokers up"}, {"brokers/ID", "topic-00"}, {"brokers/ID/configs", "Kafka default"}, {"brokers/ID/change", "Dynamic configs"},
 	{"reassignments", "No partitions"}, {"transactions", "Hanging transactions"}, {"create-topic", "retention.ms"}, {"security/users", "SCRAM users"},
 	{"security", "Quotas"}, {"migration", "ZooKeeper"},
@@ -45,8 +46,17 @@ const contentPainted = `new Promise(done => new PerformanceObserver(seen => {
 	done(Math.max(parsed, ...seen.getEntries().map(e => e.startTime)));
 }).observe({type: "largest-contentful-paint", buffered: true}))`
 
-// BenchmarkLargeCluster opens every page on a single plaintext node, and on three brokers with TLS and SCRAM. It reports the median time until the data
-// is painted (ms-content) and until the response has ended (ms-response), and the mean CPU time of the console and the nodes (ms-cpu).
+// watchPartialContent sets partialPainted to the end of the first frame that shows the Cluster page's brokers while its health check is pending.
+const watchPartialContent = `if (location.pathname === "/") new MutationObserver((_, observer) => {
+	const table = document.querySelector("div.waiting table");
+	if (!table) return;
+	observer.disconnect();
+	requestAnimationFrame(() => table.checkVisibility() && setTimeout(() => window.partialPainted = performance.now()));
+}).observe(document, {childList: true, subtree: true})`
+
+// BenchmarkLargeCluster opens every page on a single plaintext node, and on three brokers with TLS and SCRAM. It reports the median time until the first
+// data is painted (ms-content) and until all data is painted (ms-complete), which differ only for the Cluster page. It also reports the mean CPU time of
+// the console and the nodes (ms-cpu).
 func BenchmarkLargeCluster(b *testing.B) {
 	browser := launch(b)
 	b.Run("plaintext", func(b *testing.B) {
@@ -72,20 +82,21 @@ func measurePages(b *testing.B, browser *chromium, s *shop) {
 	host, _, _ := strings.Cut(address, "?")
 	p := browser.tab(b)
 	p.visit(address)
+	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": watchPartialContent}, nil)
 	for _, page := range largePages {
 		b.Run(cmp.Or(page.path, "cluster"), func(b *testing.B) {
-			var content, response []float64
+			var content, complete []float64
 			cpu := serverCPU(b)
 			for b.Loop() {
 				p.visit(host + strings.Replace(page.path, "ID", fmt.Sprint(s.brokers[0].ID), 1))
-				var painted, ended float64
+				var painted, first float64
 				p.value(`new Promise(done => requestAnimationFrame(() => setTimeout(done))).then(() => `+contentPainted+`)`, &painted)
-				p.value(`performance.getEntriesByType("navigation")[0].responseEnd`, &ended)
-				content, response = append(content, painted), append(response, ended)
+				p.value(fmt.Sprintf("window.partialPainted ?? %g", painted), &first)
+				content, complete = append(content, min(first, painted)), append(complete, painted)
 			}
 			b.ReportMetric(float64((serverCPU(b)-cpu).Milliseconds())/float64(len(content)), "ms-cpu")
 			b.ReportMetric(median(content), "ms-content")
-			b.ReportMetric(median(response), "ms-response")
+			b.ReportMetric(median(complete), "ms-complete")
 			b.ReportMetric(0, "ns/op")
 			if text := p.text(`document.querySelector("main [role=alert]") ? "" : document.querySelector("main").textContent`); !strings.Contains(text, page.want) {
 				b.Errorf("the page has an error or lacks %q: %.1000s", page.want, p.text("document.body.innerText"))
