@@ -83,14 +83,19 @@ func showACLs(v *pageRequest, list aclList) markup.Part {
 		if a.Permission == kmsg.ACLPermissionTypeDeny {
 			kind = "bad"
 		}
-		return []markup.Part{markup.Text(a.Principal), widget.Badge(kind, a.Permission.String()), markup.Text(a.Operation.String()),
+		// A phone has no room for the other columns, so it shows the whole ACL in the first.
+		principal := markup.Parts{markup.El("span", markup.Class("optional"), markup.Text(a.Principal)),
+			markup.El("span", markup.Class("phone-only"), markup.Text(a.ACL.String()))}
+		return []markup.Part{principal, widget.Badge(kind, a.Permission.String()), markup.Text(a.Operation.String()),
 			markup.Text(a.ACLResource.String()), markup.Text(a.Host)}
 	}
 	actions := func(a *listedACL) markup.Part {
 		return v.rowActions("Edit", aclsPath+"/"+a.ID, aclsPath+"/"+a.ID+"/delete")
 	}
+	details := []string{"Permission", "Operation", "Resource", "Host"}
+	columns := withOptional(widget.TextColumns(append([]string{"Principal"}, details...)...), details...)
 	return markup.Parts{securityViews(v), listToolbar(v, "Create an ACL", "/security/create-acl"),
-		editableTable(v, list.rows, "ACLs", "No ACLs are defined.", widget.TextColumns("Principal", "Permission", "Operation", "Resource", "Host"), cells, actions)}
+		editableTable(v, list.rows, "ACLs", "No ACLs are defined.", columns, cells, actions)}
 }
 
 // findACL returns the ACL in the request's path.

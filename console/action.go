@@ -32,6 +32,8 @@ const (
 type action struct {
 	path, under string
 	plan        func(*pageRequest) (*plan, error)
+	// requires names the permission that the change needs. It is empty if the errors of the action name it.
+	requires string
 }
 
 // plan describes what an action will do.
@@ -118,7 +120,7 @@ func (c *Console) act(a *action) http.HandlerFunc {
 			p.Done = err == nil
 			return err
 		})
-		c.report(w, r, a, v, p, err)
+		c.report(w, r, a, v, p, explainDenial(r, "change", a.requires, err))
 	}
 }
 
@@ -131,7 +133,7 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 		c.write(w, statusOf(err), c.layout(r, invalid.title, a.under, markup.Parts{problem(err.Error()), invalid.form}, invalid.assets...))
 		return
 	case err != nil:
-		c.failUnder(w, r, statusOf(err), err.Error(), a.under)
+		c.failUnder(w, r, statusOf(err), messageOf(r, err), a.under)
 		return
 	case !p.Done && requested != "":
 		status = http.StatusConflict
@@ -140,6 +142,7 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 	case isAPIRequest(r):
 		writeJSON(w, status, p)
 	case p.Done:
+		sealed.SetNotice(w, c.newCookie(r, noticeCookie), sessionOf(r.Context()).secret, p.title)
 		c.redirect(w, r, p.then)
 	default:
 		p.back = cmp.Or(p.back, sectionPath(a.under))
@@ -194,16 +197,17 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	return append(parts, v.postForm(v.URL.EscapedPath(), markup.Class("confirm"), again, confirm, widget.ButtonLink("Cancel", p.back)))
 }
 
-// changedValue renders the exact value of a step, followed by its readable form if name is a config with a unit.
+// changedValue renders the value of a step. If name is a config with a unit, the readable form precedes the exact value.
 func changedValue(kind, name string, text *string) markup.Part {
 	if text == nil {
 		return markup.El("span", markup.Class("quiet"), markup.Text("-"))
 	}
-	exact := markup.El("pre", markup.Class(kind), markup.Text(*text))
-	if readable := widget.ConfigValue(name, *text); readable != *text {
-		return markup.Parts{exact, markup.El("small", markup.Text(readable))}
+	readable := widget.ConfigValue(name, *text)
+	parts := markup.Parts{markup.El("pre", markup.Class(kind), markup.Text(readable))}
+	if readable != *text {
+		parts = append(parts, markup.El("small", markup.Text(*text)))
 	}
-	return exact
+	return parts
 }
 
 // form returns a form that previews and applies an action. In a read-only console it returns nothing.

@@ -27,7 +27,7 @@ var brokerRoutes = routes{
 		pageOf(page{pattern: "/brokers/{broker}/change", api: "/brokers/{broker}/change", under: "Brokers", title: brokerTitle,
 			requires: describeClusterConfigs, assets: editorAssets}, loadBrokerForm, showBrokerForm),
 	},
-	actions: []*action{{"/brokers/{broker}/configure", "Brokers", planBrokerConfigs}},
+	actions: []*action{{"/brokers/{broker}/configure", "Brokers", planBrokerConfigs, alterClusterConfigs}},
 }
 
 const (

@@ -8,7 +8,6 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -189,9 +188,17 @@ func (c *Console) markViewed() {
 
 // setCookie sets the session cookie.
 func (c *Console) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
-	http.SetCookie(w, &http.Cookie{
-		Name: c.cookie, Value: value, Path: c.publicPath("/"), MaxAge: seconds, HttpOnly: true, Secure: c.browserUsesTLS(r), SameSite: http.SameSiteStrictMode,
-	})
+	cookie := c.newCookie(r, "")
+	cookie.Value, cookie.MaxAge = value, seconds
+	http.SetCookie(w, &cookie)
+}
+
+// noticeCookie is the suffix of the cookie that tells the next page which change was applied.
+const noticeCookie = "-notice"
+
+// newCookie returns a cookie without a value, whose name is the session cookie's name followed by suffix.
+func (c *Console) newCookie(r *http.Request, suffix string) http.Cookie {
+	return http.Cookie{Name: c.cookie + suffix, Path: c.publicPath("/"), HttpOnly: true, Secure: c.browserUsesTLS(r), SameSite: http.SameSiteStrictMode}
 }
 
 // authenticateToken returns the session for a request that has the console's token, or nil.
@@ -266,8 +273,5 @@ func (c *Console) load(r *http.Request, p *page) (v *pageRequest, data any, err 
 		data, err = p.load(v)
 		return err
 	})
-	if isDenied(err) && p.requires != "" {
-		err = fmt.Errorf("this page requires %s: %w", p.requires, err)
-	}
-	return v, data, err
+	return v, data, explainDenial(r, "page", p.requires, err)
 }

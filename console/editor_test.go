@@ -158,6 +158,22 @@ func TestTopicFormChangesOnlyEditedFields(t *testing.T) {
 	}
 }
 
+func TestRiskyTopicChangesHaveWarnings(t *testing.T) {
+	b, _, _ := openAsOperator(t)
+	const internal, warning = "/topics/__consumer_offsets/change", "is an internal topic"
+	containsAll(t, b.openForm(internal, "/delete").submit(http.StatusOK), warning, "!0m0s")
+	containsAll(t, b.openForm(internal, "/configure").submit(http.StatusOK, "partitions", "500"), warning)
+	containsAll(t, b.openForm("/topics/orders/change", "/configure").submit(http.StatusOK, "config.min.insync.replicas", "2"), "acks=all fail", "!"+warning)
+}
+
+func TestAppliedChangeIsConfirmedOnce(t *testing.T) {
+	b, _, _ := openAsOperator(t)
+	preview := b.openForm("/security/quota", quotasPath).submit(http.StatusOK, "user", "bob", "config.request_percentage", "5")
+	containsAll(t, b.formIn(preview, quotasPath).submit(http.StatusOK), "Done: </strong>Create a quota")
+	_, page := b.request(http.MethodGet, b.console+quotasPath, nil)
+	containsAll(t, page, "!Done: ")
+}
+
 func TestInvalidInputIsShownNextToItsField(t *testing.T) {
 	b, _, _ := openAsOperator(t)
 	for _, c := range []struct{ page, action, field, value, problem string }{

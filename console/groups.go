@@ -21,8 +21,8 @@ var groupRoutes = routes{
 			requires: describeGroup}, loadGroup, showSeek),
 	},
 	actions: []*action{
-		{"/groups/{group}/seek", "Groups", planSeek},
-		{"/groups/{group}/delete", "Groups", planDeleteGroup},
+		{"/groups/{group}/seek", "Groups", planSeek, "the READ permission on the group and on its topics"},
+		{"/groups/{group}/delete", "Groups", planDeleteGroup, "the DELETE permission on the group"},
 	},
 }
 

@@ -12,6 +12,8 @@ import (
 	"kvorum/admin"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
+	"kvorum/console/sealed"
+	"kvorum/console/widget"
 	"kvorum/internal/printable"
 )
 
@@ -111,13 +113,14 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			return
 		}
 		c.identify(r)
+		applied := sealed.TakeNotice(w, r, c.newCookie(r, noticeCookie), sessionOf(r.Context()).secret)
 		top := c.startEarlyHeader(w, r, p)
 		defer top.finish() // If the page panics, the timer must not write the header afterwards.
 		v, data, err := c.load(top.attach(r), p)
 		status, content := http.StatusOK, markup.Part(nil)
 		if err != nil { // A live page keeps refreshing, because the cluster may recover.
 			status = statusOf(err)
-			content = loadFailure(r, status, err.Error(), p.under)
+			content = loadFailure(r, status, messageOf(r, err), p.under)
 			if p.ifDenied != nil && isDenied(err) {
 				content = markup.Parts{p.ifDenied(v), content}
 			}
@@ -125,7 +128,7 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			c.identity.observe(data)
 			content = p.show(v, data)
 		}
-		content = p.content(content)
+		content = p.content(markup.Parts{widget.Applied(applied), content})
 		if top.finish() {
 			_, _ = w.Write(append(markup.Inner(c.options.PublicURL.Prefix, content), pageEnd...)) // A write error means that the client disconnected.
 			return

@@ -114,7 +114,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 		if p.requires == "" {
 			u.sees(path, noAlert, "!/orders", "!/idle")
 		} else {
-			u.sees(path, "this page requires "+p.requires)
+			u.sees(path, "This page requires "+p.requires, "denied user anna with")
 		}
 	}
 	u.sees("/", "1 of 1", "unknown", "!healthy", "!mark bad")
@@ -122,6 +122,15 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/security", "!No ACLs", "access control list: this part requires "+describeCluster)
 	u.sees("/api/v1/security", `"users":"this part requires `+describeCluster, `"quotas":"this part requires `+describeClusterConfigs)
 	u.sees("/brokers/1", "log directories requires "+describeCluster, "configs requires "+describeClusterConfigs, "!log directory failed", "!0 B")
+	u.sees("/topics/orders", "permission on the topic orders. The cluster")
+	for _, a := range actions {
+		path := strings.NewReplacer("{topic}", "orders", "{group}", "idle", "{broker}", "1", "{acl}", "a", "{user}", "boss", "{id}", "orders").Replace(a.path)
+		fields := url.Values{"name": {"new"}, "user": {"bob"}, "to": {"start"}}
+		status, text := post(t, u.server, "/api/v1"+path, fields, func(r *http.Request) { r.SetBasicAuth("anna", "a") })
+		if a.requires != "" && (status != http.StatusForbidden || !strings.Contains(text, "this change requires the ")) {
+			t.Errorf("%s: got %d %s", path, status, text)
+		}
+	}
 	u.sees("/api/v1/brokers/1", `"configs":null`)
 	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
 	u.sees("/migration", describeCluster, "!No migration")

@@ -32,7 +32,7 @@ var recordRoutes = routes{
 			loadRecord, showRecord),
 	},
 	actions: []*action{
-		{"/topics/{topic}/produce", "Topics", planProduce},
+		{"/topics/{topic}/produce", "Topics", planProduce, ""},
 	},
 	handlers: slices.Concat(
 		[]handler{{"GET /api/v1" + recordsPath, (*Console).listRecords}},

@@ -28,14 +28,14 @@ var securityRoutes = routes{
 		pageOf(securityPage("/security/quota", quotaTitle, ""), loadQuota, showQuota),
 	},
 	actions: []*action{
-		{aclsPath, "Security", planSaveACLs},
-		{aclsPath + "/{acl}", "Security", planSaveACLs},
-		{aclsPath + "/{acl}/delete", "Security", planDeleteACL},
-		{usersPath, "Security", planCreateUser},
-		{usersPath + "/{user}", "Security", planChangePassword},
-		{usersPath + "/{user}/delete", "Security", planDeleteUser},
-		{quotasPath, "Security", planSaveQuota},
-		{quotasPath + "/delete", "Security", planDeleteQuota},
+		{aclsPath, "Security", planSaveACLs, alterCluster},
+		{aclsPath + "/{acl}", "Security", planSaveACLs, alterCluster},
+		{aclsPath + "/{acl}/delete", "Security", planDeleteACL, alterCluster},
+		{usersPath, "Security", planCreateUser, alterCluster},
+		{usersPath + "/{user}", "Security", planChangePassword, alterCluster},
+		{usersPath + "/{user}/delete", "Security", planDeleteUser, alterCluster},
+		{quotasPath, "Security", planSaveQuota, alterClusterConfigs},
+		{quotasPath + "/delete", "Security", planDeleteQuota, alterClusterConfigs},
 	},
 }
 

@@ -119,8 +119,8 @@ func partitionsTable(v *pageRequest, d *topicDetails) markup.Part {
 		columns = append(columns, widget.Column{Name: "Broker " + string(markup.Number(id))})
 	}
 	columns = append(columns, widget.Column{Name: "Start offset", Number: true, Optional: true},
-		widget.Column{Name: "End offset", Number: true, Optional: true}, widget.Column{Name: "Records", Number: true},
-		widget.Column{Name: "Replica size", Number: true})
+		widget.Column{Name: "End offset", Number: true, Optional: true}, widget.Column{Name: "Records", Number: true, Optional: true},
+		widget.Column{Name: "Replica size", Number: true, Optional: true})
 	var lines [][]markup.Part
 	for i := range d.Partitions {
 		p, largest := &d.Partitions[i], int64(-1)

@@ -97,7 +97,7 @@ func planConfigure(v *pageRequest) (*plan, error) {
 		return nil, err
 	}
 	if topic.Configs == nil && (v.PostForm.Has("configs") || len(configform.Names(v.PostForm)) > 0) { // ALTER_CONFIGS implies DESCRIBE_CONFIGS.
-		return nil, fmt.Errorf("changing the configs of topic %s requires the ALTER_CONFIGS permission: %w", topic.Name, kerr.TopicAuthorizationFailed)
+		return nil, kerr.TopicAuthorizationFailed
 	}
 	edits := topic.Configs.Read(v.postedValues())
 	p := &plan{title: "Edit topic " + topic.Name, button: "Apply changes", then: markup.Path("topics", topic.Name), back: markup.Path("topics", topic.Name)}
@@ -127,6 +127,13 @@ func (p *plan) configure(v *pageRequest, topic topicForm, edits *configform.Subm
 	if total > topic.Partitions {
 		p.Steps = append(p.Steps, step{What: "partitions", Before: new(strconv.Itoa(topic.Partitions)), After: new(strconv.Itoa(total))})
 		p.Note = "Adding partitions cannot be undone, and may change which partition a key maps to."
+	}
+	if len(p.Steps) > 0 && topic.internal {
+		p.Warnings, p.destructive = append(p.Warnings, internalTopicWarning("Changing", topic.Name)), true
+	}
+	if minISR, _ := strconv.Atoi(edits.Set["min.insync.replicas"]); minISR > 1 && minISR >= topic.replicationFactor {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("The replication factor is %d, so min.insync.replicas=%d makes writes with acks=all fail "+
+			"when a single replica is unavailable.", topic.replicationFactor, minISR))
 	}
 	change := func(dryRun bool) error {
 		return inTopics(func(t *admin.Topics) (err error) {
@@ -170,6 +177,9 @@ func planDelete(v *pageRequest) (*plan, error) {
 	}
 	p := &plan{title: "Delete topic " + topic.Name, button: "Delete topic", then: "/topics", back: markup.Path("topics", topic.Name), destructive: true,
 		Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
+	if topic.Internal {
+		p.Warnings = []string{internalTopicWarning("Deleting", topic.Name)}
+	}
 	err = inTopics(func(t *admin.Topics) error {
 		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
 			p.Note = "This topic " + forecast.String() + "."
@@ -187,6 +197,11 @@ func planDelete(v *pageRequest) (*plan, error) {
 		return inTopics(func(t *admin.Topics) error { return t.Delete(ctx, []string{topic.Name}) })(v)
 	}
 	return p, err
+}
+
+func internalTopicWarning(verb, topic string) string {
+	return topic + " is an internal topic, in which the brokers store state such as committed offsets or transactions. " + verb +
+		" it can destroy that state for every application in the cluster."
 }
 
 // configsIn parses KEY=VALUE lines.

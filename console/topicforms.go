@@ -28,10 +28,10 @@ var topicChangeRoutes = routes{
 			requires: alterCluster}, loadDeleted, showDeleted),
 	},
 	actions: []*action{
-		{"/topics", "Topics", planCreate},
-		{"/topics/{topic}/configure", "Topics", planConfigure},
-		{"/topics/{topic}/delete", "Topics", planDelete},
-		{"/deleted/{id}/restore", "Topics", planRestore},
+		{"/topics", "Topics", planCreate, "the CREATE permission on the topic or the cluster"},
+		{"/topics/{topic}/configure", "Topics", planConfigure, "the ALTER_CONFIGS permission on the topic for configs, and ALTER for partitions"},
+		{"/topics/{topic}/delete", "Topics", planDelete, "the DELETE permission on the topic"},
+		{"/deleted/{id}/restore", "Topics", planRestore, alterCluster},
 	},
 }
 
@@ -92,6 +92,9 @@ type topicForm struct {
 	Name       string          `json:"name"`
 	Partitions int             `json:"partitions"`
 	Configs    configform.Form `json:"configs"`
+
+	internal          bool
+	replicationFactor int
 }
 
 func loadTopicForm(v *pageRequest) (form topicForm, err error) {
@@ -99,7 +102,7 @@ func loadTopicForm(v *pageRequest) (form topicForm, err error) {
 	if err != nil {
 		return form, err
 	}
-	form = topicForm{Name: topic.Name, Partitions: len(topic.Partitions)}
+	form = topicForm{Name: topic.Name, Partitions: len(topic.Partitions), internal: topic.Internal, replicationFactor: replicationFactor(&topic)}
 	configs, err := v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeTopic, topic.Name)
 	if isDenied(err) {
 		return form, nil

@@ -201,7 +201,9 @@ func aclChange(id string, before, after *string) string {
 		resource += ":" + a.ResourceName
 	}
 	if kmsg.ACLResourcePatternType(a.PatternType) == kmsg.ACLResourcePatternTypePrefixed {
-		resource += " (prefix)"
+		resource += "*"
+	} else if a.ResourceName != "*" && strings.HasSuffix(a.ResourceName, "*") {
+		resource += " (literal)"
 	}
 	if a.Host != "*" {
 		resource += " from " + a.Host

@@ -56,6 +56,11 @@ func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
 		warnings = append(warnings, "This is the first ACL on the cluster resource, so allow.everyone.if.no.acl.found stops applying to it. "+
 			"Nodes and operators that are not super users are locked out unless an ACL allows them CLUSTER_ACTION and ALTER, respectively.")
 	}
+	for _, a := range created {
+		if a.Principal == anyPrincipal && a.Permission == kmsg.ACLPermissionTypeDeny && a.Type != kmsg.ACLResourceTypeCluster {
+			warnings = append(warnings, a.String()+" overrides every ALLOW, so it blocks all applications that are not super users.")
+		}
+	}
 	unless := "."
 	if c.Authorizer == nil {
 		unless = ", unless it is a super user."

@@ -75,6 +75,14 @@ func TestACLChanges(t *testing.T) {
 	}
 }
 
+func TestDenyForEveryPrincipal(t *testing.T) {
+	deny := acls(t, "-* READ *, -bob READ *, +* READ *")
+	for i := range deny {
+		deny[i].Type, deny[i].Name = kmsg.ACLResourceTypeTopic, "*"
+	}
+	checkWarnings(t, Cluster{}.ChangeACLs(deny, nil), "DENY User:* READ on topic:* overrides every ALLOW")
+}
+
 func TestCredentialChanges(t *testing.T) {
 	c := Cluster{acls(t, "+me ALTER *, +node CLUSTER_ACTION 10.0.0.1"), &admin.Authorizer{SuperUsers: []string{"User:root"}}, "User:me"}
 	checkWarnings(t, c.ChangeCredentials("me"), "locks you out")

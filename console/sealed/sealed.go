@@ -1,5 +1,5 @@
 // Package sealed encrypts the secret fields of a form. A preview must pass a password on to the confirming request, but the password must not be in the
-// page, and the console stores no state between the two requests.
+// page, and the console stores no state between the two requests. The notice that follows a change reaches the next page in the same way.
 package sealed
 
 import (

@@ -103,3 +103,11 @@ func Empty(text string, parts ...markup.Part) markup.Part {
 
 // Warning renders a message that qualifies the content of a page, such as an incomplete result.
 func Warning(text string) markup.Part { return markup.El("p", markup.Class("warning"), Prose(text)) }
+
+// Applied renders the confirmation of the change with the given title. It returns nil if title is empty.
+func Applied(title string) markup.Part {
+	if title == "" {
+		return nil
+	}
+	return markup.El("p", markup.Class("applied"), markup.A("role", "status"), markup.El("strong", markup.Text("Done: ")), markup.Text(title))
+}

@@ -18,7 +18,7 @@ func ConfigValue(name, value string) string {
 	}
 	unit, isDuration := millisecondsIn[name[strings.LastIndexByte(name, '.')+1:]]
 	switch {
-	case n == math.MaxInt64, n == -1 && strings.Contains(name, "retention."):
+	case n == math.MaxInt64 && strings.Contains(name, "."), n == -1 && strings.Contains(name, "retention."):
 		return "unlimited"
 	case n == -2 && strings.Contains(name, "local.retention."):
 		return "same as " + strings.Replace(name, "local.", "", 1)

@@ -61,7 +61,7 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 		t.Errorf("Cancel leads to %s", cancel)
 	}
 	p.clickText("Delete group")
-	if text := p.text("document.querySelector('main').textContent"); p.text("location.pathname") != "/groups" || strings.Contains(text, last) {
+	if text := p.text("document.querySelector('main table').textContent"); p.text("location.pathname") != "/groups" || strings.Contains(text, last) {
 		t.Errorf("after the deletion, %s shows %s", p.text("location.href"), text)
 	}
 	if groups, err := s.admin.ListGroups(s.ctx); err != nil || groups[last].Group != "" {

@@ -43,8 +43,8 @@ func Command() *cobra.Command {
 			"groups and lag, the controller quorum, the change history and ACLs. It shows only what the\n" +
 			"authenticated principal is authorized to see.\n\n" +
 			"With --read-only=false, the console can also make the changes that the principal is authorized for:\n" +
-			"manage topics and their configs, restore deleted topics, reset group offsets and produce single\n" +
-			"records. It previews each change first.\n\n" +
+			"manage topics, configs, ACLs, users and quotas, restore deleted topics, reset or delete groups, and\n" +
+			"produce single records. It previews each change first.\n\n" +
 			"The printed URL contains an access token, which keeps other users of this machine out. Scripts can\n" +
 			"send it as a bearer token to the JSON API at /api/v1.",
 		Example: "  kvorum console\n  kvorum console -b broker1:9092 --port 8090\n  kvorum console --read-only=false\n" +
