@@ -119,8 +119,7 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 			err = access.ChangeVoters(within, plan, !access.ThroughBrokers)
 			cancel()
 			if errors.Is(err, context.DeadlineExceeded) {
-				return nil, fmt.Errorf("controller %d: timed out after %v, but the change may be in progress and may still complete: "+
-					"check `kvorum quorum status`, and start the controllers that are down", id, totalTimeout)
+				err = fmt.Errorf("%w: the change may still complete: check `kvorum quorum status`, and start the controllers that are down", err)
 			}
 		}
 		if err != nil {
