@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/console/changetext"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
@@ -34,20 +35,21 @@ func loadDifference(v *pageRequest) (d difference, err error) {
 	d.Differences = []admin.Difference{}
 	summary := changetext.NewDiff(shownDifferences, widget.ConfigValue)
 	err = v.history(func(m *admin.Metadata) error {
-		var states [2]*admin.State
+		var at [2]kafka.Offset
 		for i, text := range []string{cmp.Or(query.Get("before"), "@-1h"), cmp.Or(query.Get("after"), "now")} {
-			at, err := resolveOffset(m, text)
-			if err != nil && i == 0 && query.Get("before") == "" {
-				at, err = beginning(m)
-			}
-			if err == nil {
-				states[i], err = m.StateAt(at)
+			var err error
+			if at[i], err = resolveOffset(m, text); err != nil && i == 0 && query.Get("before") == "" {
+				at[i], err = beginning(m)
 			}
 			if err != nil {
 				return err
 			}
 		}
-		return admin.Diff(states[0], states[1], cmp.Or(query.Get("node"), "/"), func(one admin.Difference) error {
+		before, after, err := metadata.StatesAt(m, at[0], at[1])
+		if err != nil {
+			return err
+		}
+		return admin.Diff(before, after, cmp.Or(query.Get("node"), "/"), func(one admin.Difference) error {
 			if d.More = len(d.Differences) == shownDifferences; !d.More {
 				d.Differences = append(d.Differences, one)
 			}

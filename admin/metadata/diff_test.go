@@ -44,6 +44,28 @@ func TestDiffSkipsOnlyUnchangedTopics(t *testing.T) {
 	}
 }
 
+func TestStatesAtMatchesSeparateReplays(t *testing.T) {
+	m := openMetadata(t, apacheDir(t, "4.3.1-main"))
+	offsets := []kafka.Offset{20, 21, 60, 150, EndOfLog}
+	for _, a := range offsets {
+		for _, b := range offsets {
+			atA, atB, err := StatesAt(m, a, b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for at, got := range map[kafka.Offset]*State{a: atA, b: atB} {
+				want, err := m.StateAt(at)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got.Image.At() != want.Image.At() || got.OpenTransaction != want.OpenTransaction || !maps.Equal(values(t, got, "/"), values(t, want, "/")) {
+					t.Errorf("offsets %d and %d: the state at %d differs from a separate replay", a, b, at)
+				}
+			}
+		}
+	}
+}
+
 func values(t *testing.T, s *State, path string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

@@ -149,6 +149,9 @@ func changedTopics(s, other *State, path string) iter.Seq[*image.Topic] {
 
 // sameTopic reports whether two topics have the same ID and partitions. other may be nil.
 func sameTopic(t, other *image.Topic) bool {
+	if t == other { // The images of one replay share their unchanged topics.
+		return true
+	}
 	if other == nil || t.ID != other.ID || t.PartitionCount() != other.PartitionCount() {
 		return false
 	}

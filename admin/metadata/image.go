@@ -32,14 +32,38 @@ const EndOfLog = kafka.Offset(1<<63 - 1)
 // StateAt folds the metadata up to and including the batch that contains offset at. Pass EndOfLog for the latest state. StateAt starts from the
 // latest intact checkpoint that ends at or before at+1, or from offset 0. For a standalone checkpoint, it always returns the checkpoint's state.
 func (m *Log) StateAt(at kafka.Offset) (*State, error) {
-	s := &State{OpenTransaction: kafka.NoOffset}
+	s := new(State)
 	r := replay.New(s.observe)
 	if err := m.loadCheckpoint(s, r, at); err != nil {
 		return nil, err
 	}
+	return m.advance(s, r, at)
+}
+
+// StatesAt returns the results of Log.StateAt for two offsets. It replays the log once, from the checkpoint of the earlier offset.
+func StatesAt(m *Log, a, b kafka.Offset) (atA, atB *State, err error) {
+	if a > b {
+		atB, atA, err = StatesAt(m, b, a)
+		return atA, atB, err
+	}
+	s := new(State)
+	r := replay.New(s.observe)
+	if err := m.loadCheckpoint(s, r, a); err != nil {
+		return nil, nil, err
+	}
+	if atA, err = m.advance(s, r, a); err != nil {
+		return nil, nil, err
+	}
+	atB, err = m.advance(s, r, b)
+	return atA, atB, err
+}
+
+// advance replays the log up to the batch that contains offset at, and returns a copy of s. s must be the observer of r.
+func (m *Log) advance(s *State, r *replay.Replayer, at kafka.Offset) (*State, error) {
+	s.OpenTransaction = kafka.NoOffset
 	if m.alone {
 		s.Image = r.Image()
-		return s, nil
+		return new(*s), nil
 	}
 	for v, err := range m.Batches(r.NextOffset(), max(at, at+1)) { // EndOfLog+1 overflows
 		if err == nil && v.BaseOffset() > r.NextOffset() {
@@ -60,7 +84,7 @@ func (m *Log) StateAt(at kafka.Offset) (*State, error) {
 	if at != EndOfLog && s.Image.At().Offset < 0 {
 		return nil, fmt.Errorf("%s has no records up to offset %d", m.Path, at)
 	}
-	return s, nil
+	return new(*s), nil
 }
 
 func (s *State) observe(_ kafka.Offset, _ kafka.LeaderEpoch, c record.Control) {
