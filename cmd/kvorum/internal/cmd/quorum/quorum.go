@@ -3,7 +3,6 @@ package quorum
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -118,9 +117,6 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 			within, cancel := context.WithTimeout(ctx, totalTimeout)
 			err = access.ChangeVoters(within, plan, !access.ThroughBrokers)
 			cancel()
-			if errors.Is(err, context.DeadlineExceeded) {
-				err = fmt.Errorf("%w: the change may still complete: check `kvorum quorum status`, and start the controllers that are down", err)
-			}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("controller %d: %w", id, err)
