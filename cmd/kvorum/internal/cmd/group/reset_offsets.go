@@ -163,7 +163,7 @@ func (f *resetFlags) shiftPlan(plan []admin.Seek) error {
 	for i := range plan {
 		s := &plan[i]
 		if s.Old < 0 {
-			return fmt.Errorf("cannot shift %s, for which group %s has no committed offset: select other partitions with --topic TOPIC:PARTITION,...",
+			return fmt.Errorf("cannot shift %s, for which group %s has no committed offset: select other partitions with --topic TOPIC:0,1,2",
 				output.PartitionName(s.Topic, s.Partition), f.group)
 		}
 		s.New = s.Old + min(f.shift, math.MaxInt64-s.Old)
