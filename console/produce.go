@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"kvorum/admin"
 	"kvorum/console/markup"
@@ -44,8 +45,23 @@ func planProduce(v *pageRequest) (*plan, error) {
 		p.then = fmt.Sprintf("%s?partition=%d&from=%d&produced", markup.Path("topics", topic, "records"), written.Partition, written.Offset)
 		return err
 	}
-	_, err = loadTopic(v) // Check that the topic exists.
+	if _, err := loadTopic(v); err != nil { // Check that the topic exists.
+		return nil, err
+	}
+	if v.posted("key") == "" && isCompacted(v, topic) {
+		err = formError{error: badRequestError{fmt.Errorf("topic %s is compacted, so a record needs a key", topic)}, title: p.title, form: produceFields(v)}
+	}
 	return p, err
+}
+
+// isCompacted returns false if the topic's configs are unavailable, because producing requires no permission to read them.
+func isCompacted(v *pageRequest, topic string) bool {
+	topics := v.cluster.Topics()
+	defer topics.Close()
+	configs, _ := topics.Configs(v.ctx, topic)
+	return slices.ContainsFunc(configs, func(c admin.BrokerConfig) bool {
+		return c.Key == cleanupPolicyKey && strings.Contains(c.Value, "compact")
+	})
 }
 
 // record encodes the posted value and key with their schemas. It adds steps that show them as a consumer would decode them.
@@ -78,12 +94,20 @@ func produceForm(v *pageRequest) markup.Part {
 	if !v.options.AllowChanges {
 		return nil
 	}
-	fields := []markup.Part{widget.Input("Key", "key", "", "none"), widget.Input("Partition", "partition", "", "by key"),
-		widget.Textarea("Value", "value", "", ""), widget.Textarea("Headers", "headers", "", "NAME=VALUE")}
+	return widget.Collapsible("Produce a record", produceFields(v))
+}
+
+// produceFields renders the form with the values that were posted, if any.
+func produceFields(v *pageRequest) markup.Part {
+	input := func(label, name, hint string) markup.Part {
+		return widget.Input(label, name, v.PostForm.Get(name), hint)
+	}
+	fields := []markup.Part{input("Key", "key", "none"), input("Partition", "partition", "by key"),
+		widget.Textarea("Value", "value", v.PostForm.Get("value"), ""), widget.Textarea("Headers", "headers", v.PostForm.Get("headers"), "NAME=VALUE")}
 	if v.access.Schemas != nil {
 		const which = "none, topic, ID or SUBJECT:VERSION"
-		fields = append(fields, widget.Input("Value schema (enter the value as JSON)", "value_schema", "", which),
-			widget.Input("Protobuf message", "value_message", "", "first message"), widget.Input("Key schema", "key_schema", "", which))
+		fields = append(fields, input("Value schema (enter the value as JSON)", "value_schema", which),
+			input("Protobuf message", "value_message", "first message"), input("Key schema", "key_schema", which))
 	}
-	return widget.Collapsible("Produce a record", v.form(markup.Path("topics", v.PathValue("topic"), "produce"), "Preview", fields...))
+	return v.form(markup.Path("topics", v.PathValue("topic"), "produce"), "Preview", fields...)
 }

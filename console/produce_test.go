@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
@@ -49,5 +50,18 @@ func TestProduceWithSchema(t *testing.T) {
 	}
 	if _, text := get(t, s, "/topics/orders/records", c.Token()); !strings.Contains(text, `name="value_schema"`) {
 		t.Error("the form has no schema field")
+	}
+}
+
+func TestKeylessRecordForCompactedTopicFailsBeforeThePreview(t *testing.T) {
+	u := newRestrictedUser(t)
+	u.applied(u.boss.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact,delete")}, "customers"))
+	u.allow(kadm.OpAll, kadm.NewACLs().Topics("customers"))
+	for key, want := range map[string]int{"": http.StatusBadRequest, "k": http.StatusOK} {
+		status, text := post(t, u.server, "/api/v1/topics/customers/produce", url.Values{"key": {key}, "value": {"x"}},
+			func(r *http.Request) { r.SetBasicAuth("anna", "a") })
+		if status != want || strings.Contains(text, "needs a key") != (key == "") {
+			t.Errorf("key %q: %d %s", key, status, text)
+		}
 	}
 }

@@ -21,8 +21,10 @@ const (
 
 // partition is the state of one partition in a scan.
 type partition struct {
-	id     int32
-	bounds ranges.Bounds
+	id int32
+	// tieRank orders the partitions at equal timestamps. Like a mark's rank it is negated in a backward scan, so both directions yield the same page.
+	tieRank int32
+	bounds  ranges.Bounds
 	// The scan covers the offsets between origin and at.offset, and ends at stop.
 	origin, stop int64
 	at           mark
@@ -35,18 +37,18 @@ func (p *partition) open() bool { return p.failure == nil && p.at.offset != p.st
 
 // place is a position in the merged order of all partitions.
 type place struct {
-	rank      int64
-	partition int32
+	rank    int64
+	tieRank int32
 }
 
 func (a place) compare(b place) int {
-	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.partition, b.partition))
+	return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.tieRank, b.tieRank))
 }
 
 // next returns the earliest place that the partition's unread records can have.
-func (p *partition) next() place { return place{p.at.rank, p.id} }
+func (p *partition) next() place { return place{p.at.rank, p.tieRank} }
 
-func (m *match) place() place { return place{m.before.rank, m.partition.id} }
+func (m *match) place() place { return place{m.before.rank, m.partition.tieRank} }
 
 // noCutoff is after every place.
 var noCutoff = place{math.MaxInt64, math.MaxInt32}
@@ -78,7 +80,10 @@ func Start(ctx context.Context, c *admin.Cluster, q *Query) (*Scan, error) {
 	// The first windows fill a page twice over if the records are spread evenly.
 	window := int64(min(2*q.Limit/max(len(bounds), 1)+2, q.Limit+1))
 	for i, b := range bounds {
-		p := &partition{id: b.Partition, bounds: b, window: window, failure: b.Err}
+		p := &partition{id: b.Partition, tieRank: -b.Partition, bounds: b, window: window, failure: b.Err}
+		if q.Forward {
+			p.tieRank = b.Partition
+		}
 		if b.Err != nil {
 			p.origin = q.Cursor.offset(i, unknown)
 		} else {

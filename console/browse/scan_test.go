@@ -2,6 +2,7 @@ package browse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ func TestScan(t *testing.T) {
 	on := kvorumtest.StartCluster(t, 1, kvorumtest.Property("log.cleaner.backoff.ms", "20"), kvorumtest.Property("log.dirs", filepath.ToSlash(logs)))
 	for name, test := range map[string]func(*testing.T, *kvorumtest.Cluster){
 		"pages are a merge by timestamp":       pagesAreAMerge,
+		"equal timestamps have one order":      equalTimestamps,
 		"an interrupted search continues":      interruptedSearchContinues,
 		"text is found in every part":          textIsFoundInEveryPart,
 		"transactions":                         transactions,
@@ -61,7 +63,7 @@ func merged(records []*kgo.Record, partitions int, forward bool) (order []*kgo.R
 	for range records {
 		best := -1
 		for p, q := range queues {
-			if len(q) > 0 && (best < 0 || sign*q[0].Timestamp.Compare(queues[best][0].Timestamp) < 0) {
+			if len(q) > 0 && (best < 0 || sign*cmp.Or(q[0].Timestamp.Compare(queues[best][0].Timestamp), p-best) < 0) {
 				best = p
 			}
 		}
@@ -119,6 +121,19 @@ func pagesAreAMerge(t *testing.T, on *kvorumtest.Cluster) {
 		if !r.Timestamp.Before(since) && !slices.Contains(got, name(r.Partition, r.Offset)) {
 			t.Errorf("a scan from a time missed %d@%d", r.Partition, r.Offset)
 		}
+	}
+}
+
+func equalTimestamps(t *testing.T, on *kvorumtest.Cluster) {
+	f := newFixture(t, on, "ties", 3)
+	at := time.Now()
+	for i := range int32(9) {
+		f.produce(&kgo.Record{Partition: i % 3, Timestamp: at})
+	}
+	latest, report := f.page(Query{Limit: 5})
+	again, _ := f.page(Query{Limit: 5, Cursor: report.Older, Forward: true})
+	if slices.Reverse(again); len(latest) != 5 || !slices.Equal(names(again), names(latest)) {
+		t.Errorf("the latest page is %v, but %v after paging back", names(latest), names(again))
 	}
 }
 

@@ -107,7 +107,7 @@ func (t *Tail) add(ctx context.Context, u *Update, latest []*match, records []*r
 		}
 	}
 	slices.SortFunc(latest, func(a, b *match) int {
-		return cmp.Or(cmp.Compare(b.record.Timestamp, a.record.Timestamp), cmp.Compare(a.record.Partition, b.record.Partition),
+		return cmp.Or(cmp.Compare(b.record.Timestamp, a.record.Timestamp), cmp.Compare(b.record.Partition, a.record.Partition),
 			cmp.Compare(b.record.Offset, a.record.Offset))
 	})
 	fit := 0

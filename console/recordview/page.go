@@ -33,11 +33,17 @@ func (r *Request) Form() markup.Part {
 	if r.Filtered() || r.From != nil || r.Partitions != nil {
 		reset = widget.ButtonLink("Clear", markup.Path("topics", r.Topic, "records"))
 	}
+	// On a phone, records.css hides the secondary fields unless this box is checked. It has no name, so the form does not submit it.
+	var inUse markup.Part
+	if len(r.Filter) > 0 || r.From != nil || r.Partitions != nil || r.Committed || r.Limit != defaultLimit {
+		inUse = markup.A("checked", "")
+	}
+	more := markup.El("label", markup.Class("tick more"), markup.El("input", markup.A("type", "checkbox"), inUse), markup.Text("More options"))
 	return markup.El("form", markup.Class("record-query"), markup.A("role", "search"),
 		markup.El("div", markup.Class("terms"), widget.Field(r.values, "Contains", "q", "text in the key, value or headers"), filters),
 		markup.El("div", markup.Class("scope"), when, widget.Field(r.values, "From offset", "from", "1000, -20, @-1h"),
 			widget.Field(r.values, "Partitions", "partition", "all"), widget.Select("Page size", "limit", strconv.Itoa(r.Limit), limits...),
-			widget.Checkbox(r.values, "Committed only", "committed"), markup.El("button", markup.Class("primary"), markup.Text("Search")), reset),
+			widget.Checkbox(r.values, "Committed only", "committed"), markup.El("button", markup.Class("primary"), markup.Text("Search")), reset, more),
 		markup.El("small", widget.Prose("Searches are case-sensitive. Filters: `key=42`, `value*=text`, `header.trace~^ab`, `value.items.0.sku!=A1`.")))
 }
 

@@ -58,7 +58,7 @@ func TestReportNeverOverstates(t *testing.T) {
 		{browse.Report{State: browse.Finished, Complete: true, Withheld: 2}, []string{"Finished", "2 offsets after the start of an open transaction"}},
 		{browse.Report{State: browse.Finished, Complete: true, Counts: browse.Counts{Undecoded: 3}}, []string{"Incomplete", "failed for 3 records"}},
 		{browse.Report{State: browse.Finished, Partitions: []browse.Coverage{{Partition: 4, Error: "offline"}}},
-			[]string{"Incomplete", "Partition 4: not read to its end: offline", "Continue search"}},
+			[]string{"Incomplete", "Partition 4: not read (offline)", "Continue search"}},
 		{browse.Report{State: browse.Finished, Partitions: []browse.Coverage{{To: 9, End: 9, Gaps: []browse.Gap{{From: 2, To: 5, Reason: "corrupt"}}}}},
 			[]string{"Incomplete", "offsets 2 to 4 were not read: corrupt", "0 to 8"}},
 	} {

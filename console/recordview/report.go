@@ -120,8 +120,12 @@ func Omissions(report *browse.Report) string {
 }
 
 func problems(c browse.Coverage) (all []string) {
-	if c.Error != "" {
-		all = append(all, "not read to its end: "+strings.TrimSuffix(c.Error, "."))
+	switch why := strings.TrimSuffix(c.Error, "."); {
+	case why == "":
+	case c.From == c.To:
+		all = append(all, "not read ("+why+")")
+	default:
+		all = append(all, "not read to its end ("+why+")")
 	}
 	for _, g := range c.Gaps {
 		all = append(all, fmt.Sprintf("offsets %s were not read: %s", offsetRange(g.From, g.To), g.Reason))

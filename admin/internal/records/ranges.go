@@ -48,7 +48,7 @@ type PartitionBounds struct {
 }
 
 // errOffline is the error for a partition without a leader.
-var errOffline = errors.New("the partition is offline: it has no leader")
+var errOffline = errors.New("the partition is offline")
 
 // NewRangeReader returns a reader for a topic. If committed is set, the reader omits the records of open and aborted transactions.
 func NewRangeReader(ctx context.Context, c *conn.Cluster, topic string, committed bool) (*RangeReader, error) {

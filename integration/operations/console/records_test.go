@@ -56,6 +56,7 @@ func (s *shop) records(t *testing.T, b *chromium, address string) {
 	p, host, records := s.openAudit(t, b, address)
 	s.produceAudit(t, 0, auditRecords, func(id int) time.Time { return auditStart.Add(time.Duration(id) * time.Millisecond) })
 	p.visit(records)
+	p.expandsOptionsOnPhone()
 	p.pagesThroughRecords()
 	p.searchesRecords()
 	p.inspectsRecord()
@@ -68,7 +69,7 @@ func (s *shop) records(t *testing.T, b *chromium, address string) {
 	p.clickOn("[data-action=tail]")
 	p.untilTrue(reportHas("Paused"))
 	for id := auditRecords + 5000; id < auditRecords+5002; id++ {
-		s.produceAudit(t, id, id+1, func(int) time.Time { return time.Now() })
+		s.produceAudit(t, id, id+1, func(int) time.Time { return auditStart.Add(time.Hour + time.Duration(id)*time.Millisecond) })
 	}
 	p.clickOn("[data-action=tail]")
 	p.untilTrue(reportHas("Live5,002 new records") + "&&" + firstKey + `=== "k65001"`)
@@ -104,6 +105,18 @@ func (p *tab) clickOn(selector string) {
 func (p *tab) setField(name, value string) {
 	p.Helper()
 	p.text(fmt.Sprintf(`document.querySelector(".record-query [name=%s]").value = %q`, name, value))
+}
+
+func (p *tab) expandsOptionsOnPhone() {
+	p.Helper()
+	const visible = `document.querySelector("[name=from]").checkVisibility()`
+	p.size(360, 800)
+	p.untilTrue("!" + visible)
+	p.auditPage("records-collapsed")
+	p.size(360, 800)
+	p.text(`(document.querySelector(".record-query .more").click(), "")`)
+	p.untilTrue(visible)
+	p.size(1200, 800)
 }
 
 func (p *tab) pagesThroughRecords() {
