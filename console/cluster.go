@@ -40,32 +40,30 @@ const shownFindingPartitions = 200
 // healthPart is the key in Problems for the health check.
 const healthPart = "health"
 
-// figuresHeadStart is the longest time that the health check waits for the figures, so that the two do not compete for the brokers' CPU time.
+// figuresHeadStart is the longest time that the slow requests wait for the first figures, so that they do not compete for the brokers' CPU time.
 const figuresHeadStart = 200 * time.Millisecond
 
-// loadOverview must succeed for a user without ACLs, because every user lands on this page after login. The health check takes several times
-// longer than the figures on a large cluster, and seconds during an outage, so the page shows the figures first.
+// loadOverview must succeed for a user without ACLs, because every user lands on this page after login. The health check and the log directories take
+// several times longer than the other figures on a large cluster, and seconds during an outage, so the page shows those figures first.
 func loadOverview(v *pageRequest) (o overview, err error) {
-	var health *admin.Health
 	var healthErr, infoErr, disksErr error
-	var checking, loading sync.WaitGroup
+	var loading sync.WaitGroup
 	headStart, endHeadStart := context.WithTimeout(v.ctx, figuresHeadStart)
-	checking.Go(func() {
+	loading.Go(func() {
 		<-headStart.Done()
-		health, healthErr = v.cluster.Health(v.ctx)
+		loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
+		o.Health, healthErr = v.cluster.Health(v.ctx)
 	})
-	loading.Go(func() { o.Info, infoErr = v.cluster.Info(v.ctx) })
-	loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
-	o.samples = v.visibleSamples()
-	loading.Wait()
-	endHeadStart()
-	if infoErr == nil && disksErr == nil {
+	if o.Info, infoErr = v.cluster.Info(v.ctx); infoErr == nil {
 		v.showPartial(func() markup.Part {
-			return showFigures(v, &o, markup.Parts{widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")}, nil)
+			return markup.Parts{widget.State(widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")),
+				clusterFigures(o.Info, "Loading…"), brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers)}
 		})
 	}
-	checking.Wait()
-	switch o.Health = health; {
+	endHeadStart()
+	o.samples = v.visibleSamples()
+	loading.Wait()
+	switch {
 	case isDenied(healthErr):
 		o.Problems = map[string]string{healthPart: "The health check requires the DESCRIBE and DESCRIBE_CONFIGS permissions on the cluster. " +
 			"The figures include only the topics that you can access."}
@@ -113,42 +111,41 @@ func showHealth(o *overview) (how, findings markup.Parts) {
 	return how, findings
 }
 
-func showOverview(v *pageRequest, o overview) markup.Part {
-	how, findings := showHealth(&o)
-	samples := charts(o.samples)
-	if len(o.samples) < 2 && len(v.options.Login) == 0 {
-		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
+// clusterFigures renders the summary cards.
+func clusterFigures(info *admin.ClusterInfo, diskUsage markup.Text) markup.Part {
+	up := 0
+	for i := range info.Brokers {
+		if info.Brokers[i].State == admin.BrokerUp {
+			up++
+		}
 	}
-	return showFigures(v, &o, how, markup.Parts{findings, samples})
+	return widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(info.Brokers)))),
+		widget.StatOf("Topics", widget.Grouped(info.Topics)), widget.StatOf("Partitions", widget.Grouped(info.Partitions)), widget.StatOf("Disk usage", diskUsage))
 }
 
-// showFigures renders the page with the given status line. details follows the summary cards.
-func showFigures(v *pageRequest, o *overview, status, details markup.Parts) markup.Part {
+func showOverview(v *pageRequest, o overview) markup.Part {
+	how, findings := showHealth(&o)
 	dirs := disksTable(widget.PagingOf(v.URL.Query(), "dirs"), o.Disks)
 	if o.Health == nil && o.Disks == nil {
 		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
 	}
-	up, used, capacity := 0, int64(0), int64(0)
-	for i := range o.Info.Brokers {
-		if o.Info.Brokers[i].State == admin.BrokerUp {
-			up++
-		}
-	}
+	var used, capacity int64
 	for i := range o.Disks {
 		if d := &o.Disks[i]; d.TotalBytes > 0 && d.UsableBytes >= 0 {
 			used, capacity = used+d.TotalBytes-d.UsableBytes, capacity+d.TotalBytes
 		}
 	}
-	disks := markup.Part(markup.Text("-"))
+	disks := markup.Text("-")
 	if capacity > 0 {
 		disks = markup.Text(strconv.FormatInt((100*used+capacity/2)/capacity, 10) + "% used")
 	}
+	samples := charts(o.samples)
+	if len(o.samples) < 2 && len(v.options.Login) == 0 {
+		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
+	}
 	return markup.Parts{
-		widget.State(status),
-		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))),
-			widget.StatOf("Topics", widget.Grouped(o.Info.Topics)),
-			widget.StatOf("Partitions", widget.Grouped(o.Info.Partitions)), widget.StatOf("Disk usage", disks)),
-		details, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
+		widget.State(how), clusterFigures(o.Info, disks),
+		findings, samples, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "), markup.El("code", markup.Text(o.Info.ClusterID))),
 	}
 }

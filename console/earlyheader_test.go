@@ -59,7 +59,7 @@ func TestClusterPageShowsFiguresWhileHealthIsPending(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	body, partial := bufio.NewReader(resp.Body), ""
-	for !strings.Contains(partial, "Log directories") {
+	for !strings.Contains(partial, "</table>") {
 		part, err := body.ReadString('>')
 		if partial += part; err != nil {
 			t.Fatalf("%v after %s", err, partial)
