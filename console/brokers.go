@@ -161,29 +161,33 @@ func showBrokers(v *pageRequest, list brokerList) markup.Part {
 	var lines [][]markup.Part
 	var up, unmeasured int
 	var produced float64
-	var size int64
-	sizeComplete := true
+	size, sizeComplete := int64(-1), true
 	for i := range list.Brokers {
 		b := &list.Brokers[i]
 		if b.State == admin.BrokerUp {
 			up++
 		}
 		produced, unmeasured = produced+b.ProducedRate, unmeasured+b.Unmeasured
-		size, sizeComplete = size+b.size(), sizeComplete && b.size() >= 0
+		if b.size() >= 0 {
+			size = max(size, 0) + b.size()
+		} else {
+			sizeComplete = false
+		}
+		address := markup.Parts{markup.Text(b.Address())}
+		if b.Rack != "" {
+			address = append(address, markup.El("small", markup.Text("rack "+b.Rack)))
+		}
 		id := string(markup.Number(b.ID))
-		lines = append(lines, []markup.Part{widget.Link(id, "brokers", id), b.stateBadges(), markup.Text(b.Address()), unbroken(widget.OrDash(b.Rack)),
+		lines = append(lines, []markup.Part{widget.Link(id, "brokers", id), b.stateBadges(), address,
 			unbroken(widget.OrDash(b.MetadataVersion)), diskUsage(b.fullestDisk()), widget.Size(b.size()), widget.Grouped(b.Leaders), widget.Grouped(b.Replicas),
 			recordRate(b.ProducedRate, b.Unmeasured)})
 	}
-	if !sizeComplete {
-		size = -1
-	}
-	columns := append(widget.TextColumns("Broker", "State", "Address", "Rack", "Version", "Disk usage"),
+	columns := append(widget.TextColumns("Broker", "State", "Address", "Version", "Disk usage"),
 		widget.NumberColumns("Size", "Leaders", "Replicas", "Produced")...)
 	return markup.Parts{
 		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(list.Brokers)))),
-			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", widget.Size(size))),
-		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Rack", "Version", "Size", "Leaders", "Replicas"), lines),
+			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", partial(widget.Size(size), !sizeComplete))),
+		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Version", "Size", "Leaders", "Replicas"), lines),
 		noticeIf(list.Problems[logDirsPart]), brokerFigures(),
 	}
 }
@@ -249,7 +253,7 @@ func (b *brokerStatus) stateBadges() markup.Part {
 		badges = markup.Parts{widget.Badge("bad", string(b.State))}
 	}
 	if b.OutOfSync > 0 {
-		badges = append(badges, widget.Badge("warn", widget.Grouped(b.OutOfSync).String()+" out of sync"))
+		badges = append(badges, markup.El("small", markup.El("span", markup.Class("warn"), widget.Grouped(b.OutOfSync), markup.Text(" out of sync"))))
 	}
 	if b.Answers() && slices.ContainsFunc(b.LogDirs, func(d admin.LogDir) bool { return d.Error != "" }) {
 		badges = append(badges, widget.Badge("bad", "log directory failed"))

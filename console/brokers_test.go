@@ -102,6 +102,7 @@ func TestBrokerPagesShowTrafficDisksAndFailures(t *testing.T) {
 
 	w.brokers.Stop(2)
 	awaitData(w, "/brokers", func(l brokerList) bool { return len(l.Brokers) == 2 && !l.Brokers[1].Answers() })
+	containsAll(t, w.page("/brokers"), `Size of all replicas</dt><dd><span class="mark warn">incomplete`)
 	containsAll(t, w.page("/brokers/2"), "the broker is not responding", noAlert)
 	for path, want := range map[string]int{"/9": 404, "/9/configs": 404, "/x": 400, "/-1/change": 400, "/2/configs": 502} {
 		if status, text := get(t, w.server, "/api/v1/brokers"+path, w.console.Token()); status != want {

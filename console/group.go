@@ -163,6 +163,8 @@ func offsetsTable(v *pageRequest, g *admin.Group) markup.Part {
 		lag := markup.Part(markup.Parts{widget.Bar(o.Lag, maximum, "warn"), widget.NumberOrDash(o.Lag)})
 		if o.Error != "" {
 			lag = markup.Parts{widget.NumberOrDash(-1), markup.El("small", markup.Class("bad"), markup.Text(o.Error))}
+		} else if o.Committed < 0 && o.Lag > 0 {
+			lag = markup.Parts{lag, markup.El("small", markup.Text("no committed offset"))}
 		}
 		lines = append(lines, []markup.Part{
 			widget.Link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), widget.NumberOrDash(o.Committed), widget.NumberOrDash(o.End), lag,

@@ -206,6 +206,14 @@ func TestSumsThatOmitPartitionsAreMarked(t *testing.T) {
 	}
 }
 
+func TestOfflineAndUncommittedPartitionsAreLabeled(t *testing.T) {
+	if got := markup.PlainText(replicaOf(&admin.Partition{Leader: -1, Replicas: []int32{2}, ISR: []int32{2}}, 2, 0)); got != "offline" {
+		t.Errorf("the last replica of an offline partition is %q", got)
+	}
+	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/groups/new", nil)}
+	containsAll(t, markup.PlainText(offsetsTable(v, &admin.Group{Offsets: []admin.GroupOffset{{Committed: -1, End: 9, Lag: 9}}})), "9no committed offset")
+}
+
 func TestOutageDoesNotDistortTheCharts(t *testing.T) {
 	var history chartHistory
 	for i, totals := range []admin.Totals{

@@ -71,7 +71,7 @@ func copyProgress(copied, total int64) markup.Part {
 	if total > 0 {
 		percent = int64(100 * float64(copied) / float64(total))
 	}
-	return markup.Parts{widget.Quantity{Text: markup.Number(percent) + "% of ", Value: percent}, widget.Size(total), widget.Bar(copied, total, "lead")}
+	return markup.Parts{widget.Bar(copied, total, "lead"), widget.Quantity{Text: markup.Number(percent) + "% of ", Value: percent}, widget.Size(total)}
 }
 
 // brokerLinks renders a list of links to brokers.

@@ -118,6 +118,9 @@ func showSecurity(v *pageRequest, s security) markup.Part {
 	if s.Problems["certificates"] == "" {
 		parts = append(parts, certificatesTable(v.paging("certificates"), s.Certificates, time.Now()))
 	}
+	if len(s.Certificates) > 0 {
+		parts = append(parts, widget.Notice("Nodes that do not respond are not listed."))
+	}
 	return parts
 }
 

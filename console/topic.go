@@ -155,6 +155,10 @@ func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 	switch {
 	case !slices.Contains(p.Replicas, broker):
 		return markup.Parts{}
+	case p.Leader < 0 && slices.Contains(p.ISR, broker):
+		return widget.Badge("bad", "offline")
+	case p.Leader < 0:
+		return widget.Badge("bad", "offline, out of sync")
 	case broker == p.Leader:
 		return widget.Badge("lead", "leader")
 	case slices.Contains(p.ISR, broker):
