@@ -175,8 +175,10 @@ func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
 	for i := range disks {
 		d := &disks[i]
 		place, full := markup.Part(markup.Text(d.Dir)), markup.Part(markup.Text("-"))
+		size, replicas := d.Bytes, int64(d.Partitions)
 		if d.Error != "" {
 			place = markup.Parts{markup.Text(d.Dir + " "), widget.Badge("bad", d.Error)}
+			size, replicas = -1, -1 // unknown
 		}
 		if used := d.TotalBytes - d.UsableBytes; d.TotalBytes > 0 && d.UsableBytes >= 0 {
 			kind := "good"
@@ -185,7 +187,7 @@ func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
 			}
 			full = markup.Parts{widget.Bar(used, d.TotalBytes, kind), widget.Size(used), markup.Text(" of "), widget.Size(d.TotalBytes)}
 		}
-		lines = append(lines, []markup.Part{brokerPageLink(d.Broker), place, full, widget.Size(d.Bytes), widget.Grouped(d.Partitions)})
+		lines = append(lines, []markup.Part{brokerPageLink(d.Broker), place, full, widget.Size(size), widget.NumberOrDash(replicas)})
 	}
 	return paging.Table("Log directories", "No broker reported its log directories.", []widget.Column{{Name: "Broker"}, {Name: "Directory"},
 		{Name: "Disk usage"}, {Name: "Size", Number: true, Optional: true}, {Name: "Replicas", Number: true, Optional: true}}, lines)

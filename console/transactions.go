@@ -2,14 +2,11 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/console/markup"
@@ -108,10 +105,10 @@ func describeOpen(v *pageRequest, listed []admin.ListedTransaction) (map[string]
 
 // briefly describes an error that may have a line for each of thousands of partitions.
 func briefly(err error) string {
-	if code, ok := errors.AsType[*kerr.Error](err); ok {
-		return code.Error()
+	first, rest, more := strings.Cut(err.Error(), "\n")
+	if more {
+		first += fmt.Sprintf(" (and %d more)", strings.Count(rest, "\n")+1)
 	}
-	first, _, _ := strings.Cut(err.Error(), "\n")
 	return first
 }
 

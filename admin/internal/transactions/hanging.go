@@ -84,7 +84,7 @@ func ListOpen(ctx context.Context, c *conn.Cluster, in kadm.TopicsSet) ([]Hangin
 	defer cancel()
 	described, err := c.Admin.DescribeProducers(ctx, in)
 	if err != nil {
-		err = fmt.Errorf("describe open transactions: %w", err)
+		err = fmt.Errorf("describe open transactions%s: %w", inUndescribed(in, described), err)
 	}
 	for _, p := range described.SortedPartitions() {
 		if p.Err != nil {
@@ -100,6 +100,23 @@ func ListOpen(ctx context.Context, c *conn.Cluster, in kadm.TopicsSet) ([]Hangin
 		}
 	}
 	return open, err
+}
+
+// inUndescribed names the requested partitions that have no result, as in " in orders-0 and 2 more". It returns "" if there are none.
+func inUndescribed(requested kadm.TopicsSet, described kadm.DescribedProducersTopics) string {
+	var names []string
+	requested.Each(func(topic string, partition int32) {
+		if _, ok := described[topic].Partitions[partition]; !ok {
+			names = append(names, topicpart.Name(topic, partition))
+		}
+	})
+	switch len(names) {
+	case 0:
+		return ""
+	case 1:
+		return " in " + names[0]
+	}
+	return fmt.Sprintf(" in %s and %d more", slices.Min(names), len(names)-1)
 }
 
 // coordinated returns the producer and partition pairs that the coordinators know, for the producers in open.
