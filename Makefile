@@ -98,6 +98,7 @@ bench-provision:
 # Page load times of the console in Chromium, with 10,000 topics and 1,000 groups. Takes about two minutes.
 bench-console:
 	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 5x ./integration/operations/console
+	KVORUM_BENCH=1 go test -run '^$$' -bench SearchAgainstConsume -benchtime 3x ./console/browse
 
 # Regenerates the screenshots of docs/operate/console.md after six minutes of load. Needs the Debian packages chromium and fonts-liberation.
 pictures:

@@ -11,11 +11,13 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/testtier"
 )
 
 // BenchmarkSearchAgainstConsume finds one record among 5 million, with a scan and with the Consume call that `kvorum topic consume --filter` makes. The
 // heap figures include the broker, which runs in the same process.
 func BenchmarkSearchAgainstConsume(b *testing.B) {
+	testtier.Manual(b, "KVORUM_BENCH")
 	const total, partitions = 5_000_000, 12
 	f := newFixture(b, kvorumtest.StartCluster(b, 1), "orders", partitions)
 	f.fill(total, partitions, 1234)

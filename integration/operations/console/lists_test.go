@@ -41,7 +41,7 @@ func (s *shop) lists(t *testing.T, b *chromium, address string) {
 	p := b.tab(t)
 	host := p.enter(address)
 
-	p.visit(host + "topics")
+	p.visit(host + "topics?q=mer") // Only customers and __consumer_offsets match, whichever topics other subtests have created.
 	p.expectFirstRow("customers")
 	p.clickText("Show internal topics")
 	p.expectFirstRow("__")
