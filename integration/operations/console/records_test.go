@@ -226,7 +226,9 @@ func TestLiveTailUnderLoad(t *testing.T) {
 	var producing sync.WaitGroup
 	for i := range seconds * bursts {
 		time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / bursts)))
-		producing.Go(func() { s.produceAudit(t, 1+i*rate/bursts, 1+(i+1)*rate/bursts, func(int) time.Time { return time.Now() }) })
+		producing.Go(func() {
+			s.produceAudit(t, 1+i*rate/bursts, 1+(i+1)*rate/bursts, func(int) time.Time { return time.Now() })
+		})
 	}
 	producing.Wait()
 	t.Logf("produced %.0f records/s", rate*seconds/time.Since(start).Seconds())
