@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -80,44 +81,40 @@ func (f jsonField) isDefault(v reflect.Value) bool {
 func jsonStruct(out *bytes.Buffer, v reflect.Value, version int16, hidden []string) {
 	out.WriteByte('{')
 	separator := ""
+	var unknown reflect.Value // UnknownTags is the only field without a struct tag.
 	for i := range v.NumField() {
 		tag, ok := v.Type().Field(i).Tag.Lookup("kafka")
 		if !ok {
-			continue // UnknownTags
+			unknown = v.Field(i)
+			continue
 		}
 		f := parseJSONField(tag)
 		if int(version) < f.since || f.tagged && f.isDefault(v.Field(i)) {
 			continue
 		}
-		fmt.Fprintf(out, `%s"%s":`, separator, f.name)
+		for _, text := range [...]string{separator, `"`, f.name, `":`} {
+			out.WriteString(text)
+		}
 		separator = ","
-		if contains(hidden, f.name) {
+		if slices.Contains(hidden, f.name) {
 			fmt.Fprintf(out, "%q", Redacted)
 			continue
 		}
 		jsonValue(out, v.Field(i), version)
 	}
-	if tags, _ := v.FieldByName("UnknownTags").Interface().([]TaggedField); len(tags) > 0 {
+	if unknown.Len() > 0 {
 		fmt.Fprintf(out, `%s"unknownTaggedFields":`, separator)
-		jsonPlain(out, tags)
+		jsonPlain(out, unknown.Interface())
 	}
 	out.WriteByte('}')
 }
 
-func contains(list []string, name string) bool {
-	for _, s := range list {
-		if s == name {
-			return true
-		}
-	}
-	return false
-}
-
 func jsonValue(out *bytes.Buffer, v reflect.Value, version int16) {
-	text, isText := v.Interface().(fmt.Stringer)
 	switch {
-	case isText && v.Kind() == reflect.Array: // a UUID
-		fmt.Fprintf(out, "%q", text)
+	case v.CanInt(): // Most fields are integers, and a search of the metadata history encodes every record.
+		out.Write(strconv.AppendInt(out.AvailableBuffer(), v.Int(), 10))
+	case v.Kind() == reflect.Array: // a UUID
+		fmt.Fprintf(out, `"%s"`, v.Interface())
 	case v.Kind() == reflect.Slice && v.IsNil() && v.Type().Elem().Kind() != reflect.Uint8:
 		out.WriteString("[]") // nullable arrays are tagged, and null is their default
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8:
