@@ -1,6 +1,9 @@
 // Package console implements the web UI for a cluster, and a JSON API with the same data. The page at /x has its data at /api/v1/x, encoded from the
 // types of package admin.
 //
-// Like the command line, the console queries the cluster for every page and stores no cluster state. A change takes two POST requests: the first
-// returns a plan, and the second, which includes the plan's ID, applies it.
+// Like the command line, the console queries the cluster for every page. It retains only the cluster's identity and the samples of its charts. A change
+// takes two POST requests: the first returns a plan, and the second, which includes the plan's ID, applies it.
+//
+// Each part of the console declares its routes next to its pages, and pages.go joins them. The subpackages hold the parts that need no session: markup and
+// widget render HTML, and browse, timeline, configform and lockout compute what the pages show.
 package console
