@@ -18,11 +18,18 @@ import (
 	"kvorum/protocol"
 )
 
-var (
-	errRetainsNothing  = errors.New("a broker does not retain deleted topics")
-	errNoBrokerRetains = errors.New("the brokers do not retain deleted topics, so there is nothing to restore or purge: " +
-		"only kvorum brokers retain them, whereas Apache Kafka removes the records when a topic is deleted")
-)
+var errRetainsNothing = errors.New("a broker does not retain deleted topics")
+
+// noBrokerRetainsError reports a cluster in which no broker retains deleted topics.
+type noBrokerRetainsError struct{}
+
+func (noBrokerRetainsError) Error() string {
+	return "the brokers do not retain deleted topics, so there is nothing to restore or purge: " +
+		"only kvorum brokers retain them, whereas Apache Kafka removes the records when a topic is deleted"
+}
+
+// Unwrap returns io.EOF, because callers of DeletedTopics, including the console, recognize an Apache Kafka cluster by that error.
+func (noBrokerRetainsError) Unwrap() error { return io.EOF }
 
 // queryRetained queries every broker for its retained topics. Brokers that do not respond and Apache Kafka brokers count as retaining nothing.
 func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQuery, subject string) (*retainedTopics, error) {
@@ -74,7 +81,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	if len(k.addresses) == 0 {
 		failed = slices.CompactFunc(failed, func(a, b error) bool { return a.Error() == b.Error() }) // all brokers report the same denial
 		if len(failed) == 1 && errors.Is(failed[0], errRetainsNothing) {
-			return nil, errNoBrokerRetains
+			return nil, noBrokerRetainsError{}
 		}
 		return nil, fmt.Errorf("no broker reported its retained topics: %w", errors.Join(failed...))
 	}

@@ -150,7 +150,7 @@ func DeleteForGood(ctx context.Context, t *topics.Client, names []string) error 
 		if failed[name] != nil {
 			continue
 		}
-		if _, err := purge(ctx, t.Cluster.Access, kafka.TopicID(m.Topics[name].ID), name); errors.Is(err, errNoBrokerRetains) {
+		if _, err := purge(ctx, t.Cluster.Access, kafka.TopicID(m.Topics[name].ID), name); errors.Is(err, noBrokerRetainsError{}) {
 			break
 		} else if err != nil {
 			return fmt.Errorf("topic %s was deleted, but brokers may retain its records for a while: %w", name, err)
