@@ -83,7 +83,7 @@ func showACLs(v *pageRequest, list aclList) markup.Part {
 		if a.Permission == kmsg.ACLPermissionTypeDeny {
 			kind = "bad"
 		}
-		// A phone has no room for the other columns, so it shows the whole ACL in the first.
+		// The phone layout hides the other columns, so the first column shows the whole ACL.
 		principal := markup.Parts{markup.El("span", markup.Class("optional"), markup.Text(a.Principal)),
 			markup.El("span", markup.Class("phone-only"), markup.Text(a.ACL.String()))}
 		return []markup.Part{principal, widget.Badge(kind, a.Permission.String()), markup.Text(a.Operation.String()),

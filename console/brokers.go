@@ -177,8 +177,7 @@ func showBrokers(v *pageRequest, list brokerList) markup.Part {
 		if b.Rack != "" {
 			address = append(address, markup.El("small", markup.Text("rack "+b.Rack)))
 		}
-		id := string(markup.Number(b.ID))
-		lines = append(lines, []markup.Part{widget.Link(id, "brokers", id), b.stateBadges(), address,
+		lines = append(lines, []markup.Part{brokerPageLink(b.ID), b.stateBadges(), address,
 			unbroken(widget.OrDash(b.MetadataVersion)), diskUsage(b.fullestDisk()), widget.Size(b.size()), widget.Grouped(b.Leaders), widget.Grouped(b.Replicas),
 			recordRate(b.ProducedRate, b.Unmeasured)})
 	}
@@ -393,7 +392,7 @@ func visibleItems[T any](paging *widget.Paging, all []T, by map[string]func(a, b
 			slices.Reverse(all)
 		}
 	}
-	paging.From = min(paging.From, max(len(all)-1, 0)/widget.PageRows*widget.PageRows)
+	paging.From = min(paging.From, widget.LastPageStart(len(all)))
 	return rowsFrom(all, paging.From, widget.PageRows).Items
 }
 

@@ -58,7 +58,7 @@ func chartSection(label, source string, latestMs int64, figures markup.Part) mar
 		hours = append(hours, markup.El("label", radio, markup.Text(h+" h")))
 	}
 	return markup.El("section", markup.Class("charts"), markup.A("aria-label", label), markup.Local("data-source", source),
-		markup.A("data-newest", strconv.FormatInt(latestMs, 10)),
+		markup.A("data-latest", strconv.FormatInt(latestMs, 10)),
 		markup.El("fieldset", skipMorph, markup.A("hidden", ""), markup.El("legend", markup.Text("Time range")), hours,
 			markup.El("button", markup.A("type", "button"), markup.A("hidden", ""), markup.Text("Zoom out")),
 			markup.El("span", markup.Class("hint"), markup.Text("Drag across a chart to zoom in."))), figures)

@@ -57,7 +57,7 @@ func loadOverview(v *pageRequest) (o overview, err error) {
 	if o.Info, infoErr = v.cluster.Info(v.ctx); infoErr == nil {
 		v.showPartial(func() markup.Part {
 			return markup.Parts{widget.State(widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")),
-				clusterFigures(o.Info, "Loading…"), brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers)}
+				clusterFigures(o.Info, "Loading…"), brokersTable(v.paging("brokers"), o.Info.Brokers)}
 		})
 	}
 	endHeadStart()
@@ -125,7 +125,7 @@ func clusterFigures(info *admin.ClusterInfo, diskUsage markup.Text) markup.Part 
 
 func showOverview(v *pageRequest, o overview) markup.Part {
 	how, findings := showHealth(&o)
-	dirs := disksTable(widget.PagingOf(v.URL.Query(), "dirs"), o.Disks)
+	dirs := disksTable(v.paging("dirs"), o.Disks)
 	if o.Health == nil && o.Disks == nil {
 		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
 	}
@@ -145,7 +145,7 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 	}
 	return markup.Parts{
 		widget.State(how), clusterFigures(o.Info, disks),
-		findings, samples, brokersTable(widget.PagingOf(v.URL.Query(), "brokers"), o.Info.Brokers), dirs,
+		findings, samples, brokersTable(v.paging("brokers"), o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "), markup.El("code", markup.Text(o.Info.ClusterID))),
 	}
 }

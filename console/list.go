@@ -72,7 +72,7 @@ func (o orders[T]) page(v *pageRequest, all []*T) (rows[*T], error) {
 		return rowsFrom(all, from, shownRows), nil
 	}
 	if from >= len(all) { // The list has shrunk since the link was rendered.
-		from = max(len(all)-1, 0) / widget.PageRows * widget.PageRows
+		from = widget.LastPageStart(len(all))
 	}
 	return rowsFrom(all, from, widget.PageRows), nil
 }

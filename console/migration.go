@@ -92,7 +92,7 @@ func showMigration(v *pageRequest, m migrationStatus) markup.Part {
 		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+widget.Time(p.SinceMs)+" UTC.")))
 	}
 	// Refresh only while a migration is in progress, because Apache Kafka controllers log a complaint for each progress request.
-	return append(parts, phasesTable(p), propagationTable(widget.PagingOf(v.URL.Query(), ""), p), followMarker)
+	return append(parts, phasesTable(p), propagationTable(v.paging(""), p), followMarker)
 }
 
 func phasesTable(p *progress.Progress) markup.Part {

@@ -34,8 +34,8 @@ func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
 		quorumViews(v), widget.State(how),
 		widget.Stats(widget.StatOf("Active controller", widget.NumberOrDash(int64(s.Leader))), widget.StatOf("Leader epoch", widget.Grouped(s.Epoch)),
 			widget.StatOf("High watermark", widget.Grouped(s.HighWatermark))),
-		replicas(widget.PagingOf(v.URL.Query(), "voters"), "Controllers", s.Voters, s),
-		replicas(widget.PagingOf(v.URL.Query(), "observers"), "Brokers and observers", s.Observers, s),
+		replicas(v.paging("voters"), "Controllers", s.Voters, s),
+		replicas(v.paging("observers"), "Brokers and observers", s.Observers, s),
 	}
 }
 

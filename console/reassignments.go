@@ -81,8 +81,7 @@ func brokerLinks(ids []int32) markup.Part {
 		if i > 0 {
 			links = append(links, markup.Text(", "))
 		}
-		text := string(markup.Number(id))
-		links = append(links, widget.Link(text, "brokers", text))
+		links = append(links, brokerPageLink(id))
 	}
 	return links
 }

@@ -106,7 +106,7 @@
 
   // update fetches the samples that the charts are missing and redraws them.
   const update = async () => {
-    const charts = main.querySelector(".charts"), latest = +charts?.dataset.newest;
+    const charts = main.querySelector(".charts"), latest = +charts?.dataset.latest;
     if (!charts || fetching || samples.at(-1)?.time_ms >= latest) return;
     fetching = true;
     try {

@@ -14,6 +14,9 @@ import (
 // PageRows is the number of rows on one page of a table. Browsers are slow to lay out long tables.
 const PageRows = 50
 
+// LastPageStart returns the index of the first row on the last page of a table with total rows.
+func LastPageStart(total int) int { return max(total-1, 0) / PageRows * PageRows }
+
 // Paging is the sort order and the current page of one table. It is stored in the URL, so that it survives refreshes and can be shared.
 type Paging struct {
 	// Sort is the Key of the column to sort by, or "" for the table's own order.
@@ -46,7 +49,7 @@ func (p Paging) Table(caption, empty string, columns []Column, rows [][]markup.P
 		rows = sortRows(rows, by, p.Descending)
 	}
 	if p.From >= len(rows) { // The table has shrunk since the link was rendered.
-		p.From = max(len(rows)-1, 0) / PageRows * PageRows
+		p.From = LastPageStart(len(rows))
 	}
 	return p.Page(caption, empty, columns, rows[p.From:min(p.From+PageRows, len(rows))], len(rows))
 }
@@ -64,7 +67,7 @@ func (p Paging) Page(caption, empty string, columns []Column, rows [][]markup.Pa
 		links = append(links, p.pageLink("First", 0), p.pageLink("Previous", max(p.From-PageRows, 0)))
 	}
 	if end := p.From + len(rows); end < total {
-		links = append(links, p.pageLink("Next", end), p.pageLink("Last", max(end, (total-1)/PageRows*PageRows)))
+		links = append(links, p.pageLink("Next", end), p.pageLink("Last", max(end, LastPageStart(total))))
 	}
 	return render(caption, empty, columns, rows, p.header, markup.El("nav", markup.Class("pages"), markup.A("aria-label", "Pages of "+caption), links))
 }

@@ -10,7 +10,7 @@ func (p *tab) charts() {
 		const began = Date.parse("2026-01-31T12:00:00Z"), realFetch = window.fetch;
 		window.fetch = async () => new Response(JSON.stringify(Array.from({length: 61}, (_, i) => ({time_ms: began + i * 60000, lag: i}))));
 		document.querySelector(".charts")?.remove();
-		document.getElementById("main").insertAdjacentHTML("beforeend", '<section class="charts" data-newest="' + (began + 3600000) + '">' +
+		document.getElementById("main").insertAdjacentHTML("beforeend", '<section class="charts" data-latest="' + (began + 3600000) + '">' +
 			'<fieldset hidden><input type="radio" value="6"><button>Zoom out</button><span class="hint"></span></fieldset>' +
 			'<figure data-field="lag" data-unit="records"><figcaption>Lag</figcaption><div class="plot"></div></figure></section>');
 		document.dispatchEvent(new Event("htmx:after:swap"));

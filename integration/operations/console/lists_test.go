@@ -95,7 +95,7 @@ func (p *tab) drawsLagChart() {
 		const samples = [{time_ms: latest - 60000, lag: 5}, {time_ms: latest, lag: 7, lag_incomplete: true}];
 		window.fetch = async (url, init) => url.startsWith("history?") ? new Response(JSON.stringify({samples})) : realFetch(url, init);
 		htmx.swap = async () => {};
-		main.innerHTML = '<section class="charts" data-source="history" data-newest="' + latest + '">' +
+		main.innerHTML = '<section class="charts" data-source="history" data-latest="' + latest + '">' +
 			'<fieldset hidden><input type="radio" value="6"><button></button></fieldset>' +
 			'<figure data-field="lag" data-unit="records"><figcaption>Lag</figcaption><div class="plot"></div></figure></section>' +
 			main.querySelector(".views").outerHTML;

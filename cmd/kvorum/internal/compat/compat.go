@@ -46,7 +46,7 @@ func Command() *cobra.Command {
 // changing names the tools and subcommands that make a change without an option that selects the action.
 var changing = []string{"kafka-delete-records", "kafka-console-producer", "upgrade", "downgrade", "disable", "add-controller", "remove-controller", "abort"}
 
-// declareChanges keeps the changing commands out of the suggestions for a misspelled name. Their options and prompts remain those of Apache Kafka.
+// declareChanges keeps the changing commands out of the suggestions for a misspelled name. They keep Apache Kafka's options and prompts.
 func declareChanges(cmd *cobra.Command) {
 	if slices.Contains(changing, cmd.Name()) {
 		cli.Declare(cli.Changes, cmd)
