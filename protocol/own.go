@@ -23,6 +23,12 @@ const (
 	KeySetAsideRecords
 	KeyReportFaults
 	KeyDescribeRemoteStorage
+	KeyDescribeBalancer
+	KeyAlterBalancer
+	KeyDescribeLoad
+	KeyDescribeGuardrails
+	KeyAlterGuardrails
+	KeyDescribeClients
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -67,6 +73,14 @@ var own = [...]API{
 		OnBroker: byHandler("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
 	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
 	{Key: KeyDescribeRemoteStorage, Name: "DescribeRemoteStorage", Listeners: brokers, Audit: AuditDenials, OnBroker: byHandler("DESCRIBE on each TOPIC")},
+	{Key: KeyDescribeBalancer, Name: "DescribeBalancer", Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: describe, OnController: describe, Forwardable: true},
+	{Key: KeyAlterBalancer, Name: "AlterBalancer", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyDescribeLoad, Name: "DescribeLoad", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
+	{Key: KeyDescribeGuardrails, Name: "DescribeGuardrails", Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: describe, OnController: describe, Forwardable: true},
+	{Key: KeyAlterGuardrails, Name: "AlterGuardrails", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -82,6 +96,12 @@ const ownShapes = `20000 0-0 T
 20009 0-0 cdT
 20010 0-0 cdT
 20011 0-0 cdT
+20012 0-0 cdT
+20013 0-0 cdT
+20014 0-0 cdT
+20015 0-0 cdT
+20016 0-0 cdT
+20017 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -94,7 +114,7 @@ func NewRequest(k Key) kmsg.Request {
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
 	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
-		KeyDescribeRemoteStorage:
+		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

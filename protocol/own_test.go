@@ -28,6 +28,12 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeySetAsideRecords, "", []byte(`{}`)),
 		FaultReport{Broker: 1}.Request(),
 		NewDocumentRequest(KeyDescribeRemoteStorage, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeBalancer, "", []byte(`{}`)),
+		NewDocumentRequest(KeyAlterBalancer, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeLoad, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeGuardrails, "", []byte(`{}`)),
+		NewDocumentRequest(KeyAlterGuardrails, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeClients, "", []byte(`{}`)),
 	}
 }
 
