@@ -18,7 +18,7 @@ var configScopes = map[image.ResourceType]config.Scope{
 func IsSecretConfig(resource image.ResourceType, name string) bool {
 	scope, ok := configScopes[resource]
 	if !ok {
-		return true
+		return resource != image.ResourceController // The controller's own state holds no secrets.
 	}
 	key, _ := config.Lookup(scope, name)
 	return key == nil || key.Sensitive()

@@ -115,6 +115,9 @@ type ResourceType int8
 
 // The resource types that the log stores.
 const (
+	// ResourceController holds the state of kvorum's controller features, such as the balancer and guardrails. It has the number of Kafka's UNKNOWN type,
+	// so Apache Kafka brokers and earlier releases replay its records without acting on them, and no config API can read or change it.
+	ResourceController    ResourceType = 0
 	ResourceTopic         ResourceType = 2
 	ResourceBroker        ResourceType = 4
 	ResourceBrokerLogger  ResourceType = 8
@@ -125,6 +128,8 @@ const (
 // Name returns the name that Kafka's tools use for the type, or its number if it has no name.
 func (t ResourceType) Name() string {
 	switch t {
+	case ResourceController:
+		return "controller"
 	case ResourceTopic:
 		return "topic"
 	case ResourceBroker:
