@@ -262,6 +262,12 @@ const (
 	StartAtLocalStart
 	// BootstrapFromOtherHistory lets a follower start after a remote segment that ends outside the leader's history.
 	BootstrapFromOtherHistory
+	// OscillateBalance makes the planner accept a move that only swaps the imbalance between two brokers, so a later plan reverses the move.
+	OscillateBalance
+	// DropLastInSyncReplica lets the balancer remove a partition's last in-sync replica before another replica has caught up.
+	DropLastInSyncReplica
+	// LeakThrottles leaves the balancer's replication throttles in place after its moves have ended.
+	LeakThrottles
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -286,6 +292,7 @@ var names = [Bugs]string{
 	"RenewLeaseWhileBehind", "DeleteLocalWithoutCopy", "DeleteLocalPastHole", "FindByOffset", "CopyUncommitted", "ExpireOnIncompleteCatalog",
 	"ExpireUnconfirmed", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
+	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -306,6 +313,9 @@ var TieredBugs = []Bug{
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
 	BootstrapFromOtherHistory,
 }
+
+// BalancerBugs lists the bugs in the balancer and its planner.
+var BalancerBugs = []Bug{OscillateBalance, DropLastInSyncReplica, LeakThrottles}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }
