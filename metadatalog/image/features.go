@@ -29,6 +29,10 @@ func (b *Broker) SupportsFastFailover() bool {
 	return b != nil && HasFeature(b.Features, FeatureFastFailover)
 }
 
+// FeatureControllerState appears only in the registration of a kvorum controller and is never finalized. It indicates that the controller runs the
+// balancer and enforces guardrails when it is active. It is not among SupportedFeatures, so ApiVersions and UpdateFeatures do not know it.
+const FeatureControllerState = "kvorum.controller.state.version"
+
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"

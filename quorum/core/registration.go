@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
@@ -27,7 +29,8 @@ func (c *Config) Registration(im *image.Image) *kmsg.ControllerRegistrationReque
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	for _, f := range c.Settings.ControllerFeatures {
+	own := []image.FeatureRange{{Name: image.FeatureControllerState, MaxSupportedVersion: 1}}
+	for _, f := range slices.Concat(c.Settings.ControllerFeatures, own) {
 		k := kmsg.NewControllerRegistrationRequestFeature()
 		k.Name, k.MinSupportedVersion, k.MaxSupportedVersion = f.Name, f.MinSupportedVersion, f.MaxSupportedVersion
 		req.Features = append(req.Features, k)
