@@ -45,7 +45,7 @@ func ValidateBroker(scope Scope, configs map[string]string) error {
 		return err
 	}
 	for _, name := range names {
-		k, ok := Lookup(ScopeBroker, name)
+		k, ok := Lookup(ScopeBroker|ScopeCluster, name)
 		if !ok {
 			continue
 		}
@@ -54,7 +54,7 @@ func ValidateBroker(scope Scope, configs map[string]string) error {
 		}
 	}
 	if scope == ScopeBroker {
-		return nil
+		return reject(names, isClusterOnly, "Cannot update these configs for a single broker, set them as cluster-wide defaults")
 	}
 	return reject(names, isPerBrokerOnly, "Cannot update these configs at default cluster level, broker id must be specified")
 }

@@ -230,10 +230,11 @@ func read(n *Node) any {
 		Broker   Broker
 		Running  Running
 		Limits   Limits
+		Balancer Balancer
 		Defaults []string
 	}
 	l := Layers{Static: n.Static}
-	a := all{Node: *n, Running: l.Running(), Limits: l.Limits("PLAINTEXT")}
+	a := all{Node: *n, Running: l.Running(), Limits: l.Limits("PLAINTEXT"), Balancer: l.Balancer()}
 	a.Node.Static, a.Node.WithoutEffect = nil, nil
 	if n.Broker != nil {
 		a.Broker = *n.Broker
@@ -302,6 +303,9 @@ func TestEveryValueIsRead(t *testing.T) {
 		name := topicKeys[i].Name
 		if strings.HasPrefix(name, "compression.") && strings.HasSuffix(name, ".level") {
 			continue // the name is built from the codec name
+		}
+		if name == BalancerExclude || name == BalancerLeaderRacks {
+			continue // read through BalancerTopicOf
 		}
 		if unread := topicKeys[i].Effect == Ignored; literal[name] == unread {
 			t.Errorf("topic config %s: read = %v, marked as ignored = %v", name, literal[name], unread)

@@ -6,7 +6,7 @@ import "strings"
 var nodeTables = [][]Key{
 	identityKeys, kvorumKeys, metricsKeys, auditKeys, networkKeys, metadataKeys, logKeys,
 	authorizerKeys, tokenKeys, saslKeys, oauthKeys, tlsKeys,
-	replicaKeys, coordinatorKeys, quotaKeys, remoteKeys, zookeeperKeys,
+	replicaKeys, coordinatorKeys, quotaKeys, remoteKeys, zookeeperKeys, balancerKeys,
 }
 
 // Indexes by config name. They are read-only after initialization.
