@@ -12,10 +12,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"kvorum/console/markup"
 	"kvorum/console/sealed"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -27,65 +27,15 @@ const (
 	shownSteps = 1000
 )
 
-// action is a change that is requested by a POST to its path. Without a "plan" field, the response is a preview. If "plan" is the ID of that preview,
-// the action is applied, unless the plan has changed in the meantime.
-type action struct {
-	path, under string
-	plan        func(*pageRequest) (*plan, error)
-	// requires names the permission that the change needs. It is empty if the errors of the action name it.
-	requires string
-}
-
-// plan describes what an action will do.
-type plan struct {
-	ID    string `json:"plan"`
-	Done  bool   `json:"done"`
-	Steps []step `json:"steps"`
-	// Note describes effects that the steps do not show.
-	Note string `json:"note,omitempty"`
-	// Warnings describe risks that the user should consider before confirming.
-	Warnings []string `json:"warnings,omitempty"`
-	// Fields are form fields that the confirming request must send in addition to, or instead of, the original ones.
-	Fields map[string]string `json:"fields,omitempty"`
-
-	title, button string
-	do            func(context.Context) error
-	then          string // page to redirect to; read after do returns
-	// back is the page that Cancel returns to. The default is the navigation entry of the action.
-	back string
-	// destructive specifies that the action loses data or access, and gives the confirming button a warning color.
-	destructive bool
-	// secrets names the form fields that must not appear in a preview. They reach the confirming request encrypted.
-	secrets []string
-}
-
-// step is a change to one value. Before or After is nil if the value is absent.
-type step struct {
-	What   string  `json:"what"`
-	Before *string `json:"before"`
-	After  *string `json:"after"`
-}
-
-// formError is an error that a browser shows above the form that caused it, so that the user can correct the input. The wrapped error determines the
-// status.
-type formError struct {
-	error
-	title  string
-	form   markup.Part
-	assets []string // as in page
-}
-
-func (e formError) Unwrap() error { return e.error }
-
-// identify sets the plan's ID. Plans with the same path, steps, fields and warnings get the same ID.
-func (p *plan) identify(r *http.Request) error {
+// identifyPlan sets the plan's ID. Plans with the same path, steps, fields and warnings get the same ID.
+func identifyPlan(p *web.Plan, r *http.Request) error {
 	text, err := json.Marshal([]any{r.URL.EscapedPath(), p.Steps, p.Fields, p.Warnings})
 	sum := sha256.Sum256(text)
 	p.ID = hex.EncodeToString(sum[:16])
 	return err
 }
 
-func (c *Console) act(a *action) http.HandlerFunc {
+func (c *Console) act(a *web.Action) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, formBytes)
 		switch err := errors.Join(r.ParseForm(), c.checkOrigin(r)); {
@@ -96,7 +46,7 @@ func (c *Console) act(a *action) http.HandlerFunc {
 		case err != nil:
 			c.fail(w, r, http.StatusBadRequest, err.Error())
 			return
-		case !isAPIRequest(r) && !sessionOf(r.Context()).validFormToken(r.PostForm.Get("form")):
+		case !web.IsAPIRequest(r) && !sessionOf(r.Context()).validFormToken(r.PostForm.Get("form")):
 			c.fail(w, r, http.StatusForbidden, "This form is not from this console, or is from an earlier session. Reload the page.")
 			return
 		}
@@ -108,49 +58,49 @@ func (c *Console) act(a *action) http.HandlerFunc {
 		r.PostForm = fields
 		// A client disconnect must not leave the change half applied.
 		r = r.WithContext(context.WithoutCancel(r.Context()))
-		var p *plan
-		v, err := c.withCluster(r, func(v *pageRequest) (err error) {
-			if p, err = a.plan(v); err != nil {
+		var p *web.Plan
+		v, err := c.withCluster(r, func(v *web.Request) (err error) {
+			if p, err = a.Plan(v); err != nil {
 				return err
 			}
-			if err = p.identify(r); err != nil || r.PostForm.Get("plan") != p.ID {
+			if err = identifyPlan(p, r); err != nil || r.PostForm.Get("plan") != p.ID {
 				return err
 			}
-			err = p.do(v.ctx)
+			err = p.Do(v.Ctx)
 			p.Done = err == nil
 			return err
 		})
-		c.report(w, r, a, v, p, explainDenial(r, "change", a.requires, err))
+		c.report(w, r, a, v, p, explainDenial(r, "change", a.Requires, err))
 	}
 }
 
 // report responds with the preview or the result of an action.
-func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *pageRequest, p *plan, err error) {
+func (c *Console) report(w http.ResponseWriter, r *http.Request, a *web.Action, v *web.Request, p *web.Plan, err error) {
 	status, requested := http.StatusOK, r.PostForm.Get("plan")
-	var invalid formError
+	var invalid web.FormError
 	switch {
-	case errors.As(err, &invalid) && !isAPIRequest(r):
-		c.write(w, statusOf(err), c.layout(r, invalid.title, a.under, markup.Parts{problem(err.Error()), invalid.form}, invalid.assets...))
+	case errors.As(err, &invalid) && !web.IsAPIRequest(r):
+		c.write(w, web.StatusOf(err), c.layout(r, invalid.Title, a.Under, markup.Parts{problem(err.Error()), invalid.Form}, invalid.Assets...))
 		return
 	case err != nil:
-		c.failUnder(w, r, statusOf(err), messageOf(r, err), a.under)
+		c.failUnder(w, r, web.StatusOf(err), messageOf(r, err), a.Under)
 		return
 	case !p.Done && requested != "":
 		status = http.StatusConflict
 	}
 	switch {
-	case isAPIRequest(r):
+	case web.IsAPIRequest(r):
 		writeJSON(w, status, p)
 	case p.Done:
-		sealed.SetNotice(w, c.newCookie(r, noticeCookie), sessionOf(r.Context()).secret, p.title)
-		c.redirect(w, r, p.then)
+		sealed.SetNotice(w, c.newCookie(r, noticeCookie), sessionOf(r.Context()).secret, p.Title)
+		c.redirect(w, r, p.Then)
 	default:
-		p.back = cmp.Or(p.back, sectionPath(a.under))
-		c.write(w, status, c.layout(r, p.title, a.under, showPlan(v, p, requested != "")))
+		p.Back = cmp.Or(p.Back, sectionPath(a.Under))
+		c.write(w, status, c.layout(r, p.Title, a.Under, showPlan(v, p, requested != "")))
 	}
 }
 
-func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
+func showPlan(v *web.Request, p *web.Plan, changed bool) markup.Part {
 	var parts markup.Parts
 	if changed {
 		parts = append(parts, problem("No changes were applied, because the plan changed since the preview. Review the new plan."))
@@ -160,7 +110,7 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 		lines = append(lines, []markup.Part{markup.Text(s.What), changedValue("bad", s.What, s.Before), changedValue("good", s.What, s.After)})
 	}
 	if len(p.Steps) == 0 {
-		return append(parts, markup.El("p", markup.Text("No changes are needed.")), widget.ButtonLink("Back", p.back))
+		return append(parts, markup.El("p", markup.Text("No changes are needed.")), widget.ButtonLink("Back", p.Back))
 	}
 	parts = append(parts, markup.El("p", markup.Class("state quiet"), markup.Text("Review the changes. Nothing is applied until you confirm.")),
 		widget.Table("Planned changes", "", widget.TextColumns("Item", "Before", "After"), lines))
@@ -180,7 +130,7 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 	}
 	fields.Set("plan", p.ID)
 	fields.Del("form")
-	if err := sealed.Seal(sessionOf(v.Context()).secret, fields, p.secrets); err != nil {
+	if err := sealed.Seal(sessionOf(v.Context()).secret, fields, p.Secrets); err != nil {
 		return problem("Cannot encrypt the secret fields of the form: " + err.Error())
 	}
 	var again markup.Parts
@@ -190,11 +140,11 @@ func showPlan(v *pageRequest, p *plan, changed bool) markup.Part {
 		}
 	}
 	kind := "primary"
-	if p.destructive {
+	if p.Destructive {
 		kind = "destructive"
 	}
-	confirm := markup.El("button", markup.Class(kind), markup.Text(p.button))
-	return append(parts, v.postForm(v.URL.EscapedPath(), markup.Class("confirm"), again, confirm, widget.ButtonLink("Cancel", p.back)))
+	confirm := markup.El("button", markup.Class(kind), markup.Text(p.Button))
+	return append(parts, v.CustomForm(v.URL.EscapedPath(), markup.Class("confirm"), again, confirm, widget.ButtonLink("Cancel", p.Back)))
 }
 
 // changedValue renders the value of a step. If name is a config with a unit, the readable form precedes the exact value.
@@ -208,31 +158,4 @@ func changedValue(kind, name string, text *string) markup.Part {
 		parts = append(parts, markup.El("small", markup.Text(*text)))
 	}
 	return parts
-}
-
-// form returns a form that previews and applies an action. In a read-only console it returns nothing.
-func (v *pageRequest) form(path, button string, fields ...markup.Part) markup.Part {
-	return v.postForm(path, markup.Parts(fields), markup.El("button", markup.Class("primary"), markup.Text(button)))
-}
-
-// dangerForm is like form, for an action that loses data or access.
-func (v *pageRequest) dangerForm(path, button string, fields ...markup.Part) markup.Part {
-	return v.postForm(path, markup.Parts(fields), markup.El("button", markup.Class("danger"), markup.Text(button)))
-}
-
-// postForm is like form, but parts include the buttons and any attributes of the form.
-func (v *pageRequest) postForm(path string, parts ...markup.Part) markup.Part {
-	if !v.options.AllowChanges {
-		return markup.Parts{}
-	}
-	return markup.El("form", markup.A("method", "post"), markup.Local("action", path), widget.Hidden("form", sessionOf(v.Context()).formToken()),
-		markup.Parts(parts))
-}
-
-// posted returns a form field. For browsers, which always submit line endings as \r\n, it converts them to \n.
-func (v *pageRequest) posted(name string) string {
-	if isAPIRequest(v.Request) {
-		return v.PostForm.Get(name)
-	}
-	return strings.ReplaceAll(v.PostForm.Get(name), "\r\n", "\n")
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/console/web"
 )
 
 func post(t *testing.T, s *httptest.Server, path string, form url.Values, with func(*http.Request)) (int, string) {
@@ -44,10 +45,10 @@ type apiClient struct {
 	s *httptest.Server
 }
 
-func (p *apiClient) post(path string, form url.Values) (int, plan, string) {
+func (p *apiClient) post(path string, form url.Values) (int, web.Plan, string) {
 	p.Helper()
 	status, text := post(p.T, p.s, "/api/v1"+path, form, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+p.c.Token()) })
-	var response plan
+	var response web.Plan
 	if err := json.Unmarshal([]byte(text), &response); err != nil {
 		p.Fatalf("%s: %d %s", path, status, text)
 	}
@@ -55,7 +56,7 @@ func (p *apiClient) post(path string, form url.Values) (int, plan, string) {
 }
 
 // do previews an action, then confirms it with the plan's ID.
-func (p *apiClient) do(path string, form url.Values) plan {
+func (p *apiClient) do(path string, form url.Values) web.Plan {
 	p.Helper()
 	status, shown, text := p.post(path, form)
 	if status != http.StatusOK || shown.Done || len(shown.Steps) == 0 {
@@ -177,7 +178,7 @@ func TestReadOnlyConsoleRejectsActions(t *testing.T) {
 	s := httptest.NewServer(c)
 	defer s.Close()
 	for _, a := range actions {
-		path := strings.NewReplacer("{topic}", "t", "{group}", "g", "{id}", "i", "{broker}", "1", "{acl}", "a", "{user}", "u").Replace(a.path)
+		path := strings.NewReplacer("{topic}", "t", "{group}", "g", "{id}", "i", "{broker}", "1", "{acl}", "a", "{user}", "u").Replace(a.Path)
 		if status, text := post(t, s, path, url.Values{"form": {c.tokenSession().formToken()}}, func(r *http.Request) {
 			r.Header.Set("Authorization", "Bearer "+c.Token())
 		}); status != http.StatusForbidden || !strings.Contains(text, "--read-only") {

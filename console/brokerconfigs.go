@@ -12,6 +12,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -21,18 +22,18 @@ var featuredBrokerConfigs = []string{"log.retention.ms", "log.retention.bytes", 
 // maxAddedConfigs limits the configs that one request can name in addition to the ones that the broker lists.
 const maxAddedConfigs = 100
 
-func loadBrokerConfigs(v *pageRequest) (configform.Form, error) {
+func loadBrokerConfigs(v *web.Request) (configform.Form, error) {
 	id, err := brokerID(v)
 	if err != nil {
 		return nil, err
 	}
 	// A request to a broker that is down would be retried until it times out.
-	if responds, err := v.cluster.Answers(v.ctx, id); err != nil {
+	if responds, err := v.Cluster.Answers(v.Ctx, id); err != nil {
 		return nil, err
 	} else if !responds {
 		return nil, brokerUnavailable(v, id)
 	}
-	all, err := v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(id)))
+	all, err := v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(id)))
 	if err != nil {
 		return nil, err
 	}
@@ -40,21 +41,21 @@ func loadBrokerConfigs(v *pageRequest) (configform.Form, error) {
 }
 
 // brokerUnavailable returns the error for a broker that is not registered or does not respond.
-func brokerUnavailable(v *pageRequest, id int32) error {
-	all, err := v.cluster.Brokers(v.ctx)
+func brokerUnavailable(v *web.Request, id int32) error {
+	all, err := v.Cluster.Brokers(v.Ctx)
 	if err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(all, func(b admin.BrokerInfo) bool { return b.ID == id }) {
-		return notFoundError{fmt.Errorf("broker %d not found", id)}
+		return web.NotFound(fmt.Errorf("broker %d not found", id))
 	}
 	return fmt.Errorf("describe the configs of broker %d: the broker is not responding", id)
 }
 
-func showBrokerConfigs(v *pageRequest, all configform.Form) markup.Part {
-	all = matching(v, all, func(f configform.Field) string { return f.Name })
-	return markup.Parts{brokerViews(v), nameFilter(v),
-		brokerConfigsTable(v.paging(""), "Configs", "No configs match the filter.", all)}
+func showBrokerConfigs(v *web.Request, all configform.Form) markup.Part {
+	all = web.Matching(v, all, func(f configform.Field) string { return f.Name })
+	return markup.Parts{brokerViews(v), web.NameFilter(v),
+		brokerConfigsTable(v.Paging(""), "Configs", "No configs match the filter.", all)}
 }
 
 func brokerConfigsTable(paging widget.Paging, caption, empty string, all configform.Form) markup.Part {
@@ -79,21 +80,22 @@ func brokerConfigsTable(paging widget.Paging, caption, empty string, all configf
 		name := markup.El("span", markup.Class("mono"), markup.A("title", f.Description), markup.Text(f.Name))
 		lines = append(lines, []markup.Part{name, wrapped(value), source, wrapped(markup.Text(standard)), markup.Text(updates)})
 	}
-	return paging.Table(caption, empty, withOptional(widget.TextColumns("Config", "Value", "Source", "Kafka default", "Update"), "Kafka default", "Update"), lines)
+	columns := widget.TextColumns("Config", "Value", "Source", "Kafka default", "Update")
+	return paging.Table(caption, empty, web.WithOptional(columns, "Kafka default", "Update"), lines)
 }
 
 // loadBrokerForm loads the dynamic configs of a broker, and the configs that the query adds with ?add=NAME.
-func loadBrokerForm(v *pageRequest) (configform.Form, error) {
+func loadBrokerForm(v *web.Request) (configform.Form, error) {
 	return brokerFormWith(v, v.URL.Query()["add"])
 }
 
-func brokerFormWith(v *pageRequest, names []string) (configform.Form, error) {
+func brokerFormWith(v *web.Request, names []string) (configform.Form, error) {
 	all, err := loadBrokerConfigs(v)
 	if err != nil {
 		return nil, err
 	}
 	if len(names) > len(all)+maxAddedConfigs {
-		return nil, badRequestError{errors.New("the request names too many configs")}
+		return nil, web.BadRequest(errors.New("the request names too many configs"))
 	}
 	return all.WithBrokerConfigs(addedConfigs(names)...).Dynamic(), nil
 }
@@ -108,7 +110,7 @@ func addedConfigs(names []string) (added []string) {
 	return added
 }
 
-func showBrokerForm(v *pageRequest, form configform.Form) markup.Part {
+func showBrokerForm(v *web.Request, form configform.Form) markup.Part {
 	added := addedConfigs(v.URL.Query()["add"])
 	var again markup.Parts
 	for _, name := range added {
@@ -120,15 +122,15 @@ func showBrokerForm(v *pageRequest, form configform.Form) markup.Part {
 		brokerEditor(v, form, &configform.Submission{}, added)}
 }
 
-func brokerEditor(v *pageRequest, form configform.Form, edits *configform.Submission, added []string) markup.Part {
+func brokerEditor(v *web.Request, form configform.Form, edits *configform.Submission, added []string) markup.Part {
 	id := v.PathValue("broker")
-	return v.editor(markup.Path("brokers", id, "configure"), "Preview changes", markup.Path("brokers", id), widget.Card("Dynamic configs",
+	return v.Editor(markup.Path("brokers", id, "configure"), "Preview changes", markup.Path("brokers", id), widget.Card("Dynamic configs",
 		widget.Notice("A value overrides the cluster default and server.properties for this broker, without a restart. Clear a field to remove the override."),
 		form.Render(edits, slices.Concat(featuredBrokerConfigs, added))))
 }
 
 // planBrokerConfigs plans to change the overrides of a broker that the fields config.NAME specify.
-func planBrokerConfigs(v *pageRequest) (*plan, error) {
+func planBrokerConfigs(v *web.Request) (*web.Plan, error) {
 	id, err := brokerID(v)
 	if err != nil {
 		return nil, err
@@ -137,22 +139,22 @@ func planBrokerConfigs(v *pageRequest) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	edits := form.Read(v.postedValues())
+	edits := form.Read(v.PostedValues())
 	back := markup.Path("brokers", v.PathValue("broker"))
-	p := &plan{title: fmt.Sprintf("Edit the configs of broker %d", id), button: "Apply changes", then: back, back: back}
+	p := &web.Plan{Title: fmt.Sprintf("Edit the configs of broker %d", id), Button: "Apply changes", Then: back, Back: back}
 	change := func(dryRun bool) error {
 		if len(edits.Set)+len(edits.Remove) == 0 {
 			return nil
 		}
-		return rejectEdits(edits, v.cluster.AlterBrokerConfigs(v.ctx, id, edits.Set, edits.Remove, dryRun))
+		return web.RejectEdits(edits, v.Cluster.AlterBrokerConfigs(v.Ctx, id, edits.Set, edits.Remove, dryRun))
 	}
-	if err = invalidEdits(edits); err == nil {
+	if err = web.InvalidEdits(edits); err == nil {
 		err = change(true)
 	}
 	if err != nil {
-		return nil, redisplay(err, p.title, brokerEditor(v, form, edits, nil))
+		return nil, web.Redisplay(err, p.Title, brokerEditor(v, form, edits, nil))
 	}
-	p.addEdits(v, edits)
-	p.do = func(context.Context) error { return v.awaitApplied(change(false)) }
+	p.AddEdits(v, edits)
+	p.Do = func(context.Context) error { return v.AwaitApplied(change(false)) }
 	return p, nil
 }

@@ -14,20 +14,21 @@ import (
 	"kvorum/admin"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var brokerRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/brokers", api: "/brokers", under: "Brokers", live: always, title: named("Brokers")}, loadBrokers, showBrokers),
-		pageOf(page{pattern: "/brokers/{broker}", api: "/brokers/{broker}", under: "Brokers", live: always, title: brokerTitle,
-			assets: []string{"configs.css"}}, loadBroker, showBroker),
-		pageOf(page{pattern: "/brokers/{broker}/configs", api: "/brokers/{broker}/configs", under: "Brokers", title: brokerTitle,
-			requires: describeClusterConfigs, assets: []string{"configs.css"}}, loadBrokerConfigs, showBrokerConfigs),
-		pageOf(page{pattern: "/brokers/{broker}/change", api: "/brokers/{broker}/change", under: "Brokers", title: brokerTitle,
-			requires: describeClusterConfigs, assets: editorAssets}, loadBrokerForm, showBrokerForm),
+var brokerRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/brokers", API: "/brokers", Under: "Brokers", Live: web.Always, Title: web.Named("Brokers")}, loadBrokers, showBrokers),
+		web.PageOf(web.Page{Pattern: "/brokers/{broker}", API: "/brokers/{broker}", Under: "Brokers", Live: web.Always, Title: brokerTitle,
+			Assets: []string{"configs.css"}}, loadBroker, showBroker),
+		web.PageOf(web.Page{Pattern: "/brokers/{broker}/configs", API: "/brokers/{broker}/configs", Under: "Brokers", Title: brokerTitle,
+			Requires: web.DescribeClusterConfigs, Assets: []string{"configs.css"}}, loadBrokerConfigs, showBrokerConfigs),
+		web.PageOf(web.Page{Pattern: "/brokers/{broker}/change", API: "/brokers/{broker}/change", Under: "Brokers", Title: brokerTitle,
+			Requires: web.DescribeClusterConfigs, Assets: web.EditorAssets}, loadBrokerForm, showBrokerForm),
 	},
-	actions: []*action{{"/brokers/{broker}/configure", "Brokers", planBrokerConfigs, alterClusterConfigs}},
+	Actions: []*web.Action{{Path: "/brokers/{broker}/configure", Under: "Brokers", Plan: planBrokerConfigs, Requires: web.AlterClusterConfigs}},
 }
 
 const (
@@ -61,34 +62,34 @@ type brokerDetails struct {
 	Problems map[string]string `json:"problems,omitempty"`
 }
 
-func brokerTitle(v *pageRequest) string { return "Broker " + v.PathValue("broker") }
+func brokerTitle(v *web.Request) string { return "Broker " + v.PathValue("broker") }
 
 // brokerID returns the broker in the request's path.
-func brokerID(v *pageRequest) (int32, error) {
+func brokerID(v *web.Request) (int32, error) {
 	id, err := strconv.ParseUint(v.PathValue("broker"), 10, 31)
 	if err != nil {
-		return 0, badRequestError{fmt.Errorf("invalid broker ID %q: must be a non-negative integer", v.PathValue("broker"))}
+		return 0, web.BadRequest(fmt.Errorf("invalid broker ID %q: must be a non-negative integer", v.PathValue("broker")))
 	}
 	return int32(id), nil
 }
 
 // loadBrokerStatus loads the wanted brokers, or all brokers.
-func loadBrokerStatus(v *pageRequest, wanted ...int32) (brokerList, error) {
+func loadBrokerStatus(v *web.Request, wanted ...int32) (brokerList, error) {
 	list := brokerList{Brokers: []brokerStatus{}, Problems: map[string]string{}}
 	var dirs []admin.LogDir
 	var loading sync.WaitGroup
 	loading.Go(func() {
-		may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe) // LogDirs would report a denied request as a failed disk.
+		may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe) // LogDirs would report a denied request as a failed disk.
 		if may {
-			dirs, err = v.cluster.LogDirs(v.ctx, wanted)
+			dirs, err = v.Cluster.LogDirs(v.Ctx, wanted)
 		}
 		if err != nil {
 			list.Problems[logDirsPart] = "Could not load the log directories: " + err.Error()
 		} else if !may {
-			list.Problems[logDirsPart] = "Viewing log directories requires " + describeCluster + "."
+			list.Problems[logDirsPart] = "Viewing log directories requires " + web.DescribeCluster + "."
 		}
 	})
-	all, err := v.cluster.BrokerActivity(v.ctx, time.Now().Add(-trafficWindow), wanted...)
+	all, err := v.Cluster.BrokerActivity(v.Ctx, time.Now().Add(-trafficWindow), wanted...)
 	versions := make([]string, len(all))
 	for i := range all {
 		if all[i].Answers() {
@@ -110,8 +111,8 @@ func loadBrokerStatus(v *pageRequest, wanted ...int32) (brokerList, error) {
 func perSecond(records int64) float64 { return float64(records) / trafficWindow.Seconds() }
 
 // supportedMetadataVersion returns the latest metadata.version that a broker supports, or "" if the broker does not report it.
-func supportedMetadataVersion(v *pageRequest, address string) string {
-	resp, err := v.access.Versions(v.ctx, address)
+func supportedMetadataVersion(v *web.Request, address string) string {
+	resp, err := v.Access.Versions(v.Ctx, address)
 	if err != nil {
 		return ""
 	}
@@ -123,7 +124,7 @@ func supportedMetadataVersion(v *pageRequest, address string) string {
 	return ""
 }
 
-func loadBrokers(v *pageRequest) (brokerList, error) {
+func loadBrokers(v *web.Request) (brokerList, error) {
 	list, err := loadBrokerStatus(v)
 	for _, b := range list.Brokers {
 		for i := range b.LogDirs {
@@ -133,7 +134,7 @@ func loadBrokers(v *pageRequest) (brokerList, error) {
 	return list, err
 }
 
-func loadBroker(v *pageRequest) (d brokerDetails, err error) {
+func loadBroker(v *web.Request) (d brokerDetails, err error) {
 	id, err := brokerID(v)
 	if err != nil {
 		return d, err
@@ -148,8 +149,8 @@ func loadBroker(v *pageRequest) (d brokerDetails, err error) {
 		return d, nil
 	}
 	switch d.Configs, err = loadBrokerConfigs(v); {
-	case isDenied(err):
-		d.Problems[configsPart] = "Viewing the configs requires " + describeClusterConfigs + "."
+	case web.IsDenied(err):
+		d.Problems[configsPart] = "Viewing the configs requires " + web.DescribeClusterConfigs + "."
 	case err != nil:
 		d.Problems[configsPart] = "Could not load the configs: " + err.Error()
 	}
@@ -157,7 +158,7 @@ func loadBroker(v *pageRequest) (d brokerDetails, err error) {
 	return d, nil
 }
 
-func showBrokers(v *pageRequest, list brokerList) markup.Part {
+func showBrokers(v *web.Request, list brokerList) markup.Part {
 	var lines [][]markup.Part
 	var up, unmeasured int
 	var produced float64
@@ -185,13 +186,13 @@ func showBrokers(v *pageRequest, list brokerList) markup.Part {
 		widget.NumberColumns("Size", "Leaders", "Replicas", "Produced")...)
 	return markup.Parts{
 		widget.Stats(widget.StatOf("Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(list.Brokers)))),
-			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", partial(widget.Size(size), !sizeComplete))),
-		v.paging("").Table("Brokers", "No brokers are registered.", withOptional(columns, "Address", "Version", "Size", "Leaders", "Replicas"), lines),
+			widget.StatOf("Records produced", recordRate(produced, unmeasured)), widget.StatOf("Size of all replicas", web.Partial(widget.Size(size), !sizeComplete))),
+		v.Paging("").Table("Brokers", "No brokers are registered.", web.WithOptional(columns, "Address", "Version", "Size", "Leaders", "Replicas"), lines),
 		noticeIf(list.Problems[logDirsPart]), brokerFigures(),
 	}
 }
 
-func showBroker(v *pageRequest, d brokerDetails) markup.Part {
+func showBroker(v *web.Request, d brokerDetails) markup.Part {
 	location := d.Address()
 	if d.Rack != "" {
 		location += " in rack " + d.Rack
@@ -204,7 +205,7 @@ func showBroker(v *pageRequest, d brokerDetails) markup.Part {
 		dirs = brokerDisksTable(v, d.LogDirs)
 	}
 	if configs == nil {
-		configs = brokerConfigsTable(v.paging("configs"), "Configs that are set", "All configs have their default values.", d.Configs)
+		configs = brokerConfigsTable(v.Paging("configs"), "Configs that are set", "All configs have their default values.", d.Configs)
 	}
 	return markup.Parts{
 		brokerViews(v), widget.State(d.stateBadges(), markup.Text(location)),
@@ -217,10 +218,10 @@ func showBroker(v *pageRequest, d brokerDetails) markup.Part {
 }
 
 // brokerViews renders the tabs of a broker.
-func brokerViews(v *pageRequest) markup.Part {
+func brokerViews(v *web.Request) markup.Part {
 	id := v.PathValue("broker")
 	all := []widget.View{{Name: "Overview", Address: markup.Path("brokers", id)}, {Name: "All configs", Address: markup.Path("brokers", id, "configs")}}
-	if v.options.AllowChanges {
+	if v.AllowChanges {
 		all = append(all, widget.View{Name: "Edit configs", Address: markup.Path("brokers", id, "change")})
 	}
 	return widget.Views(v.URL, "Broker", all...)
@@ -315,7 +316,7 @@ func recordRate(rate float64, unmeasured int) widget.Quantity {
 	return widget.Quantity{Text: markup.Text(text + "/s"), Value: int64(rate * trafficWindow.Seconds())}
 }
 
-func brokerDisksTable(v *pageRequest, dirs []admin.LogDir) markup.Part {
+func brokerDisksTable(v *web.Request, dirs []admin.LogDir) markup.Part {
 	var lines [][]markup.Part
 	for _, d := range dirs {
 		state, size, replicas := widget.Badge("good", "online"), d.Bytes, int64(d.Partitions)
@@ -329,7 +330,7 @@ func brokerDisksTable(v *pageRequest, dirs []admin.LogDir) markup.Part {
 				widget.Size(size), widget.NumberOrDash(replicas)})
 	}
 	columns := append(widget.TextColumns("Directory", "State", "Disk usage"), widget.NumberColumns("Capacity", "Free", "Size", "Replicas")...)
-	return v.paging("disks").Table("Log directories", "The broker reported no log directories.", withOptional(columns, "Capacity", "Free", "Replicas"), lines)
+	return v.Paging("disks").Table("Log directories", "The broker reported no log directories.", web.WithOptional(columns, "Capacity", "Free", "Replicas"), lines)
 }
 
 // hostedTopic is the traffic and disk usage of one broker's replicas of a topic. replicas and bytes are -1 if unknown.
@@ -369,10 +370,10 @@ var hostedTopicOrders = map[string]func(a, b hostedTopic) int{
 	"replicas":   func(a, b hostedTopic) int { return cmp.Compare(a.replicas, b.replicas) },
 }
 
-func brokerTopicsTable(v *pageRequest, b *brokerStatus) markup.Part {
-	all, paging := b.hostedTopics(), v.paging("topics")
+func brokerTopicsTable(v *web.Request, b *brokerStatus) markup.Part {
+	all, paging := b.hostedTopics(), v.Paging("topics")
 	var lines [][]markup.Part
-	for _, t := range visibleItems(&paging, all, hostedTopicOrders) {
+	for _, t := range web.VisibleItems(&paging, all, hostedTopicOrders) {
 		lines = append(lines, []markup.Part{widget.Link(t.Topic, "topics", t.Topic), recordRate(perSecond(t.Produced), b.Unmeasured),
 			recordRate(perSecond(t.Replicated), b.Unmeasured), widget.Size(t.bytes), widget.NumberOrDash(t.replicas)})
 	}
@@ -381,27 +382,7 @@ func brokerTopicsTable(v *pageRequest, b *brokerStatus) markup.Part {
 		empty = "No traffic was measured in the last minute."
 	}
 	columns := append(widget.TextColumns("Topic"), widget.NumberColumns("Produced", "Replicated", "Size", "Replicas")...)
-	return paging.Page("Topics on this broker", empty, withOptional(columns, "Replicated", "Replicas"), lines, len(all))
-}
-
-// visibleItems sorts all and returns the items on the current page, so that a page with several long tables builds only the visible rows.
-func visibleItems[T any](paging *widget.Paging, all []T, by map[string]func(a, b T) int) []T {
-	if compare := by[paging.Sort]; compare != nil {
-		slices.SortStableFunc(all, compare)
-		if paging.Descending {
-			slices.Reverse(all)
-		}
-	}
-	paging.From = min(paging.From, widget.LastPageStart(len(all)))
-	return rowsFrom(all, paging.From, widget.PageRows).Items
-}
-
-// withOptional hides the named columns on narrow screens.
-func withOptional(columns []widget.Column, names ...string) []widget.Column {
-	for i := range columns {
-		columns[i].Optional = slices.Contains(names, columns[i].Name)
-	}
-	return columns
+	return paging.Page("Topics on this broker", empty, web.WithOptional(columns, "Replicated", "Replicas"), lines, len(all))
 }
 
 // unbroken keeps a short text on one line.

@@ -16,6 +16,7 @@ import (
 	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 // certificatePath is the route for logging in with a client certificate.
@@ -86,7 +87,7 @@ func (c *Console) byCertificate(r *http.Request) (session, error) {
 // apiSessionByCertificate returns the session of an API client that presents only a client certificate. API clients send no cookie, so all clients
 // with the same principal share a session.
 func (c *Console) apiSessionByCertificate(r *http.Request) *session {
-	if !isAPIRequest(r) || r.Header.Get("Authorization") != "" {
+	if !web.IsAPIRequest(r) || r.Header.Get("Authorization") != "" {
 		return nil
 	}
 	principal, err := c.certPrincipal(r)

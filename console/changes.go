@@ -12,6 +12,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/markup"
 	"kvorum/console/timeline"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 )
@@ -19,28 +20,28 @@ import (
 // maxLogReaders limits concurrent reads of the metadata log. Each read copies the log and holds the metadata state in memory.
 const maxLogReaders = 2
 
-// history calls do with the metadata log, as far back as the controllers retain it. The brokers supply the controllers' addresses.
-func (v *pageRequest) history(do func(*admin.Metadata) error) error {
+// readHistory calls do with the metadata log, as far back as the controllers retain it. The brokers supply the controllers' addresses.
+func readHistory(v *web.Request, do func(*admin.Metadata) error) error {
 	select {
-	case v.logReadSlots <- struct{}{}:
-		defer func() { <-v.logReadSlots }()
-	case <-v.ctx.Done():
-		return v.ctx.Err()
+	case consoleOf(v).logReadSlots <- struct{}{}:
+		defer func() { <-consoleOf(v).logReadSlots }()
+	case <-v.Ctx.Done():
+		return v.Ctx.Err()
 	}
-	controllers, withheld, err := v.throughControllers()
+	controllers, withheld, err := throughControllers(v)
 	if err != nil {
 		return err
 	}
 	if withheld {
 		return kerr.ClusterAuthorizationFailed
 	}
-	return controllers.History(v.ctx, do)
+	return controllers.History(v.Ctx, do)
 }
 
 // loadTimeline loads the metadata changes at or below the path ?node=, up to the position ?until=. It filters by the author ?who= and the text ?q=.
-func loadTimeline(v *pageRequest) (t timeline.Page, err error) {
+func loadTimeline(v *web.Request) (t timeline.Page, err error) {
 	query := v.URL.Query()
-	err = v.history(func(m *admin.Metadata) error {
+	err = readHistory(v, func(m *admin.Metadata) error {
 		until, err := resolveOffset(m, cmp.Or(query.Get("until"), "now"))
 		if err != nil {
 			return err
@@ -56,13 +57,13 @@ func loadTimeline(v *pageRequest) (t timeline.Page, err error) {
 func resolveOffset(m *admin.Metadata, text string) (kafka.Offset, error) {
 	offsets, err := m.When(text, time.Now())
 	if err != nil {
-		return 0, badRequestError{err}
+		return 0, web.BadRequest(err)
 	}
 	return offsets[len(offsets)-1], nil
 }
 
 // showTimeline renders the events in log order. The table does not sort, because it holds only a part of the log.
-func showTimeline(v *pageRequest, t timeline.Page) markup.Part {
+func showTimeline(v *web.Request, t timeline.Page) markup.Part {
 	var lines [][]markup.Part
 	for _, e := range t.Events {
 		author, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("not recorded"))), ""

@@ -12,14 +12,15 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var clusterRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/{$}", api: "/cluster", under: "Cluster", live: always, title: named("Cluster"),
-			assets: chartAssets}, loadOverview, showOverview),
-		pageOf(page{pattern: "/load", api: "/load", under: "Cluster", title: named("Recent activity")}, loadSamples, showSamples),
+var clusterRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/{$}", API: "/cluster", Under: "Cluster", Live: web.Always, Title: web.Named("Cluster"),
+			Assets: chartAssets}, loadOverview, showOverview),
+		web.PageOf(web.Page{Pattern: "/load", API: "/load", Under: "Cluster", Title: web.Named("Recent activity")}, loadSamples, showSamples),
 	},
 }
 
@@ -45,44 +46,44 @@ const figuresHeadStart = 200 * time.Millisecond
 
 // loadOverview must succeed for a user without ACLs, because every user lands on this page after login. The health check and the log directories take
 // several times longer than the other figures on a large cluster, and seconds during an outage, so the page shows those figures first.
-func loadOverview(v *pageRequest) (o overview, err error) {
+func loadOverview(v *web.Request) (o overview, err error) {
 	var healthErr, infoErr, disksErr error
 	var loading sync.WaitGroup
-	headStart, endHeadStart := context.WithTimeout(v.ctx, figuresHeadStart)
+	headStart, endHeadStart := context.WithTimeout(v.Ctx, figuresHeadStart)
 	loading.Go(func() {
 		<-headStart.Done()
 		loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
-		o.Health, healthErr = v.cluster.Health(v.ctx)
+		o.Health, healthErr = v.Cluster.Health(v.Ctx)
 	})
-	if o.Info, infoErr = v.cluster.Info(v.ctx); infoErr == nil {
-		v.showPartial(func() markup.Part {
+	if o.Info, infoErr = v.Cluster.Info(v.Ctx); infoErr == nil {
+		showPartial(v, func() markup.Part {
 			return markup.Parts{widget.State(widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")),
-				clusterFigures(o.Info, "Loading…"), brokersTable(v.paging("brokers"), o.Info.Brokers)}
+				clusterFigures(o.Info, "Loading…"), brokersTable(v.Paging("brokers"), o.Info.Brokers)}
 		})
 	}
 	endHeadStart()
-	o.samples = v.visibleSamples()
+	o.samples = visibleSamples(v)
 	loading.Wait()
 	switch {
-	case isDenied(healthErr):
+	case web.IsDenied(healthErr):
 		o.Problems = map[string]string{healthPart: "The health check requires the DESCRIBE and DESCRIBE_CONFIGS permissions on the cluster. " +
 			"The figures include only the topics that you can access."}
 	case healthErr != nil:
 		return o, healthErr
-	case v.options.Remedies != nil:
-		v.options.Remedies(o.Health.Findings)
-		v.options.Remedies(o.Health.Warnings)
+	case consoleOf(v).options.Remedies != nil:
+		consoleOf(v).options.Remedies(o.Health.Findings)
+		consoleOf(v).options.Remedies(o.Health.Warnings)
 	}
 	return o, cmp.Or(infoErr, disksErr)
 }
 
 // loadDiskUsage returns the log directories without their topics, or nil if the user is not authorized to see them.
-func loadDiskUsage(v *pageRequest) ([]admin.LogDir, error) {
+func loadDiskUsage(v *web.Request) ([]admin.LogDir, error) {
 	// LogDirs would report each denied request as a failed disk.
-	if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+	if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe); err != nil || !may {
 		return nil, err
 	}
-	disks, err := v.cluster.LogDirs(v.ctx, nil)
+	disks, err := v.Cluster.LogDirs(v.Ctx, nil)
 	for i := range disks {
 		disks[i].Topics = nil // Per-topic sizes are served at /topics.
 	}
@@ -123,11 +124,11 @@ func clusterFigures(info *admin.ClusterInfo, diskUsage markup.Text) markup.Part 
 		widget.StatOf("Topics", widget.Grouped(info.Topics)), widget.StatOf("Partitions", widget.Grouped(info.Partitions)), widget.StatOf("Disk usage", diskUsage))
 }
 
-func showOverview(v *pageRequest, o overview) markup.Part {
+func showOverview(v *web.Request, o overview) markup.Part {
 	how, findings := showHealth(&o)
-	dirs := disksTable(v.paging("dirs"), o.Disks)
+	dirs := disksTable(v.Paging("dirs"), o.Disks)
 	if o.Health == nil && o.Disks == nil {
-		dirs = widget.Notice("Viewing log directories requires " + describeCluster + ".")
+		dirs = widget.Notice("Viewing log directories requires " + web.DescribeCluster + ".")
 	}
 	var used, capacity int64
 	for i := range o.Disks {
@@ -140,12 +141,12 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 		disks = markup.Text(strconv.FormatInt((100*used+capacity/2)/capacity, 10) + "% used")
 	}
 	samples := charts(o.samples)
-	if len(o.samples) < 2 && len(v.options.Login) == 0 {
+	if len(o.samples) < 2 && len(consoleOf(v).options.Login) == 0 {
 		samples = markup.El("p", markup.Class("quiet"), markup.Text("Sampling starts with the first page view. Charts appear in about a minute."))
 	}
 	return markup.Parts{
 		widget.State(how), clusterFigures(o.Info, disks),
-		findings, samples, brokersTable(v.paging("brokers"), o.Info.Brokers), dirs,
+		findings, samples, brokersTable(v.Paging("brokers"), o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "), markup.El("code", markup.Text(o.Info.ClusterID))),
 	}
 }

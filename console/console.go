@@ -18,6 +18,7 @@ import (
 	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/console/laghistory"
+	"kvorum/console/web"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
@@ -109,16 +110,16 @@ func New(o Options) *Console {
 		files.ServeHTTP(w, r)
 	})
 	for _, p := range pages {
-		c.mux.HandleFunc("GET "+p.pattern, c.html(p))
-		if p.api != "" {
-			c.mux.HandleFunc("GET /api/v1"+p.api, c.json(p))
+		c.mux.HandleFunc("GET "+p.Pattern, c.html(p))
+		if p.API != "" {
+			c.mux.HandleFunc("GET /api/v1"+p.API, c.json(p))
 		}
 	}
 	for _, a := range actions {
-		c.mux.HandleFunc("POST "+a.path, c.act(a))
-		c.mux.HandleFunc("POST /api/v1"+a.path, c.act(a))
+		c.mux.HandleFunc("POST "+a.Path, c.act(a))
+		c.mux.HandleFunc("POST /api/v1"+a.Path, c.act(a))
 	}
-	for _, h := range handlers {
+	for _, h := range recordHandlers {
 		c.mux.HandleFunc(h.pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(c, w, r) })
 	}
 	c.mux.HandleFunc("POST "+logoutPath, c.logout)
@@ -224,18 +225,6 @@ func (c *Console) validToken(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(token), []byte(c.token)) == 1
 }
 
-// pageRequest is one HTTP request together with its cluster connection.
-type pageRequest struct {
-	*http.Request
-	ctx          context.Context
-	access       admin.Access
-	cluster      *admin.Cluster
-	options      *Options
-	logReadSlots chan struct{}
-	chartHistory *chartHistory
-	lagHistory   *laghistory.History
-}
-
 // withCurrentBrokers returns a with the cluster's current broker addresses.
 func (c *Console) withCurrentBrokers(a admin.Access) admin.Access {
 	if c.options.Brokers != nil {
@@ -244,8 +233,13 @@ func (c *Console) withCurrentBrokers(a admin.Access) admin.Access {
 	return a
 }
 
+type consoleKey struct{}
+
+// consoleOf returns the console that serves a request, for the pages that use its options or its samples.
+func consoleOf(v *web.Request) *Console { return v.Ctx.Value(consoleKey{}).(*Console) }
+
 // withCluster connects to the cluster with the credentials of the request's session and calls do.
-func (c *Console) withCluster(r *http.Request, do func(*pageRequest) error) (*pageRequest, error) {
+func (c *Console) withCluster(r *http.Request, do func(*web.Request) error) (*web.Request, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	select {
@@ -254,24 +248,25 @@ func (c *Console) withCluster(r *http.Request, do func(*pageRequest) error) (*pa
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	v := &pageRequest{Request: r, ctx: ctx, access: c.withCurrentBrokers(sessionOf(ctx).access), options: &c.options, logReadSlots: c.logReadSlots,
-		chartHistory: &c.chartHistory, lagHistory: c.lagHistory}
+	sess := sessionOf(ctx)
+	v := &web.Request{Request: r, Ctx: context.WithValue(ctx, consoleKey{}, c), Access: c.withCurrentBrokers(sess.access), Principal: sess.principal(),
+		AllowChanges: c.options.AllowChanges, FormToken: sess.formToken()}
 	var err error
-	if v.cluster, err = admin.Connect(ctx, v.access); err != nil {
-		if t := sessionOf(ctx).credential; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
+	if v.Cluster, err = admin.Connect(ctx, v.Access); err != nil {
+		if t := sess.credential; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.rejected(time.Now())
 		}
 		return v, err
 	}
-	defer v.cluster.Close()
-	return v, v.cluster.Explain(ctx, do(v))
+	defer v.Cluster.Close()
+	return v, v.Cluster.Explain(ctx, do(v))
 }
 
 // load fetches the data of a page from the cluster.
-func (c *Console) load(r *http.Request, p *page) (v *pageRequest, data any, err error) {
-	v, err = c.withCluster(r, func(v *pageRequest) error {
-		data, err = p.load(v)
+func (c *Console) load(r *http.Request, p *web.Page) (v *web.Request, data any, err error) {
+	v, err = c.withCluster(r, func(v *web.Request) error {
+		data, err = p.Load(v)
 		return err
 	})
-	return v, data, explainDenial(r, "page", p.requires, err)
+	return v, data, explainDenial(r, "page", p.Requires, err)
 }

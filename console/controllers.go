@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/console/web"
 	"kvorum/security/login"
 )
 
@@ -21,28 +22,28 @@ func (o *Options) sharesControllerCredentials() bool {
 
 // throughControllers returns the user's access to the controllers. The controllers cannot authorize a user who connects with the console's credentials, so the
 // console checks the user's permission with a broker first. If the user lacks it, withheld is true and the access has the user's own credentials.
-func (v *pageRequest) throughControllers() (access admin.Access, withheld bool, err error) {
-	own := sessionOf(v.ctx).controllers
-	if !v.options.sharesControllerCredentials() {
-		return v.controllersWith(own), false, nil
+func throughControllers(v *web.Request) (access admin.Access, withheld bool, err error) {
+	own := sessionOf(v.Ctx).controllers
+	if !consoleOf(v).options.sharesControllerCredentials() {
+		return controllersWith(v, own), false, nil
 	}
-	asUser := v.controllersWith(cmp.Or(own, v.access.Security))
-	if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationClusterAction); err != nil || !may {
+	asUser := controllersWith(v, cmp.Or(own, v.Access.Security))
+	if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationClusterAction); err != nil || !may {
 		return asUser, true, err
 	}
-	shared := v.controllersWith(v.options.ControllerSecurity)
-	if !shared.ThroughBrokers && shared.RejectsClient(v.ctx) { // The listener expects each user's own login.
+	shared := controllersWith(v, consoleOf(v).options.ControllerSecurity)
+	if !shared.ThroughBrokers && shared.RejectsClient(v.Ctx) { // The listener expects each user's own login.
 		return asUser, false, nil
 	}
 	return shared, false, nil
 }
 
 // controllersWith uses the controller addresses in the options, or else discovers them through the brokers.
-func (v *pageRequest) controllersWith(security *login.Settings) admin.Access {
-	if len(v.options.Controllers) > 0 {
-		return admin.Access{Brokers: v.options.Controllers, Timeout: v.access.Timeout, Security: security}
+func controllersWith(v *web.Request, security *login.Settings) admin.Access {
+	if len(consoleOf(v).options.Controllers) > 0 {
+		return admin.Access{Brokers: consoleOf(v).options.Controllers, Timeout: v.Access.Timeout, Security: security}
 	}
-	through := v.access
+	through := v.Access
 	through.ThroughBrokers, through.ControllerSecurity = true, security
 	return through
 }

@@ -8,6 +8,7 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/console/changetext"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 )
@@ -30,11 +31,11 @@ type difference struct {
 
 // loadDifference compares the metadata at ?before= and ?after=, at or below the path ?node=. By default it compares one hour ago with now. If the log
 // is less than an hour old, it starts at the beginning of the log.
-func loadDifference(v *pageRequest) (d difference, err error) {
+func loadDifference(v *web.Request) (d difference, err error) {
 	query := v.URL.Query()
 	d.Differences = []admin.Difference{}
 	summary := changetext.NewDiff(shownDifferences, widget.ConfigValue)
-	err = v.history(func(m *admin.Metadata) error {
+	err = readHistory(v, func(m *admin.Metadata) error {
 		var at [2]kafka.Offset
 		for i, text := range []string{cmp.Or(query.Get("before"), "@-1h"), cmp.Or(query.Get("after"), "now")} {
 			var err error
@@ -77,7 +78,7 @@ func beginning(m *admin.Metadata) (kafka.Offset, error) {
 	return 0, errors.New("the metadata log is empty")
 }
 
-func showDifference(v *pageRequest, d difference) markup.Part {
+func showDifference(v *web.Request, d difference) markup.Part {
 	var lines [][]markup.Part
 	for _, line := range d.Summary {
 		lines = append(lines, []markup.Part{markup.Text(line.Text), markup.El("span", markup.Class("mono quiet"), markup.Text(line.Path))})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 // earlyHeaderDelay is how long a page may load before its header is sent. The rest follows when the cluster responds. A browser needs up to 150 ms to
@@ -33,17 +34,17 @@ type earlyHeader struct {
 type earlyHeaderKey struct{}
 
 // startEarlyHeader schedules the page header to be sent, unless finish is called first.
-func (c *Console) startEarlyHeader(w http.ResponseWriter, r *http.Request, p *page) *earlyHeader {
+func (c *Console) startEarlyHeader(w http.ResponseWriter, r *http.Request, p *web.Page) *earlyHeader {
 	e := &earlyHeader{w: w, prefix: c.options.PublicURL.Prefix,
 		placeholder: markup.El("p", markup.Class("waiting"), markup.A("role", "status"), markup.Text("Loading…"))}
-	title := p.title(&pageRequest{Request: r})
+	title := p.Title(&web.Request{Request: r})
 	e.timer = time.AfterFunc(earlyHeaderDelay, func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if e.over {
 			return
 		}
-		top, _ := bytes.CutSuffix(markup.Page(e.prefix, c.layout(r, title, p.under, e.placeholder, p.assets...)), pageEnd)
+		top, _ := bytes.CutSuffix(markup.Page(e.prefix, c.layout(r, title, p.Under, e.placeholder, p.Assets...)), pageEnd)
 		headers(w, http.StatusOK)
 		e.send(top)
 		e.sent = true
@@ -62,7 +63,7 @@ func (e *earlyHeader) attach(r *http.Request) *http.Request {
 }
 
 // showPartial shows content until the page has loaded. The content must state what is missing. It is not sent for a fast page, a refresh or an API request.
-func (v *pageRequest) showPartial(content func() markup.Part) {
+func showPartial(v *web.Request, content func() markup.Part) {
 	e, ok := v.Context().Value(earlyHeaderKey{}).(*earlyHeader)
 	if !ok {
 		return

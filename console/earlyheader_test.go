@@ -14,15 +14,16 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 func TestSlowPageSendsHeaderEarly(t *testing.T) {
 	c, _ := open(t)
 	seen := make(chan struct{})
-	slow := pageOf(page{under: "Topics", title: named("Slow")}, func(*pageRequest) (string, error) {
+	slow := web.PageOf(web.Page{Under: "Topics", Title: web.Named("Slow")}, func(*web.Request) (string, error) {
 		<-seen
 		return xssPayload, nil
-	}, func(_ *pageRequest, text string) markup.Part { return markup.El("p", markup.Text(text)) })
+	}, func(_ *web.Request, text string) markup.Part { return markup.El("p", markup.Text(text)) })
 	show := c.html(slow)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { show(w, r.WithContext(c.tokenSession().in(r.Context()))) }))
 	defer s.Close()
@@ -75,10 +76,9 @@ func TestClusterPageShowsFiguresWhileHealthIsPending(t *testing.T) {
 }
 
 func TestExpensivePagesRefreshLessOften(t *testing.T) {
-	p := pageOf(page{live: always}, func(*pageRequest) (int, error) { return 0, nil }, func(*pageRequest, int) markup.Part { return nil })
 	for took, want := range map[time.Duration]time.Duration{time.Millisecond: 5 * time.Second, 4 * time.Second: 2 * time.Minute} {
-		if p.took.Store(int64(took)); p.refreshDelay() != want {
-			t.Errorf("load time %v: got refresh delay %v, want %v", took, p.refreshDelay(), want)
+		if got := refreshDelay(took); got != want {
+			t.Errorf("load time %v: got refresh delay %v, want %v", took, got, want)
 		}
 	}
 }

@@ -168,9 +168,9 @@ func TestRiskyTopicChangesHaveWarnings(t *testing.T) {
 
 func TestAppliedChangeIsConfirmedOnce(t *testing.T) {
 	b, _, _ := openAsOperator(t)
-	preview := b.openForm("/security/quota", quotasPath).submit(http.StatusOK, "user", "bob", "config.request_percentage", "5")
-	containsAll(t, b.formIn(preview, quotasPath).submit(http.StatusOK), "Done: </strong>Create a quota")
-	_, page := b.request(http.MethodGet, b.console+quotasPath, nil)
+	preview := b.openForm("/security/quota", quotasRoute).submit(http.StatusOK, "user", "bob", "config.request_percentage", "5")
+	containsAll(t, b.formIn(preview, quotasRoute).submit(http.StatusOK), "Done: </strong>Create a quota")
+	_, page := b.request(http.MethodGet, b.console+quotasRoute, nil)
 	containsAll(t, page, "!Done: ")
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -60,7 +61,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, status int, why s
 
 // failUnder is like fail, for a request that belongs to a navigation entry.
 func (c *Console) failUnder(w http.ResponseWriter, r *http.Request, status int, why, under string) {
-	if isAPIRequest(r) {
+	if web.IsAPIRequest(r) {
 		writeJSON(w, status, map[string]string{"error": why})
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 // follower streams updates to one open browser tab.
 type follower struct {
 	c           *Console
-	p           *page
+	p           *web.Page
 	r           *http.Request
 	w           http.ResponseWriter
 	shared      *livePage
@@ -38,9 +39,9 @@ type follower struct {
 
 // follow streams the content of a page each time it changes. A reconnecting browser sends the ID of its content. A browser that just loaded the page
 // is assumed to be up to date.
-func (c *Console) follow(w http.ResponseWriter, r *http.Request, p *page) {
+func (c *Console) follow(w http.ResponseWriter, r *http.Request, p *web.Page) {
 	lastEventID, returning := r.Header["Last-Event-Id"]
-	shared, last := c.livePages.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), p.refreshDelay())
+	shared, last := c.livePages.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), refreshDelay(p.LoadTime()))
 	if shared == nil {
 		http.Error(w, "too many pages are open", http.StatusServiceUnavailable)
 		return
@@ -122,12 +123,12 @@ func (f *follower) refresh(ctx context.Context, before pageState) {
 	f.c.markViewed()
 	s := f.c.render(f.r, f.p)
 	if ctx.Err() == nil { // If this follower disconnected, another one refreshes.
-		f.c.livePages.put(f.shared, s, time.Now().Add(f.p.refreshDelay()))
+		f.c.livePages.put(f.shared, s, time.Now().Add(refreshDelay(f.p.LoadTime())))
 	}
 }
 
 // render loads a page and returns its current content.
-func (c *Console) render(r *http.Request, p *page) snapshot {
+func (c *Console) render(r *http.Request, p *web.Page) snapshot {
 	if err := sessionOf(r.Context()).renew(r.Context()); err != nil { // A short-lived token can expire during the stream.
 		return newSnapshot("failure", err.Error())
 	}
@@ -135,7 +136,7 @@ func (c *Console) render(r *http.Request, p *page) snapshot {
 	if err != nil {
 		return newSnapshot("failure", err.Error())
 	}
-	return newSnapshot("page", string(markup.Inner(c.options.PublicURL.Prefix, heading(r, p.title(v), p.under), p.content(p.show(v, data)))))
+	return newSnapshot("page", string(markup.Inner(c.options.PublicURL.Prefix, heading(r, p.Title(v), p.Under), p.Content(p.Show(v, data)))))
 }
 
 // sessionActive reports whether a session is still valid. Streaming does not extend the session, because the tab may be unattended.

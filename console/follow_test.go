@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 // events reads the events of a stream.
@@ -65,7 +66,7 @@ func (e events) next() (event, id, data string) {
 }
 
 // served serves one page of a console with the token session.
-func served(t *testing.T, c *Console, p *page) *httptest.Server {
+func served(t *testing.T, c *Console, p *web.Page) *httptest.Server {
 	t.Helper()
 	show := c.html(p)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { show(w, r.WithContext(c.tokenSession().in(r.Context()))) }))
@@ -77,10 +78,10 @@ func served(t *testing.T, c *Console, p *page) *httptest.Server {
 func TestOpenPagesReceiveUpdates(t *testing.T) {
 	c, _ := open(t)
 	var loads, value atomic.Int64
-	s := served(t, c, pageOf(page{under: "Topics", live: always, title: named("Numbers")}, func(*pageRequest) (int64, error) {
+	s := served(t, c, web.PageOf(web.Page{Under: "Topics", Live: web.Always, Title: web.Named("Numbers")}, func(*web.Request) (int64, error) {
 		loads.Add(1)
 		return value.Load(), nil
-	}, func(_ *pageRequest, n int64) markup.Part {
+	}, func(_ *web.Request, n int64) markup.Part {
 		return markup.Text(fmt.Sprint("value ", n, "\r\n\nevent: page"))
 	}))
 	start := time.Now()
@@ -120,7 +121,10 @@ func TestOpenPagesReceiveUpdates(t *testing.T) {
 func TestUnreachableClusterSendsFailureEvent(t *testing.T) {
 	c := New(Options{Access: admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}})
 	s := served(t, c,
-		pageOf(page{live: always, title: named("")}, func(*pageRequest) (int, error) { return 0, nil }, func(*pageRequest, int) markup.Part { return nil }))
+		web.PageOf(web.Page{Live: web.Always, Title: web.Named("")}, func(*web.Request) (int, error) { return 0, nil },
+			func(*web.Request, int) markup.Part {
+				return nil
+			}))
 	if event, _, data := follow(t, s, "-").next(); event != "failure" || !strings.Contains(data, "127.0.0.1:1") {
 		t.Errorf("%s %s", event, data)
 	}
@@ -128,7 +132,10 @@ func TestUnreachableClusterSendsFailureEvent(t *testing.T) {
 
 func TestNoUpdatesAfterLogout(t *testing.T) {
 	c := New(Options{Access: admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}, Login: []string{"PLAIN"}})
-	p := pageOf(page{live: always, title: named("")}, func(*pageRequest) (int, error) { return 0, nil }, func(*pageRequest, int) markup.Part { return nil })
+	p := web.PageOf(web.Page{Live: web.Always, Title: web.Named("")}, func(*web.Request) (int, error) { return 0, nil },
+		func(*web.Request, int) markup.Part {
+			return nil
+		})
 	if text, err := follow(t, served(t, c, p), "-").from.ReadString(0); strings.Contains(text, "event") {
 		t.Errorf("%s, %v", text, err)
 	}

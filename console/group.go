@@ -9,18 +9,19 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-func loadGroup(v *pageRequest) (admin.Group, error) {
-	found, err := v.cluster.DescribeGroups(v.ctx, v.PathValue("group"))
+func loadGroup(v *web.Request) (admin.Group, error) {
+	found, err := v.Cluster.DescribeGroups(v.Ctx, v.PathValue("group"))
 	if err != nil {
 		return admin.Group{}, err
 	}
 	return found[0], nil
 }
 
-func showGroup(v *pageRequest, g admin.Group) markup.Part {
+func showGroup(v *web.Request, g admin.Group) markup.Part {
 	name := v.PathValue("group")
 	how := markup.Parts{groupState(g.State)}
 	if n := len(g.Rebalances); n > 0 {
@@ -32,7 +33,7 @@ func showGroup(v *pageRequest, g admin.Group) markup.Part {
 	}
 	return markup.Parts{
 		groupViews(v, name), widget.State(how), warning,
-		widget.Stats(widget.StatOf("Total lag", partial(widget.Grouped(g.TotalLag), g.LagIncomplete)), widget.StatOf("Members", widget.Grouped(len(g.Members))),
+		widget.Stats(widget.StatOf("Total lag", web.Partial(widget.Grouped(g.TotalLag), g.LagIncomplete)), widget.StatOf("Members", widget.Grouped(len(g.Members))),
 			widget.StatOf("Coordinator", markup.Text("broker ")+markup.Number(g.Coordinator)), widget.StatOf("Protocol", groupProtocol(g.GroupType, g.Type)),
 			widget.StatOf("Assignor", widget.OrDash(g.Assignor))),
 		lagChart(v, &g), membersTable(v, &g), offsetsTable(v, &g), rebalancesTable(v, g.Rebalances),
@@ -40,9 +41,9 @@ func showGroup(v *pageRequest, g admin.Group) markup.Part {
 }
 
 // groupViews renders the tabs of a group.
-func groupViews(v *pageRequest, name string) markup.Part {
+func groupViews(v *web.Request, name string) markup.Part {
 	all := []widget.View{{Name: "Overview", Address: markup.Path("groups", name)}, {Name: "Lag history", Address: markup.Path("groups", name, "lag")}}
-	if v.options.AllowChanges {
+	if v.AllowChanges {
 		all = append(all, widget.View{Name: "Reset or delete", Address: markup.Path("groups", name, "seek")})
 	}
 	return widget.Views(v.URL, "Group", all...)
@@ -58,31 +59,31 @@ func groupProtocol(groupType, protocolType string) markup.Text {
 }
 
 // planDeleteGroup lists the offsets that are lost, so a commit after the preview invalidates the plan.
-func planDeleteGroup(v *pageRequest) (*plan, error) {
+func planDeleteGroup(v *web.Request) (*web.Plan, error) {
 	name := v.PathValue("group")
 	g, err := loadGroup(v)
 	if err != nil {
 		return nil, err
 	}
 	if len(g.Members) > 0 {
-		return nil, badRequestError{fmt.Errorf("cannot delete group %s while it has active members (%d): stop its consumers first", name, len(g.Members))}
+		return nil, web.BadRequest(fmt.Errorf("cannot delete group %s while it has active members (%d): stop its consumers first", name, len(g.Members)))
 	}
-	p := &plan{
-		title: "Delete group " + name, button: "Delete group", destructive: true, back: markup.Path("groups", name), then: "/groups",
-		Steps: []step{{What: "group " + name, Before: &g.State}},
+	p := &web.Plan{
+		Title: "Delete group " + name, Button: "Delete group", Destructive: true, Back: markup.Path("groups", name), Then: "/groups",
+		Steps: []web.Step{{What: "group " + name, Before: &g.State}},
 		Note: "All committed offsets of the group are deleted, including any for topics that you may not describe. They cannot be restored. " +
 			"A consumer that uses this group ID again starts at the position that its auto.offset.reset specifies.",
 	}
 	for _, o := range g.Offsets {
 		if o.Committed >= 0 {
-			p.Steps = append(p.Steps, step{What: fmt.Sprintf("offset of %s-%d", o.Topic, o.Partition), Before: offset(o.Committed)})
+			p.Steps = append(p.Steps, web.Step{What: fmt.Sprintf("offset of %s-%d", o.Topic, o.Partition), Before: offset(o.Committed)})
 		}
 	}
-	p.do = func(ctx context.Context) error {
-		if err := v.cluster.DeleteGroups(ctx, name); err != nil {
+	p.Do = func(ctx context.Context) error {
+		if err := v.Cluster.DeleteGroups(ctx, name); err != nil {
 			return err
 		}
-		v.lagHistory.Forget(name)
+		consoleOf(v).lagHistory.Forget(name)
 		return nil
 	}
 	return p, nil
@@ -104,7 +105,7 @@ func groupState(name string) markup.Part {
 const shownPartitions = 50
 
 // membersTable renders each member's assigned partitions and lag.
-func membersTable(v *pageRequest, g *admin.Group) markup.Part {
+func membersTable(v *web.Request, g *admin.Group) markup.Part {
 	lags, incomplete := map[string]int64{}, map[string]bool{}
 	for _, o := range g.Offsets {
 		incomplete[o.Member] = incomplete[o.Member] || o.Error != ""
@@ -132,7 +133,7 @@ func membersTable(v *pageRequest, g *admin.Group) markup.Part {
 		}
 		lines = append(lines, []markup.Part{
 			markup.Parts{markup.Text(cmp.Or(m.InstanceID, m.ClientID, m.ID)), markup.El("small", markup.Text(m.ID))},
-			markup.Text(strings.TrimPrefix(m.Host, "/")), reads, partial(widget.Grouped(m.Lag), incomplete[m.ID]),
+			markup.Text(strings.TrimPrefix(m.Host, "/")), reads, web.Partial(widget.Grouped(m.Lag), incomplete[m.ID]),
 		})
 	}
 	what := "Partitions"
@@ -140,7 +141,7 @@ func membersTable(v *pageRequest, g *admin.Group) markup.Part {
 		what = "Tasks (subtopology_partition)"
 	}
 	columns := []widget.Column{{Name: "Member"}, {Name: "Host", Optional: true}, {Name: what, Unsorted: true}, {Name: "Lag", Number: true}}
-	return markup.Parts{v.paging("members").Table("Members", "The group has no members.", columns, lines), unassignedHint(g)}
+	return markup.Parts{v.Paging("members").Table("Members", "The group has no members.", columns, lines), unassignedHint(g)}
 }
 
 // unassignedHint explains why no member of a share group has an assignment, if that is the case.
@@ -153,7 +154,7 @@ func unassignedHint(g *admin.Group) markup.Part {
 		"`share.coordinator.state.topic.min.isr=1`."))
 }
 
-func offsetsTable(v *pageRequest, g *admin.Group) markup.Part {
+func offsetsTable(v *web.Request, g *admin.Group) markup.Part {
 	maximum := int64(0)
 	for _, o := range g.Offsets {
 		maximum = max(maximum, o.Lag)
@@ -170,15 +171,15 @@ func offsetsTable(v *pageRequest, g *admin.Group) markup.Part {
 			widget.Link(o.Topic, "topics", o.Topic), markup.Number(o.Partition), widget.NumberOrDash(o.Committed), widget.NumberOrDash(o.End), lag,
 		})
 	}
-	return v.paging("offsets").Table("Offsets", "No committed offsets or assigned partitions.",
+	return v.Paging("offsets").Table("Offsets", "No committed offsets or assigned partitions.",
 		append(widget.TextColumns("Topic"), widget.NumberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
 }
 
-func rebalancesTable(v *pageRequest, all []admin.GroupRebalance) markup.Part {
+func rebalancesTable(v *web.Request, all []admin.GroupRebalance) markup.Part {
 	var lines [][]markup.Part
 	for _, r := range slices.Backward(all) {
 		lines = append(lines, []markup.Part{markup.Text(widget.Time(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})
 	}
-	return v.paging("rebalances").Table("Rebalances", "The coordinator reported no rebalances. Only kvorum brokers report them.",
+	return v.Paging("rebalances").Table("Rebalances", "The coordinator reported no rebalances. Only kvorum brokers report them.",
 		append(widget.TextColumns("Time (UTC)", "Reason"), widget.NumberColumns("Members", "Epoch")...), lines)
 }

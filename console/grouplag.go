@@ -7,6 +7,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/laghistory"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -15,10 +16,10 @@ var lagHistoryLimits = laghistory.Limits{Samples: maxSamples, Groups: 2500, Subs
 
 // visibleLag returns the lag history that the user may see, and explains why it is empty or shortened. The user must have described g in this request,
 // which proves the permission on the group and on the topics of its offsets.
-func (v *pageRequest) visibleLag(g *admin.Group) (points []laghistory.Point, why string) {
+func visibleLag(v *web.Request, g *admin.Group) (points []laghistory.Point, why string) {
 	withheld := false
-	if len(v.options.Login) == 0 { // The sampler has the same credentials as the user.
-		points = v.lagHistory.All(g.Name)
+	if len(consoleOf(v).options.Login) == 0 { // The sampler has the same credentials as the user.
+		points = consoleOf(v).lagHistory.All(g.Name)
 	} else {
 		var topics []string
 		for _, o := range g.Offsets {
@@ -26,12 +27,12 @@ func (v *pageRequest) visibleLag(g *admin.Group) (points []laghistory.Point, why
 				topics = append(topics, o.Topic)
 			}
 		}
-		points, withheld = v.lagHistory.Visible(g.Name, slices.Compact(topics))
+		points, withheld = consoleOf(v).lagHistory.Visible(g.Name, slices.Compact(topics))
 	}
 	switch {
 	case withheld:
 		why = "Lag history is hidden for the time in which the group had topics that you may not describe, or that it no longer consumes."
-	case len(v.options.Login) > 0 && v.options.Watcher == nil:
+	case len(consoleOf(v).options.Login) > 0 && consoleOf(v).options.Watcher == nil:
 		why = "This console has no lag history, because it has no credentials of its own. Use the console on a broker that is a super user."
 	case len(points) < 2:
 		why = "Lag history appears after two samples, in about a minute. The console samples up to " + widget.Grouped(lagHistoryLimits.Groups).String() +
@@ -41,8 +42,8 @@ func (v *pageRequest) visibleLag(g *admin.Group) (points []laghistory.Point, why
 }
 
 // lagChart renders the lag of a group over time. Its headline is the peak, because the page already shows the current lag.
-func lagChart(v *pageRequest, g *admin.Group) markup.Part {
-	points, why := v.visibleLag(g)
+func lagChart(v *web.Request, g *admin.Group) markup.Part {
+	points, why := visibleLag(v, g)
 	var parts markup.Parts
 	if len(points) >= 2 {
 		latestMs := points[len(points)-1].TimeMs
@@ -67,23 +68,23 @@ type lagSamples struct {
 }
 
 // loadLagHistory returns the samples after ?since=.
-func loadLagHistory(v *pageRequest) (history lagSamples, err error) {
+func loadLagHistory(v *web.Request) (history lagSamples, err error) {
 	g, err := loadGroup(v)
 	if err != nil {
 		return history, err
 	}
-	history.Samples, history.Note = v.visibleLag(&g)
+	history.Samples, history.Note = visibleLag(v, &g)
 	history.Samples, err = samplesSince(v, history.Samples, func(p laghistory.Point) int64 { return p.TimeMs })
 	return history, err
 }
 
-func showLagHistory(v *pageRequest, history lagSamples) markup.Part {
+func showLagHistory(v *web.Request, history lagSamples) markup.Part {
 	var lines [][]markup.Part
 	for _, p := range slices.Backward(history.Samples) {
-		lines = append(lines, []markup.Part{markup.Text(widget.Time(p.TimeMs)), partial(widget.Grouped(p.Lag), p.Incomplete)})
+		lines = append(lines, []markup.Part{markup.Text(widget.Time(p.TimeMs)), web.Partial(widget.Grouped(p.Lag), p.Incomplete)})
 	}
 	columns := append(widget.TextColumns("Time (UTC)"), widget.NumberColumns("Lag")...)
-	parts := markup.Parts{groupViews(v, v.PathValue("group")), v.paging("").Table("Lag history", "No samples.", columns, lines)}
+	parts := markup.Parts{groupViews(v, v.PathValue("group")), v.Paging("").Table("Lag history", "No samples.", columns, lines)}
 	if history.Note != "" {
 		parts = append(parts, widget.Notice(history.Note))
 	}

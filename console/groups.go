@@ -7,22 +7,23 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var groupRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/groups", api: "/groups", under: "Groups", live: always, title: named("Groups")}, loadGroups, showGroups),
-		pageOf(page{pattern: "/groups/{group}", api: "/groups/{group}", under: "Groups", live: always, title: valueOf("group"),
-			requires: describeGroup, assets: chartAssets}, loadGroup, showGroup),
-		pageOf(page{pattern: "/groups/{group}/lag", api: "/groups/{group}/lag", under: "Groups", title: valueOf("group"),
-			requires: describeGroup}, loadLagHistory, showLagHistory),
-		pageOf(page{pattern: "/groups/{group}/seek", under: "Groups", title: valueOf("group"),
-			requires: describeGroup}, loadGroup, showSeek),
+var groupRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/groups", API: "/groups", Under: "Groups", Live: web.Always, Title: web.Named("Groups")}, loadGroups, showGroups),
+		web.PageOf(web.Page{Pattern: "/groups/{group}", API: "/groups/{group}", Under: "Groups", Live: web.Always, Title: web.ValueOf("group"),
+			Requires: web.DescribeGroup, Assets: chartAssets}, loadGroup, showGroup),
+		web.PageOf(web.Page{Pattern: "/groups/{group}/lag", API: "/groups/{group}/lag", Under: "Groups", Title: web.ValueOf("group"),
+			Requires: web.DescribeGroup}, loadLagHistory, showLagHistory),
+		web.PageOf(web.Page{Pattern: "/groups/{group}/seek", Under: "Groups", Title: web.ValueOf("group"),
+			Requires: web.DescribeGroup}, loadGroup, showSeek),
 	},
-	actions: []*action{
-		{"/groups/{group}/seek", "Groups", planSeek, "the READ permission on the group and on its topics"},
-		{"/groups/{group}/delete", "Groups", planDeleteGroup, "the DELETE permission on the group"},
+	Actions: []*web.Action{
+		{Path: "/groups/{group}/seek", Under: "Groups", Plan: planSeek, Requires: "the READ permission on the group and on its topics"},
+		{Path: "/groups/{group}/delete", Under: "Groups", Plan: planDeleteGroup, Requires: "the DELETE permission on the group"},
 	},
 }
 
@@ -31,7 +32,7 @@ const groupsPart = "groups"
 
 // groupList is one page of the group list.
 type groupList struct {
-	rows[*admin.GroupSummary]
+	web.Rows[*admin.GroupSummary]
 	// TotalLag is the lag of all groups that match the filter, on all pages. It is a lower bound if LagIncomplete is set.
 	TotalLag      int64 `json:"total_lag"`
 	LagIncomplete bool  `json:"lag_incomplete"`
@@ -47,7 +48,7 @@ var groupColumns = []widget.Column{
 	{Name: "Coordinator", Number: true, Optional: true}, {Name: "Members", Number: true}, {Name: "Lag", Number: true},
 }
 
-var groupOrders = orders[admin.GroupSummary]{
+var groupOrders = web.Orders[admin.GroupSummary]{
 	"group": func(a, b *admin.GroupSummary) int { return strings.Compare(a.Name, b.Name) },
 	"state": func(a, b *admin.GroupSummary) int { return strings.Compare(a.State, b.State) },
 	"protocol": func(a, b *admin.GroupSummary) int {
@@ -61,14 +62,14 @@ var groupOrders = orders[admin.GroupSummary]{
 	"lag":         func(a, b *admin.GroupSummary) int { return cmp.Compare(a.TotalLag, b.TotalLag) },
 }
 
-func loadGroups(v *pageRequest) (list groupList, err error) {
-	found, err := v.cluster.SummarizeGroups(v.ctx)
-	if err != nil && isAPIRequest(v.Request) {
+func loadGroups(v *web.Request) (list groupList, err error) {
+	found, err := v.Cluster.SummarizeGroups(v.Ctx)
+	if err != nil && web.IsAPIRequest(v.Request) {
 		// A script can mistake a missing group for a deleted one, so the API waits for a coordinator failover, and fails if a broker stays unreachable.
-		if _, err := v.cluster.ListGroups(v.ctx); err != nil {
+		if _, err := v.Cluster.ListGroups(v.Ctx); err != nil {
 			return list, err
 		}
-		found, err = v.cluster.SummarizeGroups(v.ctx)
+		found, err = v.Cluster.SummarizeGroups(v.Ctx)
 	}
 	if err != nil {
 		if found == nil {
@@ -76,7 +77,7 @@ func loadGroups(v *pageRequest) (list groupList, err error) {
 		}
 		list.LagIncomplete, list.Problems = true, map[string]string{groupsPart: incompleteGroups(err)}
 	}
-	found = matching(v, found, func(g admin.GroupSummary) string { return g.Name })
+	found = web.Matching(v, found, func(g admin.GroupSummary) string { return g.Name })
 	all := make([]*admin.GroupSummary, len(found))
 	for i := range found {
 		g := &found[i]
@@ -84,7 +85,7 @@ func loadGroups(v *pageRequest) (list groupList, err error) {
 		list.membersIncomplete = list.membersIncomplete || g.Error != ""
 		list.TotalLag, list.LagIncomplete = list.TotalLag+g.TotalLag, list.LagIncomplete || g.LagIncomplete
 	}
-	list.rows, err = groupOrders.page(v, all)
+	list.Rows, err = groupOrders.Page(v, all)
 	return list, err
 }
 
@@ -100,21 +101,21 @@ func groupsWarning(problems map[string]string) markup.Part {
 	return markup.El("p", markup.Class("warning"), markup.Text(problems[groupsPart])) // widget.Warning would alter backquotes in a group's name.
 }
 
-func showGroups(v *pageRequest, list groupList) markup.Part {
+func showGroups(v *web.Request, list groupList) markup.Part {
 	name := "Groups"
 	if v.URL.Query().Get("q") != "" {
 		name = "Matching groups"
 	}
 	note := "Lag is the end offset minus the committed offset. If a consumed partition has no committed offset, all its records count."
-	if len(v.options.Login) > 0 {
+	if len(consoleOf(v).options.Login) > 0 {
 		note += " The figures cover only the groups and topics that you may describe."
 	}
 	return markup.Parts{
 		groupsWarning(list.Problems),
-		widget.Stats(widget.StatOf(name, partial(widget.Grouped(list.Total), list.Problems != nil)),
-			widget.StatOf("Members", partial(widget.Grouped(list.members), list.Problems != nil || list.membersIncomplete)),
-			widget.StatOf("Total lag", partial(widget.Grouped(list.TotalLag), list.LagIncomplete))),
-		nameFilter(v), listTable(v, list.rows, "Groups", "No groups exist, or you may not describe any.", groupColumns, groupCells), widget.Notice(note),
+		widget.Stats(widget.StatOf(name, web.Partial(widget.Grouped(list.Total), list.Problems != nil)),
+			widget.StatOf("Members", web.Partial(widget.Grouped(list.members), list.Problems != nil || list.membersIncomplete)),
+			widget.StatOf("Total lag", web.Partial(widget.Grouped(list.TotalLag), list.LagIncomplete))),
+		web.NameFilter(v), web.ListTable(v, list.Rows, "Groups", "No groups exist, or you may not describe any.", groupColumns, groupCells), widget.Notice(note),
 	}
 }
 
@@ -140,6 +141,6 @@ func groupCells(g *admin.GroupSummary) []markup.Part {
 	}
 	return []markup.Part{
 		name, groupState(g.State), groupProtocol(g.GroupType, g.ProtocolType), topics, widget.NumberOrDash(int64(g.Coordinator)), members,
-		partial(lag, g.LagIncomplete),
+		web.Partial(lag, g.LagIncomplete),
 	}
 }

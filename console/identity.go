@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"kvorum/console/web"
 )
 
 const (
@@ -65,8 +67,8 @@ func (c *Console) identify(r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), identifyTimeout)
 	defer cancel()
 	// The page's own requests report a failure.
-	_, _ = c.withCluster(r.WithContext(ctx), func(v *pageRequest) error {
-		id, err := v.cluster.ID(v.ctx)
+	_, _ = c.withCluster(r.WithContext(ctx), func(v *web.Request) error {
+		id, err := v.Cluster.ID(v.Ctx)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/console/markup"
 	"kvorum/console/sealed"
+	"kvorum/console/web"
 	"kvorum/migration/progress"
 )
 
@@ -41,7 +42,7 @@ func TestMigrationIsListedOnlyWhileRelevant(t *testing.T) {
 		{migrationStatus{}, migrationSection, true},
 		{migrationStatus{onZooKeeper: true}, "", true},
 		{migrationStatus{Progress: &progress.Progress{State: "DUAL_WRITE"}}, "", true},
-		{migrationStatus{requires: describeCluster}, "", true}, // A user without the permission learns nothing new.
+		{migrationStatus{requires: web.DescribeCluster}, "", true}, // A user without the permission learns nothing new.
 		{migrationStatus{Progress: &progress.Progress{State: "KRAFT_MODE"}}, "", false},
 	} {
 		c.identity.observe(step.status)
@@ -73,8 +74,8 @@ func TestPreviewPassesSecretsOnEncrypted(t *testing.T) {
 	sess := &session{secret: "one"}
 	r := httptest.NewRequestWithContext(sess.in(t.Context()), http.MethodPost, "/users", nil)
 	r.PostForm = url.Values{"password": {password}, "operation": {"read", "write"}}
-	p := &plan{Steps: []step{{What: "user"}}, secrets: []string{"password"}, destructive: true, back: "/security", button: "Replace"}
-	preview := string(markup.Inner("", showPlan(&pageRequest{Request: r, options: &Options{AllowChanges: true}}, p, false)))
+	p := &web.Plan{Steps: []web.Step{{What: "user"}}, Secrets: []string{"password"}, Destructive: true, Back: "/security", Button: "Replace"}
+	preview := string(markup.Inner("", showPlan(&web.Request{Request: r, AllowChanges: true}, p, false)))
 	if strings.Contains(preview, password) || !strings.Contains(preview, `"destructive">Replace<`) || !strings.Contains(preview, `"/security">Cancel<`) {
 		t.Errorf("want a destructive button, Cancel and no password: %s", preview)
 	}

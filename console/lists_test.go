@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -146,7 +147,7 @@ func TestLists(t *testing.T) {
 	})
 	t.Run("delete a group", func(t *testing.T) {
 		_, stale, _ := f.post("/groups/g54/delete", url.Values{})
-		if !slices.ContainsFunc(stale.Steps, func(s step) bool { return s.What == "offset of zebra-0" && *s.Before == "1146" }) {
+		if !slices.ContainsFunc(stale.Steps, func(s web.Step) bool { return s.What == "offset of zebra-0" && *s.Before == "1146" }) {
 			t.Errorf("the preview lacks the offset: %+v", stale)
 		}
 		var offsets kadm.Offsets
@@ -172,7 +173,7 @@ func TestGroupsAreAuthorizedAsTheUser(t *testing.T) {
 		c.collectSample(t.Context(), boss.access)
 	}
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Topics("orders"))
-	u.sees("/api/v1/groups/idle/lag", "requires "+describeGroup, "!time_ms")
+	u.sees("/api/v1/groups/idle/lag", "requires "+web.DescribeGroup, "!time_ms")
 	u.sees("/topics/orders", noAlert, "!/groups/idle")
 	u.sees("/api/v1/topics", `"records":1`, `"bytes":-1`, `"retention_ms":null`)
 
@@ -210,7 +211,7 @@ func TestOfflineAndUncommittedPartitionsAreLabeled(t *testing.T) {
 	if got := markup.PlainText(replicaOf(&admin.Partition{Leader: -1, Replicas: []int32{2}, ISR: []int32{2}}, 2, 0)); got != "offline" {
 		t.Errorf("the last replica of an offline partition is %q", got)
 	}
-	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/groups/new", nil)}
+	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/groups/new", nil)}
 	containsAll(t, markup.PlainText(offsetsTable(v, &admin.Group{Offsets: []admin.GroupOffset{{Committed: -1, End: 9, Lag: 9}}})), "9no committed offset")
 }
 
@@ -232,7 +233,7 @@ func TestOutageDoesNotDistortTheCharts(t *testing.T) {
 	if text := markup.PlainText(charts(history.all())); !strings.Contains(text, "at least 2,343 records sampled at 1970-01-01 00:01:00 UTC") {
 		t.Errorf("the old and incomplete lag is shown as %s", text)
 	}
-	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/load", nil)}
+	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/load", nil)}
 	if text := markup.PlainText(showSamples(v, history.all())); !strings.Contains(text, "incomplete 2,343") {
 		t.Errorf("the table shows %s", text)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/internal/clock"
 )
@@ -146,29 +147,29 @@ func (c *Console) collectSample(ctx context.Context, access admin.Access) {
 }
 
 // visibleSamples returns the samples that the user may see. If Login is set, that requires the DESCRIBE permission on the cluster.
-func (v *pageRequest) visibleSamples() []sample {
-	if len(v.options.Login) > 0 {
-		if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+func visibleSamples(v *web.Request) []sample {
+	if len(consoleOf(v).options.Login) > 0 {
+		if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe); err != nil || !may {
 			return []sample{}
 		}
 	}
-	return v.chartHistory.all()
+	return consoleOf(v).chartHistory.all()
 }
 
 // loadSamples returns the samples after ?since=, a Unix time in milliseconds. Open charts use it to fetch only new samples.
-func loadSamples(v *pageRequest) ([]sample, error) {
-	return samplesSince(v, v.visibleSamples(), func(m sample) int64 { return m.TimeMs })
+func loadSamples(v *web.Request) ([]sample, error) {
+	return samplesSince(v, visibleSamples(v), func(m sample) int64 { return m.TimeMs })
 }
 
 // samplesSince removes the samples up to ?since=.
-func samplesSince[T any](v *pageRequest, all []T, timeMs func(T) int64) ([]T, error) {
+func samplesSince[T any](v *web.Request, all []T, timeMs func(T) int64) ([]T, error) {
 	text := v.URL.Query().Get("since")
 	if text == "" {
 		return all, nil
 	}
 	since, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return nil, badRequestError{fmt.Errorf("invalid since=%q: must be a Unix time in milliseconds", text)}
+		return nil, web.BadRequest(fmt.Errorf("invalid since=%q: must be a Unix time in milliseconds", text))
 	}
 	return slices.DeleteFunc(all, func(m T) bool { return timeMs(m) <= since }), nil
 }
@@ -184,14 +185,14 @@ func graphsOf(all []sample) []graph {
 // sortPrecision scales a fractional value to the integer by which a table sorts it.
 const sortPrecision = 1000
 
-func showSamples(v *pageRequest, all []sample) markup.Part {
+func showSamples(v *web.Request, all []sample) markup.Part {
 	shown := graphsOf(all)
 	var lines [][]markup.Part
 	for i := len(all) - 1; i >= 0; i-- {
 		line := []markup.Part{markup.Text(widget.Time(all[i].TimeMs))}
 		for _, g := range shown {
 			value, incomplete := g.value(&all[i])
-			line = append(line, partial(widget.Quantity{Text: markup.Text(formatValue(value)), Value: int64(value * sortPrecision)}, incomplete))
+			line = append(line, web.Partial(widget.Quantity{Text: markup.Text(formatValue(value)), Value: int64(value * sortPrecision)}, incomplete))
 		}
 		lines = append(lines, line)
 	}
@@ -199,6 +200,6 @@ func showSamples(v *pageRequest, all []sample) markup.Part {
 	for _, g := range shown {
 		columns = append(columns, widget.NumberColumns(g.name+", "+g.unit)...)
 	}
-	return v.paging("").Table("Cluster activity", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a "+
+	return v.Paging("").Table("Cluster activity", "No samples yet. Sampling starts with the first page view. If login is required, only a console on a "+
 		"node collects samples, and viewing them requires the DESCRIBE permission on the cluster.", columns, lines)
 }

@@ -13,6 +13,7 @@ import (
 	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 )
 
 const (
@@ -107,7 +108,7 @@ func (c *Console) verifyAccess(r *http.Request, access admin.Access) error {
 }
 
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, why string) {
-	if isAPIRequest(r) {
+	if web.IsAPIRequest(r) {
 		c.fail(w, r, status, cmp.Or(why, c.apiAuthHint()))
 		return
 	}
@@ -182,7 +183,7 @@ func userMenu(s *session) markup.Part {
 // byPassword returns a session for an API request with basic authentication. The cluster checks the credentials when the console connects.
 func (c *Console) byPassword(r *http.Request) *session {
 	user, password, ok := r.BasicAuth()
-	if !ok || !isAPIRequest(r) {
+	if !ok || !web.IsAPIRequest(r) {
 		return nil
 	}
 	s, err := c.passwordSession(r.Header.Get("Sasl-Mechanism"), user, password)

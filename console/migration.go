@@ -8,13 +8,14 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/migration/progress"
 )
 
-var migrationRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/migration", api: "/migration", under: migrationSection, live: whileMarked, title: named("Migration from ZooKeeper")},
+var migrationRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/migration", API: "/migration", Under: migrationSection, Live: web.WhileMarked, Title: web.Named("Migration from ZooKeeper")},
 			loadMigration, showMigration),
 	},
 }
@@ -29,20 +30,20 @@ type migrationStatus struct {
 	requires    string // the permission that the user lacks, if any
 }
 
-func loadMigration(v *pageRequest) (m migrationStatus, _ error) {
-	controllers, withheld, err := v.throughControllers()
+func loadMigration(v *web.Request) (m migrationStatus, _ error) {
+	controllers, withheld, err := throughControllers(v)
 	if err == nil {
-		m.Progress, _, err = controllers.MigrationProgress(v.ctx)
+		m.Progress, _, err = controllers.MigrationProgress(v.Ctx)
 	}
 	if err != nil {
 		m.onZooKeeper = errors.Is(err, admin.ErrOnZooKeeper)
-		if isDenied(err) {
-			m.requires = describeCluster
+		if web.IsDenied(err) {
+			m.requires = web.DescribeCluster
 		} else if withheld && !controllers.ThroughBrokers {
-			m.requires = readMetadataLog
+			m.requires = web.ReadMetadataLog
 		}
-		m.Why = v.cluster.Explain(v.ctx, err).Error()
-		return m, context.Cause(v.ctx)
+		m.Why = v.Cluster.Explain(v.Ctx, err).Error()
+		return m, context.Cause(v.Ctx)
 	}
 	m.Turn = m.Progress.Next()
 	return m, nil
@@ -62,7 +63,7 @@ var phases = []phase{
 	{"Migration finalized", "`kvorum migrate restore`, with all nodes stopped", []string{"KRAFT_MODE"}},
 }
 
-func showMigration(v *pageRequest, m migrationStatus) markup.Part {
+func showMigration(v *web.Request, m migrationStatus) markup.Part {
 	p := m.Progress
 	switch {
 	case m.requires != "":
@@ -92,7 +93,7 @@ func showMigration(v *pageRequest, m migrationStatus) markup.Part {
 		parts = append(parts, markup.El("p", markup.Text("Current controller action: "+p.Action+", since "+widget.Time(p.SinceMs)+" UTC.")))
 	}
 	// Refresh only while a migration is in progress, because Apache Kafka controllers log a complaint for each progress request.
-	return append(parts, phasesTable(p), propagationTable(v.paging(""), p), followMarker)
+	return append(parts, phasesTable(p), propagationTable(v.Paging(""), p), web.FollowMarker)
 }
 
 func phasesTable(p *progress.Progress) markup.Part {

@@ -19,6 +19,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
@@ -168,7 +169,7 @@ func (c *Console) bearerSession(t *tokens) session {
 // byToken returns a session for an API request with an OAuth bearer token. The cluster checks the token when the console connects.
 func (c *Console) byToken(r *http.Request) *session {
 	token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if !ok || !isAPIRequest(r) || !c.acceptsMechanism(config.OAuthBearer) {
+	if !ok || !web.IsAPIRequest(r) || !c.acceptsMechanism(config.OAuthBearer) {
 		return nil
 	}
 	s := c.bearerSession(newTokens(nil, &login.Grant{Access: token}, time.Now()))

@@ -1,24 +1,12 @@
 package console
 
-import "net/http"
+import (
+	"kvorum/console/securitypages"
+	"kvorum/console/web"
+)
 
-// routes holds the pages and actions of one part of the console.
-type routes struct {
-	pages   []*page
-	actions []*action
-	// handlers write their own responses, such as streams and downloads.
-	handlers []handler
-}
-
-// handler is a route that is neither a page nor an action. The request is authenticated, and sessionOf returns its session.
-type handler struct {
-	// pattern is a pattern of http.ServeMux, including the method.
-	pattern string
-	serve   func(*Console, http.ResponseWriter, *http.Request)
-}
-
-// pages, actions and handlers list everything that the console serves.
-var pages, actions, handlers = joinRoutes(
+// pages and actions list the routes of all parts of the console.
+var pages, actions = joinRoutes(
 	clusterRoutes,
 	brokerRoutes,
 	topicRoutes,
@@ -28,19 +16,13 @@ var pages, actions, handlers = joinRoutes(
 	reassignmentRoutes,
 	transactionRoutes,
 	quorumRoutes,
-	securityRoutes,
+	securitypages.Routes,
 	migrationRoutes,
 )
 
-func joinRoutes(all ...routes) (pages []*page, actions []*action, handlers []handler) {
+func joinRoutes(all ...web.Routes) (pages []*web.Page, actions []*web.Action) {
 	for _, r := range all {
-		pages, actions, handlers = append(pages, r.pages...), append(actions, r.actions...), append(handlers, r.handlers...)
+		pages, actions = append(pages, r.Pages...), append(actions, r.Actions...)
 	}
-	return pages, actions, handlers
-}
-
-func named(title string) func(*pageRequest) string { return func(*pageRequest) string { return title } }
-
-func valueOf(name string) func(*pageRequest) string {
-	return func(v *pageRequest) string { return v.PathValue(name) }
+	return pages, actions
 }

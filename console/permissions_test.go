@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"kvorum/admin"
+	"kvorum/console/securitypages"
+	"kvorum/console/web"
 )
 
 // restrictedUser is the user anna, logged in to a cluster with the topics orders and hidden. The group busy consumes both topics, and the group idle has
@@ -91,7 +93,7 @@ func (u *restrictedUser) submits(path, fields string, want int) {
 	asAnna := func(r *http.Request) { r.SetBasicAuth("anna", "a") }
 	status, text := post(u.T, u.server, "/api/v1"+path, form, asAnna)
 	if status == http.StatusOK {
-		var p plan
+		var p web.Plan
 		u.check(json.Unmarshal([]byte(text), &p))
 		form.Set("plan", p.ID)
 		for name, value := range p.Fields {
@@ -110,30 +112,30 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u := newRestrictedUser(t)
 	for _, p := range pages {
 		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0",
-			"{broker}", "1", "{acl}", "a", "{user}", "boss").Replace(p.pattern)
-		if p.requires == "" {
+			"{broker}", "1", "{acl}", "a", "{user}", "boss").Replace(p.Pattern)
+		if p.Requires == "" {
 			u.sees(path, noAlert, "!/orders", "!/idle")
 		} else {
-			u.sees(path, "This page requires "+p.requires, "denied user anna with")
+			u.sees(path, "This page requires "+p.Requires, "denied user anna with")
 		}
 	}
 	u.sees("/", "1 of 1", "unknown", "!healthy", "!mark bad")
 	u.sees("/api/v1/cluster", `"health":null`, `"problems"`)
-	u.sees("/security", "!No ACLs", "access control list: this part requires "+describeCluster)
-	u.sees("/api/v1/security", `"users":"this part requires `+describeCluster, `"quotas":"this part requires `+describeClusterConfigs)
-	u.sees("/brokers/1", "log directories requires "+describeCluster, "configs requires "+describeClusterConfigs, "!log directory failed", "!0 B")
+	u.sees("/security", "!No ACLs", "access control list: this part requires "+web.DescribeCluster)
+	u.sees("/api/v1/security", `"users":"this part requires `+web.DescribeCluster, `"quotas":"this part requires `+web.DescribeClusterConfigs)
+	u.sees("/brokers/1", "log directories requires "+web.DescribeCluster, "configs requires "+web.DescribeClusterConfigs, "!log directory failed", "!0 B")
 	u.sees("/topics/orders", "permission on the topic orders. The cluster")
 	for _, a := range actions {
-		path := strings.NewReplacer("{topic}", "orders", "{group}", "idle", "{broker}", "1", "{acl}", "a", "{user}", "boss", "{id}", "orders").Replace(a.path)
+		path := strings.NewReplacer("{topic}", "orders", "{group}", "idle", "{broker}", "1", "{acl}", "a", "{user}", "boss", "{id}", "orders").Replace(a.Path)
 		fields := url.Values{"name": {"new"}, "user": {"bob"}, "to": {"start"}}
 		status, text := post(t, u.server, "/api/v1"+path, fields, func(r *http.Request) { r.SetBasicAuth("anna", "a") })
-		if a.requires != "" && (status != http.StatusForbidden || !strings.Contains(text, "this change requires the ")) {
+		if a.Requires != "" && (status != http.StatusForbidden || !strings.Contains(text, "this change requires the ")) {
 			t.Errorf("%s: got %d %s", path, status, text)
 		}
 	}
 	u.sees("/api/v1/brokers/1", `"configs":null`)
 	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
-	u.sees("/migration", describeCluster, "!No migration")
+	u.sees("/migration", web.DescribeCluster, "!No migration")
 
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))
 	u.sees("/", noAlert, "1 of 1")
@@ -142,7 +144,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/topics/orders/change", noAlert, "Delete this topic", "!config.retention.ms")
 	u.sees("/brokers/1", "/topics/orders", "!/topics/hidden")
 	u.sees("/transactions", "lack the READ permission", "≥ 0")
-	u.sees("/topics/orders/records?produced", "Produce a record", "was produced", readTopic, "!first order")
+	u.sees("/topics/orders/records?produced", "Produce a record", "was produced", web.ReadTopic, "!first order")
 
 	u.allow(kadm.OpRead, kadm.NewACLs().Topics("orders").Groups("idle", "busy"))
 	u.sees("/topics/orders/records", noAlert, "first order")
@@ -152,14 +154,14 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/groups/idle/seek", noAlert, "Preview reset")
 
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Clusters())
-	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", aclsPath, usersPath} {
-		u.sees(path, noAlert, "!"+describeCluster)
+	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", aclsRoute, usersRoute} {
+		u.sees(path, noAlert, "!"+web.DescribeCluster)
 	}
-	u.sees("/quorum/changes", readMetadataLog)
+	u.sees("/quorum/changes", web.ReadMetadataLog)
 	u.allow(kadm.OpDescribeConfigs, kadm.NewACLs().Clusters())
 	u.sees("/", "healthy")
-	for _, path := range []string{"/brokers/1", "/brokers/1/configs", "/brokers/1/change", quotasPath} {
-		u.sees(path, noAlert, "!"+describeClusterConfigs)
+	for _, path := range []string{"/brokers/1", "/brokers/1/configs", "/brokers/1/change", quotasRoute} {
+		u.sees(path, noAlert, "!"+web.DescribeClusterConfigs)
 	}
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
 	u.sees("/deleted", noAlert)
@@ -197,7 +199,7 @@ func TestClusterActionsNeedTheirPermission(t *testing.T) {
 	u.allow(kadm.OpDescribeConfigs, cluster().Topics("orders"))
 	u.applied(u.boss.CreateACLs(t.Context(),
 		kadm.NewACLs().Topics("a", "b").Allow("User:bob").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)))
-	u.applied(nil, u.cluster.SetPassword(t.Context(), "bob", "secret", scramMechanisms[:1], 0))
+	u.applied(nil, u.cluster.SetPassword(t.Context(), "bob", "secret", []string{"SCRAM-SHA-256"}, 0))
 	u.applied(nil, u.cluster.AlterQuota(t.Context(), admin.QuotaEntity{User: "bob"}, map[string]float64{"request_percentage": 50}, nil, false))
 	acls, err := u.cluster.ACLs(t.Context(), admin.ACL{Principal: "User:bob"})
 	u.check(err)
@@ -208,12 +210,13 @@ func TestClusterActionsNeedTheirPermission(t *testing.T) {
 	}{
 		{kadm.OpAlterConfigs, kadm.NewACLs().Topics("orders"), [][2]string{{"/topics/orders/configure", "config.retention.ms=1d"}}},
 		{kadm.OpAlterConfigs, cluster(), [][2]string{
-			{"/brokers/1/configure", "config.log.retention.ms=1d"}, {quotasPath, "user=bob&config.producer_byte_rate=1MiB"}, {quotasPath + "/delete", "user=bob"},
+			{"/brokers/1/configure", "config.log.retention.ms=1d"}, {quotasRoute, "user=bob&config.producer_byte_rate=1MiB"}, {quotasRoute + "/delete", "user=bob"},
 		}},
 		{kadm.OpAlter, cluster(), [][2]string{
-			{aclsPath, "principal=User:carol&resource=a&operation=READ"},
-			{aclsPath + "/" + aclID(acls[0]), "principal=User:bob&resource=a&operation=WRITE"}, {aclsPath + "/" + aclID(acls[1]) + "/delete", ""},
-			{usersPath, "user=carol&password=secret"}, {usersPath + "/bob", "password=other"}, {usersPath + "/bob/delete", ""},
+			{aclsRoute, "principal=User:carol&resource=a&operation=READ"},
+			{aclsRoute + "/" + securitypages.ACLID(acls[0]), "principal=User:bob&resource=a&operation=WRITE"},
+			{aclsRoute + "/" + securitypages.ACLID(acls[1]) + "/delete", ""},
+			{usersRoute, "user=carol&password=secret"}, {usersRoute + "/bob", "password=other"}, {usersRoute + "/bob/delete", ""},
 		}},
 	} {
 		for _, a := range group.actions {

@@ -5,27 +5,28 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var quorumRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/quorum", api: "/quorum", under: "Quorum", live: always, title: named("Quorum"),
-			requires: describeCluster}, loadQuorum, showQuorum),
-		pageOf(page{pattern: "/quorum/changes", api: "/quorum/changes", under: "Quorum", title: named("Metadata history"),
-			requires: readMetadataLog}, loadTimeline, showTimeline),
-		pageOf(page{pattern: "/quorum/diff", api: "/quorum/diff", under: "Quorum", title: named("Metadata diff"),
-			requires: readMetadataLog}, loadDifference, showDifference),
+var quorumRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/quorum", API: "/quorum", Under: "Quorum", Live: web.Always, Title: web.Named("Quorum"),
+			Requires: web.DescribeCluster}, loadQuorum, showQuorum),
+		web.PageOf(web.Page{Pattern: "/quorum/changes", API: "/quorum/changes", Under: "Quorum", Title: web.Named("Metadata history"),
+			Requires: web.ReadMetadataLog}, loadTimeline, showTimeline),
+		web.PageOf(web.Page{Pattern: "/quorum/diff", API: "/quorum/diff", Under: "Quorum", Title: web.Named("Metadata diff"),
+			Requires: web.ReadMetadataLog}, loadDifference, showDifference),
 	},
 }
 
-func loadQuorum(v *pageRequest) (*admin.QuorumStatus, error) {
-	access := v.access
+func loadQuorum(v *web.Request) (*admin.QuorumStatus, error) {
+	access := v.Access
 	access.ThroughBrokers = true
-	return access.Quorum(v.ctx)
+	return access.Quorum(v.Ctx)
 }
 
-func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
+func showQuorum(v *web.Request, s *admin.QuorumStatus) markup.Part {
 	how := markup.Parts{widget.Badge("good", "healthy"), markup.Text("All controllers are caught up.")}
 	if err := s.Healthy(time.Now()); err != nil {
 		how = markup.Parts{widget.Badge("bad", "unhealthy"), markup.Text(err.Error() + ".")}
@@ -34,13 +35,13 @@ func showQuorum(v *pageRequest, s *admin.QuorumStatus) markup.Part {
 		quorumViews(v), widget.State(how),
 		widget.Stats(widget.StatOf("Active controller", widget.NumberOrDash(int64(s.Leader))), widget.StatOf("Leader epoch", widget.Grouped(s.Epoch)),
 			widget.StatOf("High watermark", widget.Grouped(s.HighWatermark))),
-		replicas(v.paging("voters"), "Controllers", s.Voters, s),
-		replicas(v.paging("observers"), "Brokers and observers", s.Observers, s),
+		replicas(v.Paging("voters"), "Controllers", s.Voters, s),
+		replicas(v.Paging("observers"), "Brokers and observers", s.Observers, s),
 	}
 }
 
 // quorumViews renders the tabs of the quorum pages.
-func quorumViews(v *pageRequest) markup.Part {
+func quorumViews(v *web.Request) markup.Part {
 	return widget.Views(v.URL, "Quorum", widget.View{Name: "Status", Address: "/quorum"}, widget.View{Name: "History", Address: "/quorum/changes"},
 		widget.View{Name: "Diff", Address: "/quorum/diff"})
 }

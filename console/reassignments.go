@@ -5,25 +5,26 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var reassignmentRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/reassignments", api: "/reassignments", under: "Reassignments", live: always, title: named("Reassignments"),
-			requires: describeCluster}, loadReassignments, showReassignments),
+var reassignmentRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/reassignments", API: "/reassignments", Under: "Reassignments", Live: web.Always, Title: web.Named("Reassignments"),
+			Requires: web.DescribeCluster}, loadReassignments, showReassignments),
 	},
 }
 
-func loadReassignments(v *pageRequest) ([]admin.Moving, error) {
-	all, err := v.cluster.Moves(v.ctx)
+func loadReassignments(v *web.Request) ([]admin.Moving, error) {
+	all, err := v.Cluster.Moves(v.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	return all, v.cluster.Measure(v.ctx, all)
+	return all, v.Cluster.Measure(v.Ctx, all)
 }
 
-func showReassignments(v *pageRequest, all []admin.Moving) markup.Part {
+func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
 	if len(all) == 0 {
 		return widget.Empty("No partitions are being reassigned. Start a reassignment with `kvorum partitions move` or `kvorum partitions balance`.")
 	}
@@ -56,7 +57,7 @@ func showReassignments(v *pageRequest, all []admin.Moving) markup.Part {
 	return markup.Parts{
 		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(all))), widget.StatOf("Copied", copyProgress(copied, total)),
 			widget.StatOf("Remaining", widget.Size(remaining))), incomplete,
-		v.paging("").Table("Reassignments in progress", "", withOptional(columns, "Remaining", "New replicas in sync"), lines),
+		v.Paging("").Table("Reassignments in progress", "", web.WithOptional(columns, "Remaining", "New replicas in sync"), lines),
 		widget.Notice("Progress compares the size of the new replicas with the size of the leader. " +
 			"A partition leaves the list and the totals when its new replicas are in sync."),
 	}

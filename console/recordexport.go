@@ -9,6 +9,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/browse"
 	"kvorum/console/recordview"
+	"kvorum/console/web"
 )
 
 // exportPageRecords is the number of records that a download holds in memory.
@@ -61,7 +62,7 @@ func (c *Console) exportRecords(w http.ResponseWriter, r *http.Request) {
 func (c *Console) downloadRecord(w http.ResponseWriter, r *http.Request) {
 	var data []byte
 	var name string
-	_, err := c.withCluster(r, func(v *pageRequest) error {
+	_, err := c.withCluster(r, func(v *web.Request) error {
 		raw, _, err := fetchRecord(v)
 		if err != nil {
 			return err
@@ -77,10 +78,10 @@ func (c *Console) downloadRecord(w http.ResponseWriter, r *http.Request) {
 			name += ".json"
 			data, err = appendJSONLine(nil, admin.RecordOf(raw))
 		default:
-			return badRequestError{fmt.Errorf("invalid record part %q: use key, value or record", part)}
+			return web.BadRequest(fmt.Errorf("invalid record part %q: use key, value or record", part))
 		}
 		if data == nil {
-			return badRequestError{fmt.Errorf("the %s of this record is null, so it has no bytes to download", part)}
+			return web.BadRequest(fmt.Errorf("the %s of this record is null, so it has no bytes to download", part))
 		}
 		return err
 	})

@@ -14,6 +14,7 @@ import (
 	"kvorum/console/markup"
 	"kvorum/console/recordlist"
 	"kvorum/console/recordview"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -24,23 +25,32 @@ const (
 
 var recordAssets = []string{"records.css", "records.js"}
 
-var recordRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: recordsPath, api: recordsPath + "/page", under: "Topics", title: valueOf("topic"), requires: readTopic,
-			ifDenied: showProduceOnly, assets: recordAssets}, loadRecords, showRecords),
-		pageOf(page{pattern: recordPath, api: recordPath, under: "Topics", title: valueOf("topic"), requires: readTopic, assets: recordAssets},
+var recordRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: recordsPath, API: recordsPath + "/page", Under: "Topics", Title: web.ValueOf("topic"), Requires: web.ReadTopic,
+			IfDenied: showProduceOnly, Assets: recordAssets}, loadRecords, showRecords),
+		web.PageOf(web.Page{Pattern: recordPath, API: recordPath, Under: "Topics", Title: web.ValueOf("topic"), Requires: web.ReadTopic, Assets: recordAssets},
 			loadRecord, showRecord),
 	},
-	actions: []*action{
-		{"/topics/{topic}/produce", "Topics", planProduce, ""},
+	Actions: []*web.Action{
+		{Path: "/topics/{topic}/produce", Under: "Topics", Plan: planProduce, Requires: ""},
 	},
-	handlers: slices.Concat(
-		[]handler{{"GET /api/v1" + recordsPath, (*Console).listRecords}},
-		withAPITwin(recordsPath+"/search", (*Console).searchRecords),
-		withAPITwin(recordsPath+"/tail", (*Console).tailRecords),
-		withAPITwin(recordsPath+"/export", (*Console).exportRecords),
-		withAPITwin(recordPath+"/{part}", (*Console).downloadRecord)),
 }
+
+// handler is a route that is neither a page nor an action. The request is authenticated, and sessionOf returns its session.
+type handler struct {
+	// pattern is a pattern of http.ServeMux, including the method.
+	pattern string
+	serve   func(*Console, http.ResponseWriter, *http.Request)
+}
+
+// recordHandlers write their own responses: streams, downloads and the released form of the record list.
+var recordHandlers = slices.Concat(
+	[]handler{{"GET /api/v1" + recordsPath, (*Console).listRecords}},
+	withAPITwin(recordsPath+"/search", (*Console).searchRecords),
+	withAPITwin(recordsPath+"/tail", (*Console).tailRecords),
+	withAPITwin(recordsPath+"/export", (*Console).exportRecords),
+	withAPITwin(recordPath+"/{part}", (*Console).downloadRecord))
 
 func withAPITwin(path string, serve func(*Console, http.ResponseWriter, *http.Request)) []handler {
 	return []handler{{"GET " + path, serve}, {"GET /api/v1" + path, serve}}
@@ -65,7 +75,7 @@ type recordPage struct {
 func parseRecordRequest(r *http.Request) (*recordview.Request, error) {
 	request, err := recordview.Parse(r.PathValue("topic"), r.URL.Query(), time.Now())
 	if err != nil {
-		return request, badRequestError{err}
+		return request, web.BadRequest(err)
 	}
 	return request, nil
 }
@@ -73,24 +83,24 @@ func parseRecordRequest(r *http.Request) (*recordview.Request, error) {
 // classifyRecordError marks the errors of package browse that the request caused.
 func classifyRecordError(err error) error {
 	if errors.As(err, &browse.QueryError{}) {
-		return badRequestError{err}
+		return web.BadRequest(err)
 	}
 	return err
 }
 
-func loadRecords(v *pageRequest) (*recordPage, error) {
+func loadRecords(v *web.Request) (*recordPage, error) {
 	request, err := parseRecordRequest(v.Request)
-	if bad := (badRequestError{}); errors.As(err, &bad) && errors.As(bad.error, &recordview.FormError{}) && !isAPIRequest(v.Request) {
+	if errors.As(web.InvalidParameter(err), &recordview.FormError{}) && !web.IsAPIRequest(v.Request) {
 		return &recordPage{request: request, invalid: err}, nil
 	} else if err != nil {
 		return nil, err
 	}
-	scan, err := browse.Start(v.ctx, v.cluster, &request.Query)
+	scan, err := browse.Start(v.Ctx, v.Cluster, &request.Query)
 	if err != nil {
 		return nil, classifyRecordError(err)
 	}
 	deadline := time.Now().Add(pageScanTime)
-	records, err := scan.Page(v.ctx, func(scanned browse.Counts) bool {
+	records, err := scan.Page(v.Ctx, func(scanned browse.Counts) bool {
 		return time.Now().After(deadline) || request.Filtered() && (scanned.Records >= pageSearchRecords || scanned.Bytes >= pageSearchBytes)
 	})
 	if request.Forward {
@@ -99,7 +109,7 @@ func loadRecords(v *pageRequest) (*recordPage, error) {
 	return &recordPage{Records: records, Report: scan.Report(), request: request}, err
 }
 
-func showRecords(v *pageRequest, p *recordPage) markup.Part {
+func showRecords(v *web.Request, p *recordPage) markup.Part {
 	if p.invalid != nil {
 		return markup.Parts{showProduceOnly(v), p.request.Form(), problem(p.invalid.Error())}
 	}
@@ -107,7 +117,7 @@ func showRecords(v *pageRequest, p *recordPage) markup.Part {
 }
 
 // showProduceOnly renders the part of the records page that needs no READ permission, because a user without it may be allowed to write.
-func showProduceOnly(v *pageRequest) markup.Part {
+func showProduceOnly(v *web.Request) markup.Part {
 	var confirmation markup.Part
 	if v.URL.Query().Has("produced") {
 		confirmation = widget.State(widget.Badge("good", "done"), markup.Text("The record was produced."))
@@ -116,17 +126,17 @@ func showProduceOnly(v *pageRequest) markup.Part {
 }
 
 // fetchRecord returns the record that the path names, as it is stored and after schema decoding.
-func fetchRecord(v *pageRequest) (raw, decoded *ranges.Record, err error) {
+func fetchRecord(v *web.Request) (raw, decoded *ranges.Record, err error) {
 	partition, badPartition := strconv.ParseUint(v.PathValue("partition"), 10, 31)
 	offset, badOffset := strconv.ParseUint(v.PathValue("offset"), 10, 63)
 	if badPartition != nil || badOffset != nil {
-		return nil, nil, badRequestError{fmt.Errorf("invalid partition %q or offset %q: use numbers", v.PathValue("partition"), v.PathValue("offset"))}
+		return nil, nil, web.BadRequest(fmt.Errorf("invalid partition %q or offset %q: use numbers", v.PathValue("partition"), v.PathValue("offset")))
 	}
-	raw, decoded, err = browse.Fetch(v.ctx, v.cluster, v.PathValue("topic"), int32(partition), int64(offset))
+	raw, decoded, err = browse.Fetch(v.Ctx, v.Cluster, v.PathValue("topic"), int32(partition), int64(offset))
 	return raw, decoded, classifyRecordError(err)
 }
 
-func loadRecord(v *pageRequest) (*recordview.Detail, error) {
+func loadRecord(v *web.Request) (*recordview.Detail, error) {
 	raw, decoded, err := fetchRecord(v)
 	if err != nil {
 		return nil, err
@@ -140,7 +150,7 @@ func loadRecord(v *pageRequest) (*recordview.Detail, error) {
 	return &recordview.Detail{Record: admin.RecordOf(decoded), KeyBytes: size(raw.Key), ValueBytes: size(raw.Value)}, nil
 }
 
-func showRecord(v *pageRequest, d *recordview.Detail) markup.Part {
+func showRecord(v *web.Request, d *recordview.Detail) markup.Part {
 	following := fmt.Sprintf("%s?partition=%d&from=%d", markup.Path("topics", d.Topic, "records"), d.Partition, d.Offset)
 	return markup.Parts{topicViews(v, d.Topic), markup.El("div", markup.Class("card"), d.Render()), widget.ButtonLink("Browse from this offset", following)}
 }
@@ -151,13 +161,13 @@ const truncatedHeader = "Kvorum-Scan-Truncated"
 func (c *Console) listRecords(w http.ResponseWriter, r *http.Request) {
 	q, err := recordlist.Parse(r.PathValue("topic"), r.URL.Query(), time.Now())
 	if err != nil {
-		c.failRead(w, r, badRequestError{err})
+		c.failRead(w, r, web.BadRequest(err))
 		return
 	}
 	var records []admin.Record
 	var truncated bool
-	if _, err := c.withCluster(r, func(v *pageRequest) (err error) {
-		records, truncated, err = recordlist.Load(v.ctx, v.cluster, q)
+	if _, err := c.withCluster(r, func(v *web.Request) (err error) {
+		records, truncated, err = recordlist.Load(v.Ctx, v.Cluster, q)
 		return err
 	}); err != nil {
 		c.failRead(w, r, err)

@@ -28,6 +28,7 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/browse"
 	"kvorum/console/recordlist"
+	"kvorum/console/web"
 )
 
 // recordConsole is a console for a cluster with the topics events, odd, large, long and avro.
@@ -359,7 +360,7 @@ func (u *restrictedUser) deniedProduce(topic string) {
 	path, form := "/api/v1/topics/"+topic+"/produce", url.Values{"value": {"x"}}
 	asAnna := func(r *http.Request) { r.SetBasicAuth("anna", "a") }
 	_, text := post(u.T, u.server, path, form, asAnna)
-	var p plan
+	var p web.Plan
 	u.check(json.Unmarshal([]byte(text), &p))
 	form.Set("plan", p.ID)
 	if status, text := post(u.T, u.server, path, form, asAnna); status != http.StatusForbidden || !strings.Contains(text, "WRITE permission on topic "+topic) {

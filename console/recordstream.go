@@ -17,6 +17,7 @@ import (
 	"kvorum/console/browse"
 	"kvorum/console/markup"
 	"kvorum/console/recordview"
+	"kvorum/console/web"
 	"kvorum/internal/clock"
 	"kvorum/internal/printable"
 )
@@ -74,10 +75,10 @@ func (c *Console) streamRecords(w http.ResponseWriter, r *http.Request, limit in
 
 // failRead responds with an error from reading records.
 func (c *Console) failRead(w http.ResponseWriter, r *http.Request, err error) {
-	if isDenied(err) {
-		err = fmt.Errorf("reading records requires %s: %w", readTopic, err)
+	if web.IsDenied(err) {
+		err = fmt.Errorf("reading records requires %s: %w", web.ReadTopic, err)
 	}
-	c.fail(w, r, statusOf(classifyRecordError(err)), err.Error())
+	c.fail(w, r, web.StatusOf(classifyRecordError(err)), err.Error())
 }
 
 func (c *Console) runStream(ctx context.Context, s *recordStream, limit int32, do func(context.Context, *recordStream) error) (err error) {
@@ -212,7 +213,7 @@ func (c *Console) searchRecords(w http.ResponseWriter, r *http.Request) {
 				slices.Reverse(records)
 			}
 			report := scan.Report()
-			if isAPIRequest(r) {
+			if web.IsAPIRequest(r) {
 				err = s.send(recordPage{Records: records, Report: report})
 			} else {
 				err = s.send(map[string]string{"rows": c.fragment(recordview.Rows(records)), "report": c.fragment(s.Report(report, true)),
@@ -233,7 +234,7 @@ type tailEvent struct {
 // resumes from the last cursor.
 func (c *Console) tailRecords(w http.ResponseWriter, r *http.Request) {
 	c.streamEvents(w, r, maxRecordTails, func(ctx context.Context, s *recordStream) error {
-		if !r.URL.Query().Has("limit") || !isAPIRequest(r) {
+		if !r.URL.Query().Has("limit") || !web.IsAPIRequest(r) {
 			s.Limit = tailRecords
 		}
 		tail, err := browse.Follow(ctx, s.cluster, &s.Query)
@@ -242,7 +243,7 @@ func (c *Console) tailRecords(w http.ResponseWriter, r *http.Request) {
 			if update, err = tail.Poll(ctx); err != nil {
 				return err
 			}
-			if isAPIRequest(r) {
+			if web.IsAPIRequest(r) {
 				err = s.send(update)
 			} else {
 				rows := c.fragment(recordview.Rows(update.Records))

@@ -3,16 +3,12 @@ package console
 import (
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/console/markup"
-	"kvorum/console/widget"
+	"kvorum/console/web"
 	"kvorum/internal/kafka"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
@@ -21,7 +17,7 @@ import (
 func renderHTML(parts ...markup.Part) string { return string(markup.Inner("", parts...)) }
 
 func TestEveryMigrationStateHasPhase(t *testing.T) {
-	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/migration", nil)}
+	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/migration", nil)}
 	for s := driver.WaitForQuorum; s <= driver.KRaft; s++ {
 		p := progress.Progress{State: s.String(), ZooKeeperMode: []kafka.BrokerID{1, 2}, Told: []progress.Told{{Broker: 1, Lag: 7}}}
 		page := renderHTML(showMigration(v, migrationStatus{Progress: &p, Turn: p.Next()}))
@@ -42,48 +38,6 @@ func TestEveryMigrationStateHasPhase(t *testing.T) {
 	}
 }
 
-func TestGrantsMatchBrokerAuthorization(t *testing.T) {
-	const literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
-	entry := func(name string, pattern kmsg.ACLResourcePatternType, o kmsg.ACLOperation, p kmsg.ACLPermissionType) admin.ACL {
-		on := admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: name, Pattern: pattern}
-		return admin.ACL{ACLResource: on, Principal: "User:anna", Host: "*", Operation: o, Permission: p}
-	}
-	entries := []admin.ACL{
-		entry("orders", literal, kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
-		entry("orders", literal, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
-		entry("ord", prefixed, kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow),
-	}
-	all := grantsOf(entries)
-	if len(all) != 2 {
-		t.Fatalf("%+v", all)
-	}
-	for i := range all {
-		g := &all[i]
-		g.evaluate(nil, entries)
-		denied := g.Name == "orders"
-		if !slices.Contains(g.Allowed, kmsg.ACLOperationDescribe) || slices.Contains(g.Denied, kmsg.ACLOperationWrite) != denied {
-			t.Errorf("%+v", g)
-		}
-	}
-	if page := renderHTML(grantsTables(nil, all, nil, entries)); strings.Count(page, ">denied<") != 1 || !strings.Contains(page, "topic:ord*") {
-		t.Errorf("%s", page)
-	}
-}
-
-func TestExpiringCertificatesAreHighlighted(t *testing.T) {
-	now := time.UnixMilli(0)
-	var all []admin.Certificate
-	for _, left := range []time.Duration{90 * 24 * time.Hour, 24 * time.Hour, -time.Hour} {
-		all = append(all, admin.Certificate{Ends: now.Add(left)})
-	}
-	page := renderHTML(certificatesTable(widget.Paging{}, all, now))
-	for _, want := range []string{`good">90 days left`, `bad">expires within 2 days`, `bad">expired`} {
-		if !strings.Contains(page, want) {
-			t.Errorf("%s not found in %s", want, page)
-		}
-	}
-}
-
 // TestPartitionMatrix checks that the topic page has a column for each broker with a replica, showing the state of each replica.
 func TestPartitionMatrix(t *testing.T) {
 	start, end := int64(10), int64(1_234_567)
@@ -94,7 +48,7 @@ func TestPartitionMatrix(t *testing.T) {
 		}},
 		Replicas: []admin.ReplicaSize{{Partition: 0, Broker: 1, Bytes: 5000}, {Partition: 0, Broker: 3, Bytes: 4000, Lag: 2000}},
 	}
-	v := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil), options: &Options{}}
+	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil)}
 	page := renderHTML(showTopic(v, d))
 	for _, want := range []string{"Broker 5", ">leader<", "in sync", "2,000 behind", "out of sync", "1 offline", "1,234,557", "4.9 KiB",
 		`aria-current="page"`} {

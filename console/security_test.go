@@ -18,7 +18,10 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/markup"
+	"kvorum/console/securitypages"
 )
+
+const aclsRoute, usersRoute, quotasRoute = "/security/acls", "/security/users", "/security/quotas"
 
 func TestDeletionRemovesOnlyThePreviewedACL(t *testing.T) {
 	u := newRestrictedUser(t)
@@ -29,18 +32,18 @@ func TestDeletionRemovesOnlyThePreviewedACL(t *testing.T) {
 	similar[0].Name, similar[1].Pattern, similar[2].Principal = xssPayload+"\r\xff", kmsg.ACLResourcePatternTypePrefixed, "User:"+xssPayload
 	similar[3].Host, similar[4].Operation, similar[5].Permission = "10.0.0.1", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeDeny
 	u.applied(nil, u.cluster.CreateACLs(t.Context(), similar))
-	u.sees(aclsPath, "&lt;script&gt;", "!<script>")
+	u.sees(aclsRoute, "&lt;script&gt;", "!<script>")
 	u.sees("/security?group.sort=-resource", "&lt;script&gt;", "!<script>")
 	for len(similar) > 0 {
 		deleted := similar[len(similar)-1]
 		similar = similar[:len(similar)-1]
-		containsAll(t, u.openForm(aclsPath, aclID(deleted)+"/delete").apply(), `class="destructive"`, "!<script>", `!class="warning"`)
+		containsAll(t, u.openForm(aclsRoute, securitypages.ACLID(deleted)+"/delete").apply(), `class="destructive"`, "!<script>", `!class="warning"`)
 		left, err := u.cluster.ACLs(t.Context(), admin.ACL{ACLResource: admin.ACLResource{Type: base.Type}})
 		if u.check(err); len(left) != len(similar) || slices.Contains(left, deleted) {
 			t.Fatalf("after deleting %s, these ACLs remain: %v", deleted, left)
 		}
 	}
-	u.submits(aclsPath+"/"+aclID(base)+"/delete", "", http.StatusNotFound)
+	u.submits(aclsRoute+"/"+securitypages.ACLID(base)+"/delete", "", http.StatusNotFound)
 }
 
 func TestACLsAreCreatedAndChanged(t *testing.T) {
@@ -54,7 +57,7 @@ func TestACLsAreCreatedAndChanged(t *testing.T) {
 		}
 		return all
 	}
-	form := u.openForm("/security/create-acl", aclsPath)
+	form := u.openForm("/security/create-acl", aclsRoute)
 	form.Values["operation"] = []string{"READ", "WRITE"}
 	for _, c := range [][2]string{{"principal", "bob"}, {"host", "example"}, {"resource", ""}, {"resource", "ord*"}} {
 		page := form.submit(http.StatusBadRequest, "principal", "User:bob", "host", "", "resource", "ord", "pattern", "PREFIXED", c[0], c[1])
@@ -62,13 +65,13 @@ func TestACLsAreCreatedAndChanged(t *testing.T) {
 	}
 	form.apply("resource", "ord")
 	created := has("[ALLOW User:bob READ on topic:ord* ALLOW User:bob WRITE on topic:ord*]")
-	edit := aclsPath + "/" + aclID(created[1])
+	edit := aclsRoute + "/" + securitypages.ACLID(created[1])
 	containsAll(t, u.openForm(edit, edit).submit(http.StatusOK), "No changes are needed")
 	u.openForm(edit, edit).apply("host", "10.0.0.1")
 	has("[ALLOW User:bob READ on topic:ord* ALLOW User:bob WRITE on topic:ord* from 10.0.0.1]")
-	u.submits(aclsPath, "principal=User:bob&resource=z&operation=READ&host=2001:db8::1", http.StatusOK)
-	u.sees(aclsPath, "2001:db8:0:0:0:0:0:1")
-	u.submits(aclsPath, "principal=User:bob&resource_type=GROUP&resource=g&operation=WRITE", http.StatusBadRequest)
+	u.submits(aclsRoute, "principal=User:bob&resource=z&operation=READ&host=2001:db8::1", http.StatusOK)
+	u.sees(aclsRoute, "2001:db8:0:0:0:0:0:1")
+	u.submits(aclsRoute, "principal=User:bob&resource_type=GROUP&resource=g&operation=WRITE", http.StatusBadRequest)
 }
 
 func TestPreviewsWarnOfLockouts(t *testing.T) {
@@ -76,25 +79,25 @@ func TestPreviewsWarnOfLockouts(t *testing.T) {
 	u.allow(kadm.OpAll, kadm.NewACLs().Clusters())
 	own, err := u.cluster.ACLs(t.Context(), admin.ACL{})
 	u.check(err)
-	containsAll(t, u.openForm(aclsPath, aclID(own[0])+"/delete").submit(http.StatusOK), "locks you out")
+	containsAll(t, u.openForm(aclsRoute, securitypages.ACLID(own[0])+"/delete").submit(http.StatusOK), "locks you out")
 	// A warning that arises after the preview stops the confirmation.
 	redundant := own[0]
 	redundant.Operation = kmsg.ACLOperationAlter
 	u.applied(nil, u.cluster.CreateACLs(t.Context(), []admin.ACL{redundant}))
-	preview := u.openForm(aclsPath, aclID(own[0])+"/delete").submit(http.StatusOK)
+	preview := u.openForm(aclsRoute, securitypages.ACLID(own[0])+"/delete").submit(http.StatusOK)
 	containsAll(t, preview, "!locks you out")
 	u.applied(u.cluster.DeleteACLs(t.Context(), []admin.ACL{redundant}))
 	containsAll(t, u.formIn(preview, "/delete").submit(http.StatusConflict), "locks you out")
 	deny := func(principal string) string {
-		return u.openForm("/security/create-acl", aclsPath).submit(http.StatusOK, "principal", principal, "permission", "DENY", "resource_type", "CLUSTER",
+		return u.openForm("/security/create-acl", aclsRoute).submit(http.StatusOK, "principal", principal, "permission", "DENY", "resource_type", "CLUSTER",
 			"operation", "ALL")
 	}
 	containsAll(t, deny("User:*"), "locks you out", "can lock out the nodes", `class="destructive"`)
 	containsAll(t, deny("User:bob"), `!class="warning"`)
 	for user, warning := range map[string]string{"anna": "locks you out", "node": "can lock out the nodes", "bob": `!class="warning"`} {
-		u.applied(nil, u.cluster.SetPassword(t.Context(), user, "secret", scramMechanisms[:1], 0))
-		containsAll(t, u.openForm(usersPath, "/"+user+"/delete").submit(http.StatusOK), warning)
-		containsAll(t, u.openForm(usersPath+"/"+user, "/"+user).submit(http.StatusOK, "password", "x", "repeated", "x"), warning)
+		u.applied(nil, u.cluster.SetPassword(t.Context(), user, "secret", []string{"SCRAM-SHA-256"}, 0))
+		containsAll(t, u.openForm(usersRoute, "/"+user+"/delete").submit(http.StatusOK), warning)
+		containsAll(t, u.openForm(usersRoute+"/"+user, "/"+user).submit(http.StatusOK, "password", "x", "repeated", "x"), warning)
 	}
 }
 
@@ -123,7 +126,7 @@ func TestPasswordsWorkAndAreNeverShown(t *testing.T) {
 			client.Close()
 		}
 	}
-	form := b.openForm("/security/create-user", usersPath)
+	form := b.openForm("/security/create-user", usersRoute)
 	containsAll(t, form.submit(http.StatusBadRequest, "user", user, "password", first, "repeated", second), "do not match", "!s3cr3t", "!<script>")
 	containsAll(t, form.apply("repeated", first), "!s3cr3t", "!<script>")
 	authenticates(first, true)
@@ -135,7 +138,7 @@ func TestPasswordsWorkAndAreNeverShown(t *testing.T) {
 	containsAll(t, b.openForm(path, path).apply("password", second, "repeated", second), "!s3cr3t", "!<script>")
 	authenticates(first, false)
 	authenticates(second, true)
-	b.openForm(usersPath, path+"/delete").apply()
+	b.openForm(usersRoute, path+"/delete").apply()
 	authenticates(second, false)
 }
 
@@ -153,19 +156,19 @@ func TestQuotasAreCreatedChangedAndDeleted(t *testing.T) {
 		}
 	}
 	for _, limit := range []string{"5", "6"} {
-		containsAll(t, b.openForm("/security/quota", quotasPath).apply("client_id", " padded ", "config.request_percentage", limit), "!Another client")
+		containsAll(t, b.openForm("/security/quota", quotasRoute).apply("client_id", " padded ", "config.request_percentage", limit), "!Another client")
 	}
 	has("paddedmap[request_percentage:6]")
-	b.openForm(quotasPath, "/delete").apply()
+	b.openForm(quotasRoute, "/delete").apply()
 	const user = xssPayload + "\n&"
-	other.do(quotasPath, url.Values{"user": {user}, "client_id": {"app"}, "config.request_percentage": {"10"}})
-	containsAll(t, b.openForm("/security/quota", quotasPath).apply("user", user, "config.producer_byte_rate", "1 KiB/s", "config.request_percentage", "12.5"),
+	other.do(quotasRoute, url.Values{"user": {user}, "client_id": {"app"}, "config.request_percentage": {"10"}})
+	containsAll(t, b.openForm("/security/quota", quotasRoute).apply("user", user, "config.producer_byte_rate", "1 KiB/s", "config.request_percentage", "12.5"),
 		"!<script>")
 	has("map[producer_byte_rate:1024 request_percentage:12.5] appmap[request_percentage:10]")
-	form := b.openForm("/security/quota?user="+url.QueryEscape(user), quotasPath)
-	other.do(quotasPath, url.Values{"user": {user}, "config.producer_byte_rate": {"2048"}})
+	form := b.openForm("/security/quota?user="+url.QueryEscape(user), quotasRoute)
+	other.do(quotasRoute, url.Values{"user": {user}, "config.producer_byte_rate": {"2048"}})
 	form.apply("config.request_percentage", "", "config.consumer_byte_rate", "5 kB")
 	has("map[consumer_byte_rate:5000 producer_byte_rate:2048] appmap[request_percentage:10]")
-	b.openForm(quotasPath, "/delete").apply()
+	b.openForm(quotasRoute, "/delete").apply()
 	has("appmap[request_percentage:10]")
 }

@@ -10,10 +10,11 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-func showSeek(v *pageRequest, g admin.Group) markup.Part {
+func showSeek(v *web.Request, g admin.Group) markup.Part {
 	name := v.PathValue("group")
 	var warning markup.Part
 	if len(g.Members) > 0 {
@@ -22,44 +23,44 @@ func showSeek(v *pageRequest, g admin.Group) markup.Part {
 	return markup.Parts{
 		groupViews(v, name), warning,
 		widget.Card("Reset offsets", widget.Notice("Sets the position at which the consumers continue."),
-			v.form(markup.Path("groups", name, "seek"), "Preview reset", widget.Input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
+			v.ActionForm(markup.Path("groups", name, "seek"), "Preview reset", widget.Input("Reset to", "to", "", "start, end, @-1h, 1000, +10, -10"),
 				widget.Input("Topics", "topics", "", "all consumed topics"))),
 		widget.Card("Delete group", widget.Notice("Deletes the group and its committed offsets. The records are not affected."),
-			v.dangerForm(markup.Path("groups", name, "delete"), "Delete this group")),
+			v.DangerForm(markup.Path("groups", name, "delete"), "Delete this group")),
 	}
 }
 
 // planSeek plans to reset a group's offsets, either to the position "to" for the given "topics", or to the explicit "offsets". The confirming request
 // uses "offsets", so the previewed offsets are committed even if the end offsets have advanced since.
-func planSeek(v *pageRequest) (*plan, error) {
+func planSeek(v *web.Request) (*web.Plan, error) {
 	group := v.PathValue("group")
 	var to admin.SeekTo
 	var topics []string
-	if text := v.posted("offsets"); text != "" {
+	if text := v.Posted("offsets"); text != "" {
 		if err := json.Unmarshal([]byte(text), &to.Listed); err != nil || len(to.Listed) == 0 {
-			return nil, badRequestError{fmt.Errorf("invalid offsets: expected {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err)}
+			return nil, web.BadRequest(fmt.Errorf("invalid offsets: expected {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err))
 		}
 	} else {
-		at, err := admin.ParseOffsetAt(strings.TrimSpace(v.posted("to")), time.Now())
+		at, err := admin.ParseOffsetAt(strings.TrimSpace(v.Posted("to")), time.Now())
 		if err != nil {
-			return nil, badRequestError{err}
+			return nil, web.BadRequest(err)
 		}
 		to.At = &at
-		topics = strings.FieldsFunc(v.posted("topics"), func(r rune) bool { return r == ',' || r == ' ' })
+		topics = strings.FieldsFunc(v.Posted("topics"), func(r rune) bool { return r == ',' || r == ' ' })
 		if len(topics) == 0 {
 			topics = nil
 		}
 	}
-	seeks, err := v.cluster.PlanSeek(v.ctx, group, topics, to)
+	seeks, err := v.Cluster.PlanSeek(v.Ctx, group, topics, to)
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{title: "Reset offsets of group " + group, button: "Reset offsets", destructive: true, then: markup.Path("groups", group),
-		back: markup.Path("groups", group, "seek")}
+	p := &web.Plan{Title: "Reset offsets of group " + group, Button: "Reset offsets", Destructive: true, Then: markup.Path("groups", group),
+		Back: markup.Path("groups", group, "seek")}
 	listed := map[string]map[int32]int64{}
 	for _, s := range seeks {
 		if s.Old != s.New {
-			p.Steps = append(p.Steps, step{What: fmt.Sprintf("%s-%d", s.Topic, s.Partition), Before: offset(s.Old), After: offset(s.New)})
+			p.Steps = append(p.Steps, web.Step{What: fmt.Sprintf("%s-%d", s.Topic, s.Partition), Before: offset(s.Old), After: offset(s.New)})
 		}
 		if listed[s.Topic] == nil {
 			listed[s.Topic] = map[int32]int64{}
@@ -68,7 +69,7 @@ func planSeek(v *pageRequest) (*plan, error) {
 	}
 	text, err := json.Marshal(listed)
 	p.Fields = map[string]string{"offsets": string(text)}
-	p.do = func(ctx context.Context) error { return v.cluster.Seek(ctx, group, seeks) }
+	p.Do = func(ctx context.Context) error { return v.Cluster.Seek(ctx, group, seeks) }
 	return p, err
 }
 

@@ -39,6 +39,18 @@ func (s *session) renew(ctx context.Context) error {
 	return s.credential.renew(ctx, time.Now())
 }
 
+// principal returns the principal of the session, or "" if only the brokers know it.
+func (s *session) principal() string {
+	_, oauth := s.credential.(*tokens) // The brokers may derive the principal from another claim than the name that the console shows.
+	switch {
+	case s.user != "" && !oauth:
+		return "User:" + s.user
+	case s.access.Security.SASL() == nil && s.access.Security.TLS("") == nil:
+		return "User:ANONYMOUS"
+	}
+	return ""
+}
+
 type sessionKey struct{}
 
 func (s *session) in(ctx context.Context) context.Context {

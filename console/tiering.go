@@ -5,6 +5,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -12,7 +13,7 @@ var tieringColumns = slices.Concat(widget.TextColumns("Partition"),
 	widget.NumberColumns("Local start offset", "Remote end offset", "Local size", "Remote size", "Upload lag"), widget.TextColumns("Error"))
 
 // tieringTable renders the local size, remote size and upload lag of each partition. It renders nothing for a topic that is not tiered.
-func tieringTable(v *pageRequest, topic *admin.Topic) markup.Part {
+func tieringTable(v *web.Request, topic *admin.Topic) markup.Part {
 	var lines [][]markup.Part
 	for _, p := range topic.Partitions {
 		if t := p.Tiering; t != nil {
@@ -25,5 +26,5 @@ func tieringTable(v *pageRequest, topic *admin.Topic) markup.Part {
 	if len(lines) == 0 {
 		return markup.Parts{}
 	}
-	return v.paging("tiering").Table("Tiered storage", "No partitions.", tieringColumns, lines)
+	return v.Paging("tiering").Table("Tiered storage", "No partitions.", tieringColumns, lines)
 }

@@ -12,6 +12,7 @@ import (
 	"kvorum/config"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -32,13 +33,13 @@ type topicDetails struct {
 const configsPart = "configs"
 
 // loadEditable loads the partitions of a topic and, if the user is authorized to see them, its configs.
-func loadEditable(v *pageRequest) (d topicDetails, err error) {
+func loadEditable(v *web.Request) (d topicDetails, err error) {
 	if d.Topic, err = loadTopic(v); err != nil {
 		return d, err
 	}
-	topics := v.cluster.Topics()
+	topics := v.Cluster.Topics()
 	defer topics.Close()
-	if d.Effective, err = topics.Configs(v.ctx, d.Name); isDenied(err) {
+	if d.Effective, err = topics.Configs(v.Ctx, d.Name); web.IsDenied(err) {
 		d.Problems = map[string]string{configsPart: "Viewing the configs requires the DESCRIBE_CONFIGS permission on the topic."}
 		return d, nil
 	}
@@ -51,21 +52,21 @@ func loadEditable(v *pageRequest) (d topicDetails, err error) {
 	return d, err
 }
 
-func loadTopicDetails(v *pageRequest) (topicDetails, error) {
+func loadTopicDetails(v *web.Request) (topicDetails, error) {
 	d, err := loadEditable(v)
 	if err != nil {
 		return d, err
 	}
-	topics := v.cluster.Topics()
+	topics := v.Cluster.Topics()
 	defer topics.Close()
 	// The copy shares its partitions with d, and each request sets different fields of them.
 	found := []admin.Topic{d.Topic}
 	var groupsProblem string
 	var loading sync.WaitGroup
 	loading.Go(func() { d.Groups, groupsProblem = loadTopicGroups(v, d.Name) })
-	loading.Go(func() { topics.Offsets(v.ctx, found) })
-	loading.Go(func() { topics.Tiers(v.ctx, found) })
-	d.Replicas = topics.Sizes(v.ctx, found)
+	loading.Go(func() { topics.Offsets(v.Ctx, found) })
+	loading.Go(func() { topics.Tiers(v.Ctx, found) })
+	d.Replicas = topics.Sizes(v.Ctx, found)
 	loading.Wait()
 	if groupsProblem != "" {
 		if d.Problems == nil {
@@ -83,7 +84,7 @@ func loadTopicDetails(v *pageRequest) (topicDetails, error) {
 	return d, nil
 }
 
-func showTopic(v *pageRequest, d topicDetails) markup.Part {
+func showTopic(v *web.Request, d topicDetails) markup.Part {
 	configs := topicConfigTables(v, d.Effective)
 	if why := d.Problems[configsPart]; why != "" {
 		configs = widget.Notice(why)
@@ -97,9 +98,9 @@ func showTopic(v *pageRequest, d topicDetails) markup.Part {
 }
 
 // topicViews renders the tabs of a topic.
-func topicViews(v *pageRequest, topic string) markup.Part {
+func topicViews(v *web.Request, topic string) markup.Part {
 	all := []widget.View{{Name: "Overview", Address: markup.Path("topics", topic)}, {Name: "Records", Address: markup.Path("topics", topic, "records")}}
-	if v.options.AllowChanges {
+	if v.AllowChanges {
 		all = append(all, widget.View{Name: "Edit or delete", Address: markup.Path("topics", topic, "change")})
 	}
 	return widget.Views(v.URL, "Topic", append(all, widget.View{Name: "Topic history", Address: changesAt(markup.Path("topics", topic))},
@@ -107,7 +108,7 @@ func topicViews(v *pageRequest, topic string) markup.Part {
 }
 
 // partitionsTable renders a matrix with a row per partition and a column per broker, showing the state of each replica.
-func partitionsTable(v *pageRequest, d *topicDetails) markup.Part {
+func partitionsTable(v *web.Request, d *topicDetails) markup.Part {
 	var brokers []int32
 	for _, p := range d.Partitions {
 		brokers = append(brokers, p.Replicas...)
@@ -139,7 +140,7 @@ func partitionsTable(v *pageRequest, d *topicDetails) markup.Part {
 		one.countRecords(d.Partitions[i : i+1])
 		lines = append(lines, append(line, optional(p.Start, widget.NumberOrDash), optional(p.End, widget.NumberOrDash), one.showRecords(), widget.Size(largest)))
 	}
-	return v.paging("partitions").Table("Partitions", "No partitions.", columns, lines)
+	return v.Paging("partitions").Table("Partitions", "No partitions.", columns, lines)
 }
 
 // optional formats a number that is nil if it is unknown.
@@ -170,7 +171,7 @@ func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 }
 
 // topicConfigTables renders the overrides of a topic, followed by the configs that it inherits.
-func topicConfigTables(v *pageRequest, all []admin.BrokerConfig) markup.Part {
+func topicConfigTables(v *web.Request, all []admin.BrokerConfig) markup.Part {
 	sourceOf := func(c admin.BrokerConfig) kmsg.ConfigSource {
 		source, _ := kmsg.ParseConfigSource(c.Source) // The result for an invalid name is UNKNOWN.
 		return source
@@ -190,13 +191,13 @@ func topicConfigTables(v *pageRequest, all []admin.BrokerConfig) markup.Part {
 	}
 	// The values have different units, so sorting by them would be meaningless.
 	columns := []widget.Column{{Name: "Config"}, {Name: "Value", Unsorted: true}, {Name: "Source", Optional: true}, {Name: "Kafka default", Unsorted: true}}
-	paging := v.paging("inherited")
+	paging := v.Paging("inherited")
 	var expanded markup.Part
 	if query := v.URL.Query(); query.Has("inherited.sort") || query.Has("inherited.from") { // The user has followed a link in this table.
 		expanded = markup.A("open", "")
 	}
 	return markup.Parts{
-		v.paging("overrides").Table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
+		v.Paging("overrides").Table("Config overrides", "No overrides. The cluster's defaults apply.", columns, own),
 		widget.Collapsible(string(markup.Number(len(others)))+" inherited configs", expanded, paging.Table("Inherited configs", "None.", columns, others)),
 	}
 }

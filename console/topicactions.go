@@ -16,12 +16,13 @@ import (
 	"kvorum/admin"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-func inTopics(do func(*admin.Topics) error) func(*pageRequest) error {
-	return func(v *pageRequest) error {
-		topics := v.cluster.Topics()
+func inTopics(do func(*admin.Topics) error) func(*web.Request) error {
+	return func(v *web.Request) error {
+		topics := v.Cluster.Topics()
 		defer topics.Close()
 		return do(topics)
 	}
@@ -31,67 +32,67 @@ func inTopics(do func(*admin.Topics) error) func(*pageRequest) error {
 const wasPartitions = "partitions.was"
 
 // planCreate plans to create the topic "name". The fields "partitions", "replicas", "configs" (KEY=VALUE lines) and config.NAME are optional.
-func planCreate(v *pageRequest) (*plan, error) {
-	edits := configform.ForNewTopic(nil).Read(v.postedValues())
+func planCreate(v *web.Request) (*web.Plan, error) {
+	edits := configform.ForNewTopic(nil).Read(v.PostedValues())
 	p, err := createPlan(v, edits)
-	if err == nil || isAPIRequest(v.Request) {
+	if err == nil || web.IsAPIRequest(v.Request) {
 		return p, err
 	}
 	form, failed := loadNewTopicForm(v)
 	if failed != nil {
 		return nil, err
 	}
-	return nil, redisplay(err, "Create a topic", newTopicEditor(v, form, inputs{v.PostForm, err}, edits))
+	return nil, web.Redisplay(err, "Create a topic", newTopicEditor(v, form, web.Inputs{Values: v.PostForm, Err: err}, edits))
 }
 
-func createPlan(v *pageRequest, edits *configform.Submission) (*plan, error) {
-	configs, err := configsIn(v.posted("configs"))
+func createPlan(v *web.Request, edits *configform.Submission) (*web.Plan, error) {
+	configs, err := configsIn(v.Posted("configs"))
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(configs, edits.Set)
-	topic := admin.NewTopic{Name: strings.TrimSpace(v.posted("name")), Partitions: -1, ReplicationFactor: -1, Configs: configs}
-	p := &plan{title: "Create a topic", button: "Create topic", then: markup.Path("topics", topic.Name)}
-	p.Steps = append(p.Steps, step{What: "topic", After: &topic.Name})
+	topic := admin.NewTopic{Name: strings.TrimSpace(v.Posted("name")), Partitions: -1, ReplicationFactor: -1, Configs: configs}
+	p := &web.Plan{Title: "Create a topic", Button: "Create topic", Then: markup.Path("topics", topic.Name)}
+	p.Steps = append(p.Steps, web.Step{What: "topic", After: &topic.Name})
 	for _, n := range []struct {
 		field string
 		to    *int
 		limit int
 	}{{"partitions", &topic.Partitions, math.MaxInt32}, {"replicas", &topic.ReplicationFactor, math.MaxInt16}} {
 		text := "cluster default"
-		if given := strings.TrimSpace(v.posted(n.field)); given != "" {
+		if given := strings.TrimSpace(v.Posted(n.field)); given != "" {
 			if *n.to, err = strconv.Atoi(given); err != nil || *n.to < 1 || *n.to > n.limit {
-				return nil, invalidInput(n.field, fmt.Errorf("invalid %s %q: must be a positive integer of at most %d", n.field, given, n.limit))
+				return nil, web.InvalidInput(n.field, fmt.Errorf("invalid %s %q: must be a positive integer of at most %d", n.field, given, n.limit))
 			}
 			text = given
 		}
-		p.Steps = append(p.Steps, step{What: n.field, After: &text})
+		p.Steps = append(p.Steps, web.Step{What: n.field, After: &text})
 	}
-	if err := invalidEdits(edits); err != nil {
+	if err := web.InvalidEdits(edits); err != nil {
 		return nil, err
 	}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
-		p.Steps = append(p.Steps, step{What: key, After: new(configs[key])})
+		p.Steps = append(p.Steps, web.Step{What: key, After: new(configs[key])})
 	}
 	create := func(dryRun bool) error {
-		return inTopics(func(t *admin.Topics) error { return t.Create(v.ctx, []admin.NewTopic{topic}, dryRun) })(v)
+		return inTopics(func(t *admin.Topics) error { return t.Create(v.Ctx, []admin.NewTopic{topic}, dryRun) })(v)
 	}
-	p.do = func(context.Context) error { return create(false) }
-	switch err := create(true); kafkaErrorOf(err) {
+	p.Do = func(context.Context) error { return create(false) }
+	switch err := create(true); web.KafkaErrorOf(err) {
 	case kerr.InvalidTopicException, kerr.TopicAlreadyExists:
-		return nil, invalidInput("name", err)
+		return nil, web.InvalidInput("name", err)
 	case kerr.InvalidPartitions:
-		return nil, invalidInput("partitions", err)
+		return nil, web.InvalidInput("partitions", err)
 	case kerr.InvalidReplicationFactor:
-		return nil, invalidInput("replicas", err)
+		return nil, web.InvalidInput("replicas", err)
 	default:
-		return p, rejectEdits(edits, err)
+		return p, web.RejectEdits(edits, err)
 	}
 }
 
 // planConfigure plans to change a topic's config overrides, and to increase its partition count to "partitions". Each field config.NAME changes one
 // override. Alternatively, the KEY=VALUE lines in "configs" replace all overrides.
-func planConfigure(v *pageRequest) (*plan, error) {
+func planConfigure(v *web.Request) (*web.Plan, error) {
 	topic, err := loadTopicForm(v)
 	if err != nil {
 		return nil, err
@@ -99,37 +100,37 @@ func planConfigure(v *pageRequest) (*plan, error) {
 	if topic.Configs == nil && (v.PostForm.Has("configs") || len(configform.Names(v.PostForm)) > 0) { // ALTER_CONFIGS implies DESCRIBE_CONFIGS.
 		return nil, kerr.TopicAuthorizationFailed
 	}
-	edits := topic.Configs.Read(v.postedValues())
-	p := &plan{title: "Edit topic " + topic.Name, button: "Apply changes", then: markup.Path("topics", topic.Name), back: markup.Path("topics", topic.Name)}
-	if err := p.configure(v, topic, edits); err != nil {
-		return nil, redisplay(err, p.title, topicEditor(v, topic, inputs{v.PostForm, err}, edits))
+	edits := topic.Configs.Read(v.PostedValues())
+	p := &web.Plan{Title: "Edit topic " + topic.Name, Button: "Apply changes", Then: markup.Path("topics", topic.Name), Back: markup.Path("topics", topic.Name)}
+	if err := addTopicConfigs(p, v, topic, edits); err != nil {
+		return nil, web.Redisplay(err, p.Title, topicEditor(v, topic, web.Inputs{Values: v.PostForm, Err: err}, edits))
 	}
 	return p, nil
 }
 
-// configure completes the plan of planConfigure, and has the cluster validate it.
-func (p *plan) configure(v *pageRequest, topic topicForm, edits *configform.Submission) error {
+// addTopicConfigs completes the plan of planConfigure, and has the cluster validate it.
+func addTopicConfigs(p *web.Plan, v *web.Request, topic topicForm, edits *configform.Submission) error {
 	total, err := postedPartitions(v, topic.Partitions)
-	if err = errors.Join(err, invalidEdits(edits)); err != nil {
+	if err = errors.Join(err, web.InvalidEdits(edits)); err != nil {
 		return err
 	}
 	if v.PostForm.Has("configs") {
 		if len(configform.Names(v.PostForm)) > 0 {
-			return badRequestError{errors.New("specify either the field configs or fields config.NAME, not both")}
+			return web.BadRequest(errors.New("specify either the field configs or fields config.NAME, not both"))
 		}
-		configs, err := configsIn(v.posted("configs"))
+		configs, err := configsIn(v.Posted("configs"))
 		if err != nil {
 			return err
 		}
 		edits = topic.Configs.Replace(configs)
 	}
-	p.addEdits(v, edits)
+	p.AddEdits(v, edits)
 	if total > topic.Partitions {
-		p.Steps = append(p.Steps, step{What: "partitions", Before: new(strconv.Itoa(topic.Partitions)), After: new(strconv.Itoa(total))})
+		p.Steps = append(p.Steps, web.Step{What: "partitions", Before: new(strconv.Itoa(topic.Partitions)), After: new(strconv.Itoa(total))})
 		p.Note = "Adding partitions cannot be undone, and may change which partition a key maps to."
 	}
 	if len(p.Steps) > 0 && topic.internal {
-		p.Warnings, p.destructive = append(p.Warnings, internalTopicWarning("Changing", topic.Name)), true
+		p.Warnings, p.Destructive = append(p.Warnings, internalTopicWarning("Changing", topic.Name)), true
 	}
 	if minISR, _ := strconv.Atoi(edits.Set["min.insync.replicas"]); minISR > 1 && minISR >= topic.replicationFactor {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("The replication factor is %d, so min.insync.replicas=%d makes writes with acks=all fail "+
@@ -138,35 +139,35 @@ func (p *plan) configure(v *pageRequest, topic topicForm, edits *configform.Subm
 	change := func(dryRun bool) error {
 		return inTopics(func(t *admin.Topics) (err error) {
 			if len(edits.Set)+len(edits.Remove) > 0 {
-				err = rejectEdits(edits, t.AlterConfigs(v.ctx, topic.Name, edits.Set, edits.Remove, dryRun))
+				err = web.RejectEdits(edits, t.AlterConfigs(v.Ctx, topic.Name, edits.Set, edits.Remove, dryRun))
 			}
 			if err == nil && total > topic.Partitions {
-				if err = t.AddPartitions(v.ctx, topic.Name, int32(min(total, math.MaxInt32)), dryRun); err != nil {
-					err = inputError{"partitions", err}
+				if err = t.AddPartitions(v.Ctx, topic.Name, int32(min(total, math.MaxInt32)), dryRun); err != nil {
+					err = web.InputError{Field: "partitions", Err: err}
 				}
 			}
 			return err
 		})(v)
 	}
-	p.do = func(context.Context) error { return v.awaitApplied(change(false)) }
+	p.Do = func(context.Context) error { return v.AwaitApplied(change(false)) }
 	return change(true)
 }
 
 // postedPartitions returns the requested partition count, which is the current one if the user did not edit the field.
-func postedPartitions(v *pageRequest, current int) (int, error) {
-	text := strings.TrimSpace(v.posted("partitions"))
-	if text == "" || text == v.posted(wasPartitions) {
+func postedPartitions(v *web.Request, current int) (int, error) {
+	text := strings.TrimSpace(v.Posted("partitions"))
+	if text == "" || text == v.Posted(wasPartitions) {
 		return current, nil
 	}
 	total, err := strconv.Atoi(text)
 	if err != nil || total < current {
-		return 0, invalidInput("partitions",
+		return 0, web.InvalidInput("partitions",
 			fmt.Errorf("invalid partitions %q: must be an integer of at least %d, because partitions cannot be removed", text, current))
 	}
 	return total, nil
 }
 
-func planDelete(v *pageRequest) (*plan, error) {
+func planDelete(v *web.Request) (*web.Plan, error) {
 	topic, err := loadTopic(v)
 	if err != nil {
 		return nil, err
@@ -175,25 +176,25 @@ func planDelete(v *pageRequest) (*plan, error) {
 	if len(topic.Partitions) == 1 {
 		was = "1 partition and its records"
 	}
-	p := &plan{title: "Delete topic " + topic.Name, button: "Delete topic", then: "/topics", back: markup.Path("topics", topic.Name), destructive: true,
-		Steps: []step{{What: "topic " + topic.Name, Before: &was}}}
+	p := &web.Plan{Title: "Delete topic " + topic.Name, Button: "Delete topic", Then: "/topics", Back: markup.Path("topics", topic.Name), Destructive: true,
+		Steps: []web.Step{{What: "topic " + topic.Name, Before: &was}}}
 	if topic.Internal {
 		p.Warnings = []string{internalTopicWarning("Deleting", topic.Name)}
 	}
 	err = inTopics(func(t *admin.Topics) error {
-		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
+		if forecast, exists := t.ForecastRestore(v.Ctx, []string{topic.Name})[topic.Name]; exists {
 			p.Note = "This topic " + forecast.String() + "."
 			if forecast.Restorable == admin.FullyRestorable {
 				p.Note = strings.Replace(p.Note, forecast.Window.String(), widget.Duration(forecast.Window.Milliseconds()).String(), 1)
 			}
-			mayList, _ := v.cluster.May(v.ctx, kmsg.ACLOperationAlter) // This only selects the next page.
+			mayList, _ := v.Cluster.May(v.Ctx, kmsg.ACLOperationAlter) // This only selects the next page.
 			if mayList && forecast.Restorable == admin.FullyRestorable {
-				p.then = "/deleted"
+				p.Then = "/deleted"
 			}
 		}
 		return nil
 	})(v)
-	p.do = func(ctx context.Context) error {
+	p.Do = func(ctx context.Context) error {
 		return inTopics(func(t *admin.Topics) error { return t.Delete(ctx, []string{topic.Name}) })(v)
 	}
 	return p, err
@@ -215,7 +216,7 @@ func configsIn(text string) (map[string]string, error) {
 		key, value, ok := strings.Cut(line, "=")
 		key = strings.TrimSpace(key)
 		if _, duplicate := configs[key]; !ok || key == "" || duplicate {
-			return nil, badRequestError{fmt.Errorf("invalid line %q: expected KEY=VALUE with a unique key", line)}
+			return nil, web.BadRequest(fmt.Errorf("invalid line %q: expected KEY=VALUE with a unique key", line))
 		}
 		configs[key] = value
 	}

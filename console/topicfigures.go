@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -97,11 +98,11 @@ func (f *topicFigures) showRecords() markup.Part {
 	if f.Records > 0 && !f.RecordsIncomplete && strings.Contains(f.policy(), "compact") {
 		records.Text = "up to " + records.Text
 	}
-	return partial(records, f.RecordsIncomplete)
+	return web.Partial(records, f.RecordsIncomplete)
 }
 
 func (f *topicFigures) showSize() markup.Part {
-	return partial(widget.Size(f.Bytes), f.BytesIncomplete)
+	return web.Partial(widget.Size(f.Bytes), f.BytesIncomplete)
 }
 
 func (f *topicFigures) showRetention() markup.Part {

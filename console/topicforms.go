@@ -15,23 +15,25 @@ import (
 	"kvorum/admin"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var topicChangeRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/create-topic", api: "/create-topic", under: "Topics", title: named("Create a topic"), assets: editorAssets},
+var topicChangeRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/create-topic", API: "/create-topic", Under: "Topics", Title: web.Named("Create a topic"), Assets: web.EditorAssets},
 			loadNewTopicForm, showNewTopic),
-		pageOf(page{pattern: "/topics/{topic}/change", api: "/topics/{topic}/change", under: "Topics", title: valueOf("topic"),
-			requires: describeTopic, assets: editorAssets}, loadTopicForm, showChange),
-		pageOf(page{pattern: "/deleted", api: "/deleted", under: "Topics", title: named("Deleted topics"),
-			requires: alterCluster}, loadDeleted, showDeleted),
+		web.PageOf(web.Page{Pattern: "/topics/{topic}/change", API: "/topics/{topic}/change", Under: "Topics", Title: web.ValueOf("topic"),
+			Requires: web.DescribeTopic, Assets: web.EditorAssets}, loadTopicForm, showChange),
+		web.PageOf(web.Page{Pattern: "/deleted", API: "/deleted", Under: "Topics", Title: web.Named("Deleted topics"),
+			Requires: web.AlterCluster}, loadDeleted, showDeleted),
 	},
-	actions: []*action{
-		{"/topics", "Topics", planCreate, "the CREATE permission on the topic or the cluster"},
-		{"/topics/{topic}/configure", "Topics", planConfigure, "the ALTER_CONFIGS permission on the topic for configs, and ALTER for partitions"},
-		{"/topics/{topic}/delete", "Topics", planDelete, "the DELETE permission on the topic"},
-		{"/deleted/{id}/restore", "Topics", planRestore, alterCluster},
+	Actions: []*web.Action{
+		{Path: "/topics", Under: "Topics", Plan: planCreate, Requires: "the CREATE permission on the topic or the cluster"},
+		{Path: "/topics/{topic}/configure", Under: "Topics", Plan: planConfigure,
+			Requires: "the ALTER_CONFIGS permission on the topic for configs, and ALTER for partitions"},
+		{Path: "/topics/{topic}/delete", Under: "Topics", Plan: planDelete, Requires: "the DELETE permission on the topic"},
+		{Path: "/deleted/{id}/restore", Under: "Topics", Plan: planRestore, Requires: web.AlterCluster},
 	},
 }
 
@@ -39,8 +41,8 @@ var topicChangeRoutes = routes{
 var featuredTopicConfigs = []string{"cleanup.policy", "compression.type", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"}
 
 // createForm renders the link to the form that creates a topic.
-func createForm(v *pageRequest) markup.Part {
-	return v.editLink("button primary", "Create a topic", "/create-topic")
+func createForm(v *web.Request) markup.Part {
+	return v.EditLink("button primary", "Create a topic", "/create-topic")
 }
 
 // newTopicForm is the data of the form that creates a topic. The defaults are empty if the principal may not describe the brokers' configs.
@@ -50,14 +52,14 @@ type newTopicForm struct {
 	Configs                  configform.Form `json:"configs"`
 }
 
-func loadNewTopicForm(v *pageRequest) (form newTopicForm, err error) {
-	brokers, err := v.cluster.Brokers(v.ctx)
+func loadNewTopicForm(v *web.Request) (form newTopicForm, err error) {
+	brokers, err := v.Cluster.Brokers(v.Ctx)
 	if err != nil {
 		return form, err
 	}
 	var configs []admin.ConfigDescription
 	if i := slices.IndexFunc(brokers, func(b admin.BrokerInfo) bool { return b.State == admin.BrokerUp }); i >= 0 {
-		if configs, err = v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(brokers[i].ID))); err != nil && !isDenied(err) {
+		if configs, err = v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(brokers[i].ID))); err != nil && !web.IsDenied(err) {
 			return form, err
 		}
 	}
@@ -74,16 +76,16 @@ func loadNewTopicForm(v *pageRequest) (form newTopicForm, err error) {
 	return form, nil
 }
 
-func showNewTopic(v *pageRequest, form newTopicForm) markup.Part {
-	return newTopicEditor(v, form, inputs{}, &configform.Submission{})
+func showNewTopic(v *web.Request, form newTopicForm) markup.Part {
+	return newTopicEditor(v, form, web.Inputs{}, &configform.Submission{})
 }
 
-func newTopicEditor(v *pageRequest, form newTopicForm, in inputs, edits *configform.Submission) markup.Part {
+func newTopicEditor(v *web.Request, form newTopicForm, in web.Inputs, edits *configform.Submission) markup.Part {
 	hint := func(standard string) string { return strings.TrimSuffix("Cluster default: "+standard, ": ") }
-	return v.editor("/topics", "Preview", "/topics",
-		widget.Card("Topic", inputGrid(in.text("Name", "name", "orders", "Letters, digits, periods, underscores and hyphens."),
-			in.text("Partitions", "partitions", hint(form.DefaultPartitions), "Partitions can be added later, but not removed."),
-			in.text("Replication factor", "replicas", hint(form.DefaultReplicationFactor), "At most the number of brokers."))),
+	return v.Editor("/topics", "Preview", "/topics",
+		widget.Card("Topic", web.InputGrid(in.Text("Name", "name", "orders", "Letters, digits, periods, underscores and hyphens."),
+			in.Text("Partitions", "partitions", hint(form.DefaultPartitions), "Partitions can be added later, but not removed."),
+			in.Text("Replication factor", "replicas", hint(form.DefaultReplicationFactor), "At most the number of brokers."))),
 		widget.Card("Configs", widget.Notice("An empty field inherits the cluster's value."), form.Configs.Render(edits, featuredTopicConfigs)))
 }
 
@@ -97,14 +99,14 @@ type topicForm struct {
 	replicationFactor int
 }
 
-func loadTopicForm(v *pageRequest) (form topicForm, err error) {
+func loadTopicForm(v *web.Request) (form topicForm, err error) {
 	topic, err := loadTopic(v)
 	if err != nil {
 		return form, err
 	}
 	form = topicForm{Name: topic.Name, Partitions: len(topic.Partitions), internal: topic.Internal, replicationFactor: replicationFactor(&topic)}
-	configs, err := v.cluster.DescribeConfigs(v.ctx, kmsg.ConfigResourceTypeTopic, topic.Name)
-	if isDenied(err) {
+	configs, err := v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeTopic, topic.Name)
+	if web.IsDenied(err) {
 		return form, nil
 	}
 	form.Configs = configform.ForTopic(configs)
@@ -112,31 +114,31 @@ func loadTopicForm(v *pageRequest) (form topicForm, err error) {
 }
 
 // showChange renders the forms that edit and delete a topic. They have their own page, because the topic page would refresh while the user types.
-func showChange(v *pageRequest, t topicForm) markup.Part {
+func showChange(v *web.Request, t topicForm) markup.Part {
 	count := strconv.Itoa(t.Partitions)
 	parts := markup.Parts{topicViews(v, t.Name),
-		topicEditor(v, t, inputs{values: url.Values{"partitions": {count}, wasPartitions: {count}}}, &configform.Submission{})}
-	if !v.options.AllowChanges {
+		topicEditor(v, t, web.Inputs{Values: url.Values{"partitions": {count}, wasPartitions: {count}}}, &configform.Submission{})}
+	if !v.AllowChanges {
 		return parts
 	}
 	return append(parts, markup.El("div", markup.Class("danger-zone"), widget.Card("Delete the topic",
 		widget.Notice("Deleting the topic deletes its records and the committed offsets of its consumer groups. The preview shows whether it can be restored."),
-		v.dangerForm(markup.Path("topics", t.Name, "delete"), "Delete this topic"))))
+		v.DangerForm(markup.Path("topics", t.Name, "delete"), "Delete this topic"))))
 }
 
-func topicEditor(v *pageRequest, t topicForm, in inputs, edits *configform.Submission) markup.Part {
+func topicEditor(v *web.Request, t topicForm, in web.Inputs, edits *configform.Submission) markup.Part {
 	configs := widget.Notice("Viewing the configs requires the DESCRIBE_CONFIGS permission on the topic.")
 	if t.Configs != nil {
 		configs = markup.Parts{widget.Notice("Clear a field to remove the override and inherit the cluster's value."), t.Configs.Render(edits, featuredTopicConfigs)}
 	}
-	return v.editor(markup.Path("topics", t.Name, "configure"), "Preview changes", markup.Path("topics", t.Name),
-		widget.Card("Partitions", inputGrid(in.text("Number of partitions", "partitions", "", "Partitions can be added, but not removed.")),
-			widget.Hidden(wasPartitions, in.values.Get(wasPartitions))),
+	return v.Editor(markup.Path("topics", t.Name, "configure"), "Preview changes", markup.Path("topics", t.Name),
+		widget.Card("Partitions", web.InputGrid(in.Text("Number of partitions", "partitions", "", "Partitions can be added, but not removed.")),
+			widget.Hidden(wasPartitions, in.Values.Get(wasPartitions))),
 		widget.Card("Configs", configs))
 }
 
-func loadDeleted(v *pageRequest) ([]*admin.DeletedTopic, error) {
-	topics, err := v.access.DeletedTopics(v.ctx)
+func loadDeleted(v *web.Request) ([]*admin.DeletedTopic, error) {
+	topics, err := v.Access.DeletedTopics(v.Ctx)
 	if errors.Is(err, io.EOF) {
 		err = nil // Apache Kafka brokers close the connection. They do not retain deleted topics.
 	}
@@ -146,7 +148,7 @@ func loadDeleted(v *pageRequest) ([]*admin.DeletedTopic, error) {
 	return topics, err
 }
 
-func showDeleted(v *pageRequest, topics []*admin.DeletedTopic) markup.Part {
+func showDeleted(v *web.Request, topics []*admin.DeletedTopic) markup.Part {
 	var rows [][]markup.Part
 	for _, t := range topics {
 		state := widget.Badge("good", "intact")
@@ -157,20 +159,20 @@ func showDeleted(v *pageRequest, topics []*admin.DeletedTopic) markup.Part {
 			state = widget.Badge("bad", "had open transactions")
 		}
 		rows = append(rows, []markup.Part{markup.Text(t.Name), state, markup.Number(t.Partitions), widget.Size(t.Bytes), wholeSeconds(max(t.LeftMs, 0)),
-			v.postForm(markup.Path("deleted", t.ID.String(), "restore"), markup.El("button", markup.Text("Restore")))})
+			v.CustomForm(markup.Path("deleted", t.ID.String(), "restore"), markup.El("button", markup.Text("Restore")))})
 	}
 	columns := slices.Concat(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions", "Size", "Expires in"),
 		[]widget.Column{{Name: "Action", Number: true, Unsorted: true}})
 	return markup.Parts{
 		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
-		v.paging("").Table("Restorable topics", "No restorable topics. kvorum brokers retain deleted topics for a limited time.", columns, rows),
+		v.Paging("").Table("Restorable topics", "No restorable topics. kvorum brokers retain deleted topics for a limited time.", columns, rows),
 	}
 }
 
 // planRestore plans to restore a deleted topic. The field "as" gives it a new name, in case the original name is in use.
-func planRestore(v *pageRequest) (*plan, error) {
-	how := admin.Restoration{As: v.posted("as"), DryRun: true}
-	t, err := v.access.RestoreTopic(v.ctx, v.PathValue("id"), how)
+func planRestore(v *web.Request) (*web.Plan, error) {
+	how := admin.Restoration{As: v.Posted("as"), DryRun: true}
+	t, err := v.Access.RestoreTopic(v.Ctx, v.PathValue("id"), how)
 	if err != nil {
 		return nil, err
 	}
@@ -178,11 +180,11 @@ func planRestore(v *pageRequest) (*plan, error) {
 	if how.As != "" {
 		name = how.As
 	}
-	p := &plan{title: "Restore topic " + t.Name, button: "Restore", back: "/deleted", then: markup.Path("topics", name)}
-	p.Steps = []step{{What: "topic " + name, After: &now}}
-	p.do = func(ctx context.Context) error {
+	p := &web.Plan{Title: "Restore topic " + t.Name, Button: "Restore", Back: "/deleted", Then: markup.Path("topics", name)}
+	p.Steps = []web.Step{{What: "topic " + name, After: &now}}
+	p.Do = func(ctx context.Context) error {
 		how.DryRun = false
-		_, err := v.access.RestoreTopic(ctx, v.PathValue("id"), how)
+		_, err := v.Access.RestoreTopic(ctx, v.PathValue("id"), how)
 		return err
 	}
 	return p, nil

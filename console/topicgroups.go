@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -23,10 +24,10 @@ type topicGroup struct {
 }
 
 // loadTopicGroups returns the groups of a topic, and the reason why some may be missing. Kafka has no request for that, so it examines all groups.
-func loadTopicGroups(v *pageRequest, topic string) (groups []topicGroup, why string) {
-	ctx, cancel := context.WithTimeout(v.ctx, topicGroupsTimeout)
+func loadTopicGroups(v *web.Request, topic string) (groups []topicGroup, why string) {
+	ctx, cancel := context.WithTimeout(v.Ctx, topicGroupsTimeout)
 	defer cancel()
-	all, err := v.cluster.SummarizeGroups(ctx)
+	all, err := v.Cluster.SummarizeGroups(ctx)
 	if err != nil {
 		why = incompleteGroups(err)
 	}
@@ -52,15 +53,15 @@ func loadTopicGroups(v *pageRequest, topic string) (groups []topicGroup, why str
 	return groups, why
 }
 
-func topicGroupsTable(v *pageRequest, d *topicDetails) markup.Part {
+func topicGroupsTable(v *web.Request, d *topicDetails) markup.Part {
 	var lines [][]markup.Part
 	for _, g := range d.Groups {
 		lines = append(lines, []markup.Part{
-			widget.Link(g.Name, "groups", g.Name), groupState(g.State), widget.Grouped(g.Members), partial(widget.Grouped(g.Lag), g.LagIncomplete),
+			widget.Link(g.Name, "groups", g.Name), groupState(g.State), widget.Grouped(g.Members), web.Partial(widget.Grouped(g.Lag), g.LagIncomplete),
 		})
 	}
 	columns := append(widget.TextColumns("Group", "State"), widget.NumberColumns("Members", "Lag in this topic")...)
 	return markup.Parts{
-		v.paging("groups").Table("Consumer groups", "No group that you may describe consumes this topic.", columns, lines), groupsWarning(d.Problems),
+		v.Paging("groups").Table("Consumer groups", "No group that you may describe consumes this topic.", columns, lines), groupsWarning(d.Problems),
 	}
 }

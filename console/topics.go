@@ -9,14 +9,15 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var topicRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/topics", api: "/topics", under: "Topics", title: named("Topics")}, loadTopics, showTopics),
-		pageOf(page{pattern: "/topics/{topic}", api: "/topics/{topic}", under: "Topics", live: always, title: valueOf("topic"),
-			requires: describeTopic}, loadTopicDetails, showTopic),
+var topicRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/topics", API: "/topics", Under: "Topics", Title: web.Named("Topics")}, loadTopics, showTopics),
+		web.PageOf(web.Page{Pattern: "/topics/{topic}", API: "/topics/{topic}", Under: "Topics", Live: web.Always, Title: web.ValueOf("topic"),
+			Requires: web.DescribeTopic}, loadTopicDetails, showTopic),
 	},
 }
 
@@ -28,7 +29,7 @@ type listedTopic struct {
 
 // topicList is one page of the topic list.
 type topicList struct {
-	rows[*listedTopic]
+	web.Rows[*listedTopic]
 	// Problems explains the figures that could not be loaded.
 	Problems map[string]string `json:"problems,omitempty"`
 
@@ -40,7 +41,7 @@ var topicColumns = []widget.Column{
 	{Name: "Records", Number: true}, {Name: "Size", Number: true}, {Name: "Cleanup policy", Optional: true}, {Name: "Retention", Number: true, Optional: true},
 }
 
-var topicOrders = orders[listedTopic]{
+var topicOrders = web.Orders[listedTopic]{
 	"topic": func(a, b *listedTopic) int { return strings.Compare(a.Name, b.Name) },
 	"state": func(a, b *listedTopic) int { // The worst state comes first.
 		offlineA, behindA := unhealthyPartitions(&a.Topic)
@@ -70,32 +71,32 @@ const (
 var sortSources = map[string]figureSource{"records": fromOffsets, "size": fromLogDirs, "cleanup-policy": fromConfigs, "retention": fromConfigs}
 
 // listsInternal reports whether the list includes internal topics. By default, the JSON API includes them and the page does not.
-func listsInternal(v *pageRequest) bool {
+func listsInternal(v *web.Request) bool {
 	if value := v.URL.Query().Get("internal"); value != "" {
 		return value != "0" && value != "false"
 	}
-	return isAPIRequest(v.Request)
+	return web.IsAPIRequest(v.Request)
 }
 
 // loadTopics requests only the sort column for all topics, and the other figures for the topics on the page.
-func loadTopics(v *pageRequest) (list topicList, err error) {
-	topics := v.cluster.Topics()
+func loadTopics(v *web.Request) (list topicList, err error) {
+	topics := v.Cluster.Topics()
 	defer topics.Close()
-	found, err := topics.List(v.ctx, true)
+	found, err := topics.List(v.Ctx, true)
 	if err != nil {
 		return list, err
 	}
 	all, internal := make([]*listedTopic, 0, len(found)), listsInternal(v)
-	for _, t := range matching(v, found, func(t admin.Topic) string { return t.Name }) {
+	for _, t := range web.Matching(v, found, func(t admin.Topic) string { return t.Name }) {
 		if t.Internal && !internal {
 			list.hidden++
 		} else {
 			all = append(all, &listedTopic{Topic: t})
 		}
 	}
-	sortSource := sortSources[v.paging("").Sort]
+	sortSource := sortSources[v.Paging("").Sort]
 	list.addFigures(v, topics, all, sortSource)
-	if list.rows, err = topicOrders.page(v, all); err != nil {
+	if list.Rows, err = topicOrders.Page(v, all); err != nil {
 		return list, err
 	}
 	var loading sync.WaitGroup
@@ -109,27 +110,27 @@ func loadTopics(v *pageRequest) (list topicList, err error) {
 }
 
 // addFigures loads the figures of one source. The sources write to different fields, so they can be loaded concurrently.
-func (list *topicList) addFigures(v *pageRequest, topics *admin.Topics, listed []*listedTopic, source figureSource) {
+func (list *topicList) addFigures(v *web.Request, topics *admin.Topics, listed []*listedTopic, source figureSource) {
 	plain, names := make([]admin.Topic, len(listed)), make([]string, len(listed))
 	for i, t := range listed {
 		plain[i], names[i] = t.Topic, t.Name
 	}
 	switch source {
 	case fromOffsets:
-		topics.Offsets(v.ctx, plain) // The copies share their partitions with listed.
+		topics.Offsets(v.Ctx, plain) // The copies share their partitions with listed.
 		for _, t := range listed {
 			t.countRecords(t.Partitions)
 		}
 	case fromLogDirs:
 		replicas := make(map[string][]admin.ReplicaSize, len(listed))
-		for _, r := range topics.Sizes(v.ctx, plain) {
+		for _, r := range topics.Sizes(v.Ctx, plain) {
 			replicas[r.Topic] = append(replicas[r.Topic], r)
 		}
 		for _, t := range listed {
 			t.sumSizes(t.Partitions, replicas[t.Name])
 		}
 	case fromConfigs:
-		configs, err := topics.ConfigValues(v.ctx, names, cleanupPolicyKey, retentionMsKey, retentionBytesKey)
+		configs, err := topics.ConfigValues(v.Ctx, names, cleanupPolicyKey, retentionMsKey, retentionBytesKey)
 		if err != nil {
 			list.Problems = map[string]string{configsPart: "Cleanup policy and retention are unavailable: " + err.Error()}
 		}
@@ -139,7 +140,7 @@ func (list *topicList) addFigures(v *pageRequest, topics *admin.Topics, listed [
 	}
 }
 
-func showTopics(v *pageRequest, list topicList) markup.Part {
+func showTopics(v *web.Request, list topicList) markup.Part {
 	parts := markup.Parts{
 		widget.Views(v.URL, "Topics", widget.View{Name: "All topics", Address: "/topics"}, widget.View{Name: "Deleted topics", Address: "/deleted"}),
 		topicsToolbar(v, list.hidden),
@@ -147,7 +148,7 @@ func showTopics(v *pageRequest, list topicList) markup.Part {
 	if why := list.Problems[configsPart]; why != "" {
 		parts = append(parts, widget.Warning(why))
 	}
-	parts = append(parts, listTable(v, list.rows, "Topics", "No topics exist, or you may not describe any.", topicColumns, topicCells))
+	parts = append(parts, web.ListTable(v, list.Rows, "Topics", "No topics exist, or you may not describe any.", topicColumns, topicCells))
 	if len(list.Items) > 0 {
 		parts = append(parts, widget.Notice(figuresNote))
 	}
@@ -155,7 +156,7 @@ func showTopics(v *pageRequest, list topicList) markup.Part {
 }
 
 // topicsToolbar renders the filter, the switch for internal topics, and the link that creates a topic.
-func topicsToolbar(v *pageRequest, hidden int) markup.Part {
+func topicsToolbar(v *web.Request, hidden int) markup.Part {
 	query, label := v.URL.Query(), "Show internal topics"
 	query.Del("from")
 	var keep markup.Part
@@ -168,7 +169,7 @@ func topicsToolbar(v *pageRequest, hidden int) markup.Part {
 	if hidden > 0 {
 		label += fmt.Sprintf(" (%d)", hidden)
 	}
-	return markup.El("div", markup.Class("toolbar"), nameFilter(v, keep),
+	return markup.El("div", markup.Class("toolbar"), web.NameFilter(v, keep),
 		markup.El("div", markup.Class("actions"), widget.ButtonLink(label, "/topics?"+query.Encode()), createForm(v)))
 }
 
@@ -216,10 +217,10 @@ func stateOf(t *admin.Topic) markup.Part {
 }
 
 // loadTopic loads the partitions of a topic, but not its configs.
-func loadTopic(v *pageRequest) (admin.Topic, error) {
-	topics := v.cluster.Topics()
+func loadTopic(v *web.Request) (admin.Topic, error) {
+	topics := v.Cluster.Topics()
 	defer topics.Close()
-	return topics.Metadata(v.ctx, v.PathValue("topic"))
+	return topics.Metadata(v.Ctx, v.PathValue("topic"))
 }
 
 // changesAt returns the URL of the history of a metadata path.

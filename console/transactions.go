@@ -10,12 +10,13 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var transactionRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/transactions", api: "/transactions", under: "Transactions", live: always, title: named("Transactions")},
+var transactionRoutes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/transactions", API: "/transactions", Under: "Transactions", Live: web.Always, Title: web.Named("Transactions")},
 			loadTransactions, showTransactions),
 	},
 }
@@ -46,12 +47,12 @@ type transactionStatus struct {
 	Hanging bool `json:"hanging"`
 }
 
-func loadTransactions(v *pageRequest) (transactionList, error) {
+func loadTransactions(v *web.Request) (transactionList, error) {
 	list := transactionList{Problems: map[string]string{}}
 	var searchErr error
 	var searching sync.WaitGroup
-	searching.Go(func() { list.Hanging, searchErr = v.cluster.HangingTransactions(v.ctx) })
-	listed, err := v.cluster.ListTransactions(v.ctx)
+	searching.Go(func() { list.Hanging, searchErr = v.Cluster.HangingTransactions(v.Ctx) })
+	listed, err := v.Cluster.ListTransactions(v.Ctx)
 	open, describeErr := describeOpen(v, listed)
 	searching.Wait()
 	if err != nil {
@@ -60,7 +61,7 @@ func loadTransactions(v *pageRequest) (transactionList, error) {
 	if describeErr != nil {
 		list.Problems[openPart] = "Some open transactions could not be described: " + briefly(describeErr)
 	}
-	if isDenied(searchErr) {
+	if web.IsDenied(searchErr) {
 		list.Problems[hangingPart] = "The search for hanging transactions skipped the topics on which you lack the READ permission."
 	} else if searchErr != nil {
 		list.Problems[hangingPart] = "The search for hanging transactions is incomplete: " + briefly(searchErr)
@@ -85,7 +86,7 @@ func loadTransactions(v *pageRequest) (transactionList, error) {
 }
 
 // describeOpen describes the transactional IDs that have an open transaction.
-func describeOpen(v *pageRequest, listed []admin.ListedTransaction) (map[string]*admin.Transaction, error) {
+func describeOpen(v *web.Request, listed []admin.ListedTransaction) (map[string]*admin.Transaction, error) {
 	var ids []string
 	for _, t := range listed {
 		if !slices.Contains(endedStates, t.State) {
@@ -95,7 +96,7 @@ func describeOpen(v *pageRequest, listed []admin.ListedTransaction) (map[string]
 	if len(ids) == 0 {
 		return nil, nil // An empty list would describe all IDs.
 	}
-	described, err := v.cluster.DescribeTransactions(v.ctx, ids...)
+	described, err := v.Cluster.DescribeTransactions(v.Ctx, ids...)
 	open := map[string]*admin.Transaction{}
 	for i := range described {
 		open[described[i].ID] = &described[i]
@@ -120,7 +121,7 @@ func (t *transactionStatus) ageMs(now time.Time) int64 {
 	return max(now.UnixMilli()-t.Open.StartedMs, 0)
 }
 
-func showTransactions(v *pageRequest, list transactionList) markup.Part {
+func showTransactions(v *web.Request, list transactionList) markup.Part {
 	var warnings markup.Parts
 	for _, part := range []string{hangingPart, openPart} {
 		if why := list.Problems[part]; why != "" {
@@ -144,7 +145,7 @@ func showTransactions(v *pageRequest, list transactionList) markup.Part {
 	}
 }
 
-func transactionsTable(v *pageRequest, all []transactionStatus, now time.Time) markup.Part {
+func transactionsTable(v *web.Request, all []transactionStatus, now time.Time) markup.Part {
 	var lines [][]markup.Part
 	for i := range all {
 		t := &all[i]
@@ -161,8 +162,8 @@ func transactionsTable(v *pageRequest, all []transactionStatus, now time.Time) m
 			markup.Number(t.ProducerID), brokerLinks([]int32{t.Coordinator})})
 	}
 	columns := append(widget.TextColumns("Transactional ID", "State", "Partitions"), widget.NumberColumns("Age", "Timeout", "Producer ID", "Coordinator")...)
-	return v.paging("").Table("Transactional IDs", "There are no transactional IDs that you may describe.",
-		withOptional(columns, "Timeout", "Producer ID", "Coordinator"), lines)
+	return v.Paging("").Table("Transactional IDs", "There are no transactional IDs that you may describe.",
+		web.WithOptional(columns, "Timeout", "Producer ID", "Coordinator"), lines)
 }
 
 func (t *transactionStatus) badges(now time.Time) markup.Part {
@@ -190,7 +191,7 @@ func wholeSeconds(ms int64) widget.Quantity {
 	return widget.Duration(ms - max(ms, 0)%1000)
 }
 
-func hangingTable(v *pageRequest, all []admin.HangingTransaction, now time.Time) markup.Part {
+func hangingTable(v *web.Request, all []admin.HangingTransaction, now time.Time) markup.Part {
 	if len(all) == 0 {
 		return nil
 	}
@@ -209,6 +210,6 @@ func hangingTable(v *pageRequest, all []admin.HangingTransaction, now time.Time)
 		widget.Warning("A hanging transaction is open in a partition but unknown to its coordinator, and blocks `read_committed` consumers. Abort it with " +
 			"`kvorum transaction abort --topic TOPIC --partition N --start-offset N`. A transaction also appears to hang if you lack the DESCRIBE " +
 			"permission on its transactional ID."),
-		v.paging("hanging").Table("Hanging transactions", "", withOptional(columns, "State", "Producer ID", "Epoch"), lines),
+		v.Paging("hanging").Table("Hanging transactions", "", web.WithOptional(columns, "State", "Producer ID", "Epoch"), lines),
 	}
 }

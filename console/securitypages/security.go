@@ -1,4 +1,4 @@
-package console
+package securitypages
 
 import (
 	"errors"
@@ -12,40 +12,42 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-var securityRoutes = routes{
-	pages: []*page{
-		pageOf(page{pattern: "/security", api: "/security", under: "Security", title: named("Security")}, loadSecurity, showSecurity),
-		pageOf(securityPage(aclsPath, named("Security"), describeCluster), loadACLs, showACLs),
-		pageOf(securityPage(aclsPath+"/{acl}", named("Edit an ACL"), describeCluster), loadACL, showACL),
-		pageOf(securityPage("/security/create-acl", named("Create an ACL"), ""), loadACLOperations, showNewACL),
-		pageOf(securityPage(usersPath, named("Security"), describeCluster), loadUsers, showUsers),
-		pageOf(securityPage(usersPath+"/{user}", func(v *pageRequest) string { return "User " + v.PathValue("user") }, describeCluster), loadUser, showUser),
-		pageOf(securityPage("/security/create-user", named("Create a user"), ""), loadMechanisms, showNewUser),
-		pageOf(securityPage(quotasPath, named("Security"), describeClusterConfigs), loadQuotas, showQuotas),
-		pageOf(securityPage("/security/quota", quotaTitle, ""), loadQuota, showQuota),
+// Routes holds the security pages and their actions.
+var Routes = web.Routes{
+	Pages: []*web.Page{
+		web.PageOf(web.Page{Pattern: "/security", API: "/security", Under: "Security", Title: web.Named("Security")}, loadSecurity, showSecurity),
+		web.PageOf(securityPage(aclsPath, web.Named("Security"), web.DescribeCluster), loadACLs, showACLs),
+		web.PageOf(securityPage(aclsPath+"/{acl}", web.Named("Edit an ACL"), web.DescribeCluster), loadACL, showACL),
+		web.PageOf(securityPage("/security/create-acl", web.Named("Create an ACL"), ""), loadACLOperations, showNewACL),
+		web.PageOf(securityPage(usersPath, web.Named("Security"), web.DescribeCluster), loadUsers, showUsers),
+		web.PageOf(securityPage(usersPath+"/{user}", func(v *web.Request) string { return "User " + v.PathValue("user") }, web.DescribeCluster), loadUser, showUser),
+		web.PageOf(securityPage("/security/create-user", web.Named("Create a user"), ""), loadMechanisms, showNewUser),
+		web.PageOf(securityPage(quotasPath, web.Named("Security"), web.DescribeClusterConfigs), loadQuotas, showQuotas),
+		web.PageOf(securityPage("/security/quota", quotaTitle, ""), loadQuota, showQuota),
 	},
-	actions: []*action{
-		{aclsPath, "Security", planSaveACLs, alterCluster},
-		{aclsPath + "/{acl}", "Security", planSaveACLs, alterCluster},
-		{aclsPath + "/{acl}/delete", "Security", planDeleteACL, alterCluster},
-		{usersPath, "Security", planCreateUser, alterCluster},
-		{usersPath + "/{user}", "Security", planChangePassword, alterCluster},
-		{usersPath + "/{user}/delete", "Security", planDeleteUser, alterCluster},
-		{quotasPath, "Security", planSaveQuota, alterClusterConfigs},
-		{quotasPath + "/delete", "Security", planDeleteQuota, alterClusterConfigs},
+	Actions: []*web.Action{
+		{Path: aclsPath, Under: "Security", Plan: planSaveACLs, Requires: web.AlterCluster},
+		{Path: aclsPath + "/{acl}", Under: "Security", Plan: planSaveACLs, Requires: web.AlterCluster},
+		{Path: aclsPath + "/{acl}/delete", Under: "Security", Plan: planDeleteACL, Requires: web.AlterCluster},
+		{Path: usersPath, Under: "Security", Plan: planCreateUser, Requires: web.AlterCluster},
+		{Path: usersPath + "/{user}", Under: "Security", Plan: planChangePassword, Requires: web.AlterCluster},
+		{Path: usersPath + "/{user}/delete", Under: "Security", Plan: planDeleteUser, Requires: web.AlterCluster},
+		{Path: quotasPath, Under: "Security", Plan: planSaveQuota, Requires: web.AlterClusterConfigs},
+		{Path: quotasPath + "/delete", Under: "Security", Plan: planDeleteQuota, Requires: web.AlterClusterConfigs},
 	},
 }
 
 // securityPage returns a page that lists or edits ACLs, users or quotas.
-func securityPage(path string, title func(*pageRequest) string, requires string) page {
-	return page{pattern: path, api: path, under: "Security", title: title, requires: requires, ifDenied: securityViews, assets: editorAssets}
+func securityPage(path string, title func(*web.Request) string, requires string) web.Page {
+	return web.Page{Pattern: path, API: path, Under: "Security", Title: title, Requires: requires, IfDenied: securityViews, Assets: web.EditorAssets}
 }
 
 // securityViews renders the tabs of the security pages.
-func securityViews(v *pageRequest) markup.Part {
+func securityViews(v *web.Request) markup.Part {
 	return widget.Views(v.URL, "Security", widget.View{Name: "Overview", Address: "/security"}, widget.View{Name: "ACLs", Address: aclsPath},
 		widget.View{Name: "Users", Address: usersPath}, widget.View{Name: "Quotas", Address: quotasPath})
 }
@@ -54,7 +56,7 @@ func securityViews(v *pageRequest) markup.Part {
 type security struct {
 	ACLs []admin.ACL `json:"acls"`
 	// Grants are the effective permissions that result from the ACLs.
-	Grants       rows[grant]         `json:"grants"`
+	Grants       web.Rows[grant]     `json:"grants"`
 	SuperUsers   []string            `json:"super_users"`
 	Users        []admin.User        `json:"users"`
 	Quotas       []admin.Quota       `json:"quotas"`
@@ -68,37 +70,37 @@ type security struct {
 // accessList is the key in Problems for the ACLs, which are unavailable on an unsecured cluster.
 const accessList = "access control list"
 
-func loadSecurity(v *pageRequest) (s security, err error) {
+func loadSecurity(v *web.Request) (s security, err error) {
 	s.Problems = map[string]string{}
 	note := func(of, requires string, err error) {
-		if isDenied(err) {
+		if web.IsDenied(err) {
 			s.Problems[of] = "this part requires " + requires + ": " + err.Error()
 		} else if err != nil {
-			s.Problems[of] = v.cluster.Explain(v.ctx, err).Error()
+			s.Problems[of] = v.Cluster.Explain(v.Ctx, err).Error()
 		}
 	}
-	s.ACLs, err = v.cluster.ACLs(v.ctx, admin.ACL{})
+	s.ACLs, err = v.Cluster.ACLs(v.Ctx, admin.ACL{})
 	s.open = errors.Is(err, kerr.SecurityDisabled)
-	note(accessList, describeCluster, err)
-	s.Certificates, err = v.cluster.Certificates(v.ctx)
-	note("certificates", describeCluster, err)
-	s.authorizer, s.SuperUsers = v.cluster.Authorizer(v.ctx), []string{}
+	note(accessList, web.DescribeCluster, err)
+	s.Certificates, err = v.Cluster.Certificates(v.Ctx)
+	note("certificates", web.DescribeCluster, err)
+	s.authorizer, s.SuperUsers = v.Cluster.Authorizer(v.Ctx), []string{}
 	if s.authorizer != nil {
 		s.SuperUsers = append(s.SuperUsers, s.authorizer.SuperUsers...)
 	}
-	if !isAPIRequest(v.Request) { // Users and quotas have their own HTML pages, and the tables select their own rows.
+	if !web.IsAPIRequest(v.Request) { // Users and quotas have their own HTML pages, and the tables select their own rows.
 		return s, nil
 	}
-	s.Users, err = v.cluster.Users(v.ctx)
-	note("users", describeCluster, err)
-	s.Quotas, err = v.cluster.Quotas(v.ctx, admin.QuotaEntity{})
-	note("quotas", describeClusterConfigs, err)
-	s.Grants, err = paginate(v, grantsOf(s.ACLs), grant.searchText)
+	s.Users, err = v.Cluster.Users(v.Ctx)
+	note("users", web.DescribeCluster, err)
+	s.Quotas, err = v.Cluster.Quotas(v.Ctx, admin.QuotaEntity{})
+	note("quotas", web.DescribeClusterConfigs, err)
+	s.Grants, err = web.Paginate(v, grantsOf(s.ACLs), grant.searchText)
 	evaluateGrants(s.Grants.Items, s.authorizer, s.ACLs)
 	return s, err
 }
 
-func showSecurity(v *pageRequest, s security) markup.Part {
+func showSecurity(v *web.Request, s security) markup.Part {
 	parts := markup.Parts{securityViews(v)}
 	for _, of := range slices.Sorted(maps.Keys(s.Problems)) {
 		if !s.open || of != accessList {
@@ -112,11 +114,11 @@ func showSecurity(v *pageRequest, s security) markup.Part {
 	if s.open {
 		parts = append(parts, unsecuredState())
 	} else if s.Problems[accessList] == "" {
-		parts = append(parts, listToolbar(v, "Create an ACL", "/security/create-acl"),
-			grantsTables(v.URL.Query(), matching(v, grantsOf(s.ACLs), grant.searchText), s.authorizer, s.ACLs))
+		parts = append(parts, web.ListToolbar(v, "Create an ACL", "/security/create-acl"),
+			grantsTables(v.URL.Query(), web.Matching(v, grantsOf(s.ACLs), grant.searchText), s.authorizer, s.ACLs))
 	}
 	if s.Problems["certificates"] == "" {
-		parts = append(parts, certificatesTable(v.paging("certificates"), s.Certificates, time.Now()))
+		parts = append(parts, certificatesTable(v.Paging("certificates"), s.Certificates, time.Now()))
 	}
 	if len(s.Certificates) > 0 {
 		parts = append(parts, widget.Notice("Nodes that do not respond are not listed."))

@@ -1,4 +1,4 @@
-package console
+package securitypages
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
@@ -108,10 +109,10 @@ var grantOrders = map[string]func(a, b grant) int{
 // grantsTable renders the current page of the grants on one resource type.
 func grantsTable(paging widget.Paging, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
 	kind, columns := all[0].Type, widget.TextColumns("Principal", "Resource")
-	shown := visibleItems(&paging, all, grantOrders)
+	shown := web.VisibleItems(&paging, all, grantOrders)
 	evaluateGrants(shown, by, entries)
 	for _, operation := range operationsOn(kind) {
-		columns = append(columns, widget.Column{Name: displayName(operation.String()), Unsorted: true})
+		columns = append(columns, widget.Column{Name: web.DisplayName(operation.String()), Unsorted: true})
 	}
 	var lines [][]markup.Part
 	for i := range shown {
@@ -133,11 +134,5 @@ func grantsTable(paging widget.Paging, all []grant, by *admin.Authorizer, entrie
 		}
 		lines = append(lines, line)
 	}
-	return paging.Page("Permissions: "+strings.ToLower(displayName(kind.String())), "", columns, lines, len(all))
-}
-
-// displayName converts a Kafka constant such as DESCRIBE_CONFIGS to "Describe configs".
-func displayName(constant string) string {
-	text := strings.ToLower(strings.ReplaceAll(constant, "_", " "))
-	return strings.ToUpper(text[:1]) + text[1:]
+	return paging.Page("Permissions: "+strings.ToLower(web.DisplayName(kind.String())), "", columns, lines, len(all))
 }

@@ -1,4 +1,4 @@
-package console
+package securitypages
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
+	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/internal/kafka"
 )
@@ -36,7 +37,8 @@ type listedACL struct {
 	admin.ACL
 }
 
-func aclID(a admin.ACL) string {
+// ACLID returns the path segment that identifies an ACL. Kafka's ACLs have no ID that a client can see.
+func ACLID(a admin.ACL) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %d %q %q %d %d", a.Type, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission))
 	return hex.EncodeToString(sum[:16])
 }
@@ -45,36 +47,36 @@ func aclID(a admin.ACL) string {
 type aclList struct {
 	// Authorizer is false if the cluster has no authorizer, and therefore no ACLs.
 	Authorizer bool `json:"authorizer"`
-	rows[*listedACL]
+	web.Rows[*listedACL]
 }
 
-var aclOrders = orders[listedACL]{
-	"principal":  byText(func(a *listedACL) string { return a.Principal }),
-	"permission": byText(func(a *listedACL) string { return a.Permission.String() }),
-	"operation":  byText(func(a *listedACL) string { return a.Operation.String() }),
-	"host":       byText(func(a *listedACL) string { return a.Host }),
+var aclOrders = web.Orders[listedACL]{
+	"principal":  web.ByText(func(a *listedACL) string { return a.Principal }),
+	"permission": web.ByText(func(a *listedACL) string { return a.Permission.String() }),
+	"operation":  web.ByText(func(a *listedACL) string { return a.Operation.String() }),
+	"host":       web.ByText(func(a *listedACL) string { return a.Host }),
 	"resource": func(a, b *listedACL) int {
 		return cmp.Or(strings.Compare(a.Type.String(), b.Type.String()), strings.Compare(a.Name, b.Name))
 	},
 }
 
-func loadACLs(v *pageRequest) (list aclList, err error) {
-	all, err := v.cluster.ACLs(v.ctx, admin.ACL{})
+func loadACLs(v *web.Request) (list aclList, err error) {
+	all, err := v.Cluster.ACLs(v.Ctx, admin.ACL{})
 	if list.Authorizer = !errors.Is(err, kerr.SecurityDisabled); err != nil && list.Authorizer {
 		return list, err
 	}
 	listed := []*listedACL{}
-	for _, a := range matching(v, all, admin.ACL.String) {
+	for _, a := range web.Matching(v, all, admin.ACL.String) {
 		listed = append(listed, &listedACL{ACL: a})
 	}
-	list.rows, err = aclOrders.page(v, listed)
+	list.Rows, err = aclOrders.Page(v, listed)
 	for _, a := range list.Items {
-		a.ID = aclID(a.ACL)
+		a.ID = ACLID(a.ACL)
 	}
 	return list, err
 }
 
-func showACLs(v *pageRequest, list aclList) markup.Part {
+func showACLs(v *web.Request, list aclList) markup.Part {
 	if !list.Authorizer {
 		return markup.Parts{securityViews(v), unsecuredState()}
 	}
@@ -90,40 +92,40 @@ func showACLs(v *pageRequest, list aclList) markup.Part {
 			markup.Text(a.ACLResource.String()), markup.Text(a.Host)}
 	}
 	actions := func(a *listedACL) markup.Part {
-		return v.rowActions("Edit", aclsPath+"/"+a.ID, aclsPath+"/"+a.ID+"/delete")
+		return v.RowActions("Edit", aclsPath+"/"+a.ID, aclsPath+"/"+a.ID+"/delete")
 	}
 	details := []string{"Permission", "Operation", "Resource", "Host"}
-	columns := withOptional(widget.TextColumns(append([]string{"Principal"}, details...)...), details...)
-	return markup.Parts{securityViews(v), listToolbar(v, "Create an ACL", "/security/create-acl"),
-		editableTable(v, list.rows, "ACLs", "No ACLs are defined.", columns, cells, actions)}
+	columns := web.WithOptional(widget.TextColumns(append([]string{"Principal"}, details...)...), details...)
+	return markup.Parts{securityViews(v), web.ListToolbar(v, "Create an ACL", "/security/create-acl"),
+		web.EditableTable(v, list.Rows, "ACLs", "No ACLs are defined.", columns, cells, actions)}
 }
 
 // findACL returns the ACL in the request's path.
-func findACL(v *pageRequest, all []admin.ACL) (admin.ACL, error) {
-	i := slices.IndexFunc(all, func(a admin.ACL) bool { return aclID(a) == v.PathValue("acl") })
+func findACL(v *web.Request, all []admin.ACL) (admin.ACL, error) {
+	i := slices.IndexFunc(all, func(a admin.ACL) bool { return ACLID(a) == v.PathValue("acl") })
 	if i < 0 {
-		return admin.ACL{}, notFoundError{errors.New("ACL not found: it may have been changed or deleted")}
+		return admin.ACL{}, web.NotFound(errors.New("ACL not found: it may have been changed or deleted"))
 	}
 	return all[i], nil
 }
 
-func loadACL(v *pageRequest) (admin.ACL, error) {
-	all, err := v.cluster.ACLs(v.ctx, admin.ACL{})
+func loadACL(v *web.Request) (admin.ACL, error) {
+	all, err := v.Cluster.ACLs(v.Ctx, admin.ACL{})
 	if err != nil {
 		return admin.ACL{}, err
 	}
 	return findACL(v, all)
 }
 
-func showACL(v *pageRequest, a admin.ACL) markup.Part {
-	return aclEditor(v, inputs{values: url.Values{
+func showACL(v *web.Request, a admin.ACL) markup.Part {
+	return aclEditor(v, web.Inputs{Values: url.Values{
 		"principal": {a.Principal}, "host": {a.Host}, "permission": {a.Permission.String()}, "operation": {a.Operation.String()},
 		"resource_type": {a.Type.String()}, "resource": {a.Name}, "pattern": {a.Pattern.String()},
 	}})
 }
 
 // loadACLOperations returns the operations that apply to each resource type.
-func loadACLOperations(*pageRequest) (map[kmsg.ACLResourceType][]kmsg.ACLOperation, error) {
+func loadACLOperations(*web.Request) (map[kmsg.ACLResourceType][]kmsg.ACLOperation, error) {
 	operations := map[kmsg.ACLResourceType][]kmsg.ACLOperation{}
 	for _, kind := range aclResourceTypes {
 		operations[kind] = admin.ACLOperations(kind)
@@ -131,12 +133,12 @@ func loadACLOperations(*pageRequest) (map[kmsg.ACLResourceType][]kmsg.ACLOperati
 	return operations, nil
 }
 
-func showNewACL(v *pageRequest, _ map[kmsg.ACLResourceType][]kmsg.ACLOperation) markup.Part {
-	return aclEditor(v, inputs{})
+func showNewACL(v *web.Request, _ map[kmsg.ACLResourceType][]kmsg.ACLOperation) markup.Part {
+	return aclEditor(v, web.Inputs{})
 }
 
 // aclEditor renders the form that creates ACLs or, if the path names an ACL, replaces that ACL.
-func aclEditor(v *pageRequest, in inputs) markup.Part {
+func aclEditor(v *web.Request, in web.Inputs) markup.Part {
 	var kinds, operations []string
 	var applicable markup.Parts // configs.js hides the operations that do not apply to the selected resource type.
 	for _, kind := range aclResourceTypes {
@@ -153,31 +155,31 @@ func aclEditor(v *pageRequest, in inputs) markup.Part {
 	if id := v.PathValue("acl"); id != "" {
 		path = markup.Path("security", "acls", id)
 	}
-	return v.editor(path, "Preview", aclsPath,
-		widget.Card("Principal", inputGrid(in.text("Principal", "principal", "User:alice", "`User:*` matches every principal."),
-			in.choice("Permission", "permission", "A DENY takes precedence over every ALLOW.", "ALLOW", "DENY"),
-			in.text("Host", "host", "*", "The client's IP address, or `*` for any host."))),
-		widget.Card("Resource and operations", inputGrid(in.choice("Resource type", "resource_type", "", kinds...),
-			in.text("Resource name", "resource", "orders", "`*` matches every resource of the type. The cluster needs no name."),
-			in.choice("Pattern", "pattern", "A prefixed ACL matches every name that starts with the resource name.", "LITERAL", "PREFIXED")),
-			markup.El("div", markup.Class("operations"), applicable, in.checkboxes("Operations (one ACL each)", "operation", operations...))))
+	return v.Editor(path, "Preview", aclsPath,
+		widget.Card("Principal", web.InputGrid(in.Text("Principal", "principal", "User:alice", "`User:*` matches every principal."),
+			in.Choice("Permission", "permission", "A DENY takes precedence over every ALLOW.", "ALLOW", "DENY"),
+			in.Text("Host", "host", "*", "The client's IP address, or `*` for any host."))),
+		widget.Card("Resource and operations", web.InputGrid(in.Choice("Resource type", "resource_type", "", kinds...),
+			in.Text("Resource name", "resource", "orders", "`*` matches every resource of the type. The cluster needs no name."),
+			in.Choice("Pattern", "pattern", "A prefixed ACL matches every name that starts with the resource name.", "LITERAL", "PREFIXED")),
+			markup.El("div", markup.Class("operations"), applicable, in.Checkboxes("Operations (one ACL each)", "operation", operations...))))
 }
 
 // postedACLs returns one ACL for each operation in a submitted form. A name is not trimmed if the replaced ACL has exactly that name.
-func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error) {
+func postedACLs(v *web.Request, replaced admin.ACL) (all []admin.ACL, err error) {
 	text := func(field, was string) string {
-		if v.posted(field) == was {
+		if v.Posted(field) == was {
 			return was
 		}
-		return strings.TrimSpace(v.posted(field))
+		return strings.TrimSpace(v.Posted(field))
 	}
 	a := admin.ACL{Principal: text("principal", replaced.Principal), Host: cmp.Or(text("host", replaced.Host), "*")}
 	if kind, name, _ := strings.Cut(a.Principal, ":"); kind == "" || name == "" {
-		return nil, invalidInput("principal", fmt.Errorf("invalid principal %q: must have the form User:NAME", a.Principal))
+		return nil, web.InvalidInput("principal", fmt.Errorf("invalid principal %q: must have the form User:NAME", a.Principal))
 	}
 	if a.Host != replaced.Host {
 		if a.Host, err = parseACLHost(a.Host); err != nil {
-			return nil, invalidInput("host", err)
+			return nil, web.InvalidInput("host", err)
 		}
 	}
 	if a.Permission, err = postedConstant(v, "permission", kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny); err != nil {
@@ -189,14 +191,14 @@ func postedACLs(v *pageRequest, replaced admin.ACL) (all []admin.ACL, err error)
 	valid := admin.ACLOperations(a.Type)
 	for _, name := range v.PostForm["operation"] {
 		if a.Operation, err = kmsg.ParseACLOperation(name); err != nil || !slices.Contains(valid, a.Operation) {
-			return nil, invalidInput("operation", fmt.Errorf("invalid operation %q for a resource of type %s: must be one of %v", name, a.Type, valid))
+			return nil, web.InvalidInput("operation", fmt.Errorf("invalid operation %q for a resource of type %s: must be one of %v", name, a.Type, valid))
 		}
 		if !slices.Contains(all, a) {
 			all = append(all, a)
 		}
 	}
 	if len(all) == 0 {
-		return nil, invalidInput("operation", errors.New("no operation specified: select at least one"))
+		return nil, web.InvalidInput("operation", errors.New("no operation specified: select at least one"))
 	}
 	return all, nil
 }
@@ -212,7 +214,7 @@ func parseACLHost(host string) (string, error) {
 	return host, nil
 }
 
-func postedResource(v *pageRequest, name string) (r admin.ACLResource, err error) {
+func postedResource(v *web.Request, name string) (r admin.ACLResource, err error) {
 	if r.Type, err = postedConstant(v, "resource_type", aclResourceTypes...); err != nil {
 		return r, err
 	}
@@ -230,48 +232,48 @@ func postedResource(v *pageRequest, name string) (r admin.ACLResource, err error
 	default:
 		return r, nil
 	}
-	return r, invalidInput("resource", err)
+	return r, web.InvalidInput("resource", err)
 }
 
 // postedConstant returns the valid constant that a field names. The first one is the default.
-func postedConstant[T fmt.Stringer](v *pageRequest, field string, valid ...T) (T, error) {
-	text := cmp.Or(v.posted(field), valid[0].String())
+func postedConstant[T fmt.Stringer](v *web.Request, field string, valid ...T) (T, error) {
+	text := cmp.Or(v.Posted(field), valid[0].String())
 	if i := slices.IndexFunc(valid, func(c T) bool { return strings.EqualFold(c.String(), text) }); i >= 0 {
 		return valid[i], nil
 	}
-	return valid[0], invalidInput(field, fmt.Errorf("invalid %s %q: must be one of %v", field, text, valid))
+	return valid[0], web.InvalidInput(field, fmt.Errorf("invalid %s %q: must be one of %v", field, text, valid))
 }
 
 // planSaveACLs plans to create one ACL for each field "operation", from the fields "principal", "host", "permission", "resource_type", "resource" and
 // "pattern". If the path names an ACL, the new ACLs replace it.
-func planSaveACLs(v *pageRequest) (*plan, error) {
+func planSaveACLs(v *web.Request) (*web.Plan, error) {
 	state, err := loadAuthorization(v)
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{title: "Create an ACL", button: "Create"}
+	p := &web.Plan{Title: "Create an ACL", Button: "Create"}
 	var replaced admin.ACL
 	var deleted []admin.ACL
 	if v.PathValue("acl") != "" {
 		if replaced, err = findACL(v, state.ACLs); err != nil {
 			return nil, err
 		}
-		p.title, p.button, deleted = "Edit an ACL", "Apply changes", []admin.ACL{replaced}
+		p.Title, p.Button, deleted = "Edit an ACL", "Apply changes", []admin.ACL{replaced}
 	}
 	wanted, err := postedACLs(v, replaced)
 	if err != nil {
-		return nil, redisplay(err, p.title, aclEditor(v, inputs{v.PostForm, err}))
+		return nil, web.Redisplay(err, p.Title, aclEditor(v, web.Inputs{Values: v.PostForm, Err: err}))
 	}
 	if slices.Contains(wanted, replaced) {
 		deleted = nil
 	}
 	created := slices.DeleteFunc(wanted, func(a admin.ACL) bool { return slices.Contains(state.ACLs, a) })
 	p.Warnings = state.ChangeACLs(created, deleted)
-	return p, p.changeACLs(v, created, deleted)
+	return p, addACLChanges(p, v, created, deleted)
 }
 
 // planDeleteACL plans to delete the ACL in the path.
-func planDeleteACL(v *pageRequest) (*plan, error) {
+func planDeleteACL(v *web.Request) (*web.Plan, error) {
 	state, err := loadAuthorization(v)
 	if err != nil {
 		return nil, err
@@ -280,33 +282,33 @@ func planDeleteACL(v *pageRequest) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{title: "Delete an ACL", button: "Delete ACL", destructive: true, Warnings: state.ChangeACLs(nil, []admin.ACL{a})}
-	return p, p.changeACLs(v, nil, []admin.ACL{a})
+	p := &web.Plan{Title: "Delete an ACL", Button: "Delete ACL", Destructive: true, Warnings: state.ChangeACLs(nil, []admin.ACL{a})}
+	return p, addACLChanges(p, v, nil, []admin.ACL{a})
 }
 
-// changeACLs completes a plan that creates and then deletes ACLs. In that order, a client does not lose its access while an ALLOW is replaced.
-func (p *plan) changeACLs(v *pageRequest, created, deleted []admin.ACL) error {
+// addACLChanges completes a plan that creates and then deletes ACLs. In that order, a client does not lose its access while an ALLOW is replaced.
+func addACLChanges(p *web.Plan, v *web.Request, created, deleted []admin.ACL) error {
 	for _, a := range deleted {
 		// A deletion is a filter in which an empty or unknown field matches every value.
 		if a.Name == "" || a.Principal == "" || a.Host == "" || a.Type == 0 || a.Pattern == 0 || a.Operation == 0 || a.Permission == 0 {
-			return badRequestError{fmt.Errorf("cannot delete only the ACL %s: it has an empty field, which would match other ACLs too", a)}
+			return web.BadRequest(fmt.Errorf("cannot delete only the ACL %s: it has an empty field, which would match other ACLs too", a))
 		}
-		p.Steps = append(p.Steps, step{What: "ACL", Before: new(a.String())})
+		p.Steps = append(p.Steps, web.Step{What: "ACL", Before: new(a.String())})
 	}
 	for _, a := range created {
-		p.Steps = append(p.Steps, step{What: "ACL", After: new(a.String())})
+		p.Steps = append(p.Steps, web.Step{What: "ACL", After: new(a.String())})
 	}
-	p.then, p.back, p.destructive = aclsPath, aclsPath, p.destructive || len(p.Warnings) > 0
-	p.do = func(ctx context.Context) (err error) {
+	p.Then, p.Back, p.Destructive = aclsPath, aclsPath, p.Destructive || len(p.Warnings) > 0
+	p.Do = func(ctx context.Context) (err error) {
 		if len(created) > 0 {
-			err = v.cluster.CreateACLs(ctx, created)
+			err = v.Cluster.CreateACLs(ctx, created)
 		}
 		if err == nil && len(deleted) > 0 {
-			if _, err = v.cluster.DeleteACLs(ctx, deleted); err != nil && len(created) > 0 {
+			if _, err = v.Cluster.DeleteACLs(ctx, deleted); err != nil && len(created) > 0 {
 				err = fmt.Errorf("the new ACLs were created, but the old ACL remains: %w", err)
 			}
 		}
-		return v.awaitApplied(err)
+		return v.AwaitApplied(err)
 	}
 	return nil
 }
