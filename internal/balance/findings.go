@@ -1,0 +1,166 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// findingList collects findings, and merges the ones about partitions by kind, goal and broker.
+type findingList struct {
+	all []Finding
+	at  map[Finding]int // index in all, by a Finding that has only those three fields
+}
+
+func (l *findingList) addPartition(kind FindingKind, goal Goal, broker int32, p *partition) {
+	key := Finding{Kind: kind, Goal: goal, Broker: broker}
+	if _, ok := l.at[key]; !ok {
+		l.at[key] = len(l.all)
+		l.all = append(l.all, Finding{Kind: kind, Goal: goal, Broker: broker, Topic: p.Topic, Partition: p.Index})
+	}
+	l.all[l.at[key]].Partitions++
+}
+
+// findings returns the violations that remain in the planned state.
+func (s *state) findings() []Finding {
+	l := findingList{at: map[Finding]int{}}
+	vacate := s.vacateCauses()
+	for i := range s.partitions {
+		if p := &s.partitions[i]; !p.Frozen {
+			s.checkPartition(&l, p, vacate)
+		}
+	}
+	for i := range l.all {
+		l.all[i].Message = partitionMessage(l.all[i])
+	}
+	for _, b := range s.brokers {
+		l.all = append(l.all, s.checkBroker(b)...)
+	}
+	slices.SortStableFunc(l.all, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(slices.Index(executionOrder, a.Goal), slices.Index(executionOrder, b.Goal)), cmp.Compare(a.Broker, b.Broker))
+	})
+	return l.all
+}
+
+func (s *state) checkPartition(l *findingList, p *partition, vacate []*cause) {
+	for i, b := range p.now {
+		if why := vacate[b.index]; why != nil {
+			l.addPartition(s.obstacle(p, i), why.goal, b.ID, p)
+		}
+	}
+	if s.ReplicationFactor > 0 && len(p.now) != s.ReplicationFactor && s.pursues(ReplicationFactor) {
+		l.addPartition(s.obstacle(p, len(p.now)), ReplicationFactor, -1, p)
+	}
+	if p.movable && len(s.racks) > 1 && s.pursues(RackPlacement) && p.sharesRack() {
+		if s.lacksRack(p) {
+			l.addPartition(s.rackObstacle(p), RackPlacement, -1, p)
+		} else {
+			l.addPartition(TooFewRacks, RackPlacement, -1, p)
+		}
+	}
+	if p.outsideLeaderRacks() && s.pursues(LeaderRacks) {
+		l.addPartition(TooFewRacks, LeaderRacks, -1, p)
+	}
+}
+
+// obstacle returns why the i-th replica of p has no destination.
+func (s *state) obstacle(p *partition, i int) FindingKind {
+	if !p.hasSource {
+		return NoSource
+	}
+	kind := TooFewBrokers
+	for _, b := range s.brokers {
+		switch {
+		case !b.receives || p.on(b):
+		case b.disk.fill(p.size) == marks && (i == len(p.now) || p.now[i].State == Lost || s.racks[p.now[i].rack].staying == 0 || p.keepsRacks(i, b)):
+			return NoRoom
+		default:
+			kind = TooFewRacks
+		}
+	}
+	return kind
+}
+
+// rackObstacle returns why p does not use a rack that can receive replicas.
+func (s *state) rackObstacle(p *partition) FindingKind {
+	for i, b := range p.now {
+		if b.receives && p.coversRack(b.rack, i) {
+			return NoRoom
+		}
+	}
+	return Uneven
+}
+
+func partitionMessage(f Finding) string {
+	subject := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
+	if f.Partitions > 1 {
+		subject = fmt.Sprintf("%d partitions, such as %s,", f.Partitions, subject)
+	}
+	var problem string
+	switch {
+	case f.Goal == LeaderRacks:
+		return subject + " cannot be led from the topic's leader racks: check that those racks have live brokers with disk space and in-sync replicas"
+	case f.Goal == RackPlacement:
+		problem = "cannot have each replica in a different rack"
+	case f.Broker < 0:
+		problem = "cannot reach the replication factor"
+	default:
+		problem = fmt.Sprintf("cannot be moved off broker %d", f.Broker)
+	}
+	return strings.Join([]string{subject, problem, "because", obstacles[f.Kind]}, " ")
+}
+
+// obstacles explains why a partition cannot be placed, and what the operator can do.
+var obstacles = map[FindingKind]string{
+	NoSource:      "there is no live, in-sync leader to copy from: start a broker that has the data",
+	TooFewBrokers: "no other broker can receive a replica: add a broker, or lower the replication factor",
+	TooFewRacks:   "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
+	NoRoom:        "no suitable broker has enough disk space: add disk space or brokers, or shorten the retention",
+	Uneven:        "the brokers that share a rack are down, draining or cordoned: start or uncordon them",
+}
+
+func (s *state) checkBroker(b *broker) (found []Finding) {
+	add := func(kind FindingKind, goal Goal, message string) {
+		found = append(found, Finding{Kind: kind, Goal: goal, Broker: b.ID, Message: message})
+	}
+	for i, d := range b.Dirs {
+		if !s.overThreshold(b, d) || !s.pursues(DiskUsage) {
+			continue
+		}
+		if _, used := s.contents(b, i); used > highMark.of(d, s.DiskThreshold) {
+			add(NoRoom, DiskUsage, s.describeDir(b, d, used)+"; no more replicas can move out of it: add disk space or brokers, or shorten the retention")
+		}
+	}
+	if s.pursues(ReplicaCount) && s.uneven(b, replicas) {
+		if b.excess(replicas) < 0 && b.disk.shortfall < unlimited {
+			add(NoRoom, ReplicaCount, b.describe(replicas)+"; it has too little disk space for more")
+		} else {
+			add(Uneven, ReplicaCount, b.describe(replicas)+"; racks, disk space or partitions that may not move prevent a better balance")
+		}
+	}
+	if s.pursues(LeaderCount) && s.uneven(b, leaders) {
+		add(Uneven, LeaderCount, b.describe(leaders)+"; no change of preferred leaders improves the balance")
+	}
+	if s.pursuesTraffic() && s.uneven(b, traffic) {
+		found = append(found, s.trafficFinding(b))
+	}
+	return found
+}
+
+func (s *state) pursuesTraffic() bool { return s.ratesKnown && s.pursues(NetworkTraffic) }
+
+// trafficFinding names a replica that alone exceeds b's share of the traffic, if there is one.
+func (s *state) trafficFinding(b *broker) Finding {
+	f := Finding{Kind: Uneven, Goal: NetworkTraffic, Broker: b.ID, Message: b.describe(traffic) + "; no permitted move improves the balance enough"}
+	s.indexReplicas()
+	for _, i := range b.held {
+		p := &s.partitions[i]
+		if load := float64(p.trafficAt(slices.Index(p.now, b))); load > b.share[traffic] {
+			f.Kind, f.Partitions, f.Topic, f.Partition = PartitionTooLarge, 1, p.Topic, p.Index
+			f.Message = fmt.Sprintf("%s; %s-%d alone causes %s/s: spread its records over more partitions", b.describe(traffic), p.Topic, p.Index, formatBytes(load))
+			break
+		}
+	}
+	return f
+}

@@ -1,0 +1,74 @@
+package balance
+
+import "slices"
+
+// placement ranks a broker as the destination of a replica that has to move. Its fields are compared in order, and less is better.
+type placement struct {
+	sharesRack bool // with another replica
+	fill       mark
+	offRack    bool // the replica is the preferred leader, and the broker is outside the leader racks
+	cost       float64
+}
+
+func (a placement) better(b placement) bool {
+	switch {
+	case a.sharesRack != b.sharesRack:
+		return b.sharesRack
+	case a.fill != b.fill:
+		return a.fill < b.fill
+	case a.offRack != b.offRack:
+		return b.offRack
+	}
+	return a.cost < b.cost
+}
+
+// destination returns the best broker for the i-th replica of p, or for an additional replica if i is len(p.now). It returns nil if no broker has room
+// up to the mark. The destination is in a rack without another replica of p if possible.
+//
+// Among equally safe brokers it chooses the one that leaves the sum of the squared relative deviations from all even shares lowest. A busy replica
+// therefore goes to a quiet broker and an idle one to a broker with few replicas, which saves the lower goals from moving more data.
+func (s *state) destination(p *partition, i int, limit mark) *broker {
+	var weight [measures]float64 // the replica's load divided by the squared average
+	for m, load := range p.loadsAt(i) {
+		if average := s.perReplica[m]; average > 0 {
+			weight[m] = influence[m] * load / (average * average)
+		}
+	}
+	for r := range s.racks {
+		s.racks[r].covered = p.coversRack(r, i)
+	}
+	var best *broker
+	var rank placement
+	for _, b := range s.brokers {
+		r := placement{sharesRack: s.racks[b.rack].covered}
+		if !b.receives || best != nil && r.sharesRack && !rank.sharesRack || !b.disk.fits(p.size, limit) {
+			continue
+		}
+		r.fill, r.offRack = b.disk.fill(p.size), i == 0 && len(p.LeaderRacks) > 0 && !p.prefers(b)
+		for m := range measures {
+			r.cost += weight[m] * b.excess(m)
+		}
+		if best != nil && !r.better(rank) || p.on(b) || limit <= lowMark && slices.Contains(p.Former, b.ID) {
+			continue
+		}
+		if r.cost += topicInfluence * float64(s.siblings(p, b)); best == nil || r.better(rank) {
+			best, rank = b, r
+		}
+	}
+	return best
+}
+
+// influence weighs the measures when the planner chooses among moves. Stored bytes are not a goal, and leadership can be corrected without copying.
+var influence = [measures]float64{replicas: 1, leaders: 0.1, stored: 0.25, traffic: 0.5}
+
+// topicInfluence is the cost of each replica of the same topic on the destination, relative to one replica too many.
+const topicInfluence = 0.5
+
+// loadsAt returns what the i-th replica adds to its broker.
+func (p *partition) loadsAt(i int) [measures]float64 {
+	loads := [measures]float64{replicas: 1, stored: float64(p.size), traffic: float64(p.trafficAt(i))}
+	if i == 0 {
+		loads[leaders] = 1
+	}
+	return loads
+}

@@ -1,0 +1,113 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxRounds bounds the planning time. Plans need far fewer rounds, because each one reduces the violation of a goal without increasing that of a higher
+// goal.
+const maxRounds = 64
+
+// Plan returns the moves that bring the cluster closest to the goals. The result depends only on the arguments.
+func Plan(c Cluster, o Options) Result {
+	s := newState(c, o)
+	r := Result{Before: s.loads()}
+	for round, done := 0, false; !done; round++ {
+		before := s.changes
+		s.round()
+		r.Staged = s.changes != before
+		done = !r.Staged || round == maxRounds
+	}
+	r.Moves, r.After, r.Findings = s.moves(), slices.Clone(r.Before), s.findings()
+	if len(r.Moves) > 0 {
+		r.After = s.loads()
+		r.Staged = r.Staged || slices.ContainsFunc(s.brokers, (*broker).needsAnotherPlan)
+	}
+	return r
+}
+
+// round pursues each goal once, in priority order.
+func (s *state) round() {
+	before := s.changes
+	s.computeShares()
+	s.repair()
+	if s.pursues(DiskUsage) {
+		s.relieveDisks()
+	}
+	if s.changes != before {
+		s.computeShares()
+	}
+	if s.pursues(ReplicaBytes) {
+		s.evenBytes()
+	}
+	if s.pursues(ReplicaCount) {
+		s.evenOut(replicas, ReplicaCount, s.stepReplicaCount)
+	}
+	if s.pursues(LeaderRacks) {
+		s.honorLeaderRacks()
+	}
+	if s.pursues(LeaderCount) {
+		s.evenOut(leaders, LeaderCount, s.stepLeaderCount)
+	}
+}
+
+// pursues reports whether the options select a goal.
+func (o Options) pursues(g Goal) bool {
+	if o.Goals == nil {
+		return g != ReplicaBytes
+	}
+	return slices.Contains(o.Goals, g) && (g != ReplicaCount || !slices.Contains(o.Goals, ReplicaBytes))
+}
+
+// executionOrder is the priority order, except that missing replicas are more urgent than misplaced ones.
+var executionOrder = []Goal{ReplicationFactor, RackPlacement, Drain, DiskUsage, ReplicaCount, ReplicaBytes, LeaderRacks, LeaderCount, NetworkTraffic}
+
+// moves returns the net change of each partition.
+func (s *state) moves() []Move {
+	type entry struct {
+		rank      int64
+		partition *partition
+	}
+	var changed []entry
+	for i := range s.partitions {
+		p := &s.partitions[i]
+		if p.cause != nil && (p.now[0] != p.was[0] || len(p.now) != len(p.was) || slices.ContainsFunc(p.now, p.isNew)) {
+			changed = append(changed, entry{int64(slices.Index(executionOrder, p.cause.goal))<<32 | int64(p.order), p})
+		}
+	}
+	slices.SortFunc(changed, func(a, b entry) int { return cmp.Compare(a.rank, b.rank) })
+	moves := slices.Grow([]Move(nil), len(changed))
+	for _, e := range changed {
+		p := e.partition
+		m := Move{Topic: p.Topic, Partition: p.Index, From: slices.Clone(p.Replicas), To: make([]int32, len(p.now)), Goal: p.cause.goal, Reason: p.cause.reason}
+		for i, b := range p.now {
+			if m.To[i] = b.ID; p.isNew(b) {
+				m.Bytes = max(m.Bytes+p.Bytes, Unknown)
+			}
+		}
+		moves = append(moves, m)
+	}
+	return moves
+}
+
+// loads returns the load that the plan so far gives each broker.
+func (s *state) loads() []Load {
+	all := make([]Load, len(s.brokers))
+	for i, b := range s.brokers {
+		all[i] = Load{Broker: b.ID, Replicas: int(b.load[replicas]), Leaders: int(b.load[leaders]), Bytes: b.load[stored], Traffic: b.load[traffic]}
+	}
+	for i := range s.partitions {
+		p := &s.partitions[i]
+		for _, b := range p.now {
+			if p.Bytes < 0 {
+				all[b.index].Bytes -= p.size
+				all[b.index].UnknownSizes++
+			}
+			if !p.ratesKnown() {
+				all[b.index].UnknownRates++
+			}
+		}
+	}
+	return all
+}
