@@ -49,6 +49,8 @@ type conn struct {
 	// limited is true if the client has a quota. No frame is read ahead then, because a frame that waits while the connection is muted would hold budget
 	// that other connections need.
 	limited atomic.Bool
+
+	stats statistics
 }
 
 // newConn returns a connection and the context for its requests.
@@ -249,17 +251,19 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 		c.endLogged(c.failure(err), err)
 		return 0
 	}
-	handled := ended.Sub(r.began)
-	c.recordServed(x, r, before.key, &Served{
+	handled, wrote := ended.Sub(r.began), time.Since(ended)
+	c.recordServed(x, r, before.key, ended.Add(wrote), &Served{
 		Key: r.Key, Version: r.Version, RequestBytes: size, ResponseBytes: written,
-		Behind: before.queueDelay(f) + x.held, Waited: queued, Handled: handled, Wrote: time.Since(ended) - held, Throttled: r.throttle,
+		Behind: before.queueDelay(f) + x.held, Waited: queued, Handled: handled, Wrote: wrote - held, Throttled: r.throttle,
 		Remote: min(r.remote, handled), Parked: min(r.parked, handled), Response: resp.Message(),
 	})
 	return r.throttle
 }
 
-// recordServed reports a completed request to the slow request log, the audit and the metrics. before is the API key of the preceding request.
-func (c *conn) recordServed(x *exchange, r *Request, before protocol.Key, served *Served) {
+// recordServed reports a completed request to the connection's statistics, the slow request log, the audit and the metrics. before is the API key of
+// the preceding request.
+func (c *conn) recordServed(x *exchange, r *Request, before protocol.Key, completed time.Time, served *Served) {
+	c.stats.record(completed.Sub(c.opened), served)
 	c.logIfSlow(r, served, before)
 	if served.Behind > served.Total() && x.answered == nil {
 		c.before.key = before // the next request was delayed by that earlier request too
@@ -310,7 +314,9 @@ func (c *conn) apiVersions(_ context.Context, r *Request) (Response, error) {
 		c.l.report(c, BadRequest, errWrongNode, "client reached a different node than it expected; check the proxies and port mappings in between",
 			"client", c.addr, "means_cluster", truncateName(*req.ClusterID), "means_node", req.NodeID, "cluster", features.ClusterID, "node", features.NodeID)
 	}
-	return Reply(c.l.cfg.Handlers.APIVersions(req, features)), nil
+	resp := c.l.cfg.Handlers.APIVersions(req, features)
+	c.stats.setSoftware(req, resp)
+	return Reply(resp), nil
 }
 
 var errWrongNode = errcode.New(errcode.RebootstrapRequired, "client expected a different node")
