@@ -1,0 +1,137 @@
+package clients
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/protocol"
+	documents "kvorum/protocol/clients"
+	"kvorum/protocol/errcode"
+)
+
+// result is the response of one broker, or the reason that there is none.
+type result struct {
+	broker   int32
+	response documents.Response
+	err      error
+}
+
+// query sends q to the wanted brokers concurrently, or to all brokers if wanted is empty, and merges their responses.
+func query(ctx context.Context, c *conn.Cluster, wanted []int32, q documents.Query) (*Report, error) {
+	brokers, err := cluster.Registered(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range wanted {
+		if !slices.ContainsFunc(brokers, func(b cluster.BrokerInfo) bool { return b.ID == id }) {
+			return nil, advice.Errorf(advice.ListBrokers, "broker %d not found", id)
+		}
+	}
+	brokers = slices.DeleteFunc(brokers, func(b cluster.BrokerInfo) bool { return len(wanted) > 0 && !slices.Contains(wanted, b.ID) })
+	if q.ClientID != nil {
+		q.ClientID = new(documents.Text(*q.ClientID)) // JSON cannot carry invalid UTF-8, and a client ID can exceed the limit of a query.
+	}
+	document, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]result, len(brokers))
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		results[i].broker = b.ID
+		results[i].err = queryBroker(ctx, c.Access, b.Address(), document, &results[i].response)
+	})
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return merge(results)
+}
+
+func queryBroker(ctx context.Context, a conn.Access, address string, document []byte, response *documents.Response) error {
+	switch serves, err := a.ServesOwn(ctx, address, min(conn.ResponseTimeout, a.Timeout), protocol.KeyDescribeClients); {
+	case err != nil:
+		return err
+	case !serves:
+		return ErrNotSupported
+	}
+	body, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDescribeClients, "", document))
+	if err != nil {
+		return err
+	}
+	resp := body.(*protocol.DocumentResponse)
+	if err := conn.DocumentError(resp); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(resp.Document, response); err != nil {
+		return fmt.Errorf("invalid DescribeClients response: %w", err)
+	}
+	return nil
+}
+
+// merge combines the results of the brokers. It returns an error if none of them is a response.
+func merge(results []result) (*Report, error) {
+	report := &Report{Clients: []Client{}, Gaps: []Gap{}}
+	index := map[Identity]int{}
+	responded := false
+	for _, r := range results {
+		if gap, ok := r.gap(); ok {
+			report.Gaps = append(report.Gaps, gap)
+		}
+		if r.err != nil {
+			continue
+		}
+		responded = true
+		report.InternalConnections += r.response.InternalConnections
+		for i := range r.response.Clients {
+			client := &r.response.Clients[i]
+			at, ok := index[client.Identity]
+			if !ok {
+				at, index[client.Identity] = len(report.Clients), len(report.Clients)
+				report.Clients = append(report.Clients, Client{Identity: client.Identity})
+			}
+			report.Clients[at].Merge(client)
+		}
+	}
+	if !responded {
+		return nil, noResponse(results)
+	}
+	slices.SortFunc(report.Clients, func(a, b Client) int { return a.Compare(b.Identity) })
+	report.Complete = len(report.Gaps) == 0
+	return report, nil
+}
+
+func (r *result) gap() (_ Gap, ok bool) {
+	switch {
+	case errors.Is(r.err, ErrNotSupported):
+		return Gap{r.broker, GapUnsupported, fmt.Sprintf("broker %d runs Apache Kafka or an older release of kvorum, and does not report its clients", r.broker)}, true
+	case r.err != nil:
+		return Gap{r.broker, GapFailed, fmt.Sprintf("broker %d did not report its clients: %s", r.broker, conn.Reason(r.err))}, true
+	case r.response.Omitted > 0:
+		return Gap{r.broker, GapTruncated, fmt.Sprintf("broker %d reported only %d of its %d matching clients: use a narrower filter",
+			r.broker, len(r.response.Clients), len(r.response.Clients)+r.response.Omitted)}, true
+	}
+	return Gap{}, false
+}
+
+// noResponse returns the error for results that are all failures.
+func noResponse(results []result) error {
+	if len(results) == 0 {
+		return errors.New("list clients: the cluster has no registered brokers")
+	}
+	for _, r := range results {
+		if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
+			return fmt.Errorf("list clients: the principal needs DESCRIBE_CONFIGS on the cluster: %w", r.err)
+		}
+	}
+	for _, r := range results {
+		if !errors.Is(r.err, ErrNotSupported) {
+			return fmt.Errorf("list clients: no broker reported its clients: broker %d: %s", r.broker, conn.Reason(r.err))
+		}
+	}
+	return ErrNotSupported
+}
