@@ -16,6 +16,9 @@ const (
 	MaxRecent = 50
 )
 
+// Principal is the principal in the author records of the balancer's changes. Their client ID is the name of the goal.
+const Principal = "kvorum:balancer"
+
 // Unknown is the value of a size, rate or duration that the controller does not know.
 const Unknown = -1
 

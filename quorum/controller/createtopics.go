@@ -291,6 +291,9 @@ func manualReplicas(im *image.Image, ids []int32, factor int, current []kafka.Br
 			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
+		if err := checkNotDecommissioning(im, id); err != nil && !slices.Contains(current, id) {
+			return nil, err
+		}
 		if i > 0 && sorted[i-1] == id {
 			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)

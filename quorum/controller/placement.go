@@ -10,12 +10,12 @@ import (
 )
 
 // usableBrokers returns the brokers on which new replicas may be placed (BrokerHeartbeatManager.usableBrokers, KIP-1066). Such a broker is
-// registered, is not in controlled shutdown, and has at least one directory that is not cordoned. Fenced brokers are included. A broker
+// registered, is not in controlled shutdown, and accepts replicas. Fenced brokers are included. A broker
 // that has completed its controlled shutdown is fenced, although its registration keeps the flag until the broker restarts.
 func usableBrokers(im *image.Image) []*image.Broker {
 	usable := make([]*image.Broker, 0, im.BrokerCount())
 	for b := range im.Brokers() {
-		if (b.Fenced || !b.InControlledShutdown) && !allCordoned(b) {
+		if (b.Fenced || !b.InControlledShutdown) && AcceptsReplicas(im, b) {
 			usable = append(usable, b)
 		}
 	}

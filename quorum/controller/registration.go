@@ -77,6 +77,9 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 		return errcode.New(errcode.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
 			"resolves itself when the session of its previous process expires.", req.BrokerID)
 	}
+	if err := checkNotDecommissioned(in.Image, req); err != nil {
+		return err
+	}
 	if err := checkMode(in, req); err != nil {
 		return err
 	}

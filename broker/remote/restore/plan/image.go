@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/remote/backup/format"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
@@ -124,7 +125,8 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 				keep = !slices.ContainsFunc(users, func(u *record.UserScramCredentialRecord) bool { return u.Name == r.Name })
 			case *record.ConfigRecord:
 				// The confirmations referred to an earlier source or catalog, and the throttles to reassignments that the restore does not continue.
-				keep = r.Name != DeleteInherited && r.Name != acceptIncomplete && !strings.HasSuffix(r.Name, ".replication.throttled.replicas")
+				keep = r.Name != DeleteInherited && r.Name != acceptIncomplete && !strings.HasSuffix(r.Name, ".replication.throttled.replicas") &&
+					!balancerstate.IsTransient(r)
 			}
 			if keep && !yield(m.Record) {
 				return

@@ -1,0 +1,41 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol/errcode"
+)
+
+// AcceptsReplicas reports whether new replicas may be placed on a registered broker: it is not being decommissioned, and has a log directory that is not
+// cordoned.
+func AcceptsReplicas(im *image.Image, b *image.Broker) bool {
+	return !allCordoned(b) && !balancerstate.Decommissions.Has(im, b.ID)
+}
+
+// checkNotDecommissioning rejects a new replica on a broker that is being decommissioned. The balancer relies on this when it unregisters a broker that
+// was empty in an earlier image.
+func checkNotDecommissioning(im *image.Image, id kafka.BrokerID) *errcode.Error {
+	if balancerstate.Decommissions.Has(im, id) {
+		return errcode.New(errcode.InvalidReplicaAssignment, "The manual partition assignment includes broker %d, but it is being decommissioned.", id)
+	}
+	return nil
+}
+
+// checkNotDecommissioned rejects the registration of a decommissioned broker. A kvorum broker registers again as soon as it loses its registration, and
+// any broker does so when it restarts. The ID remains usable by a process with other log directories.
+func checkNotDecommissioned(im *image.Image, req *kmsg.BrokerRegistrationRequest) *errcode.Error {
+	d, found := balancerstate.Decommissions.Get(im, kafka.BrokerID(req.BrokerID))
+	if !found || !d.Finished() {
+		return nil
+	}
+	if d.Incarnation == req.IncarnationID || slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(d.Directories, dir) }) {
+		return errcode.New(errcode.InvalidRegistration, "Broker %d was decommissioned. Stop it, format new log directories for it, or cancel the decommission.",
+			req.BrokerID)
+	}
+	return nil
+}
