@@ -10,7 +10,6 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,7 +90,7 @@ type Console struct {
 	logReadSlots chan struct{} // semaphore for reads of the metadata log
 	mux          *http.ServeMux
 
-	recordStreams atomic.Int32 // number of running record searches, live tails and downloads
+	recordStreams streamSlots // the running record searches, live tails and downloads
 }
 
 //go:embed assets

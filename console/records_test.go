@@ -161,7 +161,7 @@ func (c *recordConsole) listSearch() {
 			c.Errorf("%.50s: status %d with %d records, truncated %q: %v", path, resp.StatusCode, len(got), resp.Header.Get(truncatedHeader), err)
 		}
 	}
-	c.console.recordStreams.Store(maxRecordStreams) // The route does not depend on a free stream.
+	c.console.recordStreams.total = maxRecordStreams // The route does not depend on a free stream.
 	check("long/records?q=last", 1, "true")
 	check("long/records?q=last&from=start", 0, "true")
 	check("long/records?q=last&from=-20", 1, "false")
@@ -314,8 +314,8 @@ func searchRequest(ctx context.Context) *http.Request {
 	return r
 }
 
-func (c *recordConsole) awaitStreams(n int32) {
-	for c.console.recordStreams.Load() != n {
+func (c *recordConsole) awaitStreams(n int) {
+	for c.console.recordStreams.running() != n {
 		time.Sleep(time.Millisecond)
 	}
 }

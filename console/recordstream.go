@@ -23,9 +23,6 @@ import (
 )
 
 const (
-	// maxRecordStreams limits the searches, downloads and live tails that run concurrently, because each holds broker connections and fetch responses.
-	// A live tail starts only while fewer than maxRecordTails of them run, so that unattended tabs cannot block searches.
-	maxRecordStreams, maxRecordTails = 12, 8
 	// progressInterval is the minimum time between the events of a search or a live tail.
 	progressInterval = 400 * time.Millisecond
 	// tailRecords is the number of records in an event of a live tail. More would slow down the browser and scroll by too fast to read.
@@ -36,10 +33,7 @@ const (
 	jsonLines = "application/x-ndjson"
 )
 
-var (
-	errTooManyStreams = errors.New("too many searches, downloads and live tails are running in this console: stop one, or try again later")
-	errConsoleStopped = errors.New("the console is shutting down")
-)
+var errConsoleStopped = errors.New("the console is shutting down")
 
 // recordStream is a response that can take longer than a page load. It has its own cluster connection, with the credentials of the session.
 type recordStream struct {
@@ -54,7 +48,7 @@ type recordStream struct {
 
 // streamRecords calls do with a stream for the request, if fewer than limit streams are running. It cancels the context when the client disconnects, the
 // session ends or the console stops. It returns the errors that it could not report, because the response had started.
-func (c *Console) streamRecords(w http.ResponseWriter, r *http.Request, limit int32, do func(context.Context, *recordStream) error) (*recordStream, error) {
+func (c *Console) streamRecords(w http.ResponseWriter, r *http.Request, limit int, do func(context.Context, *recordStream) error) (*recordStream, error) {
 	request, err := parseRecordRequest(r)
 	s := &recordStream{Request: request, w: w}
 	if err == nil {
@@ -81,16 +75,16 @@ func (c *Console) failRead(w http.ResponseWriter, r *http.Request, err error) {
 	c.fail(w, r, web.StatusOf(classifyRecordError(err)), err.Error())
 }
 
-func (c *Console) runStream(ctx context.Context, s *recordStream, limit int32, do func(context.Context, *recordStream) error) (err error) {
-	defer c.recordStreams.Add(-1)
-	if c.recordStreams.Add(1) > limit {
-		return errTooManyStreams
+func (c *Console) runStream(ctx context.Context, s *recordStream, limit int, do func(context.Context, *recordStream) error) (err error) {
+	sess := sessionOf(ctx)
+	if err := c.recordStreams.acquire(sess.user, limit); err != nil {
+		return err
 	}
+	defer c.recordStreams.release(sess.user)
 	// A node's HTTP server has deadlines for a whole request. An error means that the server has none to clear.
 	connection := http.NewResponseController(s.w)
 	_, _ = connection.SetReadDeadline(time.Time{}), connection.SetWriteDeadline(time.Time{})
 
-	sess := sessionOf(ctx)
 	stored := c.sessionActive(sess) // API clients that send credentials with each request have no stored session that could end.
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
@@ -183,7 +177,7 @@ func appendJSONLine(to []byte, v any) ([]byte, error) {
 }
 
 // streamEvents is streamRecords for a response of events. An error becomes the last event.
-func (c *Console) streamEvents(w http.ResponseWriter, r *http.Request, limit int32, do func(context.Context, *recordStream) error) {
+func (c *Console) streamEvents(w http.ResponseWriter, r *http.Request, limit int, do func(context.Context, *recordStream) error) {
 	if s, err := c.streamRecords(w, r, limit, do); err != nil {
 		s.sendError(err)
 	}

@@ -14,7 +14,7 @@ type Request struct {
 	*http.Request
 	// Ctx limits the time that the page may spend on requests to the cluster.
 	Ctx context.Context
-	// Access holds the user's credentials, and cluster is connected with them.
+	// Access holds the user's credentials, and Cluster is connected with them.
 	Access  admin.Access
 	Cluster *admin.Cluster
 	// Principal is the user's principal, or "" if only the brokers know it.
