@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/loadmeter"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
@@ -21,6 +22,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/load"
 	"kvorum/protocol/remotestatus"
 )
 
@@ -95,6 +97,8 @@ type Replicas interface {
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
 	// Guard returns the verification guard that is required to append a transactional batch.
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.GuardRequest) (kafka.Guard, error)
+	// Load describes a replica, whose files have the given size, for DescribeLoad.
+	Load(tp kafka.TopicPartition, size int64) (kafka.TopicID, load.Replica, bool)
 	TruncationGuard() *replica.TruncationGuard
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
@@ -129,9 +133,11 @@ type ProducerIDs interface {
 type Handlers struct {
 	cfg           Config
 	sessions      *sessions
-	steady        clock.Steady // monotonic clock for the age of fetch sessions
+	steady        clock.Steady // monotonic clock for the age of fetch sessions and the latency window
 	topics        *topicCounters
 	streamsTopics streamsTopicTracker
+
+	produceLatency loadmeter.Latency
 }
 
 // New returns the handlers of a broker.
@@ -172,6 +178,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyRecoverQuorum, h.guard(kind, reply(h.recoverQuorum)))
 	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, reply(h.deletedTopics)))
 	out.Bind(protocol.KeySetAsideRecords, h.guard(kind, reply(h.setAsideRecords)))
+	out.Bind(protocol.KeyDescribeLoad, h.guard(kind, reply(h.describeLoad)))
 	out.Bind(protocol.KeyDescribeRemoteStorage, h.guard(kind, reply(h.describeRemoteStorage)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))

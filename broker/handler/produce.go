@@ -32,9 +32,11 @@ func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, err
 	p := produceOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse)}
 	p.collect()
 	p.join(ctx)
-	p.results = h.cfg.Replicas.Produce(ctx, p.options(), p.in, p.results)
+	start := h.cfg.Clock.Now()
+	p.results = h.cfg.Replicas.Produce(ctx, p.options(start), p.in, p.results)
 	if len(p.results) > 0 {
 		c.Waited(p.results[0].Waited)
+		h.produceLatency.Observe(h.cfg.Clock.Now().Sub(start))
 	}
 	err := p.buildResponse()
 	switch {
@@ -63,11 +65,11 @@ type produceOp struct {
 	transactional bool // the request has transactional batches, including rejected ones
 }
 
-func (p *produceOp) options() replica.ProduceOptions {
+func (p *produceOp) options(now time.Time) replica.ProduceOptions {
 	return replica.ProduceOptions{
 		Acks: p.req.Acks, Timeout: time.Duration(max(0, p.req.TimeoutMillis)) * time.Millisecond,
 		InternalTopics: p.ClientID != nil && *p.ClientID == adminClient,
-		NowMs:          p.cfg.Clock.Now().UnixMilli(),
+		NowMs:          now.UnixMilli(),
 		Appended:       p.appended,
 	}
 }

@@ -77,5 +77,6 @@ func (p *Partition) begin(s core.State, end kafka.Offset) {
 	})
 	p.leader = l
 	p.leaderGen++
+	p.traffic.Lead(p.owner.nowMs())
 	p.applyEffects(effects)
 }

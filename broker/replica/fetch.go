@@ -131,6 +131,8 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 		ps.counters.fetched(o.isFollower(), r)
 		if o.isFollower() {
 			ps.leaderThrottle.count(in[i].TopicPartition, r.Records.Len())
+		} else if n := r.Records.Len(); n > 0 && !o.Peek {
+			r.partition.traffic.Fetched(n)
 		}
 		if r.Err != nil {
 			r.Leader = ps.hint(r.Err, in[i].TopicPartition)

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/loadmeter"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -55,6 +56,8 @@ type Partition struct {
 	fetches watchList
 	commits watchList
 	idleIn  []idleEntry // at most one per follower
+	// traffic measures the client traffic. Consumer fetches are counted without mu.
+	traffic loadmeter.Traffic
 }
 
 // Name returns the topic name and partition number.
@@ -161,6 +164,7 @@ func (p *Partition) setHighWatermark(to kafka.Offset) {
 // appended notifies the core and the waiting follower fetches of new records. The caller must hold mu.
 func (p *Partition) appended(end kafka.Offset, bytes int, nowMs int64) {
 	p.uncommittedBytes += int64(bytes)
+	p.traffic.Produced(bytes)
 	p.changed()
 	p.fetches.moved(toLogEnd, int64(bytes))
 	p.step(core.Appended{End: end, NowMs: nowMs})

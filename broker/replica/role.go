@@ -71,6 +71,7 @@ func (p *Partition) makeFollower(state *image.Partition) {
 	}
 	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
 	p.follower.Elected(state.LeaderEpoch)
+	p.traffic.Follow(p.owner.nowMs())
 	p.wakeAll()
 }
 

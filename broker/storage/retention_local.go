@@ -26,6 +26,12 @@ func (l *Log) SetCopiedEnd(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
 // CopiedEnd returns the first local offset that is not known to be in remote storage. It is at least LocalStart.
 func (l *Log) CopiedEnd() kafka.Offset { return max(kafka.Offset(l.copied.Load()), l.LocalStart()) }
 
+// CopiedSize returns the size of the local segments whose records are all in remote storage.
+func (l *Log) CopiedSize() int64 {
+	all := *l.segments.Load()
+	return sizeOf(all[:max(floor(all, kafka.Offset(l.copied.Load())), 0)])
+}
+
 // flushCopied flushes the log if it has copied records that are not durable. A segment may be deleted only after a flush, because recovery could no
 // longer derive its leader epochs and its producer state. l.appending must not be held.
 func (l *Log) flushCopied() {

@@ -95,6 +95,22 @@ func TestCopyDisabled(t *testing.T) {
 	x.wantStarts(0, 10)
 }
 
+func TestCopiedSizeCountsWholeSegments(t *testing.T) {
+	x := newTiered(t)
+	if got := x.CopiedSize(); got != 0 {
+		t.Errorf("got %d bytes before any copy", got)
+	}
+	x.SetCopiedEnd(25, x.EpochAt(24))
+	copied, before := x.CopiedSize(), x.Size()
+	x.SetConfig(tieredConfig("local.retention.ms", "0"))
+	x.must(x.Flush())
+	x.retain()
+	x.wantStarts(0, 20)
+	if copied != before-x.Size() || x.CopiedSize() != 0 {
+		t.Errorf("%d bytes were copied, local retention deleted %d, and %d copied bytes are left", copied, before-x.Size(), x.CopiedSize())
+	}
+}
+
 func TestCopiedEndGoesDown(t *testing.T) {
 	x := newTiered(t)
 	want := func(end kafka.Offset) {

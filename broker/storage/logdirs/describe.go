@@ -22,6 +22,8 @@ type DirectoryState struct {
 type ReplicaState struct {
 	Partition kafka.TopicPartition
 	SizeBytes int64
+	// SizeUnknown is true if the size could not be measured.
+	SizeUnknown bool
 	// OffsetLag is the high watermark minus the log end offset for a current log. For a future log, it is the lag behind the current log.
 	OffsetLag int64
 	Future    bool
@@ -75,7 +77,8 @@ func (d *Dirs) describe(e *logEntry) ReplicaState {
 		return state
 	}
 	if e.parent.stalled() {
-		return state // e.mu is held during I/O, so the size is unavailable
+		state.SizeUnknown = true // e.mu is held during I/O
+		return state
 	}
 	e.mu.Lock()
 	name := e.name
@@ -83,6 +86,7 @@ func (d *Dirs) describe(e *logEntry) ReplicaState {
 	size, err := storage.SizeIn(d.o.FS, d.o.FS.PathJoin(e.parent.Path, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.o.Logger.Warn("cannot determine log size", "partition", e.partition.String(), "error", err)
+		state.SizeUnknown = true
 	}
 	state.SizeBytes = size
 	return state
