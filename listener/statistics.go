@@ -34,8 +34,8 @@ type Connection struct {
 	Stats                     connstats.Stats
 }
 
-// Connections yields the open connections in no particular order. The snapshot is valid only until the next one is yielded.
-func (l *Listener) Connections() iter.Seq[*Connection] {
+// OpenConnections yields the open connections in no particular order. The snapshot is valid only until the next one is yielded.
+func (l *Listener) OpenConnections() iter.Seq[*Connection] {
 	return func(yield func(*Connection) bool) {
 		l.mu.Lock()
 		conns := slices.AppendSeq(make([]*conn, 0, len(l.conns)), maps.Keys(l.conns))
