@@ -320,6 +320,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.b.cluster(out, c.b.visible.Load())
 	c.groups(out)
 	c.shares(out)
+	c.telemetry(out)
 	if c.b.backup != nil {
 		collect(out, backupMetrics, c.b.backup.Stats())
 	}

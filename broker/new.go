@@ -113,6 +113,9 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err := b.openTiering(); err != nil {
 		return err
 	}
+	if err := b.openTelemetry(); err != nil {
+		return err
+	}
 	b.openServices()
 	b.tuneTiering(b.layers.Load().Running())
 	owner.replicas, owner.failed = b.replicas, b.directoryFailed

@@ -12,7 +12,7 @@ import (
 // problems with the same text are merged.
 func (b *Broker) Problems() []problem.Problem {
 	all := slices.Concat(b.replicas.TruncationGuard().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems(), b.faults.Problems(), b.diskProblems())
-	all = slices.Concat(all, b.configProblems(), b.tieringProblems(), b.dirs.TieringProblems())
+	all = slices.Concat(all, b.configProblems(), b.tieringProblems(), b.dirs.TieringProblems(), b.telemetry.Problems())
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)
 	}

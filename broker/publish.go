@@ -54,6 +54,7 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.shares.Follow(c)
 	p.configs(layers)
 	p.quotas(c, im)
+	b.telemetry.Publish(c, im)
 	b.visible.Publish(im)
 	if lifecycle.RegistrationOutdated(c, b.registration) {
 		b.registrar.Notify(core.RegistrationOutdated{})

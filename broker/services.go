@@ -25,6 +25,7 @@ import (
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/telemetry"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -60,6 +61,7 @@ type services struct {
 	autoCreate    *autoCreate
 	handlers      *handler.Handlers
 	quotas        *listener.Quotas
+	telemetry     *telemetry.Service // nil if client telemetry is disabled
 	tiering
 	// restoredTopics lists the restored topics that the coordinators are notified of, oldest first. restoredNotifiedAt is the time of the last
 	// notification. Both are accessed only while an image is applied.
@@ -113,7 +115,7 @@ func (b *Broker) openServices() {
 		ConsumerGroupsProbe: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
 		StreamsGroupsProbe:  b.newSupportCheck("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
 		ShareGroupsProbe:    b.newSupportCheck("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
-		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs,
+		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
 		RemoteStatus: b.remoteStatus, Clock: clock.System, Log: b.logger.With("component", "handler"),
@@ -220,7 +222,7 @@ func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
 func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering} {
+	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering, b.telemetry.Run} {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })

@@ -58,16 +58,23 @@ func ValidateClientMetrics(name string, proposed map[string]string) error {
 
 func checkMatch(patterns []string) error {
 	for _, pattern := range patterns {
-		parts := strings.Split(pattern, "=")
-		for len(parts) > 0 && parts[len(parts)-1] == "" { // Java's String.split drops trailing empty strings
-			parts = parts[:len(parts)-1]
-		}
-		if len(parts) != 2 || !slices.Contains(matchParams, strings.TrimFunc(parts[0], configdef.IsJavaSpace)) ||
-			!validPattern(strings.TrimFunc(parts[1], configdef.IsJavaSpace)) {
-			return invalid("Illegal client matching pattern: %s", pattern)
+		if _, _, err := splitMatch(pattern); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// splitMatch validates one selector=regex pair and returns its parts.
+func splitMatch(pattern string) (selector, expr string, err error) {
+	// Java's String.split drops trailing empty strings.
+	if parts := strings.Split(strings.TrimRight(pattern, "="), "="); len(parts) == 2 {
+		selector, expr = strings.TrimFunc(parts[0], configdef.IsJavaSpace), strings.TrimFunc(parts[1], configdef.IsJavaSpace)
+	}
+	if !slices.Contains(matchParams, selector) || !validPattern(expr) {
+		return "", "", invalid("Illegal client matching pattern: %s", pattern)
+	}
+	return selector, expr, nil
 }
 
 // validBraceUse matches the constructs in which Java allows an opening brace: escapes, character classes and well-formed repetition counts.

@@ -88,6 +88,8 @@ type Broker struct {
 	PartitionMetrics bool
 	// GroupMetrics is the maximum number of groups with offset and lag metrics.
 	GroupMetrics int
+
+	Telemetry Telemetry
 }
 
 // FetchRules holds the replica fetcher configs at startup. Layers.Running returns the current number of fetchers.
@@ -262,6 +264,7 @@ func (p *nodeParser) broker(n *Node) {
 	b.RestoreWindow, b.RestoreFreePercent = p.millis("kvorum.topic.restore.window.ms"), p.int("kvorum.topic.restore.min.free.percent")
 	b.TopicMetrics, b.PartitionMetrics = p.int("kvorum.metrics.topics.max"), p.value("kvorum.metrics.partitions.enable").Bool
 	b.GroupMetrics = p.int("kvorum.metrics.groups.max")
+	b.Telemetry = p.telemetry(n)
 	p.brokerListeners(n)
 }
 

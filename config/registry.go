@@ -4,7 +4,7 @@ import "strings"
 
 // nodeTables holds the server.properties configs, grouped by subject.
 var nodeTables = [][]Key{
-	identityKeys, kvorumKeys, metricsKeys, auditKeys, networkKeys, metadataKeys, logKeys,
+	identityKeys, kvorumKeys, metricsKeys, telemetryKeys, auditKeys, networkKeys, metadataKeys, logKeys,
 	authorizerKeys, tokenKeys, saslKeys, oauthKeys, tlsKeys,
 	replicaKeys, coordinatorKeys, quotaKeys, remoteKeys, zookeeperKeys, balancerKeys,
 }

@@ -10,28 +10,19 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// The advertised APIs are exactly the bound APIs, and every unbound API has a reason.
+// The advertised APIs are exactly the bound APIs, and only optional APIs are unbound.
 func TestAdvertisedAPIsAreBound(t *testing.T) {
 	w := newFixture(t)
-	for _, key := range w.bound.Unbound() {
-		if Unserved[kmsg.Key(key)] == "" {
-			t.Errorf("%s is not bound, and Unserved gives no reason", key)
-		}
-	}
-	unbound := map[protocol.Key]bool{}
-	for _, key := range w.bound.Unbound() {
-		unbound[key] = true
-	}
-	for key := range Unserved {
-		if !unbound[protocol.Key(key)] {
-			t.Errorf("%s is listed in Unserved but is bound", protocol.Key(key))
-		}
+	// The fixture has no telemetry service, like a broker with kvorum.telemetry.enable=false.
+	telemetry := []protocol.Key{protocol.Key(kmsg.GetTelemetrySubscriptions), protocol.Key(kmsg.PushTelemetry)}
+	if unbound := w.bound.Unbound(); !slices.Equal(unbound, telemetry) {
+		t.Errorf("the unbound APIs are %v, want %v", unbound, telemetry)
 	}
 	req := kmsg.NewPtrApiVersionsRequest()
 	announced := w.bound.APIVersions(req, w.features()).ApiKeys
 	for _, a := range announced {
 		key := protocol.Key(a.ApiKey)
-		if Unserved[kmsg.Key(key)] != "" {
+		if slices.Contains(telemetry, key) {
 			t.Errorf("%s is advertised but not served", key)
 		}
 		if slices.Contains([]protocol.Key{protocol.KeyAPIVersions, protocol.KeySASLHandshake, protocol.KeySASLAuthenticate}, key) {

@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/telemetry"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -63,6 +64,8 @@ type Config struct {
 	// Shares holds the share-partitions that this broker leads. ShareSessions holds the sessions of the members that consume them.
 	Shares        *share.Shares
 	ShareSessions *share.Sessions
+	// Telemetry receives the metrics of clients. If it is nil, the telemetry APIs are not served.
+	Telemetry *telemetry.Service
 	// NoController reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
 	// assumed to be reachable.
 	NoController func() bool
@@ -240,6 +243,9 @@ func (h *Handlers) apis() map[kmsg.Key]serve {
 		kmsg.DescribeDelegationToken:               h.describeTokens,
 	}
 	maps.Copy(served, h.shareGroupAPIs())
+	if h.cfg.Telemetry != nil {
+		served[kmsg.GetTelemetrySubscriptions], served[kmsg.PushTelemetry] = reply(h.getTelemetrySubscriptions), reply(h.pushTelemetry)
+	}
 	for _, key := range forwarded {
 		served[key] = h.forward
 	}

@@ -54,6 +54,7 @@ var confined = map[string][]string{
 
 	// These libraries lack limits or checks, which the listed packages add.
 	"github.com/bufbuild/protocompile":      {"admin/schemas"},
+	"go.opentelemetry.io/proto/slim/otlp":   {"broker/telemetry", "integration"},
 	"github.com/coreos/go-oidc/v3":          {"security/oidc"},
 	"github.com/santhosh-tekuri/jsonschema": {"admin/schemas"},
 	"github.com/twmb/avro":                  {"admin/schemas"},

@@ -38,6 +38,10 @@ const (
 	BrokerDemoted Kind = "broker-demoted"
 	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
 	ConfigUnresolved Kind = "config-unresolved"
+	// SubscriptionUnsupported is a client metrics subscription with a match pattern that the broker cannot evaluate.
+	SubscriptionUnsupported Kind = "subscription-unsupported"
+	// TelemetryForwardingFailed is a broker whose latest request to the OTLP receiver of client metrics failed.
+	TelemetryForwardingFailed Kind = "telemetry-forwarding-failed"
 	// RemoteStorageUnavailable is a broker that cannot reach the bucket of tiered storage.
 	RemoteStorageUnavailable Kind = "remote-storage-unavailable"
 	// RemoteStorageDenied is a broker whose credentials the bucket rejects.

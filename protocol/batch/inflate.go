@@ -32,6 +32,16 @@ func (v View) RecordsIn(inflated []byte) RecordIter {
 	return RecordIter{view: v, c: cursor{b: inflated}}
 }
 
+// AppendInflated decompresses src, which need not belong to a batch, and appends the result to dst. Its errors and memory use are the same as those
+// of View.AppendInflated.
+func (c Codec) AppendInflated(dst, src []byte, limit int) ([]byte, error) {
+	out, err := inflate(c, dst, src, limit)
+	if err != nil {
+		return out[:len(dst)], err
+	}
+	return out, nil
+}
+
 func inflate(codec Codec, dst, src []byte, limit int) ([]byte, error) {
 	switch codec {
 	case None:

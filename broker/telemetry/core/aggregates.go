@@ -1,0 +1,181 @@
+package core
+
+import (
+	"maps"
+	"regexp"
+	"strings"
+	"time"
+
+	"kvorum/broker/telemetry/payload"
+	"kvorum/internal/printable"
+	"kvorum/protocol/clients"
+)
+
+const (
+	// gaugeGrace is added to two intervals to give the time for which a push counts toward the gauges. A client can miss one push without a gap.
+	gaugeGrace = 10 * time.Second
+	// seriesRetention is how long a series without updates is retained. It exceeds the longest time for which a push counts toward the gauges.
+	seriesRetention = 3 * defaultInterval
+	// maxMetricsPerPush limits the metrics of one push that are aggregated, which bounds the work of a scrape. A Java client has about 100.
+	maxMetricsPerPush = 512
+	// Other replaces the labels of a Group in an overflow series.
+	Other = "(other)"
+)
+
+// Group identifies the clients whose metrics are combined. Its fields are printable.
+type Group struct {
+	Principal, SoftwareName string
+	// ClientID is the client ID with * in place of the parts that usually identify one instance.
+	ClientID string
+}
+
+var otherGroup = Group{Other, Other, Other}
+
+// instancePart matches a UUID or a word of a client ID.
+var instancePart = regexp.MustCompile(`[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:alnum:]]+`)
+
+// groupOf returns the group of an instance. It removes UUIDs and decimal and hexadecimal numbers from the client ID, so that producer-1 and
+// producer-2 share their series.
+func groupOf(in *instance) Group {
+	id := instancePart.ReplaceAllStringFunc(in.Client.ClientID, func(part string) string {
+		if strings.Trim(part, "0123456789") == "" || len(part) >= 8 && strings.Trim(part, "0123456789abcdefABCDEF-") == "" {
+			return "*"
+		}
+		return part
+	})
+	return Group{clients.Text(in.Key.Principal), in.Client.SoftwareName, id}
+}
+
+// SeriesKey identifies an aggregate.
+type SeriesKey struct {
+	Group
+	// Metric is the printable name of the client's metric.
+	Metric  string
+	Counter bool
+}
+
+// Series is the aggregate of one metric over a group of clients.
+type Series struct {
+	SeriesKey
+	// Sum is the total increase of a counter. For a gauge, Sum, Max and Count describe the latest data points of the running instances.
+	Sum, Max float64
+	Count    int64
+}
+
+type series struct {
+	Series
+	updatedAt time.Time
+}
+
+// contribution is the part that the latest push of an instance has in one series. For a cumulative counter, sum is the baseline for the next push.
+type contribution struct {
+	series   *series
+	sum, max float64
+	count    int32
+}
+
+// aggregates holds the series. An existing series is never displaced: when labeled is full, new groups share one overflow series per metric, so the
+// total of a metric over all its series remains correct.
+type aggregates struct {
+	limits              Limits
+	labeled, overflow   map[SeriesKey]*series
+	overflowed, dropped int64
+}
+
+func newAggregates(limits Limits) aggregates {
+	return aggregates{limits: limits, labeled: map[SeriesKey]*series{}, overflow: map[SeriesKey]*series{}}
+}
+
+// add adds the counters of a push to their series, and returns the contributions that replace the previous contributions of the instance.
+func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, previous []contribution) []contribution {
+	if excess := len(totals) - maxMetricsPerPush; excess > 0 {
+		totals, a.dropped = totals[:maxMetricsPerPush], a.dropped+int64(excess)
+	}
+	baselines := map[string]float64{}
+	for _, c := range previous {
+		if c.series.Counter {
+			baselines[c.series.Metric] = c.sum
+		}
+	}
+	next := make([]contribution, 0, len(totals))
+	for _, t := range totals {
+		var s *series
+		if t.Kind != payload.Change { // The value that changed is unknown, so a change cannot be exported.
+			s = a.find(SeriesKey{group, printable.Escape(t.Name), t.Kind != payload.Gauge})
+		}
+		if s == nil {
+			a.dropped++
+			continue
+		}
+		s.updatedAt = now
+		if t.Kind == payload.Delta {
+			s.Sum += t.Sum
+			continue
+		}
+		// The first cumulative value is only a baseline, because another broker may have counted it already.
+		if baseline, ok := baselines[s.Metric]; ok && t.Kind == payload.Cumulative {
+			s.Sum += max(0, t.Sum-baseline)
+		}
+		next = append(next, contribution{s, t.Sum, t.Max, t.Count})
+	}
+	return next
+}
+
+// find returns the series for a key or the overflow series of its metric, and creates it if necessary. It returns nil if both tables are full.
+func (a *aggregates) find(key SeriesKey) *series {
+	if s := findOrCreate(a.labeled, key, a.limits.Series); s != nil {
+		return s
+	}
+	key.Group = otherGroup
+	s := findOrCreate(a.overflow, key, a.limits.OverflowSeries)
+	if s != nil {
+		a.overflowed++
+	}
+	return s
+}
+
+func findOrCreate(table map[SeriesKey]*series, key SeriesKey, limit int) *series {
+	s := table[key]
+	if s == nil && len(table) < limit {
+		s = &series{Series: Series{SeriesKey: key}}
+		table[key] = s
+	}
+	return s
+}
+
+func (a *aggregates) expire(now time.Time) {
+	stale := func(_ SeriesKey, s *series) bool { return now.Sub(s.updatedAt) > seriesRetention }
+	maps.DeleteFunc(a.labeled, stale)
+	maps.DeleteFunc(a.overflow, stale)
+}
+
+// Series returns the aggregates in no particular order. A gauge is omitted if no running instance reports it. Gauges are recomputed from the
+// contributions, because a maximum cannot be updated when an instance leaves, and a running sum would accumulate rounding errors.
+func (s *Store) Series(now time.Time) []Series {
+	s.expire(now)
+	for _, in := range s.instances {
+		if in.Terminated || now.After(in.gaugesUntil) {
+			continue
+		}
+		for _, c := range in.contributions {
+			if to := c.series; !to.Counter {
+				if to.Count == 0 || c.max > to.Max {
+					to.Max = c.max
+				}
+				to.Sum, to.Count = to.Sum+c.sum, to.Count+int64(c.count)
+			}
+		}
+	}
+	all := make([]Series, 0, len(s.aggregates.labeled)+len(s.aggregates.overflow))
+	for _, table := range []map[SeriesKey]*series{s.aggregates.labeled, s.aggregates.overflow} {
+		for _, one := range table {
+			if one.Counter || one.Count > 0 {
+				all = append(all, one.Series)
+			}
+			if !one.Counter {
+				one.Sum, one.Count = 0, 0
+			}
+		}
+	}
+	return all
+}
