@@ -169,7 +169,7 @@ func (c *Cluster) Throttle(ctx context.Context, moves []Move, bytesPerSecond int
 	return c.moves.Throttle(ctx, moves, bytesPerSecond)
 }
 
-// Throttled returns the topics that list throttled replicas. It returns none unless some broker has a throttle rate.
+// Throttled returns the topics that list throttled replicas, apart from the balancer's. It returns none unless some broker has a throttle rate.
 func (c *Cluster) Throttled(ctx context.Context) ([]string, error) {
 	return reassign.Throttled(ctx, c.conn)
 }
@@ -182,5 +182,5 @@ func (c *Cluster) Unthrottle(ctx context.Context, topics []string) error {
 }
 
 // UnthrottleAll ends all replication throttling, even for reassignments in progress. It removes the brokers' rates and the list entries that Throttle
-// added. Entries from other tools remain, but have no effect without rates.
+// added. Entries from other tools remain, but have no effect without rates. The throttles of the controller's balancer remain in effect.
 func (c *Cluster) UnthrottleAll(ctx context.Context) error { return c.moves.UnthrottleAll(ctx) }

@@ -107,13 +107,14 @@ func allSides(moves []Move) (lists map[string]map[string][]listed, brokers map[i
 	return lists, brokers
 }
 
-// Throttled returns the topics that list throttled replicas. It returns none unless some broker has a throttle rate.
+// Throttled returns the topics that list throttled replicas, apart from the balancer's. It returns none unless some broker has a throttle rate.
 func Throttled(ctx context.Context, c *conn.Cluster) ([]string, error) {
 	m, err := c.Metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
 	lists, err := readThrottleLists(ctx, c, m.Topics.Names())
+	maps.DeleteFunc(lists, func(_ string, r throttledReplicas) bool { return r.onlyBalancer() })
 	if err != nil || len(lists) == 0 || !HasRates(ctx, c, m.Brokers.NodeIDs()) {
 		return nil, err
 	}
@@ -164,7 +165,7 @@ func (c *Client) Unthrottle(ctx context.Context, topics []string) error {
 }
 
 // UnthrottleAll ends all replication throttling, even for reassignments in progress. It removes the brokers' rates and the list entries that Throttle
-// added. Entries from other tools remain, but have no effect without rates.
+// added. Entries from other tools remain, but have no effect without rates. The throttles of the controller's balancer remain in effect.
 func (c *Client) UnthrottleAll(ctx context.Context) error {
 	lists, err := listing(ctx, c.Cluster)
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 
 // The lists of throttled replicas are topic configs that an operator may also have set, and Kafka has no way to annotate them. This package therefore
 // marks its entries with a leading zero in the partition number: Kafka reads 07:3 as 7:3, and people do not write it that way. Cleanup removes only
-// marked entries, even after the process that added them was killed.
+// marked entries, even after the process that added them was killed. The controller's balancer marks its entries with four leading zeros,
+// and removes them itself.
 
 // origin identifies the owner of a list entry. Its value is the number of leading zeros.
 type origin int
@@ -29,6 +30,7 @@ const (
 	originWildcard
 	// originSaved marks an external leader entry that the * replaced. It is saved in the follower list.
 	originSaved
+	originBalancer // set by the controller's balancer for one of its moves
 )
 
 // listed is one PARTITION:BROKER entry of a list.
@@ -124,7 +126,7 @@ func (r throttledReplicas) widen(more map[string][]listed) ([]kadm.AlterConfig, 
 		}
 	}
 	for _, entry := range r[FollowerReplicas] {
-		if l, _ := parseListed(entry); l.origin == originExternal {
+		if l, _ := parseListed(entry); l.origin == originExternal || l.origin == originBalancer {
 			stay = append(stay, entry)
 		} else {
 			named = append(named, entry)
@@ -162,7 +164,7 @@ func (r throttledReplicas) release(moving, foreign map[int32]bool) []kadm.AlterC
 	for _, key := range []string{LeaderReplicas, FollowerReplicas} {
 		over := slices.DeleteFunc(slices.Clone(r[key]), func(entry string) bool {
 			l, ok := parseListed(entry)
-			return !ok || moving[l.partition] || l.origin == originExternal && !foreign[l.partition]
+			return !ok || l.origin == originBalancer || moving[l.partition] || l.origin == originExternal && !foreign[l.partition]
 		})
 		switch {
 		case len(over) == 0:
@@ -206,7 +208,7 @@ func (r throttledReplicas) widened() (back []string, yes bool) {
 	}
 	for _, entry := range r[FollowerReplicas] {
 		l, ok := parseListed(entry)
-		yes = yes || ok && l.origin >= originWildcard
+		yes = yes || ok && (l.origin == originWildcard || l.origin == originSaved)
 		if ok && l.origin == originSaved {
 			l.origin = originExternal
 			back = append(back, l.String())
@@ -218,16 +220,28 @@ func (r throttledReplicas) widened() (back []string, yes bool) {
 // has reports whether a replica of the partition is listed, explicitly or by *.
 func (r throttledReplicas) has(partition int32) bool { return r.all() || r.Names(partition) }
 
-// Names reports whether a replica of the partition is listed explicitly.
+// Names reports whether a replica of the partition is listed explicitly, other than by the balancer.
 func (r throttledReplicas) Names(partition int32) bool {
 	for _, entries := range r {
 		for _, entry := range entries {
-			if l, ok := parseListed(entry); ok && l.partition == partition {
+			if l, ok := parseListed(entry); ok && l.partition == partition && l.origin != originBalancer {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// onlyBalancer reports whether the balancer added every entry of the lists.
+func (r throttledReplicas) onlyBalancer() bool {
+	for _, entries := range r {
+		for _, entry := range entries {
+			if l, _ := parseListed(entry); l.origin != originBalancer {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // all reports whether either list is *.

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/config"
+	"kvorum/metadatalog/balancerstate"
 )
 
 // apply changes the lists and fails the test if a controller would reject the result.
@@ -76,4 +77,19 @@ func TestThrottleLists(t *testing.T) {
 			t.Fatalf("after the reassignments, got lists\n%v\nwant\n%v", now, before)
 		}
 	})
+}
+
+func TestBalancerEntriesAreLeftAlone(t *testing.T) {
+	theirs := []string{balancerstate.ThrottledReplica(0, 3), balancerstate.ThrottledReplica(7, 3)}
+	lists := throttledReplicas{LeaderReplicas: {allReplicas}, FollowerReplicas: append([]string{"05:3"}, theirs...)}
+	if !lists.Names(5) || lists.Names(7) || lists.onlyBalancer() {
+		t.Errorf("only partition 5 of %v is throttled for an operator", lists)
+	}
+	after := lists.with(lists.release(nil, map[int32]bool{7: true}))
+	if want := (throttledReplicas{LeaderReplicas: {allReplicas}, FollowerReplicas: theirs}); !maps.EqualFunc(after, want, slices.Equal) {
+		t.Errorf("after the release, got %v, want %v", after, want)
+	}
+	if delete(after, LeaderReplicas); !after.onlyBalancer() {
+		t.Errorf("%v has only the balancer's entries", after)
+	}
 }

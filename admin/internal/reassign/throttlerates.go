@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 	"kvorum/internal/clock"
+	"kvorum/metadatalog/balancerstate"
 )
 
 // rates holds a broker's throttle rates by config name, exactly as they were written.
@@ -27,6 +28,9 @@ const ratePrefix = "0"
 func (r rates) marked(key string) bool {
 	return len(r[key]) > 1 && strings.HasPrefix(r[key], ratePrefix)
 }
+
+// ofBalancer reports whether the controller's balancer set a rate. The balancer removes its rates, and sets them again when it needs them.
+func (r rates) ofBalancer(key string) bool { return balancerstate.OwnsRate(r[key]) }
 
 // limit sets the throttle rate on the given brokers and on the brokers that already have a rate from this package.
 func (c *Client) limit(ctx context.Context, brokers map[int32]bool, bytesPerSecond int64) error {
@@ -50,12 +54,12 @@ func (c *Client) limit(ctx context.Context, brokers map[int32]bool, bytesPerSeco
 	return alterRates(ctx, c.Cluster, wanted)
 }
 
-// externalRates returns the rates that were set neither by this package nor for another tool's reassignments.
+// externalRates returns the rates that were set neither by this package, nor by the balancer, nor for another tool's reassignments.
 func (c *Client) externalRates(ctx context.Context, now map[int32]rates) (map[int32]rates, error) {
 	found := map[int32]rates{}
 	for b, all := range now {
 		for key, value := range all {
-			if !all.marked(key) {
+			if !all.marked(key) && !all.ofBalancer(key) {
 				if found[b] == nil {
 					found[b] = rates{}
 				}
@@ -90,7 +94,7 @@ func (c *Client) restoreRates(ctx context.Context) error {
 		before, own := set[b]
 		changes := map[string]*string{}
 		for _, key := range []string{leaderRate, followerRate} {
-			if is.marked(key) || foreign && is[key] != "" || !responded && own {
+			if is.marked(key) || foreign && is[key] != "" && !is.ofBalancer(key) || !responded && own {
 				changes[key] = nil
 				if value, had := before[key]; had {
 					changes[key] = &value
@@ -104,10 +108,23 @@ func (c *Client) restoreRates(ctx context.Context) error {
 	return alterRates(ctx, c.Cluster, wanted)
 }
 
-// dropRates removes the rates of all live brokers.
+// dropRates removes the rates of all live brokers, except those that the balancer set.
 func (c *Client) dropRates(ctx context.Context) error {
 	c.rates.forget()
-	return alterLiveRates(ctx, c.Cluster, everyBroker, map[string]*string{leaderRate: nil, followerRate: nil})
+	m, err := c.Metadata(ctx)
+	if err != nil {
+		return err
+	}
+	now := ratesOf(ctx, c.Cluster, m.Brokers.NodeIDs())
+	wanted := map[int32]map[string]*string{}
+	for _, b := range m.Brokers.NodeIDs() {
+		changes := map[string]*string{leaderRate: nil, followerRate: nil}
+		maps.DeleteFunc(changes, func(key string, _ *string) bool { return now[b].ofBalancer(key) })
+		if len(changes) > 0 {
+			wanted[b] = changes
+		}
+	}
+	return alterRates(ctx, c.Cluster, wanted)
 }
 
 func everyBroker(int32) bool { return true }
