@@ -68,7 +68,7 @@ func showTimeline(v *web.Request, t timeline.Page) markup.Part {
 	for _, e := range t.Events {
 		author, request := markup.Part(markup.El("span", markup.Class("quiet"), markup.Text("not recorded"))), ""
 		if e.Author != nil {
-			author, request = markup.Parts{markup.Text(e.Author.Principal), markup.El("small", markup.Text(" from "+e.Author.Client))}, e.Author.Request
+			author, request = markup.Parts{markup.Text(e.Author.Principal), markup.El("small", markup.Text(timeline.Origin(e.Author)))}, e.Author.Request
 		}
 		date, clock, _ := strings.Cut(widget.Time(e.TimeMs), " ")
 		diff := "/quorum/diff?" + url.Values{"before": {offsetText(e.First - 1)}, "after": {offsetText(e.Last)}}.Encode()
@@ -80,7 +80,7 @@ func showTimeline(v *web.Request, t timeline.Page) markup.Part {
 		quorumViews(v),
 		markup.El("form", widget.Field(query, "Path", "node", "/topics/orders"), widget.Field(query, "Principal", "who", "principal or address"),
 			widget.Field(query, "Contains", "q", "any text"), widget.Field(query, "Until", "until", "now, @-1h, 1000"),
-			widget.Checkbox(query, "Include elections and ISR changes", "all"), markup.El("button", markup.Text("Search"))),
+			widget.Checkbox(query, "Include elections, ISR changes and bookkeeping", "all"), markup.El("button", markup.Text("Search"))),
 		widget.Table("Changes, latest first", "No changes found. Try a broader filter or a later end time.",
 			[]widget.Column{{Name: "Time (UTC)"}, {Name: "Change"}, {Name: "Principal"}, {Name: "Request", Optional: true}, {Name: "Diff"}}, lines),
 		timelinePages(v.URL.Query(), t.Older),

@@ -33,10 +33,11 @@ type Change struct {
 type resourceName struct{ kind, name string }
 
 // Changes calls each for every record that affects path or its descendants in the metadata tree, starting with the oldest available record. Unless
-// all is set, it skips records that change only a partition's leader or ISR, which controllers write on their own.
+// all is set, it skips records that change only a partition's leader or ISR, which controllers write on their own, and the records for which
+// IsBookkeeping is true.
 func (m *Log) Changes(path string, all bool, each func(Change) error) error {
 	return ScanChanges(m, path, func(c Change, r LazyRecord) error {
-		if !all && routine(r.message.Record) {
+		if !all && (routine(r.message.Record) || IsBookkeeping(&c, r, path)) {
 			return nil
 		}
 		c.Record = r.JSON()

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
 
@@ -51,6 +52,11 @@ func decode[T any](text string, base T) T {
 func describe(format Formatter, path string, before, after *string) string {
 	switch at := locate(path); {
 	case at.is("configs", 4):
+		if at[1] == image.ResourceController.Name() {
+			if text := controllerChange(at[2], at[3], before, after); text != "" {
+				return text
+			}
+		}
 		return setting(format, at[3], before, after) + " (" + configResource(at[1], at[2]) + ")"
 	case at.is("quotas", 3):
 		return setting(format, at[2], before, after) + " (quota of " + strings.ReplaceAll(at[1], "=<default>", "=default") + ")"

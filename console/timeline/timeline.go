@@ -31,6 +31,17 @@ type Event struct {
 	records []changetext.Record // parallel to Changes
 }
 
+// Origin returns the text that follows an author's principal: the balancer's goal, or the client's address.
+func Origin(a *admin.Author) string {
+	if goal := metadata.BalancerGoal(a); goal != "" {
+		return " for the goal " + goal
+	}
+	if a.Client == "" {
+		return ""
+	}
+	return " from " + a.Client
+}
+
 // Page is a range of the metadata log, latest event first.
 type Page struct {
 	Events []Event `json:"events"`
@@ -46,7 +57,7 @@ type Filter struct {
 	Until kafka.Offset
 	// Author must occur in the principal or client address, and Text must occur in the path or JSON of the record.
 	Author, Text string
-	// Routine includes elections and ISR changes.
+	// Routine includes elections, ISR changes and the bookkeeping of the balancer and guardrails.
 	Routine bool
 }
 
@@ -64,7 +75,8 @@ func Read(m *admin.Metadata, f Filter, format changetext.Formatter) (Page, error
 		}
 		previous = c
 		entry, inScope := history.Apply(c.Path, r)
-		if inScope && (f.Routine || !entry.Routine) && c.Offset <= f.Until && matchesAuthor(c.Author, f.Author) &&
+		routine := entry.Routine || metadata.IsBookkeeping(&c, r, f.Path)
+		if inScope && (f.Routine || !routine) && c.Offset <= f.Until && matchesAuthor(c.Author, f.Author) &&
 			(strings.Contains(c.Path, f.Text) || strings.Contains(r.JSON(), f.Text)) {
 			p.add(c, r).summary.Add(entry)
 		}

@@ -193,7 +193,8 @@ func blameCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "blame NODE", Short: "Show which principal changed the metadata, and when", Args: cobra.ExactArgs(1),
 		Long: "Show the metadata records that changed a node of the metadata tree or its children, oldest first,\n" +
-			"with the principal that requested each change.\n\n" +
+			"with the principal that requested each change. The balancer's moves have the principal\n" +
+			"kvorum:balancer, and their goal in place of the client.\n\n" +
 			"kvorum controllers record the principal in the metadata log, unless kvorum.metadata.authors.enable\n" +
 			"is false. For changes without a recorded principal, such as those made under Apache Kafka\n" +
 			"controllers, use --audit to read the audit files of kvorum nodes (kvorum.audit.file).\n\n" +
@@ -228,7 +229,10 @@ func blameCommand() *cobra.Command {
 			for _, c := range changes {
 				who, address := "-", "-"
 				if c.Author != nil {
-					who, address = c.Author.Principal, c.Author.Client
+					who, address = c.Author.Principal, output.OrDash(c.Author.Client)
+				}
+				if goal := metadata.BalancerGoal(c.Author); goal != "" {
+					address = "goal " + goal
 				}
 				rows = append(rows, []string{output.Offset(c.Offset), time.UnixMilli(c.TimeMs).Format(time.RFC3339), who, address, c.Path, c.Record})
 			}
@@ -237,7 +241,7 @@ func blameCommand() *cobra.Command {
 	}
 	from.add(cmd)
 	cmd.Flags().StringSliceVar(&audits, "audit", nil, "comma-separated audit files to look up principals that the metadata log does not record")
-	cmd.Flags().BoolVar(&all, "all", false, "include the leader and ISR changes that controllers make automatically")
+	cmd.Flags().BoolVar(&all, "all", false, "include automatic leader and ISR changes, and the bookkeeping of the balancer and guardrails")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }

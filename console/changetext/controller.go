@@ -1,0 +1,100 @@
+package changetext
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"kvorum/metadatalog/balancerstate"
+)
+
+// controllerChange describes a change to an entry that the balancer or the guardrails store. It returns "" for a resource that it does not know.
+func controllerChange(resource, key string, before, after *string) string {
+	switch resource {
+	case balancerstate.Pauses.Resource().Name:
+		return pauseChange(after)
+	case balancerstate.Maintenances.Resource().Name:
+		return "Broker " + key + " " + verb(before, after, "entered", "entered", "left") + " maintenance"
+	case balancerstate.Decommissions.Resource().Name:
+		return "Decommission of broker " + key + " " + decommissionChange(before, after)
+	case balancerstate.Moves.Resource().Name:
+		return moveChange(key, before, after)
+	case "guardrails":
+		return guardrailChange(key, before, after)
+	}
+	if !strings.HasPrefix(resource, "guardrails.owners.") {
+		return ""
+	}
+	if after == nil {
+		return "Owner of the topic with ID " + key + " removed"
+	}
+	return "Owner of the topic with ID " + key + " set to " + decode(*after, struct{ Principal string }{}).Principal
+}
+
+func pauseChange(after *string) string {
+	if after == nil {
+		return "Balancer resumed"
+	}
+	if reason := decode(*after, balancerstate.Pause{}).Reason; reason != "" {
+		return "Balancer paused: " + reason
+	}
+	return "Balancer paused"
+}
+
+func decommissionChange(before, after *string) string {
+	switch {
+	case after == nil && before != nil && decode(*before, balancerstate.Decommission{}).Finished():
+		return "cleared, so the broker can register again"
+	case after == nil:
+		return "canceled"
+	}
+	d := decode(*after, balancerstate.Decommission{})
+	if d.Finished() {
+		return "completed"
+	}
+	return "started, with " + count(d.Replicas, "replica", "replicas") + " to move"
+}
+
+// moveChange describes the balancer's entry for a move, whose key is TOPIC-ID:PARTITION.
+func moveChange(key string, before, after *string) string {
+	_, partition, _ := strings.Cut(key, ":")
+	switch {
+	case after != nil:
+		m := decode(*after, balancerstate.Move{})
+		return "Balancer moves " + m.Topic + "-" + partition + " from " + list(m.From) + " to " + list(m.To) + " (" + m.Goal + "): " + m.Reason
+	case before != nil:
+		return "Balancer's move of " + decode(*before, balancerstate.Move{}).Topic + "-" + partition + " ended"
+	}
+	return "Balancer's move of " + key + " ended"
+}
+
+// guardrailChange lists the fields of a rule that differ, with their values in JSON.
+func guardrailChange(name string, before, after *string) string {
+	text := "Guardrail " + name + " " + verb(before, after, "created", "changed", "deleted")
+	if after == nil {
+		return text
+	}
+	was, now := map[string]json.RawMessage{}, decode(*after, map[string]json.RawMessage{})
+	if before != nil {
+		was = decode(*before, was)
+	}
+	fields := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(now))
+	slices.Sort(fields)
+	var changes []string
+	for _, field := range slices.Compact(fields) {
+		switch from, to := string(was[field]), string(now[field]); {
+		case from == to || field == "name":
+		case to == "":
+			changes = append(changes, field+" removed")
+		case from == "":
+			changes = append(changes, field+" "+to)
+		default:
+			changes = append(changes, field+" "+from+" → "+to)
+		}
+	}
+	if len(changes) == 0 {
+		return text
+	}
+	return text + ": " + strings.Join(changes, "; ")
+}
