@@ -26,8 +26,8 @@ func (c *Client) MarkMaintenance(ctx context.Context, broker int32) (marked bool
 	return err == nil, err
 }
 
-// ClearMaintenance removes the maintenance mark of a broker, and reports whether the broker had one.
-func (c *Client) ClearMaintenance(ctx context.Context, broker int32) (cleared bool, err error) {
+// ClearMaintenance removes the maintenance mark of a broker, and reports whether it found one. If it also returns an error, the mark may remain.
+func (c *Client) ClearMaintenance(ctx context.Context, broker int32) (found bool, err error) {
 	status, err := c.Status(ctx, 1)
 	switch {
 	case errors.Is(err, ErrUnsupported):
@@ -36,5 +36,5 @@ func (c *Client) ClearMaintenance(ctx context.Context, broker int32) (cleared bo
 		return false, err
 	}
 	_, err = c.Alter(ctx, balancer.Change{Action: balancer.EndMaintenance, Broker: &broker})
-	return err == nil, err
+	return true, err
 }

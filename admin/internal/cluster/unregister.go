@@ -32,6 +32,11 @@ func Unregister(ctx context.Context, c *conn.Cluster, id int32, dryRun bool) err
 	case dryRun:
 		return nil
 	}
+	return SendUnregister(ctx, c, id)
+}
+
+// SendUnregister removes the registration of a broker without checking any precondition.
+func SendUnregister(ctx context.Context, c *conn.Cluster, id int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = id
 	within, cancel := c.Within(ctx)

@@ -122,7 +122,7 @@ func (h *Report) checkEmptyBrokers(topics kadm.TopicDetails) {
 	}
 	f := Finding{
 		Of: OfBroker, Problem: "no partitions on broker " + commaList(empty), Partitions: []string{}, Brokers: empty,
-		Meaning: "existing partitions are not reassigned automatically, so the other brokers carry all of the load",
+		Meaning: "the other brokers carry all of the load until partitions are reassigned to it",
 		Remedy:  "create topics or add partitions, because no broker has a replica to spare",
 	}
 	if maximum > 1 {

@@ -11,10 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/balancer"
 )
 
 // Command returns the `kvorum cluster` command.
@@ -26,7 +28,8 @@ func Command() *cobra.Command {
 	flags.Add(cmd)
 	connect.AddAsNode(cmd.PersistentFlags())
 	cmd.AddCommand(infoCommand(&flags), brokersCommand(&flags), healthCommand(&flags), configCommand(&flags), logDirsCommand(&flags),
-		maintenanceCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags), restoreCommand(&flags))
+		balancerCommand(&flags), maintenanceCommand(&flags), decommissionCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags),
+		restoreCommand(&flags))
 	return cmd
 }
 
@@ -63,7 +66,7 @@ func infoCommand(flags *connect.BrokerFlags) *cobra.Command {
 				for _, f := range info.Features {
 					features = append(features, []string{f.Name, strconv.Itoa(int(f.Level)), fmt.Sprintf("%d to %d", f.Min, f.Max)})
 				}
-				return out.PrintTables(cmd, shown, brokerRows(info.Brokers), nodeRows(shown.Nodes), features)
+				return out.PrintTables(cmd, shown, brokerRows(info.Brokers, nil), nodeRows(shown.Nodes), features)
 			})
 		},
 	}
@@ -103,11 +106,12 @@ func nodeRows(nodes []admin.NodeState) [][]string {
 	return rows
 }
 
-func brokerRows(brokers []admin.BrokerInfo) [][]string {
+// brokerRows returns the table of brokers. status may be nil.
+func brokerRows(brokers []admin.BrokerInfo, status *balancer.Status) [][]string {
 	rows := [][]string{{"BROKER", "HOST", "PORT", "RACK", "STATE", "LEADERS", "REPLICAS"}}
 	for _, b := range brokers {
-		rows = append(rows, []string{strconv.Itoa(int(b.ID)), b.Host, strconv.Itoa(int(b.Port)), output.OrDash(b.Rack), string(b.State),
-			strconv.Itoa(b.Leaders), strconv.Itoa(b.Replicas)})
+		rows = append(rows, []string{strconv.Itoa(int(b.ID)), b.Host, strconv.Itoa(int(b.Port)), output.OrDash(b.Rack),
+			annotate(b.ID, status).describe(string(b.State)), strconv.Itoa(b.Leaders), strconv.Itoa(b.Replicas)})
 	}
 	return rows
 }
@@ -120,15 +124,27 @@ func brokersCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  up         The broker responds.\n" +
 			"  no answer  The broker does not respond, but the controller has not fenced it yet.\n" +
 			"  fenced     The broker responds but cannot lead. It is starting or waiting for a controller.\n" +
-			"  down       The broker is fenced and does not respond.",
+			"  down       The broker is fenced and does not respond.\n\n" +
+			"The state also shows if the balancer is decommissioning the broker, or is waiting for the end of its\n" +
+			"maintenance.",
 		Example: "  kvorum cluster brokers\n  kvorum cluster brokers -o yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				probe := balancing.Probe(ctx, c)
 				info, err := c.Info(ctx)
+				status := probe()
 				if err != nil {
 					return err
 				}
-				return out.Print(cmd, info.Brokers, brokerRows(info.Brokers))
+				type annotated struct {
+					admin.BrokerInfo
+					brokerMarks
+				}
+				shown := make([]annotated, len(info.Brokers))
+				for i, b := range info.Brokers {
+					shown[i] = annotated{b, annotate(b.ID, status)}
+				}
+				return out.Print(cmd, shown, brokerRows(info.Brokers, status))
 			})
 		},
 	}
@@ -140,9 +156,10 @@ func unregisterCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "unregister", Short: "Unregister a decommissioned broker", Args: cobra.NoArgs,
-		Long: "Unregister a decommissioned broker. The broker must be stopped and must have no replicas. A broker\n" +
-			"with the same ID can register again at any time.",
+		Use: "unregister", Short: "Unregister a stopped broker that has no replicas", Args: cobra.NoArgs,
+		Long: "Unregister a broker. The broker must be stopped and must have no replicas. A broker with the same ID\n" +
+			"can register again at any time.\n\n" +
+			"To move a broker's replicas and then unregister it, use `kvorum cluster decommission`.",
 		Example: "  kvorum cluster unregister --broker 7 --dry-run\n  kvorum cluster unregister --broker 7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {

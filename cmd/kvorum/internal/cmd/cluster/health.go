@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -31,10 +32,14 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"While all brokers are running, it also warns, without affecting the exit status, about topics with\n" +
 			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
 			"and brokers without partitions.\n\n" +
+			"Advisories follow the warnings and do not affect the exit status either. They show the balancer's\n" +
+			"plan in advise mode, a paused balancer, maintenance marks and decommissions in progress.\n\n" +
 			"Exits with status 2 if the cluster is not healthy.",
 		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || send-alert",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				probe := balancing.Probe(ctx, c)
+				defer probe()
 				h, err := c.Health(ctx)
 				if err != nil {
 					return err
@@ -50,10 +55,18 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 						findings[i].Remedy = flags.AddToAdvice(cmd, findings[i].Remedy)
 					}
 				}
+				advisories := advisoriesOf(probe())
+				for i := range advisories {
+					advisories[i].Remedy = flags.AddToAdvice(cmd, advisories[i].Remedy)
+				}
 				if !out.IsTable() {
-					err = out.Print(cmd, h, nil)
+					err = out.Print(cmd, struct {
+						*admin.Health
+						Advisories []advisory `json:"advisories,omitempty"`
+					}{h, advisories}, nil)
 				} else {
 					showHealth(cmd, flags, h)
+					showAdvisories(cmd.OutOrStdout(), advisories)
 				}
 				if err == nil && !h.Healthy {
 					err = exit.UnhealthyError("the cluster is not healthy")

@@ -27,9 +27,11 @@ func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Maintenance mode moves the broker to the end of the replica list of each of its partitions and\n" +
 			"elects other leaders. No data is copied. The broker keeps replicating as a follower and can be\n" +
 			"stopped and restarted. It does not lead a partition as long as another replica is in sync.\n\n" +
-			"The replica order is the only record of maintenance mode. A topic created during maintenance can\n" +
-			"have the broker as its preferred leader; the status command reports this, and running start again\n" +
-			"corrects it. `kvorum partitions balance` also assigns leadership to the broker again.",
+			"A topic created during maintenance can have the broker as its preferred leader; the status command\n" +
+			"reports this, and running start again corrects it. `kvorum partitions balance` also assigns\n" +
+			"leadership to the broker again.\n\n" +
+			"If the balancer is in auto mode or is decommissioning a broker, start also stores a maintenance mark.\n" +
+			"The balancer then starts no moves until stop removes the mark.",
 	}
 	cmd.AddCommand(maintenanceChange(flags, true), maintenanceChange(flags, false), maintenanceStatus(flags))
 	return cmd
@@ -106,13 +108,15 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 				}
 			}
 			m, err := c.Maintenance(ctx, broker, start)
+			switch {
+			case err != nil || dryRun:
+			case start:
+				m, err = startMaintenance(ctx, cmd, c, m, flags.Timeout)
+			default:
+				m, err = stopMaintenance(ctx, cmd, c, m, flags.Timeout)
+			}
 			if err != nil {
 				return err
-			}
-			if !dryRun {
-				if m, err = executeMaintenance(ctx, cmd, c, m, start, flags.Timeout); err != nil {
-					return err
-				}
 			}
 			if m.Live, err = c.Answers(ctx, broker); err != nil {
 				return err

@@ -7,17 +7,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 // maintenanceState is a broker's row in the overview of all brokers.
 type maintenanceState struct {
 	*admin.Maintenance
-	// Drained is set if other brokers lead, and are the preferred leaders of, all partitions that they can lead. The cluster stores no other record of
-	// maintenance mode.
+	// Drained is set if other brokers lead, and are the preferred leaders of, all partitions that they can lead.
 	Drained bool `json:"drained"`
 	// SafeToStop is set if the status command would succeed for this broker.
 	SafeToStop bool `json:"safe_to_stop"`
+	// Marked is set if the broker has a maintenance mark, which keeps the balancer from starting moves.
+	Marked bool `json:"maintenance_mark,omitempty"`
 }
 
 func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
@@ -27,6 +29,8 @@ func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
 
 // showAllMaintenance prints the maintenance state of every registered broker.
 func showAllMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer) error {
+	probe := balancing.Probe(ctx, c)
+	defer probe()
 	info, err := c.Info(ctx)
 	if err != nil {
 		return err
@@ -42,9 +46,18 @@ func showAllMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 		}
 		m.Live = b.Answers()
 		s := maintenanceStateOf(m)
+		s.Marked = balancing.Marked(probe(), b.ID)
 		states = append(states, s)
 		rows = append(rows, []string{strconv.Itoa(int(b.ID)), strconv.FormatBool(m.Live), strconv.FormatBool(s.Drained), strconv.FormatBool(s.SafeToStop),
 			strconv.Itoa(m.Replicas), strconv.Itoa(m.Leads), strconv.Itoa(len(m.Alone)), strconv.Itoa(len(m.Short))})
 	}
-	return out.Print(cmd, states, rows)
+	if err := out.Print(cmd, states, rows); err != nil || !out.IsTable() {
+		return err
+	}
+	for _, s := range states {
+		if s.Marked {
+			output.Fprintf(cmd.OutOrStdout(), "\nbroker %d has a maintenance mark: the balancer starts no moves until you run %s\n", s.Broker, endMaintenance(s.Broker))
+		}
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -22,8 +23,9 @@ const (
 	// cordonDelay covers two heartbeats at the default interval. The controller learns of a cordon from the broker's next heartbeat, and can place
 	// replicas on the broker until then.
 	cordonDelay = 4 * time.Second
-	// cleanupTimeout fits in the default termination grace period of a pod.
+	// cleanupTimeout and releaseTimeout together fit in the default termination grace period of a pod.
 	cleanupTimeout = 20 * time.Second
+	releaseTimeout = 5 * time.Second
 )
 
 // scaleFlags holds the flags that `drain` and `finish-scaling` share.
@@ -165,6 +167,7 @@ func (d *drain) run(ctx context.Context, cmd *cobra.Command) ([]drained, error) 
 		_, err := d.plan(ctx, before)
 		return before, err
 	}
+	defer d.holdBalancer(ctx, cmd)()
 	if err = retry(ctx, cmd, func() error { return d.step(ctx) }); err == nil {
 		return before, nil
 	}
@@ -176,6 +179,29 @@ func (d *drain) run(ctx context.Context, cmd *cobra.Command) ([]drained, error) 
 		}
 	}
 	return nil, err
+}
+
+// holdBalancer keeps the controller's balancer from starting moves until release is called, because each step of a drain waits until no partition is
+// being reassigned. After the drain, the cordon keeps the brokers empty. A failure is only a warning, because the drain is slower but still correct.
+func (d *drain) holdBalancer(ctx context.Context, cmd *cobra.Command) (release func()) {
+	client := balancing.New(d.cluster)
+	var marked []int32
+	for _, id := range d.running {
+		if ok, err := client.MarkMaintenance(ctx, id); err != nil {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: the balancer may move partitions during the drain: %v\n", err)
+		} else if ok {
+			marked = append(marked, id)
+		}
+	}
+	return func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+		defer cancel()
+		for _, id := range marked {
+			if _, err := client.ClearMaintenance(ctx, id); err != nil {
+				output.Fprintf(cmd.ErrOrStderr(), "warning: %v: run `kvorum cluster maintenance stop --broker %d`\n", err, id)
+			}
+		}
+	}
 }
 
 // step advances the drain. It returns nil if the drain is complete, and otherwise what the drain is waiting for.

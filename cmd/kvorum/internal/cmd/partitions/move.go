@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -40,17 +41,22 @@ func (f *moveFlags) add(cmd *cobra.Command) {
 
 // move prints the plan, executes it and waits for it to complete.
 func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string]map[int32][]int32) error {
+	probe := balancing.Probe(ctx, c)
+	defer probe()
 	moves, err := c.PlanMoves(ctx, wanted)
 	if err != nil {
 		return err
 	}
 	if f.plan != "" && len(moves) > 0 {
-		if err := writePlans(f.plan, moves); err != nil {
+		if err := WritePlans(f.plan, moves); err != nil {
 			return err
 		}
 	}
-	if err := f.show(cmd, moves); err != nil || len(moves) == 0 || f.dryRun {
+	if err := f.show(cmd, moves); err != nil || len(moves) == 0 {
 		return err
+	}
+	if warnOfAutoMode(cmd, probe()); f.dryRun {
+		return nil
 	}
 	later, err := c.Move(ctx, moves, f.maxConcurrent, int64(f.throttle))
 	if err != nil {
@@ -100,9 +106,9 @@ func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
 	return nil
 }
 
-// writePlans writes the plan and the rollback plan. It never overwrites a file, because a rollback plan generated after the reassignment would no
+// WritePlans writes the plan and the rollback plan. It never overwrites a file, because a rollback plan generated after the reassignment would no
 // longer lead back to the original assignment.
-func writePlans(path string, moves []admin.Move) error {
+func WritePlans(path string, moves []admin.Move) error {
 	for _, name := range []string{path + ".back", path} {
 		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("no plan written and no reassignment started: %s already exists: choose another file with --write-plan", name)

@@ -10,10 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/balancer"
 )
 
 // addTopics adds the --topics flag, which filters reassignments by topic.
@@ -26,17 +28,22 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the reassignments in progress", Args: cobra.NoArgs,
-		Long: "Show the partition reassignments in progress, including those started by other tools, and how much\n" +
-			"data has been copied. The output also lists the topics with a replication throttle.",
+		Long: "Show the partition reassignments in progress, including those started by other tools or by the\n" +
+			"balancer, and how much data has been copied. The output also lists the topics with a replication\n" +
+			"throttle.",
 		Example: "  kvorum partitions status\n  kvorum partitions status --topics orders -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				moving, err := c.MovesOf(ctx, topics)
+				moving, status, err := movesWithOwners(ctx, c, topics)
 				if err != nil {
 					return err
 				}
-				if err := showMoving(cmd, &out, moving); err != nil || !out.IsTable() {
+				if err := showMoving(cmd, &out, moving, status); err != nil || !out.IsTable() {
 					return err
+				}
+				if n := countOfBalancer(moving, status); n > 0 {
+					output.Fprintf(cmd.OutOrStdout(), "\nthe balancer is moving %s: `kvorum cluster balancer status` shows why, and the time left\n",
+						output.PartitionCount(n))
 				}
 				throttled, err := c.Throttled(ctx)
 				if err == nil && len(throttled) > 0 {
@@ -52,14 +59,26 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving) error {
-	rows := [][]string{{"PARTITION", "FROM", "TO", "CAUGHT UP", "COPIED", "TOTAL"}}
-	for _, m := range moving {
+// showMoving prints reassignments. The table has a column for the balancer's goal only if the balancer owns one of them. status may be nil.
+func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving, status *balancer.Status) error {
+	type owned struct {
+		admin.Moving
+		BalancerGoal string `json:"balancer_goal,omitempty"`
+	}
+	shown := make([]owned, len(moving))
+	rows := [][]string{{"PARTITION", "FROM", "TO", "CAUGHT UP", "COPIED", "TOTAL", "BALANCER GOAL"}}
+	for i, m := range moving {
+		shown[i] = owned{m, balancing.GoalOf(status, m.Topic, m.Partition)}
 		move := m.Move()
 		rows = append(rows, []string{output.PartitionName(m.Topic, m.Partition), output.IDs(move.From), output.IDs(move.To), output.IDs(m.CaughtUp),
-			output.Bytes(m.Copied), output.Bytes(m.Bytes)})
+			output.Bytes(m.Copied), output.Bytes(m.Bytes), output.OrDash(shown[i].BalancerGoal)})
 	}
-	return out.PrintOr(cmd, "no reassignments in progress", moving, rows)
+	if countOfBalancer(moving, status) == 0 {
+		for i, row := range rows {
+			rows[i] = row[:len(row)-1]
+		}
+	}
+	return out.PrintOr(cmd, "no reassignments in progress", shown, rows)
 }
 
 func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -68,7 +87,8 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "wait", Short: "Wait for reassignments to complete and remove their throttle", Args: cobra.NoArgs,
 		Long: "Wait for all reassignments in progress to complete, including those started by other tools, and then\n" +
-			"remove their throttle. The command shows the progress while it waits.\n\n" +
+			"remove their throttle. The command shows the progress while it waits. It also waits for the moves\n" +
+			"that the balancer has in progress, but not for the rest of the balancer's plan.\n\n" +
 			"Exits with status 1 if a reassignment was canceled.",
 		Example: "  kvorum partitions wait\n  kvorum partitions wait --topics orders && echo done",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -86,7 +106,7 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 				case len(moving) == 0:
 					return c.Unthrottle(ctx, topics)
 				}
-				w := Waiter{Cluster: c, Moves: movesOf(moving), Topics: topics}
+				w := Waiter{Cluster: c, Moves: MovesOf(moving), Topics: topics}
 				if err := w.Wait(ctx, cmd, true); err != nil {
 					return err
 				}
@@ -125,7 +145,8 @@ func recordMoves(cmd *cobra.Command, moving []admin.Moving, result output.Result
 	}
 }
 
-func movesOf(moving []admin.Moving) []admin.Move {
+// MovesOf returns reassignments in progress as moves.
+func MovesOf(moving []admin.Moving) []admin.Move {
 	var moves []admin.Move
 	for _, m := range moving {
 		moves = append(moves, m.Move())
@@ -140,7 +161,9 @@ func throttleCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Long: "Set the replication throttle for the reassignments in progress. RATE is the maximum number of bytes\n" +
 			"per second that each broker sends and receives.\n\n" +
 			"Specify off to remove all replication throttles, including those left over from earlier\n" +
-			"reassignments.",
+			"reassignments.\n\n" +
+			"The balancer throttles its own moves, and this command leaves them alone. Their rate is the dynamic\n" +
+			"config kvorum.balancer.throttle.bytes.per.second.",
 		Example: "  kvorum partitions throttle 50MB\n  kvorum partitions throttle off --dry-run\n  kvorum partitions throttle off",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			off := args[0] == "off"
@@ -162,6 +185,8 @@ func throttleCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryRun bool) error {
+	probe := balancing.Probe(ctx, c)
+	defer probe()
 	result, text := output.Result{Name: "all brokers", Action: "remove throttles", DryRun: dryRun}, "all replication throttles removed"
 	if dryRun {
 		throttled, err := c.Throttled(ctx)
@@ -175,6 +200,9 @@ func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryR
 	}
 	output.Record(cmd, result)
 	output.Fprintln(cmd.OutOrStdout(), text)
+	if status := probe(); status != nil && len(status.Moving) > 0 {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: the balancer's moves stay throttled: %s\n", changeBalancerRate)
+	}
 	return nil
 }
 
@@ -183,13 +211,22 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 	if err != nil {
 		return err
 	}
+	status := balancing.Probe(ctx, c)()
+	if n := countOfBalancer(moving, status); n > 0 {
+		skipped := fmt.Sprintf("the balancer is moving %s with its own throttle: %s", output.PartitionCount(n), changeBalancerRate)
+		if n == len(moving) {
+			return errors.New("no throttle changed: " + skipped)
+		}
+		output.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", skipped)
+		moving = slices.DeleteFunc(moving, func(m admin.Moving) bool { return balancing.GoalOf(status, m.Topic, m.Partition) != "" })
+	}
 	if len(moving) == 0 {
 		return errors.New("no reassignments in progress to throttle: start a throttled one with `kvorum partitions move --throttle`")
 	}
 	verb := "throttled"
 	if dryRun {
 		verb = "would throttle"
-	} else if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
+	} else if err := c.Throttle(ctx, MovesOf(moving), int64(rate)); err != nil {
 		return err
 	}
 	recordMoves(cmd, moving, output.Result{Action: "throttle", DryRun: dryRun, Details: map[string]int64{"bytes_per_second": int64(rate)}})
@@ -205,14 +242,17 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
 		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
-			"original replicas, and the data copied so far is deleted.",
+			"original replicas, and the data copied so far is deleted.\n\n" +
+			"This includes the balancer's moves. To keep the balancer from starting them again, first run\n" +
+			"`kvorum cluster balancer pause`.",
 		Example: "  kvorum partitions cancel --dry-run\n  kvorum partitions cancel --topics orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				moving, err := c.MovesOf(ctx, topics)
+				moving, status, err := movesWithOwners(ctx, c, topics)
 				if err != nil {
 					return err
 				}
+				warnOfRestart(cmd, moving, status)
 				if !dryRun && len(moving) > 0 {
 					if err := c.CancelMoves(ctx, moving); err != nil {
 						return err
@@ -221,7 +261,7 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 						return fmt.Errorf("the reassignments were canceled, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
 					}
 				}
-				if err := showMoving(cmd, &out, moving); err != nil || len(moving) == 0 || !out.IsTable() {
+				if err := showMoving(cmd, &out, moving, status); err != nil || len(moving) == 0 || !out.IsTable() {
 					return err
 				}
 				output.Fprintln(cmd.OutOrStdout())

@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"kvorum/admin/balancing"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/balancer"
+)
+
+// advisory is information from the balancer in the output of `kvorum cluster health`. It never affects the exit status.
+type advisory struct {
+	// Kind is one of the constants below.
+	Kind    string `json:"kind"`
+	Summary string `json:"summary"`
+	Remedy  string `json:"remedy"`
+	// Plan holds the totals and the first moves, for advisoryPlan.
+	Plan *balancer.Plan `json:"plan,omitempty"`
+}
+
+// The kinds of advisories. Scripts may rely on these values.
+const (
+	advisoryPlan         = "balancer-plan"
+	advisoryUnfixable    = "balancer-cannot-fix"
+	advisoryPaused       = "balancer-paused"
+	advisoryMaintenance  = "maintenance-mark"
+	advisoryDecommission = "decommission"
+)
+
+// showStatus is the command with the details of every advisory.
+const showStatus = "`kvorum cluster balancer status`"
+
+// advisoriesOf returns what an operator should know about the balancer. s is nil if the status is not available.
+func advisoriesOf(s *balancer.Status) (all []advisory) {
+	if s == nil {
+		return nil
+	}
+	if s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s) {
+		all = append(all, advisory{
+			Kind: advisoryPlan, Summary: "the balancer recommends " + planText(&s.Plan), Plan: &s.Plan,
+			Remedy: "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
+		})
+	}
+	if n := len(s.Findings) + s.OmittedFindings; len(s.Findings) > 0 {
+		summary := fmt.Sprintf("the balancer cannot meet the %s goal: %s", s.Findings[0].Goal, s.Findings[0].Message)
+		if n > 1 {
+			summary += fmt.Sprintf(" (and %d more)", n-1)
+		}
+		all = append(all, advisory{Kind: advisoryUnfixable, Summary: summary, Remedy: "see " + showStatus})
+	}
+	if i := slices.IndexFunc(s.Holds, func(h balancer.Hold) bool { return h.Kind == balancer.HoldOperator }); i >= 0 {
+		all = append(all, advisory{Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`"})
+	}
+	for _, m := range s.Maintenance {
+		if m.Inferred && !balancing.Executes(s) {
+			continue // It holds nothing back.
+		}
+		since := ""
+		if m.SinceMs > 0 {
+			since = fmt.Sprintf(" for %v", wholeSeconds(s.NowMs-m.SinceMs))
+		}
+		all = append(all, advisory{
+			Kind: advisoryMaintenance, Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts no moves", m.Broker, since),
+			Remedy: "when the maintenance is over, run " + endMaintenance(m.Broker),
+		})
+	}
+	for i := range s.Decommissions {
+		if d := &s.Decommissions[i]; d.State != balancer.DecommissionDone {
+			all = append(all, advisory{
+				Kind: advisoryDecommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)),
+				Remedy: fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
+			})
+		}
+	}
+	return all
+}
+
+// maxAdvisoryMoves is the number of planned moves in the text of an advisory.
+const maxAdvisoryMoves = 3
+
+func showAdvisories(w io.Writer, advisories []advisory) {
+	for _, a := range advisories {
+		output.Fprintf(w, "\nadvisory: %s\n  action: %s\n", a.Summary, a.Remedy)
+		if a.Plan == nil {
+			continue
+		}
+		shown := a.Plan.Moves[:min(len(a.Plan.Moves), maxAdvisoryMoves)]
+		for _, m := range shown {
+			output.Fprintf(w, "  %s: %s -> %s (%s)\n", output.PartitionName(m.Topic, m.Partition), output.IDs(m.From), output.IDs(m.To), m.Reason)
+		}
+		if omitted := a.Plan.TotalMoves - len(shown); omitted > 0 {
+			output.Fprintf(w, "  and %d more\n", omitted)
+		}
+	}
+}
