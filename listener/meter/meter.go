@@ -17,7 +17,7 @@ import (
 // maxKey is greater than every Kafka API key, and maxOwn is the maximum number of kvorum-specific APIs.
 const (
 	maxKey = 128
-	maxOwn = 16
+	maxOwn = 32
 )
 
 // slot returns the index of an API key in Meter.apis. keyOf is its inverse.
