@@ -73,11 +73,11 @@ func (d *diskSpace) fill(size int64) (m mark) {
 	return m
 }
 
-// needsAnotherPlan reports whether executing the plan may make room on b for a replica that was rejected, or takes b above the threshold.
+// needsAnotherPlan reports whether executing the plan may let b accept a replica that was rejected, or takes b above the threshold.
 func (b *broker) needsAnotherPlan() bool {
 	freed := b.disk.departing
 	if len(b.Dirs) > 1 {
 		freed += b.disk.arriving // they may have gone to another directory than the fullest
 	}
-	return b.disk.shortfall <= freed || b.disk.arriving > max(b.disk.room[highMark], 0)
+	return b.postponed || b.disk.shortfall <= freed || b.disk.arriving > max(b.disk.room[highMark], 0)
 }

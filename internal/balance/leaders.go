@@ -90,7 +90,7 @@ func (s *state) relayLeadership(c *correction) bool {
 
 // outsideLeaderRacks reports whether LeaderRacks should change the preferred leader of p.
 func (p *partition) outsideLeaderRacks() bool {
-	return len(p.LeaderRacks) > 0 && p.movable && p.now[0].leads && !p.prefers(p.now[0])
+	return p.restricted && len(p.LeaderRacks) > 0 && p.movable && p.now[0].leads && !p.prefers(p.now[0])
 }
 
 // honorLeaderRacks pursues LeaderRacks. It reorders the replicas if one is in a leader rack, and otherwise moves the preferred leader there.

@@ -1,7 +1,5 @@
 package balance
 
-import "slices"
-
 // placement ranks a broker as the destination of a replica that has to move. Its fields are compared in order, and less is better.
 type placement struct {
 	sharesRack bool // with another replica
@@ -37,6 +35,7 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 	for r := range s.racks {
 		s.racks[r].covered = p.coversRack(r, i)
 	}
+	pinned := i == 0 && len(p.LeaderRacks) > 0
 	var best *broker
 	var rank placement
 	for _, b := range s.brokers {
@@ -44,11 +43,11 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 		if !b.receives || best != nil && r.sharesRack && !rank.sharesRack || !b.disk.fits(p.size, limit) {
 			continue
 		}
-		r.fill, r.offRack = b.disk.fill(p.size), i == 0 && len(p.LeaderRacks) > 0 && !p.prefers(b)
+		r.fill, r.offRack = b.disk.fill(p.size), pinned && !p.prefers(b)
 		for m := range measures {
 			r.cost += weight[m] * b.excess(m)
 		}
-		if best != nil && !r.better(rank) || p.on(b) || limit <= lowMark && slices.Contains(p.Former, b.ID) {
+		if best != nil && !r.better(rank) || p.on(b) || limit <= lowMark && p.recentlyLeft(b) || !p.mayEnter(b) {
 			continue
 		}
 		if r.cost += topicInfluence * float64(s.siblings(p, b)); best == nil || r.better(rank) {

@@ -3,6 +3,8 @@ package balance
 import (
 	"cmp"
 	"slices"
+
+	"kvorum/internal/planted"
 )
 
 // maxRounds bounds the planning time. Plans need far fewer rounds, because each one reduces the violation of a goal without increasing that of a higher
@@ -13,11 +15,14 @@ const maxRounds = 64
 func Plan(c Cluster, o Options) Result {
 	s := newState(c, o)
 	r := Result{Before: s.loads()}
-	for round, done := 0, false; !done; round++ {
-		before := s.changes
-		s.round()
-		r.Staged = s.changes != before
-		done = !r.Staged || round == maxRounds
+	r.Staged = !s.converge()
+	if changes := s.changes; changes > 0 && s.pursuesTraffic() {
+		if s.centerTraffic(); s.changes != changes {
+			r.Staged = !s.converge()
+		}
+	}
+	if planted.Is(planted.OscillateBalance) && s.pursues(ReplicaCount) {
+		s.moveRegardless()
 	}
 	r.Moves, r.After, r.Findings = s.moves(), slices.Clone(r.Before), s.findings()
 	if len(r.Moves) > 0 {
@@ -25,6 +30,17 @@ func Plan(c Cluster, o Options) Result {
 		r.Staged = r.Staged || slices.ContainsFunc(s.brokers, (*broker).needsAnotherPlan)
 	}
 	return r
+}
+
+// converge repeats rounds until one changes nothing, and reports whether that happened.
+func (s *state) converge() bool {
+	for range maxRounds {
+		before := s.changes
+		if s.round(); s.changes == before {
+			return true
+		}
+	}
+	return false
 }
 
 // round pursues each goal once, in priority order.
@@ -49,6 +65,23 @@ func (s *state) round() {
 	}
 	if s.pursues(LeaderCount) {
 		s.evenOut(leaders, LeaderCount, s.stepLeaderCount)
+	}
+	if s.pursuesTraffic() {
+		s.evenTraffic()
+	}
+}
+
+// moveRegardless is the planted bug OscillateBalance. It moves a replica from the fullest broker to an emptier one, however small the gap is.
+func (s *state) moveRegardless() {
+	s.indexReplicas()
+	brokers := slices.DeleteFunc(slices.Clone(s.brokers), func(b *broker) bool { return !b.receives })
+	sortByExcess(brokers, replicas, 1)
+	for _, to := range brokers {
+		from := brokers[len(brokers)-1]
+		if p := s.chooseReplica(from, to); p != nil {
+			s.move(p, from, to, &cause{ReplicaCount, from.describe(replicas)})
+			return
+		}
 	}
 }
 

@@ -31,6 +31,8 @@ type broker struct {
 	share [measures]float64
 	disk  diskSpace
 
+	postponed bool // see partition.mayEnter
+
 	held     []int32 // sorted indexes of the partitions that have a replica here; valid after state.indexReplicas
 	incoming []int32 // partitions that the plan moves here
 	outgoing []int32 // partitions whose original replica here the plan removes
@@ -49,6 +51,10 @@ type partition struct {
 
 	size           int64 // Bytes, or the average size if that is unknown
 	produce, fetch int64 // zero if unknown
+
+	// These two save reading the Partition, which is a cache miss in the innermost loops.
+	fullISR    bool
+	restricted bool // has leader racks or former brokers
 
 	hasSource bool // has a live, in-sync leader
 	movable   bool // goals other than ReplicationFactor and Drain may change it
@@ -80,12 +86,18 @@ func (p *partition) on(b *broker) bool { return slices.Contains(p.now, b) }
 func (p *partition) isNew(b *broker) bool { return !slices.Contains(p.was, b) }
 
 // inSync reports whether the replica on b will be in sync when the move completes.
-func (p *partition) inSync(b *broker) bool { return p.isNew(b) || slices.Contains(p.ISR, b.ID) }
+func (p *partition) inSync(b *broker) bool {
+	return p.fullISR || p.isNew(b) || slices.Contains(p.ISR, b.ID)
+}
 
 // prefers reports whether b is in one of the partition's leader racks.
 func (p *partition) prefers(b *broker) bool { return p.prefersRack(b.Rack) }
 
 func (p *partition) prefersRack(name string) bool { return slices.Contains(p.LeaderRacks, name) }
+
+func (p *partition) recentlyLeft(b *broker) bool {
+	return p.restricted && slices.Contains(p.Former, b.ID)
+}
 
 func (p *partition) ratesKnown() bool { return p.ProduceRate >= 0 && p.FetchRate >= 0 }
 
@@ -178,6 +190,7 @@ func (s *state) addPartitions(all []Partition, byID map[int32]*broker) {
 			continue
 		}
 		p := partition{Partition: in, produce: max(in.ProduceRate, 0), fetch: max(in.FetchRate, 0)}
+		p.fullISR, p.restricted = true, len(in.LeaderRacks)+len(in.Former) > 0
 		for _, id := range ids {
 			b := byID[id]
 			if b == nil {
@@ -185,7 +198,11 @@ func (s *state) addPartitions(all []Partition, byID map[int32]*broker) {
 				byID[id] = b
 			}
 			lists = append(lists, b)
-			p.hasSource = p.hasSource || id == in.Leader && b.State == Live && slices.Contains(in.ISR, id)
+			if !slices.Contains(in.ISR, id) {
+				p.fullISR = false
+			} else if id == in.Leader && b.State == Live {
+				p.hasSource = true
+			}
 		}
 		p.was = slices.Clip(lists[start:])
 		p.now, p.movable = p.was, p.hasSource && !in.Frozen && !in.Excluded
@@ -333,8 +350,18 @@ func (s *state) lead(p *partition, b *broker, why *cause) {
 
 // canMove reports whether a goal that evens out load may move the i-th replica of p to b.
 func (p *partition) canMove(i int, b *broker) bool {
-	return p.movable && b.receives && p.now[i].receives && !p.on(b) && p.keepsRacks(i, b) && !slices.Contains(p.Former, b.ID) &&
+	return p.movable && b.receives && p.now[i].receives && !p.on(b) && p.keepsRacks(i, b) && !p.recentlyLeft(b) && p.mayEnter(b) &&
 		b.disk.fits(p.size, balanceMark)
+}
+
+// mayEnter reports whether a replica may move to b in this plan. Taking back the removal of an out-of-sync replica would give that replica the role of
+// an in-sync one, so such a move is left to the next plan.
+func (p *partition) mayEnter(b *broker) bool {
+	if p.inSync(b) {
+		return true
+	}
+	b.postponed = true
+	return false
 }
 
 // canLead reports whether the replica on b may become the preferred leader.
@@ -344,5 +371,5 @@ func (p *partition) canLead(b *broker) bool {
 
 // leavesLeaderRacks reports whether replacing the i-th replica with b takes the preferred leader out of the leader racks.
 func (p *partition) leavesLeaderRacks(i int, b *broker) bool {
-	return i == 0 && len(p.LeaderRacks) > 0 && p.prefers(p.now[0]) && !p.prefers(b)
+	return i == 0 && p.restricted && p.prefers(p.now[0]) && !p.prefers(b)
 }

@@ -1,0 +1,279 @@
+package balance
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Limits on the search for one broker. They keep planning fast if nothing helps, and are rarely reached otherwise.
+const (
+	maxOffers    = 512 // replicas to consider for moving, per broker and round
+	maxMisses    = 64  // consecutive offers to try in vain
+	maxReceivers = 8   // brokers to try for one replica
+	maxDonors    = 16  // brokers from which a quiet broker may take replicas
+	yieldLevels  = 12  // times to halve the required traffic per copied byte
+)
+
+// offer is a partition that could shift traffic away from a broker.
+type offer struct {
+	partition *partition
+	from      *broker
+	rank      float64 // less is better
+}
+
+func sortOffers(offers []offer) []offer {
+	slices.SortFunc(offers, func(a, b offer) int {
+		if a.rank != b.rank {
+			return cmp.Compare(a.rank, b.rank)
+		}
+		return cmp.Or(cmp.Compare(a.partition.index, b.partition.index), cmp.Compare(a.from.index, b.from.index))
+	})
+	return offers
+}
+
+// inventory lists what a broker has to offer. The lists are filled on demand, and their entries become stale as the plan grows.
+type inventory struct {
+	busy  []offer   // replicas, by descending traffic per byte
+	quiet []offer   // replicas, by ascending traffic and size
+	led   [][]offer // by follower index: leaderships that the follower could take, by ascending traffic
+}
+
+// trafficSearch pursues NetworkTraffic for one round. Its choices depend only on the planned assignment, not on how the plan arrived there. A plan that
+// ends because this search finds nothing is therefore followed by an empty plan.
+type trafficSearch struct {
+	*state
+	inventories []inventory // by broker index
+	why         *cause
+	journal     []partition // the partitions as they were before each change of the current correction
+	attempts    int         // what remains of maxReturns for the current offer
+}
+
+func (s *state) newTrafficSearch() *trafficSearch {
+	return &trafficSearch{state: s, inventories: make([]inventory, len(s.brokers))}
+}
+
+// evenTraffic first relieves the busy brokers with changes of leadership alone, and then also by moving replicas. That usually fixes the quiet brokers
+// too, so they get their turn only in a round in which the busy brokers change nothing.
+func (s *state) evenTraffic() {
+	t, changes := s.newTrafficSearch(), s.changes
+	for _, mayCopy := range []bool{false, true} {
+		for _, b := range s.busiestFirst() {
+			if s.uneven(b, traffic) && b.excess(traffic) > 0 {
+				t.correct(b, mayCopy)
+			}
+		}
+	}
+	if s.changes != changes {
+		return
+	}
+	for _, b := range slices.Backward(s.busiestFirst()) {
+		if s.uneven(b, traffic) && b.excess(traffic) < 0 {
+			t.correct(b, true)
+		}
+	}
+}
+
+// centerTraffic uses changes of leadership to move brokers away from the edge of the tolerance, where noise would soon cause another plan.
+func (s *state) centerTraffic() {
+	t := s.newTrafficSearch()
+	for _, b := range s.busiestFirst() {
+		if b.leads && !s.uneven(b, traffic) && !s.clear(b) {
+			t.begin(b)
+			t.handOver(b, false)
+		}
+	}
+}
+
+// clear reports whether b's traffic has a safe distance from the edge of the tolerance.
+func (s *state) clear(b *broker) bool {
+	return math.Abs(b.excess(traffic)) <= 0.75*s.tolerated(b, traffic)
+}
+
+func (s *state) busiestFirst() []*broker {
+	all := slices.Clone(s.brokers)
+	sortByExcess(all, traffic, -1)
+	return all
+}
+
+func (t *trafficSearch) begin(b *broker) {
+	t.indexReplicas()
+	t.why, t.journal = &cause{NetworkTraffic, b.describe(traffic)}, t.journal[:0]
+}
+
+// correct shifts traffic to or from b. It takes all changes back unless they bring b within the tolerance, or change its traffic by half the tolerance.
+// Otherwise, a broker that cannot be fixed would cause a few moves whenever the rates change a little.
+func (t *trafficSearch) correct(b *broker, mayCopy bool) {
+	t.begin(b)
+	before, changes := math.Abs(b.excess(traffic)), t.changes
+	worthwhile := max(t.tolerated(b, traffic), t.Tolerance*float64(b.load[traffic])) / 2
+	t.handOver(b, false)
+	if mayCopy && b.receives && t.uneven(b, traffic) {
+		t.copyReplicas(b)
+	}
+	if mayCopy && t.uneven(b, traffic) {
+		t.handOver(b, true)
+	}
+	if !t.uneven(b, traffic) || before-math.Abs(b.excess(traffic)) >= worthwhile {
+		return
+	}
+	for _, old := range slices.Backward(t.journal) {
+		p := &t.partitions[old.index]
+		t.assign(p, old.now, t.why)
+		p.cause, p.order = old.cause, old.order
+	}
+	t.changes = changes
+}
+
+// donates reports whether a quiet broker may take traffic from b. A broker above the tolerance has already given up whatever was worthwhile.
+func (s *state) donates(b *broker) bool {
+	return b.excess(traffic) > -s.tolerated(b, traffic)/4 && !s.uneven(b, traffic)
+}
+
+// handOver changes leaders, starting with the busiest partition, until b has settled. Passing the excess on to another busy broker makes the
+// replica moves that follow less efficient, so that happens only as a last resort.
+func (t *trafficSearch) handOver(b *broker, lastResort bool) {
+	if t.settled(b, traffic) {
+		return
+	}
+	giving := b.excess(traffic) > 0
+	var offers []offer
+	for _, i := range b.held {
+		if p := &t.partitions[i]; giving == (p.now[0] == b) && (giving || t.donates(p.now[0])) {
+			offers = append(offers, offer{p, p.now[0], -float64(p.leaderTraffic())})
+		}
+	}
+	t.take(b, sortOffers(offers), func(o offer) bool {
+		if !giving {
+			return t.try(leg{o.partition, o.from, b, false}, 0)
+		}
+		followers := slices.Clone(o.partition.now[1:])
+		slices.SortFunc(followers, func(x, y *broker) int {
+			return cmp.Or(cmp.Compare(x.excess(traffic), y.excess(traffic)), x.index-y.index)
+		})
+		return slices.ContainsFunc(followers, func(to *broker) bool {
+			return (lastResort || to.excess(traffic) < 0) && t.try(leg{o.partition, b, to, false}, 0)
+		})
+	})
+}
+
+// take passes offers to accept until b has settled.
+func (t *trafficSearch) take(b *broker, offers []offer, accept func(offer) bool) {
+	giving, misses := b.excess(traffic) > 0, 0
+	for _, o := range offers {
+		switch {
+		case t.settled(b, traffic) || giving != (b.excess(traffic) > 0) || misses == maxMisses:
+			return
+		case !o.partition.on(o.from) || !giving && !t.donates(o.from):
+		case accept(o):
+			misses = 0
+		default:
+			misses++
+		}
+	}
+}
+
+// copyReplicas moves replicas to or from b. It starts with the exchanges that shift the most traffic per copied byte, and lowers that requirement only
+// while b is not clear of the edge of the tolerance.
+func (t *trafficSearch) copyReplicas(b *broker) {
+	giving, brokers := b.excess(traffic) > 0, slices.DeleteFunc(t.busiestFirst(), func(o *broker) bool { return !o.receives })
+	offers := t.replicaOffers(b, brokers)
+	if len(offers) == 0 {
+		return
+	}
+	for level := 0; level <= yieldLevels && !t.clear(b) && giving == (b.excess(traffic) > 0); level++ {
+		minYield, changes := -offers[0].rank*0.7/float64(int(1)<<level), t.changes
+		if level == yieldLevels {
+			minYield = 0
+		}
+		n, _ := slices.BinarySearchFunc(offers, -minYield, func(o offer, rank float64) int { return cmp.Compare(o.rank, rank) })
+		t.take(b, offers[:n], func(o offer) bool {
+			if giving {
+				return t.giveReplica(o, brokers, minYield)
+			}
+			return t.try(leg{o.partition, o.from, b, true}, minYield)
+		})
+		if t.changes != changes {
+			t.handOver(b, false)
+		}
+	}
+}
+
+// replicaOffers returns the replicas that a busy broker could give, or that a quiet broker could take. brokers is sorted by descending traffic.
+func (t *trafficSearch) replicaOffers(b *broker, brokers []*broker) (offers []offer) {
+	if b.excess(traffic) > 0 {
+		return t.replicasOf(b).busy
+	}
+	donors := 0
+	for _, donor := range brokers {
+		if !t.donates(donor) || donors == maxDonors {
+			continue
+		}
+		before := len(offers)
+		for _, o := range t.replicasOf(donor).busy {
+			if i := slices.Index(o.partition.now, donor); i >= 0 && o.partition.canMove(i, b) {
+				offers = append(offers, o)
+			}
+		}
+		if len(offers) > before {
+			donors++
+		}
+	}
+	return sortOffers(offers)
+}
+
+// giveReplica moves a replica to the quietest broker that can take it, and reports whether there was one. It reorders brokers.
+func (t *trafficSearch) giveReplica(o offer, brokers []*broker, minYield float64) bool {
+	sortByExcess(brokers, traffic, 1)
+	i, tried := slices.Index(o.partition.now, o.from), 0
+	for _, to := range brokers {
+		if tried == maxReceivers || to.excess(traffic) > t.tolerated(to, traffic)/2 {
+			break
+		}
+		if !o.partition.canMove(i, to) {
+			continue
+		}
+		if tried++; t.try(leg{o.partition, o.from, to, true}, minYield) {
+			return true
+		}
+	}
+	return false
+}
+
+// replicasOf returns b's inventory with the lists of replicas filled.
+func (t *trafficSearch) replicasOf(b *broker) *inventory {
+	v := &t.inventories[b.index]
+	if v.busy != nil {
+		return v
+	}
+	busy, quiet := make([]offer, 0, len(b.held)), make([]offer, 0, len(b.held))
+	for _, i := range b.held {
+		if p := &t.partitions[i]; p.movable {
+			load, cost := float64(p.trafficAt(slices.Index(p.now, b))), t.copyCost(p)
+			busy, quiet = append(busy, offer{p, b, -load / cost}), append(quiet, offer{p, b, load/max(t.perReplica[traffic], 1) + cost})
+		}
+	}
+	n := min(len(busy), maxOffers)
+	v.busy, v.quiet = sortOffers(busy)[:n], sortOffers(quiet)[:n]
+	return v
+}
+
+// copyCost returns the cost of copying a replica of p, in replicas of average size. Moving an empty replica is not quite free.
+func (s *state) copyCost(p *partition) float64 {
+	return float64(p.size)/max(s.perReplica[stored], 1) + 0.1
+}
+
+// leaderships returns the partitions whose leadership could pass between two brokers, the quietest first.
+func (t *trafficSearch) leaderships(from, to *broker) []offer {
+	v := &t.inventories[from.index]
+	if v.led == nil {
+		v.led = make([][]offer, len(t.brokers))
+		for p, follower := range t.handovers(from, true) {
+			v.led[follower.index] = append(v.led[follower.index], offer{p, from, float64(p.leaderTraffic())})
+		}
+		for _, offers := range v.led {
+			sortOffers(offers)
+		}
+	}
+	return v.led[to.index]
+}
