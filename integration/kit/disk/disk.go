@@ -6,6 +6,7 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,16 +41,22 @@ func InMountNamespace(t *testing.T) bool {
 	return false
 }
 
-// Disk is a 128 MiB file system that holds a node's log directory.
+// Disk is a file system in memory that holds a node's log directory.
 type Disk struct {
-	t      *testing.T
+	t      testing.TB
 	filler string
 	stop   chan struct{} // closed to stop filling the disk
 	done   chan struct{}
 }
 
-// MoveTo moves the log directory of a formatted node to a new Disk.
-func MoveTo(t *testing.T, n *cluster.Node) *Disk {
+// MoveTo moves the log directory of a formatted node to a new Disk of 128 MiB.
+func MoveTo(t testing.TB, n *cluster.Node) *Disk {
+	t.Helper()
+	return MoveToSized(t, n, 128<<20)
+}
+
+// MoveToSized is like MoveTo, for a Disk of the given size. Outside a mount namespace, it needs root, and skips the test otherwise.
+func MoveToSized(t testing.TB, n *cluster.Node, bytes int64) *Disk {
 	t.Helper()
 	dir := n.DataDir()
 	if err := os.Rename(dir, dir+".formatted"); err != nil {
@@ -58,14 +65,39 @@ func MoveTo(t *testing.T, n *cluster.Node) *Disk {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount("none", dir, "tmpfs", 0, "size=128m"); err != nil {
+	unmountAtExit(t, dir)
+	if err := syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); errors.Is(err, syscall.EPERM) {
+		t.Skipf("skipped: cannot mount a tmpfs: %v", err)
+	} else if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 	if err := os.CopyFS(dir, os.DirFS(dir+".formatted")); err != nil {
 		t.Fatal(err)
 	}
 	return &Disk{t: t, filler: filepath.Join(dir, "hog")}
+}
+
+// Usage returns the used and the total bytes of the disk.
+func (d *Disk) Usage() (used, total int64) {
+	d.t.Helper()
+	var stat syscall.Statfs_t
+	if err := syscall.Statfs(filepath.Dir(d.filler), &stat); err != nil {
+		d.t.Fatal(err)
+	}
+	return int64(stat.Blocks-stat.Bavail) * int64(stat.Bsize), int64(stat.Blocks) * int64(stat.Bsize)
+}
+
+// FillTo creates a file that brings the usage of the disk up to percent. Unlike Fill, it does not consume space that is freed later.
+func (d *Disk) FillTo(percent int64) {
+	d.t.Helper()
+	used, total := d.Usage()
+	f, err := os.Create(d.filler)
+	if err == nil {
+		err = errors.Join(syscall.Fallocate(int(f.Fd()), 0, 0, total*percent/100-used), f.Close())
+	}
+	if err != nil {
+		d.t.Fatalf("fill the disk to %d%%: %v", percent, err)
+	}
 }
 
 // Fill consumes all free disk space, including any that is freed later, until Free is called. It returns when the disk first becomes full.
