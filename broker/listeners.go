@@ -57,6 +57,17 @@ func (b *Broker) bind(ctx context.Context) error {
 	return nil
 }
 
+// connections yields the open connections of all listeners.
+func (b *Broker) connections(yield func(*listener.Connection) bool) {
+	for _, l := range b.listeners {
+		for c := range l.OpenConnections() {
+			if !yield(c) {
+				return
+			}
+		}
+	}
+}
+
 // topicName returns the name of a topic for audit events, or its ID if the topic is unknown.
 func (b *Broker) topicName(id kafka.UUID) string {
 	if t := b.visible.Load().Topic(id); t != nil {

@@ -115,7 +115,7 @@ func (b *Broker) openServices() {
 		ConsumerGroupsProbe: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
 		StreamsGroupsProbe:  b.newSupportCheck("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
 		ShareGroupsProbe:    b.newSupportCheck("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
-		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry,
+		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry, Connections: b.connections,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
 		RemoteStatus: b.remoteStatus, Clock: clock.System, Log: b.logger.With("component", "handler"),

@@ -28,7 +28,7 @@ type statistics struct {
 // Connection is a snapshot of an open connection.
 type Connection struct {
 	Peer
-	// Software and SoftwareVersion are those of Request.Software.
+	// Software and SoftwareVersion are the values that Request.Software returns.
 	Software, SoftwareVersion string
 	Opened                    time.Time
 	Stats                     connstats.Stats

@@ -80,7 +80,7 @@ var own = [...]API{
 	{Key: KeyDescribeGuardrails, Name: "DescribeGuardrails", Listeners: everywhere, Audit: AuditDenials,
 		OnBroker: describe, OnController: describe, Forwardable: true},
 	{Key: KeyAlterGuardrails, Name: "AlterGuardrails", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
+	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.

@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -66,6 +67,8 @@ type Config struct {
 	ShareSessions *share.Sessions
 	// Telemetry receives the metrics of clients. If it is nil, the telemetry APIs are not served.
 	Telemetry *telemetry.Service
+	// Connections yields the open connections of all listeners.
+	Connections iter.Seq[*listener.Connection]
 	// NoController reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
 	// assumed to be reachable.
 	NoController func() bool
@@ -183,6 +186,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeySetAsideRecords, h.guard(kind, reply(h.setAsideRecords)))
 	out.Bind(protocol.KeyDescribeLoad, h.guard(kind, reply(h.describeLoad)))
 	out.Bind(protocol.KeyDescribeRemoteStorage, h.guard(kind, reply(h.describeRemoteStorage)))
+	out.Bind(protocol.KeyDescribeClients, h.guard(kind, reply(h.describeClients)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))

@@ -17,7 +17,7 @@ const (
 	maxAPIs = 12
 	// maxErrors is the number of combinations of API and error code that a connection tracks.
 	maxErrors = 6
-	// minutes is the number of minutes that recent figures are summed from: the current, incomplete one and those of clients.RecentPeriod.
+	// minutes is the number of minutes that recent figures are summed from: clients.RecentPeriod and the current, incomplete minute.
 	minutes = int64(clients.RecentPeriod/time.Minute) + 1
 )
 

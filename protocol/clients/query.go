@@ -63,7 +63,7 @@ type Filter struct {
 
 func matches(pattern, text string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "*"); ok || pattern == "" {
-		return strings.HasPrefix(text, printable.Escape(prefix))
+		return len(prefix) <= len(text) && strings.HasPrefix(text, printable.Escape(prefix))
 	}
 	return Text(pattern) == text
 }

@@ -48,7 +48,7 @@ type Summary struct {
 	LatencyMaxMs  *float64 `json:"latency_max_ms,omitempty"`
 	ThrottleAvgMs *float64 `json:"throttle_avg_ms,omitempty"`
 	ThrottleMaxMs *float64 `json:"throttle_max_ms,omitempty"`
-	// Errors and Retries count records, over all pushes of the instance to the reporting broker.
+	// Errors counts failed records and rebalances, and Retries counts records that were sent again, over all pushes to the reporting broker.
 	Errors  *float64 `json:"errors,omitempty"`
 	Retries *float64 `json:"retries,omitempty"`
 }
@@ -93,7 +93,7 @@ type Details struct {
 	// Instances is sorted by the time of the latest push, latest first.
 	Instances []Instance `json:"instances"`
 
-	// OmittedConnections and OmittedInstances count the entries that exceed MaxConnections and MaxInstances on a broker. Omitted connections still count
+	// OmittedConnections and OmittedInstances count the entries that exceed a limit on a broker, such as MaxConnections. Omitted connections still count
 	// toward all other figures.
 	OmittedConnections int `json:"omitted_connections,omitempty"`
 	OmittedInstances   int `json:"omitted_instances,omitempty"`
