@@ -23,6 +23,9 @@ var matchParams = []string{
 	"client_software_version", "client_source_address", "client_source_port",
 }
 
+// ClientMatchSelectors returns the client attributes that a subscription can match on.
+func ClientMatchSelectors() []string { return slices.Clone(matchParams) }
+
 // ValidateClientMetrics checks the proposed configs of the named client metrics subscription (ClientMetricsConfigs.validate).
 func ValidateClientMetrics(name string, proposed map[string]string) error {
 	if name == "" {

@@ -100,6 +100,8 @@ func merge(results []result) (*Report, error) {
 	if !responded {
 		return nil, noResponse(results)
 	}
+	// A broker remembers an instance for a while after it has requested its subscription, even if the client has exited since.
+	report.Clients = slices.DeleteFunc(report.Clients, func(c Client) bool { return c.Connections == 0 && c.LastPushAt.IsZero() && c.Details != nil })
 	slices.SortFunc(report.Clients, func(a, b Client) int { return a.Compare(b.Identity) })
 	report.Complete = len(report.Gaps) == 0
 	return report, nil
@@ -108,7 +110,8 @@ func merge(results []result) (*Report, error) {
 func (r *result) gap() (_ Gap, ok bool) {
 	switch {
 	case errors.Is(r.err, ErrNotSupported):
-		return Gap{r.broker, GapUnsupported, fmt.Sprintf("broker %d runs Apache Kafka or an older release of kvorum, and does not report its clients", r.broker)}, true
+		message := fmt.Sprintf("broker %d runs Apache Kafka or an older release of kvorum, and does not report its clients", r.broker)
+		return Gap{r.broker, GapUnsupported, message}, true
 	case r.err != nil:
 		return Gap{r.broker, GapFailed, fmt.Sprintf("broker %d did not report its clients: %s", r.broker, conn.Reason(r.err))}, true
 	case r.response.Omitted > 0:

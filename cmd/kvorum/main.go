@@ -27,6 +27,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/cmd/acl"
 	"kvorum/cmd/kvorum/internal/cmd/apply"
+	"kvorum/cmd/kvorum/internal/cmd/client"
 	"kvorum/cmd/kvorum/internal/cmd/cluster"
 	"kvorum/cmd/kvorum/internal/cmd/console"
 	"kvorum/cmd/kvorum/internal/cmd/group"
@@ -126,7 +127,7 @@ func rootCommand() *cobra.Command {
 		commands []*cobra.Command
 	}{
 		{"Getting started", []*cobra.Command{server.DevCommand(), console.Command(), profile.Command()}},
-		{"Topics and consumers", []*cobra.Command{topic.Command(), group.Command(), transaction.Command()}},
+		{"Topics and consumers", []*cobra.Command{topic.Command(), group.Command(), transaction.Command(), client.Command()}},
 		{"Topics as code", apply.Commands()},
 		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
 		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), token.Command(), tls.Command()}},

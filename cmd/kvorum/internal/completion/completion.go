@@ -37,6 +37,7 @@ var argCompletions = map[string]candidates{
 	"TOPIC": topicNames, "GROUP": groupNames, "TRANSACTIONAL-ID": transactionalIDs, "NAME": profileNames, "KEY=VALUE": brokerKeys("="), "KEY": brokerKeys(""),
 	"TOPIC-PARTITION=BROKER,BROKER,...": partitionNames,
 	"RESOURCE":                          resourceNames, "PRINCIPAL": aclCheckArgs, "USER": userNames, "TOKEN": tokenIDs,
+	"CLIENT": clientIDs, "SUBSCRIPTION": subscriptionNames,
 	"LIMIT=VALUE": fixedNames(quota.LimitNames("=")...), "LIMIT": fixedNames(quota.LimitNames("")...),
 }
 
@@ -45,6 +46,7 @@ var flagCompletions = map[string]candidates{
 	"partition": givenPartitions, "partitions": givenPartitions,
 	"topic": topicNames, "topics": topicNames, "group": groupNames, "to-group": groupNames, "profile": profileNames,
 	"broker": brokerIDs, "of": brokerIDs, "onto": brokerIDs, "without": brokerIDs,
+	"client": clientIDs, "software": clientSoftware,
 	"topic-config": topicKeys("="), "set": topicKeys("="), "delete": topicKeys(""),
 	"user": userNames, "allow": principalNames, "deny": principalNames, "principal": principalNames, "owner": principalNames, "renewer": principalNames,
 	"operation": operationNames, "mechanism": fixedNames(user.Mechanisms...), "default": fixedNames("user", "client", "ip"),
