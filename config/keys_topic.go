@@ -91,7 +91,7 @@ var topicKeys = table(ScopeTopic, []Key{
 		Fallback: nodeKey("unclean.recovery.strategy"), OnlyIfSet: true,
 		Doc: "Recovery strategy to use if unclean.recovery.manager.enabled is true on the controllers. " + recoveryDoc},
 	{Name: BalancerExclude, Type: Boolean, Default: is("false"), OnlyIfSet: true,
-		Doc: "Keeps the balancer from moving the topic's replicas and leaders. A decommission still moves them off its broker."},
+		Doc: "Keeps the balancer from moving the topic's replicas and leaders. Replicas still move off lost and decommissioned brokers."},
 	{Name: BalancerLeaderRacks, Type: List, Default: is(""), Valid: listOf(emptyAllowed), OnlyIfSet: true,
 		Doc: "Racks in which the balancer prefers to place the leaders of the topic's partitions. Empty means any rack."},
 })

@@ -21,6 +21,7 @@ func (c *controllerRole) Problems() []problem.Problem {
 	var all []problem.Problem
 	all = append(all, c.ctl.OfflinePartitions()...)
 	all = append(all, c.ctl.DemotedBrokers()...)
+	all = append(all, c.ctl.BalancerProblems()...)
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.trustProblems()...)

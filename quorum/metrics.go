@@ -96,6 +96,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(descActiveControllers, b2f(s.Active))
 	collectBrokers(s.Image, gauge)
+	collectBalancer(s.Balancer, m.c.nowMs(), out)
 	gauge(descTopics, float64(s.Image.TopicCount()))
 	gauge(descPartitions, float64(s.Image.PartitionCount()))
 	offline, skewed := m.scan(s.Image)

@@ -63,7 +63,7 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 
 // ownKeys returns the APIs served in addition to Apache Kafka's APIs and the APIs that the core decides.
 func (c *Controller) ownKeys() []protocol.Key {
-	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog, protocol.KeyReportFaults)
+	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog, protocol.KeyReportFaults, protocol.KeyDescribeBalancer)
 }
 
 // directAPIs are the APIs that are served without a controller decision.
@@ -100,6 +100,9 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	if r.Key == protocol.KeyReadMetadataLog {
 		return c.readMetadataLog(ctx, r)
 	}
+	if r.Key == protocol.KeyDescribeBalancer {
+		return c.describeBalancer(r)
+	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		return c.fetch(ctx, from.listener, req)
@@ -120,7 +123,8 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
 		core.ToWallClock(described, now.UnixMilli()-c.steady.Ms(now))
-		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(c.ownKeys()))
+		served := append(c.ownKeys(), protocol.KeyAlterBalancer)
+		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(served))
 	}
 	return response
 }

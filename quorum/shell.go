@@ -17,6 +17,7 @@ import (
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/quorum/balancer"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
 	"kvorum/quorum/voters"
@@ -67,6 +68,7 @@ type Controller struct {
 	dialer            *dialer
 	logs              *logReader
 	membershipChanger *membershipChanger
+	balancerTasks     workQueue[*balancer.Task]
 
 	steady  clock.Steady
 	contact ContactObserver
@@ -125,6 +127,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		events:         make(chan queued, eventQueue),
 		waiting:        map[uint64]chan<- core.Reply{},
 		activeEndKnown: make(chan struct{}),
+		balancerTasks:  newWorkQueue[*balancer.Task](),
 		done:           make(chan struct{}),
 		contact:        func(time.Time, kafka.Offset) {},
 		steady:         clock.SteadyFrom(time.Now()),
@@ -188,6 +191,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	background.Go(func() { c.dialer.run(ctx) })
 	background.Go(func() { c.logs.run(ctx) })
 	background.Go(func() { c.membershipChanger.run(ctx) })
+	background.Go(func() { c.runBalancerTasks(ctx) })
 
 	c.wake = time.NewTimer(time.Hour)
 	defer c.wake.Stop()
@@ -334,6 +338,9 @@ func (c *Controller) step(ev core.Event) error {
 	c.prober.submit(out.Probes)
 	c.dialer.submit(out.Dials)
 	c.logs.submit(out.LogQueries)
+	if out.Balancer != nil {
+		c.balancerTasks.submit([]*balancer.Task{out.Balancer})
+	}
 	if out.Quorum != nil {
 		c.membershipChanger.submit([]voters.Step{*out.Quorum})
 	}
@@ -400,6 +407,9 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 		caller.ClientID = *r.ClientID
 	}
 	ev := core.Request{ID: id, Caller: caller, Body: r.Body, Connection: uint64(from.conn), DeadlineMs: c.nowMs() + timeout.Milliseconds()}
+	if state := c.State(); r.Key == protocol.KeyAlterBalancer && state.Active {
+		ev.Census = balancer.TakeCensus(state.Image, r.Body.(*protocol.DocumentRequest))
+	}
 	select {
 	case c.events <- queued{event: ev, reply: reply}:
 	case <-ctx.Done():

@@ -193,6 +193,8 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
 	return out
 }
 

@@ -36,6 +36,12 @@ const (
 	BrokerUnreachable Kind = "broker-unreachable"
 	// BrokerDemoted is a broker from which the controller has moved leadership because of a disk or network fault.
 	BrokerDemoted Kind = "broker-demoted"
+	// BalancerStuck is a balancer in auto mode that has work and makes no progress.
+	BalancerStuck Kind = "balancer-stuck"
+	// DecommissionStuck is a broker decommission that makes no progress.
+	DecommissionStuck Kind = "decommission-stuck"
+	// BalancerStateInvalid is an entry of the balancer in the metadata that cannot be decoded.
+	BalancerStateInvalid Kind = "balancer-state-invalid"
 	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
 	ConfigUnresolved Kind = "config-unresolved"
 	// SubscriptionUnsupported is a client metrics subscription with a match pattern that the broker cannot evaluate.

@@ -108,7 +108,9 @@ func parseBroker(key string) (kafka.BrokerID, error) {
 	return kafka.BrokerID(id), err
 }
 
-func formatPartition(p Partition) string { return p.Topic.String() + ":" + strconv.Itoa(int(p.Partition)) }
+func formatPartition(p Partition) string {
+	return p.Topic.String() + ":" + strconv.Itoa(int(p.Partition))
+}
 
 func parsePartition(key string) (Partition, error) {
 	topic, partition, _ := strings.Cut(key, ":")
@@ -148,7 +150,9 @@ func (t Table[K, V]) Put(key K, value V) record.Message {
 }
 
 // Delete returns the record that removes an entry.
-func (t Table[K, V]) Delete(key K) record.Message { return ConfigRecord(t.Resource(), t.formatKey(key), "") }
+func (t Table[K, V]) Delete(key K) record.Message {
+	return ConfigRecord(t.Resource(), t.formatKey(key), "")
+}
 
 // ConfigRecord returns the record that sets a config, or removes it if value is empty.
 func ConfigRecord(r image.Resource, name, value string) record.Message {
@@ -175,7 +179,9 @@ type Invalid struct {
 }
 
 // String describes the entry and its error.
-func (i Invalid) String() string { return fmt.Sprintf("entry %.100q of %s: %v", i.Name, i.Resource.Name, i.Err) }
+func (i Invalid) String() string {
+	return fmt.Sprintf("entry %.100q of %s: %v", i.Name, i.Resource.Name, i.Err)
+}
 
 // Contents is a decoded table. The zero value is an empty table. It is immutable.
 type Contents[K comparable, V any] struct {

@@ -2,6 +2,8 @@
 // its balancer. The string values are sent between releases and must not change. A client must accept values that it does not know.
 //
 // Times are milliseconds since the Unix epoch on the active controller's clock, and 0 means "never" or "not scheduled".
+//
+//kvorum:pure
 package balancer
 
 // Limits on a Status. The totals in the document count the omitted entries too.
@@ -44,10 +46,10 @@ type State string
 // The states. If several apply, the first one in this list is reported.
 const (
 	StatePaused   State = "paused"   // an operator has paused the balancer
-	StateMoving   State = "moving"   // moves are in progress
+	StateMoving   State = "moving"   // moves are in progress or about to start
 	StateOff      State = "off"      // the mode is off and no broker is being decommissioned
 	StateStarting State = "starting" // this controller has not completed an evaluation yet
-	StateWaiting  State = "waiting"  // Status.Holds keeps the balancer from starting moves, or would in auto mode
+	StateWaiting  State = "waiting"  // no move can start, or could in auto mode; Holds or Warnings has the reason
 	StateAdvising State = "advising" // there is a plan, which runs only in auto mode
 	StateBalanced State = "balanced" // there is nothing to move; Status.Findings lists what moves cannot fix
 )
@@ -102,12 +104,12 @@ const (
 	HoldFlapping        HoldKind = "flapping"         // a broker keeps going down and returning
 	HoldMaintenance     HoldKind = "maintenance"      // a broker is in maintenance
 	HoldOutage          HoldKind = "outage"           // too many brokers, or a whole rack, are down
-	HoldMigration       HoldKind = "migration"        // a migration from ZooKeeper or from Apache Kafka's controllers is in progress
+	HoldMigration       HoldKind = "migration"        // a migration from ZooKeeper is not finalized
 	HoldQuorum          HoldKind = "quorum"           // the quorum is changing or recovering, or this controller has just become active
 	HoldUncleanRecovery HoldKind = "unclean-recovery" // a partition is being recovered after it lost all in-sync replicas
 	HoldUpgrade         HoldKind = "upgrade"          // a voter runs a release without the balancer
-	HoldReassignment    HoldKind = "reassignment"     // an operator's reassignments are in progress or have just ended
-	HoldBackOff         HoldKind = "back-off"         // client latency or ISR health has suffered
+	HoldLoads           HoldKind = "loads"            // a broker has just stopped reporting its load
+	HoldBackOff         HoldKind = "back-off"         // replicas have fallen out of sync since the moves began
 	HoldInvalidState    HoldKind = "invalid-state"    // the balancer's entries in the metadata cannot be decoded
 )
 
@@ -255,7 +257,7 @@ type Decommission struct {
 // Maintenance is a broker in maintenance.
 type Maintenance struct {
 	Broker int32 `json:"broker"`
-	// Inferred is true if the broker has no mark but is last in all of its replica lists, which is how earlier releases start maintenance.
+	// Inferred is true if an operator put the broker last in all of its replica lists without a mark, which is how earlier releases start maintenance.
 	Inferred  bool   `json:"inferred,omitempty"`
 	Principal string `json:"principal,omitempty"`
 	SinceMs   int64  `json:"since_ms,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
+	"kvorum/quorum/balancer"
 	"kvorum/quorum/controller"
 )
 
@@ -133,6 +134,8 @@ type Core struct {
 	hangs      hangWatch
 	failover   failover
 	recoveries recoveries
+	balancer   *balancer.Balancer
+	balanced   *balancer.View // the view in the last published state
 	memo       controller.Memo
 	parked     parkedReplies
 	replicas   replicaPositions
@@ -175,6 +178,7 @@ func New(cfg Config) *Core {
 	c.mutations = newMutations(cfg.MutationWindow)
 	c.replay = replay.New(c.observeControl)
 	c.timers = c.newTimers()
+	c.balancer = balancer.New(balancerLoop{c})
 	return c
 }
 
@@ -222,6 +226,8 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		c.stepMembership(ev)
 	case QuorumChanged:
 		c.stepQuorumChanged(ev)
+	case BalancerResult:
+		c.balancer.Accept(c.now, ev.Result)
 	case Tick:
 	default:
 		panic(fmt.Sprintf("core: unknown event %T", ev))
@@ -237,6 +243,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	c.runTimers()
 	c.recover()
 	c.reconcileVoters()
+	c.runBalancer()
 	c.propose()
 	c.release()
 	c.probe()
@@ -275,6 +282,7 @@ func (c *Core) State() *State {
 		UnprobedBrokers:  c.unprobed(),
 		MonitoredBrokers: c.deaths.monitored(),
 		Demoted:          c.failover.demoted,
+		Balancer:         c.balanced,
 
 		Stats: c.stats,
 	}

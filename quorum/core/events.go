@@ -8,6 +8,7 @@ import (
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/errcode"
+	"kvorum/quorum/balancer"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/voters"
 )
@@ -64,6 +65,8 @@ type Request struct {
 	Connection uint64
 	// DeadlineMs is when the client stops waiting. At that time the reply is REQUEST_TIMED_OUT, although the change may still be committed.
 	DeadlineMs int64
+	// Census is the result of balancer.TakeCensus for an AlterBalancer request. If it is nil, the loop takes the census itself.
+	Census *balancer.Census
 	// logs holds the replica log ends that had to be queried before the request could be decided. It is nil until then.
 	logs controller.LogEnds
 	// reportsDueMs is when an election stops waiting for live replicas that have not reported their logs.
@@ -174,6 +177,9 @@ type QuorumChanged struct {
 	Problem string
 }
 
+// BalancerResult reports the outcome of Effects.Balancer.
+type BalancerResult struct{ Result *balancer.Result }
+
 // Tick reports that time has passed. The core requests it with Effects.WakeAtMs.
 type Tick struct{}
 
@@ -194,6 +200,7 @@ func (QuorumChanged) event()   {}
 func (ConnectionEnded) event() {}
 func (Dialed) event()          {}
 func (LogsReported) event()    {}
+func (BalancerResult) event()  {}
 func (Tick) event()            {}
 
 // Effects is the work that the shell must do after a step. At most one claim and one append are in flight at any time.
@@ -212,6 +219,8 @@ type Effects struct {
 	LogQueries []LogQuery
 	// Quorum, if set, is a Raft membership step to execute. It results in a QuorumChanged event. At most one is in flight.
 	Quorum *voters.Step
+	// Balancer, if set, is a task to run off the loop with the brokers' loads. It results in a BalancerResult event. At most one is in flight per epoch.
+	Balancer *balancer.Task
 	// State is the new public state, or nil if it has not changed.
 	State *State
 	// Changes are the ordered changes from the committed image before the step to the committed image after it.
@@ -310,6 +319,8 @@ type State struct {
 	MonitoredBrokers int
 	// Demoted maps each broker that this active controller has demoted to the reason.
 	Demoted map[kafka.BrokerID]string
+	// Balancer is the state of the balancer. It is nil unless this controller is active.
+	Balancer *balancer.View
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
 	SilentReplicas []kafka.BrokerID
 	// CommittedBytes is the number of bytes committed since the last Loaded event or since startup.

@@ -138,6 +138,7 @@ func (c *Core) activateIfCaughtUp() {
 		c.hangs.begin(c.pending, c.now, s.HangTimeoutMs, c.cfg.Self)
 	}
 	c.failover = newFailover()
+	c.balancer.Activate(c.now)
 	c.replicas.begin()
 	c.brokers.begin()
 	c.timers = c.newTimers()
@@ -192,6 +193,7 @@ func (c *Core) resign(why string) {
 	c.pending, c.queue, c.inFlight, c.bytes, c.nextVoters, c.transaction = nil, nil, 0, 0, nil, nil
 	c.deaths.reset()
 	c.hangs, c.failover = hangWatch{}, failover{}
+	c.balancer.Resign()
 	c.dropRecoveries()
 	c.resetVoterRequest()
 	c.parked.failAll(c.out, errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))

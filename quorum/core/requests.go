@@ -17,6 +17,8 @@ import (
 // decider handles one API by making a decision on the pending image.
 type decider struct {
 	decide func(controller.Input, kmsg.Request) (controller.Decision, kmsg.Response)
+	// decideWithCore replaces decide for an API whose decision needs the loop's soft state.
+	decideWithCore func(*Core, controller.Input, Request) (controller.Decision, kmsg.Response)
 	// visible is true for changes that a client expects to see immediately. The reply waits until the changes have propagated to the brokers (read your
 	// writes).
 	visible bool
@@ -25,6 +27,13 @@ type decider struct {
 	preMigration bool
 	// after updates soft state once the decision has been applied. It is nil for most APIs.
 	after func(c *Core, ev Request, resp kmsg.Response)
+}
+
+func (d decider) run(c *Core, in controller.Input, ev Request) (controller.Decision, kmsg.Response) {
+	if d.decideWithCore != nil {
+		return d.decideWithCore(c, in, ev)
+	}
+	return d.decide(in, ev.Body)
 }
 
 // bind adapts a decision function from package controller to a decider.
@@ -61,6 +70,7 @@ var deciders = map[int16]decider{
 	kmsg.DeleteTopics.Int16():               bindVisible(controller.DeleteTopics),
 	int16(protocol.KeyRestoreTopic):         bindVisible(controller.RestoreTopic),
 	int16(protocol.KeyRestoreUser):          bindVisible(controller.RestoreUser),
+	int16(protocol.KeyAlterBalancer):        {decideWithCore: (*Core).alterBalancer, visible: true},
 	kmsg.CreatePartitions.Int16():           bindVisible(controller.CreatePartitions),
 	kmsg.AlterConfigs.Int16():               bindVisible(controller.AlterConfigs),
 	kmsg.IncrementalAlterConfigs.Int16():    bindVisible(controller.IncrementalAlterConfigs),
@@ -150,7 +160,7 @@ func (c *Core) stepRequest(ev Request) {
 	}
 	charge := c.mutations.of(c.now, c.pending, ev.Caller, ev.Body)
 	in.Mutate = charge.take
-	decision, response := d.decide(in, ev.Body)
+	decision, response := d.run(c, in, ev)
 	charge.setThrottle(response)
 	if c.transaction != nil && len(decision.Records) > 0 {
 		c.recordDeferredHeartbeat(ev)
@@ -168,6 +178,9 @@ func (c *Core) stepRequest(ev Request) {
 		}
 		reject(errcode.New(code, "%s", text))
 		return
+	}
+	if d.visible {
+		c.balancer.ClientChanged(c.now, kmsg.Key(ev.Body.Key()), in.Image, decision.Records)
 	}
 	if d.after != nil {
 		d.after(c, ev, response)

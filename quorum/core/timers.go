@@ -134,7 +134,10 @@ func (c *Core) nextWake() int64 {
 		next = c.transaction.dueMs
 	}
 	if c.role != active || c.bytes > c.limits.pendingBytes || c.transaction != nil {
-		return next // runTimers and recover are suspended
+		return next // runTimers, recover and runBalancer are suspended
+	}
+	if due := c.balancer.NextMs(); due > 0 && (next == 0 || due < next) {
+		next = due
 	}
 	if due := c.nextFaultCheckMs(); due > 0 && (next == 0 || due < next) {
 		next = due

@@ -1,0 +1,291 @@
+package balancer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"kvorum/config"
+	"kvorum/internal/balance"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/image"
+	api "kvorum/protocol/balancer"
+	"kvorum/protocol/load"
+	"kvorum/quorum/controller"
+)
+
+// planning holds the inputs of an evaluation that are not in the image.
+type planning struct {
+	generation uint64
+	settings   settings
+	states     map[kafka.BrokerID]api.BrokerState
+	// impaired lists the brokers that must not receive replicas because of a fault.
+	impaired         []kafka.BrokerID
+	pins, departures []pin
+}
+
+// evaluation is a plan and a description of the cluster that it was computed for. It is immutable.
+type evaluation struct {
+	generation uint64
+	moves      []*plannedMove
+	findings   []balance.Finding
+	brokers    []api.Broker
+	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
+	replicas map[kafka.BrokerID]int
+	// reassigning lists the partitions that an operator is reassigning.
+	reassigning []balancerstate.Partition
+	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a cancelled move.
+	heldBack map[kafka.BrokerID]int
+	// putLast is the set of brokers whose place in the replica lists looks like the result of starting maintenance.
+	putLast  map[kafka.BrokerID]bool
+	warnings []string
+	// incomplete is true if an active broker did not report its load.
+	incomplete bool
+}
+
+// plannedMove is a move that has not started.
+type plannedMove struct {
+	key balancerstate.Partition
+	balancerstate.Move
+	// replicaBytes is the disk space that a new replica needs, and produceRate is in bytes per second. Each is 0 if it is unknown.
+	replicaBytes, produceRate int64
+	// source is the leader at the time of the evaluation.
+	source kafka.BrokerID
+}
+
+// evaluate plans the moves. Unless the mode is auto, a decommission is planned alone, because no other move would run.
+func (t *Task) evaluate(loads load.Snapshot) *evaluation {
+	p := t.planning
+	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}}
+	cluster := balance.Cluster{Partitions: t.modelPartitions(loads, e)}
+	e.brokers = t.describeBrokers(cluster.Partitions, loads)
+	e.putLast = putLast(cluster.Partitions)
+	e.replicas = make(map[kafka.BrokerID]int, len(e.brokers))
+	drainOnly := !p.settings.auto() && len(t.stored.draining) > 0
+	for _, b := range e.brokers {
+		e.replicas[kafka.BrokerID(b.ID)] = b.Replicas
+		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads[kafka.BrokerID(b.ID)], drainOnly))
+	}
+	t.warnOfMissingLoads(loads, e)
+	options := balance.Options{DiskThreshold: p.settings.threshold()}
+	if drainOnly {
+		options.Goals = []balance.Goal{balance.Drain, balance.ReplicationFactor}
+	}
+	result := balance.Plan(cluster, options)
+	e.findings = result.Findings
+	for _, m := range result.Moves {
+		if planned := t.plannedMove(m, loads); !drainOnly || t.stored.drains(&planned.Move) {
+			e.moves = append(e.moves, planned)
+		}
+	}
+	return e
+}
+
+func (t *Task) modelBroker(b api.Broker, report load.Broker, drainOnly bool) balance.Broker {
+	id := kafka.BrokerID(b.ID)
+	m := balance.Broker{ID: b.ID, Rack: b.Rack, State: balance.Down, Draining: t.stored.isDraining(id)}
+	switch {
+	case b.State == api.BrokerUp:
+		m.State = balance.Live
+		m.Cordoned = slices.Contains(t.planning.impaired, id) || !controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
+	case b.State == api.BrokerLost && !drainOnly && !m.Draining:
+		m.State = balance.Lost
+	}
+	// An offline directory is listed without a capacity, which keeps the indexes of the others.
+	for _, d := range report.Dirs {
+		dir := balance.Dir{Path: d.Path, Capacity: balance.Unknown, Cordoned: d.Cordoned || d.Offline}
+		if measured(d) {
+			dir.Capacity, dir.Used = d.TotalBytes, d.TotalBytes-d.UsableBytes
+		}
+		m.Dirs = append(m.Dirs, dir)
+	}
+	return m
+}
+
+// modelPartitions describes all partitions to the planner, and records in e which of them an operator has touched.
+func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Partition {
+	pinned, former, ours := map[balancerstate.Partition]pin{}, map[balancerstate.Partition][]int32{}, map[balancerstate.Partition]bool{}
+	for _, p := range t.planning.pins {
+		for _, key := range p.partitions {
+			pinned[key] = pin{frozen: p.frozen || pinned[key].frozen}
+		}
+	}
+	for _, p := range t.planning.departures {
+		former[p.partitions[0]] = append(former[p.partitions[0]], kafka.Int32s(p.brokers)...)
+	}
+	for _, m := range t.stored.moves.Entries {
+		ours[m.Key] = true
+	}
+	all, left := make([]balance.Partition, 0, t.Image.PartitionCount()), 0
+	for topic := range t.Image.TopicsByName("") {
+		var rules config.BalancerTopic
+		if c := t.Image.Config(image.Resource{Type: image.ResourceTopic, Name: topic.Name}); c != nil {
+			rules = config.BalancerTopicOf(c.Values())
+		}
+		for id, part := range topic.Partitions() {
+			key := balancerstate.Partition{Topic: topic.ID, Partition: id}
+			m := modelPartition(key, part, loads)
+			p, isPinned := pinned[key]
+			m.Topic, m.LeaderRacks, m.Former = topic.Name, rules.LeaderRacks, former[key]
+			m.Excluded, m.Frozen = rules.Exclude || isPinned, m.Frozen || p.frozen || ours[key]
+			foreign := part.Reassigning() && !ours[key]
+			if foreign {
+				e.reassigning = append(e.reassigning, key)
+			}
+			if foreign || p.frozen {
+				for _, broker := range part.Replicas {
+					e.heldBack[broker]++
+				}
+			}
+			if foreign || isPinned {
+				left++
+			}
+			all = append(all, m)
+		}
+	}
+	if left > 0 {
+		e.warnings = append(e.warnings, fmt.Sprintf("the plan leaves out %s because of an operator's reassignment or a cancelled move in the last %s",
+			count(left, "partition", "partitions"), duration(t.planning.settings.pinMs())))
+	}
+	return all
+}
+
+func modelPartition(key balancerstate.Partition, part *image.Partition, loads load.Snapshot) balance.Partition {
+	m := balance.Partition{
+		Index: int32(key.Partition), Replicas: kafka.Int32s(part.Replicas), ISR: kafka.Int32s(part.ISR), Leader: int32(part.Leader),
+		Bytes: balance.Unknown, ProduceRate: balance.Unknown, FetchRate: balance.Unknown,
+	}
+	if part.Reassigning() {
+		m.Frozen = true
+		m.Target = slices.DeleteFunc(slices.Clone(m.Replicas), func(id int32) bool { return slices.Contains(part.Removing, kafka.BrokerID(id)) })
+	}
+	size := loads.Partition(load.Key(key), part.Leader, part.Replicas)
+	if size.SizeKnown {
+		m.Bytes = size.Bytes
+	}
+	if size.RatesKnown {
+		m.ProduceRate, m.FetchRate = size.ProduceRate, size.FetchRate
+	}
+	if slices.ContainsFunc(part.Replicas, func(id kafka.BrokerID) bool { return len(loads[id].Dirs) > 1 }) {
+		for _, id := range part.Replicas {
+			dir := balance.Unknown
+			if replica, reported := loads[id].Replicas[load.Key(key)]; reported {
+				dir = replica.Dir
+			}
+			m.Dirs = append(m.Dirs, dir)
+		}
+	}
+	return m
+}
+
+func (t *Task) plannedMove(m balance.Move, loads load.Snapshot) *plannedMove {
+	topic := t.Image.TopicByName(m.Topic)
+	key := balancerstate.Partition{Topic: topic.ID, Partition: kafka.PartitionID(m.Partition)}
+	part := topic.Partition(key.Partition)
+	size := loads.Partition(load.Key(key), part.Leader, part.Replicas)
+	p := &plannedMove{
+		key: key, replicaBytes: size.Bytes, produceRate: size.ProduceRate, source: part.Leader,
+		Move: balancerstate.Move{Topic: m.Topic, From: part.Replicas, To: brokerIDs(m.To), Goal: string(m.Goal), Reason: fmt.Sprintf("%.500s", m.Reason)},
+	}
+	if added := int64(len(p.Added())); size.SizeKnown {
+		p.Bytes = added * size.CopyBytes
+	} else if added > 0 {
+		p.Bytes = api.Unknown
+	}
+	return p
+}
+
+// describeBrokers returns the current load of the registered brokers and of the other brokers that have replicas.
+func (t *Task) describeBrokers(partitions []balance.Partition, loads load.Snapshot) []api.Broker {
+	byID := map[int32]*api.Broker{}
+	get := func(id int32) *api.Broker {
+		if byID[id] == nil {
+			byID[id] = &api.Broker{ID: id, Rack: rackOf(t.Image.Broker(kafka.BrokerID(id))), State: stateOf(t.planning.states, kafka.BrokerID(id))}
+		}
+		return byID[id]
+	}
+	for b := range t.Image.Brokers() {
+		get(int32(b.ID))
+	}
+	for i := range partitions {
+		p := &partitions[i]
+		for _, id := range p.Replicas {
+			b := get(id)
+			b.Replicas++
+			if id == p.Leader {
+				b.Leaders++
+			}
+			b.ReplicaBytes = sum(b.ReplicaBytes, p.Bytes)
+			// A partition that is too new to have rates has had little traffic, so it does not make the broker's rates unknown.
+			b.BytesInPerSecond += max(p.ProduceRate, 0)
+			if id == p.Leader {
+				b.BytesOutPerSecond += max(p.FetchRate, 0) + max(p.ProduceRate, 0)*int64(len(p.Replicas)-1)
+			}
+		}
+	}
+	var all []api.Broker
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		b := byID[id]
+		report, reported := loads[kafka.BrokerID(id)]
+		if !reported || report.Problem != "" || report.SizesOnly {
+			b.BytesInPerSecond, b.BytesOutPerSecond = api.Unknown, api.Unknown
+		}
+		b.DiskUsedBytes, b.DiskTotalBytes = diskUsage(report.Dirs)
+		all = append(all, *b)
+	}
+	return all
+}
+
+func diskUsage(dirs []load.Dir) (used, total int64) {
+	for _, d := range dirs {
+		switch {
+		case measured(d):
+			used, total = used+d.TotalBytes-d.UsableBytes, total+d.TotalBytes
+		case !d.Offline:
+			return api.Unknown, api.Unknown
+		}
+	}
+	if total == 0 {
+		return api.Unknown, api.Unknown
+	}
+	return used, total
+}
+
+// sum adds two sizes, either of which can be api.Unknown.
+func sum(a, b int64) int64 {
+	if a < 0 || b < 0 {
+		return api.Unknown
+	}
+	return a + b
+}
+
+func (t *Task) warnOfMissingLoads(loads load.Snapshot, e *evaluation) {
+	var missing, sizesOnly []int32
+	var problem string
+	for b := range t.Image.Brokers() {
+		switch report, reported := loads[b.ID]; {
+		case !b.Active():
+		case !reported || report.Problem != "":
+			missing, problem = append(missing, int32(b.ID)), cmp.Or(problem, report.Problem)
+		case report.SizesOnly:
+			sizesOnly = append(sizesOnly, int32(b.ID))
+		}
+	}
+	if e.incomplete = len(missing) > 0; e.incomplete {
+		e.warnings = append(e.warnings, fmt.Sprintf("no load report from %s, so the plan may rest on counts alone and disregard disk space: %.500s",
+			brokersText(missing), cmp.Or(problem, "no response")))
+	}
+	if len(sizesOnly) > 0 {
+		e.warnings = append(e.warnings, fmt.Sprintf("no traffic or latency from %s, because Apache Kafka and earlier releases report only sizes",
+			brokersText(sizesOnly)))
+	}
+}
+
+func brokersText(ids []int32) string {
+	if len(ids) == 1 {
+		return "broker " + joinIDs(ids)
+	}
+	return "brokers " + joinIDs(ids)
+}

@@ -1,0 +1,80 @@
+package balancer
+
+import (
+	"maps"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// flapOutages is the number of outages in quick succession that makes a broker count as flapping.
+const flapOutages = 3
+
+// brokerHistory records when each registered broker went down and returned. The image has only the current state.
+type brokerHistory struct {
+	image   *image.Image
+	brokers map[kafka.BrokerID]*uptime
+}
+
+// uptime is the history of one broker.
+type uptime struct {
+	epoch  kafka.BrokerEpoch
+	active bool
+	// established is false for a new broker that has not been active yet. Its first start is not a restart.
+	established bool
+	// downMs is when this process first saw the broker inactive. Time before the process started does not count, so that no broker is declared lost
+	// just after the whole cluster was stopped.
+	downMs int64
+	// returnedMs is when the broker became active again, or 0. laggingMs is when it was last seen outside an ISR.
+	returnedMs, laggingMs int64
+	// outagesMs holds the starts of the latest outages, latest first.
+	outagesMs [flapOutages]int64
+}
+
+// observe updates the history from an image, and reports whether the registrations may have changed.
+func (h *brokerHistory) observe(nowMs int64, im *image.Image) bool {
+	before := h.image
+	if h.image = im; before != nil && im.SameBrokers(before) {
+		return false
+	}
+	if h.brokers == nil {
+		h.brokers = map[kafka.BrokerID]*uptime{}
+	}
+	maps.DeleteFunc(h.brokers, func(id kafka.BrokerID, _ *uptime) bool { return im.Broker(id) == nil })
+	// A controller that replays its log must not take old restarts for recent ones.
+	changedMs := min(nowMs, im.At().TimestampMs)
+	for b := range im.Brokers() {
+		u := h.brokers[b.ID]
+		if u == nil {
+			h.brokers[b.ID] = &uptime{epoch: b.Epoch, active: b.Active(), established: b.Active(), downMs: nowMs}
+			continue
+		}
+		if u.active && (!b.Active() || b.Epoch != u.epoch) {
+			copy(u.outagesMs[1:], u.outagesMs[:])
+			u.active, u.downMs, u.outagesMs[0] = false, nowMs, changedMs
+		}
+		u.established = u.established || b.Epoch != u.epoch
+		if !u.active && b.Active() && u.established {
+			u.returnedMs = changedMs
+		}
+		u.epoch, u.active, u.established = b.Epoch, b.Active(), u.established || b.Active()
+	}
+	return true
+}
+
+// settledMs returns when the wait after the broker's last return ends, or 0 if it has not restarted.
+func (u *uptime) settledMs(s *settings) int64 {
+	if u.returnedMs == 0 {
+		return 0
+	}
+	if u.laggingMs > u.returnedMs {
+		return min(u.laggingMs, u.returnedMs+s.patienceMs()) + s.settleMs()
+	}
+	return u.returnedMs + s.settleMs()
+}
+
+// flapping reports whether the broker's latest outages came in quick succession.
+func (u *uptime) flapping(s *settings) bool {
+	first := u.outagesMs[flapOutages-1]
+	return first != 0 && u.outagesMs[0]-first <= (flapOutages-1)*s.patienceMs()
+}

@@ -1,0 +1,136 @@
+package balancer
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/balance"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+	api "kvorum/protocol/balancer"
+)
+
+// Earlier releases start maintenance by putting a broker last in all of its replica lists, and end it by putting the broker first in some of them. The
+// balancer infers maintenance only if it has seen an operator reorder the lists. The order alone is not enough: it also results from manual assignments
+// and from the first moves to a new broker.
+
+// maintenanceGoal is the goal in the author record of a maintenance mark that the balancer writes or removes.
+const maintenanceGoal = "maintenance"
+
+// maintenance lists the brokers in maintenance.
+func (b *Balancer) maintenance() (all []api.Maintenance) {
+	for _, e := range b.stored.maintenance.Entries {
+		all = append(all, api.Maintenance{Broker: int32(e.Key), Inferred: e.Value.Inferred, Principal: e.Value.Principal, SinceMs: e.Value.SinceMs})
+	}
+	for id, sinceMs := range b.operator.inferred {
+		if _, stored := b.stored.maintenance.Get(id); !stored {
+			all = append(all, api.Maintenance{Broker: int32(id), Inferred: true, SinceMs: sinceMs})
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Maintenance) int { return cmp.Compare(a.Broker, b.Broker) })
+	return all
+}
+
+// noteReordering notes the brokers that an operator's reassignment moves to the end or the front of a replica list, if it changes only the order.
+func (b *Balancer) noteReordering(before *image.Partition, replicas []kafka.BrokerID) {
+	n := len(replicas)
+	if n < 2 || n != len(before.Replicas) || before.Reassigning() {
+		return
+	}
+	if replicas[n-1] != before.Replicas[n-1] {
+		b.operator.movedLast[replicas[n-1]] = true
+	}
+	if replicas[0] == before.Replicas[n-1] {
+		b.operator.movedFirst[replicas[0]] = true
+	}
+}
+
+// putLast returns the brokers that are last in all of their replica lists. It omits a broker if one other broker is first in all of those lists although
+// there are several, because starting maintenance does not concentrate leadership.
+func putLast(partitions []balance.Partition) map[kafka.BrokerID]bool {
+	notLast, leader, varied := map[int32]bool{}, map[int32]int32{}, map[int32]bool{}
+	for i := range partitions {
+		replicas := partitions[i].Replicas
+		if len(replicas) < 2 || partitions[i].Target != nil {
+			continue
+		}
+		last := replicas[len(replicas)-1]
+		for _, id := range replicas[:len(replicas)-1] {
+			notLast[id] = true
+		}
+		if first, seen := leader[last]; !seen {
+			leader[last] = replicas[0]
+		} else if first != replicas[0] {
+			varied[last] = true
+		}
+	}
+	found := map[kafka.BrokerID]bool{}
+	for id := range leader {
+		if !notLast[id] && (varied[id] || len(notLast) == 1) {
+			found[kafka.BrokerID(id)] = true
+		}
+	}
+	return found
+}
+
+// inferMaintenance checks the brokers that an operator has moved to the end of replica lists against a later evaluation.
+func (b *Balancer) inferMaintenance(e *evaluation) {
+	for id := range b.operator.movedLast {
+		if _, marked := b.stored.maintenance.Get(id); e.putLast[id] && !marked && b.operator.inferred[id] == 0 {
+			b.operator.inferred[id] = b.in.NowMs
+		}
+	}
+	clear(b.operator.movedLast)
+}
+
+// recordInferredMaintenance ends inferred maintenance, and stores it while the balancer acts, so that it survives a controller failover.
+func (b *Balancer) recordInferredMaintenance() {
+	o := &b.operator
+	if len(o.movedFirst)+len(o.inferred) == 0 || migrating(b.in) || !b.mayWrite() {
+		return
+	}
+	var records []record.Message
+	for _, id := range slices.Sorted(maps.Keys(o.movedFirst)) {
+		b.forgetInferredMaintenance(id)
+		if m, _ := b.stored.maintenance.Get(id); m.Inferred {
+			records = append(records, balancerstate.Maintenances.Delete(id))
+		}
+	}
+	clear(o.movedFirst)
+	if b.acts() {
+		for _, id := range slices.Sorted(maps.Keys(o.inferred)) {
+			if !balancerstate.Maintenances.Has(b.in.Image, id) {
+				records = append(records, balancerstate.Maintenances.Put(id, balancerstate.Maintenance{SinceMs: o.inferred[id], Inferred: true}))
+			}
+		}
+		clear(o.inferred)
+	}
+	if len(records) > 0 {
+		b.write(maintenanceGoal, kmsg.IncrementalAlterConfigs, records)
+	}
+}
+
+func (b *Balancer) forgetInferredMaintenance(id kafka.BrokerID) {
+	delete(b.operator.inferred, id)
+	delete(b.operator.movedLast, id)
+	b.assessment.current, b.due = false, true
+}
+
+// dropObsoleteMaintenance removes the marks of brokers that have been unregistered, which would otherwise hold all moves forever.
+func (b *Balancer) dropObsoleteMaintenance() {
+	for id := range b.operator.inferred {
+		if b.in.Image.Broker(id) == nil {
+			b.forgetInferredMaintenance(id)
+		}
+	}
+	for _, e := range b.stored.maintenance.Entries {
+		if b.in.Image.Broker(e.Key) == nil && b.mayWrite() {
+			b.write(maintenanceGoal, kmsg.IncrementalAlterConfigs, []record.Message{balancerstate.Maintenances.Delete(e.Key)})
+		}
+	}
+}

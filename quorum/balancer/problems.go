@@ -1,0 +1,101 @@
+package balancer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvorum/internal/balance"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+)
+
+// Stuck reports whether the balancer has had work and made no progress for a long time.
+func (v *View) Stuck(nowMs int64) bool {
+	return v.stalledSinceMs != 0 && nowMs-v.stalledSinceMs >= v.settings.stuckMs()
+}
+
+// Problems returns the problems that need an operator's attention. They are warnings, because other checks report the health of the partitions.
+func (v *View) Problems(nowMs int64) (all []problem.Problem) {
+	if invalid := v.stored.invalid(); len(invalid) > 0 {
+		all = append(all, problem.Problem{
+			Kind: problem.BalancerStateInvalid, Warning: true,
+			Summary: fmt.Sprintf("the balancer cannot decode %s", invalid[0]),
+			Impact:  "the balancer starts no moves",
+			Remedy:  "run the release that wrote the entry, or discard the entry with `kvorum cluster balancer resume`",
+		})
+	}
+	if !v.Stuck(nowMs) {
+		return all
+	}
+	for _, id := range v.stored.draining {
+		if why := v.blocked(nowMs, id); why != "" {
+			all = append(all, problem.Problem{
+				Kind: problem.DecommissionStuck, Warning: true, Brokers: []int32{int32(id)},
+				Summary: fmt.Sprintf("the decommission of broker %d makes no progress: %s", id, why),
+				Impact:  "the broker keeps its remaining replicas and stays registered",
+				Remedy:  "remove the cause, or cancel the decommission; `kvorum cluster balancer status` shows the details",
+			})
+		}
+	}
+	if v.settings.auto() || len(v.stored.draining) == 0 {
+		if why := v.obstacle(nowMs); why != "" {
+			all = append(all, problem.Problem{
+				Kind: problem.BalancerStuck, Warning: true,
+				Summary: "the balancer makes no progress: " + why,
+				Impact:  "the cluster stays unbalanced, and the replicas of lost brokers are not restored",
+				Remedy:  "remove the cause, or pause the balancer; `kvorum cluster balancer status` shows the details",
+			})
+		}
+	}
+	return all
+}
+
+// obstacle explains why no move makes progress, or returns "" if there is no known reason.
+func (v *View) obstacle(nowMs int64) string {
+	if moves := v.stored.moves.Entries; len(moves) > 0 {
+		if !v.Stuck(nowMs) {
+			return ""
+		}
+		why := fmt.Sprintf("no copied data has been reported for %s in progress, such as that of %s-%d to brokers %v", count(len(moves), "move", "moves"),
+			moves[0].Value.Topic, moves[0].Key.Partition, moves[0].Value.To)
+		if ids := v.operatorBrokers(); len(ids) > 0 {
+			why += "; an operator's throttle rate applies on " + brokersText(ids)
+		}
+		return strings.Join(append([]string{why}, v.holdMessages()...), "; ")
+	}
+	if len(v.holds) > 0 {
+		return strings.Join(v.holdMessages(), "; ")
+	}
+	if len(v.plan.waiting)+len(v.plan.rest) == 0 {
+		return v.plan.obstacle
+	}
+	return ""
+}
+
+// holdMessages returns the messages of the first few holds.
+func (v *View) holdMessages() (messages []string) {
+	for _, h := range v.holds[:min(len(v.holds), 3)] {
+		messages = append(messages, h.Message)
+	}
+	return messages
+}
+
+// blocked explains why a decommission makes no progress, or returns "".
+func (v *View) blocked(nowMs int64, id kafka.BrokerID) string {
+	if why := v.obstacle(nowMs); why != "" || v.evaluation == nil {
+		return why
+	}
+	if slices.ContainsFunc(v.stored.moves.Entries, func(m move) bool { return removes(&m.Value, id) }) ||
+		slices.ContainsFunc(v.evaluation.moves, func(m *plannedMove) bool { return removes(&m.Move, id) }) {
+		return ""
+	}
+	if i := slices.IndexFunc(v.evaluation.findings, func(f balance.Finding) bool { return f.Broker == int32(id) && f.Goal == balance.Drain }); i >= 0 {
+		return v.evaluation.findings[i].Message
+	}
+	if n := v.evaluation.heldBack[id]; n > 0 {
+		return fmt.Sprintf("%s being reassigned by an operator, or had a move cancelled in the last %s",
+			count(n, "of its partitions is", "of its partitions are"), duration(v.settings.pinMs()))
+	}
+	return ""
+}

@@ -1,0 +1,75 @@
+package balancer
+
+import (
+	"maps"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/image"
+	api "kvorum/protocol/balancer"
+)
+
+// View is an immutable copy of the state of an active balancer. Its methods are safe for concurrent use.
+type View struct {
+	controller  kafka.NodeID
+	image       *image.Image
+	settings    settings
+	stored      stored
+	holds       []api.Hold
+	maintenance []api.Maintenance
+	// evaluation is nil if there is none, or if the balancer no longer evaluates.
+	evaluation *evaluation
+	plan       plan
+	progress   map[balancerstate.Partition]progress
+	recent     []api.Ended
+	counters   api.Counters
+	throttle   api.Throttle
+
+	evaluatedMs, evaluateAtMs int64
+	// stalledSinceMs is the time since which the balancer has had work and made no progress, or 0.
+	stalledSinceMs int64
+}
+
+// View returns the current view, or nil if the controller is not active or has not run Step yet. It returns the same pointer until the view changes.
+func (b *Balancer) View() *View {
+	if b.view != nil || b.in.Image == nil {
+		return b.view
+	}
+	v := &View{
+		controller: b.in.Settings.NodeID, image: b.in.Image, settings: b.settings, stored: b.stored, maintenance: b.maintenance(),
+		progress: maps.Clone(b.progress), recent: b.recent, counters: b.counters, evaluatedMs: b.schedule.evaluatedMs,
+		throttle: api.Throttle{ConfiguredBytesPerSecond: b.settings.ThrottleBytesPerSecond, BytesPerSecond: b.rate()},
+	}
+	for _, h := range b.assessment.holds {
+		if b.evaluates() || h.Kind == api.HoldOperator || h.Kind == api.HoldInvalidState {
+			v.holds = append(v.holds, h)
+		}
+	}
+	if b.evaluates() {
+		v.evaluation, v.plan, v.evaluateAtMs = b.evaluation, b.plan, b.schedule.evaluateAtMs
+	}
+	if b.backOff.level > 0 {
+		v.throttle.BackOff = b.backOff.reason
+	}
+	if b.hasWork() {
+		v.stalledSinceMs = b.advancedMs
+	}
+	b.view = v
+	return v
+}
+
+// hasWork reports whether an operator can expect the balancer to make progress. A flapping broker counts as work, because it postpones its own healing.
+func (b *Balancer) hasWork() bool {
+	if len(b.stored.moves.Entries) > 0 {
+		return true
+	}
+	if !b.acts() || b.stored.paused() {
+		return false
+	}
+	for _, h := range b.assessment.holds {
+		if h.Kind == api.HoldFlapping {
+			return true
+		}
+	}
+	return len(b.stored.draining) > 0 || b.plan.len() > 0
+}
