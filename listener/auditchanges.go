@@ -141,7 +141,7 @@ func aclDetail(permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, p
 // subjectTypes maps a kvorum-specific API to the type of its subject.
 var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
-	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records",
+	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -170,8 +170,12 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 	return true
 }
 
-// documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes.
+// documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a
+// guardrail, it is the change itself.
 func documentDetail(r *protocol.DocumentRequest) string {
+	if protocol.Key(r.Key()) == protocol.KeyAlterGuardrails {
+		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
+	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size
 		TopicID kafka.TopicID `json:"topic_id"`
 		Replace kafka.TopicID `json:"replace"`

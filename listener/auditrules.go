@@ -50,6 +50,9 @@ func auditSubjectOf(r *protocol.Request) auditSubject {
 			rule = protocol.AuditDenials
 		}
 	case *protocol.DocumentRequest:
+		if r.Key == protocol.KeyAlterGuardrails && body.Subject == "" { // The request only validates a change.
+			rule = protocol.AuditDenials
+		}
 		if r.Key == protocol.KeyRestoreUser && body.Subject == "" { // The request only compares credentials.
 			rule = protocol.AuditDenials
 		}

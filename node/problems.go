@@ -22,6 +22,7 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.ctl.OfflinePartitions()...)
 	all = append(all, c.ctl.DemotedBrokers()...)
 	all = append(all, c.ctl.BalancerProblems()...)
+	all = append(all, c.ctl.GuardrailProblems()...)
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.trustProblems()...)

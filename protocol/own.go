@@ -78,7 +78,7 @@ var own = [...]API{
 	{Key: KeyAlterBalancer, Name: "AlterBalancer", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyDescribeLoad, Name: "DescribeLoad", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
 	{Key: KeyDescribeGuardrails, Name: "DescribeGuardrails", Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: describe, OnController: describe, Forwardable: true},
+		OnBroker: byHandler("DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true},
 	{Key: KeyAlterGuardrails, Name: "AlterGuardrails", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)},
 }

@@ -97,6 +97,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	gauge(descActiveControllers, b2f(s.Active))
 	collectBrokers(s.Image, gauge)
 	collectBalancer(s.Balancer, m.c.nowMs(), out)
+	m.c.guardrails.collect(s.Image, out)
 	gauge(descTopics, float64(s.Image.TopicCount()))
 	gauge(descPartitions, float64(s.Image.PartitionCount()))
 	offline, skewed := m.scan(s.Image)

@@ -63,7 +63,8 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 
 // ownKeys returns the APIs served in addition to Apache Kafka's APIs and the APIs that the core decides.
 func (c *Controller) ownKeys() []protocol.Key {
-	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog, protocol.KeyReportFaults, protocol.KeyDescribeBalancer)
+	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog, protocol.KeyReportFaults, protocol.KeyDescribeBalancer,
+		protocol.KeyDescribeGuardrails)
 }
 
 // directAPIs are the APIs that are served without a controller decision.
@@ -97,6 +98,9 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	if own, ok := c.cfg.Own[r.Key]; ok {
 		return own(ctx, r)
 	}
+	if r.Key == protocol.KeyDescribeGuardrails {
+		return c.describeGuardrails(ctx, from, r)
+	}
 	if r.Key == protocol.KeyReadMetadataLog {
 		return c.readMetadataLog(ctx, r)
 	}
@@ -123,7 +127,10 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
 		core.ToWallClock(described, now.UnixMilli()-c.steady.Ms(now))
-		served := append(c.ownKeys(), protocol.KeyAlterBalancer)
+		served := c.ownKeys()
+		for key := range core.APIs() {
+			served = append(served, protocol.Key(key))
+		}
 		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(served))
 	}
 	return response

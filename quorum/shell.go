@@ -73,6 +73,8 @@ type Controller struct {
 	steady  clock.Steady
 	contact ContactObserver
 
+	guardrails guardrailState
+
 	// Owned by the loop.
 	waiting        map[uint64]chan<- core.Reply
 	read           kafka.Offset // the core has folded the committed log below this offset
@@ -302,6 +304,7 @@ func (c *Controller) handle(q queued) error {
 // step feeds one event to the core and executes the resulting effects.
 func (c *Controller) step(ev core.Event) error {
 	out, err := c.core.Step(c.nowMs(), ev)
+	c.recordViolations(out.Violations)
 	for _, n := range out.Notes {
 		switch {
 		case n.Cause != nil:

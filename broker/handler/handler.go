@@ -190,6 +190,8 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
+	out.Bind(protocol.KeyDescribeGuardrails, h.guard(kind, h.describeGuardrails))
+	out.Bind(protocol.KeyAlterGuardrails, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))

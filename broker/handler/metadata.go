@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/metadatalog/describe"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -148,7 +149,7 @@ func (c *call) autoCreate(ctx context.Context, req *kmsg.MetadataRequest) {
 	ctx, cancel := context.WithTimeout(ctx, creationWait)
 	defer cancel()
 	var by *listener.Request
-	if c.requester != nil { // the controller also authorizes the creation
+	if c.requester != nil || guardrail.Exist(c.image) { // the controller also authorizes the creation, and applies the client's guardrails
 		by = c.Request
 	}
 	c.cfg.AutoCreate.Create(ctx, by, missing)

@@ -42,6 +42,8 @@ const (
 	DecommissionStuck Kind = "decommission-stuck"
 	// BalancerStateInvalid is an entry of the balancer in the metadata that cannot be decoded.
 	BalancerStateInvalid Kind = "balancer-state-invalid"
+	// GuardrailNotEnforced is a stored guardrail that cannot be decoded, or a voter whose release does not support guardrails.
+	GuardrailNotEnforced Kind = "guardrail-not-enforced"
 	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
 	ConfigUnresolved Kind = "config-unresolved"
 	// SubscriptionUnsupported is a client metrics subscription with a match pattern that the broker cannot evaluate.

@@ -10,6 +10,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -47,8 +48,9 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decision, []*errcode.Error) {
 	var records []record.Message
 	results := make([]*errcode.Error, len(changes))
+	guard := in.guardrails()
 	for i, c := range changes {
-		if results[i] = checkConfigChange(in, c); results[i] != nil {
+		if results[i] = checkConfigChange(in, guard, c); results[i] != nil {
 			continue
 		}
 		for _, key := range sortedKeys(c.write) {
@@ -62,7 +64,7 @@ func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decisio
 		return Decision{}, results
 	}
 	records = append(records, clearELR(in.Image, records)...)
-	return Decision{Records: records, Atomic: true}, results
+	return Decision{Records: records, Atomic: true, Violations: guard.Tallies()}, results
 }
 
 // clearELR returns the records that clear the ELR of topics whose min.insync.replicas changes, because the ELR was computed from the old value
@@ -118,7 +120,7 @@ func clearELROf(im *image.Image, topic string) []record.Message {
 }
 
 // checkConfigChange validates a change, like ConfigurationControlManager.validateAlterConfig.
-func checkConfigChange(in Input, c *configChange) *errcode.Error {
+func checkConfigChange(in Input, guard *guardrail.Checker, c *configChange) *errcode.Error {
 	if c.err != nil {
 		return c.err
 	}
@@ -148,7 +150,10 @@ func checkConfigChange(in Input, c *configChange) *errcode.Error {
 			return errcode.New(errcode.InvalidConfig, "%s", err)
 		}
 	}
-	return checkResourceExists(in, c.resource)
+	if err := checkResourceExists(in, c.resource); err != nil {
+		return err
+	}
+	return guard.Configure(c.resource, proposed)
 }
 
 func configValues(im *image.Image, r image.Resource) map[string]string {

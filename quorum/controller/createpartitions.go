@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -18,6 +19,7 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 		count[req.Topics[i].Topic]++
 	}
 	var records []record.Message
+	guard := in.guardrails()
 	for i := range req.Topics {
 		topic := &req.Topics[i]
 		if count[topic.Topic] == 0 {
@@ -30,7 +32,7 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 		case !in.Caller.authorized(opAlter, resourceTopic, topic.Topic):
 			err = codeOnlyError(errcode.TopicAuthorizationFailed)
 		default:
-			records, err = addPartitions(in, topic, records)
+			records, err = addPartitions(in, guard, topic, records)
 		}
 		count[topic.Topic] = 0
 		r := kmsg.NewCreatePartitionsResponseTopic()
@@ -41,11 +43,12 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 	if req.ValidateOnly {
 		return Decision{}, res
 	}
-	return Decision{Records: records, Atomic: true}, res
+	return Decision{Records: records, Atomic: true, Violations: guard.Tallies()}, res
 }
 
 // addPartitions appends the records for one topic's new partitions to records.
-func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []record.Message) ([]record.Message, *errcode.Error) {
+func addPartitions(in Input, guard *guardrail.Checker, req *kmsg.CreatePartitionsRequestTopic,
+	records []record.Message) ([]record.Message, *errcode.Error) {
 	topic := in.Image.TopicByName(req.Topic)
 	if topic == nil {
 		return records, codeOnlyError(errcode.UnknownTopicOrPartition)
@@ -76,10 +79,14 @@ func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []r
 	if err := checkListLimit(int(req.Count), "partitions of one topic"); err != nil {
 		return records, err
 	}
+	if err := guard.Grow(topic, int(req.Count)); err != nil {
+		return records, err
+	}
 	if err := in.mutate(more); err != nil {
 		return records, err
 	}
-	return appendNewPartitions(records, in.Image, topic.ID, kafka.PartitionID(have), assigned), nil
+	records = appendNewPartitions(records, in.Image, topic.ID, kafka.PartitionID(have), assigned)
+	return append(records, guard.Grown(topic, int(req.Count))...), nil
 }
 
 // assignMore assigns replicas to a topic's new partitions, using the replication factor of the topic's first partition.

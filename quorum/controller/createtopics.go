@@ -8,6 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -24,7 +25,7 @@ const (
 // CreateTopics handles a CreateTopics request (key 19, versions 2 to 7), combining the work of Apache Kafka's ControllerApis and
 // ReplicationControlManager. Each topic succeeds or fails independently. The records of the successful topics form one atomic batch.
 func CreateTopics(in Input, req *kmsg.CreateTopicsRequest) (Decision, *kmsg.CreateTopicsResponse) {
-	c := topicCreation{in: in, res: req.ResponseKind().(*kmsg.CreateTopicsResponse)}
+	c := topicCreation{in: in, guard: in.guardrails(), res: req.ResponseKind().(*kmsg.CreateTopicsResponse)}
 	allowed := in.Caller.authorized(opCreate, resourceCluster, kafka.ClusterResource)
 	var rejected []kmsg.CreateTopicsResponseTopic
 	count := make(map[string]int, len(req.Topics))
@@ -49,12 +50,13 @@ func CreateTopics(in Input, req *kmsg.CreateTopicsRequest) (Decision, *kmsg.Crea
 	if req.ValidateOnly {
 		return Decision{}, c.res
 	}
-	return Decision{Records: c.records, Atomic: true}, c.res
+	return Decision{Records: c.records, Atomic: true, Violations: c.guard.Tallies()}, c.res
 }
 
 // topicCreation collects the outcome of one CreateTopics request.
 type topicCreation struct {
 	in       Input
+	guard    *guardrail.Checker
 	res      *kmsg.CreateTopicsResponse
 	records  []record.Message
 	replicas int // total over all partitions created so far
@@ -108,6 +110,13 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	if err != nil {
 		return done, err
 	}
+	planned := guardrail.Topic{Name: req.Topic, Partitions: len(assigned), ReplicationFactor: len(assigned[0]), Configs: values}
+	guarded := c.guard.Active() && !createsDeadLetterTopic(c.in, req, values)
+	if guarded {
+		if err := c.guard.Create(planned); err != nil {
+			return done, err
+		}
+	}
 	if err := c.in.mutate(len(assigned)); err != nil {
 		return done, err
 	}
@@ -125,6 +134,9 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	c.records = append(c.records, message(&record.TopicRecord{Name: req.Topic, TopicID: id}))
 	c.addConfigs(req.Topic, values)
 	c.records = appendNewPartitions(c.records, c.in.Image, id, 0, assigned)
+	if guarded {
+		c.records = append(c.records, c.guard.Created(planned, id)...)
+	}
 	return c.createdTopic(req.Topic, id, assigned, values), nil
 }
 

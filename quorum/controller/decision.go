@@ -13,6 +13,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -88,6 +89,8 @@ type Decision struct {
 	// Recover lists the partitions that can now get a leader only through unclean recovery. The event loop requests log reports from their replicas and
 	// calls RecoverLeaders. The list may contain duplicates.
 	Recover []PartitionKey
+	// Violations counts the guardrail violations in the request, for logs and metrics. It is empty for a request that only validates.
+	Violations []guardrail.Tally
 }
 
 // Settings holds the static controller configs that decisions depend on. The field comments give the config names.

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -13,7 +14,7 @@ import (
 // (ControllerApis.deleteTopics). As in Apache Kafka, the results are shuffled so that their order reveals nothing about topics that the caller is not
 // authorized to see.
 func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.DeleteTopicsResponse) {
-	d := topicDeletion{in: in, res: req.ResponseKind().(*kmsg.DeleteTopicsResponse)}
+	d := topicDeletion{in: in, guard: in.guardrails(), res: req.ResponseKind().(*kmsg.DeleteTopicsResponse)}
 	if !in.Settings.DeleteTopicEnable {
 		d.rejectAll(req)
 		return Decision{}, d.res
@@ -51,12 +52,13 @@ func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.Dele
 	in.Rand.Shuffle(len(d.res.Topics), func(i, j int) {
 		d.res.Topics[i], d.res.Topics[j] = d.res.Topics[j], d.res.Topics[i]
 	})
-	return Decision{Records: d.records, Atomic: true}, d.res
+	return Decision{Records: d.records, Atomic: true, Violations: d.guard.Tallies()}, d.res
 }
 
 // topicDeletion collects the outcome of one DeleteTopics request.
 type topicDeletion struct {
 	in           Input
+	guard        *guardrail.Checker
 	res          *kmsg.DeleteTopicsResponse
 	records      []record.Message
 	all          bool // the caller may delete every topic
@@ -66,10 +68,14 @@ type topicDeletion struct {
 func (d *topicDeletion) remove(topic *image.Topic) {
 	err := protectRemoteMetadata(d.in.Image, topic.Name, "delete")
 	if err == nil {
+		err = d.guard.Delete(topic.Name)
+	}
+	if err == nil {
 		err = d.in.mutate(topic.PartitionCount())
 	}
 	if err == nil {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
+		d.records = append(d.records, d.guard.Deleted(topic)...)
 	}
 	d.addResult(&topic.Name, topic.ID, err)
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/config"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 )
 
 // Memo caches the latest results of computations that many decisions repeat: the node's effective configs, the configs of a topic without overrides
-// (which every CreateTopics response lists), and delegation token HMACs. It never affects a response. The zero value is an empty cache. A Memo must
-// be used by a single event loop with a single Settings.
+// (which every CreateTopics response lists), delegation token HMACs, and guardrails. It never affects a response. The zero value is an empty cache. A
+// Memo must be used by a single event loop with a single Settings.
 type Memo struct {
 	broker, cluster map[string]string // the inputs from which defaults was computed
 	defaults        []kmsg.CreateTopicsResponseTopicConfig
@@ -21,6 +22,8 @@ type Memo struct {
 	layers   *config.Layers
 
 	passwords map[string][]byte // delegation token passwords, by token ID
+
+	guardrails guardrail.Cache
 }
 
 // maxPasswords is the maximum number of cached token passwords, which take about 200 bytes each. The cache is cleared when it is full.

@@ -23,7 +23,7 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
-	pass := newPartitionPass(in)
+	pass, guard := newPartitionPass(in), in.guardrails()
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
@@ -32,12 +32,16 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 		for j := range requested.Partitions {
 			done := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			done.Partition = requested.Partitions[j].Partition
-			done.ErrorCode, done.ErrorMessage = report(pass.reassign(topic, requested.Topic, &requested.Partitions[j], mayResize))
+			err := guardReassignment(guard, topic, &requested.Partitions[j])
+			if err == nil {
+				err = pass.reassign(topic, requested.Topic, &requested.Partitions[j], mayResize)
+			}
+			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)
 		}
 		resp.Topics = append(resp.Topics, result)
 	}
-	return Decision{Records: pass.records, Recover: pass.recover, Atomic: true}, resp
+	return Decision{Records: pass.records, Recover: pass.recover, Atomic: true, Violations: guard.Tallies()}, resp
 }
 
 func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition,

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
@@ -21,6 +22,11 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	if json.Unmarshal(req.Document, &t) == nil && t.Name == req.Subject && !t.TopicID.IsZero() {
 		err = checkRestored(in, &t)
 	}
+	guard := in.guardrails()
+	var ownership []record.Message
+	if err == nil {
+		ownership, err = guardRestored(in, guard, &t)
+	}
 	partitions := len(t.Partitions)
 	if old := in.Image.Topic(t.Replace); old != nil {
 		partitions += old.PartitionCount()
@@ -30,7 +36,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	}
 	if err != nil {
 		res.ErrorCode, res.ErrorMessage = report(err)
-		return Decision{}, res
+		return Decision{Violations: guard.Tallies()}, res
 	}
 	c := topicCreation{in: in}
 	if !t.Replace.IsZero() {
@@ -42,7 +48,25 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	for i := range t.Partitions {
 		c.records = append(c.records, record.Message{Record: restoredPartition(in.Image, &t, i, version), Version: version})
 	}
-	return Decision{Records: c.records, Atomic: true}, res
+	return Decision{Records: append(c.records, ownership...), Atomic: true, Violations: guard.Tallies()}, res
+}
+
+// guardRestored checks a restore as the deletion of the replaced topic and the creation of a new one. It returns the records that change their owners.
+func guardRestored(in Input, guard *guardrail.Checker, t *protocol.RestoredTopic) (records []record.Message, _ *errcode.Error) {
+	if old := in.Image.Topic(t.Replace); old != nil {
+		if err := guard.Delete(old.Name); err != nil {
+			return nil, err
+		}
+		records = guard.Deleted(old)
+	}
+	planned := guardrail.Topic{Name: t.Name, Partitions: len(t.Partitions), ReplicationFactor: len(t.Partitions[0].Replicas), Configs: t.Configs}
+	for i := range t.Partitions {
+		planned.ReplicationFactor = min(planned.ReplicationFactor, len(t.Partitions[i].Replicas))
+	}
+	if err := guard.Create(planned); err != nil {
+		return nil, err
+	}
+	return append(records, guard.Created(planned, t.TopicID)...), nil
 }
 
 func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
@@ -229,6 +230,8 @@ type Effects struct {
 	WakeAtMs int64
 	// Notes are log messages. They are returned as values so that the core performs no I/O.
 	Notes []Note
+	// Violations are the guardrail violations to log and count.
+	Violations []guardrail.Tally
 }
 
 // Claim is a proposal to start a new KRaft epoch with this node as leader. The log's state machine writes the base offset and the epoch into the

@@ -71,6 +71,7 @@ var deciders = map[int16]decider{
 	int16(protocol.KeyRestoreTopic):         bindVisible(controller.RestoreTopic),
 	int16(protocol.KeyRestoreUser):          bindVisible(controller.RestoreUser),
 	int16(protocol.KeyAlterBalancer):        {decideWithCore: (*Core).alterBalancer, visible: true},
+	int16(protocol.KeyAlterGuardrails):      bindVisible(controller.AlterGuardrails),
 	kmsg.CreatePartitions.Int16():           bindVisible(controller.CreatePartitions),
 	kmsg.AlterConfigs.Int16():               bindVisible(controller.AlterConfigs),
 	kmsg.IncrementalAlterConfigs.Int16():    bindVisible(controller.IncrementalAlterConfigs),
@@ -182,6 +183,7 @@ func (c *Core) stepRequest(ev Request) {
 	if d.visible {
 		c.balancer.ClientChanged(c.now, kmsg.Key(ev.Body.Key()), in.Image, decision.Records)
 	}
+	c.out.Violations = append(c.out.Violations, decision.Violations...)
 	if d.after != nil {
 		d.after(c, ev, response)
 	}
