@@ -49,7 +49,7 @@ func (d *Declaring) internal() *reconcile.Applier {
 }
 
 // Check validates the changes that the cluster can validate without applying them, and reads the passwords. The error is Failures, keyed by the name
-// of the topic, quota or user.
+// of the topic, quota, user or guardrail.
 func (d *Declaring) Check(ctx context.Context) error { return d.internal().Check(ctx) }
 
 // Apply makes all changes of a checked plan except reassignments. It creates ACLs before topics, so that a new topic is never unprotected, and it

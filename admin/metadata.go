@@ -191,6 +191,8 @@ const (
 	RestoreQuotas  RestoredKind = restore.Quotas
 	RestoreConfigs RestoredKind = restore.Configs // cluster-wide broker, group and client metrics configs
 	RestoreTopics  RestoredKind = restore.Topics
+	// RestoreGuardrails also restores the owners of the topics that the same call restores.
+	RestoreGuardrails RestoredKind = restore.Guardrails
 )
 
 // RestoredKinds lists all kinds in restore order.

@@ -56,9 +56,9 @@ var metadataKeys = table(ScopeNode, []Key{
 	{Name: "auto.create.topics.enable", Type: Boolean, Default: is("true"), Effect: OnBroker,
 		Doc: "Automatically creates a topic when a client requests one that does not exist."},
 	{Name: "create.topic.policy.class.name", Type: Class, Default: unset, Effect: Rejected,
-		Doc: "Java class that validates topic creation requests."},
+		Instead: "guardrails (`kvorum guardrail`)", Doc: "Java class that validates topic creation requests."},
 	{Name: "alter.config.policy.class.name", Type: Class, Default: unset, Effect: Rejected,
-		Doc: "Java class that validates config changes."},
+		Instead: "guardrails (`kvorum guardrail`)", Doc: "Java class that validates config changes."},
 	{Name: "controlled.shutdown.enable", Type: Boolean, Default: is("true"), Effect: OnBroker,
 		Doc: "Makes a broker transfer its partition leaderships before it shuts down."},
 })

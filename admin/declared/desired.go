@@ -13,11 +13,12 @@ import (
 
 // Desired is the cluster state that the files declare. Anything that the files do not mention is left unchanged.
 type Desired struct {
-	Topics []Topic
-	Users  []User
-	ACLs   []Entry
-	Quotas []Quota
-	Owns   Owned
+	Topics     []Topic
+	Users      []User
+	ACLs       []Entry
+	Quotas     []Quota
+	Guardrails []Guardrail
+	Owns       Owned
 	// Throttle (bytes per second) and AtOnce (concurrent partitions) limit reassignments. 0 means unspecified. If several documents set a limit, the
 	// lowest applies.
 	Throttle int64

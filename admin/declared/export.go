@@ -10,14 +10,17 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/metadatalog/guardrail"
 )
 
 // Exported is a cluster's state in the format that Read accepts. It contains no secrets.
 type Exported struct {
-	Topics map[string]ExportedTopic `json:"topics,omitempty"`
-	Users  map[string]ExportedUser  `json:"users,omitempty"`
-	ACLs   []ExportedACL            `json:"acls,omitempty"`
-	Quotas []map[string]any         `json:"quotas,omitempty"`
+	Topics     map[string]ExportedTopic  `json:"topics,omitempty"`
+	Users      map[string]ExportedUser   `json:"users,omitempty"`
+	ACLs       []ExportedACL             `json:"acls,omitempty"`
+	Quotas     []map[string]any          `json:"quotas,omitempty"`
+	Guardrails map[string]guardrail.Rule `json:"guardrails,omitempty"`
 }
 
 // ExportedTopic is a topic with its config overrides.
@@ -62,6 +65,7 @@ func Export(s *State) *Exported {
 	}
 	e.ACLs = exportACLs(s.ACLs)
 	e.Quotas = exportQuotas(s.Quotas)
+	e.Guardrails = exportGuardrails(s.Guardrails)
 	return e
 }
 

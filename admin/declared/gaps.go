@@ -14,11 +14,12 @@ import (
 // Scope is a set of resource kinds.
 type Scope uint8
 
-// The scopes match the two lists under owns.
+// The scopes match the lists under owns.
 const (
-	ScopeTopics Scope = 1 << iota // topics and their configs
-	ScopeUsers                    // users, their ACLs and their quotas
-	ScopeAll    = ScopeTopics | ScopeUsers
+	ScopeTopics     Scope = 1 << iota // topics and their configs
+	ScopeUsers                        // users, their ACLs and their quotas
+	ScopeGuardrails                   // guardrails, which a gap with ScopeAll also covers
+	ScopeAll        = ScopeTopics | ScopeUsers
 )
 
 // Gap is a place in the input where declarations may be missing, because the input there was skipped or is suspiciously empty.
@@ -45,9 +46,12 @@ func blockingGaps(gaps []Gap, pruned, unpruned *Plan) error {
 	if !reflect.DeepEqual([]any{pruned.Users, pruned.ACLs, pruned.Quotas}, []any{unpruned.Users, unpruned.ACLs, unpruned.Quotas}) {
 		affected |= ScopeUsers
 	}
+	if len(pruned.Guardrails) != len(unpruned.Guardrails) {
+		affected |= ScopeGuardrails
+	}
 	var blocking FileErrors
 	for _, g := range gaps {
-		if g.Scope&affected != 0 {
+		if g.Scope&affected != 0 || g.Scope == ScopeAll && affected != 0 {
 			blocking = append(blocking, Mistake{g.Place, "cannot prune, because declarations may be missing: " + g.Text})
 		}
 	}

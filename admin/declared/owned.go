@@ -15,6 +15,8 @@ type Owned struct {
 	Topics []string
 	// Users are user names, or prefixes followed by *. Owning a user includes its ACLs and quotas, even if the user does not authenticate with SCRAM.
 	Users []string
+	// Guardrails are guardrail names, or prefixes followed by *.
+	Guardrails []string
 }
 
 func (r *reader) owns(n *yaml.Node) {
@@ -29,7 +31,7 @@ func (r *reader) owns(n *yaml.Node) {
 			}
 		})
 	}
-	r.object(n, "owns", read("topics", &r.out.Owns.Topics), read("users", &r.out.Owns.Users))
+	r.object(n, "owns", read("topics", &r.out.Owns.Topics), read("users", &r.out.Owns.Users), read("guardrails", &r.out.Owns.Guardrails))
 }
 
 // MatchesAny reports whether name matches one of the patterns. A pattern that ends with * matches by prefix.

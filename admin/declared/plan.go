@@ -21,6 +21,8 @@ type Plan struct {
 	Users  []UserChange  `json:"users"`
 	ACLs   []ACLChange   `json:"acls"`
 	Quotas []QuotaChange `json:"quotas"`
+	// Guardrails that are changed or deleted take effect before the changes to topics, and new guardrails take effect after them.
+	Guardrails []GuardrailChange `json:"guardrails,omitempty"`
 	// Kept is the number of additional changes that pruning would make to owned but undeclared resources.
 	Kept int `json:"kept,omitempty"`
 	// Spared is the calling user, if the files own that user but do not declare it. The user is not pruned, and neither are its ACLs and quotas.
@@ -30,7 +32,9 @@ type Plan struct {
 // Empty reports whether the plan has no changes.
 func (p *Plan) Empty() bool { return p.size() == 0 }
 
-func (p *Plan) size() int { return len(p.Topics) + len(p.Users) + len(p.ACLs) + len(p.Quotas) }
+func (p *Plan) size() int {
+	return len(p.Topics) + len(p.Users) + len(p.ACLs) + len(p.Quotas) + len(p.Guardrails)
+}
 
 // Count returns the number of resources that the plan creates, changes and deletes.
 func (p *Plan) Count() map[Action]int {
@@ -45,6 +49,9 @@ func (p *Plan) Count() map[Action]int {
 		n[c.Action]++
 	}
 	for _, c := range p.Quotas {
+		n[c.Action]++
+	}
+	for _, c := range p.Guardrails {
 		n[c.Action]++
 	}
 	return n
@@ -74,6 +81,7 @@ func compare(want *Desired, have *State) (*Plan, error) {
 	c.users()
 	c.acls()
 	c.quotas()
+	c.guardrails()
 	return c.plan, c.errs.err()
 }
 

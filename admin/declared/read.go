@@ -93,6 +93,7 @@ func (r *reader) sections() []field {
 	return []field{
 		section(ScopeTopics, "topics topic", r.topics), section(ScopeUsers, "users user", r.users),
 		section(ScopeUsers, "acls acl", func(n *yaml.Node) { r.acls(n) }), section(ScopeUsers, "quotas quota", r.quotas), newField("owns", r.owns),
+		section(ScopeGuardrails, "guardrails guardrail", r.guardrails),
 	}
 }
 
@@ -175,7 +176,7 @@ func syntaxError(file, text string, err error) Mistake {
 	return m
 }
 
-// checkDuplicates reports the topics, users and quota limits that are declared more than once.
+// checkDuplicates reports the topics, users, guardrails and quota limits that are declared more than once.
 func (d *Desired) checkDuplicates(errs *FileErrors) {
 	topics := map[string]Place{}
 	for _, t := range d.Topics {
@@ -193,6 +194,14 @@ func (d *Desired) checkDuplicates(errs *FileErrors) {
 			continue
 		}
 		users[u.Name] = u.At
+	}
+	guardrails := map[string]Place{}
+	for _, g := range d.Guardrails {
+		if first, exists := guardrails[g.Rule.Name]; exists {
+			*errs = append(*errs, duplicateError(g.At, "guardrail "+g.Rule.Name, first))
+			continue
+		}
+		guardrails[g.Rule.Name] = g.At
 	}
 	type limit struct {
 		QuotaEntity

@@ -1,5 +1,7 @@
 package declared
 
+import "kvorum/metadatalog/guardrail"
+
 // State is the part of a cluster's current state that a plan needs (see Desired.Needs).
 type State struct {
 	Topics map[string]TopicState
@@ -10,6 +12,10 @@ type State struct {
 	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
 	NoAuthorizer bool
 	Quotas       map[QuotaEntity]map[string]float64
+	// Guardrails holds the guardrails by name. A nil value is a guardrail that the cluster cannot decode.
+	Guardrails map[string]*guardrail.Rule
+	// GuardrailsErr is the reason why Guardrails is unknown. It matches errors.ErrUnsupported if the cluster does not support guardrails.
+	GuardrailsErr error
 	// Asker lists the names under which the cluster may know the calling user. A plan does not prune that user, because it could then no longer
 	// authenticate to undo the change.
 	Asker []string
@@ -32,7 +38,7 @@ type Credential struct {
 
 // Needs specifies which parts of a cluster's state a plan requires.
 type Needs struct {
-	Topics, Users, ACLs, Quotas bool
+	Topics, Users, ACLs, Quotas, Guardrails bool
 	// Topic reports whether a topic is needed. If it is nil, all topics are needed. The caller may have fewer permissions on the other topics.
 	Topic func(name string) bool
 }
@@ -46,6 +52,7 @@ func (d *Desired) Needs() Needs {
 	}
 	return Needs{
 		Topics: len(d.Topics)+len(d.Owns.Topics) > 0, Users: len(d.Users) > 0 || owns, ACLs: len(d.ACLs) > 0 || owns, Quotas: len(d.Quotas) > 0 || owns,
-		Topic: func(name string) bool { return named[name] || ownedTopic(d.Owns.Topics, name) },
+		Guardrails: len(d.Guardrails)+len(d.Owns.Guardrails) > 0,
+		Topic:      func(name string) bool { return named[name] || ownedTopic(d.Owns.Topics, name) },
 	}
 }

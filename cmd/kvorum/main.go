@@ -31,6 +31,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/cluster"
 	"kvorum/cmd/kvorum/internal/cmd/console"
 	"kvorum/cmd/kvorum/internal/cmd/group"
+	"kvorum/cmd/kvorum/internal/cmd/guardrail"
 	"kvorum/cmd/kvorum/internal/cmd/kubernetes"
 	"kvorum/cmd/kvorum/internal/cmd/metadata"
 	"kvorum/cmd/kvorum/internal/cmd/migrate"
@@ -130,7 +131,7 @@ func rootCommand() *cobra.Command {
 		{"Topics and consumers", []*cobra.Command{topic.Command(), group.Command(), transaction.Command(), client.Command()}},
 		{"Topics as code", apply.Commands()},
 		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
-		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), token.Command(), tls.Command()}},
+		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), guardrail.Command(), token.Command(), tls.Command()}},
 		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command(), kubernetes.Command()}},
 	}
 	commands := []*cobra.Command{version.Command()}

@@ -30,7 +30,7 @@ type Applier struct {
 const checkConcurrency = 8
 
 // Check validates the changes that the cluster can validate without applying them, and reads the passwords. The error is Failures, keyed by the name
-// of the topic, quota or user.
+// of the topic, quota, user or guardrail.
 func (d *Applier) Check(ctx context.Context) error {
 	client := topics.NewClient(d.Cluster)
 	defer client.Close()
@@ -49,6 +49,7 @@ func (d *Applier) Check(ctx context.Context) error {
 			failed[d.Plan.Topics[i].Name] = err
 		}
 	}
+	d.checkGuardrails(ctx, failed)
 	for _, q := range d.Plan.Quotas {
 		if err := d.quota(ctx, q, true); err != nil {
 			failed["quota of "+security.QuotaEntity(q.QuotaEntity).String()] = err
@@ -78,6 +79,8 @@ func (d *Applier) Apply(ctx context.Context) error {
 	for _, q := range d.Plan.Quotas {
 		d.Done(q.Action, "quota of "+security.QuotaEntity(q.QuotaEntity).String(), d.quota(ctx, q, false))
 	}
+	d.guardrails(ctx, declared.Delete)
+	d.guardrails(ctx, declared.Change)
 	d.create(ctx, client)
 	for _, change := range d.Plan.Topics {
 		if change.Action == declared.Change {
@@ -89,6 +92,7 @@ func (d *Applier) Apply(ctx context.Context) error {
 			d.Done(change.Action, "topic "+change.Name, client.Delete(ctx, []string{change.Name}))
 		}
 	}
+	d.guardrails(ctx, declared.Create) // after the topics, so that an export with existing violations can be applied to an empty cluster
 	d.users(ctx, true)
 	d.acls(ctx, true)
 	if ctx.Err() != nil {

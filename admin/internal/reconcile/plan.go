@@ -66,7 +66,9 @@ func State(ctx context.Context, c *conn.Cluster, needs declared.Needs) (*declare
 	for _, part := range []struct {
 		needed bool
 		read   func(context.Context, *conn.Cluster, *declared.State) error
-	}{{needs.Topics, topics}, {needs.Users, declaredUsers}, {needs.ACLs, declaredACLs}, {needs.Quotas, declaredQuotas}} {
+	}{
+		{needs.Topics, topics}, {needs.Users, declaredUsers}, {needs.ACLs, declaredACLs}, {needs.Quotas, declaredQuotas}, {needs.Guardrails, declaredGuardrails},
+	} {
 		if part.needed {
 			if err := part.read(ctx, c, state); err != nil {
 				return nil, err

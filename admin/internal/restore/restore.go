@@ -31,10 +31,12 @@ const (
 	Quotas  Kind = "quotas"
 	Configs Kind = "configs" // cluster-wide broker, group and client metrics configs
 	Topics  Kind = "topics"
+	// Guardrails are restored last, so that they do not reject topics that already violated them.
+	Guardrails Kind = "guardrails"
 )
 
 // Kinds lists all kinds in restore order.
-var Kinds = []Kind{Users, ACLs, Quotas, Configs, Topics}
+var Kinds = []Kind{Users, ACLs, Quotas, Configs, Topics, Guardrails}
 
 // State is the outcome for one item of a backup.
 type State string
@@ -66,7 +68,7 @@ func FromBackup(ctx context.Context, c *conn.Cluster, from *metadata.State, kind
 			continue
 		}
 		do := map[Kind]func(context.Context) error{
-			Users: r.users, ACLs: r.acls, Quotas: r.quotas, Configs: r.configs, Topics: r.topics,
+			Users: r.users, ACLs: r.acls, Quotas: r.quotas, Configs: r.configs, Topics: r.topics, Guardrails: r.guardrails,
 		}[kind]
 		if err := do(ctx); err != nil {
 			return r.items, fmt.Errorf("restore %s: %w", kind, err)

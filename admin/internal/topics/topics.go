@@ -69,6 +69,7 @@ func (t *Client) Delete(ctx context.Context, names []string) error {
 		return fmt.Errorf("delete topics: %w", err)
 	}
 	explainProtectedCatalog(resp.Errors)
+	explainGuardrails(ctx, t.Cluster, resp.Errors)
 	return topicFailures("delete", resp.Errors)
 }
 

@@ -37,7 +37,7 @@ var argCompletions = map[string]candidates{
 	"TOPIC": topicNames, "GROUP": groupNames, "TRANSACTIONAL-ID": transactionalIDs, "NAME": profileNames, "KEY=VALUE": brokerKeys("="), "KEY": brokerKeys(""),
 	"TOPIC-PARTITION=BROKER,BROKER,...": partitionNames,
 	"RESOURCE":                          resourceNames, "PRINCIPAL": aclCheckArgs, "USER": userNames, "TOKEN": tokenIDs,
-	"CLIENT": clientIDs, "SUBSCRIPTION": subscriptionNames,
+	"CLIENT": clientIDs, "SUBSCRIPTION": subscriptionNames, "GUARDRAIL": guardrailNames,
 	"LIMIT=VALUE": fixedNames(quota.LimitNames("=")...), "LIMIT": fixedNames(quota.LimitNames("")...),
 }
 

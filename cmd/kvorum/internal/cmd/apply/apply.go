@@ -32,11 +32,12 @@ func commandCommand() *cobra.Command {
 	var d applyOptions
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "apply -f FILE|DIR...", Short: "Apply topics, users, ACLs and quotas declared in files",
-		Long: "Apply topics, users, ACLs and quotas declared in YAML or JSON files. The command prints the changes\n" +
-			"needed to make the cluster match the files, and then makes them. Resources that the files do not\n" +
-			"declare are left unchanged. Applying the same files again changes nothing. On a terminal, the\n" +
-			"command asks for confirmation if the plan adds partitions, or deletes topics, records, users or ACLs.\n\n" +
+		Use: "apply -f FILE|DIR...", Short: "Apply topics, users, ACLs, quotas and guardrails declared in files",
+		Long: "Apply topics, users, ACLs, quotas and guardrails declared in YAML or JSON files. The command prints\n" +
+			"the changes needed to make the cluster match the files, and then makes them. Resources that the\n" +
+			"files do not declare are left unchanged. Applying the same files again changes nothing. On a\n" +
+			"terminal, the command asks for confirmation if the plan adds partitions, or deletes topics, records,\n" +
+			"users, ACLs or guardrails.\n\n" +
 			"    topics:\n" +
 			"      orders:\n" +
 			"        partitions: 12\n" +
@@ -49,7 +50,9 @@ func commandCommand() *cobra.Command {
 			"    - allow: User:billing\n" +
 			"      consume: [topic:orders, group:billing]\n" +
 			"    quotas:\n" +
-			"    - {user: billing, consumer_byte_rate: 20MB}\n\n" +
+			"    - {user: billing, consumer_byte_rate: 20MB}\n" +
+			"    guardrails:\n" +
+			"      durable: {topics: [orders], min_replication_factor: 3, protect_deletion: true}\n\n" +
 			"Strimzi KafkaTopic and KafkaUser resources and topicctl files are also accepted, without conversion.",
 		Example: "  kvorum apply -f topics.yaml --dry-run\n  kvorum apply -f topics.yaml\n  kvorum apply -f topics/ --throttle 20MB",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -210,7 +213,9 @@ func (d *applyOptions) apply(ctx context.Context, cmd *cobra.Command, c *admin.C
 	if len(failed) > 0 {
 		return failed
 	}
-	return errors.Join(err, d.move(ctx, cmd, c, want))
+	err = errors.Join(err, d.move(ctx, cmd, c, want))
+	warnOfViolations(ctx, cmd, c, plan)
+	return err
 }
 
 // defaultThrottle leaves most of a 1 Gbit/s link to clients.

@@ -17,16 +17,16 @@ import (
 )
 
 // exportParts lists the valid values of --only.
-var exportParts = []string{"topics", "users", "acls", "quotas"}
+var exportParts = []string{"topics", "users", "acls", "quotas", "guardrails"}
 
 func exportCommand() *cobra.Command {
 	var flags connect.BrokerFlags
 	var only []string
 	out := output.Printer{Format: output.YAML}
 	cmd := &cobra.Command{
-		Use: "export [TOPIC]...", Short: "Export topics, users, ACLs and quotas for `kvorum apply`",
-		Long: "Export topics with their config overrides, users, ACLs and quotas, in the format that `kvorum apply`\n" +
-			"reads. Give topic names, or prefixes such as 'orders-*', to export only those topics.\n\n" +
+		Use: "export [TOPIC]...", Short: "Export topics, users, ACLs, quotas and guardrails for `kvorum apply`",
+		Long: "Export topics with their config overrides, users, ACLs, quotas and guardrails, in the format that\n" +
+			"`kvorum apply` reads. Give topic names, or prefixes such as 'orders-*', to export only those topics.\n\n" +
 			"The output contains no passwords. Instead, it names the environment variables from which\n" +
 			"`kvorum apply` reads the passwords of new users.",
 		Example: "  kvorum export > cluster.yaml\n  kvorum export 'orders-*' > orders.yaml\n  kvorum export --only acls,quotas -o json",
@@ -45,6 +45,9 @@ func exportCommand() *cobra.Command {
 				}
 				if len(topics) > 0 && len(state.Topics) == 0 {
 					return fmt.Errorf("topic %s not found: list the topics with `kvorum topic list`", strings.Join(topics, " or "))
+				}
+				if err := checkExportedGuardrails(cmd, state, slices.Contains(only, "guardrails")); err != nil {
+					return err
 				}
 				return out.Print(cmd, declared.Export(state), nil)
 			})
@@ -76,5 +79,5 @@ func exportNeeds(only, topics []string) (declared.Needs, error) {
 		}
 	}
 	has := func(part string) bool { return slices.Contains(only, part) }
-	return declared.Needs{Topics: has("topics"), Users: has("users"), ACLs: has("acls"), Quotas: has("quotas")}, nil
+	return declared.Needs{Topics: has("topics"), Users: has("users"), ACLs: has("acls"), Quotas: has("quotas"), Guardrails: has("guardrails")}, nil
 }

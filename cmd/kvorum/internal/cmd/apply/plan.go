@@ -36,6 +36,9 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 			writeValue(&text, q.Action, l.Key, output.Quota(l.From), output.Quota(l.To))
 		}
 	}
+	for _, g := range p.Guardrails {
+		writeGuardrail(&text, g)
+	}
 	n := p.Count()
 	if p.Empty() {
 		output.Fprintln(&text, "nothing to change")
@@ -144,7 +147,7 @@ func configText(value *string) string {
 
 // irreversibleChanges describes the changes in a plan that cannot be undone. It returns an empty string if there are none.
 func irreversibleChanges(p *declared.Plan) string {
-	var topics, records, grown, users, acls, parts []string
+	var topics, records, grown, users, acls, guardrails, parts []string
 	for _, t := range p.Topics {
 		if t.Action == declared.Delete {
 			topics = append(topics, t.Name)
@@ -165,6 +168,11 @@ func irreversibleChanges(p *declared.Plan) string {
 			acls = append(acls, admin.DeclaredACL(a.ACL).String())
 		}
 	}
+	for _, g := range p.Guardrails {
+		if g.Action == declared.Delete {
+			guardrails = append(guardrails, g.Name)
+		}
+	}
 	add := func(prefix, noun string, names []string) {
 		if len(names) > 0 {
 			parts = append(parts, prefix+cli.Named(noun, names))
@@ -175,5 +183,6 @@ func irreversibleChanges(p *declared.Plan) string {
 	add("permanently adds partitions to ", "topic", grown)
 	add("deletes ", "user", users)
 	add("deletes ", "ACL", acls)
+	add("deletes ", "guardrail", guardrails)
 	return strings.Join(parts, " and ")
 }

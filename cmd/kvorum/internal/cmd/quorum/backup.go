@@ -65,9 +65,9 @@ func restoreCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use: "restore DIR", Short: "Restore missing metadata from a backup into a running cluster", Args: cobra.ExactArgs(1),
-		Long: "Create the users, ACLs, quotas, configs and topics in a backup that are missing from a running\n" +
-			"cluster, which can be a new cluster. Existing items are never changed or deleted. Users keep their\n" +
-			"passwords, and topics are created empty.\n\n" +
+		Long: "Create the users, ACLs, quotas, configs, topics and guardrails in a backup that are missing from a\n" +
+			"running cluster, which can be a new cluster. Existing items are never changed or deleted. Users keep\n" +
+			"their passwords, and topics are created empty.\n\n" +
 			"Per-broker configs and delegation tokens are not restored. Users can create new tokens, and an old\n" +
 			"token would also grant access to a copy of the cluster.\n\n" +
 			"An item that already exists is reported as \"same\", \"different\" or \"not compared\". A user is\n" +

@@ -3,11 +3,13 @@ package topic
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/guardrails"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -64,8 +66,12 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 		reportRestorable(ctx, cmd, t, names)
 	}
 	if f.dryRun {
-		// DeleteTopics has no validate-only mode, so a dry run can only check that the topics exist.
+		// DeleteTopics has no validate-only mode, so a dry run can only check that the topics exist and that no guardrail protects them.
 		_, err := t.Describe(ctx, names)
+		if failed := (admin.Failures{}); err == nil || errors.As(err, &failed) {
+			maps.Copy(failed, guardrails.CheckDeletion(ctx, c, names))
+			err = failed.Err()
+		}
 		return errors.Join(output.ReportEach(cmd, true, "delete", "deleted", names, err), missing)
 	}
 	var err error
