@@ -178,7 +178,7 @@ func showBrokers(v *web.Request, list brokerList) markup.Part {
 		if b.Rack != "" {
 			address = append(address, markup.El("small", markup.Text("rack "+b.Rack)))
 		}
-		lines = append(lines, []markup.Part{brokerPageLink(b.ID), b.stateBadges(), address,
+		lines = append(lines, []markup.Part{widget.BrokerLink(b.ID), b.stateBadges(), address,
 			unbroken(widget.OrDash(b.MetadataVersion)), diskUsage(b.fullestDisk()), widget.Size(b.size()), widget.Grouped(b.Leaders), widget.Grouped(b.Replicas),
 			recordRate(b.ProducedRate, b.Unmeasured)})
 	}

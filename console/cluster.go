@@ -151,11 +151,6 @@ func showOverview(v *web.Request, o overview) markup.Part {
 	}
 }
 
-// brokerPageLink renders a link to the page of a broker.
-func brokerPageLink(id int32) markup.Part {
-	return widget.Link(string(markup.Number(id)), "brokers", string(markup.Number(id)))
-}
-
 func brokersTable(paging widget.Paging, brokers []admin.BrokerInfo) markup.Part {
 	var lines [][]markup.Part
 	for i := range brokers {
@@ -164,7 +159,7 @@ func brokersTable(paging widget.Paging, brokers []admin.BrokerInfo) markup.Part 
 		if b.State != admin.BrokerUp {
 			kind = "bad"
 		}
-		lines = append(lines, []markup.Part{brokerPageLink(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Address()), widget.OrDash(b.Rack),
+		lines = append(lines, []markup.Part{widget.BrokerLink(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Address()), widget.OrDash(b.Rack),
 			widget.Grouped(b.Leaders), widget.Grouped(b.Replicas)})
 	}
 	return paging.Table("Brokers", "No brokers are registered.", []widget.Column{{Name: "Broker"}, {Name: "State"}, {Name: "Address", Optional: true},
@@ -188,7 +183,7 @@ func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
 			}
 			full = markup.Parts{widget.Bar(used, d.TotalBytes, kind), widget.Size(used), markup.Text(" of "), widget.Size(d.TotalBytes)}
 		}
-		lines = append(lines, []markup.Part{brokerPageLink(d.Broker), place, full, widget.Size(size), widget.NumberOrDash(replicas)})
+		lines = append(lines, []markup.Part{widget.BrokerLink(d.Broker), place, full, widget.Size(size), widget.NumberOrDash(replicas)})
 	}
 	return paging.Table("Log directories", "No broker reported its log directories.", []widget.Column{{Name: "Broker"}, {Name: "Directory"},
 		{Name: "Disk usage"}, {Name: "Size", Number: true, Optional: true}, {Name: "Replicas", Number: true, Optional: true}}, lines)

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"kvorum/console/balancerpages"
+	"kvorum/console/clientpages"
 	"kvorum/console/securitypages"
 	"kvorum/console/web"
 )
@@ -13,7 +15,9 @@ var pages, actions = joinRoutes(
 	recordRoutes,
 	topicChangeRoutes,
 	groupRoutes,
+	clientpages.Routes,
 	reassignmentRoutes,
+	balancerpages.Routes,
 	transactionRoutes,
 	quorumRoutes,
 	securitypages.Routes,

@@ -135,6 +135,8 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	}
 	u.sees("/api/v1/brokers/1", `"configs":null`)
 	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
+	u.sees("/balancer", web.DescribeCluster, "!Planned moves")
+	u.sees("/clients", web.DescribeClusterConfigs, "!worker")
 	u.sees("/migration", web.DescribeCluster, "!No migration")
 
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))

@@ -26,7 +26,8 @@ func loadReassignments(v *web.Request) ([]admin.Moving, error) {
 
 func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
 	if len(all) == 0 {
-		return widget.Empty("No partitions are being reassigned. Start a reassignment with `kvorum partitions move` or `kvorum partitions balance`.")
+		return widget.Empty("No partitions are being reassigned. Start a reassignment with `kvorum partitions move` or `kvorum partitions balance`.",
+			widget.ButtonLink("See the balancer's plan", "/balancer"))
 	}
 	var lines [][]markup.Part
 	var copied, total int64
@@ -41,8 +42,8 @@ func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
 		}
 		move := m.Move()
 		inSync := widget.Quantity{Text: markup.Text(fmt.Sprintf("%d of %d", len(m.CaughtUp), len(m.Adding))), Value: int64(len(m.CaughtUp))}
-		lines = append(lines, []markup.Part{widget.Link(m.Topic, "topics", m.Topic), markup.Number(m.Partition), brokerLinks(move.From), brokerLinks(move.To),
-			copyProgress(m.Copied, m.Bytes), widget.Size(remaining), inSync})
+		lines = append(lines, []markup.Part{widget.Link(m.Topic, "topics", m.Topic), markup.Number(m.Partition), widget.BrokerLinks(move.From), widget.BrokerLinks(move.To),
+			widget.Share(m.Copied, m.Bytes), widget.Size(remaining), inSync})
 	}
 	var incomplete markup.Part
 	if unknown > 0 {
@@ -55,34 +56,10 @@ func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
 	columns := append(widget.TextColumns("Topic", "Partition", "From brokers", "To brokers", "Progress"),
 		widget.NumberColumns("Remaining", "New replicas in sync")...)
 	return markup.Parts{
-		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(all))), widget.StatOf("Copied", copyProgress(copied, total)),
+		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(all))), widget.StatOf("Copied", widget.Share(copied, total)),
 			widget.StatOf("Remaining", widget.Size(remaining))), incomplete,
 		v.Paging("").Table("Reassignments in progress", "", web.WithOptional(columns, "Remaining", "New replicas in sync"), lines),
 		widget.Notice("Progress compares the size of the new replicas with the size of the leader. " +
 			"A partition leaves the list and the totals when its new replicas are in sync."),
 	}
-}
-
-// copyProgress renders the copied part of total bytes, or a dash if total is negative (unknown).
-func copyProgress(copied, total int64) markup.Part {
-	if total < 0 {
-		return widget.NumberOrDash(total)
-	}
-	percent := int64(0)
-	if total > 0 {
-		percent = int64(100 * float64(copied) / float64(total))
-	}
-	return markup.Parts{widget.Bar(copied, total, "lead"), widget.Quantity{Text: markup.Number(percent) + "% of ", Value: percent}, widget.Size(total)}
-}
-
-// brokerLinks renders a list of links to brokers.
-func brokerLinks(ids []int32) markup.Part {
-	var links markup.Parts
-	for i, id := range ids {
-		if i > 0 {
-			links = append(links, markup.Text(", "))
-		}
-		links = append(links, brokerPageLink(id))
-	}
-	return links
 }

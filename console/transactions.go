@@ -159,7 +159,7 @@ func transactionsTable(v *web.Request, all []transactionStatus, now time.Time) m
 			timeout, partitions = int64(t.Open.TimeoutMs), widget.Quantity{Text: widget.OrDash(text), Value: int64(len(names))}
 		}
 		lines = append(lines, []markup.Part{markup.Text(t.ID), t.badges(now), partitions, wholeSeconds(t.ageMs(now)), widget.Duration(timeout),
-			markup.Number(t.ProducerID), brokerLinks([]int32{t.Coordinator})})
+			markup.Number(t.ProducerID), widget.BrokerLinks([]int32{t.Coordinator})})
 	}
 	columns := append(widget.TextColumns("Transactional ID", "State", "Partitions"), widget.NumberColumns("Age", "Timeout", "Producer ID", "Coordinator")...)
 	return v.Paging("").Table("Transactional IDs", "There are no transactional IDs that you may describe.",

@@ -27,17 +27,28 @@ var Orders = []Order{ByClientID, ByPrincipal, BySoftware, ByConnections, ByReque
 // Sort sorts clients by their Recent activity, or by their Total activity if total is set. Ties are sorted by Identity.
 func Sort(clients []Client, by Order, total bool) {
 	slices.SortFunc(clients, func(a, b Client) int {
-		switch by {
-		case ByPrincipal:
-			return cmp.Or(cmp.Compare(a.Principal, b.Principal), a.Compare(b.Identity))
-		case BySoftware:
-			return cmp.Or(cmp.Compare(a.Software, b.Software), compareVersions(a.SoftwareVersion, b.SoftwareVersion), a.Compare(b.Identity))
+		order := by.Compare(&a, &b, total)
+		if by != ByClientID && by != ByPrincipal && by != BySoftware {
+			order = -order
 		}
-		return cmp.Or(cmp.Compare(by.figure(&b, total), by.figure(&a, total)), a.Compare(b.Identity))
+		return cmp.Or(order, a.Compare(b.Identity))
 	})
 }
 
-// figure returns the number that o sorts by, or 0 if o sorts by a name.
+// Compare compares the names or figures that o sorts by, in ascending order. total is as in Sort.
+func (o Order) Compare(a, b *Client, total bool) int {
+	switch o {
+	case ByClientID:
+		return cmp.Compare(a.ClientID, b.ClientID)
+	case ByPrincipal:
+		return cmp.Compare(a.Principal, b.Principal)
+	case BySoftware:
+		return cmp.Or(cmp.Compare(a.Software, b.Software), compareVersions(a.SoftwareVersion, b.SoftwareVersion))
+	}
+	return cmp.Compare(o.figure(a, total), o.figure(b, total))
+}
+
+// figure returns the number that o sorts by.
 func (o Order) figure(c *Client, total bool) int64 {
 	activity := c.Recent
 	if total {

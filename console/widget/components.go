@@ -111,3 +111,15 @@ func Applied(title string) markup.Part {
 	}
 	return markup.El("p", markup.Class("applied"), markup.A("role", "status"), markup.El("strong", markup.Text("Done: ")), markup.Text(title))
 }
+
+// Share renders part as a bar and a percentage of total bytes, or a dash if total is negative (unknown).
+func Share(part, total int64) markup.Part {
+	if total < 0 {
+		return NumberOrDash(total)
+	}
+	percent := int64(0)
+	if total > 0 {
+		percent = int64(100 * float64(part) / float64(total))
+	}
+	return markup.Parts{Bar(part, total, "lead"), Quantity{Text: markup.Number(percent) + "% of ", Value: percent}, Size(total)}
+}

@@ -165,6 +165,10 @@ func (s *shop) transactionsPage(p *tab, host string) {
 	p.visit(host + "transactions")
 	p.shows("invoices-0")
 	p.inspect("/transactions", markup)
+	p.visit(host + "clients?q=refunds-1")
+	p.inspect("/clients", "refunds-1")
+	p.click("tbody a")
+	p.inspect("/clients/client", "InitProducerId")
 	if err := producer.EndTransaction(s.ctx, kgo.TryCommit); err != nil {
 		p.Fatal(err)
 	}
@@ -196,4 +200,6 @@ func (s *shop) reassignmentsPage(p *tab, host string) {
 	p.holds(`document.querySelector("main [data-follow]")`)
 	check(nil, cluster.UnthrottleAll(s.ctx))
 	p.shows("No partitions are being reassigned")
+	p.visit(host + "balancer")
+	p.inspect("/balancer", "advise")
 }
