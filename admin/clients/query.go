@@ -53,17 +53,14 @@ func query(ctx context.Context, c *conn.Cluster, wanted []int32, q documents.Que
 }
 
 func queryBroker(ctx context.Context, a conn.Access, address string, document []byte, response *documents.Response) error {
-	switch serves, err := a.ServesOwn(ctx, address, min(conn.ResponseTimeout, a.Timeout), protocol.KeyDescribeClients); {
-	case err != nil:
-		return err
-	case !serves:
-		return ErrNotSupported
-	}
-	body, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDescribeClients, "", document))
+	// A separate connection for the version check would appear in the response as another client.
+	resp, err := a.QueryBrokerIfServed(ctx, address, protocol.NewDocumentRequest(protocol.KeyDescribeClients, "", document))
 	if err != nil {
 		return err
 	}
-	resp := body.(*protocol.DocumentResponse)
+	if resp == nil {
+		return ErrNotSupported
+	}
 	if err := conn.DocumentError(resp); err != nil {
 		return err
 	}
@@ -100,7 +97,7 @@ func merge(results []result) (*Report, error) {
 	if !responded {
 		return nil, noResponse(results)
 	}
-	// A broker remembers an instance for a while after it has requested its subscription, even if the client has exited since.
+	// Details include the instances that have only requested their subscription. Without a connection or a push on any broker, that client has exited.
 	report.Clients = slices.DeleteFunc(report.Clients, func(c Client) bool { return c.Connections == 0 && c.LastPushAt.IsZero() && c.Details != nil })
 	slices.SortFunc(report.Clients, func(a, b Client) int { return a.Compare(b.Identity) })
 	report.Complete = len(report.Gaps) == 0

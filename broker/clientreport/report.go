@@ -30,7 +30,7 @@ type Source struct {
 }
 
 // nodeClientID matches the client IDs with which the nodes of kvorum and Apache Kafka connect to a broker.
-var nodeClientID = regexp.MustCompile(`^(broker-\d+-|raft-client-\d+$|kvorum-(controller|balancer|audit-\d+)$|__remote_log_metadata_client_|` +
+var nodeClientID = regexp.MustCompile(`^(broker-\d+-|raft-client-\d+$|kvorum-(controller|audit-\d+)$|__remote_log_metadata_client_|` +
 	`(AddPartitionsManager|Persister|NetworkPartitionMetadataClient)-client-\d+$)`)
 
 // Document returns the JSON document of the response to q, which is a clients.Response.

@@ -71,6 +71,14 @@ func pairs(attributes map[string]string) string {
 	return output.OrDash(strings.Join(all, ","))
 }
 
+// pushedMillis formats a duration in milliseconds that a client has pushed, or returns a dash if it has not.
+func pushedMillis(ms *float64) string {
+	if ms == nil {
+		return "-"
+	}
+	return number(*ms) + "ms"
+}
+
 // number formats a pushed value with at most three decimal places, unless it would then appear to be zero or be very long.
 func number(value float64) string {
 	if size := max(value, -value); size != 0 && size < 0.001 || size >= 1e18 {

@@ -135,9 +135,10 @@ func errorTable(d *clients.Details, now time.Time) [][]string {
 
 func instanceTable(i *clients.Instance, now time.Time) [][]string {
 	return [][]string{
-		{"INSTANCE", "BROKER", "STATE", "INTERVAL", "LAST PUSH", "ATTRIBUTES"},
+		{"INSTANCE", "BROKER", "STATE", "INTERVAL", "LAST PUSH", "CLIENT AVG LATENCY", "CLIENT MAX LATENCY", "ATTRIBUTES"},
 		{
-			i.ID.String(), output.Decimal(int64(i.Broker)), instanceState(i), interval(i.IntervalMs), ago(i.PushedAt, now), pairs(i.Resource),
+			i.ID.String(), output.Decimal(int64(i.Broker)), instanceState(i), interval(i.IntervalMs), ago(i.PushedAt, now),
+			pushedMillis(i.Summary.LatencyAvgMs), pushedMillis(i.Summary.LatencyMaxMs), pairs(i.Resource),
 		},
 	}
 }
@@ -185,7 +186,8 @@ func describeNotes(c *clients.Client) (notes []string) {
 	const subscribe = "`kvorum client subscription set NAME`"
 	switch {
 	case slices.ContainsFunc(d.Instances, func(i clients.Instance) bool { return i.Subscribed }):
-		return append(notes, "This client is subscribed, but has not pushed metrics yet. Its first push can take 1.5 times the interval.")
+		return append(notes, "This client is subscribed, but has not pushed metrics yet. "+
+			"Its first push can take 1.5 times the interval, or longer while it is throttled.")
 	case len(d.Instances) > 0:
 		return append(notes, "This client pushes no metrics, because no subscription matched it when it last checked. Create one with "+subscribe+".")
 	}
