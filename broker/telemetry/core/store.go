@@ -24,16 +24,13 @@ type Key struct {
 // Client describes the sender of a request. The client chooses its ID and software, so they can contain any bytes.
 type Client struct {
 	ClientID, SoftwareName, SoftwareVersion string
-	Listener                                string
 	Address                                 netip.AddrPort
-	// Conn identifies the connection on the listener.
-	Conn uint64
 }
 
 // Instance describes a client instance that has sent a telemetry request to this broker.
 type Instance struct {
 	Key Key
-	// Client describes the latest request, with texts in the form of clients.Text. Its connection may be closed, because some clients reconnect for each push.
+	// Client describes the latest request, with texts in the form of clients.Text.
 	Client   Client
 	Interval time.Duration
 	// Subscribed reports whether a subscription requests metrics from the instance. Terminated reports whether the instance has sent its final push.
@@ -77,7 +74,7 @@ type Limits struct {
 }
 
 // DefaultLimits returns the limits of a broker. The instance limit is the same as in Apache Kafka. The byte limit allows 13 KiB for each of 10,000
-// clients, and the compressed push and the aggregated values of a typical Java client need about 5 KiB.
+// clients, and a Java consumer of 30 partitions needs 9 KiB.
 func DefaultLimits(pushBytes int) Limits {
 	return Limits{PushBytes: pushBytes, Instances: 16_384, Bytes: 128 << 20, Series: 5_000, OverflowSeries: 1_000}
 }

@@ -61,8 +61,7 @@ const (
 // The sources of each indicator. For latency and throttling, the first metric that a push contains is used, with the suffix .avg or .max.
 var (
 	latencyMetrics = []string{
-		producer + "request.latency",                  // Java
-		producer + "produce.latency",                  // librdkafka
+		producer + "request.latency",                  // Java and librdkafka
 		producer + "node.request.latency",             // all clients
 		consumer + "fetch.manager.fetch.latency",      // Java and librdkafka
 		shareConsumer + "fetch.manager.fetch.latency", // Java

@@ -18,6 +18,7 @@ import (
 // liveDifferences lists every API, feature and config that kvorum describes differently from Apache Kafka 4.4.0, as a path.Match pattern with the
 // reason. The test fails for a difference that is not listed, and for a pattern that matches no difference.
 var liveDifferences = map[string]string{
+	"broker API *Telemetry*":                      "Apache Kafka serves client telemetry only with a metrics receiver plugin",
 	"controller API Vote":                         "kvorum controllers replicate over their own Raft transport",
 	"controller API *QuorumEpoch":                 "kvorum controllers replicate over their own Raft transport",
 	"controller API DescribeLogDirs":              "kvorum controllers report their disk usage",

@@ -177,7 +177,7 @@ func secure(t *testing.T, n *cluster.Single) (certify func(life time.Duration)) 
 
 const topic = "orders"
 
-func client(t *testing.T, bootstrap string, o ...kgo.Opt) *kgo.Client {
+func client(t testing.TB, bootstrap string, o ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append(o, kgo.SeedBrokers(bootstrap), kgo.AllowAutoTopicCreation())...)
 	if err != nil {

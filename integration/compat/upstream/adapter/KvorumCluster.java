@@ -39,10 +39,10 @@ public final class KvorumCluster implements ClusterInstance {
     private boolean started;
     private boolean stopped;
 
-    public KvorumCluster(ClusterConfig config, boolean combined) {
+    public KvorumCluster(String method, ClusterConfig config, boolean combined) {
         this.config = config;
         this.combined = combined;
-        layout = new Layout(config, combined);
+        layout = new Layout(method, config, combined);
         for (int id : layout.ports.keySet()) {
             var node = new NodeProcess(id, layout);
             nodes.put(id, node);

@@ -15,9 +15,11 @@ import org.apache.kafka.server.common.MetadataVersion;
 final class Layout {
     final TestKitNodes kit;
     final Map<Integer, Ports> ports = new TreeMap<>();
+    private final String method;
     private final ClusterConfig test;
 
-    Layout(ClusterConfig test, boolean combined) {
+    Layout(String method, ClusterConfig test, boolean combined) {
+        this.method = method;
         this.test = test;
         kit = new TestKitNodes.Builder()
             .setCombined(combined)
@@ -48,6 +50,10 @@ final class Layout {
         configs.put("kvorum.metrics.listener", "127.0.0.1:" + ports.get(id).metrics());
         // The tests expect Apache Kafka's default interval. kvorum shortens the interval for small groups unless it is set explicitly.
         configs.put("group.consumer.heartbeat.interval.ms", "5000");
+        // These tests expect the exact API list of a broker without a metrics receiver plugin.
+        if (method.contains("ApiVersions")) {
+            configs.put("kvorum.telemetry.enable", "false");
+        }
         addListeners(configs, id, withBroker);
         addQuorum(configs, id);
         configs.putAll(test.serverProperties());

@@ -28,7 +28,7 @@ public final class RaftClusterInvocationContext implements TestTemplateInvocatio
 
     @Override
     public List<Extension> getAdditionalExtensions() {
-        var cluster = new KvorumCluster(config, combined);
+        var cluster = new KvorumCluster(method, config, combined);
         BeforeEachCallback start = context -> {
             if (config.isAutoStart()) {
                 cluster.start();
