@@ -109,6 +109,10 @@ func (s *state) cheapest(candidates iter.Seq[*partition], from, to *broker) (bes
 			skew[m] = (to.excess(m)-from.excess(m))/s.perReplica[m] - (to.excess(replicas) - from.excess(replicas))
 		}
 	}
+	// Even bytes are not a goal, so an imbalance from before the plan is no reason to copy larger replicas.
+	if s.perReplica[stored] > 0 {
+		skew[stored] = max(skew[stored], s.gainedBeyondCount(to)-s.gainedBeyondCount(from))
+	}
 	left := s.sampleSize()
 	for p := range candidates {
 		i := slices.Index(p.now, from)
@@ -135,8 +139,13 @@ func (s *state) cheapest(candidates iter.Seq[*partition], from, to *broker) (bes
 	return best, lowest
 }
 
+// gainedBeyondCount returns the bytes that the plan adds to b beyond what its change in the replica count explains, in average replicas.
+func (s *state) gainedBeyondCount(b *broker) float64 {
+	return float64(b.disk.arriving-b.disk.departing)/s.perReplica[stored] - float64(len(b.incoming)-len(b.outgoing))
+}
+
 // sampleSize returns the number of candidates to compare for one step. In a large cluster, each choice matters less and there are more to make.
-func (s *state) sampleSize() int { return min(max(1<<21/len(s.partitions), 16), 256) }
+func (s *state) sampleSize() int { return min(max(1<<21/len(s.partitions), 12), 256) }
 
 // sample yields all partitions on b in a scattered order, so that the first few belong to different topics. Each call continues where the last stopped.
 func (s *state) sample(b *broker) iter.Seq[*partition] {

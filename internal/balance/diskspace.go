@@ -6,19 +6,20 @@ import "math"
 type mark int
 
 const (
-	balanceMark mark = iota // the goals that even out load fill a disk only up to here
-	lowMark                 // DiskUsage empties a disk down to here, and fills other disks up to here
+	balanceMark mark = iota // the goals that even out load fill any disk up to here
+	lowMark                 // DiskUsage empties a disk down to here, and fills any other disk up to here
+	levelMark               // both fill a disk up to here if the replica comes from a disk that is as full
 	highMark                // the threshold: DiskUsage starts above it, and RackPlacement fills a disk up to it
 	lastMark                // as a last resort, ReplicationFactor and Drain fill a disk up to here
 	marks
 )
 
-// markStep is the distance between the lower marks as a fraction of the threshold: five percentage points at the default.
-const markStep = 0.05 / DefaultDiskThreshold
+// belowThreshold is the distance of each mark from the default threshold. It scales with the threshold.
+var belowThreshold = [marks]float64{balanceMark: 0.10, lowMark: 0.05, levelMark: 0.01}
 
 // of returns the used bytes at which d reaches the mark.
 func (m mark) of(d Dir, threshold float64) int64 {
-	fraction := threshold * (1 - markStep*float64(highMark-m))
+	fraction := threshold * (1 - belowThreshold[m]/DefaultDiskThreshold)
 	if m == lastMark {
 		fraction = (threshold + 1) / 2
 	}
@@ -31,20 +32,29 @@ const unlimited = math.MaxInt64 / 2
 // diskSpace tracks the bytes that a broker can still receive. The broker chooses the directory of a new replica, so all arrivals must fit into its
 // fullest directory. Departures free nothing, because they may happen last.
 type diskSpace struct {
+	fullest             Dir // without a capacity if none is known
 	room                [marks]int64
 	arriving, departing int64
 	shortfall           int64 // the least additional room that would have let a rejected replica fit
 }
 
-func newDiskSpace(dirs []Dir, threshold float64) diskSpace {
+func newDiskSpace(dirs []Dir, o Options) diskSpace {
 	d := diskSpace{shortfall: unlimited}
+	for _, dir := range dirs {
+		if dir.Capacity > 0 && float64(dir.Used)/float64(dir.Capacity) >= d.usage(0) {
+			d.fullest = dir
+		}
+	}
 	for m := range marks {
 		d.room[m] = unlimited
 		for _, dir := range dirs {
 			if dir.Capacity > 0 && !dir.Cordoned {
-				d.room[m] = min(d.room[m], m.of(dir, threshold)-dir.Used)
+				d.room[m] = min(d.room[m], m.of(dir, o.DiskThreshold)-dir.Used)
 			}
 		}
+	}
+	if !o.pursues(DiskUsage) {
+		d.room[balanceMark] = d.room[highMark] // there is no goal to keep a distance from
 	}
 	return d
 }
@@ -63,6 +73,32 @@ func (d *diskSpace) fits(size int64, m mark) bool {
 		d.shortfall = min(d.shortfall, missing)
 	}
 	return missing <= 0
+}
+
+// usage returns the used fraction of the fullest directory after the plan so far and a further change, or 0 if it is unknown.
+func (d *diskSpace) usage(change int64) float64 {
+	if d.fullest.Capacity <= 0 {
+		return 0
+	}
+	return float64(d.fullest.Used+d.arriving-d.departing+change) / float64(d.fullest.Capacity)
+}
+
+// sameUsage is the difference up to which the goals that even out load consider two disks equally full.
+const sameUsage = 0.01
+
+// accepts reports whether the disk may receive a replica from another disk, for a goal that fills any disk up to the mark. Above balanceMark and lowMark,
+// the replica must not end up on a fuller disk than it leaves. A cluster whose disks are all fairly full can therefore still be balanced, but a disk that
+// DiskUsage has relieved is not filled again from the disks that took its replicas.
+func (d *diskSpace) accepts(size int64, from *diskSpace, m mark) bool {
+	switch {
+	case d.fits(size, m):
+		return true
+	case m > lowMark || !d.fits(size, levelMark):
+		return false
+	case m == balanceMark:
+		return d.usage(size) <= from.usage(-size)+sameUsage
+	}
+	return d.usage(size) <= from.usage(-size)
 }
 
 // fill returns the lowest mark that the disk stays at or below with another replica, or marks if there is none.

@@ -1,5 +1,47 @@
 // Package balance plans partition reassignments. The active controller and the admin client both describe the cluster to [Plan], and execute the moves
 // that it returns.
 //
+// # Terms
+//
+// A broker's share of replicas, leaders or traffic is the average over the brokers that can take part, unless racks prevent that: with three replicas and
+// three racks, the only broker of a rack holds every partition. Leaders are preferred leaders. Traffic is bytes in plus bytes out, including replication.
+// A broker is uneven if it deviates from its share by more than the tolerance and, for a count, by at least one.
+//
+// # Algorithm
+//
+// The planner changes a copy of the assignment in rounds until a round changes nothing, and returns the net change of each partition. A round pursues
+// the goals in priority order:
+//
+//  1. [RackPlacement], [ReplicationFactor] and [Drain] move each replica that has to move to the safest broker, and among those to the one that leaves
+//     all loads most even.
+//  2. [DiskUsage] takes a directory that is above the threshold down to five percentage points below it, with as few bytes as it can.
+//  3. [ReplicaCount] moves replicas between the most uneven broker and its opposite. It chooses replicas whose bytes, traffic and leadership follow the
+//     count, and whose topic is rare on the destination, so that the lower goals have little left to do.
+//  4. [LeaderRacks] and [LeaderCount] reorder replicas. Only a partition without a replica in its leader racks is copied.
+//  5. [NetworkTraffic] changes leaders first. It then moves the replicas with the most traffic per byte, and returns a quiet replica or leadership if the
+//     counts require it.
+//
+// No goal may increase the violation of a higher goal, so the rounds end. The last round starts from the planned assignment and finds nothing, so the
+// next plan is empty unless [Result.Staged] is set.
+//
+// # Stability
+//
+// The planner acts beyond the tolerance and then aims for half of it. It shifts traffic only if the gain exceeds the likely error of the rates, and
+// ignores deviations below [Options.MinTraffic]. The goals that even out load stop filling a disk ten percentage points below the threshold, unless the
+// replica comes from a disk that is as full, so they do not refill a disk that DiskUsage has relieved.
+//
+// The planner has no memory. A caller that plans again after executing part of a plan sets [Partition.Former] to rule out that a replica is sent back.
+//
+// # Safety
+//
+// A partition is planned only if it has a live, in-sync leader. Replicas move only to live brokers that are neither draining nor cordoned. Each removed
+// replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. The number of racks does not fall, unless a
+// broker is lost or all brokers of a rack leave. All arrivals on a broker must fit into its fullest directory before any departure frees space.
+//
+// # Cost
+//
+// A balanced cluster costs a few passes over its partitions. The search is greedy and compares samples, so a plan is not always the cheapest possible.
+// Package balancetest computes a lower bound to compare it with.
+//
 //kvorum:pure
 package balance

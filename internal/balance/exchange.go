@@ -1,9 +1,12 @@
 package balance
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // rateError is the relative error of a measured rate. An exchange must be an improvement even if its rates are off by this much, so noise cannot reverse it.
-const rateError = 0.15
+const rateError = 0.1
 
 // maxReturns limits the ways to restore the counts that are tried for one offer.
 const maxReturns = 48
@@ -90,16 +93,30 @@ func (t *trafficSearch) shiftsEnough(e exchange, minYield float64) bool {
 	return e.cost == 0 || shifted >= t.perReplica[traffic]/4 && min(shifted, needed) >= minYield*e.cost
 }
 
-// complete adds legs until the exchange keeps the counts even and certainly narrows the gap between the two brokers.
+// narrowsGap reports whether an exchange certainly brings the two brokers closer together. The margin covers errors in the rates of the exchanged
+// partitions and of the partitions that stay. It is smaller if the exchange fixes both brokers, because nothing then prompts its reversal.
+func (t *trafficSearch) narrowsGap(e exchange) bool {
+	giver, receiver := e.legs[0].from, e.legs[0].to
+	gives, gets := (giver.excess(traffic)-e.relief)/t.tolerated(giver, traffic), (receiver.excess(traffic)+e.burden)/t.tolerated(receiver, traffic)
+	if overshoots := gives < -1 || gets > 1; overshoots && !t.mayOvershoot {
+		return false
+	}
+	margin := t.Tolerance / 4 * float64(giver.load[traffic]+receiver.load[traffic])
+	if t.uneven(giver, traffic) && t.uneven(receiver, traffic) && max(math.Abs(gives), math.Abs(gets)) <= 1 {
+		margin /= 2
+	}
+	return max(e.relief, e.burden)+rateError*e.gross+margin < giver.excess(traffic)-receiver.excess(traffic)
+}
+
+// complete adds legs until the exchange keeps the counts even and narrows the gap between the two brokers.
 func (t *trafficSearch) complete(e exchange, minYield float64) (exchange, bool) {
 	if !t.shiftsEnough(e, minYield) {
 		return e, false
 	}
 	giver, receiver := e.legs[0].from, e.legs[0].to
-	narrows := max(e.relief, e.burden)+rateError*e.gross < giver.excess(traffic)-receiver.excess(traffic)
 	keepsReplicas := t.keepsReplicasEven(giver, receiver, e.replicas)
 	keepsLeaders := !t.pursues(LeaderCount) || t.keepsEven(giver, leaders, -e.leaders) && t.keepsEven(receiver, leaders, e.leaders)
-	if narrows && keepsReplicas && keepsLeaders {
+	if keepsReplicas && keepsLeaders && t.narrowsGap(e) {
 		return e, true
 	}
 	if keepsReplicas && e.leaders > 0 {

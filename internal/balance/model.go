@@ -74,7 +74,7 @@ type Partition struct {
 // Defaults for the zero values of Options.
 const (
 	DefaultTolerance     = 0.10
-	DefaultDiskThreshold = 0.85
+	DefaultDiskThreshold = 0.80
 	DefaultMinTraffic    = 256 << 10
 )
 
@@ -87,7 +87,8 @@ type Options struct {
 	Tolerance float64
 	// ExactCounts balances replica and leader counts to within one, regardless of Tolerance.
 	ExactCounts bool
-	// DiskThreshold is the used fraction of a log directory above which replicas leave it.
+	// DiskThreshold is the used fraction of a log directory above which replicas leave it. Only ReplicationFactor and Drain may fill a
+	// directory beyond it, as a last resort, and by at most half of the remaining space.
 	DiskThreshold float64
 	// MinTraffic is the deviation from a broker's even share of traffic, in bytes per second, that is too small to act on.
 	MinTraffic int64
@@ -120,7 +121,7 @@ type Result struct {
 	Before, After []Load
 	// Findings lists what remains wrong after all moves. Their number is proportional to the number of brokers, not of partitions.
 	Findings []Finding
-	// Staged reports that planning again after these moves may yield more, because disk space that the moves free is not used until it is free.
+	// Staged reports that planning again after these moves may yield more, for example because disk space is not used until the moves have freed it.
 	Staged bool
 }
 

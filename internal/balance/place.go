@@ -36,11 +36,12 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 		s.racks[r].covered = p.coversRack(r, i)
 	}
 	pinned := i == 0 && len(p.LeaderRacks) > 0
+	source := &p.now[min(i, len(p.now)-1)].disk // irrelevant for an additional replica, whose limit is lastMark
 	var best *broker
 	var rank placement
 	for _, b := range s.brokers {
 		r := placement{sharesRack: s.racks[b.rack].covered}
-		if !b.receives || best != nil && r.sharesRack && !rank.sharesRack || !b.disk.fits(p.size, limit) {
+		if !b.receives || best != nil && r.sharesRack && !rank.sharesRack || !b.disk.accepts(p.size, source, limit) {
 			continue
 		}
 		r.fill, r.offRack = b.disk.fill(p.size), pinned && !p.prefers(b)

@@ -45,14 +45,14 @@ func (s *state) converge() bool {
 
 // round pursues each goal once, in priority order.
 func (s *state) round() {
-	before := s.changes
-	s.computeShares()
+	before, expecting := s.changes, slices.ContainsFunc(s.brokers, func(b *broker) bool { return b.leaving && b.load[replicas] > 0 })
+	s.computeShares(expecting)
 	s.repair()
 	if s.pursues(DiskUsage) {
 		s.relieveDisks()
 	}
-	if s.changes != before {
-		s.computeShares()
+	if expecting || s.changes != before {
+		s.computeShares(false)
 	}
 	if s.pursues(ReplicaBytes) {
 		s.evenBytes()

@@ -38,8 +38,8 @@ func (q quota) perBroker(brokers []int) []float64 {
 }
 
 // computeShares sets the even shares of the brokers. A share does not depend on how the load is distributed among the brokers that have one, so
-// evening out the load does not change it.
-func (s *state) computeShares() {
+// evening out the load does not change it. If expecting is true, the shares include the replicas that are about to leave lost and draining brokers.
+func (s *state) computeShares(expecting bool) {
 	receiving, leading := make([]int, len(s.racks)), make([]int, len(s.racks))
 	for _, b := range s.brokers {
 		receiving[b.rack] = s.racks[b.rack].receiving
@@ -47,8 +47,8 @@ func (s *state) computeShares() {
 			leading[b.rack]++
 		}
 	}
-	count, bytes, inbound := s.replicaQuotas(receiving)
-	led, outbound := s.leaderQuotas(leading)
+	count, bytes, inbound := s.replicaQuotas(receiving, expecting)
+	led, outbound := s.leaderQuotas(leading, expecting)
 	counts, sizes, in := count.perBroker(receiving), bytes.perBroker(receiving), inbound.perBroker(receiving)
 	leads, out := led.perBroker(leading), outbound.perBroker(leading)
 	for _, b := range s.brokers {
@@ -65,12 +65,12 @@ func (p *partition) vacates(b *broker) bool { return b.leaving && p.hasSource &&
 
 // replicaQuotas returns the quotas for the replica count, the stored bytes and the inbound traffic. A partition that spans as many racks as possible
 // has at most one replica per rack if there are enough racks, and at least one per rack otherwise.
-func (s *state) replicaQuotas(brokers []int) (count, bytes, inbound quota) {
+func (s *state) replicaQuotas(brokers []int, expecting bool) (count, bytes, inbound quota) {
 	var byFactor [][3]int64 // the three loads of one replica, summed over the partitions that have so many replicas to distribute
 	for i := range s.partitions {
 		p, n := &s.partitions[i], 0
 		for _, b := range p.now {
-			if b.receives || p.vacates(b) {
+			if b.receives || expecting && p.vacates(b) {
 				n++
 			}
 		}
@@ -104,12 +104,12 @@ func (s *state) replicaQuotas(brokers []int) (count, bytes, inbound quota) {
 }
 
 // leaderQuotas returns the quotas for the leader count and the outbound traffic. Only leader racks limit them.
-func (s *state) leaderQuotas(brokers []int) (count, outbound quota) {
+func (s *state) leaderQuotas(brokers []int, expecting bool) (count, outbound quota) {
 	count, outbound = newQuota(len(brokers)), newQuota(len(brokers))
 	var freeCount, freeOutbound float64
 	for i := range s.partitions {
 		p := &s.partitions[i]
-		if !p.now[0].leads && !p.vacates(p.now[0]) {
+		if !p.now[0].leads && !(expecting && p.vacates(p.now[0])) {
 			continue
 		}
 		out, allowed, last := float64(p.leaderTraffic()), 0, 0

@@ -166,7 +166,7 @@ func newState(c Cluster, o Options) *state {
 }
 
 func (s *state) addBroker(in Broker) *broker {
-	b := &broker{Broker: in, leaving: in.Draining || in.State == Lost, disk: newDiskSpace(in.Dirs, s.DiskThreshold)}
+	b := &broker{Broker: in, leaving: in.Draining || in.State == Lost, disk: newDiskSpace(in.Dirs, s.Options)}
 	b.leads = in.State == Live && !in.Draining
 	b.receives = b.leads && !in.Cordoned
 	s.brokers = append(s.brokers, b)
@@ -351,7 +351,7 @@ func (s *state) lead(p *partition, b *broker, why *cause) {
 // canMove reports whether a goal that evens out load may move the i-th replica of p to b.
 func (p *partition) canMove(i int, b *broker) bool {
 	return p.movable && b.receives && p.now[i].receives && !p.on(b) && p.keepsRacks(i, b) && !p.recentlyLeft(b) && p.mayEnter(b) &&
-		b.disk.fits(p.size, balanceMark)
+		b.disk.accepts(p.size, &p.now[i].disk, balanceMark)
 }
 
 // mayEnter reports whether a replica may move to b in this plan. Taking back the removal of an out-of-sync replica would give that replica the role of

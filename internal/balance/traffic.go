@@ -13,6 +13,7 @@ const (
 	maxReceivers = 8   // brokers to try for one replica
 	maxDonors    = 16  // brokers from which a quiet broker may take replicas
 	yieldLevels  = 12  // times to halve the required traffic per copied byte
+	exactLevels  = 5   // of those, the levels that may not overshoot
 )
 
 // offer is a partition that could shift traffic away from a broker.
@@ -46,7 +47,10 @@ type trafficSearch struct {
 	inventories []inventory // by broker index
 	why         *cause
 	journal     []partition // the partitions as they were before each change of the current correction
-	attempts    int         // what remains of maxReturns for the current offer
+	// mayOvershoot allows exchanges that push a broker out of the tolerance on the other side. They are a last resort, because they need a correction in
+	// turn, but partitions that are large compared with a broker's share can move in no other way.
+	mayOvershoot bool
+	attempts     int // what remains of maxReturns for the current offer
 }
 
 func (s *state) newTrafficSearch() *trafficSearch {
@@ -74,13 +78,22 @@ func (s *state) evenTraffic() {
 	}
 }
 
-// centerTraffic uses changes of leadership to move brokers away from the edge of the tolerance, where noise would soon cause another plan.
+// centerTraffic moves brokers away from the edge of the tolerance, where noise would soon cause another plan. It changes leaders, and moves replicas only
+// if the plan already moves some to even out load.
 func (s *state) centerTraffic() {
-	t := s.newTrafficSearch()
+	t, mayCopy := s.newTrafficSearch(), false
+	for _, b := range s.brokers {
+		mayCopy = mayCopy || slices.ContainsFunc(b.incoming, func(i int32) bool {
+			goal := s.partitions[i].cause.goal
+			return goal == ReplicaCount || goal == NetworkTraffic
+		})
+	}
 	for _, b := range s.busiestFirst() {
 		if b.leads && !s.uneven(b, traffic) && !s.clear(b) {
 			t.begin(b)
-			t.handOver(b, false)
+			if t.handOver(b, false); mayCopy && b.receives {
+				t.copyReplicas(b, exactLevels-1)
+			}
 		}
 	}
 }
@@ -101,7 +114,7 @@ func (t *trafficSearch) begin(b *broker) {
 	t.why, t.journal = &cause{NetworkTraffic, b.describe(traffic)}, t.journal[:0]
 }
 
-// correct shifts traffic to or from b. It takes all changes back unless they bring b within the tolerance, or change its traffic by half the tolerance.
+// correct shifts traffic to or from b. It takes all changes back unless they gain half the tolerance, or a quarter if that brings b within it.
 // Otherwise, a broker that cannot be fixed would cause a few moves whenever the rates change a little.
 func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	t.begin(b)
@@ -109,12 +122,12 @@ func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	worthwhile := max(t.tolerated(b, traffic), t.Tolerance*float64(b.load[traffic])) / 2
 	t.handOver(b, false)
 	if mayCopy && b.receives && t.uneven(b, traffic) {
-		t.copyReplicas(b)
+		t.copyReplicas(b, yieldLevels)
 	}
 	if mayCopy && t.uneven(b, traffic) {
 		t.handOver(b, true)
 	}
-	if !t.uneven(b, traffic) || before-math.Abs(b.excess(traffic)) >= worthwhile {
+	if gain := before - math.Abs(b.excess(traffic)); gain >= worthwhile || gain >= worthwhile/2 && !t.uneven(b, traffic) {
 		return
 	}
 	for _, old := range slices.Backward(t.journal) {
@@ -130,9 +143,9 @@ func (s *state) donates(b *broker) bool {
 	return b.excess(traffic) > -s.tolerated(b, traffic)/4 && !s.uneven(b, traffic)
 }
 
-// handOver changes leaders, starting with the busiest partition, until b has settled. Passing the excess on to another busy broker makes the
-// replica moves that follow less efficient, so that happens only as a last resort.
-func (t *trafficSearch) handOver(b *broker, lastResort bool) {
+// handOver changes leaders, starting with the busiest partition, until b has settled.
+func (t *trafficSearch) handOver(b *broker, mayOvershoot bool) {
+	t.mayOvershoot = mayOvershoot
 	if t.settled(b, traffic) {
 		return
 	}
@@ -151,9 +164,7 @@ func (t *trafficSearch) handOver(b *broker, lastResort bool) {
 		slices.SortFunc(followers, func(x, y *broker) int {
 			return cmp.Or(cmp.Compare(x.excess(traffic), y.excess(traffic)), x.index-y.index)
 		})
-		return slices.ContainsFunc(followers, func(to *broker) bool {
-			return (lastResort || to.excess(traffic) < 0) && t.try(leg{o.partition, b, to, false}, 0)
-		})
+		return slices.ContainsFunc(followers, func(to *broker) bool { return t.try(leg{o.partition, b, to, false}, 0) })
 	})
 }
 
@@ -175,15 +186,18 @@ func (t *trafficSearch) take(b *broker, offers []offer, accept func(offer) bool)
 
 // copyReplicas moves replicas to or from b. It starts with the exchanges that shift the most traffic per copied byte, and lowers that requirement only
 // while b is not clear of the edge of the tolerance.
-func (t *trafficSearch) copyReplicas(b *broker) {
+func (t *trafficSearch) copyReplicas(b *broker, lastLevel int) {
+	if t.clear(b) {
+		return
+	}
 	giving, brokers := b.excess(traffic) > 0, slices.DeleteFunc(t.busiestFirst(), func(o *broker) bool { return !o.receives })
 	offers := t.replicaOffers(b, brokers)
 	if len(offers) == 0 {
 		return
 	}
-	for level := 0; level <= yieldLevels && !t.clear(b) && giving == (b.excess(traffic) > 0); level++ {
+	for level := 0; level <= lastLevel && !t.clear(b) && giving == (b.excess(traffic) > 0); level++ {
 		minYield, changes := -offers[0].rank*0.7/float64(int(1)<<level), t.changes
-		if level == yieldLevels {
+		if t.mayOvershoot = level >= exactLevels; level == yieldLevels {
 			minYield = 0
 		}
 		n, _ := slices.BinarySearchFunc(offers, -minYield, func(o offer, rank float64) int { return cmp.Compare(o.rank, rank) })
