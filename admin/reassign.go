@@ -19,9 +19,13 @@ type Load = reassign.Load
 // BalancePlan is the replica assignment that PlanBalance proposes. See [reassign.BalancePlan].
 type BalancePlan = reassign.BalancePlan
 
-// PlanBalance proposes an even replica assignment that needs few reassignments. It moves one replica at a time from the most loaded broker to the
-// least loaded one until the balance stops improving. It then balances the preferred leaders in the same way by reordering replicas. The plan never
-// reduces the number of racks that a partition spans, and increases it if possible.
+// PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
+// the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan increases the number of
+// racks that a partition spans if possible, and reduces it only if the options drain a whole rack. It fills no disk beyond 90%, or 95% if replicas must
+// leave a broker or be added.
+//
+// A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
+// partition without a leader does not change, even if it has a replica on a broker to drain.
 //
 // A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
 func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, error) {

@@ -161,6 +161,7 @@ func TestMove(t *testing.T) {
 	done(t, "partitions", "move", "small-0=1", "small-1=1")
 	awaitMetadata(t)
 	awaitOutput(t, "partitions balance --dry-run --by bytes --onto 2,3", "1       3 -> 0", "7.6 MiB -> 0 B")
+	awaitOutput(t, "partitions balance --dry-run --by goals --without 1", "1       3 -> 0")
 	want(t, done(t, "partitions", "balance"), "1       3 -> 1", "2       0 -> 1", "3       0 -> 1", "2 partitions reassigned in")
 	awaitMetadata(t)
 	done(t, "partitions", "move", "small-0=3", "small-1=3", "--throttle", "1MB", "--no-wait")

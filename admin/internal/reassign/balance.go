@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/config"
+	"kvorum/internal/balance"
 )
 
 // Balance holds the options for PlanBalance.
@@ -26,6 +25,9 @@ type Balance struct {
 	Replicas int
 	// Bytes balances the bytes per broker instead of the replica count.
 	Bytes bool
+	// AllGoals plans as the controller's balancer does with its default configs: it also relieves disks that are more than 80% full, and tolerates counts
+	// within 10% of even. It does not balance network traffic, which Kafka's protocol does not report.
+	AllGoals bool
 }
 
 // Load is a broker's share of the partitions being balanced.
@@ -41,121 +43,150 @@ type BalancePlan struct {
 	Wanted map[string]map[int32][]int32 // input for PlanMoves
 	// Before and After list the same brokers.
 	Before, After []Load
+	// Warnings describe what the plan leaves unbalanced or unchanged, and why.
+	Warnings []string
 }
 
-// PlanBalance proposes an even replica assignment that needs few reassignments. It moves one replica at a time from the most loaded broker to the
-// least loaded one until the balance stops improving. It then balances the preferred leaders in the same way by reordering replicas. The plan never
-// reduces the number of racks that a partition spans, and increases it if possible.
+// PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
+// the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan increases the number of
+// racks that a partition spans if possible, and reduces it only if the options drain a whole rack. It fills no disk beyond 90%, or 95% if replicas must
+// leave a broker or be added.
+//
+// A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
+// partition without a leader does not change, even if it has a replica on a broker to drain.
 //
 // A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
 func PlanBalance(ctx context.Context, c *conn.Cluster, o Balance) (*BalancePlan, error) {
-	m, all, err := toBalance(ctx, c, o)
-	if err != nil {
-		return nil, err
-	}
-	brokers, err := o.targetBrokers(all, m.Brokers.NodeIDs())
-	if err != nil {
-		return nil, err
-	}
-	cordoned := cordonedBrokers(ctx, c, brokers)
-	for _, p := range all {
-		if excluded := topicpart.Without(cordoned, p.replicas); len(brokers)-len(excluded) < cmp.Or(max(o.Replicas, 0), len(p.replicas)) {
-			return nil, fmt.Errorf("too few brokers are available for %s-%d: %w", p.topic, p.partition, cordonedError(excluded))
-		}
-	}
-	racks := map[int32]string{}
-	for _, b := range m.Brokers {
-		if b.Rack != nil {
-			racks[b.NodeID] = *b.Rack
-		}
-	}
-	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(all, m.Brokers.NodeIDs())}
-	f := &balancer{brokers: brokers, cordoned: cordoned, racks: racks, weight: unitWeight}
-	if o.Bytes {
-		if f.slack, err = sortBySize(all, len(brokers)); err != nil {
-			return nil, err
-		}
-		f.weight = (*assignment).weight
-	}
-	f.spread(all, o.Replicas)
-	balanceLeaders(all)
-	for _, p := range all {
-		topicpart.Put(plan.Wanted, p.topic, p.partition, p.replicas)
-	}
-	var same []int32
-	for _, l := range plan.Before {
-		same = append(same, l.Broker)
-	}
-	plan.After = loads(all, same)
-	return plan, nil
-}
-
-// toBalance returns the partitions to balance. It fails if any of them is being reassigned.
-func toBalance(ctx context.Context, c *conn.Cluster, o Balance) (m kadm.Metadata, all []*assignment, err error) {
 	if err := c.CheckTopics(ctx, o.Topics); err != nil {
-		return m, nil, err
+		return nil, err
 	}
-	if m, err = c.Metadata(ctx); err != nil {
-		return m, nil, err
+	m, err := c.Metadata(ctx)
+	if err != nil {
+		return nil, err
 	}
 	moving, err := Moves(ctx, c)
 	if err != nil {
-		return m, nil, err
+		return nil, err
 	}
-	var set kadm.TopicsSet
-	for _, t := range m.Topics.Sorted() {
-		for _, p := range t.Partitions.Sorted() {
-			if len(o.Topics) == 0 || slices.Contains(o.Topics, t.Topic) {
-				all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas), isr: p.ISR, bytes: -1})
-				set.Add(t.Topic, p.Partition)
+	if err := checkNotMoving(moving, func(topic string, _ int32) bool { return len(o.Topics) == 0 || slices.Contains(o.Topics, topic) }); err != nil {
+		return nil, err
+	}
+	model := clusterModel(ctx, c, m, o.Topics, nil)
+	if err := addTopicConfigs(ctx, c, model.Partitions); err != nil {
+		return nil, err
+	}
+	return o.plan(model)
+}
+
+// plan balances a cluster, of which the model lists the live brokers.
+func (o Balance) plan(model balance.Cluster) (*BalancePlan, error) {
+	if err := o.selectBrokers(&model); err != nil {
+		return nil, err
+	}
+	if err := o.checkPartitions(model); err != nil {
+		return nil, err
+	}
+	if !o.AllGoals {
+		poolDirs(model.Brokers)
+	}
+	result := balance.Plan(model, o.plannerOptions())
+	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(result.Before), After: loads(result.After)}
+	for _, f := range result.Findings {
+		// An offline partition must not keep the others on a lost broker from being replicated again.
+		if f.Goal == balance.ReplicationFactor && f.Broker < 0 || (f.Goal == balance.ReplicationFactor || f.Goal == balance.Drain) && f.Kind != balance.NoSource {
+			return nil, errors.New(f.Message)
+		}
+		plan.Warnings = append(plan.Warnings, f.Message)
+	}
+	var excluded []string
+	for _, p := range model.Partitions {
+		if topicpart.Put(plan.Wanted, p.Topic, p.Index, p.Replicas); p.Excluded {
+			excluded = append(excluded, p.Topic)
+		}
+	}
+	for _, topic := range slices.Compact(excluded) {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("topic %s is not balanced because it sets %s", topic, config.BalancerExclude))
+	}
+	for _, move := range result.Moves {
+		topicpart.Put(plan.Wanted, move.Topic, move.Partition, move.To)
+	}
+	return plan, nil
+}
+
+func (o Balance) plannerOptions() balance.Options {
+	options := balance.Options{ReplicationFactor: max(o.Replicas, 0), Goals: []balance.Goal{
+		balance.RackPlacement, balance.ReplicationFactor, balance.Drain, balance.ReplicaCount, balance.LeaderRacks, balance.LeaderCount,
+	}}
+	if o.Bytes {
+		options.Goals = append(options.Goals, balance.ReplicaBytes)
+	}
+	if o.AllGoals {
+		options.Goals = append(options.Goals, balance.DiskUsage)
+	} else {
+		options.ExactCounts, options.DiskThreshold = true, fullDisk
+	}
+	return options
+}
+
+// selectBrokers marks the brokers that must end up without replicas: a live one as draining, and any other as lost.
+func (o Balance) selectBrokers(model *balance.Cluster) error {
+	var live []int32
+	for _, b := range model.Brokers {
+		live = append(live, b.ID)
+	}
+	targets, err := o.targetBrokers(model.Partitions, live)
+	if err != nil {
+		return err
+	}
+	for i, b := range model.Brokers {
+		model.Brokers[i].Draining = !slices.Contains(targets, b.ID)
+	}
+	known := slices.Concat(live, targets)
+	for _, p := range model.Partitions {
+		for _, id := range topicpart.Without(p.Replicas, known) {
+			known, model.Brokers = append(known, id), append(model.Brokers, balance.Broker{ID: id, State: balance.Lost})
+		}
+	}
+	return nil
+}
+
+// checkPartitions returns an error if cordoned brokers leave too few brokers for a partition, or if a size is needed and unknown.
+func (o Balance) checkPartitions(model balance.Cluster) error {
+	var cordoned []int32
+	targets := 0
+	for _, b := range model.Brokers {
+		if b.State == balance.Live && !b.Draining {
+			if targets++; b.Cordoned {
+				cordoned = append(cordoned, b.ID)
 			}
 		}
 	}
-	if err := checkNotMoving(moving, set.Lookup); err != nil {
-		return m, nil, err
-	}
-	sizes := sizes(ctx, c, set)
-	for _, p := range all {
-		for _, size := range sizes[topicpart.Key{Topic: p.topic, Partition: p.partition}] {
-			p.bytes = max(p.bytes, size)
+	for _, p := range model.Partitions {
+		if closed := topicpart.Without(cordoned, p.Replicas); len(closed) > 0 && targets-len(closed) < cmp.Or(max(o.Replicas, 0), len(p.Replicas)) {
+			return fmt.Errorf("too few brokers are available for %s-%d: %w", p.Topic, p.Index, cordonedError(closed))
+		}
+		if o.Bytes && p.Bytes < 0 {
+			return fmt.Errorf("the size of %s-%d is unknown because none of its brokers (%s) reported it: start those brokers, or balance by replica count",
+				p.Topic, p.Index, topicpart.IDList(p.Replicas))
 		}
 	}
-	return m, all, nil
+	return nil
 }
 
-// loads returns the load of each broker. The named brokers are included even if they have no replicas.
-func loads(all []*assignment, named []int32) []Load {
-	found := map[int32]*Load{}
-	of := func(b int32) *Load {
-		if found[b] == nil {
-			found[b] = &Load{Broker: b}
-		}
-		return found[b]
-	}
-	for _, b := range named {
-		of(b)
-	}
-	for _, p := range all {
-		of(p.replicas[0]).First++
-		for _, r := range p.replicas {
-			of(r).Replicas++
-			of(r).Bytes += max(p.bytes, 0)
-		}
-	}
-	var out []Load
-	for _, b := range slices.Sorted(maps.Keys(found)) {
-		out = append(out, *found[b])
+func loads(all []balance.Load) (out []Load) {
+	for _, l := range all {
+		out = append(out, Load{Broker: l.Broker, Replicas: l.Replicas, First: l.Leaders, Bytes: l.Bytes})
 	}
 	return out
 }
 
 // targetBrokers returns the sorted IDs of the brokers that receive the replicas.
-func (o Balance) targetBrokers(all []*assignment, live []int32) ([]int32, error) {
+func (o Balance) targetBrokers(all []balance.Partition, live []int32) ([]int32, error) {
 	brokers := slices.Clone(o.Onto)
 	if len(brokers) == 0 {
 		missing := []int32{}
 		for _, p := range all {
-			missing = append(missing, topicpart.Without(topicpart.Without(p.replicas, live), o.Without)...)
+			missing = append(missing, topicpart.Without(topicpart.Without(p.Replicas, live), o.Without)...)
 		}
 		slices.Sort(missing)
 		if missing = slices.Compact(missing); len(missing) > 0 {
@@ -163,20 +194,24 @@ func (o Balance) targetBrokers(all []*assignment, live []int32) ([]int32, error)
 		}
 		brokers = live
 	}
-	for _, b := range o.Without {
-		if !slices.Contains(live, b) && !slices.ContainsFunc(all, func(p *assignment) bool { return slices.Contains(p.replicas, b) }) {
-			return nil, advice.Errorf(advice.ListBrokers, "cannot drain broker %d: it is not a live broker and has no replicas", b)
-		}
+	unknown := func(b int32) bool {
+		return !slices.Contains(live, b) && !slices.ContainsFunc(all, func(p balance.Partition) bool { return slices.Contains(p.Replicas, b) })
+	}
+	if i := slices.IndexFunc(o.Without, unknown); i >= 0 {
+		return nil, advice.Errorf(advice.ListBrokers, "cannot drain broker %d: it is not a live broker and has no replicas", o.Without[i])
 	}
 	brokers = topicpart.Without(brokers, o.Without)
+	if i := slices.IndexFunc(brokers, unknown); i >= 0 {
+		return nil, advice.Errorf(advice.ListBrokers, "cannot place replicas on broker %d: it is not a live broker", brokers[i])
+	}
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
 	if len(brokers) == 0 && len(all) > 0 {
 		return nil, errors.New("no broker would remain to host the replicas: start another broker first")
 	}
 	for _, p := range all {
-		if n := max(o.Replicas, 0); n > len(brokers) || n == 0 && len(p.replicas) > len(brokers) {
-			return nil, &TooFewBrokersError{p.topic, p.partition, cmp.Or(n, len(p.replicas)), len(brokers)}
+		if n := max(o.Replicas, 0); n > len(brokers) || n == 0 && len(p.Replicas) > len(brokers) {
+			return nil, &TooFewBrokersError{p.Topic, p.Index, cmp.Or(n, len(p.Replicas)), len(brokers)}
 		}
 	}
 	return brokers, nil

@@ -1,142 +1,120 @@
 package reassign
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
+
+	"kvorum/internal/balance"
 )
+
+// modelOf returns the live brokers 1 to n and one healthy partition of topic t for each replica list.
+func modelOf(n int32, lists ...[]int32) (model balance.Cluster) {
+	for id := range n {
+		model.Brokers = append(model.Brokers, balance.Broker{ID: id + 1})
+	}
+	for i, replicas := range lists {
+		model.Partitions = append(model.Partitions, balance.Partition{
+			Topic: "t", Index: int32(i), Replicas: replicas, ISR: replicas, Leader: replicas[0], Bytes: 10, ProduceRate: balance.Unknown,
+		})
+	}
+	return model
+}
 
 // TestBalance balances random assignments. Each partition must keep its replication factor and distinct replicas, all replicas must be on the target
 // brokers, and the replica counts must differ by at most one.
 func TestBalance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		old := rapid.IntRange(1, 8).Draw(t, "old brokers")
-		brokers := make([]int32, rapid.IntRange(1, 8).Draw(t, "brokers"))
-		for i := range brokers {
-			brokers[i] = int32(i + rapid.IntRange(0, 1).Draw(t, "shift")*100 + 1)
+		ids := []int32{1, 2, 3, 4, 5, 6, 7, 8}
+		old, onto := rapid.IntRange(1, 8).Draw(t, "old brokers"), rapid.Permutation(ids).Draw(t, "order")[:rapid.IntRange(1, 8).Draw(t, "brokers")]
+		factor := rapid.IntRange(1, min(old, len(onto))).Draw(t, "replicas")
+		lists := make([][]int32, rapid.IntRange(1, 40).Draw(t, "partitions"))
+		for i := range lists {
+			lists[i] = rapid.Permutation(ids[:old]).Draw(t, "placement")[:factor]
 		}
-		slices.Sort(brokers)
-		brokers = slices.Compact(brokers)
-		factor := rapid.IntRange(1, min(old, len(brokers))).Draw(t, "replicas")
-		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
-		for i := range all {
-			ids := rapid.Permutation([]int32{1, 2, 3, 4, 5, 6, 7, 8}[:old]).Draw(t, "placement")
-			all[i] = &assignment{topic: "t", partition: int32(i), replicas: slices.Clone(ids[:factor])}
+		plan, err := Balance{Onto: onto}.plan(modelOf(8, lists...))
+		if err != nil || len(plan.Wanted["t"]) != len(lists) {
+			t.Fatalf("got %+v and error %v", plan, err)
 		}
-		(&balancer{brokers: brokers, weight: unitWeight}).spread(all, 0)
-		balanceLeaders(all)
-		count := map[int32]int{}
-		for _, p := range all {
-			if len(p.replicas) != factor || len(slices.Compact(slices.Sorted(slices.Values(p.replicas)))) != factor {
-				t.Fatalf("partition %d has replicas %v, want %d distinct ones", p.partition, p.replicas, factor)
+		counts := make([]int, len(onto))
+		for p, replicas := range plan.Wanted["t"] {
+			if len(replicas) != factor || len(slices.Compact(slices.Sorted(slices.Values(replicas)))) != factor {
+				t.Fatalf("partition %d has replicas %v, want %d distinct ones", p, replicas, factor)
 			}
-			for _, r := range p.replicas {
-				if !slices.Contains(brokers, r) {
-					t.Fatalf("partition %d is on broker %d, want one of %v", p.partition, r, brokers)
+			for _, r := range replicas {
+				if !slices.Contains(onto, r) {
+					t.Fatalf("partition %d is on broker %d, want one of %v", p, r, onto)
 				}
-				count[r]++
+				counts[slices.Index(onto, r)]++
 			}
-		}
-		counts := make([]int, len(brokers))
-		for i, b := range brokers {
-			counts[i] = count[b]
 		}
 		if slices.Max(counts)-slices.Min(counts) > 1 {
-			t.Fatalf("brokers %v have %v replicas", brokers, counts)
+			t.Fatalf("brokers %v have %v replicas", onto, counts)
 		}
 	})
 }
 
-// TestBalanceRacks checks that each partition spans as many racks as possible after balancing.
-func TestBalanceRacks(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		brokers, racks, names := []int32{1, 2, 3, 4, 5, 6}, map[int32]string{}, map[string]bool{}
-		for _, b := range brokers {
-			racks[b] = rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "rack")
-			names[racks[b]] = true
-		}
-		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
-		for i := range all {
-			all[i] = &assignment{topic: "t", partition: int32(i),
-				replicas: slices.Clone(rapid.Permutation(brokers).Draw(t, "placement")[:rapid.IntRange(1, 4).Draw(t, "replicas")])}
-		}
-		(&balancer{brokers: brokers, racks: racks, weight: unitWeight}).spread(all, 0)
-		for _, p := range all {
-			if got, want := p.inRacks(0, p.replicas[0], racks), min(len(p.replicas), len(names)); got != want {
-				t.Fatalf("replicas %v span %d racks of %v, want %d", p.replicas, got, racks, want)
+// TestBalanceOptions starts with four partitions of 10 bytes on the first of two brokers.
+func TestBalanceOptions(t *testing.T) {
+	disks := func(broker int, used ...int64) func(*balance.Cluster) {
+		return func(c *balance.Cluster) {
+			for _, n := range used {
+				c.Brokers[broker-1].Dirs = append(c.Brokers[broker-1].Dirs, balance.Dir{Capacity: 100, Used: n})
 			}
 		}
-	})
-}
-
-// TestBalanceBytes checks that no further move would improve the balance by more than the 5% slack.
-func TestBalanceBytes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		brokers := []int32{1, 2, 3, 4}
-		all := make([]*assignment, rapid.IntRange(1, 40).Draw(t, "partitions"))
-		total := int64(0)
-		for i := range all {
-			all[i] = &assignment{topic: "t", partition: int32(i), replicas: slices.Clone(rapid.Permutation(brokers).Draw(t, "placement")[:2]),
-				bytes: rapid.Int64Range(0, 1000).Draw(t, "bytes")}
-			total += 2 * all[i].bytes
-		}
-		slack, err := sortBySize(all, len(brokers))
-		if err != nil {
-			t.Fatal(err)
-		}
-		(&balancer{brokers: brokers, weight: (*assignment).weight, slack: slack}).spread(all, 0)
-		load := map[int32]int64{}
-		for _, b := range loads(all, brokers) {
-			load[b.Broker] = b.Bytes
-		}
-		for _, p := range all {
-			for _, r := range p.replicas {
-				for _, b := range brokers {
-					if !slices.Contains(p.replicas, b) && p.bytes > 0 && load[r] > load[b]+p.bytes+total/4/20 {
-						t.Fatalf("loads are %v, but moving %d bytes from broker %d to %d would improve them", load, p.bytes, r, b)
-					}
-				}
-			}
-		}
-		all[0].bytes = -1
-		if _, err := sortBySize(all, len(brokers)); err == nil || !strings.Contains(err.Error(), "is unknown") {
-			t.Fatalf("balancing without sizes: got %v", err)
-		}
-	})
-}
-
-// TestBalanceReplicas checks that new replicas go to other racks and that the least valuable replicas are removed.
-func TestBalanceReplicas(t *testing.T) {
-	racks := map[int32]string{1: "a", 2: "a", 3: "b", 4: "b"}
+	}
 	for _, c := range []struct {
-		name          string
-		replicas, isr []int32
-		brokers       []int32
-		count         int
-		want          []int32
+		name    string
+		options Balance
+		change  func(*balance.Cluster)
+		want    string // the replica counts and the warnings, or the error
 	}{
-		{"more", []int32{1}, []int32{1}, []int32{1, 2, 3}, 2, []int32{1, 3}},
-		{"removes an out-of-sync replica", []int32{1, 3, 4}, []int32{1, 4}, []int32{1, 2, 3, 4}, 2, []int32{1, 4}},
-		{"removes a replica that shares a rack", []int32{1, 2, 3}, []int32{1, 2, 3}, []int32{1, 2, 3, 4}, 2, []int32{1, 3}},
-		{"removes a replica on a drained broker", []int32{1, 3}, []int32{1, 3}, []int32{2, 3}, 1, []int32{3}},
+		{"by count", Balance{}, nil, "[2 2] []"},
+		{"by bytes", Balance{Bytes: true}, func(c *balance.Cluster) { c.Partitions[0].Bytes = 30 }, "[3 1]"},
+		{"by bytes without a size", Balance{Bytes: true}, func(c *balance.Cluster) { c.Partitions[0].Bytes = balance.Unknown }, "size of t-0 is unknown"},
+		{"nearly full disk", Balance{}, disks(2, 80), "[3 1] [broker 1 has a replica count of 3"},
+		{"all goals relieve a disk", Balance{AllGoals: true}, disks(1, 99), "[1 3]"},
+		{"drain onto a full disk", Balance{Without: []int32{1}}, disks(2, 80), "cannot be moved off broker 1 because no suitable broker has enough disk space"},
+		{"drain onto several disks", Balance{Without: []int32{1}}, disks(2, 80, 80, 80), "[0 4] []"},
+		{"drain of the last broker", Balance{Without: []int32{1, 2}}, nil, "start another broker first"},
+		{"drain with an offline partition", Balance{Without: []int32{1}}, func(c *balance.Cluster) { c.Partitions[2].Leader = -1 },
+			"[1 3] [t-2 cannot be moved off broker 1 because there is no live, in-sync leader"},
+		{"more replicas for an offline partition", Balance{Replicas: 2}, func(c *balance.Cluster) { c.Partitions[2].Leader = -1 },
+			"error: t-2 cannot reach the replication factor"},
+		{"unknown target", Balance{Onto: []int32{1, 9}}, nil, "cannot place replicas on broker 9"},
 	} {
-		p := &assignment{topic: "t", replicas: slices.Clone(c.replicas), isr: c.isr}
-		f := &balancer{brokers: c.brokers, racks: racks, weight: unitWeight}
-		if f.spread([]*assignment{p}, c.count); !slices.Equal(p.replicas, c.want) {
-			t.Errorf("%s: replicas %v become %v, want %v", c.name, c.replicas, p.replicas, c.want)
+		model := modelOf(2, []int32{1}, []int32{1}, []int32{1}, []int32{1})
+		if c.change != nil {
+			c.change(&model)
+		}
+		plan, err := c.options.plan(model)
+		got := fmt.Sprint("error: ", err)
+		if err == nil {
+			got = fmt.Sprint([]int{plan.After[0].Replicas, plan.After[1].Replicas}, plan.Warnings)
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
 }
 
-// TestBalanceNeedsABroker checks that the last broker cannot be drained, and that the error asks for another broker instead of fewer replicas.
-func TestBalanceNeedsABroker(t *testing.T) {
-	all := []*assignment{{topic: "t", replicas: []int32{1}}}
-	if _, err := (Balance{Without: []int32{1}}).targetBrokers(all, []int32{1}); err == nil || !strings.Contains(err.Error(), "start another broker first") {
-		t.Errorf("draining the only broker: got %v", err)
+func TestAddLogDirs(t *testing.T) {
+	holds := func(size int64, future bool) []kmsg.DescribeLogDirsResponseDirTopic {
+		return []kmsg.DescribeLogDirsResponseDirTopic{{Topic: "t", Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Size: size, IsFuture: future}}}}
 	}
-	if got, err := (Balance{Without: []int32{1}}).targetBrokers(all, []int32{1, 2}); err != nil || !slices.Equal(got, []int32{2}) {
-		t.Errorf("draining one of two brokers: got targets %v, %v", got, err)
+	model := modelOf(2, []int32{2, 1})
+	model.Partitions[0].Dirs = []int{balance.Unknown, balance.Unknown}
+	addLogDirs(model, [][]kmsg.DescribeLogDirsResponseDir{{
+		{Dir: "/offline", ErrorCode: 56},
+		{Dir: "/old", TotalBytes: -1, UsableBytes: -1, Topics: holds(99, true)},
+		{Dir: "/data", TotalBytes: 100, UsableBytes: 30, Topics: holds(20, false)},
+	}, nil})
+	p, want := model.Partitions[0], []balance.Dir{{Path: "/old"}, {Path: "/data", Capacity: 100, Used: 70}}
+	if p.Bytes != 20 || !slices.Equal(p.Dirs, []int{balance.Unknown, 1}) || !slices.Equal(model.Brokers[0].Dirs, want) || model.Brokers[1].Dirs != nil {
+		t.Errorf("got %+v", model)
 	}
 }

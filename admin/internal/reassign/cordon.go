@@ -15,25 +15,31 @@ import (
 // cordonedBrokers returns the brokers among ids whose online log directories are all cordoned (KIP-1066). A broker that does not report its
 // directories counts as not cordoned, because the controller checks each reassignment anyway.
 func cordonedBrokers(ctx context.Context, c *conn.Cluster, ids []int32) (cordoned []int32) {
+	for i, dirs := range describeLogDirs(ctx, c, ids, []kmsg.DescribeLogDirsRequestTopic{}) {
+		if allCordoned(dirs) {
+			cordoned = append(cordoned, ids[i])
+		}
+	}
+	return cordoned
+}
+
+// describeLogDirs returns the log directories of each broker, with the given partitions or, if topics is nil, with all. A broker that does not respond
+// in time has none.
+func describeLogDirs(ctx context.Context, c *conn.Cluster, ids []int32, topics []kmsg.DescribeLogDirsRequestTopic) [][]kmsg.DescribeLogDirsResponseDir {
 	ctx, cancel := context.WithTimeout(ctx, min(c.Access.Timeout, sizesTimeout))
 	defer cancel()
-	brokers, found := make([]cluster.BrokerInfo, len(ids)), make([]bool, len(ids))
+	brokers, dirs := make([]cluster.BrokerInfo, len(ids)), make([][]kmsg.DescribeLogDirsResponseDir, len(ids))
 	for i, id := range ids {
 		brokers[i].ID = id
 	}
 	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		req := kmsg.NewPtrDescribeLogDirsRequest()
-		req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would request all partitions
+		req.Topics = topics
 		if resp, err := req.RequestWith(ctx, c.Client.Broker(int(b.ID))); err == nil {
-			found[i] = allCordoned(resp.Dirs)
+			dirs[i] = resp.Dirs
 		}
 	})
-	for i, id := range ids {
-		if found[i] {
-			cordoned = append(cordoned, id)
-		}
-	}
-	return cordoned
+	return dirs
 }
 
 func allCordoned(dirs []kmsg.DescribeLogDirsResponseDir) (cordoned bool) {

@@ -21,7 +21,14 @@ func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Movi
 	if err != nil {
 		return nil, err
 	}
-	plan := balance.Plan(drainModel(m, broker, cordonedBrokers(ctx, c, m.Brokers.NodeIDs()), moving), balance.Options{Goals: []balance.Goal{balance.Drain}})
+	model := clusterModel(ctx, c, m, nil, moving)
+	poolDirs(model.Brokers)
+	if i := slices.IndexFunc(model.Brokers, func(b balance.Broker) bool { return b.ID == broker }); i >= 0 {
+		model.Brokers[i].Draining = true
+	} else {
+		model.Brokers = append(model.Brokers, balance.Broker{ID: broker, State: balance.Down, Draining: true})
+	}
+	plan := balance.Plan(model, balance.Options{Goals: []balance.Goal{balance.Drain}, DiskThreshold: fullDisk})
 	var obstacles []string
 	for _, f := range plan.Findings {
 		if f.Goal == balance.Drain {
@@ -36,30 +43,6 @@ func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Movi
 		topicpart.Put(wanted, move.Topic, move.Partition, move.To)
 	}
 	return wanted, checkDrained(m, broker, wanted, moving)
-}
-
-// drainModel describes a cluster to the planner, without sizes and rates. The replicas are then spread by their count.
-func drainModel(m kadm.Metadata, draining int32, cordoned []int32, moving []Moving) (model balance.Cluster) {
-	if !slices.Contains(m.Brokers.NodeIDs(), draining) {
-		model.Brokers = append(model.Brokers, balance.Broker{ID: draining, State: balance.Down, Draining: true})
-	}
-	for _, b := range m.Brokers {
-		model.Brokers = append(model.Brokers, balance.Broker{
-			ID: b.NodeID, Rack: conn.OrEmpty(b.Rack), Draining: b.NodeID == draining, Cordoned: slices.Contains(cordoned, b.NodeID),
-		})
-	}
-	targets := map[topicpart.Key][]int32{}
-	for _, one := range moving {
-		targets[topicpart.Key{Topic: one.Topic, Partition: one.Partition}] = one.Move().To
-	}
-	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
-		target, frozen := targets[topicpart.Key{Topic: p.Topic, Partition: p.Partition}]
-		model.Partitions = append(model.Partitions, balance.Partition{
-			Topic: p.Topic, Index: p.Partition, Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, Frozen: frozen, Target: target,
-			Bytes: balance.Unknown, ProduceRate: balance.Unknown, FetchRate: balance.Unknown,
-		})
-	})
-	return model
 }
 
 // checkDrained returns an error if a plan leaves a replica on the broker. Callers unregister a broker whose plan is empty, so this must not depend on

@@ -65,7 +65,11 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "balance", Short: "Balance replicas and leaders, drain a broker, or change the replication factor", Args: cobra.NoArgs,
 		Long: "Reassign partitions so that the brokers' replica counts differ by at most one, and likewise their\n" +
 			"preferred leader counts. With --by bytes, balance disk usage instead, to within about 5%. A\n" +
-			"partition is spread over more racks if possible, and never over fewer.\n\n" +
+			"partition is spread over more racks if possible, and never over fewer. No replica moves to a disk\n" +
+			"that is 90% full, and the topic configs kvorum.balancer.exclude and kvorum.balancer.leader.racks\n" +
+			"apply.\n\n" +
+			"With --by goals, plan as the controller's balancer does, on any Kafka cluster: also relieve disks\n" +
+			"that are more than 80% full, and tolerate counts within 10% of even. Network traffic is ignored.\n\n" +
 			"Use --without to drain brokers before you decommission them, and --replicas to change the\n" +
 			"replication factor of topics. Review the plan with --dry-run first.",
 		Example: "  kvorum partitions balance --dry-run\n" +
@@ -73,17 +77,17 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  kvorum partitions balance --without 4 --write-plan plan.json\n" +
 			"  kvorum partitions balance --topics orders --replicas 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if by != byReplicas && by != byBytes {
-				return exit.UsageError(fmt.Sprintf("invalid --by %q: must be %s or %s", by, byReplicas, byBytes))
+			if by != byReplicas && by != byBytes && by != byGoals {
+				return exit.UsageError(fmt.Sprintf("invalid --by %q: must be %s, %s or %s", by, byReplicas, byBytes, byGoals))
 			}
 			if cmd.Flags().Changed("replicas") && (o.Replicas < 1 || len(o.Topics) == 0) {
 				return exit.UsageError("--replicas must be at least 1, and requires --topics")
 			}
-			o.Bytes = by == byBytes
+			o.Bytes, o.AllGoals = by == byBytes, by == byGoals
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.balance(ctx, cmd, c, o) })
 		},
 	}
-	cmd.Flags().StringVar(&by, "by", byReplicas, "what to balance: replicas or bytes")
+	cmd.Flags().StringVar(&by, "by", byReplicas, "what to balance: replicas, bytes or goals")
 	cmd.Flags().StringSliceVar(&o.Topics, "topics", nil, "comma-separated topics (default: all)")
 	cmd.Flags().Int32SliceVar(&o.Onto, "onto", nil, "comma-separated IDs of the brokers to place the replicas on (default: all brokers)")
 	cmd.Flags().Int32SliceVar(&o.Without, "without", nil, "comma-separated IDs of the brokers to drain")
@@ -103,7 +107,19 @@ func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 			return err
 		}
 	}
-	return f.move(ctx, cmd, c, plan.Wanted)
+	for _, warning := range plan.Warnings {
+		output.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+	}
+	if err := f.move(ctx, cmd, c, plan.Wanted); err != nil {
+		return err
+	}
+	for _, l := range plan.After {
+		if l.Replicas > 0 && (slices.Contains(o.Without, l.Broker) || len(o.Onto) > 0 && !slices.Contains(o.Onto, l.Broker)) {
+			return fmt.Errorf("broker %d keeps the replicas of %s without a leader: start a broker that has their data, and run the command again",
+				l.Broker, output.PartitionCount(l.Replicas))
+		}
+	}
+	return nil
 }
 
 // balanceHint adds the flags that would resolve an error to its message.
@@ -123,6 +139,7 @@ func balanceHint(err error) error {
 const (
 	byReplicas = "replicas"
 	byBytes    = "bytes"
+	byGoals    = "goals"
 )
 
 // showLoads prints each broker's load before and after balancing, followed by a blank line.
