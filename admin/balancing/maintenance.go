@@ -4,25 +4,19 @@ import (
 	"context"
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"kvorum/protocol/balancer"
 )
 
-// MarkMaintenance keeps the balancer from starting moves until ClearMaintenance, and reports whether the broker now has a mark. It writes nothing if
-// the cluster has no balancer or the balancer executes no moves. If the balancer is enabled during the maintenance, it recognizes the broker by its
-// position in the replica lists.
+// MarkMaintenance keeps the balancer from starting moves until ClearMaintenance, and reports whether the broker now has a mark. The mark is stored in
+// every mode, because auto mode or a decommission can begin during the maintenance. It is not an error if the cluster needs no mark: it has no
+// balancer, a migration from ZooKeeper already holds the balancer, or the broker is not registered.
 func (c *Client) MarkMaintenance(ctx context.Context, broker int32) (marked bool, err error) {
-	status, err := c.Status(ctx, 1)
-	switch {
-	case errors.Is(err, ErrUnsupported):
-		return false, nil
-	case err != nil:
-		return false, err
-	case Marked(status, broker):
-		return true, nil
-	case !Executes(status):
+	_, err = c.Alter(ctx, balancer.Change{Action: balancer.StartMaintenance, Broker: &broker})
+	if errors.Is(err, ErrUnsupported) || errors.Is(err, kerr.UnsupportedVersion) || errors.Is(err, kerr.BrokerIDNotRegistered) {
 		return false, nil
 	}
-	_, err = c.Alter(ctx, balancer.Change{Action: balancer.StartMaintenance, Broker: &broker})
 	return err == nil, err
 }
 

@@ -25,9 +25,9 @@ func Draining(s *balancer.Status, broker int32) bool {
 	return d != nil && d.State != balancer.DecommissionDone
 }
 
-// Marked reports whether the broker has a maintenance mark.
+// Marked reports whether the broker has a maintenance mark, or the balancer has inferred its maintenance from an operator's reassignments.
 func Marked(s *balancer.Status, broker int32) bool {
-	return s != nil && slices.ContainsFunc(s.Maintenance, func(m balancer.Maintenance) bool { return m.Broker == broker && !m.Inferred })
+	return s != nil && slices.ContainsFunc(s.Maintenance, func(m balancer.Maintenance) bool { return m.Broker == broker })
 }
 
 // Executes reports whether the balancer runs its plans, as opposed to only reporting them. A pause does not change the result.

@@ -216,9 +216,9 @@ type brokerMarks struct {
 	MaintenanceMark bool `json:"maintenance_mark,omitempty"`
 }
 
-// annotate returns the marks of a broker. s may be nil.
+// annotate returns the marks of a broker. s may be nil. A maintenance mark counts only while it holds moves back.
 func annotate(broker int32, s *balancer.Status) brokerMarks {
-	return brokerMarks{Decommissioning: balancing.Draining(s, broker), MaintenanceMark: balancing.Marked(s, broker)}
+	return brokerMarks{Decommissioning: balancing.Draining(s, broker), MaintenanceMark: balancing.Executes(s) && balancing.Marked(s, broker)}
 }
 
 // describe appends the marks to a broker's state.
@@ -246,7 +246,7 @@ func balancerSteps(s *balancer.Status) (steps []string) {
 	switch {
 	case s.Mode == balancer.ModeOff:
 		steps = append(steps, "to see a plan without running it: `kvorum cluster config set kvorum.balancer.mode=advise`")
-	case s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s):
+	case s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && len(s.Holds) == 0 && !balancing.Executes(s):
 		steps = append(steps, "to run this plan once: save it with --write-plan FILE, then run `kvorum partitions move --file FILE --throttle 50MB`")
 		fallthrough
 	case s.Mode == balancer.ModeAdvise:

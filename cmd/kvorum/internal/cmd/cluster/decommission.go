@@ -170,7 +170,8 @@ func (d *decommission) detached(ctx context.Context, cause error) error {
 // sayVoter points out that a combined node remains a controller.
 func (d *decommission) sayVoter() {
 	if d.report.Voter {
-		d.say("node %[1]d is also a controller and remains a voter: before you retire the node, remove it with `kvorum quorum remove %[1]d`", d.report.Broker)
+		d.say("node %[1]d is also a controller and remains a voter: to retire the node, run `kvorum quorum remove %[1]d` before you stop it; "+
+			"to keep the controller, restart it with process.roles=controller", d.report.Broker)
 	}
 }
 

@@ -44,7 +44,7 @@ func (d *decommission) fromClient(ctx context.Context) error {
 	if !drain.Empty() {
 		d.say("decommissioning broker %d from this client, because the cluster's balancer is not available: %s", d.report.Broker, d.work())
 	}
-	for !drain.Empty() { // A topic that is created meanwhile can have replicas on the broker.
+	for !drain.Empty() { // A topic that is created during the drain can have replicas on the broker.
 		if err := d.startDrain(ctx, drain); err != nil {
 			return err
 		}

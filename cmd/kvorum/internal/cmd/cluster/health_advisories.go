@@ -37,7 +37,8 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 	if s == nil {
 		return nil
 	}
-	if s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s) {
+	// During maintenance, the plan would return leadership to the drained broker.
+	if s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s) && len(s.Maintenance) == 0 {
 		all = append(all, advisory{
 			Kind: advisoryPlan, Summary: "the balancer recommends " + planText(&s.Plan), Plan: &s.Plan,
 			Remedy: "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
@@ -54,7 +55,7 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 		all = append(all, advisory{Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`"})
 	}
 	for _, m := range s.Maintenance {
-		if m.Inferred && !balancing.Executes(s) {
+		if s.Plan.TotalMoves == 0 && !balancing.Executes(s) {
 			continue // It holds nothing back.
 		}
 		since := ""
@@ -62,8 +63,9 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 			since = fmt.Sprintf(" for %v", wholeSeconds(s.NowMs-m.SinceMs))
 		}
 		all = append(all, advisory{
-			Kind: advisoryMaintenance, Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts no moves", m.Broker, since),
-			Remedy: "when the maintenance is over, run " + endMaintenance(m.Broker),
+			Kind:    advisoryMaintenance,
+			Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts and recommends no moves", m.Broker, since),
+			Remedy:  "when the maintenance is over, run " + endMaintenance(m.Broker),
 		})
 	}
 	for i := range s.Decommissions {

@@ -30,8 +30,8 @@ func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"A topic created during maintenance can have the broker as its preferred leader; the status command\n" +
 			"reports this, and running start again corrects it. `kvorum partitions balance` also assigns\n" +
 			"leadership to the broker again.\n\n" +
-			"If the balancer is in auto mode or is decommissioning a broker, start also stores a maintenance mark.\n" +
-			"The balancer then starts no moves until stop removes the mark.",
+			"If the cluster has a balancer, start also stores a maintenance mark. The balancer then starts no\n" +
+			"moves until stop removes the mark.",
 	}
 	cmd.AddCommand(maintenanceChange(flags, true), maintenanceChange(flags, false), maintenanceStatus(flags))
 	return cmd

@@ -18,7 +18,7 @@ type maintenanceState struct {
 	Drained bool `json:"drained"`
 	// SafeToStop is set if the status command would succeed for this broker.
 	SafeToStop bool `json:"safe_to_stop"`
-	// Marked is set if the broker has a maintenance mark, which keeps the balancer from starting moves.
+	// Marked is set if the broker has a maintenance mark that keeps the balancer from running its plans.
 	Marked bool `json:"maintenance_mark,omitempty"`
 }
 
@@ -46,7 +46,7 @@ func showAllMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 		}
 		m.Live = b.Answers()
 		s := maintenanceStateOf(m)
-		s.Marked = balancing.Marked(probe(), b.ID)
+		s.Marked = annotate(b.ID, probe()).MaintenanceMark
 		states = append(states, s)
 		rows = append(rows, []string{strconv.Itoa(int(b.ID)), strconv.FormatBool(m.Live), strconv.FormatBool(s.Drained), strconv.FormatBool(s.SafeToStop),
 			strconv.Itoa(m.Replicas), strconv.Itoa(m.Leads), strconv.Itoa(len(m.Alone)), strconv.Itoa(len(m.Short))})
