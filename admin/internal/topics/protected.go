@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
@@ -30,11 +31,29 @@ func protectedTopics(ctx context.Context, c *conn.Cluster, names []string) map[s
 
 // explainGuardrails names the guardrail that rejected a deletion. kafka-go uses a version of DeleteTopics that has no message.
 func explainGuardrails(ctx context.Context, c *conn.Cluster, byTopic map[string]error) {
-	var rejected []string
-	for name, err := range byTopic {
-		if errors.Is(err, kafka.PolicyViolation) {
-			rejected = append(rejected, name)
+	unexplained := func() (names []string) {
+		for name, err := range byTopic {
+			if code, bare := err.(kafka.Error); bare && code == kafka.PolicyViolation {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
+	maps.Copy(byTopic, protectedTopics(ctx, c, unexplained()))
+	names := unexplained()
+	if len(names) == 0 {
+		return
+	}
+	// Apache Kafka brokers do not serve the query, so the deletion is repeated at a version that has a message. That is only the fallback, because the
+	// controller counts the violation again.
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	results, _ := c.Admin.DeleteTopics(ctx, names...) // A topic without a result keeps its first error.
+	for name, r := range results {
+		if r.Err == nil {
+			byTopic[name] = nil // The policy has changed in the meantime.
+		} else if errors.Is(r.Err, kerr.PolicyViolation) && r.ErrMessage != "" {
+			byTopic[name] = fmt.Errorf("%w: %s", kafka.PolicyViolation, r.ErrMessage)
 		}
 	}
-	maps.Copy(byTopic, protectedTopics(ctx, c, rejected))
 }
