@@ -16,8 +16,6 @@ import (
 	"slices"
 	"sync"
 
-	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
-
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/otlp"
 	"kvorum/broker/telemetry/payload"
@@ -155,8 +153,10 @@ func (s *Service) Push(p core.Push) errcode.Code {
 	if code != errcode.None {
 		return code
 	}
-	var totals []payload.Total
-	if err := s.decode(p.Payload, func(data *metricspb.MetricsData) { totals = payload.Totals(data) }); err != nil {
+	buffer, release := s.acquireDecoder()
+	totals, err := payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
+	release()
+	if err != nil {
 		return s.reject(&p, err)
 	}
 	p.Payload.Data = bytes.Clone(p.Payload.Data) // The request's frame can be much larger than the payload.
@@ -186,17 +186,14 @@ func (s *Service) reject(p *core.Push, err error) errcode.Code {
 	return code
 }
 
-// decode passes a decoded payload to use, which must not retain it, because the limit on concurrent decoders is what bounds its memory.
-func (s *Service) decode(e payload.Encoded, use func(*metricspb.MetricsData)) error {
+// acquireDecoder waits until the caller may decode a payload, and returns a decompression buffer.
+func (s *Service) acquireDecoder() (buffer *[]byte, release func()) {
 	s.decoders <- struct{}{}
-	defer func() { <-s.decoders }()
-	buffer := s.buffers.Get().(*[]byte)
-	defer s.buffers.Put(buffer)
-	data, err := payload.Decode(e, s.cfg.MaxBytes, buffer)
-	if err == nil {
-		use(data)
+	buffer = s.buffers.Get().(*[]byte)
+	return buffer, func() {
+		s.buffers.Put(buffer)
+		<-s.decoders
 	}
-	return err
 }
 
 // Instances returns the client instances that have recently sent a telemetry request to this broker, ordered by principal and instance ID.
@@ -221,8 +218,13 @@ func (s *Service) Metrics(key core.Key) (m payload.Metrics, ok bool) {
 	s.mu.Lock()
 	encoded, ok := s.store.LastPush(s.cfg.Clock.Now(), key)
 	s.mu.Unlock()
-	ok = ok && s.decode(encoded, func(data *metricspb.MetricsData) { m = payload.Flatten(data) }) == nil
-	return m, ok
+	if !ok {
+		return m, false
+	}
+	buffer, release := s.acquireDecoder()
+	defer release()
+	data, err := payload.Decode(encoded, s.cfg.MaxBytes, buffer)
+	return payload.Flatten(data), err == nil
 }
 
 // Snapshot holds the values for one Prometheus scrape.

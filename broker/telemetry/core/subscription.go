@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,21 +75,9 @@ func attribute(selector string, id kafka.UUID, c *Client) string {
 	case "client_software_version":
 		return c.SoftwareVersion
 	case "client_source_address":
-		return hostAddress(c.Address.Addr())
+		return kafka.HostText(c.Address.Addr())
 	case "client_source_port":
 		return strconv.Itoa(int(c.Address.Port()))
 	}
 	return ""
-}
-
-// hostAddress formats an address like Java's InetAddress.getHostAddress, which does not compress the zeros of an IPv6 address.
-func hostAddress(address netip.Addr) string {
-	if address = address.Unmap(); !address.Is6() {
-		return address.String()
-	}
-	var groups []string
-	for group := range slices.Chunk(address.AsSlice(), 2) {
-		groups = append(groups, strconv.FormatUint(uint64(binary.BigEndian.Uint16(group)), 16))
-	}
-	return strings.Join(groups, ":")
 }

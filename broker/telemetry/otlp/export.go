@@ -3,8 +3,6 @@ package otlp
 import (
 	"slices"
 	"strconv"
-	"strings"
-	"unicode"
 
 	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
 	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
@@ -15,7 +13,7 @@ import (
 	"kvorum/protocol/clients"
 )
 
-// identity returns the resource attributes that the broker adds to a push. The client_* names and principal are those of KIP-714. Prometheus and
+// identity returns the resource attributes that the broker adds to a push. KIP-714 defines the client_* names and principal. Prometheus and
 // other backends derive the identity of a series from the service.* attributes, so without them the series of different clients would collide.
 func (f *Forwarder) identity(key core.Key, c core.Client) []*commonpb.KeyValue {
 	var attributes []*commonpb.KeyValue
@@ -32,7 +30,7 @@ func (f *Forwarder) identity(key core.Key, c core.Client) []*commonpb.KeyValue {
 	return attributes
 }
 
-// reservedNames holds the canonical names that a client may not use: those of identity, and the labels that Prometheus derives from them.
+// reservedNames holds the canonical names that a client may not use: the identity attributes, and the labels that Prometheus derives from them.
 var reservedNames = []string{
 	"clientinstanceid", "clientid", "clientsoftwarename", "clientsoftwareversion", "clientsourceaddress", "clientsourceport",
 	"principal", "brokerid", "clusterid", "servicenamespace", "servicename", "serviceinstanceid", "job", "instance",
@@ -41,13 +39,15 @@ var reservedNames = []string{
 // reserved reports whether an attribute could be mistaken for the identity of a client. It ignores case and punctuation, because backends convert
 // names such as client.id and client_id to the same label.
 func reserved(a *commonpb.KeyValue) bool {
-	canonical := strings.Map(func(r rune) rune {
-		if r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) {
-			return -1
+	canonical := make([]byte, 0, 64)
+	for _, c := range []byte(a.GetKey()) {
+		if lower := c | 0x20; 'a' <= lower && lower <= 'z' {
+			canonical = append(canonical, lower)
+		} else if '0' <= c && c <= '9' {
+			canonical = append(canonical, c)
 		}
-		return unicode.ToLower(r)
-	}, a.GetKey())
-	return slices.Contains(reservedNames, canonical)
+	}
+	return slices.ContainsFunc(reservedNames, func(name string) bool { return name == string(canonical) })
 }
 
 // label combines the metrics of a push under one resource that has the given identity. It removes the reserved attributes from the resource, the

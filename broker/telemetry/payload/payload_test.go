@@ -44,6 +44,15 @@ func mustDecode(t testing.TB, e Encoded) *metricspb.MetricsData {
 	return data
 }
 
+func mustTotal(t testing.TB, e Encoded) []Total {
+	t.Helper()
+	totals, err := DecodeTotals(e, maxBytes, new([]byte))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return totals
+}
+
 func encode(t testing.TB, metrics ...*metricspb.Metric) []byte {
 	t.Helper()
 	data, err := proto.Marshal(&metricspb.MetricsData{
@@ -74,7 +83,7 @@ func nest(content []byte, numbers ...protowire.Number) []byte {
 
 func TestRecordedPushesHaveASummary(t *testing.T) {
 	for _, client := range recordedClients {
-		s := Summary{}.Next(Totals(mustDecode(t, recorded(t, client))))
+		s := Summary{}.Next(mustTotal(t, recorded(t, client)))
 		if s.LatencyAvgMs == nil || s.LatencyMaxMs == nil || *s.LatencyAvgMs > *s.LatencyMaxMs {
 			t.Errorf("%s: the latency is %v on average and at most %v", client, s.LatencyAvgMs, s.LatencyMaxMs)
 		}
@@ -101,10 +110,10 @@ func TestRealPayloadsMayFillTheSizeLimit(t *testing.T) {
 func TestEveryCodec(t *testing.T) {
 	for codec := batch.None; codec <= batch.Zstd; codec++ {
 		e := Encoded{codec, codec.Default().AppendCompressed(nil, encode(t, gauge("a", 7)))}
-		if got, want := Totals(mustDecode(t, e)), []Total{{"a", Gauge, 7, 7, 1, 1}}; !reflect.DeepEqual(got, want) {
+		if got, want := mustTotal(t, e), []Total{{"a", Gauge, 7, 7, 1, 1}}; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %v, want %v", codec, got, want)
 		}
-		if got := Totals(mustDecode(t, Encoded{Codec: codec})); got != nil {
+		if got := mustTotal(t, Encoded{Codec: codec}); got != nil {
 			t.Errorf("%s: an empty payload has the totals %v", codec, got)
 		}
 	}
@@ -132,6 +141,7 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 		"many attributes":   {Encoded{Data: encode(t, gauge("a", 1, manyAttributes...))}, true},
 		"truncated":         {Encoded{Data: encode(t, gauge("a", 1))[:10]}, false},
 		"invalid UTF-8":     {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 1)}, false},
+		"invalid attribute": {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 5, 1, 7, 2, 1)}, false},
 		"groups":            {Encoded{Data: bytes.Repeat(protowire.AppendTag(nil, 9, protowire.StartGroupType), maxBytes)}, false},
 	}
 	zeros := make([]byte, 32<<20)
@@ -141,7 +151,7 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 	}
 	for name, c := range cases {
 		var err error
-		used := allocated(func() { _, err = Decode(c.Encoded, maxBytes, new([]byte)) })
+		used := allocated(func() { _, err = DecodeTotals(c.Encoded, maxBytes, new([]byte)) })
 		if err == nil || errors.Is(err, ErrTooLarge) != c.tooLarge {
 			t.Errorf("%s: got %v, want an error with ErrTooLarge=%v", name, err, c.tooLarge)
 		}
@@ -159,7 +169,7 @@ func TestAcceptedPayloadsHaveBoundedMemory(t *testing.T) {
 		"exemplars":     nest(bytes.Repeat(nest(nil, 5), messages), 1, 2, 2, 5, 1),
 		"bucket counts": nest(make([]byte, maxBytes-100), 1, 2, 2, 10, 1, 8, 2),
 	} {
-		if used := allocated(func() { Totals(mustDecode(t, Encoded{Data: data})) }); used > 25*maxBytes {
+		if used := allocated(func() { mustDecode(t, Encoded{Data: data}) }); used > 25*maxBytes {
 			t.Errorf("%s: allocated %d bytes", name, used)
 		}
 	}
@@ -204,21 +214,25 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that no payload causes a panic, and that everything derived from an accepted payload is printable and valid in JSON.
+// FuzzDecode checks that no payload causes a panic, that both decoders agree, and that their results are printable and valid in JSON.
 func FuzzDecode(f *testing.F) {
 	for _, client := range recordedClients[2:] {
 		plain, _ := batch.Zstd.AppendInflated(nil, recorded(f, client).Data, maxBytes)
 		f.Add(int8(batch.None), plain)
 		f.Add(int8(batch.Zstd), recorded(f, client).Data)
 	}
+	f.Add(int8(batch.Zstd), recorded(f, "java-producer").Data)
 	f.Add(int8(batch.None), encode(f, gauge("\x00", math.NaN()), gauge("\u202e", 1, text("\r", "\x7f"))))
 	var buffer []byte
 	f.Fuzz(func(t *testing.T, codec int8, input []byte) {
-		data, err := Decode(Encoded{batch.Codec(codec), input}, maxBytes, &buffer)
-		if err != nil {
-			return
+		e := Encoded{batch.Codec(codec), input}
+		totals, totalsErr := DecodeTotals(e, maxBytes, &buffer)
+		data, err := Decode(e, maxBytes, &buffer)
+		var want totaler
+		if eachSample(data, want.add); (err == nil) != (totalsErr == nil) || !reflect.DeepEqual(totals, want.totals) {
+			t.Fatalf("DecodeTotals returned %v, %v, but Decode returned %v, %v", totals, totalsErr, want.totals, err)
 		}
-		flat, totals := Flatten(data), Totals(data)
+		flat := Flatten(data)
 		if _, err := json.Marshal([]any{flat, totals, Summary{}.Next(totals)}); err != nil {
 			t.Fatal(err)
 		}
@@ -232,4 +246,18 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	})
+}
+
+func BenchmarkDecodeTotals(b *testing.B) {
+	for _, client := range recordedClients[:2] {
+		b.Run(client, func(b *testing.B) {
+			b.ReportAllocs()
+			e, buffer := recorded(b, client), new([]byte)
+			for b.Loop() {
+				if _, err := DecodeTotals(e, maxBytes, buffer); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

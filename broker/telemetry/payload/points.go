@@ -3,7 +3,6 @@ package payload
 import (
 	"cmp"
 	"encoding/hex"
-	"iter"
 	"math"
 	"slices"
 	"strconv"
@@ -61,27 +60,25 @@ type sample struct {
 	value      float64
 }
 
-// samples yields the numbers in a payload. A histogram or a summary yields NAME.count and NAME.sum. Values that are not finite are skipped: Java
-// clients report NaN for an average without observations.
-func samples(data *metricspb.MetricsData) iter.Seq[sample] {
-	return func(yield func(sample) bool) {
-		more := true
-		emit := func(s sample) {
-			if more && s.name != "" && math.Abs(s.value) <= maxMagnitude {
-				more = yield(s)
-			}
-		}
-		for _, resource := range data.GetResourceMetrics() {
-			for _, scope := range resource.GetScopeMetrics() {
-				for _, m := range scope.GetMetrics() {
-					emitMetric(m, emit)
-				}
+// eachSample calls emit for each number in a payload.
+func eachSample(data *metricspb.MetricsData, emit func(sample)) {
+	for _, resource := range data.GetResourceMetrics() {
+		for _, scope := range resource.GetScopeMetrics() {
+			for _, m := range scope.GetMetrics() {
+				emitMetric(m, emit)
 			}
 		}
 	}
 }
 
-func emitMetric(m *metricspb.Metric, emit func(sample)) {
+// emitMetric calls use for each number in a metric. A histogram or a summary has the numbers NAME.count and NAME.sum. Values that are not finite
+// are skipped: Java clients report NaN for an average without observations.
+func emitMetric(m *metricspb.Metric, use func(sample)) {
+	emit := func(s sample) {
+		if s.name != "" && math.Abs(s.value) <= maxMagnitude {
+			use(s)
+		}
+	}
 	emitNumbers(m, Gauge, m.GetGauge().GetDataPoints(), emit)
 	emitNumbers(m, sumKind(m.GetSum().GetAggregationTemporality(), m.GetSum().GetIsMonotonic()), m.GetSum().GetDataPoints(), emit)
 	emitDistributions(m, sumKind(m.GetHistogram().GetAggregationTemporality(), true), m.GetHistogram().GetDataPoints(), emit)
@@ -148,9 +145,9 @@ type Point struct {
 // Flatten converts a decoded payload for display.
 func Flatten(data *metricspb.MetricsData) Metrics {
 	m := Metrics{Resource: attributeTexts(ResourceAttributes(data))}
-	for s := range samples(data) {
+	eachSample(data, func(s sample) {
 		m.Points = append(m.Points, Point{printable.Escape(s.name), display(s.unit), s.kind, attributeTexts(s.attributes), s.value})
-	}
+	})
 	slices.SortStableFunc(m.Points, func(a, b Point) int { return cmp.Compare(a.Name, b.Name) })
 	return m
 }

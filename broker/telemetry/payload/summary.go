@@ -1,10 +1,6 @@
 package payload
 
-import (
-	"slices"
-
-	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
-)
+import "slices"
 
 // Total combines the data points of one metric in one push, such as the points for each topic or broker.
 type Total struct {
@@ -15,30 +11,34 @@ type Total struct {
 	Count, Nonzero int32
 }
 
-// Totals returns one Total for each name and kind, in order of first appearance.
-func Totals(data *metricspb.MetricsData) []Total {
-	type key struct {
-		name string
-		kind Kind
+// totaler adds up samples by name and kind.
+type totaler struct {
+	totals  []Total
+	indexes map[totalKey]int
+}
+
+type totalKey struct {
+	name string
+	kind Kind
+}
+
+func (all *totaler) add(s sample) {
+	if s.value < 0 && (s.kind == Delta || s.kind == Cumulative) {
+		return // A counter cannot decrease.
 	}
-	var totals []Total
-	indexes := map[key]int{}
-	for s := range samples(data) {
-		if s.value < 0 && (s.kind == Delta || s.kind == Cumulative) {
-			continue // A counter cannot decrease.
-		}
-		i, ok := indexes[key{s.name, s.kind}]
-		if !ok {
-			i, indexes[key{s.name, s.kind}] = len(totals), len(totals)
-			totals = append(totals, Total{Name: s.name, Kind: s.kind, Max: s.value})
-		}
-		t := &totals[i]
-		t.Sum, t.Max, t.Count = t.Sum+s.value, max(t.Max, s.value), t.Count+1
-		if s.value != 0 {
-			t.Nonzero++
-		}
+	if all.indexes == nil {
+		all.indexes = make(map[totalKey]int, 128) // A Java client has about 100 metrics.
 	}
-	return totals
+	i, ok := all.indexes[totalKey{s.name, s.kind}]
+	if !ok {
+		i, all.indexes[totalKey{s.name, s.kind}] = len(all.totals), len(all.totals)
+		all.totals = append(all.totals, Total{Name: s.name, Kind: s.kind, Max: s.value})
+	}
+	t := &all.totals[i]
+	t.Sum, t.Max, t.Count = t.Sum+s.value, max(t.Max, s.value), t.Count+1
+	if s.value != 0 {
+		t.Nonzero++
+	}
 }
 
 // Summary holds the main indicators of a client's health, as the client measured them. A nil field was not reported. The values are never modified,
