@@ -189,7 +189,8 @@ func describeNotes(c *clients.Client) (notes []string) {
 		return append(notes, "This client is subscribed, but has not pushed metrics yet. "+
 			"Its first push can take 1.5 times the interval, or longer while it is throttled.")
 	case len(d.Instances) > 0:
-		return append(notes, "This client pushes no metrics, because no subscription matched it when it last checked. Create one with "+subscribe+".")
+		return append(notes, "This client pushes no metrics, because no subscription matched it when it last checked. "+
+			"Create one with "+subscribe+".")
 	}
 	return append(notes, "This client pushes no metrics. It needs a library that supports KIP-714, enable.metrics.push=true, "+
 		"and a subscription, which you can create with "+subscribe+".")
