@@ -172,7 +172,8 @@ func describeNotes(c *clients.Client) (notes []string) {
 		notes = append(notes, fmt.Sprintf("Not shown: %s, which the other figures include.", output.Count(d.OmittedConnections, "more connection")))
 	}
 	if d.OmittedInstances > 0 {
-		notes = append(notes, fmt.Sprintf("Not shown: %s, because of the size limit. Describe an instance by its ID.", output.Count(d.OmittedInstances, "more instance")))
+		notes = append(notes, fmt.Sprintf("Not shown: %s, because of the size limit. Describe an instance by its ID.",
+			output.Count(d.OmittedInstances, "more instance")))
 	}
 	for _, i := range d.Instances {
 		if i.OmittedMetrics > 0 {
