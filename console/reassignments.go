@@ -42,8 +42,8 @@ func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
 		}
 		move := m.Move()
 		inSync := widget.Quantity{Text: markup.Text(fmt.Sprintf("%d of %d", len(m.CaughtUp), len(m.Adding))), Value: int64(len(m.CaughtUp))}
-		lines = append(lines, []markup.Part{widget.Link(m.Topic, "topics", m.Topic), markup.Number(m.Partition), widget.BrokerLinks(move.From), widget.BrokerLinks(move.To),
-			widget.Share(m.Copied, m.Bytes), widget.Size(remaining), inSync})
+		lines = append(lines, []markup.Part{widget.Link(m.Topic, "topics", m.Topic), markup.Number(m.Partition), widget.BrokerLinks(move.From),
+			widget.BrokerLinks(move.To), widget.Share(m.Copied, m.Bytes), widget.Size(remaining), inSync})
 	}
 	var incomplete markup.Part
 	if unknown > 0 {

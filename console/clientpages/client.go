@@ -70,7 +70,8 @@ func timestamp(t time.Time) markup.Text { return markup.Text(t.UTC().Format(time
 
 // activityColumns returns the named columns, followed by those of activityCells.
 func activityColumns(names ...string) []widget.Column {
-	columns := append(widget.TextColumns(names...), widget.NumberColumns("Requests", "Bytes in", "Bytes out", "Mean latency", "Max latency", "Errors", "Throttled")...)
+	columns := append(widget.TextColumns(names...),
+		widget.NumberColumns("Requests", "Bytes in", "Bytes out", "Mean latency", "Max latency", "Errors", "Throttled")...)
 	return web.WithOptional(columns, "Bytes in", "Bytes out", "Max latency", "Listener", "Connected (UTC)")
 }
 
