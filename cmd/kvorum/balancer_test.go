@@ -125,6 +125,7 @@ func checkMoving(t *testing.T) {
 	awaitOutput(t, "partitions status -o json", `"balancer_goal": "replica-count"`)
 	awaitMetadata(t)
 
+	done(t, "cluster", "maintenance", "stop", "--broker", "3") // It must skip the partitions that are moving to that broker.
 	done(t, "partitions", "throttle", "off")
 	want(t, done(t, "topic", "config", "describe", "orders"), ":3")
 	want(t, done(t, "cluster", "config", "describe", "--broker", "3"), "follower.replication.throttled.rate")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -186,7 +187,10 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	error) {
 	p := output.NewProgress(cmd)
 	defer p.End()
-	created := m.Reordered
+	created, planned := m.Reordered, map[string]bool{}
+	for _, r := range created {
+		planned[output.PartitionName(r.Topic, r.Partition)] = true
+	}
 	err := c.Reorder(ctx, m, func(done int) {
 		p.Update("%s %d of %d partitions reordered", output.ProgressBar(done, len(created)), done, len(created))
 	})
@@ -197,6 +201,9 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 		held, failed := c.ElectFor(ctx, m.Broker, !start)
 		if m, err = c.Maintenance(ctx, m.Broker, start); err != nil {
 			return nil, err
+		}
+		if !start { // The new plan can include partitions that the first one left out.
+			m.Reordered = slices.DeleteFunc(m.Reordered, func(r admin.Move) bool { return !planned[output.PartitionName(r.Topic, r.Partition)] })
 		}
 		done := held == 0 && failed == nil && len(m.Reordered) == 0 && (!start || m.Leads <= len(m.Alone))
 		if done || time.Now().After(deadline) {

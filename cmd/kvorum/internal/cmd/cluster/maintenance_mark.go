@@ -67,6 +67,10 @@ func awaitBalancerMoves(ctx context.Context, cmd *cobra.Command, client *balanci
 // restored, because a balancer that is running restores it later.
 func stopMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, maxWait time.Duration) (*admin.Maintenance, error) {
 	broker := m.Broker
+	if len(m.Reordered) > 0 { // Reordering fails for a partition that the balancer is moving, and a rolling restart must not wait for that move.
+		status := balancing.Probe(ctx, c)()
+		m.Reordered = slices.DeleteFunc(m.Reordered, func(r admin.Move) bool { return balancing.GoalOf(status, r.Topic, r.Partition) != "" })
+	}
 	m, err := executeMaintenance(ctx, cmd, c, m, false, maxWait)
 	found, failed := balancing.New(c).ClearMaintenance(ctx, broker)
 	switch {
