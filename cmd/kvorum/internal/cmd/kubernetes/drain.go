@@ -184,10 +184,10 @@ func (d *drain) run(ctx context.Context, cmd *cobra.Command) ([]drained, error) 
 // holdBalancer keeps the controller's balancer from starting moves until release is called, because each step of a drain waits until no partition is
 // being reassigned. After the drain, the cordon keeps the brokers empty. A failure is only a warning, because the drain is slower but still correct.
 func (d *drain) holdBalancer(ctx context.Context, cmd *cobra.Command) (release func()) {
-	if !balancing.Executes(balancing.Probe(ctx, d.cluster)()) {
+	client := balancing.New(d.cluster)
+	if status, _ := client.Status(ctx, 1); !balancing.Executes(status) { // The status is nil if the cluster has no balancer.
 		return func() {}
 	}
-	client := balancing.New(d.cluster)
 	var marked []int32
 	for _, id := range d.running {
 		if ok, err := client.MarkMaintenance(ctx, id); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -119,5 +120,29 @@ func TestOnlyPodsBeyondTheStatefulSetAreUnregistered(t *testing.T) {
 		if got := f.removed(&admin.BrokerInfo{ID: c.id, Host: c.host}); got != c.removed {
 			t.Errorf("broker %d at %s: removed is %v", c.id, c.host, got)
 		}
+	}
+}
+
+func TestDrainHoldsTheBalancerUntilItEnds(t *testing.T) {
+	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.balancer.mode", "auto"))
+	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{broker}, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	marked := func() bool {
+		t.Helper()
+		status, err := balancing.New(c).Status(t.Context(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return balancing.Marked(status, 1)
+	}
+	release := (&drain{cluster: c, running: []int32{1}}).holdBalancer(t.Context(), &cobra.Command{})
+	if !marked() {
+		t.Error("the broker has no maintenance mark during the drain")
+	}
+	if release(); marked() {
+		t.Error("the broker still has a maintenance mark after the drain")
 	}
 }
