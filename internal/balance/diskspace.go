@@ -26,7 +26,7 @@ func (m mark) of(d Dir, threshold float64) int64 {
 	return int64(math.Round(fraction * float64(d.Capacity)))
 }
 
-// unlimited is the room on a broker whose disks are unknown. Sums of sizes can be subtracted from it without overflow.
+// unlimited is the free space of a broker whose disks are unknown. Sums of sizes can be subtracted from it without overflow.
 const unlimited = math.MaxInt64 / 2
 
 // diskSpace tracks the bytes that a broker can still receive. The broker chooses the directory of a new replica, so all arrivals must fit into its
@@ -35,7 +35,7 @@ type diskSpace struct {
 	fullest             Dir // without a capacity if none is known
 	room                [marks]int64
 	arriving, departing int64
-	shortfall           int64 // the least additional room that would have let a rejected replica fit
+	shortfall           int64 // the least additional space that would have let a rejected replica fit
 }
 
 func newDiskSpace(dirs []Dir, o Options) diskSpace {

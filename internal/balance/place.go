@@ -20,8 +20,8 @@ func (a placement) better(b placement) bool {
 	return a.cost < b.cost
 }
 
-// destination returns the best broker for the i-th replica of p, or for an additional replica if i is len(p.now). It returns nil if no broker has room
-// up to the mark. The destination is in a rack without another replica of p if possible.
+// destination returns the best broker for the i-th replica of p, or for an additional replica if i is len(p.now). It returns nil if no broker has disk
+// space up to the mark. The destination is in a rack without another replica of p if possible.
 //
 // Among equally safe brokers it chooses the one that leaves the sum of the squared relative deviations from all even shares lowest. A busy replica
 // therefore goes to a quiet broker and an idle one to a broker with few replicas, which saves the lower goals from moving more data.

@@ -7,8 +7,8 @@ import (
 	"kvorum/internal/planted"
 )
 
-// maxRounds bounds the planning time. Plans need far fewer rounds, because each one reduces the violation of a goal without increasing that of a higher
-// goal.
+// maxRounds bounds the planning time. Plans need far fewer rounds, because each one reduces the violation of a goal without increasing the violation
+// of a higher goal.
 const maxRounds = 64
 
 // Plan returns the moves that bring the cluster closest to the goals. The result depends only on the arguments.

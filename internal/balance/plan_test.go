@@ -68,7 +68,7 @@ func TestDecisionsForOnePartition(t *testing.T) {
 			"drain: too-few-racks"},
 		{"drain of a whole rack", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Draining, b[1].Draining = true, true },
 			"drain [4 3], rack-placement: too-few-racks"},
-		{"drain without room", []int32{1, 3}, 0,
+		{"drain without disk space", []int32{1, 3}, 0,
 			func(b []balance.Broker, _ *balance.Partition) {
 				b[0].Draining, b[1].Dirs = true, []balance.Dir{disk(0), disk(90)}
 			},

@@ -38,7 +38,7 @@ func (s *state) repair() {
 	}
 }
 
-// largestFirst sorts partitions by descending size. Large replicas then find room, and the small ones that follow even out the counts.
+// largestFirst sorts partitions by descending size. Large replicas then find disk space, and the small ones that follow even out the counts.
 func largestFirst(all []*partition) []*partition {
 	slices.SortFunc(all, func(a, b *partition) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.index, b.index)) })
 	return all

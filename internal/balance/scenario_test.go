@@ -89,7 +89,7 @@ func TestScenariosConverge(t *testing.T) {
 		case s.end.Bytes > 0:
 			measures["bytes"] = bytesOf
 		case s.end.DiskThreshold > 0:
-			delete(measures, "replicas") // the full disk has no room for its share
+			delete(measures, "replicas") // the full disk has no space for its share
 		case c.Brokers[1].State == balance.Lost && c.Brokers[1].Rack != "":
 			measures = map[string]func(balance.Load) int64{"leaders": leadersOf} // the rack's other broker must hold every partition
 		}
