@@ -104,7 +104,7 @@ func (a *replicaState) addReplicas(resp *kmsg.MetadataResponse) error {
 // compare returns an error that describes the first difference from the plan.
 func (a *replicaState) compare(next, begun []Move) error {
 	for _, m := range next {
-		if err := a.planned(m); err != nil {
+		if err := a.planned(m, begun); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func (a *replicaState) compare(next, begun []Move) error {
 }
 
 // planned checks a partition against the state that the plan saw.
-func (a *replicaState) planned(m Move) error {
+func (a *replicaState) planned(m Move, begun []Move) error {
 	at := topicpart.Key{Topic: m.Topic, Partition: m.Partition}
 	under, moves := a.moving[at]
 	was := "which at planning time was on " + topicpart.IDList(m.From)
@@ -133,10 +133,10 @@ func (a *replicaState) planned(m Move) error {
 	case m.Replaces != nil:
 		was += " and moving to " + topicpart.IDList(m.Replaces)
 		if moves && slices.Equal(under.To, m.Replaces) || !moves && (slices.Equal(a.replicas[at], m.From) || slices.Equal(a.replicas[at], m.Replaces)) {
-			return m.seen.checkNotDrained(m, a.used)
+			return m.seen.checkNotDrained(m, a.used, begun)
 		}
 	case moves && slices.Equal(under.To, m.To), !moves && (slices.Equal(a.replicas[at], m.From) || slices.Equal(a.replicas[at], m.To)):
-		return m.seen.checkNotDrained(m, a.used)
+		return m.seen.checkNotDrained(m, a.used, begun)
 	}
 	return changed(m, "%s, %s", was, a.describe(at))
 }
@@ -179,28 +179,39 @@ func replaced(ctx context.Context, c *conn.Cluster, seen []Moving) error {
 	return nil
 }
 
-// planSnapshot records which brokers had replicas at planning time.
-type planSnapshot struct{ used map[int32]bool }
+// planSnapshot records how many replicas each broker had at planning time.
+type planSnapshot struct{ replicas map[int32]int }
 
 func planSnapshotOf(topics kadm.TopicDetails) *planSnapshot {
-	s := &planSnapshot{used: map[int32]bool{}}
+	s := &planSnapshot{replicas: map[int32]int{}}
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		for _, r := range p.Replicas {
-			s.used[r] = true
+			s.replicas[r]++
 		}
 	})
 	return s
 }
 
-// checkNotDrained returns an error if a move adds a replica to a broker that has been drained since planning. That broker is probably being decommissioned.
-func (s *planSnapshot) checkNotDrained(m Move, used map[int32]bool) error {
+// checkNotDrained returns an error if a move adds a replica to a broker that has been drained since planning. That broker is probably being decommissioned,
+// unless the plan's own moves in begun emptied it.
+func (s *planSnapshot) checkNotDrained(m Move, used map[int32]bool, begun []Move) error {
 	if s == nil {
 		return nil
 	}
 	for _, id := range m.New() {
-		if s.used[id] && !used[id] {
+		if !used[id] && s.replicas[id] > departures(begun, id) {
 			return changed(m, "which this plan reassigns to %s, targets broker %d, which was drained after planning", topicpart.IDList(m.To), id)
 		}
 	}
 	return nil
+}
+
+// departures returns the number of replicas that the moves take off a broker.
+func departures(moves []Move, broker int32) (n int) {
+	for _, m := range moves {
+		if slices.Contains(m.From, broker) && !slices.Contains(m.To, broker) {
+			n++
+		}
+	}
+	return n
 }
