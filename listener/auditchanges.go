@@ -142,6 +142,7 @@ func aclDetail(permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, p
 var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
+	protocol.KeyAlterBalancer: "balancer",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -171,9 +172,9 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 }
 
 // documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a
-// guardrail, it is the change itself.
+// guardrail or the balancer, it is the change itself.
 func documentDetail(r *protocol.DocumentRequest) string {
-	if protocol.Key(r.Key()) == protocol.KeyAlterGuardrails {
+	if key := protocol.Key(r.Key()); key == protocol.KeyAlterGuardrails || key == protocol.KeyAlterBalancer {
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
 	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size

@@ -5,6 +5,7 @@
 package balancerstate
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -116,7 +117,7 @@ func parsePartition(key string) (Partition, error) {
 	topic, partition, _ := strings.Cut(key, ":")
 	id, topicErr := kafka.ParseUUID(topic)
 	n, partitionErr := strconv.ParseInt(partition, 10, 32)
-	return Partition{id, kafka.PartitionID(n)}, errors.Join(topicErr, partitionErr)
+	return Partition{id, kafka.PartitionID(n)}, cmp.Or(topicErr, partitionErr)
 }
 
 // Resource returns the config resource that holds the table.

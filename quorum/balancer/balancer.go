@@ -111,6 +111,9 @@ func (b *Balancer) Step(nowMs int64, im *image.Image, c Conditions) *Task {
 		return nil
 	}
 	b.in, b.conditions, b.due, b.writes = b.loop.Input(), c, false, 0
+	if !b.hasWork() {
+		b.advancedMs = nowMs
+	}
 	b.readImage()
 	b.assess()
 	b.endMoves()
@@ -120,9 +123,6 @@ func (b *Balancer) Step(nowMs int64, im *image.Image, c Conditions) *Task {
 	b.assess()
 	b.startMoves()
 	b.syncThrottles()
-	if !b.hasWork() {
-		b.advancedMs = nowMs
-	}
 	return b.nextTask()
 }
 

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"maps"
+	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
@@ -48,7 +49,7 @@ func (b *Balancer) View() *View {
 	if b.evaluates() {
 		v.evaluation, v.plan, v.evaluateAtMs = b.evaluation, b.plan, b.schedule.evaluateAtMs
 	}
-	if b.backOff.level > 0 {
+	if b.backOff.level > 0 && (b.evaluates() || len(b.stored.moves.Entries) > 0) {
 		v.throttle.BackOff = b.backOff.reason
 	}
 	if b.hasWork() {
@@ -58,7 +59,8 @@ func (b *Balancer) View() *View {
 	return v
 }
 
-// hasWork reports whether an operator can expect the balancer to make progress. A flapping broker counts as work, because it postpones its own healing.
+// hasWork reports whether an operator can expect the balancer to make progress. A plan is expected to wait for a restart or for maintenance. A flapping
+// broker counts as work, because it postpones its own healing.
 func (b *Balancer) hasWork() bool {
 	if len(b.stored.moves.Entries) > 0 {
 		return true
@@ -66,10 +68,8 @@ func (b *Balancer) hasWork() bool {
 	if !b.acts() || b.stored.paused() {
 		return false
 	}
-	for _, h := range b.assessment.holds {
-		if h.Kind == api.HoldFlapping {
-			return true
-		}
+	held := func(kind api.HoldKind) bool {
+		return slices.ContainsFunc(b.assessment.holds, func(h api.Hold) bool { return h.Kind == kind })
 	}
-	return len(b.stored.draining) > 0 || b.plan.len() > 0
+	return len(b.stored.draining) > 0 || held(api.HoldFlapping) || b.plan.len() > 0 && !held(api.HoldRestart) && !held(api.HoldMaintenance)
 }

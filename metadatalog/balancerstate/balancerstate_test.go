@@ -1,0 +1,49 @@
+package balancerstate
+
+import (
+	"testing"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+)
+
+func TestMarksDifferFromThoseOfTheReassignmentCommands(t *testing.T) {
+	for entry, want := range map[string]bool{
+		ThrottledReplica(0, 3): true, ThrottledReplica(17, 0): true, "0:3": false, "00:3": false, "0000:3": false, "00017:3": false, "*": false,
+	} {
+		if got := OwnsThrottledReplica(entry); got != want {
+			t.Errorf("OwnsThrottledReplica(%q) = %v, want %v", entry, got, want)
+		}
+	}
+	for rate, want := range map[string]bool{Rate(1024): true, "01024": false, "1024": false, "+1024": false} {
+		if got := OwnsRate(rate); got != want {
+			t.Errorf("OwnsRate(%q) = %v, want %v", rate, got, want)
+		}
+	}
+}
+
+// The stored text is read by other releases, so it must not change.
+func TestStoredForm(t *testing.T) {
+	move := Move{Topic: "t", From: []kafka.BrokerID{1, 2}, To: []kafka.BrokerID{1, 3}, Goal: "drain", Reason: "why", Bytes: -1, StartedMs: 5}
+	rate := image.Resource{Type: image.ResourceBroker, Name: "1"}
+	for _, tc := range []struct {
+		message   record.Message
+		want      string
+		transient bool
+	}{
+		{Pauses.Put(PauseKey, Pause{"User:a", 5, "why"}), `balancer paused {"principal":"User:a","since_ms":5,"reason":"why"}`, false},
+		{Maintenances.Put(3, Maintenance{SinceMs: 5, Inferred: true}), `balancer.maintenance 3 {"since_ms":5,"inferred":true}`, true},
+		{Decommissions.Put(3, Decommission{"User:a", 5, 6, 7, kafka.UUID{}, []kafka.DirectoryID{{15: 1}}}), `balancer.decommissions 3 {"principal":"User:a",` +
+			`"started_ms":5,"finished_ms":6,"replicas":7,"incarnation":"AAAAAAAAAAAAAAAAAAAAAA","directories":["AAAAAAAAAAAAAAAAAAAAAQ"]}`, true},
+		{Moves.Put(Partition{kafka.TopicID{15: 1}, 7}, move), `balancer.moves AAAAAAAAAAAAAAAAAAAAAQ:7 {"topic":"t","from":[1,2],"to":[1,3],"goal":"drain",` +
+			`"reason":"why","bytes":-1,"started_ms":5}`, true},
+		{ConfigRecord(rate, LeaderRate, Rate(9)), "1 leader.replication.throttled.rate +09", true},
+		{ConfigRecord(rate, LeaderRate, "9"), "1 leader.replication.throttled.rate 9", false},
+	} {
+		r := tc.message.Record.(*record.ConfigRecord)
+		if got := r.ResourceName + " " + r.Name + " " + *r.Value; got != tc.want || IsTransient(r) != tc.transient {
+			t.Errorf("got %s (transient: %v), want %s (%v)", got, IsTransient(r), tc.want, tc.transient)
+		}
+	}
+}

@@ -1,0 +1,169 @@
+package core
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
+	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+	"kvorum/protocol"
+	api "kvorum/protocol/balancer"
+	"kvorum/protocol/batch"
+	"kvorum/quorum/balancer"
+)
+
+// balancedCore drives an active core in auto mode. Appends commit, tasks run and new replicas catch up without delay.
+type balancedCore struct {
+	tb    testing.TB
+	core  *Core
+	nowMs int64
+	// steps holds the duration of each step, and authors counts the batches by the client ID of the balancer's author record.
+	steps   []time.Duration
+	authors map[string]int
+}
+
+// newBalancedCore returns a cluster whose last tenth of the brokers, or last broker, is empty.
+func newBalancedCore(tb testing.TB, brokers, partitions int) *balancedCore {
+	cfg := simConfig(100, 1)
+	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.UncleanIntervalMs, cfg.Authors = 0, 0, 0, 0, true
+	cfg.Settings.SessionTimeoutMs, cfg.Settings.VoterIDs = 1<<40, []kafka.NodeID{100}
+	cfg.Settings.Static = map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "10000"}
+	log := &benchLog{tb: tb}
+	log.put(&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(simLevel)}, 0)
+	for id := range kafka.BrokerID(brokers) {
+		log.put(&record.RegisterBrokerRecord{BrokerID: id, IncarnationID: kafka.UUID{1, 15: byte(id)}, BrokerEpoch: kafka.BrokerEpoch(id + 1)}, 3)
+	}
+	random, used := rand.New(rand.NewPCG(1, 2)), brokers-max(brokers/10, 1)
+	for i := range partitions {
+		topic := kafka.TopicID{3, 14: byte(i / 100 >> 8), 15: byte(i / 100)}
+		if i%100 == 0 {
+			log.put(&record.TopicRecord{Name: fmt.Sprint("topic-", i/100), TopicID: topic}, 0)
+		}
+		var replicas []kafka.BrokerID
+		for _, id := range random.Perm(used)[:3] {
+			replicas = append(replicas, kafka.BrokerID(id))
+		}
+		log.put(&record.PartitionRecord{PartitionID: kafka.PartitionID(i % 100), TopicID: topic, Replicas: replicas, ISR: replicas, Leader: replicas[0]}, 0)
+	}
+	log.flush()
+	c := &balancedCore{tb: tb, core: New(cfg), nowMs: 1_700_000_000_000, authors: map[string]int{}}
+	c.step(Committed{Batches: log.data})
+	claim, _, err := batch.Next(c.step(Leadership{Term: 2, Self: true}).Claim.Batch)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	batch.Restamp(claim, log.at, 2)
+	c.step(Committed{Batches: claim})
+	c.step(Claimed{Term: 2, Accepted: true, Epoch: 2, End: log.at + 1})
+	c.steps = nil
+	return c
+}
+
+// step feeds an event to the core, and then the events that follow from its effects.
+func (c *balancedCore) step(ev Event) Effects {
+	start := time.Now()
+	out, err := c.core.Step(c.nowMs, ev)
+	if c.steps = append(c.steps, time.Since(start)); err != nil {
+		c.tb.Fatal(err)
+	}
+	if out.Append != nil {
+		c.countAuthors(out.Append.Batches)
+		c.step(Committed{Batches: out.Append.Batches})
+	}
+	if out.Balancer != nil {
+		c.step(BalancerResult{Result: out.Balancer.Run(nil)})
+	}
+	return out
+}
+
+func (c *balancedCore) countAuthors(batches []byte) {
+	for v := range batch.All(batches) {
+		records := v.MetadataRecords()
+		if v.Control() || !records.Next() {
+			continue
+		}
+		first, err := record.Decode(records.Value())
+		if err != nil {
+			c.tb.Fatal(err)
+		}
+		if noOp, ok := first.Record.(*record.NoOpRecord); ok && noOp.Author().Principal == api.Principal {
+			c.authors[noOp.Author().ClientID]++
+		}
+	}
+}
+
+func (c *balancedCore) decommission(id int32) {
+	document, _ := json.Marshal(api.Change{Action: api.StartDecommission, Broker: &id})
+	req := protocol.NewDocumentRequest(protocol.KeyAlterBalancer, "", document)
+	c.step(Request{ID: 1, Body: req, Census: balancer.TakeCensus(c.core.committed(), req), DeadlineMs: 1 << 60})
+}
+
+// converge runs the core until the balancer has nothing left to do.
+func (c *balancedCore) converge() api.Status {
+	for round := range 100_000 {
+		c.nowMs += 50
+		c.step(Tick{})
+		moves, _ := balancerstate.Moves.Read(c.core.committed(), balancerstate.Contents[balancerstate.Partition, balancerstate.Move]{})
+		for _, m := range moves.Entries {
+			c.catchUp(m.Key)
+		}
+		if round%100 != 99 {
+			continue
+		}
+		if s := c.core.State().Balancer.Status(c.nowMs, 0); s.State == api.StateBalanced {
+			return s
+		}
+	}
+	c.tb.Fatalf("the balancer did not converge: %+v", c.core.State().Balancer.Status(c.nowMs, 5))
+	return api.Status{}
+}
+
+func (c *balancedCore) catchUp(key balancerstate.Partition) {
+	part := c.core.committed().Partition(key.Topic, key.Partition)
+	p := kmsg.NewAlterPartitionRequestTopicPartition()
+	p.Partition, p.LeaderEpoch, p.PartitionEpoch, p.NewISR = int32(key.Partition), int32(part.LeaderEpoch), int32(part.PartitionEpoch), kafka.Int32s(part.Replicas)
+	c.step(Request{ID: 1, DeadlineMs: 1 << 60, Body: &kmsg.AlterPartitionRequest{
+		Version: 2, BrokerID: int32(part.Leader), BrokerEpoch: int64(part.Leader) + 1,
+		Topics: []kmsg.AlterPartitionRequestTopic{{TopicID: key.Topic, Partitions: []kmsg.AlterPartitionRequestTopicPartition{p}}},
+	}})
+}
+
+func TestBalancerRunsOnTheLoopAndSignsItsBatches(t *testing.T) {
+	c := newBalancedCore(t, 5, 40)
+	if s := c.converge(); s.Brokers[4].Replicas < 22 || c.authors["replica-count"] == 0 {
+		t.Errorf("the empty broker has %d of 120 replicas, and the authors are %v", s.Brokers[4].Replicas, c.authors)
+	}
+	c.decommission(0)
+	if s := c.converge(); c.core.committed().Broker(0) != nil || s.Decommissions[0].State != api.DecommissionDone || c.authors["drain"] == 0 {
+		t.Errorf("broker 0 is not decommissioned: %+v, with the authors %v", s.Decommissions, c.authors)
+	}
+	if c.step(Leadership{Term: 3}); c.core.State().Balancer != nil {
+		t.Error("a controller that has resigned still publishes the balancer's view")
+	}
+}
+
+// BenchmarkBalancerStep fills 20 empty brokers of 200 and decommissions one, with 200,000 partitions. No step of the loop should take over 10 ms. Tasks
+// run between the steps, so a step can include garbage collection of the planner's memory, as on a server.
+func BenchmarkBalancerStep(b *testing.B) {
+	testtier.Manual(b, "KVORUM_BENCH")
+	var steps []time.Duration
+	for b.Loop() {
+		c := newBalancedCore(b, 200, 200_000)
+		c.converge()
+		c.decommission(0)
+		b.ReportMetric(float64(c.converge().Counters.MovesCompleted), "moves")
+		steps = append(steps, c.steps...)
+	}
+	slices.Sort(steps)
+	b.ReportMetric(steps[len(steps)-1].Seconds()*1000, "longest-step-ms")
+	b.ReportMetric(steps[len(steps)*999/1000].Seconds()*1000, "p99.9-step-ms")
+}
