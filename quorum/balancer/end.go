@@ -161,6 +161,7 @@ func (b *Balancer) recordEnd(m move, e ending) {
 		b.counters.BytesMoved += max(v.Bytes, 0)
 		b.advancedMs = b.in.NowMs
 		if copies(&v) {
+			b.history.recordDeparture(b.in.NowMs, v.Removed())
 			b.operator.departures.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
 		}
 		b.loop.Note(false, "balancer: moved %s-%d from %v to %v for goal %s", v.Topic, m.Key.Partition, v.From, v.To, v.Goal)

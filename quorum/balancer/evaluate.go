@@ -22,7 +22,9 @@ type planning struct {
 	settings   settings
 	states     map[kafka.BrokerID]api.BrokerState
 	// impaired lists the brokers that must not receive replicas because of a fault.
-	impaired         []kafka.BrokerID
+	impaired []kafka.BrokerID
+	// deleting lists the brokers that may not have deleted the files of a replica that the balancer has removed.
+	deleting         []kafka.BrokerID
 	pins, departures []pin
 }
 
@@ -66,7 +68,7 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	drainOnly := !p.settings.auto() && len(t.stored.draining) > 0
 	for _, b := range e.brokers {
 		e.replicas[kafka.BrokerID(b.ID)] = b.Replicas
-		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads[kafka.BrokerID(b.ID)], drainOnly))
+		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads, drainOnly))
 	}
 	t.warnOfMissingLoads(loads, e)
 	options := balance.Options{DiskThreshold: p.settings.threshold()}
@@ -83,13 +85,14 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	return e
 }
 
-func (t *Task) modelBroker(b api.Broker, report load.Broker, drainOnly bool) balance.Broker {
+func (t *Task) modelBroker(b api.Broker, loads load.Snapshot, drainOnly bool) balance.Broker {
 	id := kafka.BrokerID(b.ID)
+	report := loads[id]
 	m := balance.Broker{ID: b.ID, Rack: b.Rack, State: balance.Down, Draining: t.stored.isDraining(id)}
 	switch {
 	case b.State == api.BrokerUp:
 		m.State = balance.Live
-		m.Cordoned = slices.Contains(t.planning.impaired, id) || !controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
+		m.Cordoned = slices.Contains(t.planning.impaired, id) || isSilent(loads, id) || !controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
 	case b.State == api.BrokerLost && !drainOnly && !m.Draining:
 		m.State = balance.Lost
 	}
@@ -98,6 +101,10 @@ func (t *Task) modelBroker(b api.Broker, report load.Broker, drainOnly bool) bal
 		dir := balance.Dir{Path: d.Path, Capacity: balance.Unknown, Cordoned: d.Cordoned || d.Offline}
 		if measured(d) {
 			dir.Capacity, dir.Used = d.TotalBytes, d.TotalBytes-d.UsableBytes
+		}
+		if report.SizesOnly && slices.Contains(t.planning.deleting, id) {
+			// The usage still includes the replicas that have left. At the threshold, the disk neither sheds nor receives replicas.
+			dir.Used = min(dir.Used, int64(t.planning.settings.threshold()*float64(max(dir.Capacity, 0))))
 		}
 		m.Dirs = append(m.Dirs, dir)
 	}
@@ -274,8 +281,11 @@ func (t *Task) warnOfMissingLoads(loads load.Snapshot, e *evaluation) {
 		}
 	}
 	if e.incomplete = len(missing) > 0; e.incomplete {
-		e.warnings = append(e.warnings, fmt.Sprintf("no load report from %s, so the plan may rest on counts alone and disregard disk space: %.500s",
-			brokersText(missing), cmp.Or(problem, "no response")))
+		effect := "the plan rests on counts alone and disregards disk space"
+		if isSilent(loads, kafka.BrokerID(missing[0])) {
+			effect = "no replica moves there"
+		}
+		e.warnings = append(e.warnings, fmt.Sprintf("no load report from %s, so %s: %.500s", brokersText(missing), effect, cmp.Or(problem, "no response")))
 	}
 	if len(sizesOnly) > 0 {
 		e.warnings = append(e.warnings, fmt.Sprintf("no traffic or latency from %s, because Apache Kafka and earlier releases report only sizes",

@@ -27,6 +27,8 @@ type uptime struct {
 	downMs int64
 	// returnedMs is when the broker became active again, or 0. laggingMs is when it was last seen outside an ISR.
 	returnedMs, laggingMs int64
+	// leftMs is when the balancer last removed a replica from the broker, or 0.
+	leftMs int64
 	// outagesMs holds the starts of the latest outages, latest first.
 	outagesMs [flapOutages]int64
 }
@@ -77,4 +79,23 @@ func (u *uptime) settledMs(s *settings) int64 {
 func (u *uptime) flapping(s *settings) bool {
 	first := u.outagesMs[flapOutages-1]
 	return first != 0 && u.outagesMs[0]-first <= (flapOutages-1)*s.patienceMs()
+}
+
+// recordDeparture notes that the balancer has removed a replica from each of the brokers.
+func (h *brokerHistory) recordDeparture(nowMs int64, brokers []kafka.BrokerID) {
+	for _, id := range brokers {
+		if u := h.brokers[id]; u != nil {
+			u.leftMs = nowMs
+		}
+	}
+}
+
+// leftSince returns the brokers from which the balancer has removed a replica after a time, in any order.
+func (h *brokerHistory) leftSince(ms int64) (brokers []kafka.BrokerID) {
+	for id, u := range h.brokers {
+		if u.leftMs > max(ms, 0) {
+			brokers = append(brokers, id)
+		}
+	}
+	return brokers
 }

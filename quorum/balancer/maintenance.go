@@ -36,27 +36,35 @@ func (b *Balancer) maintenance() (all []api.Maintenance) {
 	return all
 }
 
-// noteReordering notes the brokers that an operator's reassignment moves to the end or the front of a replica list, if it changes only the order.
-func (b *Balancer) noteReordering(before *image.Partition, replicas []kafka.BrokerID) {
-	n := len(replicas)
-	if n < 2 || n != len(before.Replicas) || before.Reassigning() {
-		return
+// noteReordering examines the changes of an operator's reassignment request, if they only reorder replicas. It notes the brokers that move from the end of
+// a list to the front, and the broker that the request puts last in every list, if there is one.
+func (b *Balancer) noteReordering(before *image.Image, changes []*record.PartitionChangeRecord) {
+	first, last := map[kafka.BrokerID]bool{}, map[kafka.BrokerID]bool{}
+	for _, r := range changes {
+		old, n := before.Partition(r.TopicID, r.PartitionID), len(r.Replicas)
+		if n != len(old.Replicas) || old.Reassigning() || slices.ContainsFunc(r.Replicas, func(id kafka.BrokerID) bool { return !slices.Contains(old.Replicas, id) }) {
+			return
+		}
+		if last[r.Replicas[n-1]] = true; r.Replicas[0] == old.Replicas[n-1] {
+			first[r.Replicas[0]] = true
+		}
 	}
-	if replicas[n-1] != before.Replicas[n-1] {
-		b.operator.movedLast[replicas[n-1]] = true
-	}
-	if replicas[0] == before.Replicas[n-1] {
-		b.operator.movedFirst[replicas[0]] = true
+	maps.Copy(b.operator.movedFirst, first)
+	if len(last) == 1 {
+		maps.Copy(b.operator.movedLast, last)
 	}
 }
 
-// putLast returns the brokers that are last in all of their replica lists. It omits a broker if one other broker is first in all of those lists although
-// there are several, because starting maintenance does not concentrate leadership.
+// putLast returns the brokers that are last in all of their replica lists. It omits a broker if one other broker is first in all of those lists, because
+// that is how an operator chooses a leader.
 func putLast(partitions []balance.Partition) map[kafka.BrokerID]bool {
-	notLast, leader, varied := map[int32]bool{}, map[int32]int32{}, map[int32]bool{}
+	notLast, leader, found := map[int32]bool{}, map[int32]int32{}, map[kafka.BrokerID]bool{}
 	for i := range partitions {
 		replicas := partitions[i].Replicas
-		if len(replicas) < 2 || partitions[i].Target != nil {
+		if partitions[i].Target != nil {
+			replicas = partitions[i].Target
+		}
+		if len(replicas) < 2 {
 			continue
 		}
 		last := replicas[len(replicas)-1]
@@ -66,15 +74,10 @@ func putLast(partitions []balance.Partition) map[kafka.BrokerID]bool {
 		if first, seen := leader[last]; !seen {
 			leader[last] = replicas[0]
 		} else if first != replicas[0] {
-			varied[last] = true
+			found[kafka.BrokerID(last)] = true
 		}
 	}
-	found := map[kafka.BrokerID]bool{}
-	for id := range leader {
-		if !notLast[id] && (varied[id] || len(notLast) == 1) {
-			found[kafka.BrokerID(id)] = true
-		}
-	}
+	maps.DeleteFunc(found, func(id kafka.BrokerID, _ bool) bool { return notLast[int32(id)] })
 	return found
 }
 

@@ -72,13 +72,14 @@ func (l *pinList) since(ms int64) []pin {
 func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Image, records []record.Message) {
 	b.in.NowMs = nowMs
 	var reassigned []balancerstate.Partition
+	var changes []*record.PartitionChangeRecord
 	replan := false
 	for _, m := range records {
 		switch r := m.Record.(type) {
 		case *record.PartitionChangeRecord:
 			if request == kmsg.AlterPartitionAssignments {
 				reassigned = append(reassigned, balancerstate.Partition{Topic: r.TopicID, Partition: r.PartitionID})
-				b.noteReordering(before.Partition(r.TopicID, r.PartitionID), r.Replicas)
+				changes = append(changes, r)
 			}
 		case *record.PartitionRecord: // a restored topic can have replicas on a broker that is being decommissioned
 			replan = replan || slices.ContainsFunc(r.Replicas, b.stored.isDraining)
@@ -87,7 +88,10 @@ func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Im
 			b.noteThrottleChange(r)
 		}
 	}
-	b.operator.pins.add(pin{partitions: reassigned, atMs: nowMs}, b.settings.pinMs())
+	if len(reassigned) > 0 {
+		b.noteReordering(before, changes)
+		b.operator.pins.add(pin{partitions: reassigned, atMs: nowMs}, b.settings.pinMs())
+	}
 	if replan || len(reassigned) > 0 {
 		b.invalidatePlan(b.settings.sampleMs())
 	}

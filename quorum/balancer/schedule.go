@@ -1,8 +1,9 @@
 package balancer
 
-import (
-	"kvorum/protocol/load"
-)
+import "kvorum/protocol/load"
+
+// deletionMs is how long the files of a removed replica may occupy a disk: twice the default of file.delete.delay.ms.
+const deletionMs = 120_000
 
 // reportRetries is the number of evaluations whose plans do not run after a broker's load report has gone missing. Otherwise one timeout would replace a
 // plan that knows the sizes with a plan that does not.
@@ -64,7 +65,8 @@ func (b *Balancer) nextTask() *Task {
 		t.Query.All = true
 		t.planning = &planning{
 			generation: b.generation, settings: b.settings, states: b.assessment.states, impaired: b.impairedBrokers(),
-			pins: b.operator.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
+			deleting: b.history.leftSince(b.in.NowMs - deletionMs),
+			pins:     b.operator.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}
 	} else {
 		for _, m := range b.stored.moves.Entries {

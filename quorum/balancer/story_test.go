@@ -32,7 +32,7 @@ import (
 //	sync BROKER...                the brokers' replicas join their ISRs; with "lag BROKER", its followers leave them
 //	disk BROKER PERCENT           other files fill a disk; likewise "latency BROKER MS", "silent BROKER BOOL", "size MIB", "copied MIB", "rate BYTES"
 //	failover                      the standby becomes the active controller
-//	slow BOOL                     withhold or deliver the results of tasks; likewise "recovering BOOL"
+//	slow BOOL                     withhold or deliver the results of tasks; likewise "recovering BOOL" and "apache BOOL"
 //	migration STATE, voter ID     set the ZooKeeper migration state; add a voter that has not registered
 //	status, partitions, configs   print the status, the partitions, or the throttles and the balancer's entries
 //	writes, authors               print the number or the authors of the balancer's writes since the last such command
@@ -175,6 +175,8 @@ func (w *world) environmentCommand(name string, args []string) {
 		w.copiedBytes = w.number(args[0]) * mib
 	case "rate":
 		w.produceRate = w.number(args[0])
+	case "apache":
+		w.apache = args[0] == "true"
 	case "slow":
 		w.slow = args[0] == "true"
 	case "recovering":

@@ -47,6 +47,7 @@ type world struct {
 	otherBytes map[kafka.BrokerID]int64 // disk space used by other files
 	p99Micros  map[kafka.BrokerID]int64
 	silent     map[kafka.BrokerID]bool
+	apache     bool // the reports come from DescribeLogDirs
 	// Every partition has the same size and produce rate, and every new replica has copied the same number of bytes.
 	partitionBytes, produceRate, copiedBytes int64
 }
@@ -174,7 +175,7 @@ func (w *world) loads(im *image.Image) load.Snapshot {
 			s[b.ID] = load.Broker{Problem: "connection refused"}
 			continue
 		}
-		report, used := load.Broker{Replicas: map[load.Key]load.Replica{}}, w.otherBytes[b.ID]
+		report, used := load.Broker{SizesOnly: w.apache, Replicas: map[load.Key]load.Replica{}}, w.otherBytes[b.ID]
 		for topic := range im.Topics() {
 			for id, part := range topic.Partitions() {
 				r := load.Replica{Bytes: w.partitionBytes, ProduceRate: w.produceRate, LeaderMs: 60_000}

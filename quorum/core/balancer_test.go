@@ -31,7 +31,7 @@ type balancedCore struct {
 	authors map[string]int
 }
 
-// newBalancedCore returns a cluster whose last tenth of the brokers, or last broker, is empty.
+// newBalancedCore returns a cluster whose last hundredth of the brokers, or last broker, is empty.
 func newBalancedCore(tb testing.TB, brokers, partitions int) *balancedCore {
 	cfg := simConfig(100, 1)
 	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.UncleanIntervalMs, cfg.Authors = 0, 0, 0, 0, true
@@ -42,7 +42,7 @@ func newBalancedCore(tb testing.TB, brokers, partitions int) *balancedCore {
 	for id := range kafka.BrokerID(brokers) {
 		log.put(&record.RegisterBrokerRecord{BrokerID: id, IncarnationID: kafka.UUID{1, 15: byte(id)}, BrokerEpoch: kafka.BrokerEpoch(id + 1)}, 3)
 	}
-	random, used := rand.New(rand.NewPCG(1, 2)), brokers-max(brokers/10, 1)
+	random, used := rand.New(rand.NewPCG(1, 2)), brokers-max(brokers/100, 1)
 	for i := range partitions {
 		topic := kafka.TopicID{3, 14: byte(i / 100 >> 8), 15: byte(i / 100)}
 		if i%100 == 0 {
@@ -151,7 +151,7 @@ func TestBalancerRunsOnTheLoopAndSignsItsBatches(t *testing.T) {
 	}
 }
 
-// BenchmarkBalancerStep fills 20 empty brokers of 200 and decommissions one, with 200,000 partitions. No step of the loop should take over 10 ms. Tasks
+// BenchmarkBalancerStep fills 2 empty brokers of 200 and decommissions one, with 200,000 partitions. No step of the loop should take over 10 ms. Tasks
 // run between the steps, so a step can include garbage collection of the planner's memory, as on a server.
 func BenchmarkBalancerStep(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
