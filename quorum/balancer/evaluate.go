@@ -70,6 +70,7 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 		e.replicas[kafka.BrokerID(b.ID)] = b.Replicas
 		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads, drainOnly))
 	}
+	t.discountDepartures(cluster, loads)
 	t.warnOfMissingLoads(loads, e)
 	options := balance.Options{DiskThreshold: p.settings.threshold()}
 	if drainOnly {
@@ -87,7 +88,6 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 
 func (t *Task) modelBroker(b api.Broker, loads load.Snapshot, drainOnly bool) balance.Broker {
 	id := kafka.BrokerID(b.ID)
-	report := loads[id]
 	m := balance.Broker{ID: b.ID, Rack: b.Rack, State: balance.Down, Draining: t.stored.isDraining(id)}
 	switch {
 	case b.State == api.BrokerUp:
@@ -97,18 +97,52 @@ func (t *Task) modelBroker(b api.Broker, loads load.Snapshot, drainOnly bool) ba
 		m.State = balance.Lost
 	}
 	// An offline directory is listed without a capacity, which keeps the indexes of the others.
-	for _, d := range report.Dirs {
+	for _, d := range loads[id].Dirs {
 		dir := balance.Dir{Path: d.Path, Capacity: balance.Unknown, Cordoned: d.Cordoned || d.Offline}
 		if measured(d) {
 			dir.Capacity, dir.Used = d.TotalBytes, d.TotalBytes-d.UsableBytes
 		}
-		if report.SizesOnly && slices.Contains(t.planning.deleting, id) {
-			// The usage still includes the replicas that have left. At the threshold, the disk neither sheds nor receives replicas.
-			dir.Used = min(dir.Used, int64(t.planning.settings.threshold()*float64(max(dir.Capacity, 0))))
-		}
 		m.Dirs = append(m.Dirs, dir)
 	}
 	return m
+}
+
+// discountDepartures lowers the usage of the directories above the threshold by the replicas that are leaving them. Otherwise every evaluation would relieve
+// such a directory again. The usage stays at the threshold or above, where a directory receives no replicas, because the space is not free yet.
+func (t *Task) discountDepartures(c balance.Cluster, loads load.Snapshot) {
+	type directory struct {
+		broker int32
+		index  int
+	}
+	leaving := map[directory]int64{}
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		for j, id := range p.Replicas {
+			if p.Target == nil || slices.Contains(p.Target, id) {
+				continue
+			}
+			at := directory{broker: id}
+			if p.Dirs != nil {
+				at.index = p.Dirs[j]
+			}
+			leaving[at] += max(p.Bytes, 0)
+		}
+	}
+	for _, b := range c.Brokers {
+		// A broker that reports only sizes also counts the files of the replicas that have left, until it deletes them.
+		id := kafka.BrokerID(b.ID)
+		deleting := loads[id].SizesOnly && slices.Contains(t.planning.deleting, id)
+		for i := range b.Dirs {
+			d := &b.Dirs[i]
+			switch threshold := int64(t.planning.settings.threshold() * float64(d.Capacity)); {
+			case d.Capacity <= 0 || d.Used <= threshold:
+			case deleting:
+				d.Used = threshold
+			default:
+				d.Used = max(d.Used-leaving[directory{b.ID, i}], threshold)
+			}
+		}
+	}
 }
 
 // modelPartitions describes all partitions to the planner, and records in e which of them an operator has touched.
