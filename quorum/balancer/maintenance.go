@@ -42,7 +42,7 @@ func (b *Balancer) noteReordering(before *image.Image, changes []*record.Partiti
 	first, last := map[kafka.BrokerID]bool{}, map[kafka.BrokerID]bool{}
 	for _, r := range changes {
 		old, n := before.Partition(r.TopicID, r.PartitionID), len(r.Replicas)
-		if n != len(old.Replicas) || old.Reassigning() || slices.ContainsFunc(r.Replicas, func(id kafka.BrokerID) bool { return !slices.Contains(old.Replicas, id) }) {
+		if n != len(old.Replicas) || old.Reassigning() || len(r.AddingReplicas)+len(r.RemovingReplicas) > 0 {
 			return
 		}
 		if last[r.Replicas[n-1]] = true; r.Replicas[0] == old.Replicas[n-1] {

@@ -57,7 +57,7 @@ func (v *View) obstacle(nowMs int64) string {
 		if !v.Stuck(nowMs) {
 			return ""
 		}
-		why := fmt.Sprintf("no copied data has been reported for %s in progress, such as that of %s-%d to brokers %v", count(len(moves), "move", "moves"),
+		why := fmt.Sprintf("no copied data has been reported for %s in progress, such as the move of %s-%d to brokers %v", count(len(moves), "move", "moves"),
 			moves[0].Value.Topic, moves[0].Key.Partition, moves[0].Value.To)
 		if ids := v.operatorBrokers(); len(ids) > 0 {
 			why += "; an operator's throttle rate applies on " + brokersText(ids)

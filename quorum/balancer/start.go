@@ -26,7 +26,7 @@ const (
 
 // plan holds the planned moves that have not started. The elements of its slices are never overwritten, so a copy can be read off the loop.
 type plan struct {
-	// waiting and rest hold the moves in order. waiting holds those that were passed over because their brokers were busy.
+	// waiting and rest hold the moves in order. waiting holds those that were skipped because their brokers were busy.
 	waiting, rest []*plannedMove
 	// deferred holds the moves that were unsafe to start. The next evaluation plans them again. obstacle explains the first of them.
 	deferred []*plannedMove

@@ -113,7 +113,7 @@ func usageWith(d load.Dir, more int64) float64 {
 func measured(d load.Dir) bool { return !d.Offline && d.TotalBytes > 0 && d.UsableBytes >= 0 }
 
 // isSilent reports whether a broker has not reported its load although another has. Such a broker receives no replicas, because its disk may be full. If
-// no broker reports, the controller probably lacks credentials for them, and the balancer goes by counts.
+// no broker reports, the controller probably lacks credentials for them, and the balancer uses only counts.
 func isSilent(loads load.Snapshot, id kafka.BrokerID) bool {
 	if report, listed := loads[id]; listed && report.Problem == "" {
 		return false
