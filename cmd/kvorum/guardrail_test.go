@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -167,4 +169,46 @@ func TestApplyGuardrails(t *testing.T) {
 	if got := mustRun(t, broker, "export"); strings.Contains(got, "guardrail") {
 		t.Errorf("the export of a cluster without guardrails mentions them:\n%s", got)
 	}
+}
+
+// TestGuardrailsLetShareGroupsCreateTheirTopics checks that a broker creates the share state topic and a dead-letter topic, which both violate a rule.
+func TestGuardrailsLetShareGroupsCreateTheirTopics(t *testing.T) {
+	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{{Value: []byte("poison")}}}),
+		kvorumtest.Property("errors.deadletterqueue.auto.create.topics.enable", "true"))
+	mustRun(t, broker, "guardrail set strict --except-topics jobs --allow-name app.* --min-replication-factor 3")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	reader, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics("dlq.jobs"), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	group := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Value: new("earliest")}, {Name: "errors.deadletterqueue.topic.name", Value: new("dlq.jobs")},
+		}}
+	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{group}}
+	if resp, err := req.RequestWith(ctx, reader); err != nil || resp.Resources[0].ErrorCode != 0 {
+		t.Fatalf("configure the group: %+v, %v", resp, err)
+	}
+	worker, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics("jobs"), kgo.ShareGroup("workers"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	first := func(c *kgo.Client, what string) *kgo.Record {
+		for ctx.Err() == nil {
+			if records := c.PollFetches(ctx).Records(); len(records) > 0 {
+				return records[0]
+			}
+		}
+		t.Fatalf("timed out waiting for %s", what)
+		return nil
+	}
+	first(worker, "the job").Ack(kgo.AckReject)
+	if err := worker.FlushAcks(ctx); err != nil {
+		t.Fatal(err)
+	}
+	first(reader, "the dead letter")
+	runGuardrailSteps(t, broker, []guardrailStep{{"", "topic create dlq.mine --topic-config errors.deadletterqueue.group.enable=true", exit.Failure, `"strict"`}})
 }

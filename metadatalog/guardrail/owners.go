@@ -39,8 +39,15 @@ func ownerName(principal string) string {
 // Owner returns the principal that owns a topic. It returns "" if no owner is stored or the entry cannot be decoded. Reports count both cases.
 func Owner(im *image.Image, id kafka.TopicID) string {
 	text, stored := im.ConfigValue(ownerResource(id), id.String())
+	if !stored {
+		return ""
+	}
+	return decodeOwner(text)
+}
+
+func decodeOwner(text string) string {
 	var entry ownerEntry
-	if !stored || json.Unmarshal([]byte(text), &entry) != nil {
+	if json.Unmarshal([]byte(text), &entry) != nil {
 		return ""
 	}
 	return entry.Principal
@@ -110,11 +117,17 @@ func (s *ruleSet) count(v *view, shard *image.ResourceConfig) map[account]int {
 		return nil
 	}
 	totals := map[account]int{}
-	for key := range shard.Values() {
+	owners := map[string]string{} // by stored value, because a few principals own most topics
+	for key, text := range shard.Values() {
 		id, err := kafka.ParseUUID(key)
-		if t := v.im.Topic(id); err == nil && t != nil {
-			s.charge(totals, v, t.Name, Owner(v.im, id), t.PartitionCount())
+		t := v.im.Topic(id)
+		if err != nil || t == nil {
+			continue
 		}
+		if _, decoded := owners[text]; !decoded {
+			owners[text] = decodeOwner(text)
+		}
+		s.charge(totals, v, t.Name, owners[text], t.PartitionCount())
 	}
 	return totals
 }

@@ -68,7 +68,8 @@ func guardReassignment(guard *guardrail.Checker, topic *image.Topic, requested *
 
 // createsDeadLetterTopic reports whether a request is a broker's automatic creation of a dead-letter queue topic, which guardrails do not restrict. A
 // client cannot use the exemption for a topic of its choice: the request must have the broker's exact form, the configured prefix and CLUSTER_ACTION.
-// kvorum brokers send it directly. If it was forwarded, the controller must see that automatic creation is enabled.
+// kvorum brokers send it directly. Apache Kafka brokers may send it through another broker, so a forwarded request counts only if the cluster has such a
+// broker and the controller sees that automatic creation is enabled.
 func createsDeadLetterTopic(in Input, req *kmsg.CreateTopicsRequestTopic, configs map[string]string) bool {
 	if configs["errors.deadletterqueue.group.enable"] != "true" || req.NumPartitions != -1 || req.ReplicationFactor != -1 || len(req.ReplicaAssignment) > 0 {
 		return false
@@ -79,6 +80,17 @@ func createsDeadLetterTopic(in Input, req *kmsg.CreateTopicsRequestTopic, config
 		}
 	}
 	running := in.layers().Running()
-	return strings.HasPrefix(req.Topic, running.DeadLetterPrefix) && (running.CreateDeadLetters || !in.Caller.Forwarded) &&
-		in.Caller.authorized(opClusterAction, resourceCluster, kafka.ClusterResource)
+	if in.Caller.Forwarded && (!running.CreateDeadLetters || !hasApacheBroker(in.Image)) {
+		return false
+	}
+	return strings.HasPrefix(req.Topic, running.DeadLetterPrefix) && in.Caller.authorized(opClusterAction, resourceCluster, kafka.ClusterResource)
+}
+
+func hasApacheBroker(im *image.Image) bool {
+	for b := range im.Brokers() {
+		if !supportsLogRecovery(b.Features) {
+			return true
+		}
+	}
+	return false
 }

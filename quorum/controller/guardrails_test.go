@@ -313,6 +313,8 @@ func TestGuardrailsExemptOnlyTheClustersOwnTopics(t *testing.T) {
 	g.rejects(g.create(newTopic("dlq.b", -1, -1, enable, "true", "retention.ms", "-1")), "strict")
 	g.in.Caller.Forwarded = true
 	g.rejects(g.create(newTopic("dlq.b", -1, -1, enable, "true")), "strict")
+	g.accepts(g.configure("broker: errors.deadletterqueue.auto.create.topics.enable=true"))
+	g.accepts(g.create(newTopic("dlq.c", -1, -1, enable, "true"))) // The brokers have registered with the features of Apache Kafka.
 	g.in.Caller.Forwarded, g.in.Caller.Allowed = false, onlyAllow(grant{opCreate, resourceCluster, kafka.ClusterResource})
 	g.rejects(g.create(newTopic("dlq.b", -1, -1, enable, "true")), "strict")
 }
