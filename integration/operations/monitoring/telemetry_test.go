@@ -64,8 +64,8 @@ func TestClientTelemetry(t *testing.T) {
 	}
 	subscribe(ctx, t, admin, "all", "metrics", "*", "interval.ms", "1000", "match", "client_id=(java|librdkafka|franz-go)-.*")
 	ignore := func(string) {}
-	javaClients := java.Follow(t, ignore, "testdata/Pushing.java", node.Bootstrap)
-	peer.Follow(t, ignore, python, "testdata/pushing.py", node.Bootstrap)
+	java.Follow(t, ignore, "testdata/Pushing.java", node.Bootstrap)
+	librdkafka := peer.Follow(t, ignore, python, "testdata/pushing.py", node.Bootstrap)
 	franz := client(t, node.Bootstrap, kgo.ClientID("franz-go-consumer"), kgo.ConsumeTopics(topics[0]), kgo.FetchMaxWait(200*time.Millisecond))
 	poll := func() {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
@@ -95,14 +95,15 @@ func TestClientTelemetry(t *testing.T) {
 		t.Errorf("the broker rejected pushes of real clients: %s has data", unexpected)
 	}
 
-	javaClients.Stop()
-	p.wait("a client that has stopped keeps its counters and loses its gauges", poll, func() ([]string, error) {
-		return p.withoutData(javaErrors, `absent(kvorum_client_gauge_max{client_id="java-producer"})`), nil
-	})
 	subscribe(ctx, t, admin, "all", "metrics", "org.apache.kafka.consumer.node.request.latency.max")
 	p.wait("running clients apply a changed subscription", poll, func() ([]string, error) {
-		return p.withoutData(`count(kvorum_client_gauge_max{client_id="librdkafka-consumer"}) == 1`,
+		return p.withoutData(`absent(kvorum_client_gauge_max{client_id="java-producer"})`, `count(kvorum_client_gauge_max{client_id="librdkafka-consumer"}) == 1`,
 			`count(kvorum_client_gauge_max{client_id="franz-go-consumer"}) == 1`), nil
+	})
+	librdkafka.Stop()
+	p.wait("a client that has stopped keeps its counters and loses its gauges", nil, func() ([]string, error) {
+		return p.withoutData(`kvorum_client_counter_total{client_id="librdkafka-consumer"} > 0`,
+			`absent(kvorum_client_gauge_max{client_id="librdkafka-consumer"})`), nil
 	})
 }
 
