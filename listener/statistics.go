@@ -89,17 +89,31 @@ func (s *statistics) record(age time.Duration, served *Served) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if served.Response != nil {
-		response := reflect.ValueOf(served.Response).Elem()
-		codesOf(response.Type()).Each(response, func(number int64) {
-			// MEMBER_ID_REQUIRED is a step of every first JoinGroup (KIP-394), and would make each healthy consumer look as if it had failed.
-			if code := errcode.Code(number); code != errcode.None && code != errcode.MemberIDRequired {
-				s.counts.AddError(age, served.Key, code)
-				request.Failed = 1
-			}
-		})
-	}
+	eachErrorCode(served.Response, func(number int64) {
+		// MEMBER_ID_REQUIRED is a step of every first JoinGroup (KIP-394), and would make each healthy consumer look as if it had failed.
+		if code := errcode.Code(number); code != errcode.None && code != errcode.MemberIDRequired {
+			s.counts.AddError(age, served.Key, code)
+			request.Failed = 1
+		}
+	})
 	s.counts.AddRequest(age, served.Key, served.Version, request)
+}
+
+// eachErrorCode calls each with every error code in a response, including 0. response is nil for a Produce request with acks=0.
+func eachErrorCode(response kmsg.Response, each func(code int64)) {
+	if response == nil {
+		return
+	}
+	message := reflect.ValueOf(response).Elem()
+	codesOf(message.Type()).Each(message, each)
+	// A share consumer sends most acknowledgements with a fetch, whose response reports their errors in a separate field.
+	if fetch, ok := response.(*kmsg.ShareFetchResponse); ok {
+		for i := range fetch.Topics {
+			for j := range fetch.Topics[i].Partitions {
+				each(int64(fetch.Topics[i].Partitions[j].AcknowledgeErrorCode))
+			}
+		}
+	}
 }
 
 // codesByType caches the *protocol.Codes of each response type.

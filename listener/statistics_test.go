@@ -94,6 +94,18 @@ func TestErrorsOfPartitionsAreCounted(t *testing.T) {
 	}
 }
 
+func TestAcknowledgementErrorsOfShareFetchAreCounted(t *testing.T) {
+	var s statistics
+	response := &kmsg.ShareFetchResponse{Topics: []kmsg.ShareFetchResponseTopic{{
+		Partitions: []kmsg.ShareFetchResponseTopicPartition{{}, {AcknowledgeErrorCode: int16(errcode.InvalidRecordState)}},
+	}}}
+	s.record(0, &Served{Key: protocol.Key(response.Key()), Version: 1, Response: response})
+	want := clients.Error{API: "ShareFetch", Name: "INVALID_RECORD_STATE", Count: 1}
+	if got := s.counts.Breakdown(time.Time{}).Errors; len(got) != 1 || got[0] != want || s.counts.Total().Failed != 1 {
+		t.Errorf("got %+v in %+v, want only %+v", got, s.counts.Total(), want)
+	}
+}
+
 func TestStatisticsAreSmallAndDoNotAllocate(t *testing.T) {
 	var s statistics
 	served := partlyFailedFetch()
