@@ -40,8 +40,8 @@ func TestClientPagesShowErrorsAndPushedMetrics(t *testing.T) {
 	awaitData(w, "/clients?q=pusher", func(l web.Rows[clients.Client]) bool { return l.Total == 1 && !l.Items[0].LastPushAt.IsZero() })
 	awaitData(w, "/clients?sort=-errors", func(l web.Rows[clients.Client]) bool { return l.Items[0].ClientID == "silent/"+xssPayload })
 	containsAll(t, w.page("/clients"), ">pusher<", ">pushed<", "User:ANONYMOUS", "kgo", "&lt;script&gt;", "!<script>", "!incomplete")
-	containsAll(t, w.clientPage("pusher"), ">Produce<", "Metrics of instance", "org.apache.kafka.", "!has pushed no metrics")
-	containsAll(t, w.clientPage("silent"), "TOPIC_ALREADY_EXISTS", "has pushed no metrics", "&lt;script&gt;", "!<script>")
+	containsAll(t, w.clientPage("pusher"), ">Produce<", "Metrics of instance", "org.apache.kafka.", "!pushes no metrics")
+	containsAll(t, w.clientPage("silent"), "TOPIC_ALREADY_EXISTS", "pushes no metrics", "&lt;script&gt;", "!<script>")
 	if status, text := get(t, w.server, "/api/v1/clients/client?client_id=absent", w.console.Token()); status != http.StatusNotFound {
 		t.Errorf("a client that is not connected: %d %s", status, text)
 	}

@@ -17,7 +17,7 @@ import (
 func TestClientChosenNamesStayText(t *testing.T) {
 	const name = "odd\xff\x1b[2J\u009b\x7f\u202e\r"
 	c, s := open(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.options.Access.Brokers...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.options.Access.Brokers...), kgo.ClientID(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestClientChosenNamesStayText(t *testing.T) {
 		t.Errorf("the group name is not escaped: %q", list)
 	}
 	control := func(r rune) bool { return r != '\n' && unicode.In(r, unicode.Cc, unicode.Bidi_Control) }
-	for _, path := range []string{"/groups", link, "/topics/orders/records"} {
+	for _, path := range []string{"/groups", link, "/topics/orders/records", "/clients"} {
 		for _, path := range []string{path, "/api/v1" + path} {
 			status, text := get(t, s, path, c.Token())
 			if status != http.StatusOK || !strings.Contains(text, "odd") || !utf8.ValidString(text) || strings.ContainsFunc(text, control) {

@@ -85,6 +85,7 @@ func TestClientCommands(t *testing.T) {
 		r := kvorum(t, "client", "describe", "shop", "-b", broker)
 		want(t, r.stdout, "shop-lib", "1,2,3", "last 5 minutes", "Produce")
 		want(t, r.stderr, "pushes no metrics", "kvorum client subscription set")
+		want(t, kvorum(t, "client", "describe", "shop", "--broker", "2", "-b", broker).stderr, "may push them to another broker")
 	})
 
 	t.Run("nodes are hidden", func(t *testing.T) {
@@ -155,7 +156,7 @@ func TestClientCommands(t *testing.T) {
 	t.Run("invalid arguments", func(t *testing.T) {
 		for words, message := range map[string]string{
 			"list --sort age": "must be one of", "list --principal alice": "use User:alice", "list --broker 9": "broker 9 not found",
-			"describe absent": "no connected client", "subscription delete absent": "subscription not found",
+			"describe absent": "no matching client", "subscription delete absent": "subscription not found",
 			"subscription set s --interval 10ms": "between 100ms and 1h", "subscription set s --match name=x": "client_software_name",
 			"subscription set s --match client_id=(": "client_id=(", "subscription set s --match client_id=a{1,2}": "contains a comma",
 			"subscription set s --match client_id=a --match client_id=b": "given twice",

@@ -38,24 +38,34 @@ func showClient(v *web.Request, report *clients.Report) markup.Part {
 		state = widget.Badge("quiet", "disconnected")
 	}
 	who := []string{c.Principal, c.Host, software(c.Identity)}
+	stat := func(name string, q widget.Quantity) widget.Stat {
+		return widget.StatOf(name, web.Partial(q, !report.Complete))
+	}
 	parts := markup.Parts{
 		widget.State(state, markup.Text(strings.Join(slices.DeleteFunc(who, func(s string) bool { return s == "" }), " · "))), gapWarnings(report.Gaps),
-		widget.Stats(widget.StatOf("Requests", widget.Grouped(c.Recent.Requests)), widget.StatOf("Mean latency", latency(c.Recent, c.Recent.MeanLatency())),
-			widget.StatOf("Max latency", latency(c.Recent, c.Recent.MaxLatency())), widget.StatOf("Errors", widget.Grouped(c.Recent.Failed)),
-			widget.StatOf("Throttled", widget.Duration(c.Recent.Throttle().Milliseconds()))),
+		widget.Stats(stat("Requests", widget.Grouped(c.Recent.Requests)), stat("Mean latency", latency(c.Recent, c.Recent.MeanLatency())),
+			stat("Max latency", latency(c.Recent, c.Recent.MaxLatency())), stat("Errors", widget.Grouped(c.Recent.Failed)),
+			stat("Throttled", widget.Duration(c.Recent.Throttle().Milliseconds()))),
 		widget.Notice(fmt.Sprintf("The figures above cover the last %s. The tables cover each connection since it was opened.", recentPeriod)),
 		errorsTable(v.Paging("errors"), d), omitted(d.OtherErrors, "older errors"),
 		apisTable(v.Paging("apis"), d), omitted(d.OtherRequests, "requests of other APIs"),
 		connectionsTable(v.Paging("connections"), d), omitted(d.OmittedConnections, "connections"),
 	}
-	if c.LastPushAt.IsZero() {
-		parts = append(parts, widget.Empty("This client has pushed no metrics. If its library supports KIP-714, "+
-			"create a subscription with `kvorum client subscription set`."))
+	if text, ok := noMetricsTexts[clients.PushStateOf(c, report.Complete)]; ok && !c.Internal {
+		parts = append(parts, widget.Empty(text))
 	}
 	for i := range d.Instances {
 		parts = append(parts, instanceSection(v, &d.Instances[i]))
 	}
 	return append(parts, omitted(d.OmittedInstances, "instances"))
+}
+
+// noMetricsTexts explains why a client has no pushed metrics. A rejection is explained in the section of its instance.
+var noMetricsTexts = map[clients.PushState]string{
+	clients.PushUnknown:   "The brokers in this result have no metrics from this client. It may push them to another broker.",
+	clients.PushPending:   "This client is subscribed, but has not pushed metrics yet. Its first push can take 1.5 times the interval.",
+	clients.NotSubscribed: "This client pushes no metrics, because no subscription matches it. Create one with `kvorum client subscription set NAME`.",
+	clients.NoTelemetry:   "This client pushes no metrics. Its library does not support KIP-714, or telemetry is disabled in the client or on the brokers.",
 }
 
 // omitted renders the number of entries that a table lacks, or nothing if there are none.
@@ -68,7 +78,7 @@ func omitted[N int | int64](n N, what string) markup.Part {
 
 func timestamp(t time.Time) markup.Text { return markup.Text(t.UTC().Format(time.DateTime)) }
 
-// activityColumns returns the named columns, followed by those of activityCells.
+// activityColumns returns the named columns, followed by the columns of activityCells.
 func activityColumns(names ...string) []widget.Column {
 	columns := append(widget.TextColumns(names...),
 		widget.NumberColumns("Requests", "Bytes in", "Bytes out", "Mean latency", "Max latency", "Errors", "Throttled")...)

@@ -1,4 +1,4 @@
-// Package clientpages implements the console's Clients pages, which show who is connected and the metrics that clients push.
+// Package clientpages implements the console's Clients pages, which show the connected clients and the metrics that they push.
 package clientpages
 
 import (
@@ -159,10 +159,10 @@ func latency(a clients.Activity, d time.Duration) widget.Quantity {
 	return widget.Quantity{Text: markup.Text(strconv.FormatFloat(d.Seconds()*1000, 'f', 2, 64) + " ms"), Value: d.Microseconds()}
 }
 
-// flagged highlights a quantity that is above zero.
+// flagged highlights a quantity that is above zero. A table cannot sort by the text of a badge, so a Quantity without text follows it.
 func flagged(kind string, q widget.Quantity) markup.Part {
 	if q.Value <= 0 {
 		return q
 	}
-	return markup.El("span", markup.Class("mark "+kind), q)
+	return markup.Parts{widget.Badge(kind, q.String()), widget.Quantity{Value: q.Value}}
 }

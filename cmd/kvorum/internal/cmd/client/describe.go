@@ -38,10 +38,10 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				if len(report.Clients) == 0 && report.Complete {
-					return fmt.Errorf("no connected client has the client ID or instance ID %q: list the clients with `kvorum client list`", args[0])
+					return fmt.Errorf("no matching client has the client ID or instance ID %q: list the clients with `kvorum client list`", args[0])
 				}
 				if out.IsTable() && len(report.Clients) > 0 {
-					err = printClients(cmd, &out, report.Clients)
+					err = printClients(cmd, &out, report.Clients, report.Complete && len(selection.Brokers) == 0)
 				} else {
 					err = out.PrintOr(cmd, "no matching clients found", report, nil)
 				}
@@ -57,7 +57,8 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func printClients(cmd *cobra.Command, out *output.Printer, all []clients.Client) error {
+// printClients prints the details of each client. allBrokers is as in clients.PushStateOf.
+func printClients(cmd *cobra.Command, out *output.Printer, all []clients.Client, allBrokers bool) error {
 	now := time.Now()
 	for i := range all {
 		c := &all[i]
@@ -73,7 +74,7 @@ func printClients(cmd *cobra.Command, out *output.Printer, all []clients.Client)
 		if err := out.PrintTables(cmd, nil, tables...); err != nil {
 			return err
 		}
-		for _, text := range describeNotes(c) {
+		for _, text := range describeNotes(c, allBrokers) {
 			note(cmd, "%s", text)
 		}
 	}
@@ -166,7 +167,7 @@ func metricTable(i *clients.Instance) [][]string {
 }
 
 // describeNotes returns what the tables of a client omit, and why it has no pushed metrics.
-func describeNotes(c *clients.Client) (notes []string) {
+func describeNotes(c *clients.Client, allBrokers bool) (notes []string) {
 	d := c.Details
 	if d.OmittedConnections > 0 {
 		notes = append(notes, fmt.Sprintf("Not shown: %s, which the other figures include.", output.Count(d.OmittedConnections, "more connection")))
@@ -181,18 +182,20 @@ func describeNotes(c *clients.Client) (notes []string) {
 				output.Count(i.OmittedMetrics, "data point"), i.ID))
 		}
 	}
-	if !c.LastPushAt.IsZero() || c.Internal {
-		return notes
+	if text, ok := noMetricsNotes[clients.PushStateOf(c, allBrokers)]; ok && !c.Internal {
+		notes = append(notes, text)
 	}
-	const subscribe = "`kvorum client subscription set NAME`"
-	switch {
-	case slices.ContainsFunc(d.Instances, func(i clients.Instance) bool { return i.Subscribed }):
-		return append(notes, "This client is subscribed, but has not pushed metrics yet. "+
-			"Its first push can take 1.5 times the interval, or longer while it is throttled.")
-	case len(d.Instances) > 0:
-		return append(notes, "This client pushes no metrics, because no subscription matched it when it last checked. "+
-			"Create one with "+subscribe+".")
-	}
-	return append(notes, "This client pushes no metrics. It needs a library that supports KIP-714, enable.metrics.push=true, "+
-		"and a subscription, which you can create with "+subscribe+".")
+	return notes
+}
+
+// noMetricsNotes explains why a client has no pushed metrics.
+var noMetricsNotes = map[clients.PushState]string{
+	clients.PushUnknown:  "The brokers in this result have no metrics from this client. It may push them to another broker.",
+	clients.PushRejected: "This client has no metrics, because a broker rejected its latest telemetry request. STATE shows the error.",
+	clients.PushPending: "This client is subscribed, but has not pushed metrics yet. " +
+		"Its first push can take 1.5 times the interval, or longer while it is throttled.",
+	clients.NotSubscribed: "This client pushes no metrics, because no subscription matched it when it last checked. " +
+		"Create one with `kvorum client subscription set NAME`.",
+	clients.NoTelemetry: "This client pushes no metrics. It needs a library that supports KIP-714, enable.metrics.push=true, " +
+		"brokers with kvorum.telemetry.enable=true, and a subscription, which you can create with `kvorum client subscription set NAME`.",
 }
