@@ -135,8 +135,6 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	}
 	u.sees("/api/v1/brokers/1", `"configs":null`)
 	u.sees("/create-topic", "Inherit from the cluster", "!Effective:")
-	u.sees("/balancer", web.DescribeCluster, "!Planned moves")
-	u.sees("/clients", web.DescribeClusterConfigs, "!worker")
 	u.sees("/migration", web.DescribeCluster, "!No migration")
 
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))
@@ -156,13 +154,14 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/groups/idle/seek", noAlert, "Preview reset")
 
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Clusters())
-	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", aclsRoute, usersRoute} {
+	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", "/balancer", aclsRoute, usersRoute} {
 		u.sees(path, noAlert, "!"+web.DescribeCluster)
 	}
 	u.sees("/quorum/changes", web.ReadMetadataLog)
+	u.sees("/clients", web.DescribeClusterConfigs, "!worker")
 	u.allow(kadm.OpDescribeConfigs, kadm.NewACLs().Clusters())
 	u.sees("/", "healthy")
-	for _, path := range []string{"/brokers/1", "/brokers/1/configs", "/brokers/1/change", quotasRoute} {
+	for _, path := range []string{"/brokers/1", "/brokers/1/configs", "/brokers/1/change", "/clients", quotasRoute} {
 		u.sees(path, noAlert, "!"+web.DescribeClusterConfigs)
 	}
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
@@ -219,6 +218,7 @@ func TestClusterActionsNeedTheirPermission(t *testing.T) {
 			{aclsRoute + "/" + securitypages.ACLID(acls[0]), "principal=User:bob&resource=a&operation=WRITE"},
 			{aclsRoute + "/" + securitypages.ACLID(acls[1]) + "/delete", ""},
 			{usersRoute, "user=carol&password=secret"}, {usersRoute + "/bob", "password=other"}, {usersRoute + "/bob/delete", ""},
+			{"/balancer/pause", "reason=upgrade"}, {"/balancer/resume", ""},
 		}},
 	} {
 		for _, a := range group.actions {

@@ -120,11 +120,14 @@ func warnings(s *balancer.Status) (parts markup.Parts) {
 	if s.Throttle.BackOff != "" {
 		parts = append(parts, widget.Warning("The throttle is reduced: "+s.Throttle.BackOff))
 	}
+	if brokers := s.Throttle.OperatorBrokers; len(brokers) > 0 {
+		parts = append(parts, widget.Warning("An operator's throttle rate applies instead on these brokers: "+markup.PlainText(widget.BrokerLinks(brokers))))
+	}
 	for _, f := range s.Findings {
 		parts = append(parts, widget.Warning(fmt.Sprintf("Cannot fix (%s): %s", f.Goal, f.Message)))
 	}
 	if s.OmittedFindings > 0 {
-		parts = append(parts, widget.Warning(fmt.Sprintf("Cannot fix: %d more problems", s.OmittedFindings)))
+		parts = append(parts, widget.Warning(fmt.Sprintf("Further problems that moves cannot fix: %d", s.OmittedFindings)))
 	}
 	for _, warning := range s.Warnings {
 		parts = append(parts, widget.Warning(warning))

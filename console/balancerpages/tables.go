@@ -22,14 +22,19 @@ func moveCells(m *balancer.Move, more ...markup.Part) []markup.Part {
 func movingTable(paging widget.Paging, all []balancer.Moving) markup.Part {
 	var lines [][]markup.Part
 	for i := range all {
-		m := &all[i]
-		total := m.Bytes
-		if m.CopiedBytes == balancer.Unknown {
-			total = balancer.Unknown
-		}
-		lines = append(lines, moveCells(&m.Move, widget.Share(m.CopiedBytes, total)))
+		lines = append(lines, moveCells(&all[i].Move, progress(&all[i])))
 	}
 	return paging.Table("Moves in progress", "", moveColumns(widget.TextColumns("Progress")...), lines)
+}
+
+func progress(m *balancer.Moving) markup.Part {
+	switch {
+	case m.Bytes == 0:
+		return markup.Text("nothing to copy")
+	case m.CopiedBytes == balancer.Unknown:
+		return widget.Size(balancer.Unknown)
+	}
+	return widget.Share(m.CopiedBytes, m.Bytes)
 }
 
 func planTables(paging widget.Paging, p *balancer.Plan) markup.Part {

@@ -43,7 +43,6 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 		"brokers": "1 of 1", "brokers/1": "orders", "brokers/1/configs": "Kafka default", "brokers/1/change": "log.retention.ms",
 		"topics/orders/change": "Effective: 7 d", "create-topic": "Effective: 7 d", "reassignments": "No partitions", "transactions": "no transactional IDs",
 		"balancer": "has no balancer", "clients": "do not report their clients",
-
 		"security/acls": "unsecured", "security/users": "No SCRAM users", "security/quotas": "No quotas",
 	} {
 		p.visit(host + path)
