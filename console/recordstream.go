@@ -77,10 +77,11 @@ func (c *Console) failRead(w http.ResponseWriter, r *http.Request, err error) {
 
 func (c *Console) runStream(ctx context.Context, s *recordStream, limit int, do func(context.Context, *recordStream) error) (err error) {
 	sess := sessionOf(ctx)
-	if err := c.recordStreams.acquire(sess.user, limit); err != nil {
+	owner := sess.streamOwner()
+	if err := c.recordStreams.acquire(owner, limit); err != nil {
 		return err
 	}
-	defer c.recordStreams.release(sess.user)
+	defer c.recordStreams.release(owner)
 	// A node's HTTP server has deadlines for a whole request. An error means that the server has none to clear.
 	connection := http.NewResponseController(s.w)
 	_, _ = connection.SetReadDeadline(time.Time{}), connection.SetWriteDeadline(time.Time{})

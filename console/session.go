@@ -14,7 +14,7 @@ import (
 // session is the identity with which a user accesses the cluster.
 type session struct {
 	secret      string // shared only with the browser
-	user        string // "" for holders of the console's token
+	user        string // "" for holders of the console's token, and for API requests with an OAuth token
 	access      admin.Access
 	controllers *login.Settings
 	credential  credential // nil for password logins
@@ -49,6 +49,15 @@ func (s *session) principal() string {
 		return "User:ANONYMOUS"
 	}
 	return ""
+}
+
+// streamOwner returns the name under which the session's record streams are counted, or "" for holders of the console's token. The console does not know the
+// user of an API request with an OAuth token, so the token takes the place of the name.
+func (s *session) streamOwner() string {
+	if t, oauth := s.credential.(*tokens); oauth && s.user == "" {
+		return t.access()
+	}
+	return s.user
 }
 
 type sessionKey struct{}

@@ -10,7 +10,7 @@ const (
 	// maxRecordStreams limits the searches, downloads and live tails that run concurrently, because each holds broker connections and fetch responses.
 	// A live tail starts only while fewer than maxRecordTails of them run, so that unattended tabs cannot block searches.
 	maxRecordStreams, maxRecordTails = 12, 8
-	// maxUserStreams limits those of one logged-in user, who could otherwise block everyone else.
+	// maxUserStreams limits the streams of one logged-in user, who could otherwise block all other users.
 	maxUserStreams = 6
 )
 
@@ -23,7 +23,7 @@ type streamSlots struct {
 	byUser map[string]int
 }
 
-// acquire takes a slot if fewer than limit streams are running. user is empty for the holders of the console's token, who have no limit of their own.
+// acquire takes a slot if fewer than limit streams are running. user is the result of session.streamOwner, and has no limit of its own if it is empty.
 func (s *streamSlots) acquire(user string, limit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
