@@ -13,7 +13,7 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// maxChangeBytes limits the document of an AlterBalancer request. It leaves room for a reason in which every byte is escaped.
+// maxChangeBytes limits the document of an AlterBalancer request. It allows for a reason in which every byte is escaped.
 const maxChangeBytes = 8 << 10
 
 // readChange decodes and validates the document of an AlterBalancer request.

@@ -161,7 +161,7 @@ func (b *Balancer) readImage() {
 // acts reports whether the balancer may change partitions: in auto mode, or to drain a broker.
 func (b *Balancer) acts() bool { return b.settings.auto() || len(b.stored.draining) > 0 }
 
-// mayWrite reports whether the step has room for another decision, and requests another step if it does not.
+// mayWrite reports whether the step may make another decision, and requests another step if it may not.
 func (b *Balancer) mayWrite() bool {
 	b.due = b.due || b.writes >= maxWritesPerStep
 	return b.writes < maxWritesPerStep
