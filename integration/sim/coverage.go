@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"kvorum/integration/sim/internal/fault"
 )
 
 // Coverage counts events by name.
@@ -42,6 +44,25 @@ var Events = []string{
 	"broker demoted", "fenced as unreachable", "slow follower removed", "acks=1 withheld by a deposed leader",
 }
 
+// BalancerEvents returns the events that a set of runs with the balancer must cover. They include every fault of the other runs during a move.
+func BalancerEvents() []string {
+	events := []string{
+		"move started", "leader move started", "move completed", "move canceled", "move off a lost broker", "move taken over by the operator",
+		"replica removed", "replica of __consumer_offsets moved", "replica of __transaction_state moved", "replica of __share_group_state moved",
+		"throttle set by the balancer", "throttle set by the operator", "broker joined", "broker lost for good", "broker decommissioned",
+		"balancer accepted pause", "balancer accepted resume", "balancer accepted start-maintenance", "balancer accepted cancel-decommission",
+		"controller killed during a move", "brokers killed during a move", "quorum recovered during a move", "quorum changed", "load not reported",
+		"balancer result delayed", "disk usage grew", "partition became hot", "produce latency rose", "balancer converged",
+	}
+	for kind := fault.KillBroker; kind <= fault.AccuseFalsely; kind++ {
+		events = append(events, duringMove(kind))
+	}
+	return events
+}
+
+// duringMove returns the event for a fault that starts while the balancer is moving a replica.
+func duringMove(kind fault.Kind) string { return "during a move: " + kind.String() }
+
 // Add adds the counts of another run.
 func (c Coverage) Add(other Coverage) {
 	for name, n := range other {
@@ -49,10 +70,10 @@ func (c Coverage) Add(other Coverage) {
 	}
 }
 
-// Missing returns the entries of Events that never occurred.
-func (c Coverage) Missing() []string {
+// Missing returns the events that never occurred.
+func (c Coverage) Missing(events []string) []string {
 	var none []string
-	for _, name := range Events {
+	for _, name := range events {
 		if c[name] == 0 {
 			none = append(none, name)
 		}

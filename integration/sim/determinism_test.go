@@ -13,6 +13,9 @@ func TestSameSeedSameRun(t *testing.T) {
 	first, n := testseeds.Range(t, 8)
 	for seed := first; seed < first+n; seed++ {
 		plan := fault.NewPlan(seed)
+		if seed%3 == 2 {
+			plan = fault.NewBalancerPlan(seed)
+		}
 		a, b := Run(seed, plan), Run(seed, plan)
 		for i := range min(len(a.Trace), len(b.Trace)) {
 			if a.Trace[i] != b.Trace[i] {

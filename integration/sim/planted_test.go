@@ -106,6 +106,16 @@ var failoverFocus = map[planted.Bug][]fault.Kind{
 	planted.RenewLeaseWhileBehind:   {fault.StallDisk},
 }
 
+// balancerBugs holds, for each bug in the balancer, the invariant that must detect it and the plan that exposes it.
+var balancerBugs = map[planted.Bug]struct {
+	invariant string
+	plan      func(seed uint64) fault.Plan
+}{
+	planted.OscillateBalance:      {"NoOscillation", fault.NewBalancerPlan},
+	planted.DropLastInSyncReplica: {"LastInSyncReplicaStays", drainLastInSyncReplica},
+	planted.LeakThrottles:         {"NoLeakedThrottles", fault.NewBalancerPlan},
+}
+
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.
 var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted.ForgetDeferredElections, planted.AllowMassFencing,
 	planted.PrematureUncleanElection, planted.ReplaceWithOtherDirectories, planted.ReplaceBeforeDisconnect}
@@ -141,7 +151,7 @@ func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Range(t, 1000)
 	for bug := planted.None + 1; bug < planted.Bugs; bug++ {
-		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.TieredBugs, planted.BalancerBugs), bug) {
+		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.TieredBugs), bug) {
 			continue // the simulator does not exercise these; the models in other packages detect them
 		}
 		t.Run(bug.String(), func(t *testing.T) {
@@ -174,7 +184,11 @@ func TestPlantedBugs(t *testing.T) {
 					return p
 				}
 			}
-			if r := runSeeds(first+rare[bug], n, plan, func(r Result) bool { return r.Violated != "" }); r != nil {
+			detects := func(r Result) bool { return r.Violated != "" }
+			if search, ok := balancerBugs[bug]; ok {
+				plan, detects = search.plan, func(r Result) bool { return r.Violated == search.invariant }
+			}
+			if r := runSeeds(first+rare[bug], n, plan, detects); r != nil {
 				t.Logf("found by seed %d as %s: %.200s", r.Seed, r.Violated, r.Problem)
 				return
 			}

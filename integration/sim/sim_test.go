@@ -18,10 +18,16 @@ const (
 )
 
 // TestSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.
-func TestSeeds(t *testing.T) {
-	first, n := testseeds.Range(t, 25)
+func TestSeeds(t *testing.T) { checkSeeds(t, 25, fault.NewPlan, Events, 300) }
+
+// TestBalancerSeeds runs KVORUM_SEEDS seeds (5 by default) on a larger cluster that the balancer manages.
+func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 5, fault.NewBalancerPlan, BalancerEvents(), 60) }
+
+// checkSeeds runs the plans of a range of seeds. A range of at least coveringSeeds must cover all events.
+func checkSeeds(t *testing.T, defaultSeeds uint64, newPlan func(seed uint64) fault.Plan, events []string, coveringSeeds uint64) {
+	first, n := testseeds.Range(t, defaultSeeds)
 	total, steps, faults, acknowledged := Coverage{}, 0, 0, 0
-	failed := runSeeds(first, n, fault.NewPlan, func(r Result) bool {
+	failed := runSeeds(first, n, newPlan, func(r Result) bool {
 		total.Add(r.Coverage)
 		steps, faults, acknowledged = steps+r.Steps, faults+r.Faults, acknowledged+r.Acknowledged
 		if r.Violated == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
@@ -30,11 +36,11 @@ func TestSeeds(t *testing.T) {
 		return r.Violated != ""
 	})
 	if failed != nil {
-		plan := Shrink(failed.Seed, fault.NewPlan(failed.Seed), failed.Violated)
+		plan := Shrink(failed.Seed, newPlan(failed.Seed), failed.Violated)
 		t.Fatal(Run(failed.Seed, plan).Report(plan, 200))
 	}
 	t.Logf("%d seeds: %d steps, %d faults, %d acknowledgements, no violation\n%s", n, steps, faults, acknowledged, total)
-	if missing := total.Missing(); len(missing) > 0 && n >= 300 {
+	if missing := total.Missing(events); len(missing) > 0 && n >= coveringSeeds {
 		t.Errorf("events never covered: %q", missing)
 	}
 }

@@ -71,6 +71,9 @@ func (s *simulation) begin() {
 	s.runUntil("initial startup", s.AllUnfenced)
 	s.runUntil("CreateTopics responses", s.CreateTopics())
 	s.runUntil("topic creation", s.AllInSync)
+	if s.Plan.Balancer.Enabled() {
+		s.runUntil("auto mode", s.EnableBalancer)
+	}
 	s.Step = 0
 }
 
@@ -82,14 +85,16 @@ func (s *simulation) faults() {
 	for s.nextFault < len(s.Plan.Faults) && s.Plan.Faults[s.nextFault].At <= s.Step {
 		f := s.Plan.Faults[s.nextFault]
 		s.nextFault++
-		switch {
-		case s.SuspendsFaults():
-		case f.Kind == fault.StaleCoordinator:
+		if s.SuspendsFaults() {
+			continue
+		}
+		if s.BalancerMoving() {
+			s.Event(duringMove(f.Kind))
+		}
+		if f.Kind == fault.StaleCoordinator {
 			s.groups.BeginStaleCoordinator()
-		default:
-			if end := s.Inject(f); end != nil {
-				s.After(f.Lasts, end)
-			}
+		} else if end := s.Inject(f); end != nil {
+			s.After(f.Lasts, end)
 		}
 	}
 }
@@ -104,6 +109,9 @@ func (s *simulation) randomStep() {
 	}
 	if s.Plan.Quorums && s.Step%16 == 0 {
 		s.StepOperator()
+	}
+	if s.Plan.Balancer.Enabled() && s.Step%64 == 0 {
+		s.StepBalancing()
 	}
 	if s.Plan.Groups && s.groups.Act() {
 		return
@@ -130,6 +138,10 @@ func (s *simulation) heal() {
 	if s.Plan.Quorums {
 		s.runUntil("the last quorum change", s.QuorumStable)
 	}
+	if s.Plan.Balancer.Enabled() {
+		s.runUntil("the balancer to converge", s.BalancerSettled)
+		s.CheckBalanced()
+	}
 	s.runUntil("completion of reassignments", s.AllPlaced)
 	missing := ""
 	s.runUntilWith("recovery", func() bool {
@@ -143,7 +155,7 @@ func (s *simulation) heal() {
 		s.shares.Check()
 	}
 	for _, name := range s.Partitions() {
-		for _, b := range s.Brokers {
+		for _, b := range s.Assigned(name) {
 			s.CheckReplica(b.Replica(name))
 			if s.Plan.Transactions {
 				s.transactions.CheckReadCommitted(b.Replica(name))
@@ -157,7 +169,7 @@ func (s *simulation) heal() {
 func (s *simulation) unmetCondition() string {
 	switch {
 	case !s.AllPlaced(): // a request that removes a replica may arrive late
-		return "replicas on all brokers"
+		return "the replication factor"
 	case !s.AllUnfenced():
 		return "unfenced brokers"
 	case !s.AllInSync():
@@ -190,6 +202,9 @@ func (s *simulation) runUntilWith(what string, done func() bool, describe func()
 	steps := maxSettleSteps
 	if s.Plan.Shares {
 		steps *= 2 // A share group whose offsets were just reset has to consume every record again.
+	}
+	if s.Plan.Balancer.Enabled() {
+		steps *= 4 // The balancer may have to replace most replicas, one at a time.
 	}
 	for range steps {
 		if s.Step%16 == 0 && done() {

@@ -314,8 +314,5 @@ var TieredBugs = []Bug{
 	BootstrapFromOtherHistory,
 }
 
-// BalancerBugs lists the bugs in the balancer and its planner.
-var BalancerBugs = []Bug{OscillateBalance, DropLastInSyncReplica, LeakThrottles}
-
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

@@ -33,6 +33,8 @@ type Broker struct {
 
 	// absent is true if the machine cannot be started.
 	absent bool
+	// outOfService is true before the broker joins the cluster, and after it is lost for good or decommissioned (membership.go).
+	outOfService bool
 
 	// A kill does not lose the page cache, so a killed broker continues as the same incarnation. With a new incarnation, the controllers would have to
 	// treat every kill as a loss of records.
@@ -79,7 +81,7 @@ type Service interface {
 }
 
 func (w *World) newBroker(id kafka.BrokerID) *Broker {
-	return &Broker{w: w, ID: id, disk: newDisk(0)}
+	return &Broker{w: w, ID: id, disk: newDisk(0), replay: replay.New(nil)}
 }
 
 // Node returns the broker's network address.
@@ -109,7 +111,7 @@ func (b *Broker) WallClock() int64 { return b.w.Now + b.skew }
 // start starts the process and rebuilds its in-memory state from disk. A broker that restarts after a kill keeps its incarnation and serves from its
 // local image, whether or not controllers are available.
 func (b *Broker) start() {
-	if b.absent {
+	if b.absent || b.outOfService {
 		return
 	}
 	b.Up, b.poweredOff, b.paused, b.unfenced, b.stopping = true, false, false, false, false
@@ -413,7 +415,7 @@ func (b *Broker) registration() kmsg.Request {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 4
 	req.BrokerID, req.ClusterID = int32(b.ID), clusterID
-	req.IncarnationID = b.identity.ID
+	req.IncarnationID, req.Rack = b.identity.ID, b.rack()
 	req.PreviousBrokerEpoch = int64(b.identity.Previous)
 	l := kmsg.NewBrokerRegistrationRequestListener()
 	l.Name, l.Host, l.Port = "PLAINTEXT", "localhost", uint16(9092+b.ID)

@@ -19,12 +19,18 @@ func (c *Client) Leader(w *World) *Broker {
 	if c.Call.Busy(w.Now) {
 		return nil
 	}
-	leader, epoch := w.Brokers[w.Rand.IntN(BrokerCount)].LeaderOf(c.Name)
-	if leader == kafka.NoLeader || epoch < c.epoch {
+	leader, epoch := w.Brokers[w.Rand.IntN(len(w.Brokers))].LeaderOf(c.Name)
+	if leader == kafka.NoLeader || epoch < c.epoch && !w.EpochLost(c.Name, c.epoch) {
 		return nil
 	}
 	c.epoch = epoch
 	return w.Brokers[leader]
+}
+
+// EpochLost reports whether a quorum recovery has discarded a leader epoch that none of the partition's replicas knew. A client that has received the epoch
+// from a lost broker must be restarted (docs/internals/design/0011-lost-majority.md).
+func (w *World) EpochLost(name kafka.TopicPartition, epoch kafka.LeaderEpoch) bool {
+	return w.oldQuorum != nil && epoch > PartitionIn(w.Latest(), name).LeaderEpoch
 }
 
 // Request sends an append request and handles its response, unless the response arrives too late.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -40,15 +41,15 @@ type controllerNode struct {
 	state      *quorum.State
 
 	// refused counts the consecutive refused connections to each broker.
-	refused  [BrokerCount]int
-	evidence [BrokerCount]silenceEvidence
+	refused  [fault.MaxBrokers]int
+	evidence [fault.MaxBrokers]silenceEvidence
 	// silentFencingAt is when this controller last decided to fence a hanging or unreachable broker.
 	silentFencingAt int64
 	// proven holds the time at which this controller, during its current leadership, decided that each broker is dead, or 0. deciding holds the same for
 	// decisions that are not committed yet.
-	proven, deciding [BrokerCount]int64
+	proven, deciding [fault.MaxBrokers]int64
 	// heartbeats holds the last heartbeat of each broker that this controller accepted during its current leadership.
-	heartbeats [BrokerCount]heartbeatInfo
+	heartbeats [fault.MaxBrokers]heartbeatInfo
 	// raftState is the controller's state in a dynamic quorum.
 	raftState raftState
 	// lost is true if the controller belongs to a quorum that a quorum recovery has replaced.
@@ -104,8 +105,8 @@ func (c *controllerNode) config() quorum.Config {
 			DeleteTopicEnable: true, FenceOnDeath: c.w.Plan.Deaths, UncleanRecovery: recovery, UncleanRecoveryTimeoutMs: 10 * sessionMs,
 			ControllerFeatures: image.SupportedFeatures(), VoterIDs: c.w.firstVoters(), HangTimeoutMs: unreachableMs,
 		},
-		BatchRecords: c.w.Plan.BatchRecords,
-		MaxIdleMs:    500, BalanceIntervalMs: balance, UncleanIntervalMs: 300_000, MaxParked: 100,
+		BatchRecords: c.w.Plan.BatchRecords, Authors: c.w.Plan.Balancer.Enabled(),
+		MaxIdleMs: 500, BalanceIntervalMs: balance, UncleanIntervalMs: 300_000, MaxParked: 100,
 		Seed: [2]uint64{c.w.Seed, uint64(c.id)<<8 | uint64(c.starts)},
 	}
 }
@@ -192,6 +193,7 @@ func (c *controllerNode) act() {
 			for k := 1 + w.Rand.IntN(4); k > 0 && c.behind() > 0; k-- {
 				c.raft.Apply()
 			}
+			c.auditLog()
 		}
 	case 3:
 		c.follow()
@@ -321,7 +323,7 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 		if out.State.Active && (c.state == nil || !c.state.Active) {
 			c.w.Tracef("controller %d is active in epoch %d", c.id, out.State.Epoch)
 			c.w.Event("active controller")
-			c.proven, c.deciding, c.heartbeats = [BrokerCount]int64{}, [BrokerCount]int64{}, [BrokerCount]heartbeatInfo{}
+			c.proven, c.deciding, c.heartbeats = [fault.MaxBrokers]int64{}, [fault.MaxBrokers]int64{}, [fault.MaxBrokers]heartbeatInfo{}
 			c.raftState.lastContact = [manyControllers]int64{}
 		}
 		if !c.lost && c.state != nil && out.State.Stats.FencedOnDeath > c.state.Stats.FencedOnDeath {
@@ -354,6 +356,9 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 	for _, q := range out.LogQueries {
 		c.query(q)
 	}
+	if out.Balancer != nil && c.w.balancing != nil { // in other runs, the balancer only advises and waits for its first result
+		c.w.balancing.runTask(c, out.Balancer)
+	}
 }
 
 func (c *controllerNode) propose(cmd rules.Command) {
@@ -366,7 +371,7 @@ func (w *World) callController(from network.Node, to *controllerNode, body kmsg.
 	instance := w.process(from).Instance
 	w.Net.Send(from, to.node(), func() {
 		var conn uint64
-		if from >= 0 && from < BrokerCount {
+		if from >= 0 && int(from) < len(w.Brokers) {
 			conn = w.connection(w.Brokers[from], to)
 		}
 		w.lastRequest++

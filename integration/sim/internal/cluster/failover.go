@@ -32,7 +32,7 @@ type faultMonitor struct {
 	// probeResults delivers the results of the probes in flight.
 	probeResults []func()
 	// probeFailed and probeRefused record for the oracle whether a probe of each broker has failed or been refused since its last response.
-	probeFailed, probeRefused  [BrokerCount]bool
+	probeFailed, probeRefused  [fault.MaxBrokers]bool
 	tickAt, reportAt, steadyAt int64
 	reporting                  bool
 }
@@ -43,7 +43,7 @@ type machineFaults struct {
 	// slowFetches makes the broker a slow follower.
 	slowFetches int
 	// falseAccusations makes the broker report healthy brokers as unreachable.
-	falseAccusations [BrokerCount]int
+	falseAccusations [fault.MaxBrokers]int
 }
 
 // during increments a fault counter until the returned function is called.
@@ -56,12 +56,17 @@ func (w *World) during(b *Broker, counter *int, event string) (end func()) {
 
 // injectPartial starts a fault that leaves the broker in contact with the controllers.
 func (w *World) injectPartial(b *Broker, f fault.Fault) (end func()) {
-	next, last := (b.Node()+1)%BrokerCount, (b.Node()+2)%BrokerCount
+	count := network.Node(len(w.Brokers))
+	next, last := (b.Node()+1)%count, (b.Node()+count-1)%count
 	switch f.Kind {
 	case fault.CutBrokerLink:
 		return together(w.Net.Cut(b.Node(), next), w.Net.Cut(next, b.Node()))
 	case fault.CutOffFromBrokers:
-		return together(w.Net.Cut(b.Node(), next), w.Net.Cut(b.Node(), last))
+		var ends []func()
+		for other := next; other != b.Node(); other = (other + 1) % count {
+			ends = append(ends, w.Net.Cut(b.Node(), other))
+		}
+		return together(ends...)
 	case fault.StallDisk:
 		return w.during(b, &b.stalledDisk, "disk stalled")
 	case fault.FillDisk:
@@ -74,9 +79,10 @@ func (w *World) injectPartial(b *Broker, f fault.Fault) (end func()) {
 }
 
 // fastFailover reports whether the broker runs a release with fast failover.
-func (b *Broker) fastFailover() bool {
-	return b.w.Plan.FastFailover && !(b.w.Plan.OldBroker && b.ID == 0)
-}
+func (b *Broker) fastFailover() bool { return b.w.Plan.FastFailover && !b.earlierRelease() }
+
+// earlierRelease reports whether the broker runs a release that reports neither faults nor its load.
+func (b *Broker) earlierRelease() bool { return b.w.Plan.OldBroker && b.ID == 0 }
 
 func newFaultMonitor(id kafka.BrokerID) faultMonitor {
 	return faultMonitor{

@@ -16,7 +16,7 @@ func (w *World) AdvanceScenarios() {
 // Inject starts a fault and returns the function that ends it, or nil if there is nothing to undo. It ignores fault.StaleCoordinator, which the
 // group workload injects.
 func (w *World) Inject(f fault.Fault) (end func()) {
-	b, c := w.Brokers[f.A%BrokerCount], w.controllers[f.A%len(w.controllers)]
+	b, c := w.Brokers[f.A%len(w.Brokers)], w.controllers[f.A%len(w.controllers)]
 	switch f.Kind {
 	case fault.KillBroker:
 		return w.down(b, b.kill)
@@ -98,6 +98,9 @@ func (w *World) Inject(f fault.Fault) (end func()) {
 		return w.Net.SlowDown(w.someNode(f.A), f.Lasts)
 	case fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.SlowFollower, fault.AccuseFalsely:
 		return w.injectPartial(b, f)
+	case fault.StaleCoordinator:
+	default:
+		return w.balancing.inject(b, f)
 	}
 	return nil
 }
@@ -191,8 +194,8 @@ func (w *World) pause(paused *bool, up bool, what string, n network.Node) (end f
 }
 
 func (w *World) someNode(n int) network.Node {
-	if n %= BrokerCount + len(w.controllers); n >= BrokerCount {
-		return network.Node(firstController + n - BrokerCount)
+	if n %= len(w.Brokers) + len(w.controllers); n >= len(w.Brokers) {
+		return network.Node(firstController + n - len(w.Brokers))
 	}
 	return network.Node(n)
 }
@@ -201,7 +204,7 @@ func (w *World) someNode(n int) network.Node {
 func (w *World) isolate(n network.Node) (end func()) {
 	w.Tracef("node %d is isolated", n)
 	var ends []func()
-	for i := range BrokerCount + len(w.controllers) {
+	for i := range len(w.Brokers) + len(w.controllers) {
 		if other := w.someNode(i); other != n {
 			ends = append(ends, w.Net.Cut(n, other), w.Net.Cut(other, n))
 		}

@@ -95,9 +95,13 @@ func (c *controllerNode) checkSuspicion(now *quorum.State) {
 			dead++
 		}
 	}
-	if 2*dead > BrokerCount {
+	registered := 0
+	for range c.state.Image.Brokers() {
+		registered++
+	}
+	if registered = max(registered, BrokerCount); 2*dead > registered {
 		c.w.Failf("ProofOfDeath", "controller %d fenced %d of %d brokers within one session timeout without suspecting its own network",
-			c.id, dead, BrokerCount)
+			c.id, dead, registered)
 	}
 }
 

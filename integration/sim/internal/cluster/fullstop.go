@@ -64,9 +64,12 @@ func (w *World) beginFullStop(f fault.Fault) {
 	if w.stop != nil || w.Count("acknowledged") < w.acksAtStop+acksBetweenStops && rnd.IntN(4) > 0 {
 		return
 	}
-	s := &fullStop{rnd: rnd, mode: stopMode(rnd.IntN(int(stopModes))), damage: damage(rnd.IntN(int(damages))), victim: w.Brokers[rnd.IntN(BrokerCount)]}
+	s := &fullStop{rnd: rnd, mode: stopMode(rnd.IntN(int(stopModes))), damage: damage(rnd.IntN(int(damages))), victim: w.Brokers[rnd.IntN(len(w.Brokers))]}
+	if !s.victim.InService() {
+		s.damage = undamaged
+	}
 	if s.mode == stopOneByOne {
-		for _, i := range rnd.Perm(BrokerCount) {
+		for _, i := range rnd.Perm(len(w.Brokers)) {
 			s.running = append(s.running, w.Brokers[i])
 		}
 	}
@@ -136,8 +139,11 @@ func (w *World) stopEverything(s *fullStop) {
 // giveUp simulates an operator who runs `kvorum partitions elect --unclean` until every partition has a leader.
 func (w *World) giveUp(s *fullStop) {
 	c := w.activeController()
-	others := slices.DeleteFunc(slices.Clone(w.Brokers), func(b *Broker) bool { return b.absent })
-	if c == nil || w.HasScheduled() || !c.state.Image.Broker(s.victim.ID).Fenced || !w.serving(c, others) {
+	others := slices.DeleteFunc(w.inService(), func(b *Broker) bool { return b.absent })
+	if c == nil || w.HasScheduled() || !w.serving(c, others) {
+		return
+	}
+	if victim := c.state.Image.Broker(s.victim.ID); victim != nil && !victim.Fenced {
 		return
 	}
 	if slices.ContainsFunc(DataPartitions(), func(name kafka.TopicPartition) bool { return PartitionIn(c.state.Image, name).Leader == kafka.NoLeader }) {
@@ -165,11 +171,14 @@ func (w *World) giveUp(s *fullStop) {
 // serving reports whether brokers are unfenced and know the latest leader epoch of every partition.
 func (w *World) serving(c *controllerNode, brokers []*Broker) bool {
 	for _, b := range brokers {
-		if me := c.state.Image.Broker(b.ID); !b.Up || me.Epoch != b.epoch || !me.Active() || !c.sessionValid(b.ID, b.epoch) {
+		if me := c.state.Image.Broker(b.ID); !b.Up || me == nil || me.Epoch != b.epoch || !me.Active() || !c.sessionValid(b.ID, b.epoch) {
 			return false
 		}
 		for _, name := range DataPartitions() {
 			state := PartitionIn(c.state.Image, name)
+			if !slices.Contains(state.Replicas, b.ID) {
+				continue
+			}
 			if p := b.Replica(name); p == nil || p.Epoch != state.LeaderEpoch || !c.state.Image.Broker(b.ID).HasDirectory(state.Directory(b.ID)) {
 				return false
 			}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -16,6 +18,9 @@ func (w *World) EndFaults() {
 	}
 	w.powerLossTrigger = nil
 	w.endRecovery()
+	if w.balancing != nil {
+		w.balancing.endFaults()
+	}
 	w.StartNodes()
 }
 
@@ -24,13 +29,13 @@ func (w *World) QuorumStable() bool {
 	return w.quorum.isStable()
 }
 
-// AllUnfenced reports whether every broker is running, registered and unfenced.
+// AllUnfenced reports whether every broker in service is running, registered and unfenced.
 func (w *World) AllUnfenced() bool {
 	c := w.activeController()
 	if c == nil {
 		return false
 	}
-	for _, b := range w.Brokers {
+	for _, b := range w.inService() {
 		if me := c.state.Image.Broker(b.ID); me == nil || me.Fenced || me.Epoch != b.epoch || !b.Up {
 			return false
 		}
@@ -44,7 +49,7 @@ func (w *World) AllInSync() bool {
 	if c == nil || !w.inSync(c.state.Image) {
 		return false
 	}
-	for _, b := range w.Brokers {
+	for _, b := range w.inService() {
 		if !w.inSync(b.Image()) {
 			return false
 		}
@@ -58,7 +63,7 @@ func (w *World) inSync(im *image.Image) bool {
 	}
 	for t := range im.Topics() {
 		for _, p := range t.Partitions() {
-			if len(p.ISR) != BrokerCount || p.Leader == kafka.NoLeader {
+			if len(p.ISR) != replicationFactor || p.Leader == kafka.NoLeader {
 				return false
 			}
 		}
@@ -69,7 +74,7 @@ func (w *World) inSync(im *image.Image) bool {
 // AllReplicated reports whether every replica's log end offset equals the committed end offset.
 func (w *World) AllReplicated() bool {
 	for _, name := range w.Partitions() {
-		for _, b := range w.Brokers {
+		for _, b := range w.Assigned(name) {
 			p := b.Replica(name)
 			if p == nil || p.Log.LogEnd() != w.Committed(name).End {
 				return false
@@ -77,4 +82,10 @@ func (w *World) AllReplicated() bool {
 		}
 	}
 	return true
+}
+
+// Assigned returns the brokers to which the latest metadata assigns a partition, in the order of their IDs.
+func (w *World) Assigned(name kafka.TopicPartition) []*Broker {
+	replicas := PartitionIn(w.Latest(), name).Replicas
+	return slices.DeleteFunc(slices.Clone(w.Brokers), func(b *Broker) bool { return !slices.Contains(replicas, b.ID) })
 }

@@ -41,6 +41,9 @@ func (w *World) markLostOnAllDisks(brokers []*Broker) {
 // of sync hold the committed branch, a branch with a later epoch can win (docs/reference/guarantees.md).
 func (w *World) recoverablePrefix(name kafka.TopicPartition, brokers []*Broker) (held int) {
 	known := w.Committed(name).Batches
+	// A broker that has not deleted a removed replica yet cannot be elected.
+	assigned := PartitionIn(w.Latest(), name).Replicas
+	brokers = slices.DeleteFunc(slices.Clone(brokers), func(b *Broker) bool { return !slices.Contains(assigned, b.ID) })
 	stored, matching := make([][]history.Batch, len(brokers)), make([]int, len(brokers))
 	for i, b := range brokers {
 		stored[i] = storedBatches(b.fs, "/"+name.String())

@@ -14,7 +14,7 @@ import (
 
 // peerMetadata fetches the metadata log from another broker, starting at the end of the local copy.
 func (b *Broker) peerMetadata() {
-	peer := b.w.Brokers[b.w.Rand.IntN(BrokerCount)]
+	peer := b.w.Brokers[b.w.Rand.IntN(len(b.w.Brokers))]
 	if peer == b {
 		return
 	}

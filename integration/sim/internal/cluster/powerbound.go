@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 
+	"kvorum/integration/sim/internal/moves"
 	"kvorum/metadatalog/image"
 )
 
@@ -32,11 +33,14 @@ func (p *powerBound) observe(im *image.Image, brokers []*Broker) {
 	for t := range im.Topics() {
 		p.minISR = p.minISR && minISROf(im, t.Name) == 2
 		for _, part := range t.Partitions() {
-			p.full = p.full && len(part.ISR) == BrokerCount
+			p.full = p.full && len(part.ISR) >= replicationFactor
 		}
 	}
 	p.fullSinceMinISR = p.minISR && (p.fullSinceMinISR || p.full)
-	p.forgotten = p.forgotten && (!p.full || slices.ContainsFunc(brokers, func(b *Broker) bool { return !b.knownIn(im) }))
+	p.forgotten = p.forgotten && (!p.full || slices.ContainsFunc(brokers, func(b *Broker) bool { return b.InService() && !b.knownIn(im) }))
+	if p.lostCache != nil && p.full && !p.lostCache.InService() && !moves.HoldsReplica(im, p.lostCache.ID) {
+		p.lostCache = nil
+	}
 	if p.lostCache != nil && p.full && p.lostCache.Up && p.lostCache.Starts > p.lostInstance {
 		if me := im.Broker(p.lostCache.ID); me != nil && me.Epoch == p.lostCache.epoch && !me.Fenced {
 			p.lostCache = nil

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,8 +20,15 @@ func (w *World) move(b *Broker, which int) (end func()) {
 	names := DataPartitions()
 	name := names[which%len(names)]
 	var left, all []kafka.BrokerID
-	for i := range w.Brokers {
-		id := w.Brokers[(which+i)%BrokerCount].ID
+	assigned := w.Brokers
+	if w.balancing != nil {
+		if assigned = w.Assigned(name); len(assigned) < replicationFactor {
+			return nil
+		}
+		b = assigned[int(b.ID)%replicationFactor]
+	}
+	for i := range replicationFactor {
+		id := assigned[(which+i)%replicationFactor].ID
 		if all = append(all, id); id != b.ID {
 			left = append(left, id)
 		}
@@ -29,12 +37,8 @@ func (w *World) move(b *Broker, which int) (end func()) {
 	return func() { w.reassign(name, all) }
 }
 
-// reassign requests a reassignment from the active controller. It does nothing if no controller is active.
+// reassign requests a reassignment from the active controller, or a cancellation if replicas is nil.
 func (w *World) reassign(name kafka.TopicPartition, replicas []kafka.BrokerID) {
-	c := w.activeController()
-	if c == nil {
-		return
-	}
 	w.Tracef("reassigning %s to %v", name, replicas)
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 1000
@@ -45,29 +49,41 @@ func (w *World) reassign(name kafka.TopicPartition, replicas []kafka.BrokerID) {
 	}
 	req.Topics = append(req.Topics,
 		kmsg.AlterPartitionAssignmentsRequestTopic{Topic: name.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{p}})
-	w.callController(network.Client, c, req, func(kmsg.Response) {})
+	w.operate("", req, func(kmsg.Response) {})
 }
 
-// AllPlaced reports whether every partition has a replica on each broker and no reassignment is in progress. It requests missing replicas again.
+// AllPlaced reports whether every partition has its replication factor and no reassignment is in progress. It requests missing replicas again, and
+// replaces a reassignment of the operator that waits for a broker that has left.
 func (w *World) AllPlaced() bool {
 	c := w.activeController()
 	if c == nil {
 		return false
 	}
 	done := true
-	for _, name := range DataPartitions() {
+	for _, name := range w.Partitions() {
 		p := PartitionIn(c.state.Image, name)
-		switch {
-		case len(p.Adding)+len(p.Removing) > 0:
-			done = false
-		case len(p.Replicas) < BrokerCount:
-			done = false
-			if w.Step%1024 == 0 {
-				w.reassign(name, []kafka.BrokerID{0, 1, 2})
-			}
+		retry := len(p.Replicas) != replicationFactor
+		if p.Reassigning() {
+			retry = slices.ContainsFunc(p.Replicas, func(id kafka.BrokerID) bool {
+				return w.Brokers[id].outOfService && !slices.Contains(p.Removing, id) && !w.balancing.audit.ByBalancer(name)
+			})
+		}
+		done = done && !retry && !p.Reassigning()
+		if retry && w.Step%1024 == 0 {
+			w.reassign(name, w.destinations()[:replicationFactor])
 		}
 	}
 	return done
+}
+
+// destinations returns the brokers on which the operator would place replicas.
+func (w *World) destinations() (ids []kafka.BrokerID) {
+	for _, b := range w.inService() {
+		if !w.Plan.Balancer.LastDiskFull || int(b.ID) < len(w.Brokers)-1 {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
 }
 
 // removeReplica stops and deletes the local replica of a partition that is not assigned to the broker. If the image may be stale, it only stops the
@@ -96,13 +112,14 @@ func (b *Broker) removeReplica(name kafka.TopicPartition) {
 		powerloss.Sync(b.fs, "/")
 		delete(b.checkpoints, name)
 		delete(b.journal, name)
+		delete(b.inventory, name)
 		b.w.Event("replica removed")
 	}
 }
 
 // countAddedReplica counts the replicas that reassignments have added.
 func countAddedReplica(w *World, was, is *image.Partition) {
-	if was != nil && len(is.Replicas) == BrokerCount && len(was.Adding) > 0 && len(is.Adding) == 0 {
+	if was != nil && len(is.Replicas) == replicationFactor && len(was.Adding) > 0 && len(is.Adding) == 0 {
 		w.Event("replica added")
 	}
 }

@@ -22,6 +22,8 @@ type recoverer struct {
 	id    kafka.UUID
 	epoch kafka.LeaderEpoch // the last epoch before the new quorum's; 0 until promises are requested
 	gone  map[kafka.BrokerID]bool
+	// givenUp holds the gone brokers that may have replicas.
+	givenUp []*Broker
 	// taken is the end of the selected copy, and next is the new quorum's initial state.
 	taken kafka.EpochOffset
 	next  *image.Image
@@ -130,12 +132,15 @@ func (p *lostQuorum) scheduleReturn(rnd *rand.Rand) {
 // choose collects the brokers' promises and computes the new quorum's initial state, if the recovery can proceed now.
 func (r *recoverer) choose() {
 	w := r.w
-	r.gone = map[kafka.BrokerID]bool{}
+	r.gone, r.givenUp = map[kafka.BrokerID]bool{}, nil
 	var epoch kafka.LeaderEpoch
 	for _, b := range w.Brokers {
 		if !b.Running() {
 			r.gone[b.ID] = true
-			if !w.power.fullSinceMinISR || w.power.lostCache != nil && w.power.lostCache != b || len(r.gone) > 1 || !w.power.settled(w.Step) {
+		}
+		if !b.Running() && !b.vacated() {
+			r.givenUp = append(r.givenUp, b)
+			if !w.power.fullSinceMinISR || w.power.lostCache != nil && w.power.lostCache != b || len(r.givenUp) > 1 || !w.power.settled(w.Step) {
 				return // acknowledged records could be lost without this broker, so wait for it
 			}
 		}
@@ -150,9 +155,9 @@ func (r *recoverer) choose() {
 	if other := r.draw(); r.promises(other, r.epoch+quorumrecovery.Jump) {
 		w.Failf("OneRecoveryAtATime", "all brokers promised both recovery %s and recovery %s", r.id, other)
 	}
-	taken := r.latest()
-	r.taken = kafka.EpochOffset{Offset: taken.At().Offset + 1, Epoch: taken.At().Epoch}
-	if !r.lacksRegistration(taken) || w.power.lostCache == nil && len(r.gone) == 0 {
+	taken, end := r.latest()
+	r.taken = end
+	if !r.lacksRegistration(taken) || w.power.lostCache == nil && len(r.givenUp) == 0 {
 		r.next = r.carry(taken)
 		w.power.forgotten = w.power.forgotten || r.next != nil && r.lacksRegistration(taken)
 	}
@@ -190,8 +195,8 @@ func (r *recoverer) promises(id kafka.UUID, epoch kafka.LeaderEpoch) bool {
 	return true
 }
 
-// latest returns the image of the most recent metadata copy.
-func (r *recoverer) latest() *image.Image {
+// latest returns the image and the end of the most recent metadata copy. The image lacks the records of an open metadata transaction.
+func (r *recoverer) latest() (*image.Image, kafka.EpochOffset) {
 	var taken *Broker
 	for _, b := range r.w.Brokers {
 		if !r.gone[b.ID] && (taken == nil || kafka.Later(b.metadataEnd(), taken.metadataEnd())) {
@@ -199,25 +204,27 @@ func (r *recoverer) latest() *image.Image {
 		}
 	}
 	if r.rnd.IntN(3) > 0 {
-		return taken.replay.Image()
+		return taken.replay.Image(), taken.metadataEnd()
 	}
 	// One of the old controllers still has its disk, including Raft log entries that its store has not applied.
 	c := r.w.controllers[r.rnd.IntN(manyControllers)]
-	left := replay.New(nil)
+	var epoch kafka.LeaderEpoch
+	left := replay.New(func(_ kafka.Offset, e kafka.LeaderEpoch, _ record.Control) { epoch = e })
 	if q := r.w.quorum; q.origin != nil {
 		left.Load(*q.origin)
 	}
 	for c.behind() > 0 {
 		c.raft.Apply()
 	}
+	c.auditLog()
 	if _, err := left.Feed(c.raft.Batches(left.NextOffset())); err != nil {
 		r.w.Failf("MetadataLogMatching", "failed to replay the log of controller %d: %v", c.id, err)
 	}
 	if left.NextOffset() <= taken.metadataEnd().Offset {
-		return taken.replay.Image()
+		return taken.replay.Image(), taken.metadataEnd()
 	}
 	r.w.Event("quorum recovered from a surviving controller")
-	return left.Image()
+	return left.Image(), kafka.EpochOffset{Offset: left.NextOffset(), Epoch: epoch}
 }
 
 // carry returns the new quorum's initial state, or nil if a partition is in doubt or would have no leader.
@@ -289,9 +296,12 @@ func (r *recoverer) begin() {
 	}
 	w.Tracef("new quorum starts after offset %d in epoch %d; unreachable brokers: %v", r.next.At().Offset, r.epoch, r.gone)
 	w.Event("new quorum started")
-	for id := range r.gone {
-		w.power.lost(w.Brokers[id])
+	for _, b := range r.givenUp {
+		w.power.lost(b)
 		w.Event("broker given up")
+	}
+	if w.balancing != nil {
+		w.balancing.audit.Recover(r.taken.Offset, r.next)
 	}
 	w.oldQuorum = r.make()
 	w.exchange(w.oldQuorum)

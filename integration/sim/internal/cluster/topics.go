@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group"
+	"kvorum/config"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -101,7 +102,7 @@ func (w *World) createTopic(name string) kmsg.Request {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, PartitionsPerTopic, BrokerCount
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, PartitionsPerTopic, replicationFactor
 	if !slices.Contains(topics, name) {
 		t.NumPartitions = 1
 	}
@@ -112,6 +113,12 @@ func (w *World) createTopic(name string) kmsg.Request {
 	}
 	c.Name, c.Value = "min.insync.replicas", &value
 	t.Configs = append(t.Configs, c)
+	if w.Plan.Balancer.Exclude && name == changingTopic {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config.BalancerExclude, Value: new("true")})
+	}
+	if w.Plan.Balancer.LeaderRacks && name == SteadyTopic {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config.BalancerLeaderRacks, Value: new("b")})
+	}
 	req.Topics = append(req.Topics, t)
 	return req
 }

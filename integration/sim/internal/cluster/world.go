@@ -21,8 +21,11 @@ import (
 	"kvorum/quorum/raft/rafttest"
 )
 
-// BrokerCount is the number of brokers. Their IDs and network addresses start at 0.
+// BrokerCount is the number of brokers in a run without the balancer. Broker IDs and network addresses start at 0.
 const BrokerCount = 3
+
+// replicationFactor is the replication factor with which every topic is created.
+const replicationFactor = 3
 
 const (
 	controllerCount = 3
@@ -65,6 +68,8 @@ type World struct {
 	// lagShrinks holds the partition states in which a leader proposed to remove a follower after replica.lag.time.max.ms.
 	lagShrinks map[partitionVersion]bool
 	power      powerBound
+
+	balancing *balancing // nil unless the plan runs the balancer
 }
 
 // New returns the world for a seed and a plan, with formatted disks and no running nodes.
@@ -81,8 +86,11 @@ func New(seed uint64, plan fault.Plan, workloads Workloads) *World {
 			w.controllers = append(w.controllers, w.newController(kafka.NodeID(firstController+i)))
 		}
 	}
-	for i := range BrokerCount {
+	for i := range max(BrokerCount, len(plan.Balancer.Racks)) {
 		w.Brokers = append(w.Brokers, w.newBroker(kafka.BrokerID(i)))
+	}
+	if plan.Balancer.Enabled() {
+		w.balancing = newBalancing(w)
 	}
 	return w
 }
@@ -120,7 +128,7 @@ func (w *World) StartNodes() {
 func (w *World) StepController() { w.controllers[w.Rand.IntN(len(w.controllers))].act() }
 
 // StepBroker performs one action of a random broker.
-func (w *World) StepBroker() { w.Brokers[w.Rand.IntN(BrokerCount)].act() }
+func (w *World) StepBroker() { w.Brokers[w.Rand.IntN(len(w.Brokers))].act() }
 
 // StepOperator advances the changes and the recovery of a dynamic quorum. It requires Plan.Quorums.
 func (w *World) StepOperator() {
@@ -160,6 +168,9 @@ func (w *World) Describe() string {
 				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.ID, p.position(), p.Epoch, p.leaderID, p.Leader != nil)
 			}
 		}
+	}
+	if w.balancing != nil {
+		fmt.Fprintf(&out, "\nplan: %+v\nbalancer: %+v", w.Plan.Balancer, w.balancing.status)
 	}
 	return out.String() + w.workloads.State()
 }

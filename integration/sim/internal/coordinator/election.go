@@ -49,7 +49,7 @@ func (e *Election) ScheduleElection(im *image.Image) {
 	if e.rnd.IntN(3) == 0 { // the broker is busy with other partitions
 		e.dueMs += e.rnd.Int64N(CommitTimeoutMs)
 	}
-	if e.broker.Replica(e.name) != nil {
+	if e.broker.Replica(e.name) != nil || e.epoch != kafka.NoEpoch { // a reassignment may have removed the coordinator's replica
 		e.pending = cluster.PartitionIn(im, e.name)
 	}
 }

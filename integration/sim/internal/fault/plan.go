@@ -40,7 +40,9 @@ type Plan struct {
 	Shares bool
 	// BatchRecords splits controller decisions into batches of this many records. 0 disables splitting.
 	BatchRecords int
-	Faults       []Fault
+	// Balancer adds brokers and runs the balancer in auto mode.
+	Balancer Balancer
+	Faults   []Fault
 }
 
 // Fault is injected at one step and ends a number of steps later.
@@ -92,6 +94,23 @@ const (
 	SlowFollower
 	AccuseFalsely
 	LoseDisk // requires Plan.FullStops
+
+	// The remaining kinds require Plan.Balancer.
+	JoinBroker
+	LoseBroker
+	Decommission
+	PauseBalancer
+	MarkMaintenance
+	LeaveAutoMode
+	GrowDiskUsage
+	HeatPartition
+	RaiseLatency
+	DelayPlanning
+	ReassignByOperator
+	ThrottleByOperator
+	TakeOverMove
+	FailOverDuringMove
+	KillDuringMove
 )
 
 // kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
@@ -106,7 +125,10 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"power off a broker after an unreplicated burst", "delay a group coordinator's resignation",
 	"kill a controller during a quorum change", "lose all controllers", "stop everything and damage a disk", "back up a disk",
 	"cut the link between two brokers", "cut a broker off from the other brokers", "stall a disk", "fill a disk", "slow down a follower",
-	"report a healthy broker as unreachable", "power off a broker and replace its disk"}
+	"report a healthy broker as unreachable", "power off a broker and replace its disk",
+	"start a new broker", "lose a broker for good", "decommission a broker", "pause the balancer", "mark a broker as in maintenance", "leave auto mode",
+	"fill a disk with other files", "make a partition hot", "raise produce latency", "delay and lose load reports and plans", "reassign a partition",
+	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move"}
 
 // String describes the fault kind.
 func (k Kind) String() string { return faultNames[k] }

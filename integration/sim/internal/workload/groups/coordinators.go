@@ -73,7 +73,7 @@ func (r *groupRequest) Respond(response any, code errcode.Code) {
 // ScheduleElection implements cluster.Service.
 func (b *broker) ScheduleElection(im *image.Image) {
 	state := cluster.PartitionIn(im, cluster.OffsetsPartition)
-	if state == nil || b.Replica(cluster.OffsetsPartition) == nil {
+	if state == nil || b.Replica(cluster.OffsetsPartition) == nil && b.coordinator == nil {
 		return
 	}
 	b.Election.ScheduleElection(im)
@@ -166,13 +166,13 @@ func (g *groupCoordinator) state() *groupcore.State {
 
 // atEnd reports whether the coordinator's log is fully committed and visible in its state.
 func (g *groupCoordinator) atEnd() bool {
-	live, p := g.state(), g.b.Replica(cluster.OffsetsPartition)
+	live, p := g.state(), g.log.Replica
 	return live != nil && !g.log.Deposed() && p.Epoch == g.log.Epoch && live.End() == p.Log.LogEnd() && p.Log.HighWatermark() >= live.End()
 }
 
 // checkReplay checks that the coordinator's in-memory state matches its log.
 func (g *groupCoordinator) checkReplay() {
-	w, p := g.b.w, g.b.Replica(cluster.OffsetsPartition)
+	w, p := g.b.w, g.log.Replica
 	if !g.atEnd() {
 		return
 	}

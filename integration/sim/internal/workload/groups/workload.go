@@ -64,13 +64,13 @@ func (w *Workload) Act() bool {
 
 // stepGroups performs one random action of a group client or group coordinator.
 func (w *Workload) stepGroups() {
-	if n := w.rnd.IntN(3 * cluster.BrokerCount); n < cluster.BrokerCount {
+	if n := w.rnd.IntN(3 * len(w.Brokers)); n < len(w.Brokers) {
 		if i := w.rnd.IntN(committerCount + memberCount); i < committerCount {
 			w.committers[i].act(w)
 		} else {
 			w.members[i-committerCount].act(w)
 		}
-	} else if b := w.brokers[n%cluster.BrokerCount]; b.Running() {
+	} else if b := w.brokers[n%len(w.Brokers)]; b.Running() {
 		b.ApplyDueElection()
 		if b.coordinator != nil {
 			b.coordinator.turn()
@@ -80,7 +80,7 @@ func (w *Workload) stepGroups() {
 
 // findCoordinator looks up the group coordinator on a random live broker, as FindCoordinator does.
 func (w *Workload) findCoordinator() *broker {
-	b := w.brokers[w.rnd.IntN(cluster.BrokerCount)]
+	b := w.brokers[w.rnd.IntN(len(w.Brokers))]
 	if p := cluster.PartitionIn(b.Image(), cluster.OffsetsPartition); b.Up && p != nil && p.Leader != kafka.NoLeader {
 		return w.brokers[p.Leader]
 	}

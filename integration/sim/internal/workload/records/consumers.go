@@ -42,14 +42,15 @@ func newConsumer() *consumer {
 func (c *consumer) act(w *Workload) {
 	r := c.perPartition[w.rnd.IntN(len(c.perPartition))]
 	if r.leader == kafka.NoLeader || w.rnd.IntN(4) == 0 {
-		if leader, epoch := w.Brokers[w.rnd.IntN(cluster.BrokerCount)].LeaderOf(r.name); leader != kafka.NoLeader && epoch >= r.epoch {
+		leader, epoch := w.Brokers[w.rnd.IntN(len(w.Brokers))].LeaderOf(r.name)
+		if leader != kafka.NoLeader && (epoch >= r.epoch || w.EpochLost(r.name, r.epoch)) {
 			r.leader, r.epoch = leader, epoch
 		}
 		return
 	}
 	b := w.Brokers[r.leader]
 	if w.rnd.IntN(8) == 0 {
-		b = w.Brokers[w.rnd.IntN(cluster.BrokerCount)] // a former leader is still reachable at its address
+		b = w.Brokers[w.rnd.IntN(len(w.Brokers))] // a former leader is still reachable at its address
 	}
 	p := b.Replica(r.name)
 	if !b.Running() || p == nil || p.OnAbandonedBranch() {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"kvorum/broker/share/core"
-	"kvorum/integration/sim/internal/cluster"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/internal/kafka"
 )
@@ -60,7 +59,7 @@ func (m *shareConsumer) act(w *Workload) {
 
 // request sends a request to the partition's leader. do runs on the leader and sends the response.
 func (m *shareConsumer) request(w *Workload, do func(to *broker, respond func(deliver func()))) {
-	leader, _ := w.brokers[w.rnd.IntN(cluster.BrokerCount)].LeaderOf(m.from)
+	leader, _ := w.brokers[w.rnd.IntN(len(w.Brokers))].LeaderOf(m.from)
 	if leader == kafka.NoLeader {
 		return
 	}

@@ -83,7 +83,7 @@ func (b *broker) submitShareOp(q sharestate.Op, respond func(sharestate.Result))
 // checkPrune checks that the state of the share-partitions does not depend on the records that would be pruned. The records are not actually deleted,
 // because the simulator compares logs from their beginning.
 func (k *shareCoordinator) checkPrune(task sharestate.Prune) {
-	w, p := k.b.w, k.b.Replica(cluster.SharesPartition)
+	w, p := k.b.w, k.log.Replica
 	live, end := k.core.State(), p.Log.HighWatermark()
 	if live == nil || k.log.Deposed() || p.Epoch != k.log.Epoch || live.End() != end || p.Log.LogEnd() != end {
 		return

@@ -80,7 +80,7 @@ func (w *Workload) Act() {
 			w.members[w.rnd.IntN(len(w.members))].act(w)
 		}
 	case n < 6:
-		if b := w.brokers[w.rnd.IntN(cluster.BrokerCount)]; b.Running() {
+		if b := w.brokers[w.rnd.IntN(len(w.Brokers))]; b.Running() {
 			b.act()
 		}
 	}

@@ -25,7 +25,7 @@ func (r *committedReader) act(w *Workload) {
 	}
 	rnd := w.rnd
 	if rnd.IntN(2) == 0 { // followers also serve consumers (KIP-392)
-		to = w.Brokers[rnd.IntN(cluster.BrokerCount)]
+		to = w.Brokers[rnd.IntN(len(w.Brokers))]
 	}
 	if known := w.Committed(r.Name).Batches; len(known) > 0 && rnd.IntN(10) == 0 {
 		r.position = known[rnd.IntN(len(known))].Base

@@ -85,7 +85,7 @@ func (p *txnProducer) act(w *Workload) {
 func (p *txnProducer) request(
 	w *Workload, late bool, about *kafka.TopicPartition, event func(fresh kafka.ProducerID) logcore.Event, answered func(txncore.Result),
 ) {
-	leader, _ := w.brokers[w.rnd.IntN(cluster.BrokerCount)].LeaderOf(cluster.TransactionsPartition)
+	leader, _ := w.brokers[w.rnd.IntN(len(w.Brokers))].LeaderOf(cluster.TransactionsPartition)
 	if leader == kafka.NoLeader {
 		return
 	}

@@ -97,7 +97,7 @@ func (w *Workload) Act() {
 	case n < 5:
 		w.readers[w.rnd.IntN(len(w.readers))].act(w)
 	case n < 8:
-		w.brokers[w.rnd.IntN(cluster.BrokerCount)].act()
+		w.brokers[w.rnd.IntN(len(w.Brokers))].act()
 	}
 }
 
@@ -121,7 +121,7 @@ func (w *Workload) sendLate() {
 		}
 		w.late = append(w.late[:i], w.late[i+1:]...)
 		i--
-		if leader, _ := w.brokers[w.rnd.IntN(cluster.BrokerCount)].LeaderOf(m.name); leader != kafka.NoLeader {
+		if leader, _ := w.brokers[w.rnd.IntN(len(w.Brokers))].LeaderOf(m.name); leader != kafka.NoLeader {
 			to := w.brokers[leader]
 			w.Net.Send(network.Client, to.Node(), func() { m.arrive(to) })
 		}
@@ -172,11 +172,14 @@ func (w *Workload) AllEnded() bool {
 		}
 	}
 	for _, b := range w.brokers {
+		if !b.InService() {
+			continue
+		}
 		if b.coordinator != nil && len(b.coordinator.markerTasks) > 0 {
 			return false
 		}
 		for _, name := range w.Partitions() {
-			if p := b.Replica(name); p == nil || p.Leader != nil && p.Log.LastStable() != p.Log.LogEnd() {
+			if p := b.Replica(name); p != nil && p.Leader != nil && p.Log.LastStable() != p.Log.LogEnd() {
 				return false
 			}
 		}

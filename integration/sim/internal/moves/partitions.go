@@ -1,0 +1,183 @@
+package moves
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// change is the effect of one record on a partition.
+type change struct {
+	name    kafka.TopicPartition
+	was, is *image.Partition
+}
+
+func (c change) String() string {
+	text := func(p *image.Partition) string {
+		return fmt.Sprintf("replicas %v (adding %v, removing %v, ISR %v, ELR %v)", p.Replicas, p.Adding, p.Removing, p.ISR, p.ELR)
+	}
+	return fmt.Sprintf("%s from %s to %s", c.name, text(c.was), text(c.is))
+}
+
+// Target returns the replicas that a partition has once its reassignment completes.
+func Target(p *image.Partition) []kafka.BrokerID { return without(p.Replicas, p.Removing) }
+
+func without(ids, omit []kafka.BrokerID) []kafka.BrokerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id kafka.BrokerID) bool { return slices.Contains(omit, id) })
+}
+
+func overlap(a, b []kafka.BrokerID) bool { return len(without(a, b)) < len(a) }
+
+// HoldsReplica reports whether an image assigns a replica to a broker.
+func HoldsReplica(im *image.Image, id kafka.BrokerID) bool {
+	for t := range im.Topics() {
+		for _, p := range t.Partitions() {
+			if slices.Contains(p.Replicas, id) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ByBalancer reports whether the balancer is reassigning a partition.
+func (a *Audit) ByBalancer(name kafka.TopicPartition) bool { return a.owners[name] == balancer }
+
+// Moving returns the number of the balancer's reassignments in progress.
+func (a *Audit) Moving() (n int) {
+	for _, o := range a.owners {
+		if o == balancer {
+			n++
+		}
+	}
+	return n
+}
+
+// checkPartition classifies and checks a partition change. A reassignment keeps its target until it completes, so a new target is always a decision.
+func (a *Audit) checkPartition(c change, byOperator bool) {
+	if slices.Equal(c.was.Replicas, c.is.Replicas) && slices.Equal(c.was.Removing, c.is.Removing) && slices.Equal(c.was.Adding, c.is.Adding) {
+		return
+	}
+	a.changedAt = a.Now
+	before := a.owners[c.name]
+	switch {
+	case byOperator:
+		a.Tracef("operator: %v", c)
+		if a.owners[c.name] = operator; before == balancer {
+			a.Event("move taken over by the operator")
+		}
+		if a.stableMoves != nil { // a request arrived late
+			a.stableMoves, a.converged = nil, false
+		}
+	case slices.Equal(Target(c.was), Target(c.is)):
+		if a.Tracef("completed: %v", c); before == balancer {
+			a.Event("move completed")
+			a.Event("replica of " + c.name.Topic + " moved")
+			a.checkRemoval(c)
+		}
+	case before == operator:
+		a.Failf("OperatorReassignmentsStay", "the balancer changed %v during the operator's reassignment", c)
+	default:
+		a.Tracef("balancer: %v", c)
+		a.owners[c.name] = balancer
+		a.checkDecision(c)
+	}
+	if !c.is.Reassigning() {
+		delete(a.owners, c.name)
+	}
+}
+
+// checkDecision checks a new target that the balancer has chosen.
+func (a *Audit) checkDecision(c change) {
+	original := without(c.was.Replicas, c.was.Adding)
+	a.checkRemoval(c)
+	if len(Target(c.is)) != len(original) {
+		a.Failf("MovesKeepReplicationFactor", "the balancer changed %v", c)
+	}
+	added := without(c.is.Replicas, c.was.Replicas)
+	if c.was.Reassigning() && len(added) == 0 {
+		a.Event("move canceled")
+		return
+	}
+	if len(added) == 0 {
+		a.Event("leader move started")
+	} else {
+		a.Event("move started")
+	}
+	a.checkPermitted(c, without(original, Target(c.is)))
+	a.checkDestinations(c, added)
+	a.checkProgress(c)
+}
+
+// checkRemoval checks the replicas that remain after a move or its cancellation has removed some.
+func (a *Audit) checkRemoval(c change) {
+	removed := without(c.was.Replicas, c.is.Replicas)
+	if overlap(removed, c.was.ISR) && !overlap(c.is.ISR, c.was.ISR) ||
+		len(c.was.ISR) == 0 && overlap(removed, c.was.ELR) && !overlap(c.is.Replicas, c.was.ELR) {
+		a.Failf("LastInSyncReplicaStays", "the balancer changed %v", c)
+	}
+	minISR := 1
+	if value, ok := a.topicConfig(c.name, "min.insync.replicas"); ok {
+		minISR, _ = strconv.Atoi(value)
+	}
+	if overlap(removed, c.was.ISR) && len(c.is.ISR) < min(minISR, len(c.was.ISR)) {
+		a.Failf("MovesKeepMinISR", "the balancer changed %v with min.insync.replicas=%d", c, minISR)
+	}
+}
+
+func (a *Audit) topicConfig(name kafka.TopicPartition, key string) (string, bool) {
+	return a.image.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: name.Topic}, key)
+}
+
+// InAutoMode reports whether kvorum.balancer.mode is auto.
+func (a *Audit) InAutoMode() bool {
+	mode, _ := a.image.ConfigValue(image.Resource{Type: image.ResourceBroker}, "kvorum.balancer.mode")
+	return mode == "auto"
+}
+
+// checkPermitted checks that the operator allows a move off the given brokers to start.
+func (a *Audit) checkPermitted(c change, sources []kafka.BrokerID) {
+	drains := slices.ContainsFunc(sources, func(id kafka.BrokerID) bool { return a.decommissioning[id] })
+	heals := slices.ContainsFunc(sources, func(id kafka.BrokerID) bool { return a.image.Broker(id) == nil || a.image.Broker(id).Fenced })
+	if heals {
+		a.Event("move off a lost broker")
+	}
+	maintenance := false
+	for id, marked := range a.maintenance {
+		maintenance = maintenance || marked && !a.decommissioning[id] // a mark must not block the broker's own decommission
+	}
+	if a.paused || maintenance || !a.InAutoMode() && !drains {
+		a.Failf("NoMoveWhilePaused", "the balancer changed %v; paused %t, maintenance %v, auto mode %t", c, a.paused, a.maintenance, a.InAutoMode())
+	}
+	if excluded, _ := a.topicConfig(c.name, "kvorum.balancer.exclude"); excluded == "true" && !drains && !heals {
+		a.Failf("ExcludedTopicsStay", "the balancer changed %v", c)
+	}
+}
+
+// NoteNoReports records that a controller has received the load of no broker. The balancer then uses only replica counts, and cannot avoid a full disk.
+func (a *Audit) NoteNoReports() { a.noReportsAt = a.Now }
+
+// checkDestinations checks the brokers that receive replicas, and the number of concurrent moves.
+func (a *Audit) checkDestinations(c change, added []kafka.BrokerID) {
+	for _, id := range added {
+		if b := a.image.Broker(id); b == nil || !b.Active() || a.decommissioning[id] {
+			a.Failf("MovesTargetActiveBrokers", "the balancer changed %v, but broker %d is not active or is being decommissioned", c, id)
+		}
+		if a.plan.LastDiskFull && int(id) == len(a.plan.Racks)-1 && a.Now > a.noReportsAt+coolDownMs {
+			a.Failf("NoMoveToFullDisk", "the balancer changed %v, but the disk of broker %d is above the threshold", c, id)
+		}
+		receiving := 0
+		for name, o := range a.owners {
+			if o == balancer && slices.Contains(a.image.TopicByName(name.Topic).Partition(name.Partition).Adding, id) {
+				receiving++
+			}
+		}
+		if receiving > a.plan.MaxMovesPerBroker || a.Moving() > a.plan.MaxMoves {
+			a.Failf("MovesWithinLimits", "the balancer changed %v, so it runs %d moves (limit %d), of which broker %d receives %d (limit %d)",
+				c, a.Moving(), a.plan.MaxMoves, id, receiving, a.plan.MaxMovesPerBroker)
+		}
+	}
+}
