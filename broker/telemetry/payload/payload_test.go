@@ -135,6 +135,7 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 	cases := map[string]testCase{
 		"empty messages":    {Encoded{Data: bytes.Repeat(nest(nil, 1), maxBytes/2)}, true},
 		"empty data points": {Encoded{Data: nest(bytes.Repeat(nest(nil, 1), 20_000), 1, 2, 2, 5)}, true},
+		"repeated resource": {Encoded{Data: bytes.Repeat(nest(bytes.Repeat(nest(nil, 1), 1000), 1, 1), 200)}, true},
 		"empty strings":     {Encoded{Data: nest(bytes.Repeat(nest(nil, 3), 500_000), 1, 1, 3)}, true},
 		"deep nesting":      {Encoded{Data: nest(deep, 1, 1, 1, 2)}, true},
 		"long name":         {Encoded{Data: encode(t, gauge(strings.Repeat("n", maxNameBytes+1), 1))}, true},

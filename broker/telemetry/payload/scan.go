@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,8 +33,8 @@ const retiredField = 1
 
 // shape describes a message type to the scanner. It is derived from OpenTelemetry's descriptors.
 type shape struct {
-	fields                     []field // indexed by field number
-	metric, point, numberPoint bool
+	fields                               []field // indexed by field number
+	resource, metric, point, numberPoint bool
 }
 
 // field describes how the scanner treats the content of a length-delimited field.
@@ -52,7 +53,7 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 		return s
 	}
 	name := string(message.Name())
-	s := &shape{metric: name == "Metric", point: strings.HasSuffix(name, "DataPoint"), numberPoint: name == "NumberDataPoint"}
+	s := &shape{resource: name == "Resource", metric: name == "Metric", point: strings.HasSuffix(name, "DataPoint"), numberPoint: name == "NumberDataPoint"}
 	known[message.FullName()] = s
 	for i := range message.Fields().Len() {
 		d := message.Fields().Get(i)
@@ -76,6 +77,9 @@ type scanner struct {
 	// decoder, by changing the field number in place to retiredField.
 	valuesOnly bool
 	metrics    [][]byte
+	// resource is the latest encoded Resource, and resourceMessages is the number of messages in it.
+	resource         []byte
+	resourceMessages int
 }
 
 func newScanner(maxBytes int) *scanner {
@@ -130,6 +134,8 @@ func (s *scanner) scanField(content []byte, f *field, depth int) error {
 	switch {
 	case content == nil:
 		return nil
+	case f.message != nil && f.message.resource:
+		return s.scanResource(content, f.message, depth+1)
 	case f.message != nil:
 		return s.scan(content, f.message, depth+1)
 	case s.messages < 0:
@@ -140,6 +146,18 @@ func (s *scanner) scanField(content []byte, f *field, depth int) error {
 		return errors.New("decode client metrics: a string is not valid UTF-8")
 	}
 	return nil
+}
+
+// scanResource is like scan, but only counts a resource that equals the previous one. Java clients repeat the resource for every metric.
+func (s *scanner) scanResource(message []byte, of *shape, depth int) error {
+	if s.resource != nil && bytes.Equal(message, s.resource) && s.messages >= s.resourceMessages {
+		s.messages -= s.resourceMessages
+		return nil
+	}
+	before := s.messages
+	err := s.scan(message, of, depth)
+	s.resource, s.resourceMessages = message, before-s.messages
+	return err
 }
 
 // nextField splits the first field from an encoded message. The content is nil unless the field is length-delimited.
