@@ -39,6 +39,9 @@ func (h *Handlers) loadOf(dirs []logdirs.DirectoryState) load.Report {
 	report := load.Report{Broker: h.cfg.Self, Latency: h.produceLatency.Read(h.steady.Ms(h.cfg.Clock.Now()))}
 	topics := map[kafka.TopicID]int{}
 	for dir, d := range dirs {
+		if d.UsableBytes > 0 { // Otherwise the disk could not be measured or accepts nothing.
+			d.UsableBytes = min(d.UsableBytes+d.DeletingBytes, d.TotalBytes)
+		}
 		report.Dirs = append(report.Dirs, load.Dir{
 			Path: d.Path, ID: d.ID, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Offline: d.Err != nil, Cordoned: d.Cordoned,
 		})

@@ -58,6 +58,20 @@ func TestDescribeLoadCountsClientTrafficOnly(t *testing.T) {
 	}
 }
 
+func TestDescribeLoadCountsRemovedReplicasAsUsable(t *testing.T) {
+	w, data := newFixture(t), records("value")
+	w.publish(topic("a"), partition("a", 0, self))
+	w.produce(9, produceTo("a", 0, data))
+	moved := partition("a", 0, other)
+	moved.LeaderEpoch, moved.PartitionEpoch = 1, 2
+	w.publish(moved)
+	dirs := w.dirs.Describe()
+	dirs[0].TotalBytes, dirs[0].UsableBytes = 10_000, 1000 // The fixture's file system has no size.
+	if got := w.handlers.loadOf(dirs); len(got.Topics) != 0 || got.Dirs[0].UsableBytes != int64(1000+len(data)) {
+		t.Errorf("got %+v, want no replica and %d more usable bytes", got, len(data))
+	}
+}
+
 func TestDescribeLoadRejectsInvalidQueries(t *testing.T) {
 	w := newFixture(t)
 	tooMany := `{"partitions":[` + strings.Repeat("{},", load.MaxQueryPartitions) + "{}]}"

@@ -91,6 +91,8 @@ type Dir struct {
 	// ID is zero if the report comes from DescribeLogDirs.
 	ID kafka.DirectoryID `json:"id"`
 	// TotalBytes and UsableBytes are UnknownBytes if the disk could not be measured. UsableBytes is 0 if the disk has run out of inodes.
+	// In a DescribeLoad response, it includes the removed replicas whose files await deletion. Otherwise, the balancer would see no effect of its moves
+	// for file.delete.delay.ms, and would keep moving replicas off the disk.
 	TotalBytes  int64 `json:"total_bytes"`
 	UsableBytes int64 `json:"usable_bytes"`
 	Offline     bool  `json:"offline,omitempty"`

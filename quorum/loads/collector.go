@@ -157,12 +157,23 @@ func (c *Collector) queryAt(ctx context.Context, im *image.Image, id kafka.Broke
 	default:
 		result, err = describeLogDirs(ctx, conn, versions, im, q)
 	}
-	for key := range result.Replicas {
-		if p := im.Partition(key.Topic, key.Partition); p == nil || !slices.Contains(p.Replicas, id) {
-			delete(result.Replicas, key)
+	dropUnassigned(result, im, id)
+	return result, true, err
+}
+
+// dropUnassigned removes the replicas that im does not assign to the broker. If the partition has moved away, the broker has yet to apply that change,
+// so the replica's space counts as usable.
+func dropUnassigned(b load.Broker, im *image.Image, id kafka.BrokerID) {
+	for key, r := range b.Replicas {
+		p := im.Partition(key.Topic, key.Partition)
+		if p != nil && slices.Contains(p.Replicas, id) {
+			continue
+		}
+		delete(b.Replicas, key)
+		if d := &b.Dirs[r.Dir]; p != nil && d.UsableBytes > 0 {
+			d.UsableBytes = min(d.UsableBytes+r.Bytes, d.TotalBytes)
 		}
 	}
-	return result, true, err
 }
 
 func describeLoad(ctx context.Context, conn *link.Conn, id kafka.BrokerID, q load.Query) (load.Broker, error) {

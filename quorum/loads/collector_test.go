@@ -117,6 +117,18 @@ func TestCollect(t *testing.T) {
 	})
 }
 
+func TestReplicaThatHasMovedAwayCountsAsUsable(t *testing.T) {
+	topic, elsewhere := kafka.TopicID{1}, []kafka.BrokerID{2}
+	im := imageOf(t, &record.TopicRecord{Name: "orders", TopicID: topic}, &record.PartitionRecord{TopicID: topic, Replicas: elsewhere, ISR: elsewhere, Leader: 2})
+	b := load.Broker{
+		Dirs:     []load.Dir{{TotalBytes: 1000, UsableBytes: 100}},
+		Replicas: map[load.Key]load.Replica{{Topic: topic}: {Bytes: 20}, {Topic: kafka.TopicID{2}}: {Bytes: 300}},
+	}
+	if dropUnassigned(b, im, 1); len(b.Replicas) != 0 || b.Dirs[0].UsableBytes != 120 {
+		t.Errorf("got %+v, want no replicas and 120 usable bytes", b)
+	}
+}
+
 // countedConn decrements a counter when it is closed.
 type countedConn struct {
 	net.Conn

@@ -133,8 +133,14 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	}
 	e.name = name
 	if kind == deleting {
+		var size int64
+		if l := e.log.Load(); l != nil {
+			size = l.Size()
+		} else {
+			size, _ = storage.SizeIn(fs, fs.PathJoin(parent.Path, name)) // A log that cannot be measured counts as used space until it is deleted.
+		}
 		d.mu.Lock()
-		d.scheduleDelete(parent, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
+		d.scheduleDeleteOf(size, parent, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 		d.mu.Unlock()
 	} else {
 		d.o.Logger.Warn("log is not assigned to this broker, renamed it as a stray", "path", fs.PathJoin(parent.Path, name))
@@ -147,11 +153,18 @@ type pendingDelete struct {
 	parent *directory
 	path   string
 	atMs   int64
+	bytes  int64 // included in parent.deletingBytes
 }
 
 // scheduleDelete schedules the deletion of a directory. d.mu must be held.
 func (d *Dirs) scheduleDelete(parent *directory, name string, delayMs int64) {
-	d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, d.o.FS.PathJoin(parent.Path, name), d.nowMs() + delayMs})
+	d.scheduleDeleteOf(0, parent, name, delayMs)
+}
+
+// scheduleDeleteOf is scheduleDelete for a directory whose size is known. Describe reports the size until the directory has been deleted.
+func (d *Dirs) scheduleDeleteOf(bytes int64, parent *directory, name string, delayMs int64) {
+	parent.deletingBytes.Add(bytes)
+	d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, d.o.FS.PathJoin(parent.Path, name), d.nowMs() + delayMs, bytes})
 }
 
 // runPendingDeletes deletes the paths that are due. On a disk that is low on space it deletes all pending paths. A reader that holds one of the files
@@ -176,6 +189,7 @@ func (d *Dirs) runPendingDeletes() {
 		if err := d.o.FS.RemoveAll(x.path); err != nil {
 			d.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)
 		}
+		x.parent.deletingBytes.Add(-x.bytes)
 	}
 }
 

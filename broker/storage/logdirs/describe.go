@@ -16,6 +16,8 @@ type DirectoryState struct {
 	TotalBytes, UsableBytes int64
 	Replicas                []ReplicaState
 	Cordoned                bool
+	// DeletingBytes is the size of the removed replicas whose files await file.delete.delay.ms. They are deleted early if the disk is low on space.
+	DeletingBytes int64
 }
 
 // ReplicaState describes a replica in a log directory.
@@ -45,7 +47,7 @@ func (d *Dirs) DescribeOnly(wanted func(kafka.TopicPartition) bool) []DirectoryS
 			states = append(states, state)
 			continue
 		}
-		state.Cordoned = dir.cordoned.Load()
+		state.Cordoned, state.DeletingBytes = dir.cordoned.Load(), dir.deletingBytes.Load()
 		if dir.stalled() { // a new measurement could block
 			last := dir.disk.Status()
 			state.TotalBytes, state.UsableBytes = last.Total, last.Free

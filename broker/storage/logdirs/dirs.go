@@ -152,6 +152,7 @@ type directory struct {
 	failure            atomic.Pointer[error]
 	cordoned           atomic.Bool  // listed in cordoned.log.dirs
 	exhaustionLoggedMs atomic.Int64 // when resource exhaustion was last logged
+	deletingBytes      atomic.Int64 // size of the removed logs whose files still exist
 	logs               int          // number of current logs; guarded by Dirs.mu
 
 	// writing serializes writes to the checkpoint files.

@@ -85,7 +85,7 @@ func (d *Dirs) scheduleFileDeletes(parent *directory, paths []string, delayMs in
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, path := range paths {
-		d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, path, d.nowMs() + delayMs})
+		d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent: parent, path: path, atMs: d.nowMs() + delayMs})
 	}
 }
 
