@@ -9,9 +9,6 @@ import (
 	"kvorum/protocol/load"
 )
 
-// smoothingMs is the time constant of the rates. It is long enough that a burst of a few seconds does not make the balancer move partitions.
-const smoothingMs = 5 * 60 * 1000
-
 // role is the role in which a replica counts traffic.
 type role int8
 
@@ -74,8 +71,8 @@ func (t *Traffic) update(nowMs int64) {
 	if elapsed <= 0 {
 		return
 	}
-	decay := math.Exp(-elapsed / smoothingMs)
-	weight := smoothingMs * (1 - decay)
+	decay := math.Exp(-elapsed / load.SmoothingMs)
+	weight := load.SmoothingMs * (1 - decay)
 	in, out := float64(t.produced)*weight/elapsed, float64(t.fetched.Swap(0))*weight/elapsed
 	t.produced, t.updatedMs = 0, nowMs
 	t.leaderIn, t.leaderOut, t.leaderMs = t.leaderIn*decay, t.leaderOut*decay, t.leaderMs*decay

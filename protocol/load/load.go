@@ -24,6 +24,9 @@ const (
 	maxReportValues = 2_000_000
 )
 
+// SmoothingMs is the time constant of the rates. It is long enough that a burst of a few seconds does not make the balancer move partitions.
+const SmoothingMs = 5 * 60 * 1000
+
 // UnknownBytes is the capacity of a log directory whose disk could not be measured.
 const UnknownBytes = -1
 
@@ -106,8 +109,8 @@ type Topic struct {
 	Replicas []Replica     `json:"replicas"`
 }
 
-// Replica describes one replica. Rates are in bytes per second, exclude replication, and are exponentially weighted averages with a time constant of
-// five minutes. They cover only the time that was observed, so a new partition has its full rate within seconds.
+// Replica describes one replica. Rates are in bytes per second, exclude replication, and are exponentially weighted averages with the time constant
+// SmoothingMs. They cover only the time that was observed, so a new partition has its full rate within seconds.
 type Replica struct {
 	Partition kafka.PartitionID `json:"p"`
 	// Dir is an index into the broker's log directories.

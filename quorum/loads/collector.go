@@ -42,14 +42,18 @@ type Config struct {
 	CanUseInterBroker   bool
 }
 
-// Collector queries brokers for their load. It keeps no connection between collections, and is safe for concurrent use.
+// Collector queries brokers for their load. It keeps recent rates between collections, but no connection. It is safe for concurrent use.
 type Collector struct {
 	cfg     Config
 	timeout time.Duration // endpointTimeout, except in tests
+	started time.Time
+	history rateHistory
 }
 
 // New returns a Collector.
-func New(cfg Config) *Collector { return &Collector{cfg: cfg, timeout: endpointTimeout} }
+func New(cfg Config) *Collector {
+	return &Collector{cfg: cfg, timeout: endpointTimeout, started: time.Now()}
+}
 
 // Collect queries the unfenced brokers of im, and returns within collectTimeout. The snapshot has an entry for every registered broker, with a Problem
 // if its load is unknown. It lists only replicas that im assigns to the broker, so the image limits its size.
@@ -74,6 +78,7 @@ func (c *Collector) Collect(ctx context.Context, im *image.Image, q load.Query) 
 	for i, b := range brokers {
 		snapshot[b.ID] = results[i]
 	}
+	c.history.complete(snapshot, im, q, time.Since(c.started).Milliseconds())
 	return snapshot
 }
 
