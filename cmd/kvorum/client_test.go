@@ -109,6 +109,16 @@ func TestClientCommands(t *testing.T) {
 		awaitClients(t, func(c *clients.Client) bool { return c.Recent.Failed >= 2 }, "list", "--client", "failing", "-b", broker)
 	})
 
+	t.Run("requests without a response", func(t *testing.T) {
+		producer := connectedClient(t, broker, "unacknowledged", kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
+		awaitClients(t, func(c *clients.Client) bool {
+			producer.TryProduce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
+			return slices.ContainsFunc(c.Details.APIs, func(a documents.API) bool {
+				return a.Name == "Produce" && a.Activity.BytesIn > 0 && a.Activity.BytesOut == 0 && a.Activity.Failed == 0
+			})
+		}, "describe", "unacknowledged", "-b", broker)
+	})
+
 	t.Run("throttling", func(t *testing.T) {
 		mustRun(t, broker, "quota set --client throttled producer_byte_rate=10000")
 		producer := connectedClient(t, broker, "throttled", kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -192,6 +202,7 @@ func checkSubscriptions(t *testing.T, broker string) {
 	const list = "client subscription list -b BROKER"
 	want(t, mustRun(t, broker, "client subscription set unused --dry-run"), "would set")
 	want(t, kvorum(t, "client", "subscription", "set", "java", "--match", "client_id=(?!test).*", "--dry-run", "-b", broker).stderr, "matches no client")
+	want(t, kvorum(t, "client", "subscription", "set", "slow", "--interval", "1h", "--dry-run", "-b", broker).stderr, "at least every 5 minutes")
 	want(t, mustRun(t, broker, "client subscription list"), "no subscriptions")
 	mustRun(t, broker, "client subscription set apps --match client_id=push.*")
 	awaitOutput(list, "apps org.apache.kafka. 5m0s client_id=push.*")

@@ -155,6 +155,9 @@ func setSubscriptionCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				warnOfJavaPatterns(cmd, s)
+				if s.IntervalMs > clients.DefaultIntervalMs {
+					note(cmd, "warning: clients push at least every 5 minutes, so the interval of %s has no effect", interval(s.IntervalMs))
+				}
 				if err := output.ReportResult(cmd, dryRun, "set", "set", args); err != nil {
 					return err
 				}
