@@ -345,6 +345,15 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
+func TestReferenceListsEveryNodeConfig(t *testing.T) {
+	reference := Reference()
+	for _, k := range Keys(ScopeNode) {
+		if !k.Internal && !strings.Contains(reference, "| `"+k.Name+"` |") {
+			t.Errorf("%s is missing; add a section for its table to reference.go", k.Name)
+		}
+	}
+}
+
 // TestConnectionLimits checks the parsing of per-host limits, the connection rate and quota windows, and that invalid values are rejected.
 func TestConnectionLimits(t *testing.T) {
 	n := mustNode(t, one+"max.connections.per.ip.overrides=127.0.0.1:5, [::1]:0,client.example.com:2147483647\nmax.connection.creation.rate=20\n"+

@@ -27,7 +27,9 @@ var sections = []struct {
 	{"TLS", "See [Security](../operate/security.md).", tlsKeys},
 	{"Replication", "", replicaKeys},
 	{"Groups and transactions", "", coordinatorKeys},
+	{"Balancer", "See [Balancer](../operate/balancer.md).", balancerKeys},
 	{"Quotas, metrics reporters and plugins", "", quotaKeys},
+	{"Client telemetry", "See [Client telemetry](../operate/client-telemetry.md).", telemetryKeys},
 	{"Tiered storage", "See [Tiered storage](../operate/tiered-storage.md).", remoteKeys},
 	{"Tiered storage plugin configs", "kvorum applies these configs of Aiven's plugin and of Apache Kafka's metadata manager. They can be combined with " +
 		"`kvorum.remote.storage.url`, except for the backend class, root, bucket name and key prefix. DescribeConfigs hides their values. Other configs with " +
