@@ -125,8 +125,9 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 				keep = !slices.ContainsFunc(users, func(u *record.UserScramCredentialRecord) bool { return u.Name == r.Name })
 			case *record.ConfigRecord:
 				// The confirmations referred to an earlier source or catalog, and the throttles to reassignments that the restore does not continue.
-				keep = r.Name != DeleteInherited && r.Name != acceptIncomplete && !strings.HasSuffix(r.Name, ".replication.throttled.replicas") &&
-					!balancerstate.IsTransient(r)
+				obsolete := r.Name == DeleteInherited || r.Name == acceptIncomplete || strings.HasSuffix(r.Name, ".replication.throttled.replicas")
+				isConfig := image.ResourceType(r.ResourceType) != image.ResourceController // Otherwise the name can be that of a guardrail.
+				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r)
 			}
 			if keep && !yield(m.Record) {
 				return

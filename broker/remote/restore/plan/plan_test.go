@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
@@ -108,6 +109,8 @@ func survey(t testing.TB) *Survey {
 		&record.PartitionRecord{TopicID: eventsID, Replicas: replicas, ISR: replicas, Leader: 1, LeaderEpoch: 3},
 		config(image.ResourceTopic, "events", "remote.storage.enable", "true"), config(image.ResourceBroker, "", DeleteInherited, "true"),
 		config(image.ResourceBroker, "", acceptIncomplete, "true"), &record.ProducerIDsRecord{NextProducerID: 5000},
+		config(image.ResourceController, "guardrails", "no.replication.throttled.replicas", `{"max_partitions_per_principal":9}`),
+		config(image.ResourceController, "guardrails.owners.00", eventsID.String(), `{"principal":"User:alice"}`),
 	), SecretNames: format.SecretNames{Users: []string{"alice"}}}
 	im, err := Fold(m.Records)
 	check(t, err)
@@ -142,6 +145,7 @@ func TestPlanAndImage(t *testing.T) {
 		"an earlier confirmation is dropped":              !confirmed,
 		"the catalog topic is created":                    im.TopicByName(kafka.RemoteMetadataTopic).PartitionCount() == catalogPartitions,
 		"only changed defaults are set":                   slices.Equal(im.Config(image.Resource{Type: image.ResourceBroker}).Keys(), []string{"log.retention.ms"}),
+		"guardrails and topic owners are restored":        guardrail.Exist(im) && guardrail.Owner(im, eventsID) == "User:alice",
 		"users are restored":                              im.ScramCredential("alice", 1) != nil,
 		"a new user replaces the old one":                 im.ScramCredential("admin", 1) == nil && im.ScramCredential("admin", 2) != nil,
 	} {
