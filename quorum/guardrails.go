@@ -18,6 +18,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
+	"kvorum/quorum/core"
 )
 
 var descViolations = prometheus.NewDesc("kvorum_controller_guardrail_violations_total",
@@ -44,7 +45,7 @@ func (c *Controller) describeGuardrails(ctx context.Context, from origin, r *pro
 	if err != nil {
 		return protocol.Failure(r, err)
 	}
-	if q.Check {
+	if q.NeedsController() {
 		c.guardrails.reporting.Lock()
 		defer c.guardrails.reporting.Unlock()
 	}
@@ -100,30 +101,44 @@ func (g *guardrailState) collect(im *image.Image, out chan<- prometheus.Metric) 
 	}
 }
 
-// GuardrailProblems reports guardrails that are not enforced, or that would not be enforced after a controller failover. Only the active controller
-// reports them. Safe for concurrent use.
-func (c *Controller) GuardrailProblems() (all []problem.Problem) {
-	state := c.State()
-	if !state.Active || !guardrail.Exist(state.Image) {
+// GuardrailProblems reports guardrails that are not enforced, or that would not be enforced after a controller failover. Safe for concurrent use.
+func (c *Controller) GuardrailProblems() []problem.Problem {
+	return guardrailProblems(c.State(), c.cfg.Core.Self, c.cfg.Core.Settings.VoterIDs)
+}
+
+// guardrailProblems returns the problems that controller self reports. voters is the voter set of a static quorum.
+func guardrailProblems(state *core.State, self kafka.NodeID, voters []kafka.NodeID) (all []problem.Problem) {
+	if !guardrail.Exist(state.Image) {
 		return nil
+	}
+	if !state.Active { // An active controller of an earlier release does not know that it ignores guardrails, so the standby controllers report it.
+		active := state.Image.Controller(state.Leader)
+		if active == nil || state.Leader == self || image.HasFeature(active.Features, image.FeatureControllerState) {
+			return nil
+		}
+		return []problem.Problem{{
+			Kind:    problem.GuardrailNotEnforced,
+			Summary: fmt.Sprintf("the active controller, %d, runs a release without guardrails", state.Leader),
+			Impact:  "no guardrail is enforced, including deletion protection",
+			Remedy:  "upgrade the controller, or stop it so that another controller becomes active",
+		}}
 	}
 	_, invalid := guardrail.Stored(state.Image)
 	for _, r := range invalid {
 		all = append(all, problem.Problem{
 			Kind:    problem.GuardrailNotEnforced,
 			Summary: fmt.Sprintf("guardrail %s cannot be decoded: %s", r.Name, r.Error),
-			Impact:  "the controller accepts requests that violate it",
-			Remedy:  "run the release that wrote the guardrail on all controllers, or set the guardrail again, or delete it",
+			Impact:  "the controller enforces only its deletion protection",
+			Remedy:  "run the release that wrote the guardrail on all controllers, or delete the guardrail and set it again",
 		})
 	}
-	voters := c.cfg.Core.Settings.VoterIDs
 	if state.Voters != nil {
 		voters = make([]kafka.NodeID, len(state.Voters.Voters))
 		for i, v := range state.Voters.Voters {
 			voters[i] = v.VoterID
 		}
 	}
-	if err := controller.CheckVoterSupport(state.Image, c.cfg.Core.Self, voters, "rely on guardrails"); err != nil {
+	if err := controller.CheckVoterSupport(state.Image, self, voters, "rely on guardrails"); err != nil {
 		all = append(all, problem.Problem{
 			Kind: problem.GuardrailNotEnforced, Warning: true,
 			Summary: "a controller may not support guardrails",

@@ -21,7 +21,7 @@ type Plan struct {
 	Users  []UserChange  `json:"users"`
 	ACLs   []ACLChange   `json:"acls"`
 	Quotas []QuotaChange `json:"quotas"`
-	// Guardrails that are changed or deleted take effect before the changes to topics, and new guardrails take effect after them.
+	// Guardrails take effect before the changes to topics, except that new topics are created before new guardrails.
 	Guardrails []GuardrailChange `json:"guardrails,omitempty"`
 	// Kept is the number of additional changes that pruning would make to owned but undeclared resources.
 	Kept int `json:"kept,omitempty"`

@@ -7,8 +7,10 @@ import (
 	"context"
 
 	"kvorum/admin"
+	"kvorum/admin/declared"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/guardrails"
+	"kvorum/admin/internal/reconcile"
 	"kvorum/admin/internal/topics"
 	"kvorum/metadatalog/guardrail"
 )
@@ -31,6 +33,12 @@ func Delete(ctx context.Context, c *admin.Cluster, name string, dryRun bool) err
 // SetOwner makes a principal the owner of topics. If dryRun is set, it only validates the change.
 func SetOwner(ctx context.Context, c *admin.Cluster, owner string, names []string, dryRun bool) error {
 	return guardrails.SetOwner(ctx, conn.Of(c), owner, names, dryRun)
+}
+
+// NewTopicViolations returns a message for each new topic of a plan that violates one of its new guardrails in enforce mode. The plan creates such a
+// topic.
+func NewTopicViolations(ctx context.Context, c *admin.Cluster, p *declared.Plan) ([]string, error) {
+	return reconcile.NewTopicViolations(ctx, conn.Of(c), p)
 }
 
 // CheckDeletion returns an error for each topic that guardrails prevent this principal from deleting. It finds none if the bootstrap broker does not

@@ -13,7 +13,7 @@ import (
 )
 
 // describeGuardrails handles a kvorum-specific request. Like ACLs and quotas, the rules come from this broker's image, so they can be listed without a
-// quorum. A report of violations depends on the controller's defaults, so it is forwarded.
+// quorum. A report of violations or a preview depends on the controller's defaults, so it is forwarded.
 func (h *Handlers) describeGuardrails(ctx context.Context, c *call) (listener.Response, error) {
 	q, err := guardrail.ReadQuery(c.Body.(*protocol.DocumentRequest).Document)
 	switch {
@@ -26,7 +26,7 @@ func (h *Handlers) describeGuardrails(ctx context.Context, c *call) (listener.Re
 		}
 	case !c.mayCluster(kmsg.ACLOperationDescribe):
 		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
-	case q.Check:
+	case q.NeedsController():
 		return h.forward(ctx, c)
 	}
 	return listener.Reply(guardrail.Respond(c.Request.Request, c.image, nil, c.Principal.String(), q)), nil

@@ -67,7 +67,7 @@ func TestGuardrailsOnASecuredCluster(t *testing.T) {
 		{"ops", "guardrail set teams --except-principal ops --allow-name {user}.* --max-partitions-per-principal 4", exit.OK, "teams: created"},
 		{"ops", "guardrail set keep --topics alice.* --protect-deletion --allow-config retention.ms=..604800000", exit.OK, "keep: created"},
 
-		{"bob", "topic create alice.a", exit.Failure, `Guardrail "teams" restricts the name of topic alice.a: requested alice.a, allowed bob.*`},
+		{"bob", "topic create alice.a", exit.Failure, `Guardrail "teams" restricts topic names: requested alice.a, allowed bob.*`},
 		{"alice", "topic create alice.a --partitions 3", exit.OK, "created"},
 		{"alice", "topic create alice.b --partitions 2 --dry-run", exit.Failure, "of User:alice: requested 5, allowed at most 4"},
 		{"alice", "topic config set alice.a retention.ms=-1", exit.Failure, "requested -1 (unlimited), allowed at most 604800000"},
@@ -148,10 +148,14 @@ func TestApplyGuardrails(t *testing.T) {
 	first := file("1.yaml", "topics: {old: {partitions: 3}}\nguardrails:\n  small: {max_partitions: 2}\n  keep: {protect_deletion: true}\n")
 	runGuardrailSteps(t, broker, []guardrailStep{
 		{"", "diff" + first, exit.Failure, "+ guardrail small mode: enforce max_partitions: 2"},
-		{"", "apply" + first, exit.OK, "guardrail keep: created warning: guardrail small has 1 existing violation"},
+		{"", "apply --dry-run" + first, exit.OK, `warning: Guardrail "small" restricts the partition count of topic old: requested 3, allowed at most 2.`},
+		{"", "apply" + first, exit.OK, "warning: guardrail small has 1 existing violation"},
 		{"", "diff" + first, exit.OK, "nothing to change"},
 		{"", "diff" + file("2.yaml", "topics: {new: {partitions: 3}}"), exit.Unhealthy, `2.yaml:1: create topic new: Guardrail "small"`},
 		{"", "apply" + file("3.yaml", "topics: {new: {}, old: {delete: true}}"), exit.Failure, `Guardrail "keep" protects topic old`},
+		{"", "apply" + file("tighter.yaml", "topics: {new: {partitions: 2}}\nguardrails: {small: {max_partitions: 1}}"), exit.Failure, "allowed at most 1"},
+		{"", "diff" + first, exit.OK, "nothing to change"},
+		{"", "diff" + file("too-little.yaml", "topics: {new: {partitions: 9}}\nguardrails: {small: {max_partitions: 8}}"), exit.Unhealthy, "allowed at most 8"},
 		{"", "topic describe new", exit.Failure, "does not exist"},
 	})
 	exported := file("export.yaml", mustRun(t, broker, "export"))
@@ -164,11 +168,25 @@ func TestApplyGuardrails(t *testing.T) {
 		{"", "apply" + relaxed, exit.Failure, "protects topic old"},
 		{"", "apply --prune" + relaxed, exit.OK, "~ guardrail small max_partitions: 2 -> 3 - guardrail keep"},
 		{"", "diff --prune" + relaxed, exit.OK, "nothing to change"},
+		{"", "apply" + file("5.yaml", "topics: {new: {delete: true}}\nguardrails: {keep: {protect_deletion: true}}"), exit.Failure,
+			`5.yaml:1: delete topic new: Guardrail "keep" protects`},
+		{"", "topic describe new", exit.OK, ""},
 		{"", "guardrail delete small", exit.OK, "deleted"},
 	})
 	if got := mustRun(t, broker, "export"); strings.Contains(got, "guardrail") {
 		t.Errorf("the export of a cluster without guardrails mentions them:\n%s", got)
 	}
+}
+
+// TestDiffReportsALowerReplicationFactor checks a change for which Kafka's protocol has no validate-only request.
+func TestDiffReportsALowerReplicationFactor(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "topics.yaml")
+	clitest.WriteFile(t, file, "topics: {orders: {replicas: 1}}")
+	runGuardrailSteps(t, kvorumtest.StartCluster(t, 2).Bootstrap, []guardrailStep{
+		{"", "topic create orders --replicas 2", exit.OK, "created"},
+		{"", "guardrail set durable --min-replication-factor 2", exit.OK, "created"},
+		{"", "diff -f " + file, exit.Unhealthy, `change topic orders: Guardrail "durable" restricts the replication factor`},
+	})
 }
 
 // TestGuardrailsLetShareGroupsCreateTheirTopics checks that a broker creates the share state topic and a dead-letter topic, which both violate a rule.

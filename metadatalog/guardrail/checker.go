@@ -40,7 +40,13 @@ func NewChecker(im *image.Image, static map[string]string, principal string, cac
 	if cache == nil {
 		cache = new(Cache)
 	}
-	c := &Checker{view: view{im: im, static: static}, cache: cache, set: cache.rules(im), principal: ownerName(principal)}
+	cache.refresh(im)
+	return newChecker(view{im: im, static: static}, principal, cache)
+}
+
+// newChecker returns a Checker for the rules in the cache.
+func newChecker(v view, principal string, cache *Cache) *Checker {
+	c := &Checker{view: v, cache: cache, set: cache.set, principal: ownerName(principal)}
 	for _, r := range c.set.rules {
 		if r.selectsPrincipal(principal) {
 			c.rules = append(c.rules, r)
@@ -155,6 +161,11 @@ func (c *Checker) Delete(topic string) *errcode.Error {
 	var found []Violation
 	for _, r := range c.rules {
 		if r.ProtectDeletion && r.selectsTopic(topic) {
+			found = append(found, r.violation(topic, constraintDeletion, "", ""))
+		}
+	}
+	for _, r := range c.set.protections {
+		if r.selectsPrincipal(c.principal) && r.selectsTopic(topic) {
 			found = append(found, r.violation(topic, constraintDeletion, "", ""))
 		}
 	}

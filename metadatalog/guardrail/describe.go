@@ -16,7 +16,7 @@ import (
 // maxListed limits the violations, and the partition totals, that a report lists. Its counts are always complete.
 const maxListed = 5000
 
-// Query is the document of a DescribeGuardrails request. A broker answers from its own image, unless Check is set.
+// Query is the document of a DescribeGuardrails request. A broker answers from its own image, unless NeedsController is true.
 type Query struct {
 	// Names selects rules. If it is empty, all rules are selected.
 	Names []string `json:"names,omitempty"`
@@ -27,7 +27,13 @@ type Query struct {
 	// Deletions lists topics for which to report whether the rules would reject a deletion by the sender. DeleteTopics has no validate-only mode.
 	// If it is set, the other fields are ignored and the response has no rules, so the sender needs no permission on the cluster.
 	Deletions []string `json:"deletions,omitempty"`
+	// Planned lists changes for which to report whether the selected rules, or Candidate, would reject them from the sender. It covers what a
+	// validate-only request cannot: a rule that is not set yet, and a reassignment.
+	Planned []Planned `json:"planned,omitempty"`
 }
+
+// NeedsController reports whether the response depends on the active controller's defaults. Such a query can visit every topic.
+func (q *Query) NeedsController() bool { return q.Check || len(q.Planned) > 0 }
 
 // Description is the document of a DescribeGuardrails response.
 type Description struct {
@@ -35,8 +41,8 @@ type Description struct {
 	Invalid []Invalid `json:"invalid,omitempty"`
 	// Report is set if the query has Check.
 	Report *Report `json:"report,omitempty"`
-	// Protected maps each topic in the query's Deletions that cannot be deleted to the error message.
-	Protected map[string]string `json:"protected,omitempty"`
+	// Rejected maps each topic in the query's Deletions or Planned whose change would be rejected to the error message.
+	Rejected map[string]string `json:"rejected,omitempty"`
 }
 
 // Report lists the violations in the current state of a cluster.
@@ -75,7 +81,7 @@ func ReadQuery(document []byte) (*Query, *errcode.Error) {
 	if err := readDocument("DescribeGuardrails", document, q); err != nil {
 		return nil, err
 	}
-	if len(q.Names) > MaxRules || len(q.Deletions) > MaxTopics {
+	if len(q.Names) > MaxRules || len(q.Deletions)+len(q.Planned) > MaxTopics {
 		return nil, errcode.New(errcode.InvalidRequest, "A DescribeGuardrails request may name at most %d guardrails and %d topics.", MaxRules, MaxTopics)
 	}
 	return q, nil
@@ -92,11 +98,15 @@ func Respond(r *protocol.Request, im *image.Image, static map[string]string, pri
 	return resp
 }
 
-// Describe answers a query from principal. static holds the controller's properties, and is needed only for Check, which visits every topic.
+// Describe answers a query from principal. static holds the controller's properties, and is needed only if the query needs the controller.
 func Describe(im *image.Image, static map[string]string, principal string, q *Query) (*Description, *errcode.Error) {
 	checker := NewChecker(im, static, principal, nil)
 	if len(q.Deletions) > 0 {
-		return &Description{Rules: []Rule{}, Protected: checker.protected(q.Deletions)}, nil
+		deletions := make([]Planned, len(q.Deletions))
+		for i, topic := range q.Deletions {
+			deletions[i] = Planned{Name: topic, Delete: true}
+		}
+		return &Description{Rules: []Rule{}, Rejected: checker.preview(deletions)}, nil
 	}
 	set, err := q.selectRules(checker.set)
 	if err != nil {
@@ -109,20 +119,10 @@ func Describe(im *image.Image, static map[string]string, principal string, q *Qu
 	if q.Check {
 		d.Report = set.report(&checker.view)
 	}
-	return d, nil
-}
-
-func (c *Checker) protected(topics []string) map[string]string {
-	messages := map[string]string{}
-	for _, topic := range topics {
-		if c.im.TopicByName(topic) == nil {
-			continue
-		}
-		if err := c.Delete(topic); err != nil {
-			messages[topic] = err.Message
-		}
+	if len(q.Planned) > 0 {
+		d.Rejected = newChecker(checker.view, principal, &Cache{set: set, shards: map[int]shardTotals{}}).preview(q.Planned)
 	}
-	return messages
+	return d, nil
 }
 
 func (q *Query) selectRules(all *ruleSet) (*ruleSet, *errcode.Error) {

@@ -91,11 +91,10 @@ type shardTotals struct {
 	totals map[account]int
 }
 
-func (c *Cache) rules(im *image.Image) *ruleSet {
+func (c *Cache) refresh(im *image.Image) {
 	if stored, epoch := im.Config(rulesResource), im.At().Epoch; c.set == nil || stored != c.stored || epoch != c.epoch {
 		*c = Cache{stored: stored, epoch: epoch, set: load(im), shards: map[int]shardTotals{}}
 	}
-	return c.set
 }
 
 // total returns the number of partitions in an account. It visits only the topics of the shards that have changed since the last call.

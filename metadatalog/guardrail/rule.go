@@ -41,6 +41,8 @@ const (
 
 // Rule is a guardrail. It applies to a request if it selects both the topic and the principal that sends the request. A constraint with a zero value
 // does not apply.
+//
+// Package admin exposes Rule, Allowed and Mode through package declared, so their names, fields and JSON tags must remain compatible.
 type Rule struct {
 	Name string `json:"name,omitempty"`
 	// Description is shown to clients whose requests the rule rejects.

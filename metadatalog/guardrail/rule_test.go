@@ -136,6 +136,45 @@ func TestUndecodableRuleIsReportedAndDoesNotDisableOthers(t *testing.T) {
 	}
 }
 
+func TestUndecodableRuleKeepsItsDeletionProtection(t *testing.T) {
+	for text, want := range map[string]bool{
+		`{"protect_deletion":true,"topics":["t*"],"future":1}`:           true,
+		`{"protect_deletion":true,"configs":{"future.ms":{"max":"1h"}}}`: true,
+		`{"protect_deletion":true,"mode":"future"}`:                      true,
+		`{"protect_deletion":true,"topics":["/future/"]}`:                true,
+		`{"protect_del`: true,
+		`{"protect_deletion":true,"topics":["other"],"future":1}`:        false,
+		`{"protect_deletion":true,"except_principals":["a"],"future":1}`: false,
+		`{"protect_deletion":true,"mode":"warn","future":1}`:             false,
+		`{"max_partitions":1,"future":1}`:                                false,
+	} {
+		err := NewChecker(ownedTopics(t, 1, text), nil, "User:a", nil).Delete("t0")
+		if (err != nil) != want || want && !strings.Contains(err.Message, "cannot decode") {
+			t.Errorf("%s: got %v, want protected=%v", text, err, want)
+		}
+	}
+}
+
+func TestPreviewAppliesACandidateToPlannedChanges(t *testing.T) {
+	candidate := &Rule{Name: "next", MinReplicationFactor: 2, MaxPartitionsPerPrincipal: 8, Configs: map[string]Allowed{"segment.ms": {Min: "10"}}}
+	d, err := Describe(ownedTopics(t, 3, `{"protect_deletion":true}`), map[string]string{"num.partitions": "3"}, "User:a", &Query{
+		Candidate: candidate,
+		Planned: []Planned{
+			{Name: "default"}, {Name: "fits", ReplicationFactor: 2}, {Name: "t0", Partitions: 2}, {Name: "exceeds", ReplicationFactor: 2},
+			{Name: "t1", Configs: map[string]*string{"segment.ms": new("5")}}, {Name: "t2", Delete: true},
+		},
+	})
+	want := map[string]string{"default": "requested 1, allowed at least 2", "exceeds": "requested 10, allowed at most 8", "t1": "segment.ms"}
+	if err != nil || len(d.Rejected) != len(want) {
+		t.Fatalf("got %+v, %v", d, err)
+	}
+	for topic, text := range want {
+		if !strings.Contains(d.Rejected[topic], text) {
+			t.Errorf("%s: got %q, want %q", topic, d.Rejected[topic], text)
+		}
+	}
+}
+
 // FuzzRule checks that a rule that is accepted can be evaluated, and is unchanged after it has been stored.
 func FuzzRule(f *testing.F) {
 	f.Add(`{"topics":["t*"],"except_principals":["ops"],"allowed_names":["{user}.*","/a+/"],"min_insync_replicas":2,"max_partitions_per_principal":1}`)

@@ -15,7 +15,8 @@ import (
 // rulesResource holds one entry for each rule, with the name of the rule as its key.
 var rulesResource = image.Resource{Type: image.ResourceController, Name: "guardrails"}
 
-// Invalid is a stored rule that this release cannot evaluate, for example because a later release wrote it. It is retained but not enforced.
+// Invalid is a stored rule that this release cannot evaluate, for example because a later release wrote it. It is retained, and only its
+// deletion protection is enforced.
 type Invalid struct {
 	Name  string `json:"name"`
 	Error string `json:"error"`
@@ -25,6 +26,8 @@ type Invalid struct {
 type ruleSet struct {
 	rules   []*compiled
 	invalid []Invalid
+	// protections holds the deletion protection of the invalid rules.
+	protections []*compiled
 }
 
 // Exist reports whether a cluster has any rules.
@@ -54,6 +57,9 @@ func load(im *image.Image) *ruleSet {
 		text, _ := im.ConfigValue(rulesResource, name)
 		if r, err := decodeRule(name, text); err != nil {
 			set.invalid = append(set.invalid, Invalid{name, shorten(err.Error())})
+			if protection, protects := decodeProtection(name, text); protects {
+				set.protections = append(set.protections, protection)
+			}
 		} else {
 			set.rules = append(set.rules, r)
 		}
@@ -68,6 +74,28 @@ func decodeRule(name, text string) (*compiled, error) {
 	}
 	r.Name = name
 	return compile(r)
+}
+
+// decodeProtection returns the deletion protection of a rule that cannot be decoded as a whole. A deletion is the only violation that cannot be
+// corrected later, so it fails closed: a rule whose selectors cannot be read either protects every topic.
+func decodeProtection(name, text string) (_ *compiled, protects bool) {
+	everything := Rule{Name: shorten(name), Mode: Enforce, Description: "the controller cannot decode this guardrail: replace it or delete it"}
+	var known struct {
+		Rule
+		Configs json.RawMessage `json:"configs"` // A later release may have another form of config constraints.
+	}
+	if json.Unmarshal([]byte(text), &known) != nil {
+		return &compiled{Rule: everything}, true
+	}
+	if !known.ProtectDeletion || known.Mode == Warn {
+		return nil, false
+	}
+	c := &compiled{Rule: everything}
+	c.Topics, c.ExceptTopics, c.Principals, c.ExceptPrincipals = known.Topics, known.ExceptTopics, known.Principals, known.ExceptPrincipals
+	if c.compileSelectors() != nil {
+		return &compiled{Rule: everything}, true
+	}
+	return c, true
 }
 
 func (s *ruleSet) needsOwners() bool { return slices.ContainsFunc(s.rules, (*compiled).needsOwners) }

@@ -40,8 +40,12 @@ func (v Violation) Message() string {
 		text = fmt.Sprintf("protects topic %s from deletion", v.Topic)
 	case constraintTotal:
 		text = fmt.Sprintf("restricts the %s of %s: requested %s, allowed %s", v.Constraint, shorten(v.Owner), v.Value, v.Allowed)
-	default:
+	case constraintName:
+		text = fmt.Sprintf("restricts topic names: requested %s, allowed %s", v.Value, v.Allowed)
+	case constraintReplicas, constraintPartitions:
 		text = fmt.Sprintf("restricts the %s of topic %s: requested %s, allowed %s", v.Constraint, v.Topic, v.Value, v.Allowed)
+	default:
+		text = fmt.Sprintf("restricts config %s of topic %s: requested %s, allowed %s", v.Constraint, v.Topic, v.Value, v.Allowed)
 	}
 	if v.Description != "" {
 		text += " (" + v.Description + ")"

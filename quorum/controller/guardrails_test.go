@@ -302,7 +302,7 @@ func TestGuardrailsExemptOnlyTheClustersOwnTopics(t *testing.T) {
 		g.accepts(g.create(newTopic(name, 1, 1)))
 	}
 	g.accepts(g.configure("audit retention.ms=-1"))
-	g.rejects(g.create(newTopic("__mine", 1, 1)), "name of topic __mine: requested __mine, allowed app.*")
+	g.rejects(g.create(newTopic("__mine", 1, 1)), "topic names: requested __mine, allowed app.*")
 	g.accepts(g.rule("audit", `{"topics":["audit"],"configs":{"retention.ms":{"min":-1}}}`))
 	g.rejects(g.configure("audit retention.ms=5"), `"audit"`)
 

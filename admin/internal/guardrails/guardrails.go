@@ -68,10 +68,35 @@ func Protected(ctx context.Context, c *conn.Cluster, topics []string) map[string
 	}
 	for some := range slices.Chunk(topics, guardrail.MaxTopics) {
 		if d, err := queryBroker(ctx, c, guardrail.Query{Deletions: some}); err == nil {
-			maps.Copy(protected, d.Protected)
+			maps.Copy(protected, d.Rejected)
 		}
 	}
 	return protected
+}
+
+// previewBytes limits the planned changes in one request, which leaves room for a rule within the limit of a document.
+const previewBytes = 200 << 10
+
+// Preview maps each topic whose planned change a rule would reject to the error message. If candidate is nil, it applies the stored rules. Partition
+// totals include the earlier changes of the same request only.
+func Preview(ctx context.Context, c *conn.Cluster, candidate *guardrail.Rule, changes []guardrail.Planned) (map[string]string, error) {
+	rejected := map[string]string{}
+	for len(changes) > 0 {
+		n := 0
+		for size := 0; n < min(len(changes), guardrail.MaxTopics); n++ {
+			encoded, _ := json.Marshal(changes[n]) // Strings and numbers can always be encoded.
+			if size += len(encoded); size > previewBytes && n > 0 {
+				break
+			}
+		}
+		var d guardrail.Description
+		if err := queryController(ctx, c, protocol.KeyDescribeGuardrails, "", guardrail.Query{Candidate: candidate, Planned: changes[:n]}, &d); err != nil {
+			return nil, fmt.Errorf("check the planned topic changes against guardrails: %w", err)
+		}
+		maps.Copy(rejected, d.Rejected)
+		changes = changes[n:]
+	}
+	return rejected, nil
 }
 
 // brokerServes reports whether the bootstrap broker can answer from its own metadata. After an error, the request to the controller reports the cause.

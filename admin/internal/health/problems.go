@@ -103,7 +103,7 @@ func (h *Report) addReports(reports []nodeReport) {
 // are findings about a broker even if a controller reports them.
 func concernsControllers(kind problem.Kind, fromBroker bool) bool {
 	switch kind {
-	case problem.ControllerStorageLost, problem.ControllerRestored, problem.RaftCertificateUntrusted:
+	case problem.ControllerStorageLost, problem.ControllerRestored, problem.RaftCertificateUntrusted, problem.GuardrailNotEnforced:
 		return true
 	case problem.DiskStalled:
 		return !fromBroker

@@ -82,6 +82,7 @@ func (d *Applier) Apply(ctx context.Context) error {
 	d.guardrails(ctx, declared.Delete)
 	d.guardrails(ctx, declared.Change)
 	d.create(ctx, client)
+	d.guardrails(ctx, declared.Create) // after the new topics, so that an export with existing violations can be applied to an empty cluster
 	for _, change := range d.Plan.Topics {
 		if change.Action == declared.Change {
 			d.Done(change.Action, "topic "+change.Name, applyTopicChange(ctx, client, change, false))
@@ -92,7 +93,6 @@ func (d *Applier) Apply(ctx context.Context) error {
 			d.Done(change.Action, "topic "+change.Name, client.Delete(ctx, []string{change.Name}))
 		}
 	}
-	d.guardrails(ctx, declared.Create) // after the topics, so that an export with existing violations can be applied to an empty cluster
 	d.users(ctx, true)
 	d.acls(ctx, true)
 	if ctx.Err() != nil {

@@ -32,8 +32,8 @@ func declaredGuardrails(ctx context.Context, c *conn.Cluster, state *declared.St
 	return nil
 }
 
-// checkGuardrails adds the guardrail changes that the cluster would reject, and the protected topics that the plan deletes, to failed. The cluster has
-// validated the topics against its current guardrails, so the violations of guardrails that the plan first changes or deletes are removed.
+// checkGuardrails adds the guardrail changes that the cluster would reject, and the topic changes that guardrails would reject, to failed. The cluster
+// has validated the topics against its current guardrails, so the violations of guardrails that the plan changes or deletes are replaced.
 func (d *Applier) checkGuardrails(ctx context.Context, failed failure.Failures) {
 	var deleted []string
 	for _, t := range d.Plan.Topics {
@@ -42,6 +42,8 @@ func (d *Applier) checkGuardrails(ctx context.Context, failed failure.Failures) 
 		}
 	}
 	maps.Copy(failed, topics.CheckDeletion(ctx, d.Cluster, deleted))
+	// A reassignment has no validate-only mode. The error is ignored, because a cluster need not support guardrails.
+	_ = d.preview(ctx, nil, failed, lowersReplicationFactor)
 	retained := func(rule string) bool {
 		return !slices.ContainsFunc(d.Plan.Guardrails, func(g declared.GuardrailChange) bool { return g.Name == rule })
 	}
@@ -50,10 +52,70 @@ func (d *Applier) checkGuardrails(ctx context.Context, failed failure.Failures) 
 		return len(violated) > 0 && !slices.ContainsFunc(violated, retained)
 	})
 	for _, g := range d.Plan.Guardrails {
-		if err := d.guardrail(ctx, g, true); err != nil {
+		err := d.guardrail(ctx, g, true)
+		if err == nil && g.To != nil {
+			err = d.preview(ctx, g.To, failed, func(t declared.TopicChange) bool { return g.Action == declared.Change || t.Action != declared.Create })
+		}
+		if err != nil {
 			failed["guardrail "+g.Name] = err
 		}
 	}
+}
+
+func lowersReplicationFactor(t declared.TopicChange) bool {
+	return t.Action == declared.Change && (len(t.Placement) > 0 || t.Replicas != nil && t.Replicas.To < t.Replicas.From)
+}
+
+// preview adds the selected topic changes that a rule would reject to failed. If rule is nil, it applies the cluster's current rules.
+func (d *Applier) preview(ctx context.Context, rule *guardrail.Rule, failed failure.Failures, selects func(declared.TopicChange) bool) error {
+	rejected, err := guardrails.Preview(ctx, d.Cluster, rule, plannedTopics(d.Plan, selects))
+	for _, t := range d.Plan.Topics {
+		if message, found := rejected[t.Name]; found && failed[t.Name] == nil {
+			maps.Copy(failed, topics.PolicyFailures(string(t.Action), map[string]string{t.Name: message}))
+		}
+	}
+	return err
+}
+
+// NewTopicViolations returns a message for each new topic of a plan that violates one of its new guardrails in enforce mode. Apply creates such a topic.
+func NewTopicViolations(ctx context.Context, c *conn.Cluster, p *declared.Plan) (messages []string, _ error) {
+	created := plannedTopics(p, func(t declared.TopicChange) bool { return t.Action == declared.Create })
+	for _, g := range p.Guardrails {
+		if g.Action != declared.Create {
+			continue
+		}
+		rejected, err := guardrails.Preview(ctx, c, g.To, created)
+		if err != nil {
+			return nil, err
+		}
+		for _, topic := range slices.Sorted(maps.Keys(rejected)) {
+			messages = append(messages, rejected[topic])
+		}
+	}
+	return messages, nil
+}
+
+func plannedTopics(p *declared.Plan, selects func(declared.TopicChange) bool) (all []guardrail.Planned) {
+	for _, t := range p.Topics {
+		if !selects(t) {
+			continue
+		}
+		planned := guardrail.Planned{Name: t.Name, Delete: t.Action == declared.Delete, Partitions: len(t.Placement), Configs: map[string]*string{}}
+		if t.Partitions != nil {
+			planned.Partitions = max(planned.Partitions, t.Partitions.To)
+		}
+		if t.Replicas != nil {
+			planned.ReplicationFactor = t.Replicas.To
+		}
+		if len(t.Placement) > 0 {
+			planned.ReplicationFactor = len(slices.MinFunc(t.Placement, func(a, b []int32) int { return len(a) - len(b) }))
+		}
+		for _, c := range t.Configs {
+			planned.Configs[c.Key] = c.To
+		}
+		all = append(all, planned)
+	}
+	return all
 }
 
 // guardrails applies the plan's guardrail changes that have one action.

@@ -12,6 +12,7 @@ import (
 	"kvorum/admin/declared"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/admin/internal/guardrails"
 	"kvorum/admin/internal/reassign"
 	"kvorum/admin/internal/security"
 	"kvorum/admin/internal/topicpart"
@@ -26,6 +27,9 @@ func Plan(ctx context.Context, c *conn.Cluster, want *declared.Desired, prune bo
 	have, err := State(ctx, c, want.Needs())
 	if err != nil {
 		return nil, err
+	}
+	if len(want.Owns.Guardrails) > 0 && errors.Is(have.GuardrailsErr, guardrails.ErrNotListed) { // The plan would omit the guardrails to prune.
+		return nil, have.GuardrailsErr
 	}
 	if have.TopicDefaults, err = retentionDefaults(ctx, c, have.Topics); err != nil {
 		return nil, err

@@ -16,14 +16,19 @@ import (
 
 // CheckDeletion returns, for each topic that a guardrail protects from this principal, the error that Delete would return.
 func CheckDeletion(ctx context.Context, c *conn.Cluster, names []string) failure.Failures {
+	return PolicyFailures("delete", guardrails.Protected(ctx, c, names))
+}
+
+// PolicyFailures converts the messages with which guardrails reject an action, by topic, to errors that match kafka.PolicyViolation.
+func PolicyFailures(action string, messages map[string]string) failure.Failures {
 	failed := failure.Failures{}
-	errors.As(topicFailures("delete", protectedTopics(ctx, c, names)), &failed)
+	errors.As(topicFailures(action, policyErrors(messages)), &failed)
 	return failed
 }
 
-func protectedTopics(ctx context.Context, c *conn.Cluster, names []string) map[string]error {
+func policyErrors(messages map[string]string) map[string]error {
 	byTopic := map[string]error{}
-	for name, message := range guardrails.Protected(ctx, c, names) {
+	for name, message := range messages {
 		byTopic[name] = fmt.Errorf("%w: %s", kafka.PolicyViolation, message)
 	}
 	return byTopic
@@ -39,7 +44,7 @@ func explainGuardrails(ctx context.Context, c *conn.Cluster, byTopic map[string]
 		}
 		return names
 	}
-	maps.Copy(byTopic, protectedTopics(ctx, c, unexplained()))
+	maps.Copy(byTopic, policyErrors(guardrails.Protected(ctx, c, unexplained())))
 	names := unexplained()
 	if len(names) == 0 {
 		return

@@ -43,7 +43,7 @@ var remedies = []struct {
 	{kerr.InvalidPartitions, "non-positive", "use --partitions 1 or more"},
 	{kerr.InvalidConfig, "not a number", "use a number without a unit, such as 86400000 for one day in milliseconds"},
 	{kerr.PolicyViolation, "delete records", "a topic can be trimmed only if its cleanup.policy includes delete; for a compacted topic, produce tombstones"},
-	{kerr.PolicyViolation, `guardrail "`, "`kvorum guardrail list` shows the rules"},
+	{kerr.PolicyViolation, `guardrail "`, "comply with the guardrail, or ask the cluster's operator to change it with `kvorum guardrail set`"},
 	{kerr.ResourceNotFound, "guardrail", "list the guardrails with `kvorum guardrail list`"},
 	{kerr.PolicyViolation, "", "a policy or limit of the cluster rejects the change: ask the cluster's operator"},
 	{kerr.TopicDeletionDisabled, "", "set delete.topic.enable=true on the controllers and brokers"},

@@ -153,7 +153,10 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if passwords {
 		d.executor.Password = declaredPassword
 	}
-	return plan, withFilePositions(plan, d.executor.Check(ctx))
+	if err := d.executor.Check(ctx); err != nil {
+		return plan, withFilePositions(plan, err)
+	}
+	return plan, warnOfNewTopics(ctx, cmd, c, plan)
 }
 
 // withFilePositions prefixes the error of each rejected topic with the file and line that declare the topic.

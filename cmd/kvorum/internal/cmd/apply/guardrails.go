@@ -27,8 +27,16 @@ func writeGuardrail(to io.Writer, g declared.GuardrailChange) {
 	}
 }
 
-// warnOfViolations reports the topics that violate the guardrails which a plan has created or changed. Those include topics from the same plan, because
-// new guardrails are created last.
+// warnOfNewTopics reports the topics that a plan creates although they violate its new guardrails.
+func warnOfNewTopics(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan *declared.Plan) error {
+	messages, err := guardrails.NewTopicViolations(ctx, c, plan)
+	for _, message := range messages {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: %s The plan creates the topic anyway, because the guardrail is new.\n", message)
+	}
+	return err
+}
+
+// warnOfViolations reports the topics that violate the guardrails which a plan has created or changed.
 func warnOfViolations(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan *declared.Plan) {
 	var names []string
 	for _, g := range plan.Guardrails {

@@ -49,7 +49,7 @@ func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
 				case total > 0:
 					return exit.UnhealthyError("found " + output.Count(total, "guardrail violation"))
 				case len(d.Invalid) > 0:
-					return exit.UnhealthyError(output.CountWithVerb(len(d.Invalid), "guardrail") + " not enforced")
+					return exit.UnhealthyError(output.CountWithVerb(len(d.Invalid), "guardrail") + " not fully enforced")
 				}
 				return nil
 			})

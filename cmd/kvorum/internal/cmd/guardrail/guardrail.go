@@ -83,7 +83,7 @@ func selection(patterns, except []string) string {
 
 func warnOfInvalid(cmd *cobra.Command, invalid []guardrail.Invalid) {
 	for _, r := range invalid {
-		output.Fprintf(cmd.ErrOrStderr(), "warning: guardrail %s is not enforced, because the cluster cannot decode it: %s\n", r.Name, r.Error)
+		output.Fprintf(cmd.ErrOrStderr(), "warning: the cluster cannot decode guardrail %s, and enforces only its deletion protection: %s\n", r.Name, r.Error)
 	}
 }
 
@@ -107,7 +107,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				case err != nil:
 					return err
 				case len(d.Invalid) > 0:
-					return fmt.Errorf("the cluster cannot decode guardrail %s, so it is not enforced: %s", names[0], d.Invalid[0].Error)
+					return fmt.Errorf("the cluster cannot decode guardrail %s, and enforces only its deletion protection: %s", names[0], d.Invalid[0].Error)
 				case len(d.Rules) != 1 || len(d.Report.Summaries) != 1:
 					return fmt.Errorf("the response does not describe guardrail %s", names[0])
 				}

@@ -61,6 +61,10 @@ func set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, name string,
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(current.Invalid, func(r guardrail.Invalid) bool { return r.Name == name }) {
+		return fmt.Errorf("cannot change some fields of guardrail %s, because the cluster cannot decode the others: "+
+			"replace it with `kvorum apply`, or delete it first", name)
+	}
 	var old *guardrail.Rule
 	rule, did := guardrail.Rule{Name: name}, "created"
 	if i := slices.IndexFunc(current.Rules, func(r guardrail.Rule) bool { return r.Name == name }); i >= 0 {
