@@ -36,7 +36,7 @@ func lead(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, p
 
 // TestMixedBrokers replicates partitions across two kvorum brokers and one Apache Kafka broker, and moves leadership between the implementations
 // under load. No record may be lost, and the replicas must end up identical. Transactions begin while Apache Kafka leads and end while kvorum leads,
-// and every leader must return the same records to read_committed consumers. Both versions together take 12 s.
+// and every leader must return the same records to read_committed consumers. The balancer first moves replicas to the Apache Kafka broker.
 func TestMixedBrokers(t *testing.T) {
 	for _, v := range []struct {
 		version peer.Version
@@ -53,6 +53,7 @@ func mixed(t *testing.T, kit *peer.Kit, release string) {
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: release})
 	apache := q.Brokers(ctx, t, driver, onlyOnApache, kit)[0]
 	ours := q.StartKvorumBrokers(ctx, t, 2, nil)
+	balanceOntoApache(ctx, t, apache, ours)
 	seeds := []string{apache.Listener, ours[0].Client, ours[1].Client}
 	dirs := []string{ours[0].DataDir(), ours[1].DataDir(), apache.DataDir()}
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
