@@ -34,8 +34,12 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 				t.Skipf("skipped: nothing to upgrade from: %v", err)
 			}
 			peer.Available(t, "kvorum "+release, err)
+			roll := (*releaseCluster).roll
+			if release == releases[len(releases)-1] {
+				roll = (*releaseCluster).rollWithBalancer
+			}
 			for name, upgrade := range map[string]func(*releaseCluster){
-				"rolling restart": (*releaseCluster).roll,
+				"rolling restart": roll,
 				"clean shutdown":  func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
 				"crash":           func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
 			} {
