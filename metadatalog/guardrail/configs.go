@@ -174,6 +174,14 @@ func (c *configConstraint) permitsChange(from, to config.Value) bool {
 	return c.permits(to) || canonical(from) == canonical(to) || c.below(to) && c.compare(to, from) >= 0 || c.above(to) && c.compare(to, from) <= 0
 }
 
+// describeAllowed formats the allowed values for a violation. "At least -1" would read as if it allowed every retention.
+func (c *configConstraint) describeAllowed() string {
+	if isRetention(c.key) && c.min != nil && c.min.Int < 0 {
+		return "-1 (unlimited)"
+	}
+	return c.allowed.String()
+}
+
 // setting is the effective value of a topic config, and its source.
 type setting struct {
 	config.Value

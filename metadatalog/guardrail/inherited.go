@@ -58,7 +58,7 @@ func (c *Checker) firstUndercut(r *compiled, constraint *configConstraint, chang
 				continue
 			}
 			if s, worse := worsens(c.configs(topicResource(t.Name))); worse {
-				return r.violation(t.Name, constraint.key, constraint.describe(s), constraint.allowed.String()), true
+				return r.violation(t.Name, constraint.key, constraint.describe(s), constraint.describeAllowed()), true
 			}
 		}
 	}

@@ -125,7 +125,7 @@ func (c *compiled) checkConfigs(found []Violation, topic string, overrides map[s
 		constraint := &c.configs[i]
 		for _, d := range v.defaults() {
 			if s := constraint.effective(overrides, d); !accepts(constraint, d, s) {
-				found = append(found, c.violation(topic, constraint.key, constraint.describe(s), constraint.allowed.String()))
+				found = append(found, c.violation(topic, constraint.key, constraint.describe(s), constraint.describeAllowed()))
 				break
 			}
 		}

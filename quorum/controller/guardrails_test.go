@@ -304,7 +304,7 @@ func TestGuardrailsExemptOnlyTheClustersOwnTopics(t *testing.T) {
 	g.accepts(g.configure("audit retention.ms=-1"))
 	g.rejects(g.create(newTopic("__mine", 1, 1)), "topic names: requested __mine, allowed app.*")
 	g.accepts(g.rule("audit", `{"topics":["audit"],"configs":{"retention.ms":{"min":-1}}}`))
-	g.rejects(g.configure("audit retention.ms=5"), `"audit"`)
+	g.rejects(g.configure("audit retention.ms=5"), `"audit" restricts config retention.ms of topic audit: requested 5, allowed -1 (unlimited)`)
 
 	const enable = "errors.deadletterqueue.group.enable"
 	g.accepts(g.create(newTopic("dlq.a", -1, -1, enable, "true", "message.timestamp.type", "CreateTime")))
