@@ -4,6 +4,7 @@ package balancetest
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"kvorum/internal/balance"
@@ -11,8 +12,8 @@ import (
 
 // EndState is what the cluster must look like afterwards. Lost and draining brokers are always empty. A condition with a zero value is not required.
 type EndState struct {
-	// Replicas, Bytes and Traffic are the fractions by which a broker may deviate from the average replica count, stored bytes and network traffic.
-	Replicas, Bytes, Traffic float64
+	// These are the fractions by which a broker may deviate from the average replica count, leader count, stored bytes and network traffic.
+	Replicas, Leaders, Bytes, Traffic float64
 	// A directory that is fuller than the fraction DiskThreshold must end at most at the fraction DiskTarget.
 	DiskThreshold, DiskTarget float64
 }
@@ -24,7 +25,7 @@ type EndState struct {
 // Second, each condition gives a minimum for those two sizes, and the broker needs at least the largest minimum. The minimums allow whatever makes them
 // smaller: racks are ignored, the broker may pick any replicas, a fraction of a replica may move, and leadership changes are free. Third, replication
 // factors do not change, so each shed replica is copied once and each gained replica is a copy. The bound is the larger of the two sums, or
-// the minimum for a group of brokers if that is larger still.
+// the minimum for several brokers together if that is larger still. The bound is loose if a few replicas carry most of the traffic, because it splits them.
 func LowerBound(c balance.Cluster, end EndState) int64 {
 	var shed, gained float64
 	averages := averagesOf(c)
@@ -42,7 +43,11 @@ func LowerBound(c balance.Cluster, end EndState) int64 {
 		}
 		shed, gained = shed+out, gained+in
 	}
-	return int64(max(shed, gained, groupMinimum(c, averages, end)))
+	bound := max(shed, gained, groupMinimum(c, averages, end))
+	if end.Traffic > 0 && averages.traffic > 0 {
+		bound = max(bound, pricedMinimum(c, averages, end, bound))
+	}
+	return int64(bound)
 }
 
 // groupMinimum applies the traffic condition to the quietest broker, the two quietest brokers together, and so on. This is stronger than considering
@@ -132,7 +137,9 @@ func viewOf(c balance.Cluster, broker int32) (v view) {
 // minimums returns the bytes that the broker must shed and gain to come close enough to the averages.
 func (v view) minimums(a averages, end EndState) (out, in float64) {
 	if n, one := float64(len(v.held)), func(balance.Partition) float64 { return 1 }; end.Replicas > 0 {
-		out, in = cheapest(items(v.held, one), n-a.replicas*(1+end.Replicas)), cheapest(items(v.others, one), a.replicas*(1-end.Replicas)-n)
+		const rounding = 1e-9
+		most, least := math.Floor(a.replicas*(1+end.Replicas)+rounding), math.Ceil(a.replicas*(1-end.Replicas)-rounding)
+		out, in = cheapest(items(v.held, one), n-most), cheapest(items(v.others, one), least-n)
 	}
 	if end.Bytes > 0 {
 		out, in = max(out, v.bytes-a.bytes*(1+end.Bytes)), max(in, a.bytes*(1-end.Bytes)-v.bytes)
