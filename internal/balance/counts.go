@@ -1,7 +1,6 @@
 package balance
 
 import (
-	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -11,7 +10,8 @@ import (
 type correction struct {
 	*broker
 	why       *cause
-	exhausted []bool // by broker index: partners with which no move is possible
+	aim       float64 // the deviation at which the correction ends
+	exhausted []bool  // by broker index: partners with which no move is possible
 }
 
 // evenOut corrects the brokers whose count is outside the tolerance. It always continues with the broker that deviates most, so that no broker passes
@@ -21,7 +21,8 @@ func (s *state) evenOut(m measure, goal Goal, step func(*correction) bool) {
 	for _, b := range s.brokers {
 		if s.uneven(b, m) {
 			s.indexReplicas()
-			open = append(open, &correction{b, &cause{goal, b.describe(m)}, make([]bool, len(s.brokers))})
+			s.fillsBroker = s.fillsBroker || m == replicas && b.excess(m) < -b.share[m]/4
+			open = append(open, &correction{b, &cause{goal, b.describe(m)}, s.aim(b, m), make([]bool, len(s.brokers))})
 		}
 	}
 	for len(open) > 0 {
@@ -31,31 +32,24 @@ func (s *state) evenOut(m measure, goal Goal, step func(*correction) bool) {
 				worst = i
 			}
 		}
-		if c := open[worst]; s.settled(c.broker, m) || !step(c) {
+		if c := open[worst]; math.Abs(c.excess(m)) <= c.aim || !step(c) {
 			open = slices.Delete(open, worst, worst+1)
 		}
 	}
 }
 
-// describe compares b's load with its even share.
-func (b *broker) describe(m measure) string {
-	switch m {
-	case replicas:
-		return fmt.Sprintf("broker %d has a replica count of %d, and its even share is %.0f", b.ID, b.load[m], b.share[m])
-	case leaders:
-		return fmt.Sprintf("broker %d has a leader count of %d, and its even share is %.0f", b.ID, b.load[m], b.share[m])
-	case stored:
-		return fmt.Sprintf("broker %d stores %s, and its even share is %s", b.ID, formatBytes(float64(b.load[m])), formatBytes(b.share[m]))
-	}
-	return fmt.Sprintf("broker %d transfers %s/s, and its even share is %s/s", b.ID, formatBytes(float64(b.load[m])), formatBytes(b.share[m]))
-}
+// extraCopies limits the replicas that move only to keep a distance from the edge of the tolerance, as a fraction of the replicas that have to move.
+const extraCopies = 0.1
 
-func formatBytes(n float64) string {
-	unit, units := 0, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
-	for n >= 1024 && unit < len(units)-1 {
-		n, unit = n/1024, unit+1
+// aim returns the deviation to which b's uneven count is corrected. That is half the tolerance if it costs little more than reaching the edge. Counts
+// have no noise, so a count at the edge stays within the tolerance until partitions are added or removed.
+func (s *state) aim(b *broker, m measure) float64 {
+	tolerated := s.tolerated(b, m)
+	aim := max(tolerated/2, 1-epsilon)
+	if m == replicas {
+		aim = max(aim, tolerated-extraCopies*(math.Abs(b.excess(m))-tolerated))
 	}
-	return fmt.Sprintf("%.1f %s", n, units[unit])
+	return aim
 }
 
 // stepReplicaCount moves one replica between c and the broker that deviates most in the other direction.
@@ -163,35 +157,6 @@ func (s *state) sample(b *broker) iter.Seq[*partition] {
 			}
 			if !yield(&s.partitions[b.held[b.cursor]]) {
 				return
-			}
-		}
-	}
-}
-
-// evenBytes pursues ReplicaBytes. From the largest partition to the smallest, it moves a replica to the broker with the fewest bytes if that broker
-// remains lighter than the source was, by more than half the tolerance.
-func (s *state) evenBytes() {
-	var all []*partition
-	for i := range s.partitions {
-		if p := &s.partitions[i]; p.movable && p.size > 0 {
-			all = append(all, p)
-		}
-	}
-	causes := make([]*cause, len(s.brokers))
-	for i, b := range s.brokers {
-		causes[i] = &cause{ReplicaBytes, b.describe(stored)}
-	}
-	for _, p := range largestFirst(all) {
-		for i, from := range p.now {
-			var to *broker
-			limit := from.load[stored] - p.size - int64(from.share[stored]*s.Tolerance/2)
-			for _, b := range s.brokers {
-				if b.load[stored] < limit && p.canMove(i, b) && !p.leavesLeaderRacks(i, b) {
-					to, limit = b, b.load[stored]
-				}
-			}
-			if to != nil {
-				s.move(p, from, to, causes[from.index])
 			}
 		}
 	}

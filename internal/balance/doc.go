@@ -21,12 +21,20 @@
 //  5. [NetworkTraffic] changes leaders first. It then moves the replicas with the most traffic per byte, and returns a quiet replica or leadership if the
 //     counts require it.
 //
+// A leg is one change of leader or one replica move, and an exchange is the few legs that shift traffic between two brokers while keeping their counts
+// even.
+//
+// The greedy search often copies more than necessary for traffic, or stops just short of the tolerance. Two passes therefore follow if the plan has
+// moves. The first takes brokers away from the edge of the tolerance. The second reworks the plan by simulated annealing with a constant seed, and keeps
+// the result only if it reaches the tolerance, or is as even and cheaper. If a pass changes the plan, the rounds start again.
+//
 // No goal may increase the violation of a higher goal, so the rounds end. The last round starts from the planned assignment and finds nothing, so the
 // next plan is empty unless [Result.Staged] is set.
 //
 // # Stability
 //
-// The planner acts beyond the tolerance and then aims for half of it. It shifts traffic only if the gain exceeds the likely error of the rates, and
+// The planner acts beyond the tolerance. It then aims for half of the tolerance if that needs little or no additional copying. Otherwise, replica counts
+// end close to the edge, and traffic at three quarters of the tolerance. It shifts traffic only if the gain exceeds the likely error of the rates, and
 // ignores deviations below [Options.MinTraffic]. The goals that even out load stop filling a disk ten percentage points below the threshold, unless the
 // replica comes from a disk that is as full, so they do not refill a disk that DiskUsage has relieved.
 //
@@ -34,14 +42,30 @@
 //
 // # Safety
 //
+// These rules hold unless [Options.Force] is set.
+//
 // A partition is planned only if it has a live, in-sync leader. Replicas move only to live brokers that are neither draining nor cordoned. Each removed
 // replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. The number of racks does not fall, unless a
 // broker is lost or all brokers of a rack leave. All arrivals on a broker must fit into its fullest directory before any departure frees space.
 //
 // # Cost
 //
-// A balanced cluster costs a few passes over its partitions. The search is greedy and compares samples, so a plan is not always the cheapest possible.
-// Package balancetest computes a lower bound to compare it with.
+// A balanced cluster costs a few passes over its partitions. The search is heuristic, so a plan is not always the cheapest possible. Package
+// balancetest computes a lower bound to compare it with.
+//
+// # Files
+//
+//	model.go                  the input and output types
+//	plan.go                   the rounds; start here
+//	state.go, topics.go       the plan under construction, and the rules for a permitted change
+//	shares.go, diskspace.go   even shares, tolerances and disk limits
+//	repair.go, place.go       RackPlacement, ReplicationFactor and Drain, and the choice of a destination
+//	disks.go                  DiskUsage
+//	counts.go, bytes.go       ReplicaCount and ReplicaBytes
+//	leaders.go                LeaderRacks and LeaderCount
+//	traffic.go, exchange.go   the greedy search for NetworkTraffic
+//	refine.go, anneal.go      what the annealing may change, and the annealing itself
+//	findings.go               what remains wrong
 //
 //kvorum:pure
 package balance

@@ -73,7 +73,7 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 	for _, b := range s.brokers {
 		switch {
 		case !b.receives || p.on(b):
-		case b.disk.fill(p.size) == marks && (i == len(p.now) || p.now[i].State == Lost || s.racks[p.now[i].rack].staying == 0 || p.keepsRacks(i, b)):
+		case b.disk.fill(p.size) == marks && (i == len(p.now) || s.mayVacateTo(p, i, b)):
 			return NoRoom
 		default:
 			kind = TooFewRacks
@@ -163,4 +163,25 @@ func (s *state) trafficFinding(b *broker) Finding {
 		}
 	}
 	return f
+}
+
+// describe compares b's load with its even share.
+func (b *broker) describe(m measure) string {
+	switch m {
+	case replicas:
+		return fmt.Sprintf("broker %d has a replica count of %d, and its even share is %.0f", b.ID, b.load[m], b.share[m])
+	case leaders:
+		return fmt.Sprintf("broker %d has a leader count of %d, and its even share is %.0f", b.ID, b.load[m], b.share[m])
+	case stored:
+		return fmt.Sprintf("broker %d stores %s, and its even share is %s", b.ID, formatBytes(float64(b.load[m])), formatBytes(b.share[m]))
+	}
+	return fmt.Sprintf("broker %d transfers %s/s, and its even share is %s/s", b.ID, formatBytes(float64(b.load[m])), formatBytes(b.share[m]))
+}
+
+func formatBytes(n float64) string {
+	unit, units := 0, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
+	for n >= 1024 && unit < len(units)-1 {
+		n, unit = n/1024, unit+1
+	}
+	return fmt.Sprintf("%.1f %s", n, units[unit])
 }

@@ -83,7 +83,7 @@ type Options struct {
 	// Goals limits the plan to these goals; nil means all except ReplicaBytes. Goals that are left out cause no moves, but the safety rules for racks and
 	// disks still apply.
 	Goals []Goal
-	// Tolerance is the deviation from a broker's even share, as a fraction of that share, beyond which the planner acts. It then aims for half of it.
+	// Tolerance is the deviation from a broker's even share, as a fraction of that share, beyond which the planner acts.
 	Tolerance float64
 	// ExactCounts balances replica and leader counts to within one, regardless of Tolerance.
 	ExactCounts bool
@@ -94,6 +94,8 @@ type Options struct {
 	MinTraffic int64
 	// ReplicationFactor is the number of replicas that each partition should have; 0 keeps the current number.
 	ReplicationFactor int
+	// Force makes ReplicationFactor and Drain carry out an operator's request even if a partition has no leader, or ends up in fewer racks.
+	Force bool
 }
 
 // Goal is a reason to move a partition. Its value is stable, so it can be stored and shown.
@@ -132,7 +134,7 @@ type Move struct {
 	Partition int32
 	From, To  []int32
 	Goal      Goal
-	Reason    string // for example "broker 4 has 0 replicas, and its even share is 150"
+	Reason    string // of the first change, if several goals or brokers contributed; for example "broker 4 is lost"
 	Bytes     int64  // to copy, summed over the new replicas; 0 if the replicas are only reordered; Unknown if the partition's size is
 }
 

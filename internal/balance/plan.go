@@ -16,9 +16,12 @@ func Plan(c Cluster, o Options) Result {
 	s := newState(c, o)
 	r := Result{Before: s.loads()}
 	r.Staged = !s.converge()
-	if changes := s.changes; changes > 0 && s.pursuesTraffic() {
-		if s.centerTraffic(); s.changes != changes {
-			r.Staged = !s.converge()
+	if s.changes > 0 && s.pursuesTraffic() {
+		for _, improve := range []func(){s.centerTraffic, s.refineTraffic} {
+			before := s.changes
+			if improve(); s.changes != before {
+				r.Staged = !s.converge()
+			}
 		}
 	}
 	if planted.Is(planted.OscillateBalance) && s.pursues(ReplicaCount) {
@@ -53,6 +56,9 @@ func (s *state) round() {
 	}
 	if expecting || s.changes != before {
 		s.computeShares(false)
+	}
+	if s.pursuesTraffic() {
+		s.noteUnevenTraffic()
 	}
 	if s.pursues(ReplicaBytes) {
 		s.evenBytes()
@@ -105,7 +111,7 @@ func (s *state) moves() []Move {
 	var changed []entry
 	for i := range s.partitions {
 		p := &s.partitions[i]
-		if p.cause != nil && (p.now[0] != p.was[0] || len(p.now) != len(p.was) || slices.ContainsFunc(p.now, p.isNew)) {
+		if p.cause != nil && (p.now[0] != p.was[0] || len(p.now) != len(p.was) || p.isCopied()) {
 			changed = append(changed, entry{int64(slices.Index(executionOrder, p.cause.goal))<<32 | int64(p.order), p})
 		}
 	}

@@ -108,6 +108,25 @@ func TestDecisionsForOnePartition(t *testing.T) {
 	}
 }
 
+func TestForcedDrain(t *testing.T) {
+	c := onePartition(1, 3)
+	c.Brokers[0].Draining, c.Brokers[1].Cordoned, c.Partitions[0].Leader = true, true, -1
+	if got := summary(balance.Plan(c, balance.Options{Force: true})); got != "drain [4 3]" {
+		t.Errorf("got %q for an offline partition whose rack has no other broker", got)
+	}
+}
+
+// TestSlightlyUnevenCountsMoveLittle has replica counts of 112 and 88, which are two replicas outside the tolerance.
+func TestSlightlyUnevenCountsMoveLittle(t *testing.T) {
+	c := balance.Cluster{Brokers: brokers(2)}
+	for i := range 200 {
+		c.Partitions = append(c.Partitions, partition("t", i, int32(1+i/112)))
+	}
+	if r := balance.Plan(c, balance.Options{}); len(r.Moves) != 3 {
+		t.Errorf("got %d moves, want 3", len(r.Moves))
+	}
+}
+
 func TestEmptyCluster(t *testing.T) {
 	for _, c := range []balance.Cluster{{}, {Brokers: brokers(2)}} {
 		if r := balance.Plan(c, balance.Options{}); summary(r) != "" || len(r.After) != len(c.Brokers) {

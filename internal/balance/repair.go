@@ -58,13 +58,18 @@ func (s *state) vacateCauses() []*cause {
 	return causes
 }
 
-// vacate moves the i-th replica off a lost or draining broker. A drain waits rather than reduce the number of racks, unless the broker's whole rack is
-// leaving.
+// vacate moves the i-th replica off a lost or draining broker.
 func (s *state) vacate(p *partition, i int, why *cause) {
-	from, to := p.now[i], s.destination(p, i, lastMark)
-	if to != nil && (from.State == Lost || s.racks[from.rack].staying == 0 || p.keepsRacks(i, to)) {
-		s.move(p, from, to, why)
+	if to := s.destination(p, i, lastMark); to != nil && s.mayVacateTo(p, i, to) {
+		s.move(p, p.now[i], to, why)
 	}
+}
+
+// mayVacateTo reports whether racks allow the i-th replica to leave its lost or draining broker for another. A drain waits rather than reduce the
+// number of racks, unless the broker's whole rack is leaving.
+func (s *state) mayVacateTo(p *partition, i int, to *broker) bool {
+	from := p.now[i]
+	return s.Force || from.State == Lost || s.racks[from.rack].staying == 0 || p.keepsRacks(i, to)
 }
 
 // resize adds replicas, or removes the least valuable ones, to reach the replication factor.

@@ -16,16 +16,17 @@ type scenario struct {
 	brokers int
 	disturb func(c *balance.Cluster)
 	end     balancetest.EndState
-	ratio   float64 // the most that the plan may copy, relative to the lower bound
 }
+
+// maxOverBound is the most that a plan may copy, relative to the lower bound.
+const maxOverBound = 1.2
 
 var scenarios = []scenario{
 	{"grow from 3 to 6 brokers", 3, func(c *balance.Cluster) { c.Brokers = append(c.Brokers, likeFirstThree(*c)...) },
-		balancetest.EndState{Replicas: 0.1, Bytes: 0.1, Traffic: 0.1}, 1.2},
-	{"lose a broker", 6, func(c *balance.Cluster) { lose(c, 2) }, balancetest.EndState{}, 1.2},
-	{"fill a disk", 6, func(c *balance.Cluster) { setDisk(*c, 2, 0.95) }, balancetest.EndState{DiskThreshold: 0.8, DiskTarget: 0.75}, 1.2},
-	// This misses the target of 1.2 in a few cases. The bound is 15.4 replicas, and the plan moves 18, or 19 to keep a broker off the edge of the tolerance.
-	{"add a hot topic", 6, addHotTopic, balancetest.EndState{Replicas: 0.1, Traffic: 0.1}, 1.25},
+		balancetest.EndState{Replicas: 0.1, Bytes: 0.1, Traffic: 0.1}},
+	{"lose a broker", 6, func(c *balance.Cluster) { lose(c, 2) }, balancetest.EndState{}},
+	{"fill a disk", 6, func(c *balance.Cluster) { setDisk(*c, 2, 0.95) }, balancetest.EndState{DiskThreshold: 0.8, DiskTarget: 0.75}},
+	{"add a hot topic", 6, addHotTopic, balancetest.EndState{Replicas: 0.1, Leaders: 0.1, Traffic: 0.1}},
 }
 
 func likeFirstThree(c balance.Cluster) (more []balance.Broker) {
@@ -78,7 +79,7 @@ func eachScenario(t *testing.T, test func(t *testing.T, s scenario, c balance.Cl
 func TestScenariosConverge(t *testing.T) {
 	eachScenario(t, func(t *testing.T, s scenario, c balance.Cluster, _ *rand.Rand) {
 		r := balance.Plan(c, balance.Options{})
-		if bytes, bound := copied(r.Moves), balancetest.LowerBound(c, s.end); bytes < bound || float64(bytes) > s.ratio*float64(bound) {
+		if bytes, bound := copied(r.Moves), balancetest.LowerBound(c, s.end); bytes < bound || float64(bytes) > maxOverBound*float64(bound) {
 			t.Errorf("the plan copies %d MiB, and the lower bound is %d MiB", bytes/mib, bound/mib)
 		}
 		if next := balance.Plan(execute(c, r.Moves), balance.Options{}); len(next.Moves) > 0 {
@@ -99,6 +100,34 @@ func TestScenariosConverge(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestFewHotPartitions adds six partitions with many consumers to three of six brokers. The cheapest even assignment moves one leader to each other broker.
+func TestFewHotPartitions(t *testing.T) {
+	for seed := range uint64(20) {
+		random, c := rand.New(rand.NewPCG(seed, 0)), balance.Cluster{Brokers: brokers(6)}
+		for i := range 120 {
+			ids := random.Perm(6)
+			c.Partitions = append(c.Partitions, partition("idle", i, int32(ids[0]+1), int32(ids[1]+1), int32(ids[2]+1)))
+		}
+		c = execute(c, balance.Plan(c, balance.Options{ExactCounts: true}).Moves)
+		for _, p := range striped("hot", 6, 3) {
+			p.ProduceRate, p.FetchRate = mib, 30*mib
+			c.Partitions = append(c.Partitions, p)
+		}
+		if r := balance.Plan(jitter(c, random, 0.02), balance.Options{}); copied(r.Moves) != 3*gib || len(r.Findings) > 0 {
+			t.Errorf("seed %d: got %+v", seed, r)
+		}
+	}
+}
+
+// TestLargeHotPartitionsAreEvenedOut has hot partitions that are so large that no single exchange reaches the tolerance.
+func TestLargeHotPartitionsAreEvenedOut(t *testing.T) {
+	c := balance.Cluster{Brokers: brokers(6), Partitions: workload(rand.New(rand.NewPCG(0, 0)), 20, 12, 6, 0)}
+	c.Partitions = append(c.Partitions, withRates(striped("hot", 6, 3), 40*c.Partitions[0].ProduceRate)...)
+	if r := balance.Plan(c, balance.Options{}); copied(r.Moves) > 6*gib || deviation(r.After, trafficOf) > 0.1 {
+		t.Errorf("copied %d GiB, and got loads %+v", copied(r.Moves)/gib, r.After)
+	}
 }
 
 // TestPartialPlansAreNotReversed executes random parts of successive plans, without telling the planner where the replicas came from.

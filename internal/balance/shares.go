@@ -161,11 +161,6 @@ func (s *state) uneven(b *broker, m measure) bool {
 	return b.takesPart(m) && math.Abs(b.excess(m)) > s.tolerated(b, m)
 }
 
-// settled reports whether b has reached the aim of half the tolerance, or is as close as a whole number can be.
-func (s *state) settled(b *broker, m measure) bool {
-	return math.Abs(b.excess(m)) <= max(s.tolerated(b, m)/2, 1-epsilon)
-}
-
 // keepsEven reports whether a lower goal may change a count of b by delta: the count must end within the tolerance, or no further from it.
 func (s *state) keepsEven(b *broker, m measure, delta int) bool {
 	return math.Abs(b.excess(m)+float64(delta)) <= max(s.tolerated(b, m), math.Abs(b.excess(m)))

@@ -56,7 +56,7 @@ type partition struct {
 	fullISR    bool
 	restricted bool // has leader racks or former brokers
 
-	hasSource bool // has a live, in-sync leader
+	hasSource bool // has a live, in-sync leader, or Options.Force is set
 	movable   bool // goals other than ReplicationFactor and Drain may change it
 
 	cause *cause // of the first change, or of the first change that copies data
@@ -84,6 +84,9 @@ func (p *partition) on(b *broker) bool { return slices.Contains(p.now, b) }
 
 // isNew reports whether a replica on b has to be copied.
 func (p *partition) isNew(b *broker) bool { return !slices.Contains(p.was, b) }
+
+// isCopied reports whether the plan so far copies any replica of p.
+func (p *partition) isCopied() bool { return slices.ContainsFunc(p.now, p.isNew) }
 
 // inSync reports whether the replica on b will be in sync when the move completes.
 func (p *partition) inSync(b *broker) bool {
@@ -138,7 +141,10 @@ type state struct {
 	ratesKnown bool              // enough rates are known to judge traffic
 	perReplica [measures]float64 // the average load of a replica
 	indexed    bool              // broker.held is valid
-	changes    int32
+	changes    int32             // the number of calls to assign
+
+	trafficCause *cause // see noteUnevenTraffic; nil if traffic has been even throughout
+	fillsBroker  bool   // ReplicaCount has found a broker that lacks more than a quarter of its share
 }
 
 // rack counts the brokers of a rack.
@@ -206,6 +212,7 @@ func (s *state) addPartitions(all []Partition, byID map[int32]*broker) {
 		}
 		p.was = slices.Clip(lists[start:])
 		p.now, p.movable = p.was, p.hasSource && !in.Frozen && !in.Excluded
+		p.hasSource = p.hasSource || s.Force
 		s.partitions = append(s.partitions, p)
 	}
 	byName := func(a, b partition) int {
@@ -281,10 +288,9 @@ func (s *state) indexReplicas() {
 	}
 }
 
-// assign gives p a new replica list, which it keeps. It is the only function that changes the plan.
+// assign gives p a new replica list, which it keeps. Every lasting change of the plan goes through it.
 func (s *state) assign(p *partition, list []*broker, why *cause) {
-	copied := slices.ContainsFunc(p.now, p.isNew)
-	if p.cause == nil || !copied && slices.ContainsFunc(list, p.isNew) {
+	if p.cause == nil || !p.isCopied() && slices.ContainsFunc(list, p.isNew) {
 		p.cause, p.order = why, s.changes
 	}
 	s.changes++

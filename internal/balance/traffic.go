@@ -60,6 +60,7 @@ func (s *state) newTrafficSearch() *trafficSearch {
 // evenTraffic first relieves the busy brokers with changes of leadership alone, and then also by moving replicas. That usually fixes the quiet brokers
 // too, so they get their turn only in a round in which the busy brokers change nothing.
 func (s *state) evenTraffic() {
+	s.noteUnevenTraffic()
 	t, changes := s.newTrafficSearch(), s.changes
 	for _, mayCopy := range []bool{false, true} {
 		for _, b := range s.busiestFirst() {
@@ -89,7 +90,7 @@ func (s *state) centerTraffic() {
 		})
 	}
 	for _, b := range s.busiestFirst() {
-		if b.leads && !s.uneven(b, traffic) && !s.clear(b) {
+		if b.leads && !s.uneven(b, traffic) && !s.safelyEven(b) {
 			t.begin(b)
 			if t.handOver(b, false); mayCopy && b.receives {
 				t.copyReplicas(b, exactLevels-1)
@@ -98,9 +99,17 @@ func (s *state) centerTraffic() {
 	}
 }
 
-// clear reports whether b's traffic has a safe distance from the edge of the tolerance.
-func (s *state) clear(b *broker) bool {
-	return math.Abs(b.excess(traffic)) <= 0.75*s.tolerated(b, traffic)
+// safeDistance is the largest deviation of traffic, as a fraction of the tolerance, that noise in the rates does not push beyond the tolerance.
+const safeDistance = 0.75
+
+// safelyEven reports whether b's traffic has a safe distance from the edge of the tolerance.
+func (s *state) safelyEven(b *broker) bool {
+	return math.Abs(b.excess(traffic)) <= safeDistance*s.tolerated(b, traffic)
+}
+
+// settled reports whether b's traffic is within half the tolerance, which is the aim while no copying is needed.
+func (s *state) settled(b *broker) bool {
+	return math.Abs(b.excess(traffic)) <= s.tolerated(b, traffic)/2
 }
 
 func (s *state) busiestFirst() []*broker {
@@ -146,7 +155,7 @@ func (s *state) donates(b *broker) bool {
 // handOver changes leaders, starting with the busiest partition, until b has settled.
 func (t *trafficSearch) handOver(b *broker, mayOvershoot bool) {
 	t.mayOvershoot = mayOvershoot
-	if t.settled(b, traffic) {
+	if t.settled(b) {
 		return
 	}
 	giving := b.excess(traffic) > 0
@@ -173,7 +182,7 @@ func (t *trafficSearch) take(b *broker, offers []offer, accept func(offer) bool)
 	giving, misses := b.excess(traffic) > 0, 0
 	for _, o := range offers {
 		switch {
-		case t.settled(b, traffic) || giving != (b.excess(traffic) > 0) || misses == maxMisses:
+		case t.settled(b) || giving != (b.excess(traffic) > 0) || misses == maxMisses:
 			return
 		case !o.partition.on(o.from) || !giving && !t.donates(o.from):
 		case accept(o):
@@ -185,9 +194,9 @@ func (t *trafficSearch) take(b *broker, offers []offer, accept func(offer) bool)
 }
 
 // copyReplicas moves replicas to or from b. It starts with the exchanges that shift the most traffic per copied byte, and lowers that requirement only
-// while b is not clear of the edge of the tolerance.
+// while b is not at a safe distance from the edge of the tolerance.
 func (t *trafficSearch) copyReplicas(b *broker, lastLevel int) {
-	if t.clear(b) {
+	if t.safelyEven(b) {
 		return
 	}
 	giving, brokers := b.excess(traffic) > 0, slices.DeleteFunc(t.busiestFirst(), func(o *broker) bool { return !o.receives })
@@ -195,7 +204,7 @@ func (t *trafficSearch) copyReplicas(b *broker, lastLevel int) {
 	if len(offers) == 0 {
 		return
 	}
-	for level := 0; level <= lastLevel && !t.clear(b) && giving == (b.excess(traffic) > 0); level++ {
+	for level := 0; level <= lastLevel && !t.safelyEven(b) && giving == (b.excess(traffic) > 0); level++ {
 		minYield, changes := -offers[0].rank*0.7/float64(int(1)<<level), t.changes
 		if t.mayOvershoot = level >= exactLevels; level == yieldLevels {
 			minYield = 0
