@@ -21,11 +21,11 @@ type BalancePlan = reassign.BalancePlan
 
 // PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
 // the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan increases the number of
-// racks that a partition spans if possible, and reduces it only if the options drain a whole rack. It fills no disk beyond 90%, or 95% if replicas must
-// leave a broker or be added.
+// racks that a partition spans if possible, and reduces it only if a drained broker's rack has no other broker for the replica. Disk space limits the
+// plan only with AllGoals. Otherwise, a warning names each broker whose disk the plan would fill beyond 90%.
 //
 // A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
-// partition without a leader does not change, even if it has a replica on a broker to drain.
+// partition without a leader also changes only to drain brokers and to apply Replicas, and its reassignment waits until it has a leader again.
 //
 // A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
 func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, error) {

@@ -25,8 +25,8 @@ type Balance struct {
 	Replicas int
 	// Bytes balances the bytes per broker instead of the replica count.
 	Bytes bool
-	// AllGoals plans as the controller's balancer does with its default configs: it also relieves disks that are more than 80% full, and tolerates counts
-	// within 10% of even. It does not balance network traffic, which Kafka's protocol does not report.
+	// AllGoals plans as the controller's balancer does with its default configs: it respects disk space, relieves disks that are more than 80% full,
+	// and tolerates counts within 10% of even. It does not balance network traffic, which Kafka's protocol does not report.
 	AllGoals bool
 }
 
@@ -49,11 +49,11 @@ type BalancePlan struct {
 
 // PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
 // the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan increases the number of
-// racks that a partition spans if possible, and reduces it only if the options drain a whole rack. It fills no disk beyond 90%, or 95% if replicas must
-// leave a broker or be added.
+// racks that a partition spans if possible, and reduces it only if a drained broker's rack has no other broker for the replica. Disk space limits the
+// plan only with AllGoals. Otherwise, a warning names each broker whose disk the plan would fill beyond 90%.
 //
 // A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
-// partition without a leader does not change, even if it has a replica on a broker to drain.
+// partition without a leader also changes only to drain brokers and to apply Replicas, and its reassignment waits until it has a leader again.
 //
 // A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
 func PlanBalance(ctx context.Context, c *conn.Cluster, o Balance) (*BalancePlan, error) {
@@ -86,35 +86,76 @@ func (o Balance) plan(model balance.Cluster) (*BalancePlan, error) {
 	if err := o.checkPartitions(model); err != nil {
 		return nil, err
 	}
+	brokers := slices.Clone(model.Brokers)
 	if !o.AllGoals {
-		poolDirs(model.Brokers)
+		// The reported usage can be misleading, for example if brokers share a file system, so the operator decides.
+		for i := range model.Brokers {
+			model.Brokers[i].Dirs = nil
+		}
 	}
 	result := balance.Plan(model, o.plannerOptions())
 	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(result.Before), After: loads(result.After)}
 	for _, f := range result.Findings {
-		// An offline partition must not keep the others on a lost broker from being replicated again.
-		if f.Goal == balance.ReplicationFactor && f.Broker < 0 || (f.Goal == balance.ReplicationFactor || f.Goal == balance.Drain) && f.Kind != balance.NoSource {
+		if f.Goal == balance.ReplicationFactor || f.Goal == balance.Drain {
 			return nil, errors.New(f.Message)
 		}
 		plan.Warnings = append(plan.Warnings, f.Message)
 	}
-	var excluded []string
 	for _, p := range model.Partitions {
-		if topicpart.Put(plan.Wanted, p.Topic, p.Index, p.Replicas); p.Excluded {
-			excluded = append(excluded, p.Topic)
-		}
-	}
-	for _, topic := range slices.Compact(excluded) {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("topic %s is not balanced because it sets %s", topic, config.BalancerExclude))
+		topicpart.Put(plan.Wanted, p.Topic, p.Index, p.Replicas)
 	}
 	for _, move := range result.Moves {
 		topicpart.Put(plan.Wanted, move.Topic, move.Partition, move.To)
 	}
+	plan.Warnings = slices.Concat(plan.Warnings, partitionWarnings(model.Partitions, plan.Wanted), diskWarnings(brokers, result))
 	return plan, nil
 }
 
+// partitionWarnings describes the excluded topics and the partitions that have no leader.
+func partitionWarnings(all []balance.Partition, wanted map[string]map[int32][]int32) (warnings []string) {
+	var skipped, waiting []string
+	for _, p := range all {
+		if p.Excluded {
+			warnings = append(warnings, fmt.Sprintf("topic %s is not balanced because it sets %s", p.Topic, config.BalancerExclude))
+		}
+		switch {
+		case p.Leader >= 0:
+		case slices.Equal(wanted[p.Topic][p.Index], p.Replicas):
+			skipped = append(skipped, topicpart.Name(p.Topic, p.Index))
+		default:
+			waiting = append(waiting, topicpart.Name(p.Topic, p.Index))
+		}
+	}
+	warnings = slices.Compact(warnings)
+	if len(skipped) > 0 {
+		warnings = append(warnings, fmt.Sprintf("offline partitions are not balanced (%d, such as %s)", len(skipped), skipped[0]))
+	}
+	if len(waiting) > 0 {
+		warnings = append(warnings, fmt.Sprintf("offline partitions (%d, such as %s) cannot complete their reassignment until a broker that has their data starts",
+			len(waiting), waiting[0]))
+	}
+	return warnings
+}
+
+// diskWarnings names the brokers to which the plan adds data although their disks would then be fuller than fullDisk.
+func diskWarnings(brokers []balance.Broker, result balance.Result) (warnings []string) {
+	poolDirs(brokers)
+	for i, after := range result.After {
+		at := slices.IndexFunc(brokers, func(b balance.Broker) bool { return b.ID == after.Broker })
+		added := after.Bytes - result.Before[i].Bytes
+		if at < 0 || added <= 0 {
+			continue
+		}
+		if d := brokers[at].Dirs[0]; d.Capacity > 0 && float64(d.Used+added) > fullDisk*float64(d.Capacity) {
+			warnings = append(warnings, fmt.Sprintf("the plan would fill the disk of broker %d to %.0f%%: add disk space, or place the replicas on other brokers",
+				after.Broker, 100*float64(d.Used+added)/float64(d.Capacity)))
+		}
+	}
+	return warnings
+}
+
 func (o Balance) plannerOptions() balance.Options {
-	options := balance.Options{ReplicationFactor: max(o.Replicas, 0), Goals: []balance.Goal{
+	options := balance.Options{ReplicationFactor: max(o.Replicas, 0), ExactCounts: !o.AllGoals, Force: true, Goals: []balance.Goal{
 		balance.RackPlacement, balance.ReplicationFactor, balance.Drain, balance.ReplicaCount, balance.LeaderRacks, balance.LeaderCount,
 	}}
 	if o.Bytes {
@@ -122,8 +163,6 @@ func (o Balance) plannerOptions() balance.Options {
 	}
 	if o.AllGoals {
 		options.Goals = append(options.Goals, balance.DiskUsage)
-	} else {
-		options.ExactCounts, options.DiskThreshold = true, fullDisk
 	}
 	return options
 }

@@ -14,8 +14,8 @@ import (
 	"kvorum/internal/balance"
 )
 
-// fullDisk is the disk usage up to which a plan that an operator has requested adds replicas to a broker. It is higher than the balancer's threshold,
-// because the operator reviews the plan.
+// fullDisk is the disk usage above which PlanBalance warns, and which PlanDrain exceeds only as a last resort. It is higher than the balancer's
+// threshold, because the operator reviews the plan.
 const fullDisk = 0.9
 
 // clusterModel describes the live brokers and the given topics (all if empty) to the planner. Rates are unknown, because Kafka's protocol does not

@@ -65,11 +65,12 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "balance", Short: "Balance replicas and leaders, drain a broker, or change the replication factor", Args: cobra.NoArgs,
 		Long: "Reassign partitions so that the brokers' replica counts differ by at most one, and likewise their\n" +
 			"preferred leader counts. With --by bytes, balance disk usage instead, to within about 5%. A\n" +
-			"partition is spread over more racks if possible, and never over fewer. No replica moves to a disk\n" +
-			"that is 90% full, and the topic configs kvorum.balancer.exclude and kvorum.balancer.leader.racks\n" +
-			"apply.\n\n" +
-			"With --by goals, plan as the controller's balancer does, on any Kafka cluster: also relieve disks\n" +
-			"that are more than 80% full, and tolerate counts within 10% of even. Network traffic is ignored.\n\n" +
+			"partition is spread over more racks if possible, and never over fewer. The command warns if the plan\n" +
+			"would fill a disk beyond 90%. The topic configs kvorum.balancer.exclude and\n" +
+			"kvorum.balancer.leader.racks apply.\n\n" +
+			"With --by goals, plan as the controller's balancer does, on any Kafka cluster: respect disk\n" +
+			"space, relieve disks that are more than 80% full, and tolerate counts within 10% of even. Network\n" +
+			"traffic is ignored.\n\n" +
 			"Use --without to drain brokers before you decommission them, and --replicas to change the\n" +
 			"replication factor of topics. Review the plan with --dry-run first.",
 		Example: "  kvorum partitions balance --dry-run\n" +
@@ -110,16 +111,7 @@ func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	for _, warning := range plan.Warnings {
 		output.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 	}
-	if err := f.move(ctx, cmd, c, plan.Wanted); err != nil {
-		return err
-	}
-	for _, l := range plan.After {
-		if l.Replicas > 0 && (slices.Contains(o.Without, l.Broker) || len(o.Onto) > 0 && !slices.Contains(o.Onto, l.Broker)) {
-			return fmt.Errorf("broker %d keeps the replicas of %s without a leader: start a broker that has their data, and run the command again",
-				l.Broker, output.PartitionCount(l.Replicas))
-		}
-	}
-	return nil
+	return f.move(ctx, cmd, c, plan.Wanted)
 }
 
 // balanceHint adds the flags that would resolve an error to its message.
