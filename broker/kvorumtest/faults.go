@@ -22,7 +22,8 @@ import (
 // connection, or Error is returned as the response, or the broker handles the request normally. DropAnswer closes the connection instead of sending
 // the response. If you set none of these fields, the fault only counts matching requests.
 type Fault struct {
-	// Requests lists the APIs that the fault applies to. Leave it nil to match all APIs.
+	// Requests lists the APIs that the fault applies to. Leave it nil to match all APIs except GetTelemetrySubscriptions and
+	// PushTelemetry, which clients send in the background at unpredictable times.
 	Requests []kmsg.Key
 	// Broker is the ID of the broker that the fault applies to. Leave it 0 to match all brokers.
 	Broker int
@@ -129,8 +130,10 @@ func (f *faults) match(broker int, r kmsg.Request) *Injected {
 }
 
 func (f *Fault) matches(broker int, r kmsg.Request) bool {
+	key := kmsg.Key(r.Key())
+	telemetry := key == kmsg.GetTelemetrySubscriptions || key == kmsg.PushTelemetry
 	return (f.Broker == 0 || f.Broker == broker) &&
-		(f.Requests == nil || slices.Contains(f.Requests, kmsg.Key(r.Key()))) &&
+		(f.Requests == nil && !telemetry || slices.Contains(f.Requests, key)) &&
 		(f.Match == nil || f.Match(r))
 }
 

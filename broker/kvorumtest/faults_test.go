@@ -22,6 +22,7 @@ func TestFaults(t *testing.T) {
 	}{
 		{"transient-error", transientError}, {"persistent-error", persistentError}, {"lost-request", lostRequest},
 		{"lost-response", lostResponse}, {"delay", delay}, {"consumer", consumer}, {"replication", replicationUnaffected}, {"kafka-go", kafkaGo},
+		{"telemetry", telemetryMustBeListed},
 	}
 	var topics []kvorumtest.Topic
 	for _, test := range tests {
@@ -155,6 +156,19 @@ func replicationUnaffected(f *faultTest) {
 	})
 	defer fault.Remove()
 	f.mustProduce(c, "two")
+}
+
+// telemetryMustBeListed checks that the background requests of client telemetry cannot use up a fault for all APIs.
+func telemetryMustBeListed(f *faultTest) {
+	get := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
+	all := f.cluster.Inject(kvorumtest.Fault{Match: func(r kmsg.Request) bool { return r.Key() == get.Key() }})
+	defer all.Remove()
+	listed := f.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.GetTelemetrySubscriptions}, Times: 1})
+	if _, err := get.RequestWith(f.ctx, f.client()); err != nil {
+		f.Fatal(err)
+	}
+	f.wantCount(all, 0)
+	f.wantCount(listed, 1)
 }
 
 func kafkaGo(f *faultTest) {
