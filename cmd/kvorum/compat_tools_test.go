@@ -188,6 +188,7 @@ func TestCompatAPIVersions(t *testing.T) {
 		name, _, _ := strings.Cut(line, ":")
 		want[name] = usable(line)
 	}
+	want["GetTelemetrySubscriptions(71)"], want["PushTelemetry(72)"] = "0]", "0]" // Apache Kafka serves these only with a metrics receiver plugin.
 	got := strings.Split(comparable(r.stdout), "\n")
 	served := 0
 	for _, line := range got {
