@@ -56,8 +56,10 @@ func (s *Source) describeInstances(all []core.Instance, budget *int) *clients.De
 		}
 		if pushed, ok := s.Telemetry.Metrics(i.Key); ok {
 			described.Resource = pushed.Resource
+			afterDecoding := *budget - pushed.Bytes // A large push is expensive to decode even if it has few data points.
 			*budget -= sizeOf(pushed.Resource)
 			s.addMetrics(&described, pushed.Points, budget)
+			*budget = min(*budget, afterDecoding)
 		}
 		d.Instances = append(d.Instances, described)
 	}

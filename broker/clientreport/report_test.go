@@ -26,12 +26,13 @@ var (
 type pushes struct {
 	instances []core.Instance
 	points    []payload.Point
+	bytes     int
 }
 
 func (p pushes) Instances() []core.Instance { return p.instances }
 
 func (p pushes) Metrics(core.Key) (payload.Metrics, bool) {
-	return payload.Metrics{Points: p.points}, true
+	return payload.Metrics{Points: p.points, Bytes: p.bytes}, true
 }
 
 func pushed(clientID string, id byte) core.Instance {
@@ -130,6 +131,14 @@ func TestMetricsAreLimitedBySizeAndByTopicACLs(t *testing.T) {
 	}
 	if i := d.Instances[0]; len(i.Metrics) != 2 || i.Metrics[0].Name != "shown" || i.OmittedMetrics != 2 {
 		t.Errorf("got %d data points and %d omitted, want 2 of each", len(i.Metrics), i.OmittedMetrics)
+	}
+}
+
+func TestDecodingIsLimitedForPushesWithoutDataPoints(t *testing.T) {
+	s := sourceOf(1, named("orders"))
+	s.Telemetry = pushes{instances: []core.Instance{pushed("orders", 1), pushed("orders", 2), pushed("orders", 3)}, bytes: maxMetricsBytes / 2}
+	if d := respond(t, s, clients.Query{Details: true}).Clients[0].Details; len(d.Instances) != 2 || d.OmittedInstances != 1 {
+		t.Errorf("got %d instances and %d omitted, want 2 and 1", len(d.Instances), d.OmittedInstances)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -28,9 +27,6 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// maxDecoders limits the payloads that are decoded concurrently, each of which can need about 25 times telemetry.max.bytes of memory.
-const maxDecoders = 4
-
 // Config holds the configuration and dependencies of a Service.
 type Config struct {
 	config.Telemetry
@@ -45,9 +41,7 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	forwarder *otlp.Forwarder // nil if no endpoint is configured
-	// decoders is a semaphore, and buffers holds the decompression buffers of its holders.
-	decoders chan struct{}
-	buffers  sync.Pool
+	decoders  *decoders
 
 	mu       sync.Mutex
 	store    *core.Store
@@ -69,8 +63,7 @@ func New(cfg Config) (*Service, error) {
 		return nil, nil
 	}
 	s := &Service{
-		cfg: cfg, decoders: make(chan struct{}, min(maxDecoders, runtime.GOMAXPROCS(0))), buffers: sync.Pool{New: func() any { return new([]byte) }},
-		store:  core.NewStore(core.DefaultLimits(cfg.MaxBytes)),
+		cfg: cfg, decoders: newDecoders(), store: core.NewStore(core.DefaultLimits(cfg.MaxBytes)),
 		counts: Counts{Gets: map[errcode.Code]int64{errcode.None: 0}, Pushes: map[errcode.Code]int64{errcode.None: 0}},
 	}
 	if cfg.OTLP.URL == "" {
@@ -142,8 +135,9 @@ func (s *Service) Subscribe(key core.Key, c core.Client) (kafka.UUID, core.Assig
 	return key.ID, assignment, code
 }
 
-// Push handles a PushTelemetry request. It does not retain the caller's payload.
-func (s *Service) Push(p core.Push) errcode.Code {
+// Push handles a PushTelemetry request. It does not retain the caller's payload. If ctx is canceled while the push waits to be decoded, the
+// push is discarded as throttled.
+func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 	s.mu.Lock()
 	code := s.store.Admit(s.cfg.Clock.Now(), &p)
 	if code != errcode.None {
@@ -153,10 +147,14 @@ func (s *Service) Push(p core.Push) errcode.Code {
 	if code != errcode.None {
 		return code
 	}
-	buffer, release := s.acquireDecoder()
-	totals, err := payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
-	release()
-	if err != nil {
+	var totals []payload.Total
+	var err error
+	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client), func(buffer *[]byte) {
+		totals, err = payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
+	})
+	if !decoded {
+		return s.countRejection(p.Key, errcode.ThrottlingQuotaExceeded)
+	} else if err != nil {
 		return s.reject(&p, err)
 	}
 	p.Payload.Data = bytes.Clone(p.Payload.Data) // The request's frame can be much larger than the payload.
@@ -179,21 +177,15 @@ func (s *Service) reject(p *core.Push, err error) errcode.Code {
 	}
 	s.cfg.Logger.Warn("rejected client metrics", "principal", clients.Text(p.Key.Principal), "client_id", clients.Text(p.Client.ClientID),
 		"address", p.Client.Address, "error", err)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.store.Reject(p.Key, code)
-	s.counts.Pushes[code]++
-	return code
+	return s.countRejection(p.Key, code)
 }
 
-// acquireDecoder waits until the caller may decode a payload, and returns a decompression buffer.
-func (s *Service) acquireDecoder() (buffer *[]byte, release func()) {
-	s.decoders <- struct{}{}
-	buffer = s.buffers.Get().(*[]byte)
-	return buffer, func() {
-		s.buffers.Put(buffer)
-		<-s.decoders
-	}
+func (s *Service) countRejection(key core.Key, code errcode.Code) errcode.Code {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.store.Reject(key, code)
+	s.counts.Pushes[code]++
+	return code
 }
 
 // Instances returns the client instances that have recently sent a telemetry request to this broker, ordered by principal and instance ID.
@@ -221,10 +213,12 @@ func (s *Service) Metrics(key core.Key) (m payload.Metrics, ok bool) {
 	if !ok {
 		return m, false
 	}
-	buffer, release := s.acquireDecoder()
-	defer release()
-	data, err := payload.Decode(encoded, s.cfg.MaxBytes, buffer)
-	return payload.Flatten(data), err == nil
+	s.decoders.run(func(buffer *[]byte) {
+		data, err := payload.Decode(encoded, s.cfg.MaxBytes, buffer)
+		m, ok = payload.Flatten(data), err == nil
+		m.Bytes = len(*buffer)
+	})
+	return m, ok
 }
 
 // Snapshot holds the values for one Prometheus scrape.

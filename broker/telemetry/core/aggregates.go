@@ -18,6 +18,8 @@ const (
 	seriesRetention = 3 * defaultInterval
 	// maxMetricsPerPush limits the metrics of one push that are aggregated, which bounds the work of a scrape. A Java client has about 100.
 	maxMetricsPerPush = 512
+	// The limits on labels bound the size of a scrape. A metric name without escape sequences is never truncated.
+	maxMetricLabel, maxClientIDLabel, maxSoftwareLabel = 264, 128, 64
 	// Other replaces the labels of a Group in an overflow series.
 	Other = "(other)"
 )
@@ -43,7 +45,15 @@ func groupOf(in *instance) Group {
 		}
 		return part
 	})
-	return Group{clients.Text(in.Key.Principal), in.Client.SoftwareName, id}
+	return Group{clients.Text(in.Key.Principal), truncate(in.Client.SoftwareName, maxSoftwareLabel), truncate(id, maxClientIDLabel)}
+}
+
+// truncate returns a label of at most limit bytes.
+func truncate(label string, limit int) string {
+	if len(label) <= limit {
+		return label
+	}
+	return strings.ToValidUTF8(label[:limit-len("...")], "") + "..."
 }
 
 // SeriesKey identifies an aggregate.
@@ -101,7 +111,7 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 	for _, t := range totals {
 		var s *series
 		if t.Kind != payload.Change { // The value that changed is unknown, so a change cannot be exported.
-			s = a.find(SeriesKey{group, printable.Escape(t.Name), t.Kind != payload.Gauge})
+			s = a.find(SeriesKey{group, t.Name, t.Kind != payload.Gauge})
 		}
 		if s == nil {
 			a.dropped++
@@ -122,7 +132,12 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 }
 
 // find returns the series for a key or the overflow series of its metric, and creates it if necessary. It returns nil if both tables are full.
+// The metric name in the key is the one that the client sent.
 func (a *aggregates) find(key SeriesKey) *series {
+	if s := a.labeled[key]; s != nil {
+		return s // The name equals a label, so it needs no escaping.
+	}
+	key.Metric = truncate(printable.Escape(key.Metric), maxMetricLabel)
 	if s := findOrCreate(a.labeled, key, a.limits.Series); s != nil {
 		return s
 	}

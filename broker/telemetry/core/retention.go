@@ -12,7 +12,7 @@ const (
 	// minRetention is the shortest time for which an instance is retained after its last request, as in Apache Kafka.
 	minRetention = time.Minute
 	// sweepInterval limits how often requests scan for expired instances.
-	sweepInterval = time.Second
+	sweepInterval = 10 * time.Second
 	// instanceOverhead and contributionBytes estimate the memory of an instance and of one of its contributions.
 	instanceOverhead  = 640
 	contributionBytes = 32
@@ -28,6 +28,14 @@ type owner struct {
 	// pushing holds the running instances with a retained push, and idle holds all others. Both are ordered by last request, oldest first.
 	idle, pushing list.List
 	index         int // position in the heap
+}
+
+// Owner returns the name of the party that is charged for a request: the principal, or the address of an unauthenticated client.
+func Owner(key Key, c *Client) string {
+	if key.Principal == anonymous {
+		return c.Address.Addr().String()
+	}
+	return key.Principal
 }
 
 // owners is a heap whose first owner is charged the most.
@@ -70,10 +78,7 @@ func (o *owners) Pop() any {
 
 // attach charges an instance to its owner, as the owner's most recently used instance.
 func (o *owners) attach(in *instance, charge int) {
-	name := in.Key.Principal
-	if name == anonymous {
-		name = in.Client.Address.Addr().String()
-	}
+	name := Owner(in.Key, &in.Client)
 	if in.owner = o.byName[name]; in.owner == nil {
 		in.owner = &owner{name: name}
 		heap.Push(o, in.owner)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -295,6 +296,17 @@ func TestSeriesOverflow(t *testing.T) {
 	if s := f.Stats(f.now); s.Overflowed != 2 || s.Dropped != 2 {
 		t.Errorf("got %+v, want 2 overflowed and 2 dropped metrics", s)
 	}
+}
+
+// Prometheus rejects a series that appears twice, so texts that have the same label must share a series.
+func TestLabelsAreBoundedAndUnique(t *testing.T) {
+	f := newFixture(t, DefaultLimits(100))
+	for n, name := range []string{strings.Repeat("\n", 255), strings.Repeat(`\n`, 100) + strings.Repeat("\n", 55)} {
+		p := f.client("alice", n)
+		p.Client.ClientID, p.Client.SoftwareName = strings.Repeat("é", 100+n), strings.Repeat("s", 100+n)
+		f.push(p, errcode.None, counter(name, payload.Delta, 1))
+	}
+	f.expect("User:alice " + strings.Repeat("é", 62) + "... " + strings.Repeat(`\n`, 130) + `\... 2`)
 }
 
 func TestGroupsOmitInstanceNumbers(t *testing.T) {

@@ -63,7 +63,10 @@ func label(data *metricspb.MetricsData, identity []*commonpb.KeyValue) *metricsp
 			removeReserved(&scope.Scope.Attributes)
 		}
 		for _, m := range scope.GetMetrics() {
-			for _, p := range slices.Concat(m.GetGauge().GetDataPoints(), m.GetSum().GetDataPoints()) {
+			for _, p := range m.GetGauge().GetDataPoints() {
+				removeReserved(&p.Attributes)
+			}
+			for _, p := range m.GetSum().GetDataPoints() {
 				removeReserved(&p.Attributes)
 			}
 			for _, p := range m.GetHistogram().GetDataPoints() {

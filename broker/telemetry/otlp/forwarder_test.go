@@ -176,6 +176,14 @@ func TestTemporaryFailuresAreRetried(t *testing.T) {
 	})
 }
 
+func TestAQuotedCredentialIsHidden(t *testing.T) {
+	f := &Forwarder{cfg: Config{OTLP: config.OTLP{Headers: map[string]string{"Authorization": "Bearer team-secret", "Team": "team", "Tenant": "1"}}}}
+	r := f.interpret(&http.Response{StatusCode: http.StatusUnauthorized}, []byte("invalid token team-secret for tenant 1"))
+	if want := "HTTP status 401: invalid token [hidden] for tenant 1"; r.err == nil || r.err.Error() != want {
+		t.Errorf("got %v, want %s", r.err, want)
+	}
+}
+
 func TestFailuresEndInADrop(t *testing.T) {
 	for status, attempts := range map[int]int64{http.StatusUnauthorized: 1, http.StatusTemporaryRedirect: 1, http.StatusTooManyRequests: maxAttempts} {
 		synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,6 +29,8 @@ const (
 	requestTimeout = 10 * time.Second
 	// maxResponseBytes limits how much of a response is read.
 	maxResponseBytes = 64 << 10
+	// minSecretBytes keeps a header value such as the tenant ID 1 from being removed from every message.
+	minSecretBytes = 4
 )
 
 func newClient(caFile string) (*http.Client, error) {
@@ -85,22 +88,22 @@ func (f *Forwarder) post(ctx context.Context, body []byte) result {
 	}
 	defer resp.Body.Close()
 	content, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // The status decides the outcome, and the body only adds detail.
-	return interpret(resp, content)
+	return f.interpret(resp, content)
 }
 
 // interpret applies the OTLP specification's rules for responses.
-func interpret(resp *http.Response, content []byte) result {
+func (f *Forwarder) interpret(resp *http.Response, content []byte) result {
 	if resp.StatusCode/100 == 2 {
 		var decoded collectorpb.ExportMetricsServiceResponse
 		if proto.Unmarshal(content, &decoded) != nil {
 			return result{}
 		}
 		partial := decoded.GetPartialSuccess()
-		return result{rejectedPoints: max(0, partial.GetRejectedDataPoints()), rejection: excerpt(partial.GetErrorMessage())}
+		return result{rejectedPoints: max(0, partial.GetRejectedDataPoints()), rejection: f.excerpt(partial.GetErrorMessage())}
 	}
 	r := result{err: fmt.Errorf("HTTP status %d", resp.StatusCode)}
 	// The body is plain text or a protobuf Status, whose message is readable without decoding.
-	if text := excerpt(string(content)); text != "" {
+	if text := f.excerpt(string(content)); text != "" {
 		r.err = fmt.Errorf("%w: %s", r.err, text)
 	}
 	switch resp.StatusCode {
@@ -111,4 +114,18 @@ func interpret(resp *http.Response, content []byte) result {
 	return r
 }
 
-func excerpt(text string) string { return printable.Escape(payload.Truncate(strings.TrimSpace(text))) }
+// excerpt prepares a message from the receiver for the log and for health reports. It removes the credentials of the configured headers, because a
+// receiver may quote the token that it rejects. The credential is the last word of a value, after a scheme such as Bearer.
+func (f *Forwarder) excerpt(text string) string {
+	var secrets []string
+	for _, value := range f.cfg.Headers {
+		if secret := value[strings.LastIndexByte(value, ' ')+1:]; len(secret) >= minSecretBytes {
+			secrets = append(secrets, secret)
+		}
+	}
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // One value can be a part of another.
+	for _, secret := range secrets {
+		text = strings.ReplaceAll(text, secret, "[hidden]")
+	}
+	return printable.Escape(payload.Truncate(strings.TrimSpace(text)))
+}

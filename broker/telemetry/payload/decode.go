@@ -24,7 +24,7 @@ type Encoded struct {
 }
 
 // Decode decompresses and decodes a payload whose decompressed size may be at most maxBytes. It decompresses into *buffer, which the caller can
-// reuse, because the result does not refer to it.
+// reuse, because the result does not refer to it. The result omits a resource that equals the previous one.
 func Decode(e Encoded, maxBytes int, buffer *[]byte) (*metricspb.MetricsData, error) {
 	plain, err := e.decompress(maxBytes, buffer)
 	if err != nil {
@@ -55,22 +55,22 @@ func DecodeTotals(e Encoded, maxBytes int, buffer *[]byte) ([]Total, error) {
 	var sums totaler
 	var metric metricspb.Metric
 	for _, encoded := range s.metrics {
-		if err := unmarshal(encoded, &metric); err != nil {
+		if err := unmarshal(encoded.message, &metric); err != nil {
 			return nil, err
 		}
-		emitMetric(&metric, sums.add)
+		emitMetric(&metric, func(one sample) { sums.add(one, encoded.hasAttributes) })
 	}
 	return sums.totals, nil
 }
 
 func (e Encoded) decompress(maxBytes int, buffer *[]byte) ([]byte, error) {
-	if len(e.Data) == 0 {
+	if *buffer = (*buffer)[:0]; len(e.Data) == 0 {
 		return nil, nil // Clients send no bytes, with any codec, if no metric matches their subscription.
 	}
-	plain, err := e.Codec.AppendInflated((*buffer)[:0], e.Data, maxBytes)
+	plain, err := e.Codec.AppendInflated(*buffer, e.Data, maxBytes)
 	*buffer = plain
 	if errors.Is(err, batch.ErrTooLarge) {
-		return nil, fmt.Errorf("%w: more than %d bytes after decompression", ErrTooLarge, maxBytes)
+		return nil, fmt.Errorf("%w: more than %d bytes after decompression; increase telemetry.max.bytes or subscribe to fewer metrics", ErrTooLarge, maxBytes)
 	} else if err != nil {
 		return nil, fmt.Errorf("decompress client metrics with %s: %w", e.Codec, err)
 	}

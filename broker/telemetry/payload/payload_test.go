@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,6 +93,41 @@ func TestRecordedPushesHaveASummary(t *testing.T) {
 		}
 		if (strings.HasSuffix(client, "producer") || client == "java-consumer") && s.ThrottleMaxMs == nil {
 			t.Errorf("%s: no throttle time", client)
+		}
+	}
+}
+
+func TestABreakdownIsNotAddedToItsOverallValue(t *testing.T) {
+	a, b := text("topic", "a"), text("topic", "b")
+	got := mustTotal(t, Encoded{Data: encode(t, gauge("x", 1, a), gauge("x", 3), gauge("x", 2, b), gauge("y", 1, a), gauge("y", 2, b))})
+	if want := []Total{{"x", Gauge, 3, 3, 1, 1}, {"y", Gauge, 3, 2, 2, 2}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+
+	const name = consumer + "fetch.manager.records.consumed.total"
+	var topics, overall float64
+	for _, p := range Flatten(mustDecode(t, recorded(t, "java-consumer"))).Points {
+		if p.Name == name && p.Attributes == nil {
+			overall += p.Value
+		} else if p.Name == name {
+			topics += p.Value
+		}
+	}
+	got = mustTotal(t, recorded(t, "java-consumer"))
+	if total := got[slices.IndexFunc(got, func(t Total) bool { return t.Name == name })]; total.Sum != overall || topics == 0 {
+		t.Errorf("the total is %v, but the Java consumer reported %v overall and %v by topic", total.Sum, overall, topics)
+	}
+}
+
+func TestARepeatedResourceIsDecodedOnce(t *testing.T) {
+	for _, m := range []proto.Message{new(metricspb.ResourceMetrics), new(metricspb.NumberDataPoint)} {
+		if f := m.ProtoReflect().Descriptor().Fields().ByNumber(unusedField); f != nil {
+			t.Errorf("%s has the number of hidden fields", f.FullName())
+		}
+	}
+	for i, r := range mustDecode(t, recorded(t, "java-consumer")).GetResourceMetrics() {
+		if (r.GetResource() != nil) != (i == 0) || len(r.GetScopeMetrics()) != 1 {
+			t.Fatalf("entry %d is %v", i, r)
 		}
 	}
 }
@@ -230,7 +266,10 @@ func FuzzDecode(f *testing.F) {
 		totals, totalsErr := DecodeTotals(e, maxBytes, &buffer)
 		data, err := Decode(e, maxBytes, &buffer)
 		var want totaler
-		if eachSample(data, want.add); (err == nil) != (totalsErr == nil) || !reflect.DeepEqual(totals, want.totals) {
+		eachSample(data, func(s sample) { want.add(s, true) })
+		// DecodeTotals counts fewer data points if it leaves out the breakdown of a metric.
+		agree := func(a, b Total) bool { return a == b || a.Name == b.Name && a.Kind == b.Kind && a.Count < b.Count }
+		if (err == nil) != (totalsErr == nil) || !slices.EqualFunc(totals, want.totals, agree) {
 			t.Fatalf("DecodeTotals returned %v, %v, but Decode returned %v, %v", totals, totalsErr, want.totals, err)
 		}
 		flat := Flatten(data)

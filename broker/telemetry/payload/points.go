@@ -132,6 +132,8 @@ type Metrics struct {
 	Resource map[string]string
 	// Points is sorted by name. Points with the same name are in the client's order.
 	Points []Point
+	// Bytes is the size of the push after decompression, which indicates the cost of decoding it. Flatten does not set it.
+	Bytes int
 }
 
 // Point is one data point.

@@ -28,8 +28,15 @@ const (
 	minScaleBytes = 1 << 20
 )
 
-// retiredField is the field number that OTLP permanently reserves in a NumberDataPoint, so decoders skip it.
-const retiredField = 1
+// unusedField is a field number that NumberDataPoint and ResourceMetrics do not define, so the decoder skips it.
+const unusedField = 15
+
+// hide makes the decoder skip the first field of a message, which must be length-delimited. It changes the field number in place.
+func hide(message []byte) {
+	if message[0] < 0x80 { // A longer tag is not canonical, and its field is decoded as usual.
+		message[0] = byte(protowire.EncodeTag(unusedField, protowire.BytesType))
+	}
+}
 
 // shape describes a message type to the scanner. It is derived from OpenTelemetry's descriptors.
 type shape struct {
@@ -69,14 +76,21 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 	return s
 }
 
-// scanner checks the limits and the encoding of a payload before any of it is decoded.
+// encodedMetric is a Metric message in a payload.
+type encodedMetric struct {
+	message []byte
+	// hasAttributes reports whether any of its data points has attributes.
+	hasAttributes bool
+}
+
+// scanner checks the limits and the encoding of a payload before any of it is decoded. It hides a resource that equals the previous one from the
+// decoder, because Java clients repeat the resource for every metric.
 type scanner struct {
 	// messages and points are the numbers of messages and data points that the payload may still contain.
 	messages, points int
-	// valuesOnly makes the scanner collect the encoded Metric messages in metrics. It also hides the attributes of their number data points from the
-	// decoder, by changing the field number in place to retiredField.
+	// valuesOnly makes the scanner collect the encoded Metric messages in metrics. It also hides the attributes of their number data points.
 	valuesOnly bool
-	metrics    [][]byte
+	metrics    []encodedMetric
 	// resource is the latest encoded Resource, and resourceMessages is the number of messages in it.
 	resource         []byte
 	resourceMessages int
@@ -100,7 +114,7 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 	case depth > maxDepth:
 		return fmt.Errorf("%w: messages are nested more than %d deep", ErrTooLarge, maxDepth)
 	case of.metric && s.valuesOnly:
-		s.metrics = append(s.metrics, message)
+		s.metrics = append(s.metrics, encodedMetric{message: message})
 	}
 	for attributes := 0; len(message) > 0; {
 		number, content, rest, err := nextField(message)
@@ -113,11 +127,16 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 				if attributes++; attributes > maxAttributes {
 					return fmt.Errorf("%w: a data point has more than %d attributes", ErrTooLarge, maxAttributes)
 				}
-				if s.valuesOnly && of.numberPoint && message[0] < 0x80 { // The tag has one byte.
-					message[0] = byte(protowire.EncodeTag(retiredField, protowire.BytesType))
+				if s.valuesOnly {
+					s.metrics[len(s.metrics)-1].hasAttributes = true
+					if of.numberPoint {
+						hide(message)
+					}
 				}
 			}
-			if err := s.scanField(content, f, depth); err != nil {
+			if f.message != nil && f.message.resource && s.repeatsResource(content) {
+				hide(message)
+			} else if err := s.scanField(content, f, depth); err != nil {
 				return err
 			}
 		}
@@ -148,12 +167,17 @@ func (s *scanner) scanField(content []byte, f *field, depth int) error {
 	return nil
 }
 
-// scanResource is like scan, but only counts a resource that equals the previous one. Java clients repeat the resource for every metric.
-func (s *scanner) scanResource(message []byte, of *shape, depth int) error {
-	if s.resource != nil && bytes.Equal(message, s.resource) && s.messages >= s.resourceMessages {
-		s.messages -= s.resourceMessages
-		return nil
+// repeatsResource reports whether an encoded Resource equals the previous one and is within the limit. If so, it counts the messages of the resource.
+func (s *scanner) repeatsResource(message []byte) bool {
+	if message == nil || s.resource == nil || !bytes.Equal(message, s.resource) || s.messages < s.resourceMessages {
+		return false
 	}
+	s.messages -= s.resourceMessages
+	return true
+}
+
+// scanResource is like scan, and records the resource for repeatsResource.
+func (s *scanner) scanResource(message []byte, of *shape, depth int) error {
 	before := s.messages
 	err := s.scan(message, of, depth)
 	s.resource, s.resourceMessages = message, before-s.messages

@@ -2,7 +2,8 @@ package payload
 
 import "slices"
 
-// Total combines the data points of one metric in one push, such as the points for each topic or broker.
+// Total combines the data points of one metric in one push, such as the points for each topic or broker. If the client also reports the metric
+// without attributes, only that value counts. For example, a Java consumer reports records.consumed.total for each topic and for all topics together.
 type Total struct {
 	Name     string
 	Kind     Kind
@@ -15,6 +16,8 @@ type Total struct {
 type totaler struct {
 	totals  []Total
 	indexes map[totalKey]int
+	// overall[i] reports whether totals[i] holds values without attributes.
+	overall []bool
 }
 
 type totalKey struct {
@@ -22,7 +25,8 @@ type totalKey struct {
 	kind Kind
 }
 
-func (all *totaler) add(s sample) {
+// add adds a sample. A breakdown is a sample of a Metric message that has attributes.
+func (all *totaler) add(s sample, breakdown bool) {
 	if s.value < 0 && (s.kind == Delta || s.kind == Cumulative) {
 		return // A counter cannot decrease.
 	}
@@ -32,9 +36,15 @@ func (all *totaler) add(s sample) {
 	i, ok := all.indexes[totalKey{s.name, s.kind}]
 	if !ok {
 		i, all.indexes[totalKey{s.name, s.kind}] = len(all.totals), len(all.totals)
-		all.totals = append(all.totals, Total{Name: s.name, Kind: s.kind, Max: s.value})
+		all.totals, all.overall = append(all.totals, Total{}), append(all.overall, false)
+	}
+	if breakdown && all.overall[i] {
+		return
 	}
 	t := &all.totals[i]
+	if !ok || !breakdown && !all.overall[i] {
+		*t, all.overall[i] = Total{Name: s.name, Kind: s.kind, Max: s.value}, !breakdown
+	}
 	t.Sum, t.Max, t.Count = t.Sum+s.value, max(t.Max, s.value), t.Count+1
 	if s.value != 0 {
 		t.Nonzero++
