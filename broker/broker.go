@@ -33,6 +33,9 @@ const (
 	drainTime = 5 * time.Second
 )
 
+// ErrDecommissioned is the error of Run if the broker cannot start because it was decommissioned.
+var ErrDecommissioned = core.ErrDecommissioned
+
 // Broker is a single broker. Create it with New and call Run once.
 type Broker struct {
 	cfg       Config
@@ -119,8 +122,10 @@ func (b *Broker) Run(ctx context.Context) error {
 		group.Go(func() error { return b.fetcher.Run(work) })
 	}
 	group.Go(func() error { return b.confirm(work) })
+	registered := make(chan error, 1)
 	group.Go(func() error {
 		err := b.registrar.Run(work, b.registration, b.incarnationFiles)
+		registered <- err
 		abandon() // the registrar returns once the broker may stop
 		return err
 	})
@@ -145,6 +150,9 @@ func (b *Broker) Run(ctx context.Context) error {
 		return nil
 	})
 	err := group.Wait()
+	if cause := <-registered; errors.Is(cause, ErrDecommissioned) { // start may have failed first, because the registrar ended
+		err = cause
+	}
 	return errors.Join(err, b.stop(ctx, stopServices))
 }
 

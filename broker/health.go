@@ -46,6 +46,8 @@ func (b *Broker) Health() Health {
 	}
 	h.Unconfirmed = b.replicas.Unconfirmed()
 	switch state := b.State(); {
+	case b.registrar.Decommissioned():
+		h.NotReady = append(h.NotReady, "the broker was decommissioned")
 	case state != core.Running:
 		h.NotReady = append(h.NotReady, "the broker is "+h.State)
 		if why := b.waitReason.Load(); why != nil && lastResponse.IsZero() {

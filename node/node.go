@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/broker"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/loglimit"
@@ -177,11 +178,18 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 		first, cancel := context.WithCancel(ctx)
 		defer context.AfterFunc(after, cancel)() // another goroutine failed
 		defer cancel()
-		if b == nil {
-			<-first.Done()
-			return nil
+		if b != nil {
+			err := b.Run(first)
+			if c == nil || !errors.Is(err, broker.ErrDecommissioned) {
+				return err
+			}
+			// The quorum may depend on this voter.
+			n.options.Logger.Warn("the broker cannot start, continuing as a controller only", "error", err)
+			n.web.show(c, nil)
+			n.announce(first, c, nil)
 		}
-		return b.Run(first)
+		<-first.Done()
+		return nil
 	})
 	return group.Wait()
 }

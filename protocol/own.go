@@ -44,6 +44,10 @@ const TagRegisteredControllers = 20001
 // requests the names of the groups that are in a rebalance loop.
 const TagRebalances = 20002
 
+// TagDecommissioned is a tagged field of the BrokerRegistration response, without a value. It tells a broker that its INVALID_REGISTRATION error is due
+// to a decommission, because the response has no error message. Apache Kafka and earlier releases ignore it.
+const TagDecommissioned = 20005
+
 // Tagged returns the value of a tagged field and whether it is present.
 func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(t uint32, v []byte) {

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/lifecycle/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -43,6 +44,8 @@ type Registrar struct {
 	// lastResponse is the time of the last response from an active controller, and lastStep is the time of the loop's last step. Each is nil until it
 	// first happens. They feed the metrics.
 	lastResponse, lastStep atomic.Pointer[time.Time]
+
+	decommissioned atomic.Bool
 
 	state   atomic.Int32 // core.State
 	epoch   atomic.Int64 // kafka.BrokerEpoch
@@ -88,6 +91,9 @@ func (r *Registrar) State() core.State { return core.State(r.state.Load()) }
 
 // Epoch returns the broker epoch, or NoBrokerEpoch if the broker is not registered yet.
 func (r *Registrar) Epoch() kafka.BrokerEpoch { return kafka.BrokerEpoch(r.epoch.Load()) }
+
+// Decommissioned reports whether the controllers reject the broker's registration because it was decommissioned.
+func (r *Registrar) Decommissioned() bool { return r.decommissioned.Load() }
 
 // LastResponseAt returns the time of the last response from an active controller, or the zero time if there was none.
 func (r *Registrar) LastResponseAt() time.Time { return loadTime(&r.lastResponse) }
@@ -175,6 +181,7 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 // publish makes the core's state visible to other goroutines.
 func (r *Registrar) publish() {
 	r.epoch.Store(int64(r.core.Epoch()))
+	r.decommissioned.Store(r.core.Decommissioned())
 	if now := r.core.State(); core.State(r.state.Swap(int32(now))) == now {
 		return
 	}
@@ -203,7 +210,8 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
 		}
 	}
-	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errcode.Code(resp.ErrorCode)})
+	_, decommissioned := protocol.Tagged(&resp.UnknownTags, protocol.TagDecommissioned)
+	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errcode.Code(resp.ErrorCode), Decommissioned: decommissioned})
 }
 
 func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {

@@ -26,16 +26,13 @@ func checkNotDecommissioning(im *image.Image, id kafka.BrokerID) *errcode.Error 
 	return nil
 }
 
-// checkNotDecommissioned rejects the registration of a decommissioned broker. A kvorum broker registers again as soon as it loses its registration, and
-// any broker does so when it restarts. The ID remains usable by a process with other log directories.
-func checkNotDecommissioned(im *image.Image, req *kmsg.BrokerRegistrationRequest) *errcode.Error {
-	d, found := balancerstate.Decommissions.Get(im, kafka.BrokerID(req.BrokerID))
-	if !found || !d.Finished() {
-		return nil
-	}
-	if d.Incarnation == req.IncarnationID || slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(d.Directories, dir) }) {
-		return errcode.New(errcode.InvalidRegistration, "Broker %d was decommissioned. Stop it, format new log directories for it, or cancel the decommission.",
-			req.BrokerID)
-	}
-	return nil
+// errDecommissioned rejects the registration of a decommissioned broker. A kvorum broker registers again as soon as it loses its registration, and any
+// broker does so when it restarts.
+var errDecommissioned = errcode.New(errcode.InvalidRegistration, "The broker was decommissioned.")
+
+// isDecommissioned reports whether a registration comes from a decommissioned broker. The ID remains usable by a process with other log directories.
+func isDecommissioned(im *image.Image, req *kmsg.BrokerRegistrationRequest) bool {
+	d, _ := balancerstate.Decommissions.Get(im, kafka.BrokerID(req.BrokerID))
+	return d.Finished() &&
+		(d.Incarnation == req.IncarnationID || slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(d.Directories, dir) }))
 }

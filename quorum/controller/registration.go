@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -24,7 +25,9 @@ func RegisterBroker(in Input, req *kmsg.BrokerRegistrationRequest) (Decision, *k
 	resp.Version = req.Version
 	records, epoch, err := registerBroker(in, req)
 	if err != nil {
-		resp.ErrorCode = int16(err.Code)
+		if resp.ErrorCode = int16(err.Code); err == errDecommissioned {
+			resp.UnknownTags.Set(protocol.TagDecommissioned, nil)
+		}
 		return Decision{}, resp
 	}
 	resp.BrokerEpoch = int64(epoch)
@@ -77,8 +80,8 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 		return errcode.New(errcode.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
 			"resolves itself when the session of its previous process expires.", req.BrokerID)
 	}
-	if err := checkNotDecommissioned(in.Image, req); err != nil {
-		return err
+	if isDecommissioned(in.Image, req) {
+		return errDecommissioned
 	}
 	if err := checkMode(in, req); err != nil {
 		return err

@@ -19,6 +19,8 @@ type Registered struct {
 	Epoch kafka.BrokerEpoch
 	Code  errcode.Code
 	Err   error
+	// Decommissioned is true if the controller rejected the registration because the broker was decommissioned.
+	Decommissioned bool
 }
 
 // HeartbeatResult is the result of a heartbeat. If a response arrived, Err is nil and Code is its error code.

@@ -1,12 +1,17 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
+
+// ErrDecommissioned stops a broker that was decommissioned before it began to serve.
+var ErrDecommissioned = errors.New("this broker was decommissioned and cannot register again; to use it again, run `kvorum cluster decommission ID --cancel`, " +
+	"or format new log directories")
 
 // Config holds the lifecycle settings. All times are in milliseconds.
 type Config struct {
@@ -33,6 +38,8 @@ type Lifecycle struct {
 	startedMs int64
 	// registeredBefore is true if the broker has served before. Such a broker no longer fails when a registration times out.
 	registeredBefore bool
+	// hasRun is true once this process has reached the Running state. decommissioned is true if the last registration response said so.
+	hasRun, decommissioned bool
 	// outdated is true if the broker must resend its registration as the same incarnation. The broker keeps its epoch and its state.
 	outdated bool
 	// wanted is the ID of the last Renewed event, and sent is the ID in the last registration request. Zero stands for the
@@ -79,6 +86,9 @@ func (l *Lifecycle) State() State { return l.state }
 // Epoch returns the broker epoch, or kafka.NoBrokerEpoch if the broker is not registered.
 func (l *Lifecycle) Epoch() kafka.BrokerEpoch { return l.epoch }
 
+// Decommissioned reports whether the controllers reject the broker's registration because it was decommissioned.
+func (l *Lifecycle) Decommissioned() bool { return l.decommissioned }
+
 // Step applies one event and returns the resulting effects.
 func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 	var out Effects
@@ -116,16 +126,21 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 	default:
 		panic(fmt.Sprintf("lifecycle: unknown event %T", ev))
 	}
+	l.hasRun = l.hasRun || l.state == Running
 	l.act(nowMs, &out)
 	return out
 }
 
-// stepRegistered handles the result of a registration request. Every error is retried until the registration timeout, because an earlier process of
-// this broker may still hold its session.
+// stepRegistered handles the result of a registration request. Errors are retried until the registration timeout, because an earlier process of this
+// broker may still hold its session.
 func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	l.inFlight = false
+	if ev.Decommissioned {
+		l.stepDecommissioned(nowMs, out)
+		return
+	}
 	if ev.Err == nil {
-		ev.Err = ev.Code.Err()
+		l.decommissioned, ev.Err = false, ev.Code.Err()
 	}
 	if ev.Err != nil {
 		l.backOff(nowMs)
@@ -148,6 +163,19 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	if len(l.offline) > 0 { // the registration lists every directory that was online at startup
 		l.reported, l.unreportedSinceMs, l.dirty = 0, nowMs, true
 	}
+}
+
+// stepDecommissioned stops a broker that is starting. A broker that has been running still responds to the clients that bootstrap from it, and registers
+// again if the operator cancels the decommission.
+func (l *Lifecycle) stepDecommissioned(nowMs int64, out *Effects) {
+	switch {
+	case !l.hasRun:
+		out.Failed = ErrDecommissioned
+	case !l.decommissioned:
+		out.Note = "this broker was decommissioned; it has no replicas and stays unregistered unless the decommission is canceled"
+	}
+	l.decommissioned = true
+	l.backOff(nowMs)
 }
 
 func (l *Lifecycle) backOff(nowMs int64) {

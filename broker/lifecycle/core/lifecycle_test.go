@@ -50,7 +50,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 			return Registered{Err: errNoResponse}
 		}
 		if d.HasArg("code") {
-			return Registered{Code: errcode.Code(number("code"))}
+			return Registered{Code: errcode.Code(number("code")), Decommissioned: d.HasArg("decommissioned")}
 		}
 		return Registered{Epoch: kafka.BrokerEpoch(number("epoch"))}
 	case "answer":

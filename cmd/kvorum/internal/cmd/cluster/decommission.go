@@ -171,7 +171,7 @@ func (d *decommission) detached(ctx context.Context, cause error) error {
 func (d *decommission) sayVoter() {
 	if d.report.Voter {
 		d.say("node %[1]d is also a controller and remains a voter: to retire the node, run `kvorum quorum remove %[1]d` before you stop it; "+
-			"to keep the controller, restart it with process.roles=controller", d.report.Broker)
+			"otherwise keep it running, and set process.roles=controller before its next restart", d.report.Broker)
 	}
 }
 
