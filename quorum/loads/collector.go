@@ -48,6 +48,7 @@ type Collector struct {
 	timeout time.Duration // endpointTimeout, except in tests
 	started time.Time
 	history rateHistory
+	denials denials
 }
 
 // New returns a Collector.
@@ -60,6 +61,7 @@ func New(cfg Config) *Collector {
 func (c *Collector) Collect(ctx context.Context, im *image.Image, q load.Query) load.Snapshot {
 	ctx, cancel := context.WithTimeoutCause(ctx, collectTimeout, fmt.Errorf("querying all brokers took more than %v", collectTimeout))
 	defer cancel()
+	c.denials.expire(im, time.Now())
 	brokers, queries := slices.Collect(im.Brokers()), splitQuery(im, q)
 	results, slots := make([]load.Broker, len(brokers)), make(chan struct{}, maxConcurrent)
 	var running sync.WaitGroup
@@ -105,6 +107,9 @@ func (c *Collector) query(ctx context.Context, im *image.Image, b *image.Broker,
 	if b.Fenced {
 		return load.Broker{}, errors.New("the broker is fenced")
 	}
+	if err := c.denials.of(b.ID); err != nil {
+		return load.Broker{}, err
+	}
 	endpoints := c.usable(b.Endpoints)
 	if len(endpoints) == 0 {
 		return load.Broker{}, errors.New("the broker has no listener that this controller can use; give the controller the brokers' " +
@@ -114,6 +119,7 @@ func (c *Collector) query(ctx context.Context, im *image.Image, b *image.Broker,
 	for _, at := range endpoints {
 		result, connected, err := c.queryAt(ctx, im, b.ID, at, q)
 		if connected {
+			c.denials.note(b, err, time.Now())
 			return result, err
 		}
 		if first == nil {
@@ -208,7 +214,7 @@ func describeLoad(ctx context.Context, conn *link.Conn, id kafka.BrokerID, q loa
 func rejected(api, operation string, code int16) error {
 	err := errcode.Code(code).Err()
 	if errcode.Code(code) == errcode.ClusterAuthorizationFailed {
-		return fmt.Errorf("%s: %w; allow the controller's principal %s on the cluster", api, err, operation)
+		return deniedError{fmt.Errorf("%s: %w; allow the controller's principal %s on the cluster", api, err, operation)}
 	}
 	return fmt.Errorf("%s: %w", api, err)
 }
