@@ -136,3 +136,9 @@ func ReconcileCopiedPartitions(in Input) (d Decision, more bool) {
 	})
 	return pass.decision(), false
 }
+
+// Migrating reports whether ZooKeeper still has a copy of the metadata, or controls the brokers.
+func (in Input) Migrating() bool {
+	state := in.Image.ZkMigrationState()
+	return state == image.ZkMigration || state == image.ZkPreMigration || state == image.ZkNone && in.Settings.ZooKeeperMigration
+}
