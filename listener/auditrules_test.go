@@ -163,3 +163,13 @@ func TestReplicaStateExemptsAFetchOnlyFromVersion15(t *testing.T) {
 		}
 	}
 }
+
+func TestBalancerDryRunIsNotAudited(t *testing.T) {
+	for subject, want := range map[string]bool{"": false, "3": true} {
+		out, record := audited(false)
+		req := protocol.NewDocumentRequest(protocol.KeyAlterBalancer, subject, []byte("{}"))
+		if record(req, req.ResponseKind()); (out.String() != "") != want {
+			t.Errorf("subject %q: got %q", subject, out.String())
+		}
+	}
+}

@@ -114,7 +114,7 @@ func collectBalancer(view *balancer.View, nowMs int64, out chan<- prometheus.Met
 	gauge(descBalancerStuck, b2f(view.Stuck(nowMs)))
 	counter(descEvaluations, s.Counters.Evaluations)
 	counter(descEndedMoves, s.Counters.MovesCompleted, string(api.OutcomeCompleted))
-	counter(descEndedMoves, s.Counters.MovesCancelled, string(api.OutcomeCancelled))
+	counter(descEndedMoves, s.Counters.MovesCanceled, string(api.OutcomeCanceled))
 	counter(descEndedMoves, s.Counters.MovesAbandoned, string(api.OutcomeAbandoned))
 	counter(descMovedBytes, s.Counters.BytesMoved)
 	counter(descBackOffs, s.Counters.BackOffs)

@@ -175,8 +175,8 @@ type Outcome string
 // The outcomes of a move.
 const (
 	OutcomeCompleted Outcome = "completed"
-	OutcomeCancelled Outcome = "cancelled" // the balancer restored the original replicas
-	OutcomeAbandoned Outcome = "abandoned" // an operator replaced or cancelled the reassignment, or deleted the topic
+	OutcomeCanceled  Outcome = "canceled"  // the balancer restored the original replicas
+	OutcomeAbandoned Outcome = "abandoned" // an operator replaced or canceled the reassignment, or deleted the topic
 )
 
 // Ended is a move that is no longer in progress.
@@ -268,7 +268,7 @@ type Counters struct {
 	Evaluations    int64 `json:"evaluations"`
 	MovesStarted   int64 `json:"moves_started"`
 	MovesCompleted int64 `json:"moves_completed"`
-	MovesCancelled int64 `json:"moves_cancelled"`
+	MovesCanceled  int64 `json:"moves_canceled"`
 	MovesAbandoned int64 `json:"moves_abandoned"`
 	// BytesMoved sums the known sizes of the completed moves.
 	BytesMoved int64 `json:"bytes_moved"`

@@ -33,6 +33,9 @@ func readChange(req *protocol.DocumentRequest) (c api.Change, _ *errcode.Error) 
 	default:
 		return c, errcode.New(errcode.InvalidRequest, "Unknown balancer action %.100q.", c.Action)
 	}
+	if req.Subject == "" && !c.ValidateOnly { // The audit log omits a request without a subject.
+		return c, errcode.New(errcode.InvalidRequest, "An AlterBalancer request requires a subject, unless it only validates a change.")
+	}
 	if len(c.Reason) > api.MaxReasonBytes {
 		return c, errcode.New(errcode.InvalidRequest, "The reason has %d bytes, and the limit is %d.", len(c.Reason), api.MaxReasonBytes)
 	}
@@ -52,7 +55,7 @@ func (b *Balancer) Alter(in controller.Input, req *protocol.DocumentRequest, cen
 	if err == nil {
 		records, err = b.alter(in, change, census, &result)
 	}
-	if err == nil && len(records) > 0 && migrating(in) {
+	if err == nil && len(records) > 0 && in.Migrating() {
 		err = errcode.New(errcode.UnsupportedVersion, "The balancer is unavailable until the migration from ZooKeeper is finalized.")
 	}
 	if err != nil {
@@ -89,6 +92,10 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 	case api.StartMaintenance:
 		if im.Broker(id) == nil {
 			return nil, errcode.New(errcode.BrokerIDNotRegistered, "Broker %d is not registered.", id)
+		}
+		// An older controller that became active during the maintenance could not remove the mark. The upgrade holds the balancer anyway.
+		if err := controller.CheckVoterSupport(im, in.Settings.NodeID, in.Settings.VoterIDs, "set a maintenance mark"); err != nil {
+			return nil, err
 		}
 		if m, marked := balancerstate.Maintenances.Get(im, id); !marked || m.Inferred {
 			return []record.Message{balancerstate.Maintenances.Put(id, balancerstate.Maintenance{Principal: principal, SinceMs: in.NowMs})}, nil

@@ -24,8 +24,9 @@ type backOff struct {
 	level      int
 	reason     string
 	adjustedMs int64
-	// isrSuffers is true while more replicas are out of sync than before the moves. No move starts then.
-	isrSuffers bool
+	// isrSuffers is true while more replicas are out of sync than before the moves. No move starts then. isrHealthyMs is when it was last false.
+	isrSuffers   bool
+	isrHealthyMs int64
 
 	// These are the baselines: each broker's 99th percentile of produce latency in microseconds, and the number of lagging replicas.
 	latency map[kafka.BrokerID]int64
@@ -48,8 +49,14 @@ func (b *Balancer) adjustBackOff(r *Result, moving bool) {
 		o.lagging = min(o.lagging, lagging)
 		reason = o.slowBroker(r)
 	}
+	// A replica that stays out of sync despite the back-off has another problem. It can keep its own move from ending, and must not hold the others forever.
+	if o.isrSuffers && b.in.NowMs >= o.isrHealthyMs+b.settings.patienceMs() {
+		o.lagging = lagging
+	}
 	if o.isrSuffers = lagging > o.lagging; o.isrSuffers {
 		reason = count(lagging-o.lagging, "replica has", "replicas have") + " fallen out of sync"
+	} else {
+		o.isrHealthyMs = b.in.NowMs
 	}
 	if b.in.NowMs < o.adjustedMs+b.settings.adjustMs() {
 		return

@@ -1,5 +1,5 @@
 // Package balancer runs the plans of package internal/balance on the active controller. It decides when to evaluate the cluster, when moves may start,
-// how fast they copy data, and when they must be cancelled. It also drains and unregisters decommissioned brokers.
+// how fast they copy data, and when they must be canceled. It also drains and unregisters decommissioned brokers.
 //
 // Package quorum/core embeds a Balancer and calls it on the controller loop, where its work is proportional to the number of brokers and of moves in
 // progress. Everything that visits all partitions runs off the loop on an immutable image: [Task.Run], [TakeCensus] and [View.Status].
@@ -39,6 +39,8 @@ type Conditions struct {
 	QuorumChanging bool
 	// Recovering is true while an unclean recovery is waiting for a partition's replicas.
 	Recovering bool
+	// NewQuorum is true on the first active controller after a quorum recovery or a migration from KRaft.
+	NewQuorum bool
 }
 
 // Balancer is the balancer of one controller. It is owned by the controller loop and is not safe for concurrent use.

@@ -107,8 +107,7 @@ func (b *Balancer) decommissionWarnings(in controller.Input, id kafka.BrokerID, 
 			count(c.leaderless, "partition on the broker has", "partitions on the broker have")))
 	}
 	if slices.Contains(in.Settings.VoterIDs, kafka.NodeID(id)) {
-		warnings = append(warnings, fmt.Sprintf("node %d remains a voter of the controller quorum; before it restarts, set process.roles=controller on it "+
-			"or remove it from the quorum, because a node whose broker cannot register exits", id))
+		warnings = append(warnings, fmt.Sprintf("node %d remains a voter of the controller quorum, so keep it running or remove it from the quorum", id))
 	}
 	for _, h := range b.assessment.holds {
 		if !slices.Contains(h.Brokers, int32(id)) && h.Kind != api.HoldQuorum {

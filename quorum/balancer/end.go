@@ -36,7 +36,7 @@ func (b *Balancer) endMoves() {
 		case part == nil:
 			b.end(m, ending{outcome: api.OutcomeAbandoned, cause: "the topic was deleted"}, nil)
 		case !hasTarget(part, m.Value.To):
-			b.end(m, ending{outcome: api.OutcomeAbandoned, cause: "an operator cancelled or replaced the reassignment", pinned: true}, nil)
+			b.end(m, ending{outcome: api.OutcomeAbandoned, cause: "an operator canceled or replaced the reassignment", pinned: true}, nil)
 		case !part.Reassigning():
 			b.end(m, completed, b.electionAfter(m))
 		default:
@@ -66,12 +66,12 @@ func (b *Balancer) cancelIfNeeded(m move, part *image.Partition) {
 	if e.cause == "" {
 		return
 	}
-	replicas := b.replicasAfterCancelling(&m.Value, part)
+	replicas := b.replicasAfterCanceling(&m.Value, part)
 	records, safe := controller.SettleMove(b.in, controller.PartitionKey(m.Key), replicas)
 	if !safe {
 		return
 	}
-	if e.outcome = api.OutcomeCancelled; !slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return removes(&m.Value, id) }) {
+	if e.outcome = api.OutcomeCanceled; !slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return removes(&m.Value, id) }) {
 		e = completed
 	}
 	b.end(m, e, records)
@@ -80,7 +80,7 @@ func (b *Balancer) cancelIfNeeded(m move, part *image.Partition) {
 func (b *Balancer) reasonToCancel(m move, part *image.Partition) ending {
 	if !b.stored.drains(&m.Value) {
 		if balance.Goal(m.Value.Goal) == balance.Drain {
-			return ending{cause: "the decommission was cancelled"}
+			return ending{cause: "the decommission was canceled"}
 		}
 		if !b.settings.auto() {
 			return ending{cause: "kvorum.balancer.mode is " + b.settings.Mode}
@@ -112,8 +112,8 @@ func (b *Balancer) reasonToCancel(m move, part *image.Partition) ending {
 	return ending{}
 }
 
-// replicasAfterCancelling returns the original replicas of a move, except that new replicas that are in sync replace those that will not return.
-func (b *Balancer) replicasAfterCancelling(m *balancerstate.Move, part *image.Partition) []kafka.BrokerID {
+// replicasAfterCanceling returns the original replicas of a move, except that new replicas that are in sync replace those that will not return.
+func (b *Balancer) replicasAfterCanceling(m *balancerstate.Move, part *image.Partition) []kafka.BrokerID {
 	replicas := slices.Clone(m.From)
 	spare := slices.DeleteFunc(m.Added(), func(id kafka.BrokerID) bool { return !slices.Contains(part.ISR, id) })
 	for _, id := range slices.Concat(m.Removed(), m.From) {
@@ -166,8 +166,8 @@ func (b *Balancer) recordEnd(m move, e ending) {
 		}
 		b.loop.Note(false, "balancer: moved %s-%d from %v to %v for goal %s", v.Topic, m.Key.Partition, v.From, v.To, v.Goal)
 		return
-	case api.OutcomeCancelled:
-		b.counters.MovesCancelled++
+	case api.OutcomeCanceled:
+		b.counters.MovesCanceled++
 	default:
 		b.counters.MovesAbandoned++
 	}

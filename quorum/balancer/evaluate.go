@@ -32,13 +32,15 @@ type planning struct {
 type evaluation struct {
 	generation uint64
 	moves      []*plannedMove
-	findings   []balance.Finding
-	brokers    []api.Broker
+	// repairs is true if a move replaces a lost replica or relieves a disk.
+	repairs  bool
+	findings []balance.Finding
+	brokers  []api.Broker
 	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
 	replicas map[kafka.BrokerID]int
 	// reassigning lists the partitions that an operator is reassigning.
 	reassigning []balancerstate.Partition
-	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a cancelled move.
+	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a canceled move.
 	heldBack map[kafka.BrokerID]int
 	// putLast is the set of brokers whose place in the replica lists looks like the result of starting maintenance.
 	putLast  map[kafka.BrokerID]bool
@@ -81,6 +83,7 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	for _, m := range result.Moves {
 		if planned := t.plannedMove(m, loads); !drainOnly || t.stored.drains(&planned.Move) {
 			e.moves = append(e.moves, planned)
+			e.repairs = e.repairs || m.Goal == balance.ReplicationFactor || m.Goal == balance.DiskUsage
 		}
 	}
 	return e
@@ -187,7 +190,7 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 		}
 	}
 	if left > 0 {
-		e.warnings = append(e.warnings, fmt.Sprintf("the plan leaves out %s because of an operator's reassignment or a cancelled move in the last %s",
+		e.warnings = append(e.warnings, fmt.Sprintf("the plan leaves out %s because of an operator's reassignment, maintenance or a canceled move in the last %s",
 			count(left, "partition", "partitions"), duration(t.planning.settings.pinMs())))
 	}
 	return all

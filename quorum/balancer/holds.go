@@ -48,16 +48,10 @@ func (b *Balancer) isLost(id kafka.BrokerID) bool {
 	return stateOf(b.assessment.states, id) == api.BrokerLost
 }
 
-// migrating reports whether ZooKeeper still has a copy of the metadata, or controls the brokers.
-func migrating(in controller.Input) bool {
-	state := in.Image.ZkMigrationState()
-	return state == image.ZkMigration || state == image.ZkPreMigration || state == image.ZkNone && in.Settings.ZooKeeperMigration
-}
-
 // assess brings the assessment up to date.
 func (b *Balancer) assess() {
 	before, now := b.assessment, b.in.NowMs
-	cluster := clusterConditions{Conditions: b.conditions, migrating: migrating(b.in)}
+	cluster := clusterConditions{Conditions: b.conditions, migrating: b.in.Migrating()}
 	if err := controller.CheckVoterSupport(b.in.Image, b.in.Settings.NodeID, b.in.Settings.VoterIDs, "start moves"); err != nil {
 		cluster.unsupported = err.Message
 	}
@@ -138,7 +132,10 @@ func (b *Balancer) holdForCluster() {
 	if c.QuorumChanging {
 		b.hold(api.Hold{Kind: api.HoldQuorum}, "the voters of the controller quorum are changing")
 	}
-	// This hold also covers the start of a recovered or imported quorum, which does not know yet which brokers are alive.
+	if c.NewQuorum {
+		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.activatedMs, UntilMs: b.activatedMs + b.settings.settleMs()},
+			"the controller quorum has just been recovered or migrated")
+	}
 	b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.activatedMs, UntilMs: b.activatedMs + min(b.settings.settleMs(), b.in.Settings.SessionTimeoutMs)},
 		"controller %d has just become active, and is waiting for the brokers' heartbeats", b.in.Settings.NodeID)
 	if since := b.assessment.recoveringSinceMs; c.Recovering {
@@ -161,7 +158,7 @@ func (b *Balancer) holdForRestarts() {
 			what = "is in controlled shutdown"
 		case api.BrokerDown:
 			h.UntilMs = u.downMs + b.settings.BrokerDownMs
-			what = fmt.Sprintf("is down, and counts as restarting for %s (kvorum.balancer.broker.down.ms)", duration(b.settings.BrokerDownMs))
+			what = "is down, and counts as lost unless it returns within kvorum.balancer.broker.down.ms"
 		case api.BrokerUp:
 			if h.SinceMs, h.UntilMs = u.returnedMs, u.settledMs(&b.settings); h.UntilMs == 0 {
 				continue

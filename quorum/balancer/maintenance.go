@@ -37,19 +37,23 @@ func (b *Balancer) maintenance() (all []api.Maintenance) {
 }
 
 // noteReordering examines the changes of an operator's reassignment request, if they only reorder replicas. It notes the brokers that move from the end of
-// a list to the front, and the broker that the request puts last in every list, if there is one.
+// a list to the front, and the broker that the request puts last or first in every list, if there is one.
 func (b *Balancer) noteReordering(before *image.Image, changes []*record.PartitionChangeRecord) {
-	first, last := map[kafka.BrokerID]bool{}, map[kafka.BrokerID]bool{}
+	first, last, promoted, longest := map[kafka.BrokerID]bool{}, map[kafka.BrokerID]bool{}, map[kafka.BrokerID]bool{}, 0
 	for _, r := range changes {
 		old, n := before.Partition(r.TopicID, r.PartitionID), len(r.Replicas)
 		if n != len(old.Replicas) || old.Reassigning() || len(r.AddingReplicas)+len(r.RemovingReplicas) > 0 {
 			return
 		}
-		if last[r.Replicas[n-1]] = true; r.Replicas[0] == old.Replicas[n-1] {
-			first[r.Replicas[0]] = true
+		if first[r.Replicas[0]], last[r.Replicas[n-1]] = true, true; r.Replicas[0] == old.Replicas[n-1] {
+			promoted[r.Replicas[0]], longest = true, max(longest, n)
 		}
 	}
-	maps.Copy(b.operator.movedFirst, first)
+	// With two replicas, putting one broker last everywhere can also put another broker first everywhere.
+	restores := len(first) == 1 && (len(last) > 1 || longest > 2)
+	for id := range promoted {
+		b.operator.movedFirst[id] = b.operator.movedFirst[id] || restores && before.Broker(id).Active()
+	}
 	if len(last) == 1 {
 		maps.Copy(b.operator.movedLast, last)
 	}
@@ -91,16 +95,17 @@ func (b *Balancer) inferMaintenance(e *evaluation) {
 	clear(b.operator.movedLast)
 }
 
-// recordInferredMaintenance ends inferred maintenance, and stores it while the balancer acts, so that it survives a controller failover.
+// recordInferredMaintenance ends the maintenance that an operator has ended by reordering replicas, because an earlier release does not remove the mark. It
+// also stores inferred maintenance while the balancer acts, so that it survives a controller failover.
 func (b *Balancer) recordInferredMaintenance() {
 	o := &b.operator
-	if len(o.movedFirst)+len(o.inferred) == 0 || migrating(b.in) || !b.mayWrite() {
+	if len(o.movedFirst)+len(o.inferred) == 0 || b.in.Migrating() || !b.mayWrite() {
 		return
 	}
 	var records []record.Message
 	for _, id := range slices.Sorted(maps.Keys(o.movedFirst)) {
 		b.forgetInferredMaintenance(id)
-		if m, _ := b.stored.maintenance.Get(id); m.Inferred {
+		if m, marked := b.stored.maintenance.Get(id); m.Inferred || marked && o.movedFirst[id] {
 			records = append(records, balancerstate.Maintenances.Delete(id))
 		}
 	}

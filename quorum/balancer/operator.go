@@ -24,7 +24,7 @@ type operatorActions struct {
 	// pins holds the partitions that an operator has reassigned. departures holds the balancer's own completed moves, which it does not reverse either.
 	pins, departures pinList
 	// movedLast and movedFirst are the brokers that an operator has moved to the end or to the front of a replica list, and that the balancer has yet to
-	// examine for maintenance.
+	// examine for maintenance. A value of movedFirst is true if the request did what ending the broker's maintenance does.
 	movedLast, movedFirst map[kafka.BrokerID]bool
 	// inferred holds the start times of inferred maintenance that is not stored, because the balancer writes nothing unless it acts.
 	inferred map[kafka.BrokerID]int64

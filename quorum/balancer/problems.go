@@ -59,6 +59,9 @@ func (v *View) obstacle(nowMs int64) string {
 		}
 		why := fmt.Sprintf("no copied data has been reported for %s in progress, such as the move of %s-%d to brokers %v", count(len(moves), "move", "moves"),
 			moves[0].Value.Topic, moves[0].Key.Partition, moves[0].Value.To)
+		if awaited := v.awaitedReplicas(moves[0]); len(awaited) > 0 {
+			why += ", which waits until the partition is in sync on " + brokersText(awaited)
+		}
 		if ids := v.operatorBrokers(); len(ids) > 0 {
 			why += "; an operator's throttle rate applies on " + brokersText(ids)
 		}
@@ -71,6 +74,17 @@ func (v *View) obstacle(nowMs int64) string {
 		return v.plan.obstacle
 	}
 	return ""
+}
+
+// awaitedReplicas returns the replicas that a move keeps and that are not in the ISR.
+func (v *View) awaitedReplicas(m move) (ids []int32) {
+	part := v.image.Partition(m.Key.Topic, m.Key.Partition)
+	for _, id := range m.Value.To {
+		if part != nil && !adds(&m.Value, id) && !slices.Contains(part.ISR, id) {
+			ids = append(ids, int32(id))
+		}
+	}
+	return ids
 }
 
 // holdMessages returns the messages of the first few holds.
@@ -94,7 +108,7 @@ func (v *View) blocked(nowMs int64, id kafka.BrokerID) string {
 		return v.evaluation.findings[i].Message
 	}
 	if n := v.evaluation.heldBack[id]; n > 0 {
-		return fmt.Sprintf("%s being reassigned by an operator, or had a move cancelled in the last %s",
+		return fmt.Sprintf("%s being reassigned by an operator, or had a move canceled in the last %s",
 			count(n, "of its partitions is", "of its partitions are"), duration(v.settings.pinMs()))
 	}
 	return ""

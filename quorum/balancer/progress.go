@@ -46,7 +46,7 @@ func (b *Balancer) recordProgress(r *Result) {
 			continue
 		}
 		p := progressIn(b.progress, m)
-		if report.copied > max(p.copied, 0) {
+		if report.copied > max(p.copied, 0) && !report.inSync { // An in-sync replica also grows with every produced record.
 			b.advancedMs = b.in.NowMs
 		}
 		if p.copyReport = report; report.total == api.Unknown {
@@ -61,6 +61,10 @@ func (b *Balancer) recordProgress(r *Result) {
 // checkCatchingUp raises the allowance of a new replica that receives data but does not get closer to the leader. The reported produce rate is an average
 // over minutes, and Apache Kafka brokers report none, so the throttle can be below the actual produce rate.
 func (b *Balancer) checkCatchingUp(p *progress) {
+	if p.inSync {
+		p.allowance, p.checkedMs = 0, 0
+		return
+	}
 	if p.checkedMs != 0 && b.in.NowMs < p.checkedMs+3*b.settings.adjustMs() {
 		return
 	}

@@ -68,5 +68,5 @@ func (s *settings) threshold() float64 { return float64(s.DiskThresholdPercent) 
 // fillLimit replaces threshold for a move off a lost or decommissioned broker.
 func (s *settings) fillLimit() float64 { return (s.threshold() + 1) / 2 }
 
-// cancelLimit is the disk usage at which a move in progress is cancelled. It is above fillLimit, so that a cancelled move does not start again.
+// cancelLimit is the disk usage at which a move in progress is canceled. It is above fillLimit, so that a canceled move does not start again.
 func (s *settings) cancelLimit() float64 { return (s.fillLimit() + 1) / 2 }

@@ -52,8 +52,12 @@ func (p *plan) outranks(later []*plannedMove) bool {
 	if p.startedMs == 0 || len(next) == 0 {
 		return false
 	}
-	urgent := []balance.Goal{balance.ReplicationFactor, balance.RackPlacement, balance.Drain, balance.DiskUsage}
-	return len(later) == 0 || later[0].Goal == next[0].Goal || !slices.Contains(urgent, balance.Goal(later[0].Goal))
+	return len(later) == 0 || later[0].Goal == next[0].Goal || !isUrgent(balance.Goal(later[0].Goal))
+}
+
+// isUrgent reports whether a goal protects data or drains a broker. The other goals distribute load.
+func isUrgent(g balance.Goal) bool {
+	return g == balance.ReplicationFactor || g == balance.RackPlacement || g == balance.Drain || g == balance.DiskUsage
 }
 
 func (p *plan) len() int { return len(p.waiting) + len(p.rest) + len(p.deferred) }

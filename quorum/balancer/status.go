@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"kvorum/internal/balance"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
 	api "kvorum/protocol/balancer"
@@ -21,12 +22,16 @@ func (v *View) Status(nowMs int64, planMoves int) api.Status {
 	for _, text := range v.settings.ignored {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("ignoring the cluster-wide config %.500s", text))
 	}
+	if v.outdated {
+		s.Warnings = append(s.Warnings, "the cluster has changed since the last evaluation; a new plan follows in a few seconds")
+	}
 	if e := v.evaluation; e != nil {
 		s.Warnings, s.Brokers = append(s.Warnings, e.warnings...), e.brokers
-		for _, f := range e.findings[:min(len(e.findings), api.MaxFindings)] {
+		findings := v.findings()
+		for _, f := range findings[:min(len(findings), api.MaxFindings)] {
 			s.Findings = append(s.Findings, api.Finding{Goal: string(f.Goal), Message: f.Message})
 		}
-		s.OmittedFindings = len(e.findings) - len(s.Findings)
+		s.OmittedFindings = len(findings) - len(s.Findings)
 	}
 	if v.plan.obstacle != "" {
 		s.Warnings = append(s.Warnings, v.plan.obstacle)
@@ -38,6 +43,14 @@ func (v *View) Status(nowMs int64, planMoves int) api.Status {
 	}
 	slices.SortFunc(s.Decommissions, func(a, b api.Decommission) int { return cmp.Compare(a.Broker, b.Broker) })
 	return s
+}
+
+// findings returns the findings of the evaluation. During a restart or maintenance, it omits the findings on load, because an uneven load is expected then.
+func (v *View) findings() []balance.Finding {
+	if !slices.ContainsFunc(v.holds, func(h api.Hold) bool { return h.Kind == api.HoldRestart || h.Kind == api.HoldMaintenance }) {
+		return v.evaluation.findings
+	}
+	return slices.DeleteFunc(slices.Clone(v.evaluation.findings), func(f balance.Finding) bool { return !isUrgent(f.Goal) })
 }
 
 func (v *View) state() api.State {

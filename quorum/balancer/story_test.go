@@ -27,7 +27,7 @@ import (
 //	reassign TOPIC N [REPLICAS]   an operator reassigns a partition, or cancels its reassignment
 //	set NAME VALUE                set kvorum.balancer.NAME for the cluster
 //	config TYPE NAME KEY [VALUE]  a client sets or removes a config of a topic, a broker or the controller; the NAME "-" is the default broker
-//	alter ACTION [BROKER] [dry]   send an AlterBalancer request; "send JSON" sends any document
+//	alter ACTION [BROKER] [dry]   send an AlterBalancer request; "send JSON [-]" sends any document, with "-" without a subject
 //	pass MS                       advance the clock; with "copy MS", replicas also catch up
 //	sync BROKER...                the brokers' replicas join their ISRs; with "lag BROKER", its followers leave them
 //	disk BROKER PERCENT           other files fill a disk; likewise "latency BROKER MS", "silent BROKER BOOL", "size MIB", "copied MIB", "rate BYTES"
@@ -36,6 +36,7 @@ import (
 //	migration STATE, voter ID     set the ZooKeeper migration state; add a voter that has not registered
 //	status, partitions, configs   print the status, the partitions, or the throttles and the balancer's entries
 //	writes, authors               print the number or the authors of the balancer's writes since the last such command
+//	findings                      print the findings of the status
 //	quiet                         discard the log messages of this directive so far
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -88,6 +89,10 @@ func (w *world) command(name string, args []string) error {
 			w.printf("%s as %s for %s", kmsg.NameForKey(a.Request), a.Principal, a.ClientID)
 		}
 		w.authors = nil
+	case "findings":
+		for _, f := range w.active.View().Status(w.in.NowMs, 0).Findings {
+			w.printf("%s: %s", f.Goal, f.Message)
+		}
 	case "quiet":
 		w.trace = nil
 	default:
@@ -151,7 +156,7 @@ func (w *world) operatorCommand(name string, args []string) error {
 		document, _ := json.Marshal(change)
 		return w.operatorCommand("send", []string{string(document)})
 	case "send":
-		result, err := w.alter([]byte(args[0]))
+		result, err := w.alter(strings.TrimPrefix(cmp.Or(args[1], "balancer"), "-"), []byte(args[0]))
 		if err == nil {
 			document, _ := json.Marshal(result)
 			w.printf("%s", document)

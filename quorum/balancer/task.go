@@ -38,6 +38,8 @@ type copyReport struct {
 	startedMs int64 // identifies the move
 	// total and copied are sums over the new replicas. Both are api.Unknown if either is.
 	total, copied int64
+	// inSync is true if all new replicas are in the ISR, so that the move only waits for a replica that stays.
+	inSync bool
 	// produceRate is in bytes per second, or 0 if it is unknown.
 	produceRate int64
 	// fullest is the destination whose directory will be fullest when the copy is complete, and usage is the used fraction of that directory.
@@ -82,11 +84,12 @@ func laggingReplicas(im *image.Image) map[kafka.BrokerID]int {
 
 func reportOn(m move, part *image.Partition, loads load.Snapshot) copyReport {
 	size := loads.Partition(load.Key(m.Key), part.Leader, m.Value.From)
-	r, known := copyReport{startedMs: m.Value.StartedMs, produceRate: size.ProduceRate}, size.SizeKnown
+	r, known := copyReport{startedMs: m.Value.StartedMs, produceRate: size.ProduceRate, inSync: true}, size.SizeKnown
 	for _, id := range m.Value.Added() {
 		b, reported := loads[id]
 		replica, exists := b.Replicas[load.Key(m.Key)]
 		known = known && reported && b.Problem == ""
+		r.inSync = r.inSync && slices.Contains(part.ISR, id)
 		copied := min(replica.Bytes, size.CopyBytes)
 		r.total, r.copied = r.total+size.CopyBytes, r.copied+copied
 		if !exists || replica.Dir >= len(b.Dirs) || slices.Contains(part.ISR, id) {

@@ -20,11 +20,13 @@ type View struct {
 	maintenance []api.Maintenance
 	// evaluation is nil if there is none, or if the balancer no longer evaluates.
 	evaluation *evaluation
-	plan       plan
-	progress   map[balancerstate.Partition]progress
-	recent     []api.Ended
-	counters   api.Counters
-	throttle   api.Throttle
+	// outdated is true if something has invalidated the evaluation.
+	outdated bool
+	plan     plan
+	progress map[balancerstate.Partition]progress
+	recent   []api.Ended
+	counters api.Counters
+	throttle api.Throttle
 
 	evaluatedMs, evaluateAtMs int64
 	// stalledSinceMs is the time since which the balancer has had work and made no progress, or 0.
@@ -48,6 +50,7 @@ func (b *Balancer) View() *View {
 	}
 	if b.evaluates() {
 		v.evaluation, v.plan, v.evaluateAtMs = b.evaluation, b.plan, b.schedule.evaluateAtMs
+		v.outdated = b.evaluation != nil && !b.evaluationIsCurrent()
 	}
 	if b.backOff.level > 0 && (b.evaluates() || len(b.stored.moves.Entries) > 0) {
 		v.throttle.BackOff = b.backOff.reason
@@ -59,8 +62,8 @@ func (b *Balancer) View() *View {
 	return v
 }
 
-// hasWork reports whether an operator can expect the balancer to make progress. A plan is expected to wait for a restart or for maintenance. A flapping
-// broker counts as work, because it postpones its own healing.
+// hasWork reports whether an operator can expect the balancer to make progress. A plan is expected to wait for a restart, and for maintenance unless it
+// repairs the cluster: a forgotten mark must not prevent that unnoticed. A flapping broker counts as work, because it postpones its own healing.
 func (b *Balancer) hasWork() bool {
 	if len(b.stored.moves.Entries) > 0 {
 		return true
@@ -71,5 +74,6 @@ func (b *Balancer) hasWork() bool {
 	held := func(kind api.HoldKind) bool {
 		return slices.ContainsFunc(b.assessment.holds, func(h api.Hold) bool { return h.Kind == kind })
 	}
-	return len(b.stored.draining) > 0 || held(api.HoldFlapping) || b.plan.len() > 0 && !held(api.HoldRestart) && !held(api.HoldMaintenance)
+	return len(b.stored.draining) > 0 || held(api.HoldFlapping) ||
+		b.plan.len() > 0 && !held(api.HoldRestart) && (!held(api.HoldMaintenance) || b.evaluation.repairs)
 }

@@ -279,8 +279,8 @@ func (w *world) reassign(topic string, partition int32, target []int32) error {
 	return responseError(resp.Topics[0].Partitions[0].ErrorCode, resp.Topics[0].Partitions[0].ErrorMessage)
 }
 
-func (w *world) alter(document []byte) (result api.Result, err error) {
-	d, resp := w.active.Alter(w.in, protocol.NewDocumentRequest(protocol.KeyAlterBalancer, "", document), nil)
+func (w *world) alter(subject string, document []byte) (result api.Result, err error) {
+	d, resp := w.active.Alter(w.in, protocol.NewDocumentRequest(protocol.KeyAlterBalancer, subject, document), nil)
 	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return result, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,8 +32,8 @@ type balancedCore struct {
 	authors map[string]int
 }
 
-// newBalancedCore returns a cluster whose last hundredth of the brokers, or last broker, is empty.
-func newBalancedCore(tb testing.TB, brokers, partitions int) *balancedCore {
+// newBalancedCore returns a cluster whose last hundredth of the brokers, or last broker, is empty. epochBase is 0 unless the quorum was recovered.
+func newBalancedCore(tb testing.TB, brokers, partitions int, epochBase kafka.LeaderEpoch) *balancedCore {
 	cfg := simConfig(100, 1)
 	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.UncleanIntervalMs, cfg.Authors = 0, 0, 0, 0, true
 	cfg.Settings.SessionTimeoutMs, cfg.Settings.VoterIDs = 1<<40, []kafka.NodeID{100}
@@ -61,9 +62,9 @@ func newBalancedCore(tb testing.TB, brokers, partitions int) *balancedCore {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	batch.Restamp(claim, log.at, 2)
+	batch.Restamp(claim, log.at, epochBase+2)
 	c.step(Committed{Batches: claim})
-	c.step(Claimed{Term: 2, Accepted: true, Epoch: 2, End: log.at + 1})
+	c.step(Claimed{Term: 2, Accepted: true, Epoch: epochBase + 2, End: log.at + 1})
 	c.steps = nil
 	return c
 }
@@ -103,7 +104,7 @@ func (c *balancedCore) countAuthors(batches []byte) {
 
 func (c *balancedCore) decommission(id int32) {
 	document, _ := json.Marshal(api.Change{Action: api.StartDecommission, Broker: &id})
-	req := protocol.NewDocumentRequest(protocol.KeyAlterBalancer, "", document)
+	req := protocol.NewDocumentRequest(protocol.KeyAlterBalancer, "balancer", document)
 	c.step(Request{ID: 1, Body: req, Census: balancer.TakeCensus(c.core.committed(), req), DeadlineMs: 1 << 60})
 }
 
@@ -138,7 +139,7 @@ func (c *balancedCore) catchUp(key balancerstate.Partition) {
 }
 
 func TestBalancerRunsOnTheLoopAndSignsItsBatches(t *testing.T) {
-	c := newBalancedCore(t, 5, 40)
+	c := newBalancedCore(t, 5, 40, 0)
 	if s := c.converge(); s.Brokers[4].Replicas < 22 || c.authors["replica-count"] == 0 {
 		t.Errorf("the empty broker has %d of 120 replicas, and the authors are %v", s.Brokers[4].Replicas, c.authors)
 	}
@@ -157,7 +158,7 @@ func BenchmarkBalancerStep(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
 	var steps []time.Duration
 	for b.Loop() {
-		c := newBalancedCore(b, 200, 200_000)
+		c := newBalancedCore(b, 200, 200_000, 0)
 		c.converge()
 		c.decommission(0)
 		b.ReportMetric(float64(c.converge().Counters.MovesCompleted), "moves")
@@ -166,4 +167,18 @@ func BenchmarkBalancerStep(b *testing.B) {
 	slices.Sort(steps)
 	b.ReportMetric(steps[len(steps)-1].Seconds()*1000, "longest-step-ms")
 	b.ReportMetric(steps[len(steps)*999/1000].Seconds()*1000, "p99.9-step-ms")
+}
+
+func TestBalancerWaitsAfterQuorumRecovery(t *testing.T) {
+	recovered := func(c *balancedCore) bool {
+		return slices.ContainsFunc(c.core.State().Balancer.Status(c.nowMs, 0).Holds, func(h api.Hold) bool { return strings.Contains(h.Message, "recovered") })
+	}
+	if recovered(newBalancedCore(t, 5, 40, 0)) {
+		t.Error("a new cluster is taken for a recovered one")
+	}
+	c := newBalancedCore(t, 5, 40, 1<<20)
+	if !recovered(c) {
+		t.Error("no hold after a recovery")
+	}
+	c.converge()
 }

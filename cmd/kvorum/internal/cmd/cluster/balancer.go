@@ -91,7 +91,7 @@ func (f *balancerStatusFlags) run(ctx context.Context, cmd *cobra.Command, clien
 	if err := f.print(cmd, status); err != nil || f.planFile == "" {
 		return err
 	}
-	return f.writePlan(cmd, &whole)
+	return f.writePlan(cmd, &whole, status.NowMs-status.LastEvaluationMs)
 }
 
 func (f *balancerStatusFlags) print(cmd *cobra.Command, status *balancer.Status) error {
@@ -101,7 +101,7 @@ func (f *balancerStatusFlags) print(cmd *cobra.Command, status *balancer.Status)
 	return showBalancer(cmd.OutOrStdout(), status, func(text string) string { return f.connection.AddToAdvice(cmd, text) })
 }
 
-func (f *balancerStatusFlags) writePlan(cmd *cobra.Command, plan *balancer.Plan) error {
+func (f *balancerStatusFlags) writePlan(cmd *cobra.Command, plan *balancer.Plan, ageMs int64) error {
 	switch {
 	case plan.TotalMoves == 0:
 		output.Fprintln(cmd.ErrOrStderr(), "no plan written: the balancer has no planned moves")
@@ -115,6 +115,7 @@ func (f *balancerStatusFlags) writePlan(cmd *cobra.Command, plan *balancer.Plan)
 	}
 	output.Fprintf(cmd.ErrOrStderr(), "plan written: %s\n",
 		f.connection.AddToAdvice(cmd, fmt.Sprintf("run it with `kvorum partitions move --file %s --throttle 50MB`", f.planFile)))
+	output.Fprintf(cmd.ErrOrStderr(), "the plan was computed %v ago, and does not reflect later changes\n", wholeSeconds(ageMs))
 	return nil
 }
 

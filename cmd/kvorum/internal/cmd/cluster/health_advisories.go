@@ -64,7 +64,7 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 		}
 		all = append(all, advisory{
 			Kind:    advisoryMaintenance,
-			Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts and recommends no moves", m.Broker, since),
+			Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts no moves", m.Broker, since),
 			Remedy:  "when the maintenance is over, run " + endMaintenance(m.Broker),
 		})
 	}

@@ -37,13 +37,15 @@ func startMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster,
 }
 
 // awaitBalancerMoves waits until the balancer has no move in progress that involves the broker. Reordering the replicas would replace such a move.
+// If the status is not available, for example during a controller failover, it continues with a warning, because the reordering is safe regardless.
 func awaitBalancerMoves(ctx context.Context, cmd *cobra.Command, client *balancing.Client, broker int32, maxWait time.Duration) error {
 	p := output.NewProgress(cmd)
 	defer p.End()
 	for deadline := time.Now().Add(maxWait); ; {
 		status, err := client.Status(ctx, 1)
 		if err != nil {
-			return err
+			output.Fprintf(cmd.ErrOrStderr(), "warning: cannot check for moves of the balancer: %v\n", err)
+			return nil
 		}
 		n := len(slices.DeleteFunc(status.Moving, func(m balancer.Moving) bool {
 			return !slices.Contains(m.From, broker) && !slices.Contains(m.To, broker)
