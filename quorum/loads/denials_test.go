@@ -23,7 +23,7 @@ import (
 func TestDeniedQueryIsRepeatedOnlyAfterAChange(t *testing.T) {
 	cluster := kvorumtest.StartCluster(t, 1)
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Key(protocol.KeyDescribeLoad)}, Error: kerr.ClusterAuthorizationFailed})
-	at := netip.MustParseAddrPort(cluster.Address(1))
+	at := netip.MustParseAddrPort(cluster.Bootstrap)
 	broker := loads.Registration(1, record.Endpoint{Name: "CLIENTS", Host: at.Addr().String(), Port: at.Port()})
 	restarted := *broker
 	restarted.BrokerEpoch++

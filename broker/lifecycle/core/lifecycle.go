@@ -10,8 +10,8 @@ import (
 )
 
 // ErrDecommissioned stops a broker that was decommissioned before it began to serve.
-var ErrDecommissioned = errors.New("this broker was decommissioned and cannot register again; to use it again, run `kvorum cluster decommission ID --cancel`, " +
-	"or format new log directories")
+var ErrDecommissioned = errors.New("this broker was decommissioned and cannot register again; " +
+	"to use it again, run `kvorum cluster decommission ID --cancel`, or format new log directories")
 
 // Config holds the lifecycle settings. All times are in milliseconds.
 type Config struct {
