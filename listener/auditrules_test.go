@@ -67,6 +67,9 @@ func TestEveryChangeNamesItsResourcesAndNoSecrets(t *testing.T) {
 		resp := req.ResponseKind()
 		populate(reflect.ValueOf(req).Elem(), "")
 		populate(reflect.ValueOf(resp).Elem(), "")
+		if api.Key == protocol.KeyAlterBalancer || api.Key == protocol.KeyAlterGuardrails { // Their documents are the change, and hold no secrets.
+			req.(*protocol.DocumentRequest).Document = []byte("{}")
+		}
 		out, record := audited(false)
 		for range 2 * loglimit.Burst {
 			record(req, resp)

@@ -149,6 +149,8 @@ func (d *Directory) whyNotIntact() string {
 		return "directory is a copy of the one that the broker used, or is on a different device"
 	case d.Clean && d.CleanEpoch == m.Epoch, d.Synced:
 		return ""
+	case d.Clean && d.CleanEpoch == kafka.NoBrokerEpoch:
+		return "directory was shut down by a broker that was not registered"
 	case d.Clean:
 		return fmt.Sprintf("directory was shut down by another program, with broker epoch %d", d.CleanEpoch)
 	case m.Place.Boot != d.Place.Boot && !planted.Is(planted.ResumeAfterPowerLoss):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,6 +52,21 @@ func TestDecommissionWithBalancer(t *testing.T) {
 	want(t, done(t, "cluster", "decommission", "3", "-o", "json"), `"state": "done"`)
 	awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
 	want(t, done(t, "metadata", "blame", "/topics/orders/0"), "goal drain")
+}
+
+func TestHealthAnnouncesHealing(t *testing.T) {
+	cluster := startBalancerCluster(t, 3, 2)
+	cluster.Stop(3)
+	done(t, "cluster", "config", "set", "kvorum.balancer.mode=auto")
+	for deadline := time.Now().Add(time.Minute); ; {
+		r := kvorum(t, "cluster", "health")
+		if strings.Contains(r.stdout, "advisory: unless broker 3 returns within") {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("no advisory in %+v", r)
+		}
+	}
 }
 
 // TestDecommissionFromClient rejects the balancer's requests as a controller does while another voter runs an earlier release.

@@ -70,14 +70,15 @@ func decommissionsTable(paging widget.Paging, all []balancer.Decommission) marku
 	var lines [][]markup.Part
 	for _, d := range all {
 		var state markup.Part = widget.Badge("lead", string(d.State))
+		var timeLeft markup.Part = seconds(d.TimeLeftMs)
 		switch {
 		case d.State == balancer.DecommissionDone:
-			state = widget.Badge("good", string(d.State))
+			state, timeLeft = widget.Badge("good", string(d.State)), widget.OrDash("")
 		case d.Blocked != "":
 			state = markup.Parts{widget.Badge("bad", "blocked"), markup.Text(" " + d.Blocked)}
 		}
 		lines = append(lines, []markup.Part{widget.Grouped(d.Broker), state, widget.OrDash(d.Principal), widget.Grouped(d.ReplicasLeft), widget.Size(d.BytesLeft),
-			seconds(d.TimeLeftMs)})
+			timeLeft})
 	}
 	columns := append(widget.TextColumns("Broker", "State", "Started by"), widget.NumberColumns("Replicas left", "Left to copy", "Time left")...)
 	return paging.Table("Decommissions", "", web.WithOptional(columns, "Started by"), lines)

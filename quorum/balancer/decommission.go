@@ -76,10 +76,10 @@ func (b *Balancer) startDecommission(in controller.Input, id kafka.BrokerID, c *
 	}
 	switch {
 	case remaining < c.factor:
-		return nil, errcode.New(errcode.InvalidReplicationFactor, "Cannot decommission broker %d: topic %s has a replication factor of %d, but only %s would "+
-			"remain. Add a broker, or lower the replication factor.", id, c.topic, c.factor, count(remaining, "broker", "brokers"))
+		return nil, errcode.New(errcode.InvalidReplicationFactor, "Topic %s has a replication factor of %d, but only %s would remain. "+
+			"Add a broker, or lower the replication factor.", c.topic, c.factor, count(remaining, "broker", "brokers"))
 	case remaining == 0:
-		return nil, errcode.New(errcode.InvalidReplicationFactor, "Cannot decommission broker %d: no other broker would remain.", id)
+		return nil, errcode.New(errcode.InvalidReplicationFactor, "No other broker would remain.")
 	}
 	result.Warnings = b.decommissionWarnings(in, id, c)
 	d := balancerstate.Decommission{Principal: shortened(in.Caller.Principal), StartedMs: in.NowMs, Replicas: c.replicas}

@@ -163,7 +163,7 @@ func (d *decommission) detached(ctx context.Context, cause error) error {
 	if ctx.Err() != nil {
 		cause = errors.New("interrupted")
 	}
-	return fmt.Errorf("%w: the replicas of broker %d keep moving: %s", cause, d.report.Broker,
+	return fmt.Errorf("%w: the decommission of broker %d remains in progress: %s", cause, d.report.Broker,
 		d.connection.AddToAdvice(d.cmd, fmt.Sprintf("resume waiting with `kvorum cluster decommission %d`, or add --cancel to cancel it", d.report.Broker)))
 }
 

@@ -25,6 +25,7 @@ const (
 	advisoryPlan         = "balancer-plan"
 	advisoryUnfixable    = "balancer-cannot-fix"
 	advisoryPaused       = "balancer-paused"
+	advisoryHealing      = "balancer-healing"
 	advisoryMaintenance  = "maintenance-mark"
 	advisoryDecommission = "decommission"
 )
@@ -54,6 +55,12 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 	if i := slices.IndexFunc(s.Holds, func(h balancer.Hold) bool { return h.Kind == balancer.HoldOperator }); i >= 0 {
 		all = append(all, advisory{Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`"})
 	}
+	if id, ms, ok := nextHealing(s); ok {
+		all = append(all, advisory{
+			Kind: advisoryHealing, Summary: fmt.Sprintf("unless broker %d returns within %v, the balancer tries to replace its replicas", id, wholeSeconds(ms)),
+			Remedy: fmt.Sprintf("if the broker will not return, run `kvorum cluster decommission %d`", id),
+		})
+	}
 	for _, m := range s.Maintenance {
 		if s.Plan.TotalMoves == 0 && !balancing.Executes(s) {
 			continue // It holds nothing back.
@@ -77,6 +84,21 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 		}
 	}
 	return all
+}
+
+// nextHealing returns a broker that is down and the time until it counts as lost, if that is all that a balancer in auto mode waits for.
+func nextHealing(s *balancer.Status) (id int32, ms int64, ok bool) {
+	if s.Mode != balancer.ModeAuto || len(s.Holds) != 1 || s.Holds[0].Kind != balancer.HoldRestart {
+		return 0, 0, false
+	}
+	h := s.Holds[0]
+	for _, b := range s.Brokers {
+		// The state dates from the last evaluation. The hold of a broker that has returned since then began after that evaluation.
+		if slices.Contains(h.Brokers, b.ID) && b.State == balancer.BrokerDown && b.Replicas > 0 && h.SinceMs <= s.LastEvaluationMs {
+			return b.ID, h.UntilMs - s.NowMs, true
+		}
+	}
+	return 0, 0, false
 }
 
 // maxAdvisoryMoves is the number of planned moves in the text of an advisory.
