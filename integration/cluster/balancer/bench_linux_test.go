@@ -9,15 +9,20 @@ import (
 // baselinePeriod is how long the latency is measured before the disturbance, and again after convergence.
 const baselinePeriod = 15 * time.Second
 
-// BenchmarkBalancer reports the produce latency during each scenario, and the bytes moved against their lower bound. The cluster holds 1.1 GB and
-// receives 1,000 records per second with acks=all. Only the interval and the down time are shorter than their defaults.
+// BenchmarkBalancer reports the produce latency during each scenario, and the bytes moved against their lower bound. The cluster receives 1,000
+// records per second with acks=all, and holds 1.1 GB except in the hot scenario. Only the interval and the down time are shorter than their defaults.
 //
 // "moving" covers the time from the first move to the last. "overall" covers the time from the disturbance to convergence, so it includes the start
 // of the new brokers or the failover of the lost one.
 func BenchmarkBalancer(b *testing.B) {
 	for _, s := range scenarios {
 		b.Run(s.name, func(b *testing.B) {
-			r := startRun(b, s, size{partitionBytes: 2 << 20, recordsPerSecond: 500, recordBytes: 100}, 2*time.Second, "broker.down.ms=5000")
+			z := size{partitionBytes: 2 << 20, recordsPerSecond: 500, recordBytes: 100}
+			if s.end.Traffic > 0 {
+				// The initial fill counts as traffic for several minutes, and a large one would hide the hot topic.
+				z.partitionBytes = fillRecordBytes
+			}
+			r := startRun(b, s, z, 2*time.Second, "broker.down.ms=5000")
 			time.Sleep(baselinePeriod)
 			o := r.play()
 			time.Sleep(baselinePeriod)

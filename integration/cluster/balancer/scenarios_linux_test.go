@@ -86,7 +86,7 @@ func startRun(t testing.TB, s scenario, z size, interval time.Duration, configs 
 	r := &run{testbed: formatTestbed(t), scenario: s, size: z, disks: map[int32]*disk.Disk{}}
 	perBroker := int64(3*basePartitions*z.partitionBytes) * replicationFactor / 6
 	for _, n := range slices.Concat(r.Nodes, r.spares) {
-		capacity := 24 * perBroker
+		capacity := max(24*perBroker, 1<<30)
 		if s.smallDisk && n.ID == 6 {
 			capacity = 6 * perBroker
 		}
