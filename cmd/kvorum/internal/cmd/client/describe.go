@@ -180,6 +180,9 @@ func describeNotes(c *clients.Client, allBrokers bool) (notes []string) {
 		if i.OmittedMetrics > 0 {
 			notes = append(notes, fmt.Sprintf("Not shown: %s of instance %s, because of the size limit or because the principal may not describe the topic.",
 				output.Count(i.OmittedMetrics, "data point"), i.ID))
+		} else if len(i.Metrics) == 0 && !i.PushedAt.IsZero() {
+			notes = append(notes, fmt.Sprintf("The latest push of instance %s contained no metrics. The client had no values to report for the "+
+				"subscribed prefixes.", i.ID))
 		}
 	}
 	if text, ok := noMetricsNotes[clients.PushStateOf(c, allBrokers)]; ok && !c.Internal {
