@@ -42,7 +42,8 @@ type Options struct {
 // Serving holds the addresses on which a node serves.
 type Serving struct {
 	ClusterID string
-	// Client is the address of the broker's first listener. It is nil on a controller-only node.
+	// Client is the address of the broker's first listener. It is nil on a controller-only node, and on a combined node that runs only its
+	// controller because its broker was decommissioned.
 	Client net.Addr
 	// Controller is the address of the first controller listener on a combined node. It is nil on other nodes.
 	Controller net.Addr

@@ -70,6 +70,9 @@ func (c *Cluster) start(ctx context.Context, m *member) error {
 	defer cancelTimeout()
 	select {
 	case at := <-serving:
+		if at.Client == nil { // The node keeps running as the controller.
+			return fmt.Errorf("broker %d failed to start: it was decommissioned", m.id)
+		}
 		m.setAddresses(at)
 		return nil
 	case err := <-ended:

@@ -28,7 +28,7 @@ func interruptDecommission(t *testing.T, line string) {
 }
 
 func TestDecommissionWithBalancer(t *testing.T) {
-	startBalancerCluster(t, 3, 2)
+	cluster := startBalancerCluster(t, 3, 2)
 	wantFailure(t, "cluster decommission three", "invalid broker ID")
 	wantFailure(t, "cluster decommission 9", "broker 9", "kvorum cluster brokers")
 	wantFailure(t, "cluster decommission 3 --throttle 1MB", "kvorum.balancer.throttle.bytes.per.second")
@@ -52,6 +52,10 @@ func TestDecommissionWithBalancer(t *testing.T) {
 	want(t, done(t, "cluster", "decommission", "3", "-o", "json"), `"state": "done"`)
 	awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
 	want(t, done(t, "metadata", "blame", "/topics/orders/0"), "goal drain")
+	cluster.Stop(3)
+	if err := cluster.Start(t.Context(), 3); err == nil || !strings.Contains(err.Error(), "decommissioned") {
+		t.Errorf("starting the decommissioned broker: %v", err)
+	}
 }
 
 func TestHealthAnnouncesHealing(t *testing.T) {

@@ -132,7 +132,9 @@ func (f *devFlags) serve(cmd *cobra.Command, logger *slog.Logger) error {
 		err = node.Run(cmd.Context(), cfg, node.Options{
 			Logger: logger, ShutdownTimeout: devShutdownTimeout, Console: NewConsole,
 			Ready: func(s node.Serving) {
-				logServing(logger, s)
+				if logServing(logger, s); s.Client == nil { // The broker was decommissioned, which the node has logged.
+					return
+				}
 				for _, warning := range f.warnings(cfg) {
 					if f.logs.format == cli.JSONLogs {
 						logger.Warn(warning)
