@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"kvorum/broker/telemetry"
 	"kvorum/broker/telemetry/core"
@@ -59,7 +60,7 @@ var (
 
 // The aggregates of the metrics that clients push. The name of a client's metric is a label, so a client cannot create or imitate a metric family.
 var (
-	aggregateLabels      = []string{"metric", "principal", "client_software_name", "client_id"}
+	aggregateLabels      = []string{"client_id", "client_software_name", "metric", "principal"} // sorted, as in a scrape
 	clientCounterMetrics = []metric[*core.Series]{{
 		desc: prometheus.NewDesc("kvorum_client_counter_total", "Total increase of a counter that clients push.", aggregateLabels, nil),
 		kind: prometheus.CounterValue, read: func(s *core.Series) float64 { return s.Sum },
@@ -73,6 +74,42 @@ var (
 			func(s *core.Series) int64 { return s.Count }, aggregateLabels...),
 	}
 )
+
+// aggregateSample is one value of an aggregate. A scrape can have 18,000 of them, so the samples of an aggregate share their labels, which
+// prometheus.NewConstMetric would allocate and validate for each sample.
+type aggregateSample struct {
+	family *metric[*core.Series]
+	labels []*dto.LabelPair
+	value  float64
+}
+
+// Desc implements prometheus.Metric.
+func (s *aggregateSample) Desc() *prometheus.Desc { return s.family.desc }
+
+// Write implements prometheus.Metric.
+func (s *aggregateSample) Write(out *dto.Metric) error {
+	if out.Label = s.labels; s.family.kind == prometheus.CounterValue {
+		out.Counter = &dto.Counter{Value: &s.value}
+	} else {
+		out.Gauge = &dto.Gauge{Value: &s.value}
+	}
+	return nil
+}
+
+// collectAggregate emits the samples of an aggregate. Its labels are already printable.
+func collectAggregate(out chan<- prometheus.Metric, s *core.Series) {
+	labels := make([]*dto.LabelPair, len(aggregateLabels))
+	for i, value := range []*string{&s.ClientID, &s.SoftwareName, &s.Metric, &s.Principal} {
+		labels[i] = &dto.LabelPair{Name: &aggregateLabels[i], Value: value}
+	}
+	families := clientGaugeMetrics
+	if s.Counter {
+		families = clientCounterMetrics
+	}
+	for i := range families {
+		out <- &aggregateSample{&families[i], labels, families[i].read(s)}
+	}
+}
 
 func (c collector) telemetry(out chan<- prometheus.Metric) {
 	if c.b.telemetry == nil {
@@ -92,10 +129,6 @@ func (c collector) telemetry(out chan<- prometheus.Metric) {
 		collect(out, forwarderDropMetrics, stats.Failed, "request_failed")
 	}
 	for i := range snapshot.Series {
-		s, metrics := &snapshot.Series[i], clientGaugeMetrics
-		if s.Counter {
-			metrics = clientCounterMetrics
-		}
-		collect(out, metrics, s, s.Metric, s.Principal, s.SoftwareName, s.ClientID)
+		collectAggregate(out, &snapshot.Series[i])
 	}
 }
