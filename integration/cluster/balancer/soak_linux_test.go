@@ -41,8 +41,8 @@ func TestBalancerConvergesAndRests(t *testing.T) {
 
 // rest checks that the balancer keeps evaluating for quietPeriod, and neither plans nor starts a move.
 func (r *run) rest(o outcome) {
-	for s := o.status; time.Since(o.converged) < quietPeriod; {
-		if s = r.awaitEvaluations(1); s.Plan.TotalMoves > 0 || len(s.Moving) > 0 {
+	for time.Since(o.converged) < quietPeriod {
+		if s := r.awaitEvaluations(1); s.Plan.TotalMoves > 0 || len(s.Moving) > 0 {
 			r.t.Fatalf("%v after convergence, the balancer plans %+v and moves %+v", time.Since(o.converged), s.Plan, s.Moving)
 		}
 		r.check(r.layout().movedSince(o.layout))
