@@ -16,17 +16,24 @@ const (
 	minRequests = 20
 	// minLatencyRiseMicros is a rise in latency that is too small to act on, however low the baseline.
 	minLatencyRiseMicros = 2000
+	// minStartPauseMs and maxStartPauseMs separate the steps that start moves, without back-off and with full back-off. That is about 240 moves per second,
+	// and about one.
+	minStartPauseMs, maxStartPauseMs = 50, 800
 )
 
 // backOff slows the moves down while the cluster does worse than it did before they began.
 type backOff struct {
-	// level is the number of times that the rate and the moves per broker are halved. reason explains the last increase.
+	// level is the number of times that the rate, the moves per broker and the frequency of starts are halved. reason explains the last increase.
 	level      int
 	reason     string
 	adjustedMs int64
 	// isrSuffers is true while more replicas are out of sync than before the moves. No move starts then. isrHealthyMs is when it was last false.
 	isrSuffers   bool
 	isrHealthyMs int64
+
+	// measuring is true from the start of a move until a report has been requested, which may be after the move has ended. disturbed is true from the start
+	// of a move until a report covers a period without moves.
+	measuring, disturbed bool
 
 	// These are the baselines: each broker's 99th percentile of produce latency in microseconds, and the number of lagging replicas.
 	latency map[kafka.BrokerID]int64
@@ -36,12 +43,41 @@ type backOff struct {
 // rate returns the rate at which each broker may copy existing data, in bytes per second.
 func (b *Balancer) rate() int64 { return b.settings.ThrottleBytesPerSecond >> b.backOff.level }
 
+// startPauseMs returns the time between the steps that start moves. Each move briefly disturbs clients however little it copies, because every broker
+// applies its metadata changes, and clients must follow a new leader.
+func (b *Balancer) startPauseMs() int64 {
+	return max(min(b.settings.IntervalMs, maxStartPauseMs)>>(maxBackOffLevel-b.backOff.level), minStartPauseMs)
+}
+
+// startsPerStep returns the number of moves that one step may start.
+func (b *Balancer) startsPerStep() int { return max(maxWritesPerStep>>b.backOff.level, 1) }
+
+// startSlowly backs off fully before the first move of a series, if clients are producing. At the full rate, small partitions would all have moved before the
+// first report could show the effect on latency.
+func (b *Balancer) startSlowly() {
+	if o := &b.backOff; !o.disturbed && len(o.latency) > 0 {
+		o.level, o.reason, o.adjustedMs = maxBackOffLevel, "moves start slowly while clients are producing", b.in.NowMs
+	}
+}
+
+// noteStart makes sure that a report covers a move that has just started, even if the move ends at once.
+func (b *Balancer) noteStart() {
+	if o := &b.backOff; !o.disturbed {
+		b.schedule.sampleAtMs = b.in.NowMs + b.settings.sampleMs()
+	}
+	b.backOff.measuring, b.backOff.disturbed = true, true
+	b.counters.MovesStarted++
+}
+
 // adjustBackOff compares a report with the baselines, or updates the baselines if no move was in progress. A controller that inherits moves takes its
 // first report as the baseline.
 func (b *Balancer) adjustBackOff(r *Result, moving bool) {
 	o, lagging, reason := &b.backOff, 0, ""
 	for _, n := range r.lagging {
 		lagging += n
+	}
+	if o.disturbed = moving || o.measuring; !o.disturbed {
+		o.level = 0
 	}
 	if !moving || o.latency == nil {
 		o.updateBaselines(r, lagging)
@@ -68,7 +104,7 @@ func (b *Balancer) adjustBackOff(r *Result, moving bool) {
 		b.loop.Note(false, "balancer: lowering the throttle to %d bytes per second: %s", b.rate(), reason)
 	case reason == "" && o.level > 0:
 		o.level, o.adjustedMs = o.level-1, b.in.NowMs
-		b.plan.startSoon(b.in.NowMs)
+		b.startSoon()
 		b.loop.Note(false, "balancer: raising the throttle to %d bytes per second", b.rate())
 	}
 }

@@ -146,7 +146,7 @@ func (b *Balancer) end(m move, e ending, changes []record.Message) {
 	if e.outcome != api.OutcomeCompleted {
 		b.invalidatePlan(b.settings.replanMs()) // the plan counted on the move
 	}
-	b.plan.startSoon(b.in.NowMs)
+	b.startSoon()
 	b.replanIfDone()
 }
 

@@ -73,7 +73,7 @@ func (b *Balancer) assess() {
 		b.invalidatePlan(b.settings.sampleMs())
 	}
 	if len(a.holds) == 0 && len(before.holds) > 0 {
-		b.plan.startSoon(now)
+		b.startSoon()
 	}
 	b.logHolds(before.holds)
 	b.view = nil

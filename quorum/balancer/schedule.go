@@ -39,6 +39,9 @@ func (b *Balancer) evaluateWithin(delayMs int64) {
 	b.view = nil
 }
 
+// needsSample reports whether moves are in progress, or have been since the last report was requested.
+func (b *Balancer) needsSample() bool { return len(b.stored.moves.Entries) > 0 || b.backOff.measuring }
+
 // nextTaskMs returns the time of the next task, or 0 if there is none.
 func (b *Balancer) nextTaskMs() (next int64) {
 	if b.schedule.running != nil {
@@ -47,7 +50,7 @@ func (b *Balancer) nextTaskMs() (next int64) {
 	if b.evaluates() {
 		next = b.schedule.evaluateAtMs
 	}
-	if len(b.stored.moves.Entries) > 0 {
+	if b.needsSample() {
 		next = earliest(next, max(b.schedule.sampleAtMs, b.activatedMs))
 	}
 	return next
@@ -59,7 +62,8 @@ func (b *Balancer) nextTask() *Task {
 		return nil
 	}
 	b.tasks++
-	t := &Task{Image: b.in.Image, number: b.tasks, stored: b.stored}
+	t := &Task{Image: b.in.Image, number: b.tasks, stored: b.stored, moving: b.needsSample()}
+	b.backOff.measuring = false
 	if s := &b.schedule; b.evaluates() && s.evaluateAtMs != 0 && b.in.NowMs >= s.evaluateAtMs {
 		s.evaluateAtMs = 0
 		t.Query.All = true
@@ -92,7 +96,7 @@ func (b *Balancer) Accept(nowMs int64, r *Result) {
 		}
 	}
 	b.recordProgress(r)
-	b.adjustBackOff(r, len(t.stored.moves.Entries) > 0)
+	b.adjustBackOff(r, t.moving)
 	if r.evaluation != nil {
 		b.acceptEvaluation(r.evaluation)
 	}
@@ -117,7 +121,7 @@ func (b *Balancer) acceptEvaluation(e *evaluation) {
 	b.operator.pins.add(pin{partitions: e.reassigning, atMs: b.in.NowMs}, b.settings.pinMs())
 	if b.evaluationIsCurrent() {
 		b.inferMaintenance(e)
-		b.plan.startSoon(b.in.NowMs)
+		b.startSoon()
 	}
 }
 

@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// startPauseMs separates the steps that start moves. It limits leader changes, each of which briefly disturbs clients, to about 240 per second.
-	startPauseMs = 50
 	// lookahead is the number of planned moves among which a step looks for moves whose brokers are not busy.
 	lookahead = 2048
 	// maxChecksPerStep limits the planned moves that a step compares with the image.
@@ -36,9 +34,9 @@ type plan struct {
 }
 
 // startSoon schedules an attempt to start moves.
-func (p *plan) startSoon(nowMs int64) {
-	if len(p.waiting)+len(p.rest) > 0 {
-		p.startAtMs = max(nowMs, p.startedMs+startPauseMs)
+func (b *Balancer) startSoon() {
+	if p := &b.plan; len(p.waiting)+len(p.rest) > 0 {
+		p.startAtMs = max(b.in.NowMs, p.startedMs+b.startPauseMs())
 	}
 }
 
@@ -76,22 +74,25 @@ func (b *Balancer) startMoves() {
 	more := min(max(lookahead-len(p.waiting), 0), len(p.rest))
 	candidates := slices.Concat(p.waiting, p.rest[:more])
 	p.waiting, p.rest, b.view = make([]*plannedMove, 0, len(candidates)), p.rest[more:], nil
-	busy, checks := b.busyBrokers(), 0
+	b.startSlowly()
+	busy, checks, starts := b.busyBrokers(), 0, 0
 	for _, m := range candidates {
-		if checks >= maxChecksPerStep || b.writes >= maxWritesPerStep || !b.hasSlot(m, busy) {
+		if checks >= maxChecksPerStep || starts >= b.startsPerStep() || b.writes >= maxWritesPerStep || !b.hasSlot(m, busy) {
 			p.waiting = append(p.waiting, m)
 			continue
 		}
 		checks++
 		if obstacle := b.start(m); obstacle != "" {
 			p.postpone(m, obstacle)
-		} else if copies(&m.Move) {
+			continue
+		}
+		if starts++; copies(&m.Move) {
 			occupy(busy, &m.Move, m.source)
 		}
 	}
 	if checks > 0 || b.writes >= maxWritesPerStep {
 		p.startedMs = b.in.NowMs
-		p.startSoon(b.in.NowMs)
+		b.startSoon()
 	}
 	if checks > 0 && len(p.deferred) == 0 {
 		b.replanIfDone()
@@ -156,7 +157,7 @@ func (b *Balancer) start(m *plannedMove) (obstacle string) {
 		if !b.write(m.Goal, kmsg.AlterPartitionAssignments, controller.Reorder(b.in, controller.PartitionKey(m.key), m.To, true)) {
 			return writeFailed
 		}
-		b.counters.MovesStarted++
+		b.noteStart()
 		b.recordEnd(started, completed)
 		return ""
 	}
@@ -170,10 +171,7 @@ func (b *Balancer) start(m *plannedMove) (obstacle string) {
 		}
 		return writeFailed
 	}
-	b.counters.MovesStarted++
-	if len(b.stored.moves.Entries) == 1 {
-		b.schedule.sampleAtMs = b.in.NowMs + b.settings.sampleMs()
-	}
+	b.noteStart()
 	b.loop.Note(false, "balancer: moving %s-%d from %v to %v for goal %s: %s", m.Topic, m.key.Partition, m.From, m.To, m.Goal, m.Reason)
 	return ""
 }

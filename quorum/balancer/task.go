@@ -18,6 +18,8 @@ type Task struct {
 
 	number uint64
 	stored stored
+	// moving is true if the report covers a period with moves.
+	moving bool
 	// planning is nil unless the task is an evaluation.
 	planning *planning
 }

@@ -188,7 +188,9 @@ func (w *world) loads(im *image.Image) load.Snapshot {
 			}
 		}
 		report.Dirs = []load.Dir{{Path: "/data", TotalBytes: diskBytes, UsableBytes: max(diskBytes-used, 0)}}
-		report.Latency = load.Latency{Requests: 1000, P99Micros: max(w.p99Micros[b.ID], 5000)}
+		if len(w.p99Micros) > 0 { // Clients produce only in the stories that set a latency.
+			report.Latency = load.Latency{Requests: 1000, P99Micros: max(w.p99Micros[b.ID], 5000)}
+		}
 		s[b.ID] = report
 	}
 	return s
