@@ -2,7 +2,7 @@
 
 .PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
-.PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
+.PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -99,6 +99,16 @@ bench-provision:
 bench-console:
 	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 5x ./integration/operations/console
 	KVORUM_BENCH=1 go test -run '^$$' -bench SearchAgainstConsume -benchtime 3x ./console/browse
+
+# The balancer's planning time, its longest step on the controller loop, and produce latency during moves. Needs root and takes about eight minutes.
+bench-balancer:
+	KVORUM_BENCH=1 go test -run '^$$' -bench Plan ./internal/balance
+	KVORUM_BENCH=1 go test -run '^$$' -bench BalancerStep -benchtime 1x ./quorum/core
+	go test -run '^$$' -bench Balancer -timeout 20m ./integration/cluster/balancer
+
+# The CPU time and memory of a broker to which 10,000 clients push metrics. Takes about three minutes.
+bench-telemetry:
+	KVORUM_BENCH=1 go test -run '^$$' -bench ClientTelemetry -benchtime 4x ./integration/operations/monitoring
 
 # Regenerates the screenshots of docs/operate/console.md after six minutes of load. Needs the Debian packages chromium and fonts-liberation.
 pictures:
