@@ -102,7 +102,7 @@ bench-console:
 
 # The balancer's planning time, its longest step on the controller loop, and produce latency during moves. Needs root and takes about eight minutes.
 bench-balancer:
-	KVORUM_BENCH=1 go test -run '^$$' -bench Plan ./internal/balance
+	KVORUM_BENCH=1 go test -run '^$$' -bench 'Plan|HotTopics' ./internal/balance
 	KVORUM_BENCH=1 go test -run '^$$' -bench BalancerStep -benchtime 1x ./quorum/core
 	go test -run '^$$' -bench Balancer -timeout 20m ./integration/cluster/balancer
 
