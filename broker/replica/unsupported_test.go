@@ -141,6 +141,8 @@ var topicVerdicts = map[string]struct {
 	"leader.replication.throttled.replicas":   {elsewhere, "*"},    // throttle.go
 	"unclean.leader.election.enable":          {elsewhere, "true"}, // the controllers
 	"unclean.recovery.strategy":               {elsewhere, "None"}, // the controllers
+	"kvorum.balancer.exclude":                 {elsewhere, "true"}, // the controllers
+	"kvorum.balancer.leader.racks":            {elsewhere, "a"},    // the controllers
 
 	"preallocate": {harmless, "true"},
 
