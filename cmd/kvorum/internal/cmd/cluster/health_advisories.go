@@ -45,7 +45,8 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 			Remedy: "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
 		})
 	}
-	if n := len(s.Findings) + s.OmittedFindings; len(s.Findings) > 0 {
+	// Only an operator who relies on the balancer needs to hear what it cannot do. Otherwise a laptop with a mostly full disk would always have an advisory.
+	if n := len(s.Findings) + s.OmittedFindings; len(s.Findings) > 0 && balancing.Executes(s) {
 		summary := fmt.Sprintf("the balancer cannot meet the %s goal: %s", s.Findings[0].Goal, s.Findings[0].Message)
 		if n > 1 {
 			summary += fmt.Sprintf(" (and %d more)", n-1)
