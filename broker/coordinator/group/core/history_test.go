@@ -140,7 +140,7 @@ func TestEveryRebalanceHasAReason(t *testing.T) {
 			}
 		}
 	})
-	if len(seen) < 3 {
+	if len(seen) < 3 && !testing.Short() { // With -short, rapid runs too few cases for this coverage.
 		t.Errorf("test covered too few causes: %v", seen)
 	}
 }

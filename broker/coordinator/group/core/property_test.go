@@ -315,7 +315,7 @@ func (p *population) invariants() {
 func TestLiveStateIsReplayedState(t *testing.T) {
 	settled := 0
 	defer func() {
-		if settled < 50 {
+		if settled < 50 && !testing.Short() { // With -short, rapid runs too few cases for this coverage.
 			t.Errorf("groups became stable only %d times, want at least 50 for useful coverage", settled)
 		}
 	}()
