@@ -83,15 +83,8 @@ func (c *Client) externalRates(ctx context.Context, now map[int32]rates) (map[in
 // restoreRates removes the reassignment rates and restores the previous rates that this Client has saved.
 func (c *Client) restoreRates(ctx context.Context) error {
 	set, foreign := c.rates.forget()
-	m, err := c.Metadata(ctx)
-	if err != nil {
-		return err
-	}
-	now := ratesOf(ctx, c.Cluster, m.Brokers.NodeIDs())
-	wanted := map[int32]map[string]*string{}
-	for _, b := range m.Brokers.NodeIDs() {
-		is, responded := now[b]
-		before, own := set[b]
+	return c.updateRates(ctx, func(broker int32, is rates, responded bool) map[string]*string {
+		before, own := set[broker]
 		changes := map[string]*string{}
 		for _, key := range []string{leaderRate, followerRate} {
 			if is.marked(key) || foreign && is[key] != "" && !is.ofBalancer(key) || !responded && own {
@@ -101,16 +94,22 @@ func (c *Client) restoreRates(ctx context.Context) error {
 				}
 			}
 		}
-		if len(changes) > 0 {
-			wanted[b] = changes
-		}
-	}
-	return alterRates(ctx, c.Cluster, wanted)
+		return changes
+	})
 }
 
 // dropRates removes the rates of all live brokers, except those that the balancer set.
 func (c *Client) dropRates(ctx context.Context) error {
 	c.rates.forget()
+	return c.updateRates(ctx, func(_ int32, is rates, _ bool) map[string]*string {
+		changes := map[string]*string{leaderRate: nil, followerRate: nil}
+		maps.DeleteFunc(changes, func(key string, _ *string) bool { return is.ofBalancer(key) })
+		return changes
+	})
+}
+
+// updateRates reads the rates of the live brokers, and applies the changes that decide returns for each. A broker that did not respond has no rates.
+func (c *Client) updateRates(ctx context.Context, decide func(broker int32, is rates, responded bool) map[string]*string) error {
 	m, err := c.Metadata(ctx)
 	if err != nil {
 		return err
@@ -118,9 +117,8 @@ func (c *Client) dropRates(ctx context.Context) error {
 	now := ratesOf(ctx, c.Cluster, m.Brokers.NodeIDs())
 	wanted := map[int32]map[string]*string{}
 	for _, b := range m.Brokers.NodeIDs() {
-		changes := map[string]*string{leaderRate: nil, followerRate: nil}
-		maps.DeleteFunc(changes, func(key string, _ *string) bool { return now[b].ofBalancer(key) })
-		if len(changes) > 0 {
+		is, responded := now[b]
+		if changes := decide(b, is, responded); len(changes) > 0 {
 			wanted[b] = changes
 		}
 	}
