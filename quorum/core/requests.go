@@ -143,12 +143,8 @@ func (c *Core) stepRequest(ev Request) {
 		panic(fmt.Sprintf("core: API %s (%d) is bound to the loop, which has no decision for it", kmsg.NameForKey(ev.Body.Key()), ev.Body.Key()))
 	}
 	if !d.preMigration {
-		switch state := c.pending.ZkMigrationState(); {
-		case state == image.ZkPreMigration:
-			reject(errcode.New(errcode.NotController, "The controller is in pre-migration mode: changes are rejected until the ZooKeeper metadata has been copied"))
-			return
-		case state == image.ZkNone && c.cfg.Settings.ZooKeeperMigration:
-			reject(errcode.New(errcode.NotController, "The migration was rolled back: the ZooKeeper-mode brokers have their own controller again"))
+		if err := c.checkControlsMetadata(); err != nil {
+			reject(err)
 			return
 		}
 	}
@@ -169,15 +165,7 @@ func (c *Core) stepRequest(ev Request) {
 		return
 	}
 	if err := c.applyWithAuthor(ev, decision, d.visible); err != nil {
-		code, message := errcode.From(err)
-		text := code.Message()
-		if message != nil {
-			text = *message
-		}
-		if code == errcode.UnknownServerError {
-			c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Cause: err})
-		}
-		reject(errcode.New(code, "%s", text))
+		reject(c.applyFailure(ev, err))
 		return
 	}
 	if d.visible {
@@ -191,6 +179,30 @@ func (c *Core) stepRequest(ev Request) {
 		id: ev.ID, need: c.next, deadlineMs: ev.DeadlineMs, response: response,
 		brokers: d.visible && len(decision.Records) > 0,
 	})
+}
+
+// checkControlsMetadata returns NOT_CONTROLLER if ZooKeeper controls the metadata, which is before a migration has copied it and after a rollback.
+func (c *Core) checkControlsMetadata() *errcode.Error {
+	switch state := c.pending.ZkMigrationState(); {
+	case state == image.ZkPreMigration:
+		return errcode.New(errcode.NotController, "The controller is in pre-migration mode: changes are rejected until the ZooKeeper metadata has been copied")
+	case state == image.ZkNone && c.cfg.Settings.ZooKeeperMigration:
+		return errcode.New(errcode.NotController, "The migration was rolled back: the ZooKeeper-mode brokers have their own controller again")
+	}
+	return nil
+}
+
+// applyFailure returns the error for a request whose decision could not be applied, and logs the cause if the error does not explain it.
+func (c *Core) applyFailure(ev Request, err error) *errcode.Error {
+	code, message := errcode.From(err)
+	text := code.Message()
+	if message != nil {
+		text = *message
+	}
+	if code == errcode.UnknownServerError {
+		c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Cause: err})
+	}
+	return errcode.New(code, "%s", text)
 }
 
 // afterRegistration starts the broker's session.
