@@ -22,7 +22,7 @@ func pauseButton(v *web.Request, s *balancer.Status) markup.Part {
 
 func planPause(v *web.Request) (*web.Plan, error) {
 	return planChange(v, balancer.Change{Action: balancer.Pause, Reason: v.Posted("reason")}, web.Step{Before: new("running"), After: new("paused")},
-		&web.Plan{Title: "Pause the balancer", Button: "Pause", Note: "Moves in progress continue. No others start, including those of a decommission."})
+		&web.Plan{Title: "Pause the balancer", Button: "Pause", Note: "Moves in progress continue. No other moves start, even for a decommission."})
 }
 
 func planResume(v *web.Request) (*web.Plan, error) {

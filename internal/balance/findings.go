@@ -74,7 +74,7 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 		switch {
 		case !b.receives || p.on(b):
 		case b.disk.fill(p.size) == marks && (i == len(p.now) || s.mayVacateTo(p, i, b)):
-			return NoRoom
+			return NoDiskSpace
 		default:
 			kind = TooFewRacks
 		}
@@ -86,7 +86,7 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 func (s *state) rackObstacle(p *partition) FindingKind {
 	for i, b := range p.now {
 		if b.receives && p.coversRack(b.rack, i) {
-			return NoRoom
+			return NoDiskSpace
 		}
 	}
 	return Uneven
@@ -116,7 +116,7 @@ var obstacles = map[FindingKind]string{
 	NoSource:      "there is no live, in-sync leader to copy from: start a broker that has the data",
 	TooFewBrokers: "no other broker can receive a replica: add a broker, or lower the replication factor",
 	TooFewRacks:   "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
-	NoRoom:        "no suitable broker has enough disk space: add disk space or brokers, or shorten the retention",
+	NoDiskSpace:   "no suitable broker has enough disk space: add disk space or brokers, or shorten the retention",
 	Uneven:        "the brokers that share a rack are down, draining or cordoned: start or uncordon them",
 }
 
@@ -129,12 +129,12 @@ func (s *state) checkBroker(b *broker) (found []Finding) {
 			continue
 		}
 		if _, used := s.contents(b, i); used > highMark.of(d, s.DiskThreshold) {
-			add(NoRoom, DiskUsage, s.describeDir(b, d, used)+"; no more replicas can move out of it: add disk space or brokers, or shorten the retention")
+			add(NoDiskSpace, DiskUsage, s.describeDir(b, d, used)+"; no more replicas can move out of it: add disk space or brokers, or shorten the retention")
 		}
 	}
 	if s.pursues(ReplicaCount) && s.uneven(b, replicas) {
 		if b.excess(replicas) < 0 && b.disk.shortfall < unlimited {
-			add(NoRoom, ReplicaCount, b.describe(replicas)+"; it has too little disk space for more")
+			add(NoDiskSpace, ReplicaCount, b.describe(replicas)+"; it has too little disk space for more")
 		} else {
 			add(Uneven, ReplicaCount, b.describe(replicas)+"; racks, disk space or partitions that may not move prevent a better balance")
 		}

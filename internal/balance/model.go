@@ -156,7 +156,7 @@ type FindingKind string
 const (
 	TooFewRacks       FindingKind = "too-few-racks"       // a partition would need a broker in another rack
 	TooFewBrokers     FindingKind = "too-few-brokers"     // every broker that could receive a replica already has one
-	NoRoom            FindingKind = "no-room"             // no suitable broker has enough disk space
+	NoDiskSpace       FindingKind = "no-disk-space"       // no suitable broker has enough disk space
 	PartitionTooLarge FindingKind = "partition-too-large" // a single partition exceeds a broker's share of traffic
 	NoSource          FindingKind = "no-source"           // a partition has no live, in-sync leader to copy from
 	Uneven            FindingKind = "uneven"              // no permitted move brings a broker within the tolerance

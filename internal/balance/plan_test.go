@@ -72,7 +72,7 @@ func TestDecisionsForOnePartition(t *testing.T) {
 			func(b []balance.Broker, _ *balance.Partition) {
 				b[0].Draining, b[1].Dirs = true, []balance.Dir{disk(0), disk(90)}
 			},
-			"drain: no-room, disk-usage: no-room"},
+			"drain: no-disk-space, disk-usage: no-disk-space"},
 		{"full disk", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Dirs = []balance.Dir{disk(81)} }, "disk-usage [2 3]"},
 		{"disk at the threshold", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Dirs = []balance.Dir{disk(80)} }, ""},
 		{"full disk that holds the replica", []int32{1, 3}, 0,
@@ -82,11 +82,11 @@ func TestDecisionsForOnePartition(t *testing.T) {
 		{"full disk that does not hold the replica", []int32{1, 3}, 0,
 			func(b []balance.Broker, p *balance.Partition) {
 				b[0].Dirs, p.Dirs = []balance.Dir{disk(1), disk(81)}, []int{0, 0}
-			}, "disk-usage: no-room"},
+			}, "disk-usage: no-disk-space"},
 		{"full disk keeps the racks", []int32{1, 3}, 0,
 			func(b []balance.Broker, _ *balance.Partition) {
 				b[0].Dirs, b[1].Dirs = []balance.Dir{disk(81)}, []balance.Dir{disk(79)}
-			}, "disk-usage: no-room"},
+			}, "disk-usage: no-disk-space"},
 		{"leader rack with a replica", []int32{1, 3}, 0, func(_ []balance.Broker, p *balance.Partition) { p.LeaderRacks = []string{"b"} }, "leader-racks [3 1]"},
 		{"leader rack without a replica", []int32{1}, 0, func(_ []balance.Broker, p *balance.Partition) { p.LeaderRacks = []string{"b"} }, "leader-racks [3]"},
 		{"leader rack that does not exist", []int32{1}, 0, func(_ []balance.Broker, p *balance.Partition) { p.LeaderRacks = []string{"z"} },
@@ -141,7 +141,7 @@ func TestReassignmentInProgressReservesSpace(t *testing.T) {
 	moving := partition("u", 0, 2, 4)
 	moving.ISR, moving.Leader, moving.Frozen, moving.Target, moving.Bytes = []int32{4}, 4, true, []int32{2}, 20*gib
 	c.Partitions = append(c.Partitions, moving)
-	if r := balance.Plan(c, balance.Options{}); summary(r) != "drain: no-room" || r.After[1].Replicas != 1 || r.After[3].Replicas != 0 {
+	if r := balance.Plan(c, balance.Options{}); summary(r) != "drain: no-disk-space" || r.After[1].Replicas != 1 || r.After[3].Replicas != 0 {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -174,7 +174,7 @@ func TestFullDisksDoNotTradeReplicas(t *testing.T) {
 		c = execute(c, moves)
 		grow(c, 0.005)
 	}
-	if r := balance.Plan(c, balance.Options{}); len(left) == 0 || len(r.Moves) > 0 || r.Findings[0].Kind != balance.NoRoom {
+	if r := balance.Plan(c, balance.Options{}); len(left) == 0 || len(r.Moves) > 0 || r.Findings[0].Kind != balance.NoDiskSpace {
 		t.Errorf("moved %d partitions, and got %+v once all disks were full", len(left), r)
 	}
 }

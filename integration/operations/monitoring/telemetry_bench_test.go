@@ -31,8 +31,8 @@ const (
 )
 
 // BenchmarkClientTelemetry measures the CPU usage and memory of a broker process to which 10,000 clients push at the default interval. Half of them
-// send the recorded push of a Java producer, and half that of a Java consumer. An iteration is 15 seconds of pushes in real time, and one scrape.
-// The CPU usage includes that of the idle broker. Run it with -benchtime 4x or more, so that it includes garbage collection.
+// send the recorded push of a Java producer, and half the push of a consumer. An iteration is 15 seconds of pushes in real time, and one scrape.
+// The CPU usage includes the broker's idle usage. Run it with -benchtime 4x or more, so that it includes garbage collection.
 func BenchmarkClientTelemetry(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
 	b.Run("prometheus", func(b *testing.B) { benchmarkPushes(b, map[string]string{}) })
