@@ -33,6 +33,9 @@ func Use(t testing.TB, answer string, run func(terminal *os.File)) (shown string
 				_, _ = io.WriteString(user, answer+"\n") // If this fails, the command times out.
 			}
 		}
+		// Linux checks for input before it checks for a closed terminal, so a read can fail although output arrived between the two checks. No more can
+		// arrive now, so reading again returns the rest, and then fails in the same way.
+		_, _ = io.Copy(&text, in)
 		screen <- strings.ReplaceAll(text.String(), "\r\n", "\n")
 	}()
 	run(terminal)
