@@ -16,10 +16,7 @@ import (
 // remain until all of target is in the ISR.
 func BeginMove(in Input, key PartitionKey, target []kafka.BrokerID) []record.Message {
 	pass, ref, c := beginChange(in, key)
-	c.removing, c.adding = without(c.old.Replicas, target), without(target, c.old.Replicas)
-	slices.Sort(c.removing)
-	slices.Sort(c.adding)
-	c.replicas = slices.Concat(target, c.removing)
+	c.reassignTo(target)
 	if planted.Is(planted.DropLastInSyncReplica) && len(c.adding) > 0 {
 		if c.isr = without(c.isr, c.removing); len(c.isr) == 0 {
 			c.isr = target[:1:1]

@@ -71,7 +71,7 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kms
 	return err
 }
 
-// beginReassignment sets the target replicas. Replicas that are being removed are kept until the new ones are in sync (changePartitionReassignment).
+// beginReassignment validates and sets the target replicas of a client's request (changePartitionReassignment).
 func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayResize bool) *errcode.Error {
 	uncordoned := func(id int32) bool {
 		b := p.img.Broker(kafka.BrokerID(id))
@@ -88,6 +88,12 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 	if present := len(without(c.old.Replicas, c.old.Removing)); !mayResize && present != len(target) {
 		return errcode.New(errcode.InvalidReplicationFactor, "The replication factor is changed from %d to %d", present, len(target))
 	}
+	c.reassignTo(target)
+	return nil
+}
+
+// reassignTo sets the target replicas. Replicas that are being removed are kept until the new ones are in sync.
+func (c *partitionChange) reassignTo(target []kafka.BrokerID) {
 	dropped, added := without(c.old.Replicas, target), without(target, c.old.Replicas)
 	slices.Sort(dropped)
 	slices.Sort(added)
@@ -100,7 +106,6 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 	if len(added) > 0 {
 		c.adding = added
 	}
-	return nil
 }
 
 // cancelReassignment restores the replicas from before the reassignment (PartitionReassignmentRevert). If the ISR contains only new replicas, the
