@@ -16,15 +16,63 @@ func (w *World) AdvanceScenarios() {
 // Inject starts a fault and returns the function that ends it, or nil if there is nothing to undo. It ignores fault.StaleCoordinator, which the
 // group workload injects.
 func (w *World) Inject(f fault.Fault) (end func()) {
-	b, c := w.Brokers[f.A%len(w.Brokers)], w.controllers[f.A%len(w.controllers)]
+	b := w.Brokers[f.A%len(w.Brokers)]
+	switch f.Kind {
+	case fault.KillBroker, fault.PauseBroker, fault.StopBroker, fault.RestartIsolated, fault.SecondProcess, fault.JumpClock:
+		return w.injectBrokerFault(b, f)
+	case fault.LosePower, fault.LoseProposed, fault.LoseUnfetched, fault.FailDisk, fault.LoseDisk, fault.BackUpDisk, fault.HideLog:
+		return w.injectStorageFault(b, f)
+	case fault.KillController, fault.PauseController, fault.ElectController, fault.KillDuringQuorumChange:
+		return w.injectControllerFault(w.controllers[f.A%len(w.controllers)], f)
+	case fault.KillControllers, fault.LoseQuorum, fault.KillEverything, fault.LoseAllPower, fault.FullStop:
+		return w.injectOutage(f)
+	case fault.CutOneWay, fault.Isolate, fault.SlowDown, fault.FakeDeath:
+		return w.injectNetworkFault(b, f)
+	case fault.ChangeMinISR, fault.ElectPreferred, fault.MoveReplica:
+		return w.injectAdminRequest(b, f)
+	case fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.SlowFollower, fault.AccuseFalsely:
+		return w.injectPartial(b, f)
+	case fault.StaleCoordinator:
+		return nil
+	default:
+		return w.balancing.inject(b, f)
+	}
+}
+
+// injectBrokerFault starts a fault in a broker's process that leaves its data intact.
+func (w *World) injectBrokerFault(b *Broker, f fault.Fault) (end func()) {
 	switch f.Kind {
 	case fault.KillBroker:
 		return w.down(b, b.kill)
+	case fault.PauseBroker:
+		return w.pause(&b.paused, b.Up, "broker", b.Node())
+	case fault.StopBroker:
+		if b.Up {
+			b.stopping = true
+			return func() { w.Restart(b) }
+		}
+	case fault.RestartIsolated:
+		w.restartIsolated(b, f.Lasts)
+	case fault.SecondProcess:
+		w.secondProcess(b, duplicateKind(f.B)%duplicateKinds)
+	case fault.JumpClock:
+		w.jump(b, int64(f.B%20_000-10_000))
+	}
+	return nil
+}
+
+// injectStorageFault starts a fault that affects the data of one broker.
+func (w *World) injectStorageFault(b *Broker, f fault.Fault) (end func()) {
+	switch f.Kind {
 	case fault.LosePower:
 		return w.lose(b, func() {
 			b.losePower()
 			w.Net.HoldBack(b.Node(), 2*f.Lasts)
 		})
+	case fault.LoseProposed:
+		w.armPowerLoss(b, f.Lasts)
+	case fault.LoseUnfetched:
+		return w.lose(b, b.loseUnfetched)
 	case fault.FailDisk:
 		return w.lose(b, b.failDisk)
 	case fault.LoseDisk:
@@ -32,49 +80,71 @@ func (w *World) Inject(f fault.Fault) (end func()) {
 			b.losePower()
 			b.replaceDisk()
 		})
-	case fault.LoseUnfetched:
-		return w.lose(b, b.loseUnfetched)
-	case fault.PauseBroker:
-		return w.pause(&b.paused, b.Up, "broker", b.Node())
-	case fault.PauseController:
-		return w.pause(&c.paused, c.up, "controller", c.node())
-	case fault.StopBroker:
-		if b.Up {
-			b.stopping = true
-			return func() { w.Restart(b) }
-		}
-	case fault.KillController:
-		return w.downController(c)
-	case fault.KillDuringQuorumChange:
-		w.quorum.armKill(f)
-	case fault.LoseQuorum:
-		w.loseQuorum(f)
-	case fault.FullStop:
-		w.beginFullStop(f)
 	case fault.BackUpDisk:
 		b.backUp()
+	case fault.HideLog:
+		return w.hideLog(b, f.B)
+	}
+	return nil
+}
+
+// injectControllerFault starts a fault that affects one controller.
+func (w *World) injectControllerFault(c *controllerNode, f fault.Fault) (end func()) {
+	switch f.Kind {
+	case fault.KillController:
+		return w.downController(c)
+	case fault.PauseController:
+		return w.pause(&c.paused, c.up, "controller", c.node())
+	case fault.ElectController:
+		w.elect()
+	case fault.KillDuringQuorumChange:
+		w.quorum.armKill(f)
+	}
+	return nil
+}
+
+// injectOutage stops all controllers or all nodes.
+func (w *World) injectOutage(f fault.Fault) (end func()) {
+	switch f.Kind {
 	case fault.KillControllers:
 		w.Event("all controllers killed")
 		return w.downControllers()
+	case fault.LoseQuorum:
+		w.loseQuorum(f)
 	case fault.KillEverything:
 		w.Event("everything killed")
 		return together(w.downControllers(), w.downBrokers((*Broker).kill))
 	case fault.LoseAllPower:
-		if !w.Plan.Flush {
-			return nil
+		if w.Plan.Flush {
+			w.Event("all lost power")
+			return together(w.downControllers(), w.downBrokers((*Broker).losePower))
 		}
-		w.Event("all lost power")
-		return together(w.downControllers(), w.downBrokers((*Broker).losePower))
+	case fault.FullStop:
+		w.beginFullStop(f)
+	}
+	return nil
+}
+
+// injectNetworkFault starts a fault in the connections of a node that keeps running.
+func (w *World) injectNetworkFault(b *Broker, f fault.Fault) (end func()) {
+	switch f.Kind {
 	case fault.CutOneWay:
 		w.Event("partitioned")
 		return w.Net.Cut(w.someNode(f.A), w.someNode(f.B))
 	case fault.Isolate:
 		w.Event("partitioned")
 		return w.isolate(w.someNode(f.A))
-	case fault.ElectController:
-		w.elect()
-	case fault.JumpClock:
-		w.jump(b, int64(f.B%20_000-10_000))
+	case fault.SlowDown:
+		return w.Net.SlowDown(w.someNode(f.A), f.Lasts)
+	case fault.FakeDeath:
+		return w.fakeDeath(b)
+	}
+	return nil
+}
+
+// injectAdminRequest sends an operator's request that disturbs replication.
+func (w *World) injectAdminRequest(b *Broker, f fault.Fault) (end func()) {
+	switch f.Kind {
 	case fault.ChangeMinISR:
 		w.changeMinISR(1 + f.B%2)
 		if f.B%3 == 0 { // while an ISR is about to shrink
@@ -82,25 +152,8 @@ func (w *World) Inject(f fault.Fault) (end func()) {
 		}
 	case fault.ElectPreferred:
 		w.electPreferred()
-	case fault.RestartIsolated:
-		w.restartIsolated(b, f.Lasts)
-	case fault.LoseProposed:
-		w.armPowerLoss(b, f.Lasts)
-	case fault.SecondProcess:
-		w.secondProcess(b, duplicateKind(f.B)%duplicateKinds)
-	case fault.HideLog:
-		return w.hideLog(b, f.B)
 	case fault.MoveReplica:
 		return w.move(b, f.B)
-	case fault.FakeDeath:
-		return w.fakeDeath(b)
-	case fault.SlowDown:
-		return w.Net.SlowDown(w.someNode(f.A), f.Lasts)
-	case fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.SlowFollower, fault.AccuseFalsely:
-		return w.injectPartial(b, f)
-	case fault.StaleCoordinator:
-	default:
-		return w.balancing.inject(b, f)
 	}
 	return nil
 }
