@@ -306,13 +306,10 @@ func (c *Controller) step(ev core.Event) error {
 	out, err := c.core.Step(c.nowMs(), ev)
 	c.recordViolations(out.Violations)
 	for _, n := range out.Notes {
-		switch {
-		case n.Cause != nil:
-			c.logger.Error(n.Text, "error", n.Cause)
-		case n.Error:
-			c.logger.Error(n.Text)
-		default:
-			c.logger.Info(n.Text)
+		if n.Error {
+			c.logger.Error(n.Text, n.Attrs...)
+		} else {
+			c.logger.Info(n.Text, n.Attrs...)
 		}
 	}
 	if err != nil {

@@ -101,11 +101,11 @@ func (b *Balancer) adjustBackOff(r *Result, moving bool) {
 	case reason != "" && o.level < maxBackOffLevel:
 		o.level, o.reason, o.adjustedMs = o.level+1, reason, b.in.NowMs
 		b.counters.BackOffs++
-		b.loop.Note(false, "balancer: lowering the throttle to %d bytes per second: %s", b.rate(), reason)
+		b.loop.Info("balancer: throttle lowered", "bytes_per_second", b.rate(), "reason", reason)
 	case reason == "" && o.level > 0:
 		o.level, o.adjustedMs = o.level-1, b.in.NowMs
 		b.startSoon()
-		b.loop.Note(false, "balancer: raising the throttle to %d bytes per second", b.rate())
+		b.loop.Info("balancer: throttle raised", "bytes_per_second", b.rate())
 	}
 }
 

@@ -29,8 +29,9 @@ type Loop interface {
 	Input() controller.Input
 	// Apply folds a decision into the pending image and queues its records after the author's. If it returns an error, nothing has changed.
 	Apply(d controller.Decision, author record.Author) error
-	// Note logs a message. isError is true if it needs an operator's attention.
-	Note(isError bool, format string, args ...any)
+	// Info and Error log a constant message with alternating keys and values, as package slog does.
+	Info(message string, attrs ...any)
+	Error(message string, attrs ...any)
 }
 
 // Conditions is the state of the controller loop that is not in the image.
@@ -175,7 +176,7 @@ func (b *Balancer) write(goal string, request kmsg.Key, records []record.Message
 	b.writes++
 	author := record.Author{Principal: api.Principal, ClientID: goal, Request: request.Int16(), Records: len(records)}
 	if err := b.loop.Apply(controller.Decision{Records: records, Atomic: true}, author); err != nil {
-		b.loop.Note(true, "balancer: failed to write metadata records: %v", err)
+		b.loop.Error("balancer: failed to write metadata records", "goal", goal, "error", err)
 		return false
 	}
 	b.in = b.loop.Input()

@@ -158,6 +158,6 @@ func (b *Balancer) unregister(id kafka.BrokerID, d balancerstate.Decommission) {
 	}
 	if b.write(string(balance.Drain), kmsg.UnregisterBroker, records) {
 		b.advancedMs = b.in.NowMs
-		b.loop.Note(false, "balancer: broker %d is decommissioned: it has no replicas, is unregistered, and can be stopped", id)
+		b.loop.Info("balancer: decommission completed, the broker is unregistered and can be stopped", "broker", id)
 	}
 }

@@ -164,12 +164,18 @@ func (b *Balancer) recordEnd(m move, e ending) {
 			b.history.recordDeparture(b.in.NowMs, v.Removed())
 			b.operator.departures.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
 		}
-		b.loop.Note(false, "balancer: moved %s-%d from %v to %v for goal %s", v.Topic, m.Key.Partition, v.From, v.To, v.Goal)
-		return
+		b.logMove("balancer: move completed", m)
 	case api.OutcomeCanceled:
 		b.counters.MovesCanceled++
+		b.logMove("balancer: move canceled", m, "reason", e.cause)
 	default:
 		b.counters.MovesAbandoned++
+		b.logMove("balancer: move abandoned", m, "reason", e.cause)
 	}
-	b.loop.Note(false, "balancer: %s the move of %s-%d from %v to %v: %s", e.outcome, v.Topic, m.Key.Partition, v.From, v.To, e.cause)
+}
+
+// logMove logs an event of a move. The node rate limits its log for each value of the attribute "partition", so a large plan loses no lines.
+func (b *Balancer) logMove(message string, m move, attrs ...any) {
+	name := kafka.TopicPartition{Topic: m.Value.Topic, Partition: m.Key.Partition}
+	b.loop.Info(message, append([]any{"partition", name.String(), "from", m.Value.From, "to", m.Value.To, "goal", m.Value.Goal}, attrs...)...)
 }

@@ -226,11 +226,11 @@ func (b *Balancer) logHolds(before []api.Hold) {
 	holds := b.assessment.holds
 	for _, h := range holds {
 		if !slices.ContainsFunc(before, func(old api.Hold) bool { return old.Message == h.Message }) {
-			b.loop.Note(false, "balancer: not starting moves: %s", h.Message)
+			b.loop.Info("balancer: not starting moves", "hold", h.Kind, "reason", h.Message)
 		}
 	}
 	if len(holds) == 0 && len(before) > 0 {
-		b.loop.Note(false, "balancer: moves may start again")
+		b.loop.Info("balancer: moves may start again")
 	}
 }
 

@@ -172,7 +172,7 @@ func (b *Balancer) start(m *plannedMove) (obstacle string) {
 		return writeFailed
 	}
 	b.noteStart()
-	b.loop.Note(false, "balancer: moving %s-%d from %v to %v for goal %s: %s", m.Topic, m.key.Partition, m.From, m.To, m.Goal, m.Reason)
+	b.logMove("balancer: move started", started, "reason", m.Reason)
 	return ""
 }
 

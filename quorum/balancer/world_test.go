@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -80,9 +81,16 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) Input() controller.Input { return w.in }
 
-func (w *world) Note(_ bool, format string, args ...any) {
-	w.trace = append(w.trace, fmt.Sprintf("%5.1fs %s", float64(w.in.NowMs-worldStartMs)/1000, fmt.Sprintf(format, args...)[len("balancer: "):]))
+// Info adds a log message to the trace.
+func (w *world) Info(message string, attrs ...any) {
+	line := fmt.Sprintf("%5.1fs %s", float64(w.in.NowMs-worldStartMs)/1000, strings.TrimPrefix(message, "balancer: "))
+	for pair := range slices.Chunk(attrs, 2) {
+		line += fmt.Sprintf(" %s=%v", pair[0], pair[1])
+	}
+	w.trace = append(w.trace, line)
 }
+
+func (w *world) Error(message string, attrs ...any) { w.t.Errorf("%s %v", message, attrs) }
 
 // Apply checks that no write of the balancer costs a partition its leader or an in-sync replica that it needs.
 func (w *world) Apply(d controller.Decision, author record.Author) error {

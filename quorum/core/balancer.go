@@ -1,8 +1,11 @@
 package core
 
 import (
+	"maps"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
 	"kvorum/quorum/balancer"
@@ -38,6 +41,22 @@ func (c *Core) alterBalancer(in controller.Input, ev Request) (controller.Decisi
 	return c.balancer.Alter(in, ev.Body.(*protocol.DocumentRequest), ev.Census)
 }
 
+// rejectionLogIntervalMs is the shortest time between two log messages about the rejected registrations of one decommissioned broker.
+const rejectionLogIntervalMs = 600_000
+
+// logDecommissionedBroker logs the rejected registration of a decommissioned broker. Such a broker retries for as long as it runs.
+func (c *Core) logDecommissionedBroker(id kafka.BrokerID, from controller.Caller) {
+	maps.DeleteFunc(c.rejectionLoggedMs, func(_ kafka.BrokerID, ms int64) bool { return c.now >= ms+rejectionLogIntervalMs })
+	if _, logged := c.rejectionLoggedMs[id]; logged {
+		return
+	}
+	c.rejectionLoggedMs[id] = c.now
+	c.out.Notes = append(c.out.Notes, Note{
+		Text:  "rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission",
+		Attrs: []any{"broker", id, "host", from.Host},
+	})
+}
+
 // balancerLoop implements balancer.Loop.
 type balancerLoop struct{ c *Core }
 
@@ -47,6 +66,10 @@ func (l balancerLoop) Apply(d controller.Decision, author record.Author) error {
 	return l.c.applyAs(author, d)
 }
 
-func (l balancerLoop) Note(isError bool, format string, args ...any) {
-	l.c.note(isError, format, args...)
+func (l balancerLoop) Info(message string, attrs ...any) {
+	l.c.out.Notes = append(l.c.out.Notes, Note{Text: message, Attrs: attrs})
+}
+
+func (l balancerLoop) Error(message string, attrs ...any) {
+	l.c.out.Notes = append(l.c.out.Notes, Note{Error: true, Text: message, Attrs: attrs})
 }

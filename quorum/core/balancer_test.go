@@ -20,6 +20,7 @@ import (
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/batch"
 	"kvorum/quorum/balancer"
+	"kvorum/quorum/controller"
 )
 
 // balancedCore drives an active core in auto mode. Appends commit, tasks run and new replicas catch up without delay.
@@ -181,4 +182,26 @@ func TestBalancerWaitsAfterQuorumRecovery(t *testing.T) {
 		t.Error("no hold after a recovery")
 	}
 	c.converge()
+}
+
+func TestRejectedRegistrationOfDecommissionedBrokerIsLoggedOncePerInterval(t *testing.T) {
+	c := newBalancedCore(t, 5, 40, 0)
+	c.decommission(4)
+	c.converge()
+	register := func(id int32) (logged []Note) {
+		req := &kmsg.BrokerRegistrationRequest{Version: 4, BrokerID: id, ClusterID: c.core.cfg.Settings.ClusterID, IncarnationID: [16]byte{1, 15: byte(id)}}
+		for range 100 {
+			logged = append(logged, c.step(Request{ID: 1, Body: req, Caller: controller.Caller{Host: "192.0.2.4"}, DeadlineMs: 1 << 60}).Notes...)
+		}
+		return logged
+	}
+	for range 2 {
+		if got := register(4); len(got) != 1 || !strings.Contains(got[0].Text, "decommissioned") || fmt.Sprint(got[0].Attrs) != "[broker 4 host 192.0.2.4]" {
+			t.Errorf("100 registrations logged %+v, want one message with the broker and its host", got)
+		}
+		c.nowMs += rejectionLogIntervalMs
+	}
+	if got := register(9); len(got) > 0 {
+		t.Errorf("registrations that are invalid for another reason logged %+v", got)
+	}
 }

@@ -145,6 +145,8 @@ type Core struct {
 	localEnd kafka.Offset
 	brokers  observedBrokers
 	timers   []timer
+	// rejectionLoggedMs holds when a rejected registration was last logged. Its keys are limited to the IDs of decommissioned brokers.
+	rejectionLoggedMs map[kafka.BrokerID]int64
 
 	committedBytes int64
 	stats          Stats
@@ -177,6 +179,7 @@ func New(cfg Config) *Core {
 		c.limits.batchRecords = min(cfg.BatchRecords, maxBatchRecords)
 	}
 	c.mutations = newMutations(cfg.MutationWindow)
+	c.rejectionLoggedMs = map[kafka.BrokerID]int64{}
 	c.replay = replay.New(c.observeControl)
 	c.timers = c.newTimers()
 	c.balancer = balancer.New(balancerLoop{c})

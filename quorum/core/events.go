@@ -297,8 +297,9 @@ type Note struct {
 	// Error is true if the message needs an operator's attention.
 	Error bool
 	Text  string
-	// Cause is the variable part of an error that a client can trigger. Log lines are rate limited by their text, so that text must be constant.
-	Cause error
+	// Attrs holds alternating keys and values, as in package slog. Log lines are rate limited by their text, so a message that a peer can trigger must have
+	// a constant text and its variable parts here.
+	Attrs []any
 }
 
 // State is an immutable snapshot of the core's state for use by request handlers.

@@ -200,14 +200,17 @@ func (c *Core) applyFailure(ev Request, err error) *errcode.Error {
 		text = *message
 	}
 	if code == errcode.UnknownServerError {
-		c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Cause: err})
+		c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Attrs: []any{"error", err}})
 	}
 	return errcode.New(code, "%s", text)
 }
 
-// afterRegistration starts the broker's session.
+// afterRegistration starts the broker's session, or logs that the broker is decommissioned.
 func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 	req, resp := ev.Body.(*kmsg.BrokerRegistrationRequest), r.(*kmsg.BrokerRegistrationResponse)
+	if _, decommissioned := protocol.Tagged(&resp.UnknownTags, protocol.TagDecommissioned); decommissioned {
+		c.logDecommissionedBroker(kafka.BrokerID(req.BrokerID), ev.Caller)
+	}
 	if resp.ErrorCode == 0 {
 		c.recordContact(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(resp.BrokerEpoch), ev.Connection)
 		c.sessions.Registered(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(resp.BrokerEpoch), c.now, c.cfg.Settings.SessionTimeoutMs)
