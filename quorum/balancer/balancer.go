@@ -175,7 +175,8 @@ func (b *Balancer) mayWrite() bool {
 func (b *Balancer) write(goal string, request kmsg.Key, records []record.Message) bool {
 	b.writes++
 	author := record.Author{Principal: api.Principal, ClientID: goal, Request: request.Int16(), Records: len(records)}
-	if err := b.loop.Apply(controller.Decision{Records: records, Atomic: true}, author); err != nil {
+	// The balancer changes no election config, and unregisters only brokers that have no replicas.
+	if err := b.loop.Apply(controller.Decision{Records: records, Atomic: true, KeepsElectionRules: true}, author); err != nil {
 		b.loop.Error("balancer: failed to write metadata records", "goal", goal, "error", err)
 		return false
 	}

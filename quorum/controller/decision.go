@@ -89,6 +89,9 @@ type Decision struct {
 	// Recover lists the partitions that can now get a leader only through unclean recovery. The event loop requests log reports from their replicas and
 	// calls RecoverLeaders. The list may contain duplicates.
 	Recover []PartitionKey
+	// KeepsElectionRules is true if the records are known not to make any replica electable. It spares the event loop the search of all partitions that
+	// follows a decision for which EnablesElections is true.
+	KeepsElectionRules bool
 	// Violations counts the guardrail violations in the request, for logs and metrics. It is empty for a request that only validates.
 	Violations []guardrail.Tally
 }

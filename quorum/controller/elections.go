@@ -147,7 +147,7 @@ func ElectUnclean(in Input) (decision Decision, more bool) { return ElectDeferre
 // EnablesElections reports whether a decision changes the rules for partitions that it does not itself change, so that
 // some of them may be able to get a leader now.
 func EnablesElections(d Decision) bool {
-	return slices.ContainsFunc(d.Records, func(m record.Message) bool {
+	return !d.KeepsElectionRules && slices.ContainsFunc(d.Records, func(m record.Message) bool {
 		switch r := m.Record.(type) {
 		case *record.ConfigRecord:
 			return r.Name == "unclean.leader.election.enable" || r.Name == "unclean.recovery.strategy"

@@ -31,12 +31,15 @@ type balancedCore struct {
 	// steps holds the duration of each step, and authors counts the batches by the client ID of the balancer's author record.
 	steps   []time.Duration
 	authors map[string]int
+	// unregistered is the index of the latest step that decided to unregister a broker.
+	unregistered int
 }
 
 // newBalancedCore returns a cluster whose last hundredth of the brokers, or last broker, is empty. epochBase is 0 unless the quorum was recovered.
 func newBalancedCore(tb testing.TB, brokers, partitions int, epochBase kafka.LeaderEpoch) *balancedCore {
 	cfg := simConfig(100, 1)
-	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.UncleanIntervalMs, cfg.Authors = 0, 0, 0, 0, true
+	cfg.PropagationWaitMs, cfg.MaxIdleMs, cfg.BalanceIntervalMs, cfg.Authors = 0, 0, 0, true
+	cfg.UncleanIntervalMs = 1 << 40 // The search for leaderless partitions runs whenever a decision requests it, but not periodically.
 	cfg.Settings.SessionTimeoutMs, cfg.Settings.VoterIDs = 1<<40, []kafka.NodeID{100}
 	cfg.Settings.Static = map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "10000"}
 	log := &benchLog{tb: tb}
@@ -72,12 +75,15 @@ func newBalancedCore(tb testing.TB, brokers, partitions int, epochBase kafka.Lea
 
 // step feeds an event to the core, and then the events that follow from its effects.
 func (c *balancedCore) step(ev Event) Effects {
-	start := time.Now()
+	brokers, start := c.core.committed().BrokerCount(), time.Now()
 	out, err := c.core.Step(c.nowMs, ev)
 	if c.steps = append(c.steps, time.Since(start)); err != nil {
 		c.tb.Fatal(err)
 	}
 	if out.Append != nil {
+		if c.core.pending.BrokerCount() < brokers {
+			c.unregistered = len(c.steps) - 1
+		}
 		c.countAuthors(out.Append.Batches)
 		c.step(Committed{Batches: out.Append.Batches})
 	}
@@ -153,20 +159,42 @@ func TestBalancerRunsOnTheLoopAndSignsItsBatches(t *testing.T) {
 	}
 }
 
-// BenchmarkBalancerStep fills 2 empty brokers of 200 and decommissions one, with 200,000 partitions. No step of the loop should take over 10 ms. Tasks
-// run between the steps, so a step can include garbage collection of the planner's memory, as on a server.
+// An operator's unregistration can enable elections, because the broker may have replicas. The balancer's unregistration cannot.
+func TestDecommissionDoesNotSearchAllPartitionsForElections(t *testing.T) {
+	c, searches := newBalancedCore(t, 5, 40, 0), 0
+	elections := &c.core.timers[slices.IndexFunc(c.core.timers, func(t timer) bool { return t.name == electionTimer })]
+	elections.decide = func(in controller.Input) (controller.Decision, bool) {
+		searches++
+		return controller.ElectUnclean(in)
+	}
+	c.decommission(0)
+	if c.converge(); c.core.committed().Broker(0) != nil || searches > 0 {
+		t.Errorf("broker 0 is registered as %+v after %d searches, want no registration and no search", c.core.committed().Broker(0), searches)
+	}
+	if c.step(Request{ID: 1, Body: &kmsg.UnregisterBrokerRequest{BrokerID: 1}, DeadlineMs: 1 << 60}); searches != 1 {
+		t.Errorf("an operator's unregistration caused %d searches, want 1", searches)
+	}
+}
+
+// BenchmarkBalancerStep fills 2 empty brokers of 200, then drains and unregisters one, with 200,000 partitions. No step of the loop should take over 10 ms.
+// Tasks run between the steps, so a step can include garbage collection of the planner's memory, as on a server.
 func BenchmarkBalancerStep(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
 	var steps []time.Duration
+	var unregistration time.Duration
 	for b.Loop() {
 		c := newBalancedCore(b, 200, 200_000, 0)
 		c.converge()
 		c.decommission(0)
 		b.ReportMetric(float64(c.converge().Counters.MovesCompleted), "moves")
-		steps = append(steps, c.steps...)
+		if c.core.committed().Broker(0) != nil {
+			b.Fatal("broker 0 is still registered")
+		}
+		steps, unregistration = append(steps, c.steps...), max(unregistration, slices.Max(c.steps[c.unregistered:][:3]))
 	}
 	slices.Sort(steps)
 	b.ReportMetric(steps[len(steps)-1].Seconds()*1000, "longest-step-ms")
+	b.ReportMetric(unregistration.Seconds()*1000, "unregistration-step-ms")
 	b.ReportMetric(steps[len(steps)*999/1000].Seconds()*1000, "p99.9-step-ms")
 }
 
