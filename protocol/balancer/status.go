@@ -105,7 +105,7 @@ const (
 	HoldMaintenance     HoldKind = "maintenance"      // a broker is in maintenance
 	HoldOutage          HoldKind = "outage"           // too many brokers, or a whole rack, are down
 	HoldMigration       HoldKind = "migration"        // a migration from ZooKeeper is not finalized
-	HoldQuorum          HoldKind = "quorum"           // the quorum is changing or recovering, or this controller has just become active
+	HoldQuorum          HoldKind = "quorum"           // the quorum is changing or recovering, or this controller has just become active or loaded a snapshot
 	HoldUncleanRecovery HoldKind = "unclean-recovery" // a partition is being recovered after it lost all in-sync replicas
 	HoldUpgrade         HoldKind = "upgrade"          // a voter runs a release without the balancer
 	HoldLoads           HoldKind = "loads"            // a broker has just stopped reporting its load

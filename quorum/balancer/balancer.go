@@ -40,15 +40,19 @@ type Conditions struct {
 	QuorumChanging bool
 	// Recovering is true while an unclean recovery is waiting for a partition's replicas.
 	Recovering bool
-	// NewQuorum is true on the first active controller after a quorum recovery or a migration from KRaft.
-	NewQuorum bool
+	// EpochBase is the difference between the epoch and the Raft term. It is 0 unless a quorum recovery or a migration from KRaft has created this quorum,
+	// whose epochs then start above those of the log that it continues.
+	EpochBase kafka.LeaderEpoch
 }
 
 // Balancer is the balancer of one controller. It is owned by the controller loop and is not safe for concurrent use.
 type Balancer struct {
 	loop     Loop
 	history  brokerHistory
+	log      logHistory
 	counters api.Counters
+	// pins holds the partitions that an operator has reassigned. An active controller adds them from requests, and a standby from the metadata log.
+	pins pinList
 	// tasks is the number of the latest Task. It is never reset, so the result of a task from an earlier epoch is recognized.
 	tasks uint64
 	epochState

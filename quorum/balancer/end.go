@@ -141,7 +141,7 @@ func (b *Balancer) end(m move, e ending, changes []record.Message) {
 	delete(b.progress, m.Key)
 	b.recordEnd(m, e)
 	if e.pinned {
-		b.operator.pins.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, frozen: true}, b.settings.pinMs())
+		b.pins.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, frozen: true}, b.settings.pinMs())
 	}
 	if e.outcome != api.OutcomeCompleted {
 		b.invalidatePlan(b.settings.replanMs()) // the plan counted on the move

@@ -132,9 +132,13 @@ func (b *Balancer) holdForCluster() {
 	if c.QuorumChanging {
 		b.hold(api.Hold{Kind: api.HoldQuorum}, "the voters of the controller quorum are changing")
 	}
-	if c.NewQuorum {
-		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.activatedMs, UntilMs: b.activatedMs + b.settings.settleMs()},
-			"the controller quorum has just been recovered or migrated")
+	if since := b.log.quorumStartMs(c.EpochBase); since > 0 {
+		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: since, UntilMs: since + b.settings.settleMs()}, "the controller quorum has just been recovered or migrated")
+	}
+	// The longer of the two waiting periods also covers a quorum recovery that preceded the snapshot.
+	if since := b.log.snapshotMs; since > 0 {
+		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: since, UntilMs: since + b.settings.pinMs()},
+			"controller %d has loaded a recent metadata snapshot, which does not show whether an operator has just reassigned partitions", b.in.Settings.NodeID)
 	}
 	b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.activatedMs, UntilMs: b.activatedMs + min(b.settings.settleMs(), b.in.Settings.SessionTimeoutMs)},
 		"controller %d has just become active, and is waiting for the brokers' heartbeats", b.in.Settings.NodeID)

@@ -21,8 +21,8 @@ const (
 
 // operatorActions holds the recent changes that the balancer must not undo.
 type operatorActions struct {
-	// pins holds the partitions that an operator has reassigned. departures holds the balancer's own completed moves, which it does not reverse either.
-	pins, departures pinList
+	// departures holds the balancer's own completed moves, which it does not reverse either.
+	departures pinList
 	// movedLast and movedFirst are the brokers that an operator has moved to the end or to the front of a replica list, and that the balancer has yet to
 	// examine for maintenance. A value of movedFirst is true if the request did what ending the broker's maintenance does.
 	movedLast, movedFirst map[kafka.BrokerID]bool
@@ -90,7 +90,7 @@ func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Im
 	}
 	if len(reassigned) > 0 {
 		b.noteReordering(before, changes)
-		b.operator.pins.add(pin{partitions: reassigned, atMs: nowMs}, b.settings.pinMs())
+		b.pins.add(pin{partitions: reassigned, atMs: nowMs}, b.settings.pinMs())
 	}
 	if replan || len(reassigned) > 0 {
 		b.invalidatePlan(b.settings.sampleMs())

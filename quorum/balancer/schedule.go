@@ -70,7 +70,7 @@ func (b *Balancer) nextTask() *Task {
 		t.planning = &planning{
 			generation: b.generation, settings: b.settings, states: b.assessment.states, impaired: b.impairedBrokers(),
 			deleting: b.history.leftSince(b.in.NowMs - deletionMs),
-			pins:     b.operator.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
+			pins:     b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}
 	} else {
 		for _, m := range b.stored.moves.Entries {
@@ -118,7 +118,7 @@ func (b *Balancer) acceptEvaluation(e *evaluation) {
 	}
 	b.evaluation, s.evaluatedMs = e, b.in.NowMs
 	s.evaluateAtMs = earliest(s.evaluateAtMs, b.in.NowMs+b.settings.IntervalMs)
-	b.operator.pins.add(pin{partitions: e.reassigning, atMs: b.in.NowMs}, b.settings.pinMs())
+	b.pins.add(pin{partitions: e.reassigning, atMs: b.in.NowMs}, b.settings.pinMs())
 	if b.evaluationIsCurrent() {
 		b.inferMaintenance(e)
 		b.startSoon()

@@ -31,7 +31,8 @@ import (
 //	pass MS                       advance the clock; with "copy MS", replicas also catch up
 //	sync BROKER...                the brokers' replicas join their ISRs; with "lag BROKER", its followers leave them
 //	disk BROKER PERCENT           other files fill a disk; likewise "latency BROKER MS", "silent BROKER BOOL", "size MIB", "copied MIB", "rate BYTES"
-//	failover                      the standby becomes the active controller
+//	failover                      the standby becomes the active controller; "restart-standby" makes it load a snapshot of the current metadata
+//	standby-lags BOOL             the standby replays the log only at the failover; with "no-authors BOOL", the log has no author records
 //	slow BOOL                     withhold or deliver the results of tasks; likewise "recovering BOOL" and "apache BOOL"
 //	migration STATE, voter ID     set the ZooKeeper migration state; add a voter that has not registered
 //	status, partitions, configs   print the status, the partitions, or the throttles and the balancer's entries
@@ -75,6 +76,8 @@ func (w *world) command(name string, args []string) error {
 		w.pass(w.number(args[0]), name == "copy")
 	case "failover":
 		w.failOver()
+	case "restart-standby":
+		w.restartStandby()
 	case "status":
 		w.printStatus()
 	case "partitions":
@@ -184,6 +187,10 @@ func (w *world) environmentCommand(name string, args []string) {
 		w.apache = args[0] == "true"
 	case "slow":
 		w.slow = args[0] == "true"
+	case "standby-lags":
+		w.standbyLags = args[0] == "true"
+	case "no-authors":
+		w.noAuthors = args[0] == "true"
 	case "recovering":
 		w.conditions.Recovering = args[0] == "true"
 	case "migration":

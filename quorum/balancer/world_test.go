@@ -17,6 +17,7 @@ import (
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/load"
 	"kvorum/quorum/controller"
@@ -42,6 +43,10 @@ type world struct {
 	// delayed is the task whose result is withheld while slow is set.
 	slow    bool
 	delayed *Task
+	// unreplayed holds the batches after the image replayed, which the standby has yet to replay. They accumulate while standbyLags is set.
+	standbyLags, noAuthors bool
+	replayed               *image.Image
+	unreplayed             []byte
 
 	racks      map[kafka.BrokerID]string
 	disks      map[kafka.BrokerID]byte  // how often each broker has been formatted
@@ -68,7 +73,7 @@ func newWorld(t *testing.T) *world {
 			},
 		},
 	}
-	w.active, w.standby = New(w), New(w)
+	w.active, w.standby, w.replayed = New(w), New(w), w.in.Image
 	d, _, err := controller.Activate(w.in, controller.BootstrapRecords(image.MaxMetadataVersion, nil, nil), false)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +103,11 @@ func (w *world) Apply(d controller.Decision, author record.Author) error {
 		w.t.Fatalf("the balancer wrote %+v as %+v, want an atomic decision that the author covers", d, author)
 	}
 	before := w.in.Image
-	w.fold(d.Records)
+	if w.noAuthors {
+		w.fold(d.Records)
+	} else {
+		w.fold(append([]record.Message{{Record: author.NoOp()}}, d.Records...))
+	}
 	w.writes, w.authors = w.writes+1, append(w.authors, author)
 	for _, m := range d.Records {
 		if r, ok := m.Record.(*record.PartitionChangeRecord); ok {
@@ -112,12 +121,14 @@ func (w *world) Apply(d controller.Decision, author record.Author) error {
 }
 
 func (w *world) fold(records []record.Message) {
-	delta := image.NewDelta(w.in.Image)
+	delta, base := image.NewDelta(w.in.Image), w.in.NextOffset
+	var values [][]byte
 	for _, m := range records {
 		switch m.Record.(type) {
 		case *record.BeginTransactionRecord, *record.EndTransactionRecord:
 		default:
-			if _, err := m.Append(nil); err != nil {
+			value, err := m.Append(nil)
+			if values = append(values, value); err != nil {
 				w.t.Fatal(err)
 			}
 			if err := delta.ReplayAt(w.in.NextOffset, m.Record); err != nil {
@@ -127,7 +138,25 @@ func (w *world) fold(records []record.Message) {
 		w.in.NextOffset++
 	}
 	w.in.Image = delta.Apply(image.Position{Offset: w.in.NextOffset - 1, TimestampMs: w.in.NowMs})
+	if len(values) > 0 {
+		w.unreplayed = batch.AppendData(w.unreplayed, base, 0, w.in.NowMs, values)
+	}
+	if !w.standbyLags {
+		w.replay()
+	}
+}
+
+// replay brings the standby up to date.
+func (w *world) replay() {
+	w.standby.Replay(w.in.NowMs, w.replayed, w.in.Image, w.unreplayed)
 	w.standby.Observe(w.in.NowMs, w.in.Image)
+	w.replayed, w.unreplayed = w.in.Image, nil
+}
+
+// restartStandby replaces the standby with a new process that loads a snapshot of the current metadata.
+func (w *world) restartStandby() {
+	w.standby, w.replayed, w.unreplayed = New(w), w.in.Image, nil
+	w.standby.Loaded(w.in.NowMs, w.in.Image)
 }
 
 // apply applies the decision for a request, and steps the balancer.
@@ -170,6 +199,7 @@ func (w *world) pass(ms int64, copying bool) {
 }
 
 func (w *world) failOver() {
+	w.replay()
 	w.active.Resign()
 	w.active, w.standby = w.standby, w.active
 	w.active.Activate(w.in.NowMs)

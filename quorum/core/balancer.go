@@ -21,19 +21,12 @@ func (c *Core) runBalancer() {
 		c.out.Balancer = c.balancer.Step(c.now, c.pending, balancer.Conditions{
 			QuorumChanging: c.reconfig.request != nil || c.reconfig.step != nil,
 			Recovering:     len(c.recoveries.known) > 0,
-			NewQuorum:      c.isFirstOfNewQuorum(),
+			EpochBase:      c.claimEpoch - kafka.LeaderEpoch(c.term),
 		})
 	}
 	if view := c.balancer.View(); view != c.balanced {
 		c.balanced, c.changed = view, true
 	}
-}
-
-// isFirstOfNewQuorum reports whether this active controller is the first of a quorum that continues the log of another, after a recovery or an import. An
-// epoch is the Raft term plus a base, which is 0 unless the quorum had to start above the epochs of that log.
-func (c *Core) isFirstOfNewQuorum() bool {
-	base := int64(c.claimEpoch) - int64(c.term)
-	return base > 0 && int64(c.priorEpoch) <= base
 }
 
 // alterBalancer decides an AlterBalancer request. The shell has authorized it according to the API table.

@@ -16,6 +16,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/batch"
@@ -28,6 +29,7 @@ type balancedCore struct {
 	tb    testing.TB
 	core  *Core
 	nowMs int64
+	log   []byte // the committed batches
 	// steps holds the duration of each step, and authors counts the batches by the client ID of the balancer's author record.
 	steps   []time.Duration
 	authors map[string]int
@@ -60,17 +62,25 @@ func newBalancedCore(tb testing.TB, brokers, partitions int, epochBase kafka.Lea
 		log.put(&record.PartitionRecord{PartitionID: kafka.PartitionID(i % 100), TopicID: topic, Replicas: replicas, ISR: replicas, Leader: replicas[0]}, 0)
 	}
 	log.flush()
-	c := &balancedCore{tb: tb, core: New(cfg), nowMs: 1_700_000_000_000, authors: map[string]int{}}
-	c.step(Committed{Batches: log.data})
-	claim, _, err := batch.Next(c.step(Leadership{Term: 2, Self: true}).Claim.Batch)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	batch.Restamp(claim, log.at, epochBase+2)
-	c.step(Committed{Batches: claim})
-	c.step(Claimed{Term: 2, Accepted: true, Epoch: epochBase + 2, End: log.at + 1})
+	c := &balancedCore{tb: tb, core: New(cfg), nowMs: 1_700_000_000_000, authors: map[string]int{}, log: log.data}
+	c.failOver(2, epochBase, Committed{Batches: c.log})
 	c.steps = nil
 	return c
+}
+
+// failOver replaces the core with a new one, which reads the metadata from an event and becomes active.
+func (c *balancedCore) failOver(term uint64, epochBase kafka.LeaderEpoch, metadata Event) {
+	c.core = New(c.core.cfg)
+	c.step(metadata)
+	claim, _, err := batch.Next(c.step(Leadership{Term: term, Self: true}).Claim.Batch)
+	if err != nil {
+		c.tb.Fatal(err)
+	}
+	epoch := epochBase + kafka.LeaderEpoch(term)
+	batch.Restamp(claim, c.core.end(), epoch)
+	c.log = append(c.log, claim...)
+	c.step(Committed{Batches: claim})
+	c.step(Claimed{Term: term, Accepted: true, Epoch: epoch, End: c.core.end()})
 }
 
 // step feeds an event to the core, and then the events that follow from its effects.
@@ -85,6 +95,7 @@ func (c *balancedCore) step(ev Event) Effects {
 			c.unregistered = len(c.steps) - 1
 		}
 		c.countAuthors(out.Append.Batches)
+		c.log = append(c.log, out.Append.Batches...)
 		c.step(Committed{Batches: out.Append.Batches})
 	}
 	if out.Balancer != nil {
@@ -198,18 +209,59 @@ func BenchmarkBalancerStep(b *testing.B) {
 	b.ReportMetric(steps[len(steps)*999/1000].Seconds()*1000, "p99.9-step-ms")
 }
 
-func TestBalancerWaitsAfterQuorumRecovery(t *testing.T) {
-	recovered := func(c *balancedCore) bool {
-		return slices.ContainsFunc(c.core.State().Balancer.Status(c.nowMs, 0).Holds, func(h api.Hold) bool { return strings.Contains(h.Message, "recovered") })
-	}
-	if recovered(newBalancedCore(t, 5, 40, 0)) {
+// holds reports whether the message of a hold contains text.
+func (c *balancedCore) holds(text string) bool {
+	return slices.ContainsFunc(c.core.State().Balancer.Status(c.nowMs, 0).Holds, func(h api.Hold) bool { return strings.Contains(h.Message, text) })
+}
+
+func TestHoldAfterQuorumRecoverySurvivesFailover(t *testing.T) {
+	const base, holdMs = 1 << 20, 50_000
+	if newBalancedCore(t, 5, 40, 0).holds("recovered") {
 		t.Error("a new cluster is taken for a recovered one")
 	}
-	c := newBalancedCore(t, 5, 40, 1<<20)
-	if !recovered(c) {
+	c := newBalancedCore(t, 5, 40, base)
+	if !c.holds("recovered") {
 		t.Error("no hold after a recovery")
 	}
+	c.nowMs += holdMs - 1
+	if c.failOver(3, base, Committed{Batches: c.log}); !c.holds("recovered") {
+		t.Error("the failover ended the hold")
+	}
+	c.nowMs++
+	if c.failOver(4, base, Committed{Batches: c.log}); c.holds("recovered") {
+		t.Error("the failover extended the hold")
+	}
 	c.converge()
+}
+
+func TestOperatorReassignmentIsProtectedAfterFailover(t *testing.T) {
+	const protectedMs = 100_000
+	for _, source := range []string{"log", "snapshot"} {
+		c := newBalancedCore(t, 5, 40, 0)
+		// The operator reverses every replica list, so the balancer cannot give the empty broker a replica without overriding the operator.
+		topic := c.core.committed().TopicByName("topic-0")
+		req := &kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic.Name}}}
+		for id, part := range topic.Partitions() {
+			p := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(id), Replicas: kafka.Int32s(part.Replicas)}
+			slices.Reverse(p.Replicas)
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
+		}
+		c.step(Request{ID: 1, Body: req, DeadlineMs: 1 << 60})
+		if source == "log" {
+			c.failOver(3, 0, Committed{Batches: c.log})
+		} else {
+			c.failOver(3, 0, Loaded{Snapshot: replay.Snapshot{Image: c.core.committed()}})
+		}
+		for endMs := c.nowMs + protectedMs; c.nowMs < endMs; c.nowMs += 1000 {
+			c.step(Tick{})
+		}
+		if len(c.authors) > 0 {
+			t.Errorf("from the %s: the balancer wrote %v within 10 intervals", source, c.authors)
+		}
+		if s := c.converge(); s.Brokers[4].Replicas == 0 {
+			t.Errorf("from the %s: the empty broker has no replicas after 10 intervals", source)
+		}
+	}
 }
 
 func TestRejectedRegistrationOfDecommissionedBrokerIsLoggedOncePerInterval(t *testing.T) {

@@ -114,7 +114,6 @@ type Core struct {
 	// State of the active controller. Invariant: pending is the committed image with all of queue folded in, and next is the offset after the last
 	// queued batch.
 	claimEpoch kafka.LeaderEpoch
-	priorEpoch kafka.LeaderEpoch // the epoch before the latest LeaderChange record
 	claimEnd   kafka.Offset
 	pending    *image.Image
 	next       kafka.Offset

@@ -203,7 +203,7 @@ func (c *Core) resign(why string) {
 func (c *Core) observeControl(_ kafka.Offset, epoch kafka.LeaderEpoch, control record.Control) {
 	switch control := control.(type) {
 	case *record.LeaderChange:
-		c.priorEpoch, c.epoch, c.leader, c.changed = c.epoch, epoch, control.LeaderID, true
+		c.epoch, c.leader, c.changed = epoch, control.LeaderID, true
 		c.stats.NewActiveControllers++
 	case *record.KRaftVersion:
 		c.kraft, c.changed = control.KRaftVersion, true

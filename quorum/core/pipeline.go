@@ -206,6 +206,7 @@ func (c *Core) stepAppended(ev Appended) {
 
 // stepCommitted folds committed batches and removes them from the queue.
 func (c *Core) stepCommitted(ev Committed) error {
+	before := c.committed()
 	steps, err := c.replay.Feed(ev.Batches)
 	if err != nil {
 		return err
@@ -217,6 +218,9 @@ func (c *Core) stepCommitted(ev Committed) error {
 	c.changed = true
 	if c.role == active && c.leader != c.cfg.Self {
 		c.resign(fmt.Sprintf("controller %d claimed epoch %d", c.leader, c.epoch))
+	}
+	if c.role != active {
+		c.balancer.Replay(c.now, before, c.committed(), ev.Batches)
 	}
 	c.activateIfCaughtUp()
 	if c.role == active {
@@ -259,6 +263,7 @@ func (c *Core) dequeue(committed []byte) {
 func (c *Core) stepLoaded(ev Loaded) {
 	c.resign("loaded a snapshot")
 	step := c.replay.Load(ev.Snapshot)
+	c.balancer.Loaded(c.now, step.Image)
 	c.out.Changes = append(c.out.Changes, step.Changes)
 	c.changed = true
 	if epoch := step.Image.At().Epoch; epoch > c.epoch {
