@@ -16,6 +16,8 @@ type progress struct {
 	// checked is the report against which catching up is measured, and checkedMs is its time, or 0 if there is none.
 	checked   copyReport
 	checkedMs int64
+	// unchangedMs is the time since which every report has shown the same number of copied bytes, or 0 if that number is unknown.
+	unchangedMs int64
 }
 
 func newProgress(m balancerstate.Move, produceRate int64) progress {
@@ -48,6 +50,11 @@ func (b *Balancer) recordProgress(r *Result) {
 		p := progressIn(b.progress, m)
 		if report.copied > max(p.copied, 0) && !report.inSync { // An in-sync replica also grows with every produced record.
 			b.advancedMs = b.in.NowMs
+		}
+		if report.copied == api.Unknown {
+			p.unchangedMs = 0
+		} else if report.copied != p.copied || p.unchangedMs == 0 {
+			p.unchangedMs = b.in.NowMs
 		}
 		if p.copyReport = report; report.total == api.Unknown {
 			p.total = m.Value.Bytes

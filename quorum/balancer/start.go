@@ -75,9 +75,9 @@ func (b *Balancer) startMoves() {
 	candidates := slices.Concat(p.waiting, p.rest[:more])
 	p.waiting, p.rest, b.view = make([]*plannedMove, 0, len(candidates)), p.rest[more:], nil
 	b.startSlowly()
-	busy, checks, starts := b.busyBrokers(), 0, 0
+	used, checks, starts := b.usedSlots(), 0, 0
 	for _, m := range candidates {
-		if checks >= maxChecksPerStep || starts >= b.startsPerStep() || b.writes >= maxWritesPerStep || !b.hasSlot(m, busy) {
+		if checks >= maxChecksPerStep || starts >= b.startsPerStep() || b.writes >= maxWritesPerStep || !b.hasSlot(m, &used) {
 			p.waiting = append(p.waiting, m)
 			continue
 		}
@@ -87,7 +87,7 @@ func (b *Balancer) startMoves() {
 			continue
 		}
 		if starts++; copies(&m.Move) {
-			occupy(busy, &m.Move, m.source)
+			used.occupy(&m.Move, m.source, false)
 		}
 	}
 	if checks > 0 || b.writes >= maxWritesPerStep {
@@ -115,34 +115,6 @@ func (b *Balancer) replanIfDone() {
 // copies reports whether a move creates a replica. Otherwise it only changes the preferred leader.
 func copies(m *balancerstate.Move) bool {
 	return slices.ContainsFunc(m.To, func(id kafka.BrokerID) bool { return adds(m, id) })
-}
-
-// busyBrokers counts the moves in progress for which each broker sends or receives data.
-func (b *Balancer) busyBrokers() map[kafka.BrokerID]int {
-	busy := map[kafka.BrokerID]int{}
-	for _, m := range b.stored.moves.Entries {
-		if part := b.partition(m.Key); part != nil {
-			occupy(busy, &m.Value, part.Leader)
-		}
-	}
-	return busy
-}
-
-func occupy(busy map[kafka.BrokerID]int, m *balancerstate.Move, source kafka.BrokerID) {
-	busy[source]++
-	for _, id := range m.Added() {
-		busy[id]++
-	}
-}
-
-// hasSlot reports whether the limits on concurrent moves allow m to start. Backing off lowers the limit per broker.
-func (b *Balancer) hasSlot(m *plannedMove, busy map[kafka.BrokerID]int) bool {
-	if !copies(&m.Move) {
-		return true
-	}
-	limit := max(b.settings.MaxMovesPerBroker>>b.backOff.level, 1)
-	return len(b.stored.moves.Entries) < b.settings.MaxMoves && busy[m.source] < limit &&
-		!slices.ContainsFunc(m.To, func(id kafka.BrokerID) bool { return busy[id] >= limit && adds(&m.Move, id) })
 }
 
 // start starts a move, or explains why it cannot. The entry, the throttles and the reassignment are one atomic write.

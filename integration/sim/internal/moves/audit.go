@@ -10,7 +10,7 @@
 //	NoMoveToFullDisk            a move adds no replica to a broker whose disk has always been above the threshold, unless no broker reports
 //	OperatorReassignmentsStay   the balancer neither replaces nor cancels an operator's reassignment
 //	OperatorThrottlesStay       the balancer neither changes nor removes an operator's throttle
-//	MovesWithinLimits           concurrent moves stay within the limits for the cluster and for each receiving broker
+//	MovesWithinLimits           concurrent moves stay within the limits for the cluster and for each receiving broker; an urgent move may ignore stalled ones
 //	NoMoveWhilePaused           no move starts during a pause or maintenance, and only decommissions move replicas outside auto mode
 //	ExcludedTopicsStay          replicas of an excluded topic move only off brokers that are down or being decommissioned
 //	DecommissionedBrokerIsEmpty only a broker that is being decommissioned and has no replicas is unregistered
@@ -75,20 +75,21 @@ const (
 type ledger struct {
 	offset                       kafka.Offset // the last record that it reflects
 	owners                       map[kafka.TopicPartition]owner
-	throttles                    map[throttle]bool // the operator's
+	startedMs                    map[kafka.TopicPartition]int64 // when the balancer last changed the target
+	throttles                    map[throttle]bool              // the operator's
 	paused                       bool
 	maintenance, decommissioning [fault.MaxBrokers]bool
 }
 
 func (l ledger) clone() ledger {
-	l.owners, l.throttles = maps.Clone(l.owners), maps.Clone(l.throttles)
+	l.owners, l.startedMs, l.throttles = maps.Clone(l.owners), maps.Clone(l.startedMs), maps.Clone(l.throttles)
 	return l
 }
 
 // New returns an audit at the start of the log.
 func New(run *sched.Scheduler, plan fault.Balancer) *Audit {
 	a := &Audit{Scheduler: run, plan: plan, image: image.Empty()}
-	a.owners, a.throttles = map[kafka.TopicPartition]owner{}, map[throttle]bool{}
+	a.owners, a.startedMs, a.throttles = map[kafka.TopicPartition]owner{}, map[kafka.TopicPartition]int64{}, map[throttle]bool{}
 	a.history = []ledger{a.clone()}
 	return a
 }
@@ -107,7 +108,7 @@ func (a *Audit) Read(batches []byte) {
 		for it := v.MetadataRecords(); it.Next(); {
 			m, err := record.Decode(it.Value())
 			must(err)
-			a.read(entry{image.Position{Offset: it.Offset(), Epoch: v.Epoch()}, m.Record})
+			a.read(entry{image.Position{Offset: it.Offset(), Epoch: v.Epoch(), TimestampMs: v.MaxTimestamp()}, m.Record})
 		}
 	}
 }

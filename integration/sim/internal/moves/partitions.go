@@ -82,7 +82,7 @@ func (a *Audit) checkPartition(c change, byOperator bool) {
 		a.Failf("OperatorReassignmentsStay", "the balancer changed %v during the operator's reassignment", c)
 	default:
 		a.Tracef("balancer: %v", c)
-		a.owners[c.name] = balancer
+		a.owners[c.name], a.startedMs[c.name] = balancer, a.image.At().TimestampMs
 		a.checkDecision(c)
 	}
 	if !c.is.Reassigning() {
@@ -162,6 +162,7 @@ func (a *Audit) NoteNoReports() { a.noReportsAt = a.Now }
 
 // checkDestinations checks the brokers that receive replicas, and the number of concurrent moves.
 func (a *Audit) checkDestinations(c change, added []kafka.BrokerID) {
+	urgent := slices.Contains([]string{"rack-placement", "replication-factor", "drain", "disk-usage"}, a.author.ClientID)
 	for _, id := range added {
 		if b := a.image.Broker(id); b == nil || !b.Active() || a.decommissioning[id] {
 			a.Failf("MovesTargetActiveBrokers", "the balancer changed %v, but broker %d is not active or is being decommissioned", c, id)
@@ -169,15 +170,25 @@ func (a *Audit) checkDestinations(c change, added []kafka.BrokerID) {
 		if a.plan.LastDiskFull && int(id) == len(a.plan.Racks)-1 && a.Now > a.noReportsAt+coolDownMs {
 			a.Failf("NoMoveToFullDisk", "the balancer changed %v, but the disk of broker %d is above the threshold", c, id)
 		}
-		receiving := 0
+		copying, receiving := 0, 0
 		for name, o := range a.owners {
-			if o == balancer && slices.Contains(a.image.TopicByName(name.Topic).Partition(name.Partition).Adding, id) {
-				receiving++
+			if part := a.image.TopicByName(name.Topic).Partition(name.Partition); o == balancer && !(urgent && a.mayBeStalled(name, part)) {
+				if copying++; slices.Contains(part.Adding, id) {
+					receiving++
+				}
 			}
 		}
-		if receiving > a.plan.MaxMovesPerBroker || a.Moving() > a.plan.MaxMoves {
+		if receiving > a.plan.MaxMovesPerBroker || copying > a.plan.MaxMoves {
 			a.Failf("MovesWithinLimits", "the balancer changed %v, so it runs %d moves (limit %d), of which broker %d receives %d (limit %d)",
-				c, a.Moving(), a.plan.MaxMoves, id, receiving, a.plan.MaxMovesPerBroker)
+				c, copying, a.plan.MaxMoves, id, receiving, a.plan.MaxMovesPerBroker)
 		}
 	}
+}
+
+// minStallMs is the shortest time after which the balancer takes a move without progress for stalled.
+const minStallMs = 15_000
+
+// mayBeStalled reports whether a move copies nothing, or is old enough for the balancer to have seen that it makes no progress.
+func (a *Audit) mayBeStalled(name kafka.TopicPartition, part *image.Partition) bool {
+	return part.Leader == kafka.NoLeader || len(without(part.Adding, part.ISR)) == 0 || a.image.At().TimestampMs >= a.startedMs[name]+minStallMs
 }
