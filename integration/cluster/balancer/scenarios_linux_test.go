@@ -15,7 +15,6 @@ import (
 	"kvorum/internal/balance"
 	"kvorum/internal/balance/balancetest"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/balancer"
 )
 
 const (
@@ -163,13 +162,12 @@ type outcome struct {
 	// balancer would have to copy. Both use the sizes at convergence.
 	copies       int
 	moved, bound int64
-	status       *balancer.Status
 	layout       layout
 }
 
 // play disturbs the cluster and waits until it has converged.
 func (r *run) play() (o outcome) {
-	counters, before := r.status().Counters, r.layout()
+	before := r.layout()
 	o.disturbed = time.Now()
 	r.disturb(r)
 	model := r.modelBrokers()
@@ -180,7 +178,7 @@ func (r *run) play() (o outcome) {
 	}
 	var added []kafka.TopicPartition
 	previous, polled := before, o.disturbed
-	o.status, o.layout = r.converge(func(l layout) error { return r.goal(r, l) }, func(s *balancer.Status, l layout) {
+	_, o.layout = r.converge(func(l layout) error {
 		for name, p := range l {
 			for _, id := range p.Replicas {
 				if !slices.Contains(previous[name].Replicas, id) {
@@ -188,12 +186,13 @@ func (r *run) play() (o outcome) {
 				}
 			}
 		}
-		if s.Counters.MovesStarted != counters.MovesStarted || s.Counters.MovesCompleted != counters.MovesCompleted {
+		if l.movedSince(previous) != nil {
 			if o.movesEnded = time.Now(); o.movesBegan.IsZero() {
 				o.movesBegan = polled
 			}
 		}
-		previous, polled, counters = l, time.Now(), s.Counters
+		previous, polled = l, time.Now()
+		return r.goal(r, l)
 	})
 	o.converged = time.Now()
 	sizes := r.sizes()

@@ -178,21 +178,28 @@ func settled(s *balancer.Status) error {
 	return nil
 }
 
-// converge waits until the balancer has settled, the layout satisfies goal, and no reassignment or throttle is left. It passes every status and layout
-// that it sees to the observers, and returns the last ones.
-func (b *testbed) converge(goal func(layout) error, observers ...func(*balancer.Status, layout)) (s *balancer.Status, l layout) {
+// converge waits until the balancer has settled, the layout satisfies goal, and no reassignment or throttle is left. It passes every layout that it sees
+// to goal, and returns the last status and layout.
+func (b *testbed) converge(goal func(layout) error) (s *balancer.Status, l layout) {
 	b.t.Helper()
-	b.await("convergence", func(ctx context.Context) (err error) {
-		if s, err = b.balancer.Status(ctx, 1); err != nil {
-			return err
-		}
+	checkLayout := func(ctx context.Context) (err error) {
 		if l, err = b.readLayout(ctx); err != nil {
 			return err
 		}
-		for _, observe := range observers {
-			observe(s, l)
+		return errors.Join(l.healthy(b.brokerIDs()), goal(l))
+	}
+	b.await("convergence", func(ctx context.Context) (err error) {
+		// The status is not polled before the goal is met, because each request costs a TLS and a SCRAM handshake, which would distort the latency.
+		if err := checkLayout(ctx); err != nil {
+			return err
 		}
-		if err := errors.Join(settled(s), l.healthy(b.brokerIDs()), goal(l)); err != nil {
+		if s, err = b.balancer.Status(ctx, 1); err != nil {
+			return err
+		}
+		if err := settled(s); err != nil {
+			return err
+		}
+		if err := checkLayout(ctx); err != nil { // The last move may have ended since the first check.
 			return err
 		}
 		return b.nothingLeftBehind(ctx)
