@@ -89,9 +89,9 @@ func (s *statistics) record(age time.Duration, served *Served) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	eachErrorCode(served.Response, func(number int64) {
+	eachError(served.Response, func(code errcode.Code) {
 		// MEMBER_ID_REQUIRED is a step of every first JoinGroup (KIP-394), and would make each healthy consumer look as if it had failed.
-		if code := errcode.Code(number); code != errcode.None && code != errcode.MemberIDRequired {
+		if code != errcode.MemberIDRequired {
 			s.counts.AddError(age, served.Key, code)
 			request.Failed = 1
 		}
@@ -99,21 +99,52 @@ func (s *statistics) record(age time.Duration, served *Served) {
 	s.counts.AddRequest(age, served.Key, served.Version, request)
 }
 
-// eachErrorCode calls each with every error code in a response, including 0. response is nil for a Produce request with acks=0.
-func eachErrorCode(response kmsg.Response, each func(code int64)) {
-	if response == nil {
-		return
-	}
-	message := reflect.ValueOf(response).Elem()
-	codesOf(message.Type()).Each(message, each)
-	// A share consumer sends most acknowledgements with a fetch, whose response reports their errors in a separate field.
-	if fetch, ok := response.(*kmsg.ShareFetchResponse); ok {
-		for i := range fetch.Topics {
-			for j := range fetch.Topics[i].Partitions {
-				each(int64(fetch.Topics[i].Partitions[j].AcknowledgeErrorCode))
-			}
+// eachError calls each with every error code in a response other than NONE. response is nil for a Produce request with acks=0. Produce and Fetch
+// responses have typed code, because reflection would cost up to 30% as much as encoding them.
+func eachError(response kmsg.Response, each func(errcode.Code)) {
+	report := func(code int16) {
+		if code != 0 {
+			each(errcode.Code(code))
 		}
 	}
+	switch r := response.(type) {
+	case nil:
+	case *kmsg.ProduceResponse:
+		for i := range r.Topics {
+			partitions := r.Topics[i].Partitions
+			for j := range partitions {
+				report(partitions[j].ErrorCode)
+			}
+		}
+	case *kmsg.FetchResponse:
+		report(r.ErrorCode)
+		for i := range r.Topics {
+			partitions := r.Topics[i].Partitions
+			for j := range partitions {
+				report(partitions[j].ErrorCode)
+			}
+		}
+	case *kmsg.ShareFetchResponse:
+		eachErrorByReflection(response, each)
+		// A share consumer sends most acknowledgements with a fetch, whose response reports their errors in a separate field.
+		for i := range r.Topics {
+			for j := range r.Topics[i].Partitions {
+				report(r.Topics[i].Partitions[j].AcknowledgeErrorCode)
+			}
+		}
+	default:
+		eachErrorByReflection(response, each)
+	}
+}
+
+// eachErrorByReflection calls each with the value of every ErrorCode field in a response, unless the value is NONE.
+func eachErrorByReflection(response kmsg.Response, each func(errcode.Code)) {
+	message := reflect.ValueOf(response).Elem()
+	codesOf(message.Type()).Each(message, func(code int64) {
+		if code != 0 {
+			each(errcode.Code(code))
+		}
+	})
 }
 
 // codesByType caches the *protocol.Codes of each response type.

@@ -2,6 +2,8 @@ package listener
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,11 +108,45 @@ func TestAcknowledgementErrorsOfShareFetchAreCounted(t *testing.T) {
 	}
 }
 
+// fillInt16s gives every array in a message two elements and every int16 field a value, so that it also covers the fields that kmsg adds later.
+func fillInt16s(v reflect.Value, next func() int64) {
+	switch v.Kind() {
+	case reflect.Int16:
+		v.SetInt(next())
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
+		fillInt16s(v.Index(0), next)
+		fillInt16s(v.Index(1), next)
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			if field.CanSet() {
+				fillInt16s(field, next)
+			}
+		}
+	}
+}
+
+func TestTypedCodeAndReflectionFindTheSameErrors(t *testing.T) {
+	for _, response := range []kmsg.Response{new(kmsg.ProduceResponse), new(kmsg.FetchResponse)} {
+		for first := range int64(6) { // The fields are numbered from -first, so each of them is NONE in one round.
+			code := -first - 1
+			fillInt16s(reflect.ValueOf(response).Elem(), func() int64 { code++; return code })
+			var got, want []errcode.Code
+			eachError(response, func(c errcode.Code) { got = append(got, c) })
+			eachErrorByReflection(response, func(c errcode.Code) { want = append(want, c) })
+			if !slices.Equal(got, want) || len(got) < 3 || slices.Contains(got, errcode.None) {
+				t.Errorf("%T: the typed code found %d, and reflection found %d", response, got, want)
+			}
+		}
+	}
+}
+
 func TestStatisticsAreSmallAndDoNotAllocate(t *testing.T) {
 	var s statistics
-	served := partlyFailedFetch()
-	if n := testing.AllocsPerRun(100, func() { s.record(time.Second, served) }); n != 0 {
-		t.Errorf("recording a request allocates %v times", n)
+	for _, served := range []*Served{partlyFailedFetch(), {Key: 11, Response: &kmsg.JoinGroupResponse{ErrorCode: int16(errcode.UnknownMemberID)}}} {
+		if n := testing.AllocsPerRun(100, func() { s.record(time.Second, served) }); n != 0 {
+			t.Errorf("recording a %s request allocates %v times", served.Key, n)
+		}
 	}
 	if size := unsafe.Sizeof(s); size > 1536 {
 		t.Errorf("the statistics of a connection take %d bytes, more than 1.5 KiB", size)
