@@ -5,6 +5,8 @@ import (
 	"hash/crc32"
 	"runtime"
 	"sync"
+
+	"kvorum/broker/telemetry/payload"
 )
 
 const (
@@ -24,7 +26,7 @@ type decoders struct {
 }
 
 func newDecoders() *decoders {
-	d := &decoders{slots: make(chan struct{}, min(maxDecoders, runtime.GOMAXPROCS(0))), buffers: sync.Pool{New: func() any { return new([]byte) }}}
+	d := &decoders{slots: make(chan struct{}, min(maxDecoders, runtime.GOMAXPROCS(0))), buffers: sync.Pool{New: func() any { return new(payload.Buffer) }}}
 	for i := range d.queues {
 		d.queues[i] = make(chan struct{}, 1)
 	}
@@ -32,17 +34,17 @@ func newDecoders() *decoders {
 }
 
 // run waits for a free slot, and calls decode with a decompression buffer.
-func (d *decoders) run(decode func(buffer *[]byte)) {
+func (d *decoders) run(decode func(buffer *payload.Buffer)) {
 	d.slots <- struct{}{}
 	defer func() { <-d.slots }()
-	buffer := d.buffers.Get().(*[]byte)
+	buffer := d.buffers.Get().(*payload.Buffer)
 	defer d.buffers.Put(buffer)
 	decode(buffer)
 }
 
 // runFor is like run, but first waits for the earlier calls of the same owner. It returns false without calling decode if ctx is canceled during
 // that wait.
-func (d *decoders) runFor(ctx context.Context, owner string, decode func(buffer *[]byte)) bool {
+func (d *decoders) runFor(ctx context.Context, owner string, decode func(buffer *payload.Buffer)) bool {
 	queue := d.queues[crc32.ChecksumIEEE([]byte(owner))%ownerQueues]
 	select {
 	case queue <- struct{}{}:

@@ -148,9 +148,10 @@ func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 		return code
 	}
 	var totals []payload.Total
+	var verbatim bool
 	var err error
-	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client), func(buffer *[]byte) {
-		totals, err = payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
+	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client), func(buffer *payload.Buffer) {
+		totals, verbatim, err = payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
 	})
 	if !decoded {
 		return s.countRejection(p.Key, errcode.ThrottlingQuotaExceeded)
@@ -164,7 +165,7 @@ func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 	s.counts.PushedBytes += int64(len(p.Payload.Data))
 	s.mu.Unlock()
 	if requested && s.forwarder != nil && len(totals) > 0 {
-		s.forwarder.Enqueue(&p)
+		s.forwarder.Enqueue(&otlp.Push{Push: p, Verbatim: verbatim})
 	}
 	return errcode.None
 }
@@ -213,10 +214,10 @@ func (s *Service) Metrics(key core.Key) (m payload.Metrics, ok bool) {
 	if !ok {
 		return m, false
 	}
-	s.decoders.run(func(buffer *[]byte) {
+	s.decoders.run(func(buffer *payload.Buffer) {
 		data, err := payload.Decode(encoded, s.cfg.MaxBytes, buffer)
 		m, ok = payload.Flatten(data), err == nil
-		m.Bytes = len(*buffer)
+		m.Bytes = buffer.Len()
 	})
 	return m, ok
 }

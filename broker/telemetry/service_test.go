@@ -27,7 +27,7 @@ func TestAnOwnerWaitsOnlyForItsOwnPushes(t *testing.T) {
 		var order []string
 		proceed := make(chan struct{})
 		for _, owner := range []string{"User:mallory", "User:mallory", "User:mallory", "User:alice"} {
-			go d.runFor(ctx, owner, func(*[]byte) {
+			go d.runFor(ctx, owner, func(*payload.Buffer) {
 				order = append(order, owner)
 				<-proceed
 			})

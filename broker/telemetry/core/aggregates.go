@@ -107,7 +107,13 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 			baselines[c.series.Metric] = c.sum
 		}
 	}
-	next := make([]contribution, 0, len(totals))
+	retained := 0
+	for i := range totals {
+		if totals[i].Kind == payload.Gauge || totals[i].Kind == payload.Cumulative {
+			retained++
+		}
+	}
+	next := make([]contribution, 0, retained)
 	for _, t := range totals {
 		var s *series
 		if t.Kind != payload.Change { // The value that changed is unknown, so a change cannot be exported.
@@ -136,6 +142,12 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 func (a *aggregates) find(key SeriesKey) *series {
 	if s := a.labeled[key]; s != nil {
 		return s // The name equals a label, so it needs no escaping.
+	}
+	if len(a.labeled) >= a.limits.Series {
+		if s := a.overflow[SeriesKey{otherGroup, key.Metric, key.Counter}]; s != nil {
+			a.overflowed++
+			return s // This name also equals a label.
+		}
 	}
 	key.Metric = truncate(printable.Escape(key.Metric), maxMetricLabel)
 	if s := findOrCreate(a.labeled, key, a.limits.Series); s != nil {

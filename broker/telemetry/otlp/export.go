@@ -7,11 +7,56 @@ import (
 	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
 	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/payload"
 	"kvorum/protocol/clients"
 )
+
+// The numbers of the fields MetricsData.resource_metrics and ResourceMetrics.scope_metrics.
+const resourceMetricsField, scopeMetricsField = 1, 2
+
+// appendPush appends a push to body as a MetricsData message with one resource, which has the identity of the client. It copies the encoded metrics
+// if they need no change, because decoding and encoding them again would cost more than everything else that the broker does for a push.
+func (f *Forwarder) appendPush(body []byte, p *Push, buffer *payload.Buffer) ([]byte, error) {
+	identity := f.identity(p.Key, p.Client)
+	if p.Verbatim {
+		parts, err := payload.Split(p.Payload, f.cfg.MaxBytes, buffer)
+		if err != nil {
+			return nil, err
+		}
+		return appendParts(body, parts, identity)
+	}
+	data, err := payload.Decode(p.Payload, f.cfg.MaxBytes, buffer)
+	if err != nil {
+		return nil, err
+	}
+	return proto.MarshalOptions{}.MarshalAppend(body, &metricspb.MetricsData{ResourceMetrics: []*metricspb.ResourceMetrics{label(data, identity)}})
+}
+
+func appendParts(body []byte, parts payload.Parts, identity []*commonpb.KeyValue) ([]byte, error) {
+	head, err := proto.Marshal(&metricspb.ResourceMetrics{Resource: resourceOf(identity, parts.Resource)})
+	if err != nil {
+		return nil, err
+	}
+	size := len(head)
+	for _, scope := range parts.Scopes {
+		size += protowire.SizeTag(scopeMetricsField) + protowire.SizeBytes(len(scope))
+	}
+	body = protowire.AppendVarint(protowire.AppendTag(body, resourceMetricsField, protowire.BytesType), uint64(size))
+	body = append(body, head...)
+	for _, scope := range parts.Scopes {
+		body = protowire.AppendBytes(protowire.AppendTag(body, scopeMetricsField, protowire.BytesType), scope)
+	}
+	return body, nil
+}
+
+// resourceOf returns a resource with the identity of a client and those of the client's own attributes that are not reserved. It modifies own.
+func resourceOf(identity, own []*commonpb.KeyValue) *resourcepb.Resource {
+	return &resourcepb.Resource{Attributes: append(identity, slices.DeleteFunc(own, reserved)...)}
+}
 
 // identity returns the resource attributes that the broker adds to a push. KIP-714 defines the client_* names and principal. Prometheus and
 // other backends derive the identity of a series from the service.* attributes, so without them the series of different clients would collide.
@@ -30,31 +75,12 @@ func (f *Forwarder) identity(key core.Key, c core.Client) []*commonpb.KeyValue {
 	return attributes
 }
 
-// reservedNames holds the canonical names that a client may not use: the identity attributes, and the labels that Prometheus derives from them.
-var reservedNames = []string{
-	"clientinstanceid", "clientid", "clientsoftwarename", "clientsoftwareversion", "clientsourceaddress", "clientsourceport",
-	"principal", "brokerid", "clusterid", "servicenamespace", "servicename", "serviceinstanceid", "job", "instance",
-}
-
-// reserved reports whether an attribute could be mistaken for the identity of a client. It ignores case and punctuation, because backends convert
-// names such as client.id and client_id to the same label.
-func reserved(a *commonpb.KeyValue) bool {
-	canonical := make([]byte, 0, 64)
-	for _, c := range []byte(a.GetKey()) {
-		if lower := c | 0x20; 'a' <= lower && lower <= 'z' {
-			canonical = append(canonical, lower)
-		} else if '0' <= c && c <= '9' {
-			canonical = append(canonical, c)
-		}
-	}
-	return slices.ContainsFunc(reservedNames, func(name string) bool { return name == string(canonical) })
-}
+func reserved(a *commonpb.KeyValue) bool { return payload.Reserved([]byte(a.GetKey())) }
 
 // label combines the metrics of a push under one resource that has the given identity. It removes the reserved attributes from the resource, the
 // scopes and the data points, because many backends merge those three levels. It modifies data.
 func label(data *metricspb.MetricsData, identity []*commonpb.KeyValue) *metricspb.ResourceMetrics {
-	own := slices.DeleteFunc(payload.ResourceAttributes(data), reserved)
-	out := &metricspb.ResourceMetrics{Resource: &resourcepb.Resource{Attributes: append(identity, own...)}}
+	out := &metricspb.ResourceMetrics{Resource: resourceOf(identity, payload.ResourceAttributes(data))}
 	for _, resource := range data.GetResourceMetrics() {
 		out.ScopeMetrics = append(out.ScopeMetrics, resource.GetScopeMetrics()...)
 	}

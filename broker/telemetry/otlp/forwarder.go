@@ -10,9 +10,6 @@ import (
 	"sync"
 	"time"
 
-	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
-	"google.golang.org/protobuf/proto"
-
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/payload"
 	"kvorum/config"
@@ -61,6 +58,13 @@ type Stats struct {
 	QueueBytes     int
 }
 
+// Push is a push that has been decoded successfully.
+type Push struct {
+	core.Push
+	// Verbatim is the result of payload.DecodeTotals for the push.
+	Verbatim bool
+}
+
 // Forwarder sends pushes to one receiver. It is safe for concurrent use.
 type Forwarder struct {
 	cfg    Config
@@ -68,7 +72,7 @@ type Forwarder struct {
 	queued chan struct{} // signals that the queue is not empty
 
 	mu       sync.Mutex
-	queue    []*core.Push
+	queue    []*Push
 	stats    Stats
 	failure  error // the error of the latest request; nil if it succeeded
 	failedAt time.Time
@@ -83,11 +87,10 @@ func New(cfg Config) (*Forwarder, error) {
 	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1)}, nil
 }
 
-func queueBytes(p *core.Push) int { return pushOverhead + len(p.Client.ClientID) + cap(p.Payload.Data) }
+func queueBytes(p *Push) int { return pushOverhead + len(p.Client.ClientID) + cap(p.Payload.Data) }
 
-// Enqueue queues a push that has been decoded successfully, or drops it if the queue is full. It does not block. The push must not be modified
-// afterwards.
-func (f *Forwarder) Enqueue(p *core.Push) {
+// Enqueue queues a push, or drops it if the queue is full. It does not block. The push must not be modified afterwards.
+func (f *Forwarder) Enqueue(p *Push) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stats.QueueBytes+queueBytes(p) > maxQueueBytes {
@@ -102,7 +105,7 @@ func (f *Forwarder) Enqueue(p *core.Push) {
 }
 
 // dequeue returns the oldest push, or nil if the queue is empty.
-func (f *Forwarder) dequeue() *core.Push {
+func (f *Forwarder) dequeue() *Push {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.queue) == 0 {
@@ -126,7 +129,8 @@ func (f *Forwarder) Run(ctx context.Context) {
 		clock.Sleep(sending, flushTimeout)
 		cancel()
 	})
-	var buffer []byte
+	var buffer payload.Buffer
+	var body []byte
 	for running := true; running; {
 		select {
 		case <-f.queued:
@@ -135,8 +139,8 @@ func (f *Forwarder) Run(ctx context.Context) {
 			running = false
 		}
 		for sending.Err() == nil {
-			body, pushes := f.nextBatch(&buffer)
-			if pushes == 0 {
+			var pushes int64
+			if body, pushes = f.nextBatch(body[:0], &buffer); pushes == 0 {
 				break
 			}
 			f.deliver(sending, ctx.Done(), body, pushes)
@@ -144,9 +148,9 @@ func (f *Forwarder) Run(ctx context.Context) {
 	}
 }
 
-// nextBatch removes pushes from the queue and encodes them as one ExportMetricsServiceRequest. That message has the same encoding as MetricsData,
-// and concatenating two such messages merges them, so only one push is decoded at a time.
-func (f *Forwarder) nextBatch(buffer *[]byte) (body []byte, pushes int64) {
+// nextBatch removes pushes from the queue and appends them to an empty body as one ExportMetricsServiceRequest. That message has the same encoding
+// as MetricsData, and concatenating two such messages merges them, so only one push is decompressed at a time.
+func (f *Forwarder) nextBatch(body []byte, buffer *payload.Buffer) (_ []byte, pushes int64) {
 	for len(body) < batchBytes {
 		p := f.dequeue()
 		if p == nil {
@@ -160,15 +164,6 @@ func (f *Forwarder) nextBatch(buffer *[]byte) (body []byte, pushes int64) {
 		body, pushes = longer, pushes+1
 	}
 	return body, pushes
-}
-
-func (f *Forwarder) appendPush(body []byte, p *core.Push, buffer *[]byte) ([]byte, error) {
-	data, err := payload.Decode(p.Payload, f.cfg.MaxBytes, buffer)
-	if err != nil {
-		return nil, err
-	}
-	resource := label(data, f.identity(p.Key, p.Client))
-	return proto.MarshalOptions{}.MarshalAppend(body, &metricspb.MetricsData{ResourceMetrics: []*metricspb.ResourceMetrics{resource}})
 }
 
 // deliver sends a batch, and retries after temporary failures until stop is closed.

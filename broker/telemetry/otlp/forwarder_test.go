@@ -99,7 +99,7 @@ func (f *fixture) after(d time.Duration, want Stats, problems int) {
 func accept(int, http.ResponseWriter, *http.Request) {}
 
 // push returns a push that has the given attributes, each with the value "client", on two resources and on their scopes and data points.
-func push(keys ...string) *core.Push {
+func push(keys ...string) *Push {
 	var attributes []*commonpb.KeyValue
 	for _, key := range keys {
 		attributes = append(attributes, &commonpb.KeyValue{Key: key, Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: "client"}}})
@@ -110,10 +110,10 @@ func push(keys ...string) *core.Push {
 		ScopeMetrics: []*metricspb.ScopeMetrics{{Scope: &commonpb.InstrumentationScope{Attributes: attributes}, Metrics: []*metricspb.Metric{{Data: gauge}}}},
 	}
 	data, _ := proto.Marshal(&metricspb.MetricsData{ResourceMetrics: []*metricspb.ResourceMetrics{resource, resource}})
-	return &core.Push{
+	return &Push{Push: core.Push{
 		Key: core.Key{Principal: "User:alice", ID: kafka.UUID{1}}, Payload: payload.Encoded{Data: data},
 		Client: core.Client{ClientID: "app\xff", SoftwareName: "kgo", SoftwareVersion: "1", Address: netip.MustParseAddrPort("192.0.2.1:5000")},
-	}
+	}}
 }
 
 func TestClientsCannotSpoofTheirIdentity(t *testing.T) {

@@ -23,9 +23,19 @@ type Encoded struct {
 	Data  []byte
 }
 
-// Decode decompresses and decodes a payload whose decompressed size may be at most maxBytes. It decompresses into *buffer, which the caller can
-// reuse, because the result does not refer to it. The result omits a resource that equals the previous one.
-func Decode(e Encoded, maxBytes int, buffer *[]byte) (*metricspb.MetricsData, error) {
+// Buffer holds the memory that is reused from one payload to the next. The zero value is ready to use. A Buffer is not safe for concurrent use.
+type Buffer struct {
+	plain   []byte
+	metrics []encodedMetric
+	scopes  [][]byte
+}
+
+// Len returns the size of the latest payload after decompression.
+func (b *Buffer) Len() int { return len(b.plain) }
+
+// Decode decompresses and decodes a payload whose decompressed size may be at most maxBytes. The caller can reuse the buffer, because the result
+// does not refer to it. The result omits a resource that equals the previous one.
+func Decode(e Encoded, maxBytes int, buffer *Buffer) (*metricspb.MetricsData, error) {
 	plain, err := e.decompress(maxBytes, buffer)
 	if err != nil {
 		return nil, err
@@ -42,33 +52,53 @@ func Decode(e Encoded, maxBytes int, buffer *[]byte) (*metricspb.MetricsData, er
 
 // DecodeTotals returns one Total for each name and kind in a payload, in order of first appearance. It accepts the same payloads as Decode. It is
 // several times faster, because it validates attributes without decoding them, and they are most of a payload.
-func DecodeTotals(e Encoded, maxBytes int, buffer *[]byte) ([]Total, error) {
+//
+// verbatim reports whether the encoded metrics can be forwarded as they are. They cannot if they have an attribute with a Reserved key, or a field
+// that Decode would discard.
+func DecodeTotals(e Encoded, maxBytes int, buffer *Buffer) (totals []Total, verbatim bool, err error) {
 	plain, err := e.decompress(maxBytes, buffer)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	s := newScanner(maxBytes)
-	s.valuesOnly = true
+	s.valuesOnly, s.metrics = true, buffer.metrics[:0]
 	if err := s.scan(plain, metricsDataShape, 1); err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	buffer.metrics = s.metrics
 	var sums totaler
 	var metric metricspb.Metric
 	for _, encoded := range s.metrics {
+		resetMetric(&metric)
 		if err := unmarshal(encoded.message, &metric); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		emitMetric(&metric, func(one sample) { sums.add(one, encoded.hasAttributes) })
 	}
-	return sums.totals, nil
+	return sums.totals, !s.needsRewrite, nil
 }
 
-func (e Encoded) decompress(maxBytes int, buffer *[]byte) ([]byte, error) {
-	if *buffer = (*buffer)[:0]; len(e.Data) == 0 {
+// resetMetric empties a metric for the next call of unmarshal, but retains its Gauge or Sum. Java clients send one Metric for each data point, so
+// allocating these messages again would be a large part of the cost of a push.
+func resetMetric(m *metricspb.Metric) {
+	data, gauge, sum := m.GetData(), m.GetGauge(), m.GetSum()
+	switch {
+	case gauge != nil:
+		*gauge = metricspb.Gauge{DataPoints: gauge.GetDataPoints()[:0]}
+	case sum != nil:
+		*sum = metricspb.Sum{DataPoints: sum.GetDataPoints()[:0]}
+	default:
+		data = nil
+	}
+	*m = metricspb.Metric{Data: data}
+}
+
+func (e Encoded) decompress(maxBytes int, buffer *Buffer) ([]byte, error) {
+	if buffer.plain = buffer.plain[:0]; len(e.Data) == 0 {
 		return nil, nil // Clients send no bytes, with any codec, if no metric matches their subscription.
 	}
-	plain, err := e.Codec.AppendInflated(*buffer, e.Data, maxBytes)
-	*buffer = plain
+	plain, err := e.Codec.AppendInflated(buffer.plain, e.Data, maxBytes)
+	buffer.plain = plain
 	if errors.Is(err, batch.ErrTooLarge) {
 		return nil, fmt.Errorf("%w: more than %d bytes after decompression; increase telemetry.max.bytes or subscribe to fewer metrics", ErrTooLarge, maxBytes)
 	} else if err != nil {
@@ -77,8 +107,9 @@ func (e Encoded) decompress(maxBytes int, buffer *[]byte) ([]byte, error) {
 	return plain, nil
 }
 
+// unmarshal merges an encoded message into m.
 func unmarshal(encoded []byte, m proto.Message) error {
-	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(encoded, m); err != nil {
+	if err := (proto.UnmarshalOptions{DiscardUnknown: true, Merge: true}).Unmarshal(encoded, m); err != nil {
 		return fmt.Errorf("decode client metrics: %w", err)
 	}
 	return nil

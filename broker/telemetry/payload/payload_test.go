@@ -38,7 +38,7 @@ var recordedClients = []string{"java-producer", "java-consumer", "librdkafka-pro
 
 func mustDecode(t testing.TB, e Encoded) *metricspb.MetricsData {
 	t.Helper()
-	data, err := Decode(e, maxBytes, new([]byte))
+	data, err := Decode(e, maxBytes, new(Buffer))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func mustDecode(t testing.TB, e Encoded) *metricspb.MetricsData {
 
 func mustTotal(t testing.TB, e Encoded) []Total {
 	t.Helper()
-	totals, err := DecodeTotals(e, maxBytes, new([]byte))
+	totals, _, err := DecodeTotals(e, maxBytes, new(Buffer))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,6 +116,20 @@ func TestABreakdownIsNotAddedToItsOverallValue(t *testing.T) {
 	got = mustTotal(t, recorded(t, "java-consumer"))
 	if total := got[slices.IndexFunc(got, func(t Total) bool { return t.Name == name })]; total.Sum != overall || topics == 0 {
 		t.Errorf("the total is %v, but the Java consumer reported %v overall and %v by topic", total.Sum, overall, topics)
+	}
+}
+
+func TestAMetricInheritsNothingFromThePreviousOne(t *testing.T) {
+	sum := func(name string, counter bool) *metricspb.Metric {
+		s := &metricspb.Sum{DataPoints: gauge(name, 1).GetGauge().GetDataPoints(), IsMonotonic: counter}
+		if counter {
+			s.AggregationTemporality = metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA
+		}
+		return &metricspb.Metric{Name: name, Data: &metricspb.Metric_Sum{Sum: s}}
+	}
+	got := mustTotal(t, Encoded{Data: encode(t, sum("a", true), sum("b", false), gauge("c", 2), gauge("", 3), &metricspb.Metric{Name: "no data"})})
+	if want := []Total{{"a", Delta, 1, 1, 1, 1}, {"b", Gauge, 1, 1, 1, 1}, {"c", Gauge, 2, 2, 1, 1}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -188,7 +202,7 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 	}
 	for name, c := range cases {
 		var err error
-		used := allocated(func() { _, err = DecodeTotals(c.Encoded, maxBytes, new([]byte)) })
+		used := allocated(func() { _, _, err = DecodeTotals(c.Encoded, maxBytes, new(Buffer)) })
 		if err == nil || errors.Is(err, ErrTooLarge) != c.tooLarge {
 			t.Errorf("%s: got %v, want an error with ErrTooLarge=%v", name, err, c.tooLarge)
 		}
@@ -260,10 +274,10 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Add(int8(batch.Zstd), recorded(f, "java-producer").Data)
 	f.Add(int8(batch.None), encode(f, gauge("\x00", math.NaN()), gauge("\u202e", 1, text("\r", "\x7f"))))
-	var buffer []byte
+	var buffer Buffer
 	f.Fuzz(func(t *testing.T, codec int8, input []byte) {
 		e := Encoded{batch.Codec(codec), input}
-		totals, totalsErr := DecodeTotals(e, maxBytes, &buffer)
+		totals, _, totalsErr := DecodeTotals(e, maxBytes, &buffer)
 		data, err := Decode(e, maxBytes, &buffer)
 		var want totaler
 		eachSample(data, func(s sample) { want.add(s, true) })
@@ -292,9 +306,9 @@ func BenchmarkDecodeTotals(b *testing.B) {
 	for _, client := range recordedClients[:2] {
 		b.Run(client, func(b *testing.B) {
 			b.ReportAllocs()
-			e, buffer := recorded(b, client), new([]byte)
+			e, buffer := recorded(b, client), new(Buffer)
 			for b.Loop() {
-				if _, err := DecodeTotals(e, maxBytes, buffer); err != nil {
+				if _, _, err := DecodeTotals(e, maxBytes, buffer); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -40,17 +40,20 @@ func hide(message []byte) {
 
 // shape describes a message type to the scanner. It is derived from OpenTelemetry's descriptors.
 type shape struct {
-	fields                               []field // indexed by field number
-	resource, metric, point, numberPoint bool
+	fields                                      []field // indexed by field number
+	resource, scope, metric, point, numberPoint bool
 }
 
-// field describes how the scanner treats the content of a length-delimited field.
+// field describes how the scanner treats a field. The zero value describes a number that the message type does not define.
 type field struct {
+	defined bool
+	// wire is the wire type with which an encoder writes the field.
+	wire    protowire.Type
 	message *shape
 	// list is true for repeated strings and numbers, which are allocated like messages.
 	text, list bool
-	// name is true for the name of a metric, and attribute for the attributes of a data point.
-	name, attribute bool
+	// name is true for the name of a metric, attribute for the attributes of a data point, and key for the key of any attribute.
+	name, attribute, key bool
 }
 
 var metricsDataShape = shapeOf((*metricspb.MetricsData)(nil).ProtoReflect().Descriptor(), map[protoreflect.FullName]*shape{})
@@ -60,11 +63,17 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 		return s
 	}
 	name := string(message.Name())
-	s := &shape{resource: name == "Resource", metric: name == "Metric", point: strings.HasSuffix(name, "DataPoint"), numberPoint: name == "NumberDataPoint"}
+	s := &shape{
+		resource: name == "Resource", scope: name == "ScopeMetrics", metric: name == "Metric",
+		point: strings.HasSuffix(name, "DataPoint"), numberPoint: name == "NumberDataPoint",
+	}
 	known[message.FullName()] = s
 	for i := range message.Fields().Len() {
 		d := message.Fields().Get(i)
-		f := field{text: d.Kind() == protoreflect.StringKind, name: s.metric && d.Name() == "name", attribute: s.point && d.Name() == "attributes"}
+		f := field{
+			defined: true, wire: wireType(d), text: d.Kind() == protoreflect.StringKind,
+			name: s.metric && d.Name() == "name", attribute: s.point && d.Name() == "attributes", key: name == "KeyValue" && d.Name() == "key",
+		}
 		if d.Message() != nil {
 			f.message = shapeOf(d.Message(), known)
 		} else {
@@ -74,6 +83,22 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 		s.fields[d.Number()] = f
 	}
 	return s
+}
+
+func wireType(d protoreflect.FieldDescriptor) protowire.Type {
+	if d.IsPacked() {
+		return protowire.BytesType
+	}
+	switch d.Kind() {
+	case protoreflect.MessageKind, protoreflect.StringKind, protoreflect.BytesKind:
+		return protowire.BytesType
+	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
+		return protowire.Fixed64Type
+	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
+		return protowire.Fixed32Type
+	default:
+		return protowire.VarintType
+	}
 }
 
 // encodedMetric is a Metric message in a payload.
@@ -94,6 +119,12 @@ type scanner struct {
 	// resource is the latest encoded Resource, and resourceMessages is the number of messages in it.
 	resource         []byte
 	resourceMessages int
+
+	// splitOnly makes the scanner collect the encoded Resource and ScopeMetrics messages, and skip the content of the ScopeMetrics messages.
+	splitOnly         bool
+	resources, scopes [][]byte
+	// needsRewrite reports whether a field outside the resources is unknown, has an unexpected wire type, or is a reserved key.
+	needsRewrite bool
 }
 
 func newScanner(maxBytes int) *scanner {
@@ -115,14 +146,22 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 		return fmt.Errorf("%w: messages are nested more than %d deep", ErrTooLarge, maxDepth)
 	case of.metric && s.valuesOnly:
 		s.metrics = append(s.metrics, encodedMetric{message: message})
+	case of.scope && s.splitOnly:
+		s.scopes = append(s.scopes, message)
+		return nil
 	}
 	for attributes := 0; len(message) > 0; {
-		number, content, rest, err := nextField(message)
+		number, wire, content, rest, err := nextField(message)
 		if err != nil {
 			return fmt.Errorf("decode client metrics: %w", err)
 		}
-		if int(number) < len(of.fields) {
+		if int(number) >= len(of.fields) || !of.fields[number].defined {
+			s.needsRewrite = true
+		} else {
 			f := &of.fields[number]
+			if wire != f.wire {
+				s.needsRewrite = true
+			}
 			if f.attribute && content != nil {
 				if attributes++; attributes > maxAttributes {
 					return fmt.Errorf("%w: a data point has more than %d attributes", ErrTooLarge, maxAttributes)
@@ -163,6 +202,8 @@ func (s *scanner) scanField(content []byte, f *field, depth int) error {
 		return fmt.Errorf("%w: a metric name is longer than %d bytes", ErrTooLarge, maxNameBytes)
 	case f.text && !utf8.Valid(content):
 		return errors.New("decode client metrics: a string is not valid UTF-8")
+	case f.key && Reserved(content):
+		s.needsRewrite = true
 	}
 	return nil
 }
@@ -178,28 +219,31 @@ func (s *scanner) repeatsResource(message []byte) bool {
 
 // scanResource is like scan, and records the resource for repeatsResource.
 func (s *scanner) scanResource(message []byte, of *shape, depth int) error {
-	before := s.messages
+	before, needsRewrite := s.messages, s.needsRewrite
 	err := s.scan(message, of, depth)
-	s.resource, s.resourceMessages = message, before-s.messages
+	s.resource, s.resourceMessages, s.needsRewrite = message, before-s.messages, needsRewrite
+	if s.splitOnly {
+		s.resources = append(s.resources, message)
+	}
 	return err
 }
 
 // nextField splits the first field from an encoded message. The content is nil unless the field is length-delimited.
-func nextField(message []byte) (number protowire.Number, content, rest []byte, err error) {
+func nextField(message []byte) (number protowire.Number, kind protowire.Type, content, rest []byte, err error) {
 	number, kind, n := protowire.ConsumeTag(message)
 	if n < 0 || number > protowire.MaxValidNumber {
-		return 0, nil, nil, errors.New("invalid protobuf tag")
+		return 0, 0, nil, nil, errors.New("invalid protobuf tag")
 	}
 	switch rest = message[n:]; kind {
 	case protowire.BytesType:
 		content, n = protowire.ConsumeBytes(rest)
 	case protowire.StartGroupType:
-		return 0, nil, nil, errors.New("unexpected protobuf group") // OTLP has no groups, and skipping one would not respect maxDepth.
+		return 0, 0, nil, nil, errors.New("unexpected protobuf group") // OTLP has no groups, and skipping one would not respect maxDepth.
 	default:
 		n = protowire.ConsumeFieldValue(number, kind, rest)
 	}
 	if n < 0 {
-		return 0, nil, nil, protowire.ParseError(n)
+		return 0, 0, nil, nil, protowire.ParseError(n)
 	}
-	return number, content, rest[n:], nil
+	return number, kind, content, rest[n:], nil
 }

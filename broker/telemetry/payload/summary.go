@@ -31,7 +31,8 @@ func (all *totaler) add(s sample, breakdown bool) {
 		return // A counter cannot decrease.
 	}
 	if all.indexes == nil {
-		all.indexes = make(map[totalKey]int, 128) // A Java client has about 100 metrics.
+		const typical = 128 // A Java client has about 100 metrics.
+		all.indexes, all.totals, all.overall = make(map[totalKey]int, typical), make([]Total, 0, typical), make([]bool, 0, typical)
 	}
 	i, ok := all.indexes[totalKey{s.name, s.kind}]
 	if !ok {
