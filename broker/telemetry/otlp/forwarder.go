@@ -19,8 +19,11 @@ import (
 )
 
 const (
-	// maxQueueBytes limits the queued pushes, which are still compressed. It holds more than one interval of 10,000 typical clients.
+	// maxQueueBytes limits the queued pushes, which are still compressed. It holds about 8,000 pushes of Java clients.
 	maxQueueBytes = 32 << 20
+	// ownerShare limits the queued bytes of one owner to this multiple of the free space. An owner can therefore fill at most 7/8 of the space that
+	// the other owners leave, and the rest remains for owners that have queued less.
+	ownerShare = 7
 	// pushOverhead estimates the memory of a queued push without its payload and client ID.
 	pushOverhead = 512
 	// batchBytes is the uncompressed size at which a batch is complete. gRPC-based backends accept 4 MiB by default.
@@ -73,6 +76,7 @@ type Forwarder struct {
 
 	mu       sync.Mutex
 	queue    []*Push
+	owned    map[string]int // the queued bytes of each core.Owner that has any
 	stats    Stats
 	failure  error // the error of the latest request; nil if it succeeded
 	failedAt time.Time
@@ -84,20 +88,22 @@ func New(cfg Config) (*Forwarder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1)}, nil
+	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1), owned: map[string]int{}}, nil
 }
 
 func queueBytes(p *Push) int { return pushOverhead + len(p.Client.ClientID) + cap(p.Payload.Data) }
 
-// Enqueue queues a push, or drops it if the queue is full. It does not block. The push must not be modified afterwards.
+// Enqueue queues a push, or drops it if its owner's share of the queue is full. It does not block. The push must not be modified afterwards.
 func (f *Forwarder) Enqueue(p *Push) {
+	owner, size := core.Owner(p.Key, &p.Client), queueBytes(p)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.stats.QueueBytes+queueBytes(p) > maxQueueBytes {
+	if free := maxQueueBytes - f.stats.QueueBytes - size; f.owned[owner]+size > ownerShare*free {
 		f.stats.QueueFull++
 		return
 	}
-	f.queue, f.stats.QueueBytes = append(f.queue, p), f.stats.QueueBytes+queueBytes(p)
+	f.queue, f.stats.QueueBytes = append(f.queue, p), f.stats.QueueBytes+size
+	f.owned[owner] += size
 	select {
 	case f.queued <- struct{}{}:
 	default:
@@ -112,7 +118,11 @@ func (f *Forwarder) dequeue() *Push {
 		return nil
 	}
 	p := f.queue[0]
-	f.queue[0], f.queue, f.stats.QueueBytes = nil, f.queue[1:], f.stats.QueueBytes-queueBytes(p)
+	owner, size := core.Owner(p.Key, &p.Client), queueBytes(p)
+	f.queue[0], f.queue, f.stats.QueueBytes = nil, f.queue[1:], f.stats.QueueBytes-size
+	if f.owned[owner] -= size; f.owned[owner] == 0 {
+		delete(f.owned, owner)
+	}
 	return p
 }
 

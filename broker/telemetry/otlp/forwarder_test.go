@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -206,7 +207,7 @@ func TestAStalledReceiverBlocksNeitherClientsNorShutdown(t *testing.T) {
 		f.Enqueue(push())
 		f.after(2*linger, Stats{}, 0)
 		large := push(strings.Repeat("k", 100_000))
-		fitting := maxQueueBytes / queueBytes(large)
+		fitting := maxQueueBytes * 7 / 8 / queueBytes(large)
 		for range fitting + 5 {
 			f.Enqueue(large)
 		}
@@ -216,6 +217,38 @@ func TestAStalledReceiverBlocksNeitherClientsNorShutdown(t *testing.T) {
 			t.Errorf("shutdown took %v of virtual time, want %v", time.Since(began), flushTimeout)
 		}
 	})
+}
+
+func TestOnePrincipalCannotFillTheQueue(t *testing.T) {
+	f, err := New(Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := make([]byte, 64<<10)
+	// fill queues pushes of a principal until one is dropped, and returns how many were queued.
+	fill := func(principal string) (queued int) {
+		for dropped := f.Stats().QueueFull; ; queued++ {
+			f.Enqueue(&Push{Push: core.Push{Key: core.Key{Principal: principal}, Payload: payload.Encoded{Data: data}}})
+			if f.Stats().QueueFull > dropped {
+				return queued
+			}
+		}
+	}
+	first, second := fill("User:mallory"), fill("User:alice")
+	if again := fill("User:mallory"); second < first/10 || again != 0 {
+		t.Errorf("mallory queued %d pushes, then alice %d, then mallory %d", first, second, again)
+	}
+	for n := range 100 {
+		fill("User:" + strconv.Itoa(n))
+	}
+	if got := f.Stats().QueueBytes; got > maxQueueBytes {
+		t.Errorf("the queue holds %d bytes, more than its limit", got)
+	}
+	for f.dequeue() != nil {
+	}
+	if len(f.owned) != 0 || f.Stats().QueueBytes != 0 {
+		t.Errorf("the empty queue has %d bytes, and charges %v", f.Stats().QueueBytes, f.owned)
+	}
 }
 
 func TestShutdownSendsQueuedPushes(t *testing.T) {
