@@ -56,6 +56,7 @@ func samples(t testing.TB) map[string]sample {
 		"ordinary attributes":         {push("topic").Payload.Data, true},
 		"reserved resource attribute": {slices.Concat(nest(key("job"), 1, 1, 1), gaugePoint(), nest(key("group_id"), 1, 1, 1)), true},
 		"packed bucket counts":        {nest(make([]byte, 16), 1, 2, 2, 9, 1, 6), true},
+		"exemplar":                    {gaugePoint(nest(slices.Concat(nest(make([]byte, 8), 4), nest(make([]byte, 16), 5)), 5), nest(nil, 5, 5)), true},
 		"reserved scope attribute":    {nest(key("Client.ID"), 1, 2, 1, 3), false},
 		"reserved point attribute":    {slices.Concat(gaugePoint(nest(key("principal"), 7)), nest(key("group_id"), 1, 1, 1)), false},
 		"reserved second key":         {gaugePoint(nest(slices.Concat(key("topic"), key("job")), 7)), false},

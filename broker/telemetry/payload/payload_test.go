@@ -193,6 +193,8 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 		"truncated":         {Encoded{Data: encode(t, gauge("a", 1))[:10]}, false},
 		"invalid UTF-8":     {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 1)}, false},
 		"invalid attribute": {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 5, 1, 7, 2, 1)}, false},
+		"short trace ID":    {Encoded{Data: nest(make([]byte, 8), 1, 2, 2, 5, 1, 5, 5)}, false},
+		"long span ID":      {Encoded{Data: nest(make([]byte, 16), 1, 2, 2, 5, 1, 5, 4)}, false},
 		"groups":            {Encoded{Data: bytes.Repeat(protowire.AppendTag(nil, 9, protowire.StartGroupType), maxBytes)}, false},
 	}
 	zeros := make([]byte, 32<<20)

@@ -54,7 +54,13 @@ type field struct {
 	text, list bool
 	// name is true for the name of a metric, attribute for the attributes of a data point, and key for the key of any attribute.
 	name, attribute, key bool
+	// idBytes is the length that an ID must have unless it is empty, or 0 for other fields.
+	idBytes int
 }
+
+// idBytes holds the lengths of the IDs in an exemplar. The OpenTelemetry Collector rejects a whole request for one ID of another length, and a
+// request holds the pushes of many clients.
+var idBytes = map[protoreflect.Name]int{"trace_id": 16, "span_id": 8}
 
 var metricsDataShape = shapeOf((*metricspb.MetricsData)(nil).ProtoReflect().Descriptor(), map[protoreflect.FullName]*shape{})
 
@@ -71,7 +77,7 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 	for i := range message.Fields().Len() {
 		d := message.Fields().Get(i)
 		f := field{
-			defined: true, wire: wireType(d), text: d.Kind() == protoreflect.StringKind,
+			defined: true, wire: wireType(d), text: d.Kind() == protoreflect.StringKind, idBytes: idBytes[d.Name()],
 			name: s.metric && d.Name() == "name", attribute: s.point && d.Name() == "attributes", key: name == "KeyValue" && d.Name() == "key",
 		}
 		if d.Message() != nil {
@@ -202,6 +208,8 @@ func (s *scanner) scanField(content []byte, f *field, depth int) error {
 		return fmt.Errorf("%w: a metric name is longer than %d bytes", ErrTooLarge, maxNameBytes)
 	case f.text && !utf8.Valid(content):
 		return errors.New("decode client metrics: a string is not valid UTF-8")
+	case f.idBytes > 0 && len(content) > 0 && len(content) != f.idBytes:
+		return fmt.Errorf("decode client metrics: a trace or span ID of an exemplar has %d bytes instead of %d", len(content), f.idBytes)
 	case f.key && Reserved(content):
 		s.needsRewrite = true
 	}
