@@ -12,6 +12,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/listener"
+	"kvorum/metadatalog/balancerstate"
 )
 
 // applyDynamicConfigs passes the dynamic broker configs to the components that use them (the reconfigurables of DynamicBrokerConfig). It does not
@@ -37,6 +38,20 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	}
 	b.logger.Info("applied dynamic broker configs", "broker_keys", slices.Sorted(maps.Keys(layers.Broker)), "cluster_keys",
 		slices.Sorted(maps.Keys(layers.Cluster)))
+}
+
+// onlyThrottleChanged reports whether applyDynamicConfigs has nothing to do, because only the replication throttle's rates differ. The balancer changes
+// them for every move, and applying the other configs would read every keystore again. A dynamic listener config may have been set to the same value, which
+// requests exactly that.
+func onlyThrottleChanged(before, now *config.Layers) bool {
+	others := func(configs map[string]string) map[string]string {
+		configs = maps.Clone(configs)
+		delete(configs, balancerstate.LeaderRate)
+		delete(configs, balancerstate.FollowerRate)
+		return configs
+	}
+	return !maps.Equal(before.Broker, now.Broker) && maps.Equal(others(before.Broker), others(now.Broker)) && maps.Equal(before.Cluster, now.Cluster) &&
+		slices.Equal(before.Unresolved(), now.Unresolved()) && len(now.EntranceKeys()) == 0
 }
 
 // logConfigNotices logs the dynamic configs that override listener settings in server.properties, and the dynamic configs that have no effect. It

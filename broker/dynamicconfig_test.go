@@ -23,3 +23,23 @@ func TestIneffectiveConfigsAreLoggedOnce(t *testing.T) {
 		t.Errorf("want one log line about log.preallocate, got:\n%s", text)
 	}
 }
+
+func TestOnlyAThrottleChangeSkipsTheOtherConfigs(t *testing.T) {
+	const rate, keystore = "leader.replication.throttled.rate", "listener.name.clients.ssl.keystore.location"
+	type configs = map[string]string
+	for name, c := range map[string]struct {
+		before, now config.Layers
+		want        bool
+	}{
+		"rate set":       {now: config.Layers{Broker: configs{rate: "1"}}, want: true},
+		"rate deleted":   {before: config.Layers{Broker: configs{rate: "1"}}, want: true},
+		"same value":     {before: config.Layers{Broker: configs{rate: "1"}}, now: config.Layers{Broker: configs{rate: "1"}}},
+		"broker config":  {now: config.Layers{Broker: configs{rate: "1", "num.replica.fetchers": "2"}}},
+		"cluster config": {now: config.Layers{Broker: configs{rate: "1"}, Cluster: configs{"num.replica.fetchers": "2"}}},
+		"same keystore":  {before: config.Layers{Broker: configs{keystore: "a.pem"}}, now: config.Layers{Broker: configs{rate: "1", keystore: "a.pem"}}},
+	} {
+		if got := onlyThrottleChanged(&c.before, &c.now); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -84,7 +84,7 @@ func (p *publisher) layers(c *image.Changes, im *image.Image) *config.Layers {
 
 // configs applies this broker's dynamic configs if they changed.
 func (p *publisher) configs(layers *config.Layers) {
-	if before := p.broker.layers.Swap(layers); before != layers {
+	if before := p.broker.layers.Swap(layers); before != layers && !onlyThrottleChanged(before, layers) {
 		p.broker.applyDynamicConfigs(layers)
 		p.broker.logConfigNotices(before, layers)
 	}
