@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/replica/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -44,6 +44,7 @@ type fetcher struct {
 	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
 	failures      int                      // consecutive failures of the source broker
 	fastPollUntil time.Time                // more partitions are expected until this time
+	sentAt        time.Time                // time at which the latest fetch was sent
 	sweepAt       time.Time                // next time at which all partitions are checked
 }
 
@@ -60,6 +61,8 @@ type fetchState struct {
 	// bootstrap is nil unless the partition waits for remote storage. copiesAll is true if an optional bootstrap has failed or found nothing to skip.
 	bootstrap *bootstrap
 	copiesAll bool
+	// pace is nil unless the replica is throttled.
+	pace *core.Pace
 }
 
 func (l *fetchState) key() partitionKey {
@@ -217,19 +220,6 @@ func (f *fetcher) delayFor(l *fetchState, d time.Duration) {
 	f.session.forget(l.key(), l)
 }
 
-// throttleDelay returns how long to delay a partition because the follower replication quota is exceeded. An in-sync replica is never throttled
-// (ReplicaFetcherThread.shouldFollowerThrottle in Apache Kafka).
-func (f *fetcher) throttleDelay(l *fetchState) time.Duration {
-	wait := f.ps.followerThrottle.exceeded(l.partition.name)
-	if wait == 0 {
-		return 0
-	}
-	if p := f.ps.image.Load().Partition(l.partition.topicID, l.partition.name.Partition); p == nil || slices.Contains(p.ISR, f.ps.self) {
-		return 0
-	}
-	return wait
-}
-
 // resumeDue resumes the partitions whose delay has expired, and periodically marks all partitions for a position check.
 func (f *fetcher) resumeDue() {
 	now := f.ps.clock.Now()
@@ -368,6 +358,7 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if req == nil {
 		return f.nextDelay(parked), nil
 	}
+	f.sentAt = f.ps.clock.Now()
 	resp, err := f.send(ctx, req, true)
 	if err != nil {
 		return 0, err

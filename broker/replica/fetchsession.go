@@ -106,7 +106,7 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 		wait = min(wait, fastPollWait)
 	}
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
-	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MaxWaitMillis = int32((wait + time.Millisecond - 1).Milliseconds()) // Rounding down would poll until a delay expires.
 	return req, wait
 }
 
@@ -122,7 +122,8 @@ func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 		s.forget(key, l)
 		return
 	}
-	if wait := f.throttleDelay(l); wait > 0 {
+	var wait time.Duration
+	if q.maxBytes, wait = f.allowance(l); wait > 0 {
 		f.delayFor(l, wait)
 		return
 	}
@@ -147,7 +148,7 @@ func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 		t.Topic, t.TopicID, t.Partitions = l.partition.name.Topic, key.topic, t.Partitions[:0]
 	}
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.PartitionMaxBytes = int32(key.partition), f.ps.rules.MaxBytes
+	p.Partition, p.PartitionMaxBytes = int32(key.partition), q.maxBytes
 	if q.full {
 		p.PartitionMaxBytes = 0
 	}

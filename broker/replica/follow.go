@@ -15,7 +15,8 @@ import (
 type fetchPosition struct {
 	core.FetchRequest
 	logStart kafka.Offset
-	full     bool // the disk has no space for records
+	full     bool  // the disk has no space for records
+	maxBytes int32 // set by the fetcher
 }
 
 // position returns the log end offset, the high watermark and the last epoch of the log.

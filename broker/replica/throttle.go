@@ -93,6 +93,16 @@ func (t *throttle) isThrottled(tp kafka.TopicPartition) bool {
 	return list.all || found
 }
 
+// rateOf returns the limit in bytes per second, and reports whether this broker's replica of tp is throttled.
+func (t *throttle) rateOf(tp kafka.TopicPartition) (rate float64, throttled bool) {
+	if t.topicCount.Load() == 0 {
+		return 0, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.meter.Bound, t.isThrottled(tp)
+}
+
 // count records the bytes of a throttled partition, whether or not the replica is in sync.
 func (t *throttle) count(tp kafka.TopicPartition, bytes int) {
 	if t.topicCount.Load() == 0 || bytes == 0 {

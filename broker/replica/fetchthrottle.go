@@ -1,0 +1,47 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"kvorum/broker/replica/core"
+	"kvorum/internal/kafka"
+)
+
+// throttleRate returns the follower throttle's rate in bytes per second, if it applies to a partition. An in-sync replica is never throttled
+// (ReplicaFetcherThread.shouldFollowerThrottle in Apache Kafka).
+func (f *fetcher) throttleRate(l *fetchState) (rate float64, throttled bool) {
+	if rate, throttled = f.ps.followerThrottle.rateOf(l.partition.name); !throttled {
+		return 0, false
+	}
+	p := f.ps.image.Load().Partition(l.partition.topicID, l.partition.name.Partition)
+	return rate, p != nil && !slices.Contains(p.ISR, f.ps.self)
+}
+
+// allowance returns the number of bytes to request for a partition, or how long to delay the partition because the follower throttle is exceeded.
+func (f *fetcher) allowance(l *fetchState) (bytes int32, wait time.Duration) {
+	rate, throttled := f.throttleRate(l)
+	if !throttled {
+		l.pace = nil
+		return f.ps.rules.MaxBytes, 0
+	}
+	if l.pace == nil {
+		l.pace = new(core.Pace)
+	}
+	return int32(l.pace.Request(rate, int(f.ps.rules.MaxBytes))), f.ps.followerThrottle.exceeded(l.partition.name)
+}
+
+// pace delays a throttled partition in proportion to the bytes that it has just received.
+func (f *fetcher) pace(l *fetchState, bytes int, highWatermark kafka.Offset) {
+	if l.pace == nil {
+		return
+	}
+	rate, throttled := f.throttleRate(l)
+	if !throttled {
+		return
+	}
+	r := core.PacedResponse{Bytes: bytes, CaughtUp: l.partition.Log().LogEnd() >= highWatermark, SentAt: f.sentAt, ReceivedAt: f.ps.clock.Now()}
+	if wait := l.pace.Record(rate, r); wait > 0 {
+		f.delayFor(l, wait)
+	}
+}
