@@ -28,11 +28,14 @@ type fetcher struct {
 	wake chan struct{} // capacity 1; signals that posted is not empty
 
 	mu     sync.Mutex
-	posted map[*Partition]bool // true adds the partition, false removes it
+	posted map[*Partition]fetchChange
 	// cancelFetch cancels the in-flight fetch, which does not include the newly posted partitions.
-	cancelFetch     context.CancelFunc
-	cancelTimer     clock.Timer // pending call of cancelFetch
-	cancelNotBefore time.Time   // earliest time at which the in-flight fetch may be canceled
+	cancelFetch context.CancelFunc
+	cancelTimer clock.Timer // pending call of cancelFetch
+	// cancelNotBefore is the earliest time at which the in-flight fetch may be canceled, and cancelLatest is the time for a partition that can wait.
+	cancelNotBefore, cancelLatest time.Time
+	// interruption is the most urgent change for which cancelTimer was set.
+	interruption fetchChange
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
 	abort context.CancelFunc
 
@@ -47,6 +50,17 @@ type fetcher struct {
 	sentAt        time.Time                // time at which the latest fetch was sent
 	sweepAt       time.Time                // next time at which all partitions are checked
 }
+
+// fetchChange is a change to a fetcher's set of partitions, in order of urgency.
+type fetchChange uint8
+
+const (
+	stopFetching fetchChange = iota
+	// fetchSoon adds a partition that can wait for the in-flight fetch to return, which it does within moments on a busy connection.
+	fetchSoon
+	// fetchNow adds a partition whose writes may be waiting for this replica.
+	fetchNow
+)
 
 // fetchState is a fetcher's state for one partition.
 type fetchState struct {
@@ -70,8 +84,9 @@ func (l *fetchState) key() partitionKey {
 }
 
 const (
-	// Canceling a fetch to add a partition also ends the session, so the next fetch lists every partition, and hundreds of images can arrive per second.
-	// For fastPollPeriod after a partition is added, fetches therefore wait at most fastPollWait and are not canceled before minInterruptDelay.
+	// Canceling a fetch to add a partition closes the connection, so the next fetch needs a handshake and lists every partition, and hundreds of images can
+	// arrive per second. For fastPollPeriod after a partition is added or fenced, fetches therefore wait at most fastPollWait and are not canceled before
+	// minInterruptDelay. That delay also applies to fetchSoon.
 	fastPollPeriod    = 500 * time.Millisecond
 	fastPollWait      = 20 * time.Millisecond
 	minInterruptDelay = 100 * time.Millisecond
@@ -82,30 +97,42 @@ const (
 func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
 	return &fetcher{
 		ps: ps, source: key.source, logger: ps.logger.With("source", key.source),
-		wake: make(chan struct{}, 1), posted: map[*Partition]bool{}, session: newSession(), states: map[partitionKey]*fetchState{},
+		wake: make(chan struct{}, 1), posted: map[*Partition]fetchChange{}, session: newSession(), states: map[partitionKey]*fetchState{},
 		delayed: map[*fetchState]struct{}{},
 	}
 }
 
 // post tells the loop to start or stop fetching a partition. Adding a partition interrupts a fetch that is waiting at the leader.
-func (f *fetcher) post(p *Partition, fetch bool) {
+func (f *fetcher) post(p *Partition, change fetchChange) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.posted[p] = fetch
-	if fetch {
-		f.interrupt()
-	}
+	f.posted[p] = change
+	f.interrupt(change)
 	select {
 	case f.wake <- struct{}{}:
 	default:
 	}
 }
 
-// interrupt cancels the in-flight fetch, if there is one, immediately or after a delay. The caller must hold mu.
-func (f *fetcher) interrupt() {
-	if f.cancelFetch != nil && f.cancelTimer == nil {
-		f.cancelTimer = f.ps.clock.AfterFunc(max(0, f.cancelNotBefore.Sub(f.ps.clock.Now())), f.cancelFetch)
+// interrupt cancels the in-flight fetch, if there is one, as soon as a change requires. The caller must hold mu.
+func (f *fetcher) interrupt(change fetchChange) {
+	if f.cancelFetch == nil || change <= f.interruption {
+		return
 	}
+	at := f.cancelLatest
+	if change == fetchNow {
+		at = f.cancelNotBefore
+	}
+	f.stopInterruption()
+	f.interruption, f.cancelTimer = change, f.ps.clock.AfterFunc(max(0, at.Sub(f.ps.clock.Now())), f.cancelFetch)
+}
+
+// stopInterruption withdraws a pending cancellation. The caller must hold mu.
+func (f *fetcher) stopInterruption() {
+	if f.cancelTimer != nil {
+		f.cancelTimer.Stop()
+	}
+	f.interruption, f.cancelTimer = stopFetching, nil
 }
 
 // run fetches until ctx is done.
@@ -169,10 +196,11 @@ func (f *fetcher) receive() {
 		f.mu.Unlock() // post keeps using the same map
 		return
 	}
-	f.posted = map[*Partition]bool{}
+	f.posted = map[*Partition]fetchChange{}
 	f.mu.Unlock()
 	now := f.ps.clock.Now()
-	for p, fetch := range posted {
+	for p, change := range posted {
+		fetch := change != stopFetching
 		if fetch {
 			f.fastPollUntil = now.Add(fastPollPeriod)
 		}
@@ -320,23 +348,19 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool
 	fetchCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	f.mu.Lock()
-	if f.cancelFetch, f.cancelNotBefore = stop, f.ps.clock.Now(); f.cancelNotBefore.Before(f.fastPollUntil) {
-		f.cancelNotBefore = f.cancelNotBefore.Add(minInterruptDelay)
+	f.sentAt = f.ps.clock.Now()
+	f.cancelFetch, f.cancelNotBefore, f.cancelLatest = stop, f.sentAt, f.sentAt.Add(minInterruptDelay)
+	if f.sentAt.Before(f.fastPollUntil) {
+		f.cancelNotBefore = f.cancelLatest
 	}
-	for _, fetch := range f.posted { // posted since the request was built
-		if fetch {
-			f.interrupt()
-			break
-		}
+	for _, change := range f.posted { // posted since the request was built
+		f.interrupt(change)
 	}
 	f.mu.Unlock()
 	resp, err := f.link.Do(fetchCtx, req)
 	f.mu.Lock()
 	f.cancelFetch = nil
-	if f.cancelTimer != nil {
-		f.cancelTimer.Stop()
-		f.cancelTimer = nil
-	}
+	f.stopInterruption()
 	if err != nil && fetchCtx.Err() != nil && ctx.Err() == nil {
 		err = errInterrupted
 	}
@@ -358,7 +382,6 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if req == nil {
 		return f.nextDelay(parked), nil
 	}
-	f.sentAt = f.ps.clock.Now()
 	resp, err := f.send(ctx, req, true)
 	if err != nil {
 		return 0, err

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -329,6 +331,82 @@ func TestAddingPartitionsRapidlyKeepsSession(t *testing.T) {
 	})
 }
 
+// A reassignment must not cost the other partitions of a leader their connection, neither when it adds the replica nor when it ends with a new leader epoch.
+func TestReassignmentKeepsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.follows(t)
+		w.publish(topic("a"), partition("a", 0, other, self))
+		s.nextFetch()
+		// slowFetch returns when a fetch that may wait for the maximum time has just been sent.
+		slowFetch := func() {
+			s.respond("", nil)
+			for s.next().MaxWaitMillis != 500 {
+				time.Sleep(fastPollWait)
+				s.respond("", nil)
+			}
+		}
+		adding := func(name string) []record.Record {
+			p := partition(name, 0, other, self)
+			p.ISR, p.AddingReplicas = p.ISR[:1], p.Replicas[1:]
+			return []record.Record{topic(name), p}
+		}
+		for _, records := range [][]record.Record{adding("b"), {elect("a", 0, other)}} {
+			slowFetch()
+			w.publish(records...)
+			time.Sleep(minInterruptDelay / 2)
+			s.respond("", nil)
+			if req, _ := s.nextFetch(); req.SessionEpoch == 0 || len(s.dialed) != 1 {
+				t.Fatalf("got session epoch %d and %d connections, want the first session and connection", req.SessionEpoch, len(s.dialed))
+			}
+		}
+
+		// A fetch that does not return is still canceled, and immediately for a partition that cannot wait.
+		for _, c := range []struct {
+			images [][]record.Record
+			want   time.Duration
+		}{
+			{[][]record.Record{adding("c")}, minInterruptDelay},
+			{[][]record.Record{adding("d"), {topic("e"), partition("e", 0, other, self)}}, 0},
+		} {
+			slowFetch()
+			start := time.Now()
+			for _, records := range c.images {
+				w.publish(records...)
+			}
+			if req := s.next(); req.SessionEpoch != 0 || time.Since(start) != c.want {
+				t.Fatalf("got session epoch %d after %v, want a new session after %v", req.SessionEpoch, time.Since(start), c.want)
+			}
+		}
+	})
+}
+
+// A throttled replica copies a backlog in small, evenly spaced fetches, and fetches normally once it has caught up.
+func TestThrottledFetchesArePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.follows(t)
+		p, data, rate := partition("a", 0, other, self), batchAt(0, 0, 3), "1000"
+		p.ISR = p.ISR[:1]
+		w.publish(topic("a"), p, topicConfig("a", "follower.replication.throttled.replicas", "*"),
+			&record.ConfigRecord{ResourceType: int8(image.ResourceBroker), ResourceName: fmt.Sprint(self), Name: "follower.replication.throttled.rate", Value: &rate})
+		if _, p := s.nextFetch(); p.PartitionMaxBytes != 64<<10 {
+			t.Fatalf("the first fetch requests %d bytes, want 64 KiB", p.PartitionMaxBytes)
+		}
+		start := time.Now()
+		s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.HighWatermark, p.RecordBatches = 6, data })
+		s.nextFetch()
+		if waited, want := time.Since(start), time.Duration(len(data))*time.Millisecond; waited < want/2 || waited > want {
+			t.Fatalf("waited %v after %d bytes, want about %v", waited, len(data), want)
+		}
+		start = time.Now()
+		s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.HighWatermark, p.RecordBatches = 6, batchAt(3, 0, 3) })
+		if _, p := s.nextFetch(); p.PartitionMaxBytes != 1<<20 || time.Since(start) != 0 {
+			t.Fatalf("after catching up, the replica waited %v and requests %d bytes", time.Since(start), p.PartitionMaxBytes)
+		}
+	})
+}
+
 // A follower that becomes the leader stops fetching, and does not append the response to its in-flight fetch.
 func TestInFlightFetchIsDroppedAfterElection(t *testing.T) {
 	w := newWorld(t)
@@ -371,7 +449,7 @@ func TestPostConcurrentWithReceive(t *testing.T) {
 	var posting sync.WaitGroup
 	posting.Go(func() {
 		for i := range posts {
-			f.post(&Partition{topicID: kafka.UUID{9}, name: kafka.TopicPartition{Topic: "t", Partition: kafka.PartitionID(i)}}, true)
+			f.post(&Partition{topicID: kafka.UUID{9}, name: kafka.TopicPartition{Topic: "t", Partition: kafka.PartitionID(i)}}, fetchNow)
 		}
 	})
 	for len(f.states) < posts && !t.Failed() {

@@ -3,12 +3,14 @@ package replica
 import (
 	"context"
 	"hash/fnv"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 )
 
 // FetchConfig configures follower fetches. The fields correspond to Apache Kafka configs.
@@ -84,24 +86,36 @@ func (fs *fetchers) run(ctx context.Context) {
 	running.Wait()
 }
 
-// assign makes a partition fetch from source, or stop fetching if source is kafka.NoLeader. Fetching starts immediately even if the partition was
-// backing off after an error, because the image has changed.
-func (fs *fetchers) assign(p *Partition, source kafka.BrokerID) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	var next *fetcher
-	if source >= 0 {
-		next = fs.fetcher(fetcherKey{source, fs.index(p)})
-	}
-	if was := fs.byPartition[p]; was != nil && was != next {
-		was.post(p, false)
-	}
-	if next == nil {
-		delete(fs.byPartition, p)
+// assign makes a partition fetch from its leader, or stop fetching if it has none. Fetching starts even if the partition was backing off after an error,
+// because the image has changed.
+func (fs *fetchers) assign(p *Partition, state *image.Partition) {
+	if state.Leader == kafka.NoLeader {
+		fs.remove(p)
 		return
 	}
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	was, next := fs.byPartition[p], fs.fetcher(fetcherKey{state.Leader, fs.index(p)})
+	if was != nil && was != next {
+		was.post(p, stopFetching)
+	}
 	fs.byPartition[p] = next
-	next.post(p, true)
+	// A leader ends a waiting fetch itself when it starts another epoch, and no write waits for a replica that a reassignment is still adding.
+	if was == next || slices.Contains(state.Adding, fs.ps.self) && !slices.Contains(state.ISR, fs.ps.self) {
+		next.post(p, fetchSoon)
+	} else {
+		next.post(p, fetchNow)
+	}
+}
+
+// remove stops fetching a partition.
+func (fs *fetchers) remove(p *Partition) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if was := fs.byPartition[p]; was != nil {
+		was.post(p, stopFetching)
+		delete(fs.byPartition, p)
+	}
 }
 
 // SetFetchers changes num.replica.fetchers. A partition that moves to another fetcher continues there. If the old fetcher still receives a response
@@ -119,9 +133,9 @@ func (ps *Partitions) SetFetchers(n int) {
 		if next == was {
 			continue
 		}
-		was.post(p, false)
+		was.post(p, stopFetching)
 		fs.byPartition[p] = next
-		next.post(p, true)
+		next.post(p, fetchNow)
 	}
 }
 

@@ -57,6 +57,7 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	case errcode.None:
 	case errcode.FencedLeaderEpoch:
 		a.Fenced = true
+		f.fastPollUntil = f.ps.clock.Now().Add(fastPollPeriod) // The image with the new epoch is about to add the partition again.
 	default:
 		// The leader may not know of its election or of this replica yet, or it may have lost its leadership or dropped this replica. In the latter case, a
 		// later image tells this broker too.

@@ -216,7 +216,7 @@ func (p *Partition) end(why error) {
 
 // stop ends the partition's role and makes it fail every request with why. The caller must hold openMu.
 func (p *Partition) stop(why error) {
-	p.owner.fetchers.assign(p, kafka.NoLeader)
+	p.owner.fetchers.remove(p)
 	p.role.Lock()
 	defer p.role.Unlock()
 	p.owner.moves.drop(p)

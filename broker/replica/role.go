@@ -50,12 +50,12 @@ func (p *Partition) applyRole(a assignment, s core.State) {
 		return
 	}
 	if leads {
-		p.owner.fetchers.assign(p, kafka.NoLeader)
+		p.owner.fetchers.remove(p)
 		p.makeLeader(s)
 		return
 	}
 	p.makeFollower(a.state)
-	p.owner.fetchers.assign(p, a.state.Leader)
+	p.owner.fetchers.assign(p, a.state)
 }
 
 // makeFollower makes the partition a follower (Partition.makeFollower in Apache Kafka). It does not truncate the log. The first fetch finds the diverging
