@@ -26,6 +26,8 @@ type planning struct {
 	// deleting lists the brokers that may not have deleted the files of a replica that the balancer has removed.
 	deleting         []kafka.BrokerID
 	pins, departures []pin
+	// pinsUnknown is true if pins may lack an operator's reassignment, because a loaded snapshot hides it.
+	pinsUnknown bool
 }
 
 // evaluation is a plan and a description of the cluster that it was computed for. It is immutable.
@@ -33,9 +35,11 @@ type evaluation struct {
 	generation uint64
 	moves      []*plannedMove
 	// repairs is true if a move replaces a lost replica or relieves a disk.
-	repairs  bool
-	findings []balance.Finding
-	brokers  []api.Broker
+	repairs bool
+	// onlyVacates is true if unknown pins have limited the plan to the moves off lost and decommissioned brokers.
+	onlyVacates bool
+	findings    []balance.Finding
+	brokers     []api.Broker
 	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
 	replicas map[kafka.BrokerID]int
 	// reassigning lists the partitions that an operator is reassigning.
@@ -59,7 +63,8 @@ type plannedMove struct {
 	source kafka.BrokerID
 }
 
-// evaluate plans the moves. Unless the mode is auto, a decommission is planned alone, because no other move would run.
+// evaluate plans the moves. Unless the mode is auto, a decommission is planned alone, because no other move would run. While pins are unknown, the
+// moves off lost and decommissioned brokers are planned alone too, so that they can run while the others are held.
 func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	p := t.planning
 	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}}
@@ -69,14 +74,20 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	e.replicas = make(map[kafka.BrokerID]int, len(e.brokers))
 	drainOnly := !p.settings.auto() && len(t.stored.draining) > 0
 	for _, b := range e.brokers {
-		e.replicas[kafka.BrokerID(b.ID)] = b.Replicas
+		id := kafka.BrokerID(b.ID)
+		e.replicas[id] = b.Replicas
+		e.onlyVacates = e.onlyVacates || p.pinsUnknown && b.Replicas > 0 && (b.State == api.BrokerLost || t.stored.isDraining(id))
 		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads, drainOnly))
 	}
 	t.discountDepartures(cluster, loads)
 	t.warnOfMissingLoads(loads, e)
 	options := balance.Options{DiskThreshold: p.settings.threshold()}
-	if drainOnly {
+	if drainOnly || e.onlyVacates {
 		options.Goals = []balance.Goal{balance.Drain, balance.ReplicationFactor}
+	}
+	if e.onlyVacates && !drainOnly {
+		e.warnings = append(e.warnings,
+			"the plan only moves replicas off lost and decommissioned brokers, because the controller has loaded a recent metadata snapshot")
 	}
 	result := balance.Plan(cluster, options)
 	e.findings = result.Findings

@@ -135,9 +135,9 @@ func (b *Balancer) holdForCluster() {
 	if since := b.log.quorumStartMs(c.EpochBase); since > 0 {
 		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: since, UntilMs: since + b.settings.settleMs()}, "the controller quorum has just been recovered or migrated")
 	}
-	// The longer of the two waiting periods also covers a quorum recovery that preceded the snapshot.
-	if since := b.log.snapshotMs; since > 0 {
-		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: since, UntilMs: since + b.settings.pinMs()},
+	// No pin would forbid the moves of a plan that only vacates brokers, so that plan need not wait.
+	if until := b.pinsUnknownUntilMs(); until > 0 && (b.evaluation == nil || !b.evaluation.onlyVacates) {
+		b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.log.snapshotMs, UntilMs: until},
 			"controller %d has loaded a recent metadata snapshot, which does not show whether an operator has just reassigned partitions", b.in.Settings.NodeID)
 	}
 	b.hold(api.Hold{Kind: api.HoldQuorum, SinceMs: b.activatedMs, UntilMs: b.activatedMs + min(b.settings.settleMs(), b.in.Settings.SessionTimeoutMs)},

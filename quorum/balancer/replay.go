@@ -44,6 +44,14 @@ func (h *logHistory) quorumStartMs(base kafka.LeaderEpoch) int64 {
 	return 0
 }
 
+// pinsUnknownUntilMs returns the time at which the pins that a loaded snapshot may hide have expired, or 0 if there is no such snapshot.
+func (b *Balancer) pinsUnknownUntilMs() int64 {
+	if b.log.snapshotMs == 0 {
+		return 0
+	}
+	return b.log.snapshotMs + b.settings.pinMs()
+}
+
 // Loaded informs the balancer of a standby controller that a snapshot has replaced the metadata.
 func (b *Balancer) Loaded(nowMs int64, im *image.Image) {
 	b.log.epoch, b.log.ownRecords = im.At().Epoch, 0

@@ -69,8 +69,8 @@ func (b *Balancer) nextTask() *Task {
 		t.Query.All = true
 		t.planning = &planning{
 			generation: b.generation, settings: b.settings, states: b.assessment.states, impaired: b.impairedBrokers(),
-			deleting: b.history.leftSince(b.in.NowMs - deletionMs),
-			pins:     b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
+			deleting: b.history.leftSince(b.in.NowMs - deletionMs), pinsUnknown: b.in.NowMs < b.pinsUnknownUntilMs(),
+			pins: b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}
 	} else {
 		for _, m := range b.stored.moves.Entries {
