@@ -66,14 +66,18 @@ func (b *Balancer) Replay(nowMs int64, before, after *image.Image, batches []byt
 	in := b.loop.Input()
 	in.Image = after
 	b.settings.read(in)
-	h, targets := &b.log, moveTargets{before: before, changed: map[balancerstate.Partition][]kafka.BrokerID{}}
+	b.stored.readMoves(before)
+	h, targets := &b.log, map[balancerstate.Partition][]kafka.BrokerID{}
+	for _, m := range b.stored.moves.Entries {
+		targets[m.Key] = m.Value.To
+	}
 	for v := range batch.All(batches) {
 		atMs := min(nowMs, v.MaxTimestamp())
 		if v.Epoch() > h.epoch {
 			h.epochs = append(h.epochs[max(len(h.epochs)+1-maxEpochStarts, 0):], epochStart{prior: h.epoch, epoch: v.Epoch(), atMs: atMs})
 			h.epoch = v.Epoch()
 		}
-		if v.Control() || atMs <= nowMs-b.settings.pinMs() {
+		if v.Control() {
 			h.ownRecords = 0
 		} else {
 			b.pinReassignments(v, atMs, targets)
@@ -82,12 +86,16 @@ func (b *Balancer) Replay(nowMs int64, before, after *image.Image, batches []byt
 }
 
 // pinReassignments pins the partitions whose assignment a batch changes, except for the balancer's own moves. Without author records, those moves are pinned
-// too, which only delays their partitions' next moves.
-func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets moveTargets) {
+// too, which only delays their partitions' next moves. targets holds the targets of the balancer's moves in progress, and is updated for the batch.
+func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets map[balancerstate.Partition][]kafka.BrokerID) {
 	reassigned, takenOver := pin{atMs: atMs}, pin{atMs: atMs, frozen: true}
 	for it := v.MetadataRecords(); it.Next(); {
 		own := b.log.ownRecords > 0
 		b.log.ownRecords = max(b.log.ownRecords-1, 0)
+		// Decoding every record again would slow down a standby when a broker fails or topics are created.
+		if record.KeyOf(it.Value()) != record.KeyNoOp && !record.ChangesAssignment(it.Value()) {
+			continue
+		}
 		m, _ := record.Decode(it.Value())
 		switch r := m.Record.(type) {
 		case *record.NoOpRecord:
@@ -95,14 +103,12 @@ func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets moveTarget
 				b.log.ownRecords = author.Records
 			}
 		case *record.PartitionChangeRecord:
-			if r.Replicas == nil && r.AddingReplicas == nil && r.RemovingReplicas == nil {
-				continue
-			}
 			key := balancerstate.Partition{Topic: r.TopicID, Partition: r.PartitionID}
-			target := targets.take(key)
+			target := targets[key]
+			delete(targets, key)
 			switch {
 			case own && len(r.RemovingReplicas) > 0:
-				targets.changed[key] = r.Replicas[:max(len(r.Replicas)-len(r.RemovingReplicas), 0)]
+				targets[key] = r.Replicas[:max(len(r.Replicas)-len(r.RemovingReplicas), 0)]
 			case own:
 			case target == nil:
 				reassigned.partitions = append(reassigned.partitions, key)
@@ -113,22 +119,4 @@ func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets moveTarget
 	}
 	b.pins.add(reassigned, b.settings.pinMs())
 	b.pins.add(takenOver, b.settings.pinMs())
-}
-
-// moveTargets tracks the balancer's moves in progress through a sequence of batches.
-type moveTargets struct {
-	// before is the image before the batches. changed holds the targets that differ from it, with nil for a move that has ended.
-	before  *image.Image
-	changed map[balancerstate.Partition][]kafka.BrokerID
-}
-
-// take returns the target of a partition's move, or nil if the balancer is not moving the partition. It records that the move has ended.
-func (t moveTargets) take(key balancerstate.Partition) []kafka.BrokerID {
-	target, changed := t.changed[key]
-	if !changed {
-		m, _ := balancerstate.Moves.Get(t.before, key)
-		target = m.To
-	}
-	t.changed[key] = nil
-	return target
 }
