@@ -53,7 +53,7 @@ func appendParts(body []byte, parts payload.Parts, identity []*commonpb.KeyValue
 	return body, nil
 }
 
-// resourceOf returns a resource with the identity of a client and those of the client's own attributes that are not reserved. It modifies own.
+// resourceOf returns a resource with a client's identity and its own attributes, except the reserved attributes. It modifies own.
 func resourceOf(identity, own []*commonpb.KeyValue) *resourcepb.Resource {
 	return &resourcepb.Resource{Attributes: append(identity, slices.DeleteFunc(own, reserved)...)}
 }
