@@ -106,6 +106,9 @@ func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
 func (f *fetcher) post(p *Partition, change fetchChange) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if change != stopFetching {
+		change = max(change, f.posted[p])
+	}
 	f.posted[p] = change
 	f.interrupt(change)
 	select {

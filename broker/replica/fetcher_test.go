@@ -440,6 +440,15 @@ func TestNothingIsFetchedWithoutARegistration(t *testing.T) {
 	close(registered)
 }
 
+func TestPostKeepsTheMoreUrgentChange(t *testing.T) {
+	f, p := newFetcher(newWorld(t).ps, fetcherKey{source: other}), new(Partition)
+	for _, step := range [][2]fetchChange{{fetchNow, fetchNow}, {fetchSoon, fetchNow}, {stopFetching, stopFetching}, {fetchSoon, fetchSoon}} {
+		if f.post(p, step[0]); f.posted[p] != step[1] {
+			t.Fatalf("after posting %d, the pending change is %d, want %d", step[0], f.posted[p], step[1])
+		}
+	}
+}
+
 // TestPostConcurrentWithReceive checks that no change is lost if it is posted while the loop receives earlier ones. It is most useful under the race
 // detector.
 func TestPostConcurrentWithReceive(t *testing.T) {

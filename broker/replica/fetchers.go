@@ -100,7 +100,7 @@ func (fs *fetchers) assign(p *Partition, state *image.Partition) {
 		was.post(p, stopFetching)
 	}
 	fs.byPartition[p] = next
-	// A leader ends a waiting fetch itself when it starts another epoch, and no write waits for a replica that a reassignment is still adding.
+	// If only the epoch has changed, the leader ends a waiting fetch at the next write at the latest. No write waits for a replica that is still being added.
 	if was == next || slices.Contains(state.Adding, fs.ps.self) && !slices.Contains(state.ISR, fs.ps.self) {
 		next.post(p, fetchSoon)
 	} else {

@@ -72,7 +72,7 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	}
 	if f.applyToReplica(l, a, p.RecordBatches) {
 		f.ps.counters.replicationBytesIn.Add(int64(len(p.RecordBatches)))
-		f.pace(l, len(p.RecordBatches), a.HighWatermark)
+		f.pace(l, p.RecordBatches, a.HighWatermark)
 	}
 }
 

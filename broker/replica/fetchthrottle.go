@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -31,8 +32,8 @@ func (f *fetcher) allowance(l *fetchState) (bytes int32, wait time.Duration) {
 	return int32(l.pace.Request(rate, int(f.ps.rules.MaxBytes))), f.ps.followerThrottle.exceeded(l.partition.name)
 }
 
-// pace delays a throttled partition in proportion to the bytes that it has just received.
-func (f *fetcher) pace(l *fetchState, bytes int, highWatermark kafka.Offset) {
+// pace delays a throttled partition in proportion to the records that it has just received.
+func (f *fetcher) pace(l *fetchState, records []byte, highWatermark kafka.Offset) {
 	if l.pace == nil {
 		return
 	}
@@ -40,7 +41,10 @@ func (f *fetcher) pace(l *fetchState, bytes int, highWatermark kafka.Offset) {
 	if !throttled {
 		return
 	}
-	r := core.PacedResponse{Bytes: bytes, CaughtUp: l.partition.Log().LogEnd() >= highWatermark, SentAt: f.sentAt, ReceivedAt: f.ps.clock.Now()}
+	r := core.PacedResponse{
+		Bytes: len(records), PartialBytes: len(records) - len(appendablePrefix(records, math.MaxInt32)),
+		CaughtUp: l.partition.Log().LogEnd() >= highWatermark, SentAt: f.sentAt, ReceivedAt: f.ps.clock.Now(),
+	}
 	if wait := l.pace.Record(rate, r); wait > 0 {
 		f.delayFor(l, wait)
 	}

@@ -7,6 +7,8 @@ const (
 	paceStep = 10 * time.Millisecond
 	// minPacedBytes keeps a low rate from causing many tiny fetches.
 	minPacedBytes = 64 << 10
+	// partialBatchFactor limits the discarded bytes, which count against the throttle, to a sixteenth of a response.
+	partialBatchFactor = 16
 	// maxPaceWait lets a higher rate take effect quickly. The replication quota enforces rates that need longer waits.
 	maxPaceWait = time.Second
 )
@@ -16,9 +18,10 @@ const (
 type Pace struct {
 	// requested is the size of the latest request.
 	requested int
-	// largestBatch and roundTrip raise the size of a request, because a smaller one would return no records, or could not reach the rate.
-	largestBatch int
-	roundTrip    time.Duration
+	// minBytes is the size that the partition's batches require of a request.
+	minBytes int
+	// roundTrip raises the size of the requests to a distant leader, which could not reach the rate otherwise.
+	roundTrip time.Duration
 	// dueAt is the time at which the rate allows the bytes that have been received.
 	dueAt time.Time
 	// caughtUp is true if the latest response reached the high watermark.
@@ -27,8 +30,9 @@ type Pace struct {
 
 // PacedResponse describes the response to a paced request.
 type PacedResponse struct {
-	// Bytes is the size of the records. CaughtUp is true if the replica's log has reached the leader's high watermark.
-	Bytes              int
+	// Bytes is the size of the records. It includes PartialBytes, the part of the last batch that an Apache Kafka leader sends and the follower discards.
+	Bytes, PartialBytes int
+	// CaughtUp is true if the replica's log has reached the leader's high watermark.
 	CaughtUp           bool
 	SentAt, ReceivedAt time.Time
 }
@@ -38,7 +42,7 @@ func (p *Pace) Request(rate float64, limit int) int {
 	p.requested = limit
 	if !p.caughtUp {
 		step := rate * max(paceStep, p.roundTrip).Seconds()
-		p.requested = int(min(max(step, minPacedBytes, float64(p.largestBatch)), float64(limit)))
+		p.requested = int(min(max(step, minPacedBytes, float64(p.minBytes)), float64(limit)))
 	}
 	return p.requested
 }
@@ -46,8 +50,13 @@ func (p *Pace) Request(rate float64, limit int) int {
 // Record returns how long to wait before the next request. A replica that has caught up does not wait, or a busy partition would always be ahead of it again
 // and it would never join the ISR.
 func (p *Pace) Record(rate float64, r PacedResponse) time.Duration {
-	if r.Bytes > p.requested { // Only a single batch can exceed the requested size.
-		p.largestBatch = r.Bytes
+	switch {
+	case r.Bytes > p.requested: // Only a single batch can exceed the requested size.
+		p.minBytes = r.Bytes
+	case r.Bytes == 0 && !r.CaughtUp: // The leader returns such a batch only for the first partition of a response.
+		p.minBytes = 2 * p.requested
+	default:
+		p.minBytes = max(p.minBytes, partialBatchFactor*r.PartialBytes)
 	}
 	if p.caughtUp = r.CaughtUp; r.CaughtUp || r.Bytes == 0 {
 		return 0

@@ -38,6 +38,29 @@ func TestPaceReachesTheRateInSmallRequests(t *testing.T) {
 	}
 }
 
+func TestPaceDiscardsLittleOfResponsesWithPartialBatches(t *testing.T) {
+	const rate, batch = 1e6, 33_000
+	var p Pace
+	received, discarded := 0, 0
+	for range 100 {
+		bytes := p.Request(rate, 1<<20)
+		p.Record(rate, PacedResponse{Bytes: bytes, PartialBytes: bytes % batch})
+		received, discarded = received+bytes, discarded+bytes%batch
+	}
+	if discarded > received/15 {
+		t.Errorf("discarded %d of %d bytes", discarded, received)
+	}
+}
+
+func TestPaceGrowsRequestsThatReturnNothing(t *testing.T) {
+	var p Pace
+	for _, want := range []int{64 << 10, 128 << 10, 256 << 10, 512 << 10, 1 << 20, 1 << 20} {
+		if got := p.Request(1e6, 1<<20); got != want || p.Record(1e6, PacedResponse{}) != 0 {
+			t.Fatalf("requested %d bytes, want %d and no wait", got, want)
+		}
+	}
+}
+
 func TestPaceEndsAtTheHighWatermark(t *testing.T) {
 	var p Pace
 	now := time.Unix(1, 0)
