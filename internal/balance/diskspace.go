@@ -32,8 +32,8 @@ const unlimited = math.MaxInt64 / 2
 // diskSpace tracks the bytes that a broker can still receive. The broker chooses the directory of a new replica, so all arrivals must fit into its
 // fullest directory. Departures free nothing, because they may happen last.
 type diskSpace struct {
-	fullest             Dir // without a capacity if none is known
-	room                [marks]int64
+	fullest             Dir          // without a capacity if none is known
+	available           [marks]int64 // the bytes that may be added until each mark is reached
 	arriving, departing int64
 	shortfall           int64 // the least additional space that would have let a rejected replica fit
 }
@@ -46,29 +46,29 @@ func newDiskSpace(dirs []Dir, o Options) diskSpace {
 		}
 	}
 	for m := range marks {
-		d.room[m] = unlimited
+		d.available[m] = unlimited
 		for _, dir := range dirs {
 			if dir.Capacity > 0 && !dir.Cordoned {
-				d.room[m] = min(d.room[m], m.of(dir, o.DiskThreshold)-dir.Used)
+				d.available[m] = min(d.available[m], m.of(dir, o.DiskThreshold)-dir.Used)
 			}
 		}
 	}
 	if !o.pursues(DiskUsage) {
-		d.room[balanceMark] = d.room[highMark] // there is no goal to keep a distance from
+		d.available[balanceMark] = d.available[highMark] // there is no goal to keep a distance from
 	}
 	return d
 }
 
 // reserve sets space aside for a reassignment in progress.
 func (d *diskSpace) reserve(size int64) {
-	for m := range d.room {
-		d.room[m] -= size
+	for m := range d.available {
+		d.available[m] -= size
 	}
 }
 
 // fits reports whether another replica leaves the disk at or below the mark.
 func (d *diskSpace) fits(size int64, m mark) bool {
-	missing := d.arriving + size - d.room[m]
+	missing := d.arriving + size - d.available[m]
 	if missing > 0 {
 		d.shortfall = min(d.shortfall, missing)
 	}
@@ -103,7 +103,7 @@ func (d *diskSpace) accepts(size int64, from *diskSpace, m mark) bool {
 
 // fill returns the lowest mark that the disk stays at or below with another replica, or marks if there is none.
 func (d *diskSpace) fill(size int64) (m mark) {
-	for m < marks && d.arriving+size > d.room[m] {
+	for m < marks && d.arriving+size > d.available[m] {
 		m++
 	}
 	return m
@@ -115,5 +115,5 @@ func (b *broker) needsAnotherPlan() bool {
 	if len(b.Dirs) > 1 {
 		freed += b.disk.arriving // they may have gone to another directory than the fullest
 	}
-	return b.postponed || b.disk.shortfall <= freed || b.disk.arriving > max(b.disk.room[highMark], 0)
+	return b.postponed || b.disk.shortfall <= freed || b.disk.arriving > max(b.disk.available[highMark], 0)
 }
