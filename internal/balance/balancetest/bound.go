@@ -16,6 +16,8 @@ type EndState struct {
 	Replicas, Leaders, Bytes, Traffic float64
 	// A directory that is fuller than the fraction DiskThreshold must end at most at the fraction DiskTarget.
 	DiskThreshold, DiskTarget float64
+	// Racks requires each replica of a partition to be in a different rack. There must be enough racks for that.
+	Racks bool
 }
 
 // LowerBound returns a number of bytes that every reassignment from c to the end state must copy. All sizes must be known, the rates too if Traffic is
@@ -25,7 +27,9 @@ type EndState struct {
 // Second, each condition gives a minimum for those two sizes, and the broker needs at least the largest minimum. The minimums allow whatever makes them
 // smaller: racks are ignored, the broker may pick any replicas, a fraction of a replica may move, and leadership changes are free. Third, replication
 // factors do not change, so each shed replica is copied once and each gained replica is a copy. The bound is the larger of the two sums, or
-// the minimum for several brokers together if that is larger still. The bound is loose if a few replicas carry most of the traffic, because it splits them.
+// the minimum for several brokers together if that is larger still.
+//
+// The bound is loose if a few replicas carry most of the traffic, because it splits them. [TightLowerBound] does not.
 func LowerBound(c balance.Cluster, end EndState) int64 {
 	var shed, gained float64
 	averages := averagesOf(c)
@@ -45,7 +49,9 @@ func LowerBound(c balance.Cluster, end EndState) int64 {
 	}
 	bound := max(shed, gained, groupMinimum(c, averages, end))
 	if end.Traffic > 0 && averages.traffic > 0 {
-		bound = max(bound, pricedMinimum(c, averages, end, bound))
+		r := newRelaxation(c, averages, end)
+		priced, _ := r.minimum(c.Partitions, make([]usage, len(r.brokers)), averages.bytes*float64(len(r.brokers)))
+		bound = max(bound, priced)
 	}
 	return int64(bound)
 }
@@ -137,8 +143,7 @@ func viewOf(c balance.Cluster, broker int32) (v view) {
 // minimums returns the bytes that the broker must shed and gain to come close enough to the averages.
 func (v view) minimums(a averages, end EndState) (out, in float64) {
 	if n, one := float64(len(v.held)), func(balance.Partition) float64 { return 1 }; end.Replicas > 0 {
-		const rounding = 1e-9
-		most, least := math.Floor(a.replicas*(1+end.Replicas)+rounding), math.Ceil(a.replicas*(1-end.Replicas)-rounding)
+		least, most := permittedCounts(a.replicas, end.Replicas)
 		out, in = cheapest(items(v.held, one), n-most), cheapest(items(v.others, one), least-n)
 	}
 	if end.Bytes > 0 {
@@ -150,6 +155,12 @@ func (v view) minimums(a averages, end EndState) (out, in float64) {
 		in = max(in, cheapest(items(v.others, asLeader), a.traffic*(1-end.Traffic)-sum(v.held, asLeader)))
 	}
 	return out, in
+}
+
+// permittedCounts returns the smallest and the largest whole number within the tolerance of the average.
+func permittedCounts(average, tolerance float64) (least, most float64) {
+	const rounding = 1e-9
+	return math.Ceil(average*(1-tolerance) - rounding), math.Floor(average*(1+tolerance) + rounding)
 }
 
 func sum(all []balance.Partition, value func(balance.Partition) float64) (total float64) {
