@@ -6,62 +6,73 @@ import (
 	"slices"
 )
 
-// Parameters of the search. Costs are in replicas of average size.
+// The effort of the annealing. Searches are short, because most plans are easy to improve or cannot be improved. An assignment at the edge of the
+// tolerance needs many leader changes to fit together, so a search that arrives at one makes the next search longer.
 const (
-	stepsPerCandidate = 100
-	maxLegs           = 3     // per step
-	startTemperature  = 0.5   // relative to the cost of a typical copy in the plan
-	emptyCopyCost     = 0.01  // of moving a replica, in addition to its size
-	leaderChangeCost  = 0.002 // much less than any copy, but not free
-	countViolation    = 0.1   // one replica or leader beyond its limit, relative to traffic that is one tolerance beyond its limit
+	maxSearches       = 8
+	maxFailures       = 2   // consecutive searches without a clear gain
+	stages            = 100 // per search; the temperature and the penalties change between stages
+	candidatesPerStep = 6   // sets the steps per stage of the first search
+	stepGrowth        = 4
+	maxSteps          = 512 // per stage
+	maxLegs           = 3   // per step
+	pruningSteps      = 40  // per changed candidate
 )
 
-// annealing searches for a cheaper assignment of the candidates by simulated annealing. Each step applies a few random legs, and keeps them unless they
-// raise the energy by more than the temperature allows. The energy is the cost of the plan plus a penalty for brokers outside their limits. Every leg
+// The schedule of one search, relative to the cost of a typical copy in the plan.
+const (
+	startTemperature, endTemperature = 0.1, 0.002
+	// The penalty for traffic that is one tolerance beyond its limit starts at the minimum, and reaches the maximum if traffic stays uneven.
+	minTrafficPenalty, maxTrafficPenalty = 0.3, 10000
+	// This penalty is for one replica or leader beyond its limit.
+	startCountPenalty, countPenaltyGrowth = 0.02, 1.2
+	clearGain                             = 0.25
+)
+
+// annealing searches for a better assignment of the candidates by simulated annealing. Each step applies a few random legs, and keeps them unless they
+// raise the energy by more than the temperature allows. The energy is the cost of the assignment plus penalties for uneven traffic and counts. Every leg
 // obeys the same safety rules as the greedy search.
 //
 // For speed, the search changes partitions and brokers in place, without state.assign. It restores them before it changes the plan.
 type annealing struct {
 	*state
-	scope
-	limits [][measures]float64 // by broker index: the largest acceptable deviation from the even share
-	picks  []*candidate        // each candidate, repeated in proportion to its traffic
-	random *rand.PCG           // has a constant seed, so that plans are deterministic
-
-	cost      float64 // of the current assignment, minus the cost of the plan before the search
-	violation float64 // of the current assignment, summed over the brokers
-	penalty   float64 // the cost of a unit of violation
-	bestCost  float64 // infinite until an assignment has no violation
+	objective
+	candidates []*candidate
+	picks      []*candidate // the list from which steps choose
+	random     *rand.PCG    // has a constant seed, so that plans are deterministic
+	best       outcome
+	// typicalCost is the average cost of the copies in the best assignment, weighted by their traffic.
+	typicalCost float64
 }
 
-// anneal changes the plan to the cheapest assignment that it finds within the limits, and reports whether it found one. Counts must end within the
-// tolerance, or no further from it than they are.
-func (s *state) anneal(sc scope) bool {
-	a := annealing{state: s, scope: sc, picks: picksOf(sc.candidates), random: rand.NewPCG(1, 1), bestCost: math.Inf(1)}
+// anneal changes the plan to the best assignment of the candidates that it finds. Counts end within the tolerance, or no further from it than they are.
+func (s *state) anneal(candidates []*candidate) {
+	a := annealing{state: s, objective: newObjective(s), candidates: candidates, picks: picksOf(candidates), random: rand.NewPCG(1, 1)}
 	saved := make([]broker, len(s.brokers))
 	for i, b := range s.brokers {
-		var limits [measures]float64
-		for m := range measures {
-			limits[m] = max(s.tolerated(b, m), math.Abs(b.excess(m)))
-		}
-		if b.leads {
-			limits[traffic] = sc.trafficLimit(b)
-		}
-		saved[i], a.limits = *b, append(a.limits, limits)
+		saved[i] = *b
 	}
-	for _, c := range a.candidates {
+	for _, c := range candidates {
 		c.now = slices.Clone(c.start)
+		for i := range c.now {
+			a.addCost(c.partition, i, 1)
+		}
 	}
-	steps := sc.effort * stepsPerCandidate * len(a.candidates)
-	if len(sc.destinations) > 0 {
-		a.search(steps, startTemperature)
+	a.restoreBest()
+	steps := 1 + len(candidates)/candidatesPerStep
+	for n, failures := 0, 0; n < maxSearches && failures < maxFailures; n++ {
+		if !a.search(steps) {
+			failures++
+		} else if failures = 0; a.total.edge >= unsafeEdge {
+			steps = min(steps*stepGrowth, maxSteps)
+		}
 	}
-	a.search(steps/4, 0) // drops the changes that the best assignment does not need
+	a.prune()
 
 	for i, b := range s.brokers {
 		*b = saved[i]
 	}
-	for _, c := range a.candidates {
+	for _, c := range candidates {
 		if c.now = c.start; !slices.Equal(c.best, c.start) {
 			if c.mayCopy {
 				c.cause = nil // the greedy search's reason no longer applies
@@ -69,10 +80,9 @@ func (s *state) anneal(sc scope) bool {
 			s.assign(c.partition, c.best, s.trafficCause)
 		}
 	}
-	return !math.IsInf(a.bestCost, 1)
 }
 
-// picksOf returns the list from which steps choose. Busy partitions matter most, so they get half of the entries.
+// picksOf repeats each candidate in proportion to its traffic. Busy partitions matter most, so they get half of the entries.
 func picksOf(candidates []*candidate) (picks []*candidate) {
 	total := 1.0
 	for _, c := range candidates {
@@ -86,54 +96,81 @@ func picksOf(candidates []*candidate) (picks []*candidate) {
 	return picks
 }
 
-// search starts from the best assignment so far, and cools from the temperature to zero.
-func (a *annealing) search(steps int, temperature float64) {
-	typicalCost := a.restoreBest()
-	a.penalty = typicalCost
-	a.recordIfBest()
-	for step := range steps {
-		// The penalty adapts, so that the search keeps crossing the limits. The cheapest assignments are close to them.
-		switch {
-		case temperature == 0:
-			a.penalty = 1000 * typicalCost
-		case step%100 != 0:
-		case a.violation > epsilon:
-			a.penalty = min(a.penalty*1.05, 1000*typicalCost)
-		default:
-			a.penalty = max(a.penalty/1.05, typicalCost/100)
+// search starts and ends at the best assignment, and reports whether it finds a clearly better one. At first, uneven traffic costs so little that the
+// search takes most copies back. The penalty then rises, so the copies that achieve the most return first.
+func (a *annealing) search(steps int) bool {
+	typicalCost := a.typicalCost
+	goal := outcome{a.best.even, a.best.cost - clearGain*typicalCost}
+	a.prices.excess, a.prices.counts = minTrafficPenalty*typicalCost/a.tolerance, startCountPenalty*typicalCost
+	a.prices.edge = a.marginPrice / float64(len(a.brokers)) // charging it in full at the first broker would keep the search from trying the edge
+	temperature := startTemperature * typicalCost
+	cooling, growth := math.Pow(endTemperature/startTemperature, 1.0/stages), math.Pow(maxTrafficPenalty/minTrafficPenalty, 1.0/stages)
+	for range stages {
+		for range steps {
+			a.step(temperature * float64(a.intN(1000)) / 500)
 		}
-		left := 1 - float64(step)/float64(steps)
-		meanSlack := temperature * typicalCost * left * left * left
-		if a.step(meanSlack * float64(a.intN(1000)) / 500) {
-			a.recordIfBest()
-		}
+		temperature *= cooling
+		a.prices.excess = adapt(a.prices.excess, a.total.excess, growth)
+		a.prices.counts = adapt(a.prices.counts, a.total.counts, countPenaltyGrowth)
+	}
+	improved := a.best.better(goal)
+	a.restoreBest()
+	return improved
+}
+
+// adapt raises a penalty while its limit is violated, and lowers it otherwise. The search therefore keeps crossing the limits, and the cheapest
+// assignments are close to them.
+func adapt(penalty, violation, factor float64) float64 {
+	if violation > epsilon {
+		return penalty * factor
+	}
+	return penalty / factor
+}
+
+// prune takes back the changes of the best assignment that are not worth their cost.
+func (a *annealing) prune() {
+	const prohibitive = 1e6
+	a.prices = score{excess: prohibitive, counts: prohibitive}
+	if a.total.edge < unsafeEdge {
+		a.prices.edge = a.marginPrice / unsafeEdge
+	}
+	if !a.best.even {
+		a.prices.excess, a.leaderPrice = excessCost, unevenLeaderCost
+		a.best = a.outcome()
+	}
+	a.picks = slices.DeleteFunc(slices.Clone(a.candidates), func(c *candidate) bool { return slices.Equal(c.now, c.was) })
+	for range pruningSteps * len(a.picks) {
+		a.step(0)
 	}
 }
 
-// restoreBest makes the best assignment the current one, and returns the cost of a typical copy in it.
-func (a *annealing) restoreBest() float64 {
-	copies, sum := 1.0, 0.1 // as if there were one empty replica, so that the result is positive
+// restoreBest makes the best assignment the current one, and sets the prices that depend on it.
+func (a *annealing) restoreBest() {
+	weight, sum := 1.0, 0.1 // as if there were an idle, empty replica, so that the result is positive
 	for _, c := range a.candidates {
 		for i, b := range c.best {
 			a.replace(c.partition, i, b)
 		}
-		if c.mayCopy && c.isCopied() {
-			copies, sum = copies+1, sum+a.copyCost(c.partition)
+		if load := float64(c.trafficAt(0)); c.mayCopy && c.isCopied() {
+			weight, sum = weight+load, sum+load*a.copyCost(c.partition)
 		}
 	}
-	a.violation = 0
 	for _, b := range a.brokers {
-		a.violation += a.violationOf(b)
+		a.rescore(b)
 	}
-	return sum / copies
+	a.typicalCost = sum / weight
+	a.leaderPrice = leaderChangeCost * a.typicalCost
+	a.marginPrice = extraCopies * a.copying
+	a.best = a.outcome()
 }
 
-// recordIfBest remembers the current assignment if it is within the limits and cheaper than all earlier ones.
+// recordIfBest remembers the current assignment if its counts are within their limits and it is better than all earlier ones.
 func (a *annealing) recordIfBest() {
-	if a.violation > epsilon || a.cost > a.bestCost-epsilon {
+	now := a.outcome()
+	if a.total.counts > 0 || !now.better(a.best) {
 		return
 	}
-	a.bestCost = a.cost
+	a.best = now
 	for _, c := range a.candidates {
 		if !slices.Equal(c.best, c.now) {
 			c.best = slices.Clone(c.now)
@@ -141,9 +178,9 @@ func (a *annealing) recordIfBest() {
 	}
 }
 
-// step applies a chain of legs until the energy is less than slack above its previous value. If that does not happen, it takes the legs back and returns
-// false. Each leg starts where the last one ended, and half of them return to the first broker, which makes the chain a swap.
-func (a *annealing) step(slack float64) bool {
+// step applies a chain of legs until the energy is less than slack above its previous value. If that does not happen, it takes the legs back. Each leg
+// starts where the last one ended, and half of them return to the first broker, which makes the chain a swap.
+func (a *annealing) step(slack float64) {
 	ceiling := a.energy() + slack
 	legs := make([]leg, 0, maxLegs)
 	var from, to *broker
@@ -152,8 +189,11 @@ func (a *annealing) step(slack float64) bool {
 		if !ok {
 			break
 		}
-		if a.apply(l.partition, l.from, l.to); a.energy() < ceiling {
-			return true
+		a.apply(l.partition, l.from, l.to)
+		a.rescore(l.from)
+		if a.rescore(l.to); a.energy() < ceiling {
+			a.recordIfBest()
+			return
 		}
 		legs = append(legs, l)
 		if from, to = l.to, nil; from != legs[0].from && a.intN(2) == 0 {
@@ -162,8 +202,11 @@ func (a *annealing) step(slack float64) bool {
 	}
 	for _, l := range slices.Backward(legs) {
 		a.apply(l.partition, l.to, l.from)
+		a.rescore(l.to)
 	}
-	return false
+	if len(legs) > 0 {
+		a.rescore(legs[0].from)
+	}
 }
 
 // randomLeg returns a permitted leg between two brokers, or false if a few tries find none. If a broker is nil, it is chosen at random too.
@@ -177,13 +220,10 @@ func (a *annealing) randomLeg(from, to *broker) (leg, bool) {
 			continue
 		}
 		if to == nil {
-			choices := [...][]*broker{a.destinations, c.was, c.now}[a.intN(3)] // move the replica, take its move back, or hand over the leadership
-			if len(choices) == 0 {
-				continue
-			}
+			choices := [...][]*broker{a.brokers, c.was, c.now}[a.intN(3)] // move the replica, take its move back, or hand over the leadership
 			l.to = choices[a.intN(len(choices))]
 		}
-		if l.copies = !c.on(l.to); l.from == l.to || l.copies && !a.mayCopy(c, l.to) {
+		if l.copies = !c.on(l.to); l.from == l.to || l.copies && !c.mayCopy {
 			continue
 		}
 		if _, ok := l.traffic(); ok {
@@ -198,52 +238,31 @@ func (a *annealing) intN(n int) int { return int(a.random.Uint64() >> 32 * uint6
 
 // apply gives the role that from has in p to the broker to. If to already has a replica, the two trade places.
 func (a *annealing) apply(p *partition, from, to *broker) {
-	before := a.violationOf(from) + a.violationOf(to)
 	i, j := slices.Index(p.now, from), slices.Index(p.now, to)
 	if a.replace(p, i, to); j >= 0 {
 		a.replace(p, j, from)
 	}
-	a.violation += a.violationOf(from) + a.violationOf(to) - before
 }
 
 // replace puts the i-th replica of p on b.
 func (a *annealing) replace(p *partition, i int, b *broker) {
-	a.book(p, i, -1)
+	a.addReplica(p, i, -1)
 	p.now[i] = b
-	a.book(p, i, 1)
+	a.addReplica(p, i, 1)
 }
 
-// book adds the i-th replica of p to the cost and to its broker's load and disk (sign 1), or subtracts it (sign -1).
-func (a *annealing) book(p *partition, i int, sign int64) {
+// addReplica adds the i-th replica of p to the cost and to its broker's load and disk (sign 1), or subtracts it (sign -1).
+func (a *annealing) addReplica(p *partition, i int, sign int64) {
 	b := p.now[i]
 	b.load[replicas] += sign
 	b.load[traffic] += sign * p.trafficAt(i)
+	if i == 0 {
+		b.load[leaders] += sign
+	}
 	if p.isNew(b) {
 		b.disk.arriving += sign * p.size
-		a.cost += float64(sign) * (float64(p.size)/max(a.perReplica[stored], 1) + emptyCopyCost)
 	} else {
 		b.disk.departing -= sign * p.size
 	}
-	if i == 0 {
-		b.load[leaders] += sign
-		if b != p.was[0] {
-			a.cost += float64(sign) * leaderChangeCost
-		}
-	}
-}
-
-func (a *annealing) energy() float64 { return a.cost + a.penalty*a.violation }
-
-// violationOf returns how far b is outside its limits.
-func (a *annealing) violationOf(b *broker) (sum float64) {
-	limits := &a.limits[b.index]
-	for _, m := range [...]measure{replicas, leaders} {
-		if beyond := math.Abs(b.excess(m)) - limits[m]; beyond > 0 {
-			sum += countViolation * math.Ceil(beyond)
-		}
-	}
-	if beyond := math.Abs(b.excess(traffic)) - limits[traffic]; beyond > 0 {
-		sum += beyond / a.tolerated(b, traffic)
-	}
-	return sum
+	a.addCost(p, i, sign)
 }

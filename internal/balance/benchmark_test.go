@@ -59,44 +59,68 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// BenchmarkHotTopics compares the bytes that a plan copies with the lower bound, for hot topics of several sizes and rates on three of six brokers.
+// BenchmarkHotTopics compares the bytes that a plan copies with the lower bounds, for hot topics of several sizes and rates on three of six brokers. A
+// plan that leaves traffic uneven is compared with the bound for the deviation that it reaches. The bounds take a few minutes.
 func BenchmarkHotTopics(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
-	for name, partitionCounts := range map[string][]int{"multiples of the broker count": {6, 12, 24, 48}, "7 to 11 partitions": {7, 8, 9, 10, 11}} {
-		b.Run(name, func(b *testing.B) {
+	for _, partitionCounts := range [][]int{{6, 12, 24, 48}, {7, 8, 9, 10, 11}} {
+		b.Run(fmt.Sprintf("%d to %d partitions", partitionCounts[0], slices.Max(partitionCounts)), func(b *testing.B) {
 			clusters := hotTopicClusters(partitionCounts)
-			ratios := make([]float64, len(clusters))
+			plans := make([]balance.Result, len(clusters))
 			for b.Loop() {
 				for i, c := range clusters {
-					bound := balancetest.LowerBound(c, balancetest.EndState{Replicas: 0.1, Leaders: 0.1, Traffic: 0.1})
-					ratios[i] = float64(copied(balance.Plan(c, balance.Options{}).Moves)+1) / float64(bound+1)
+					plans[i] = balance.Plan(c, balance.Options{})
 				}
 			}
-			slices.Sort(ratios)
-			b.ReportMetric(float64(len(ratios)), "cases")
-			b.ReportMetric(ratios[len(ratios)/2], "median-moved/bound")
-			b.ReportMetric(ratios[len(ratios)-1], "worst-moved/bound")
+			var even, evenLoose, uneven []float64
+			var impossible, replanned float64
+			const samples = 5
+			random := rand.New(rand.NewPCG(1, 0))
+			for i, c := range clusters {
+				end, moved := evenEndState(c), float64(copied(plans[i].Moves))
+				bound, possible := balancetest.TightLowerBound(c, end)
+				if reached := deviation(plans[i].After, trafficOf); reached <= end.Traffic {
+					even, evenLoose = append(even, moved/float64(bound)), append(evenLoose, moved/float64(balancetest.LowerBound(c, end)))
+				} else {
+					end.Traffic = reached + 1e-6
+					bound, _ = balancetest.TightLowerBound(c, end)
+					uneven = append(uneven, moved/float64(bound))
+				}
+				if !possible {
+					impossible++
+				}
+				for range samples {
+					replanned += min(float64(len(balance.Plan(jitter(execute(c, plans[i].Moves), random, 0.05), balance.Options{}).Moves)), 1)
+				}
+			}
+			reportRatios(b, "even", even)
+			reportRatios(b, "even-loose-bound", evenLoose)
+			reportRatios(b, "uneven", uneven)
+			b.ReportMetric(impossible, "proven-impossible-cases")
+			b.ReportMetric(100*replanned/float64(samples*len(clusters)), "%-replanned-after-noise")
 		})
 	}
 }
 
-// hotTopicClusters returns balanced clusters with and without racks and skewed sizes, each with a new topic that has 1 to 10 times their produce rate.
+// reportRatios reports the distribution of the bytes moved divided by the lower bound.
+func reportRatios(b *testing.B, name string, ratios []float64) {
+	if b.ReportMetric(float64(len(ratios)), name+"-cases"); len(ratios) == 0 {
+		return
+	}
+	slices.Sort(ratios)
+	within, _ := slices.BinarySearch(ratios, maxOverBound+1e-6)
+	b.ReportMetric(float64(within), name+"-within-target")
+	b.ReportMetric(ratios[len(ratios)/2], name+"-median")
+	b.ReportMetric(ratios[len(ratios)-1], name+"-worst")
+}
+
+// hotTopicClusters returns clusters with and without racks and skewed sizes, each with a new topic that has 1 to 10 times their produce rate.
 func hotTopicClusters(partitionCounts []int) (all []balance.Cluster) {
 	for _, partitions := range partitionCounts {
 		for _, load := range []struct{ produce, fanOut int64 }{{1, 1}, {1, 10}, {3, 1}, {3, 10}, {10, 1}, {10, 10}} {
 			for variant := range 4 {
-				racks, skew := [][]string{nil, {"a", "b", "c"}}[variant%2], float64(variant/2)*1.5
-				c := balance.Cluster{Brokers: brokers(6, racks...), Partitions: workload(rand.New(rand.NewPCG(uint64(len(all)), 0)), 20, 12, 6, skew)}
-				c = execute(c, balance.Plan(c, balance.Options{}).Moves)
-				var rate int64
-				for _, p := range c.Partitions {
-					rate += p.ProduceRate
-				}
-				for _, p := range withRates(striped("hot", partitions, 3), load.produce*rate/int64(partitions)) {
-					p.FetchRate *= load.fanOut
-					c.Partitions = append(c.Partitions, p)
-				}
-				all = append(all, c)
+				h := hotTopic{partitions: partitions, produce: load.produce, fanOut: load.fanOut, racks: variant%2 == 1, skew: float64(variant/2) * 1.5}
+				all = append(all, h.cluster(uint64(len(all))))
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func (s *state) evenOut(m measure, goal Goal, step func(*correction) bool) {
 	}
 }
 
-// extraCopies limits the replicas that move only to keep a distance from the edge of the tolerance, as a fraction of the replicas that have to move.
+// extraCopies limits the copying that only keeps a distance from the edge of the tolerance, as a fraction of the copying that is required.
 const extraCopies = 0.1
 
 // aim returns the deviation to which b's uneven count is corrected. That is half the tolerance if it costs little more than reaching the edge. Counts

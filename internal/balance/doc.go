@@ -25,8 +25,11 @@
 // even.
 //
 // The greedy search often copies more than necessary for traffic, or stops just short of the tolerance. Two passes therefore follow if the plan has
-// moves. The first takes brokers away from the edge of the tolerance. The second reworks the plan by simulated annealing with a constant seed, and keeps
-// the result only if it reaches the tolerance, or is as even and cheaper. If a pass changes the plan, the rounds start again.
+// moves. The first takes brokers away from the edge of the tolerance. The second reworks the plan by simulated annealing with a constant seed. If a pass
+// changes the plan, the rounds start again.
+//
+// Bringing all brokers within the traffic tolerance is worth any copying, and the planner looks for the cheapest way. If it finds none, each move must be
+// worth its bytes, so quiet replicas stay where they are.
 //
 // No goal may increase the violation of a higher goal, so the rounds end. The last round starts from the planned assignment and finds nothing, so the
 // next plan is empty unless [Result.Staged] is set.
@@ -34,9 +37,12 @@
 // # Stability
 //
 // The planner acts beyond the tolerance. It then aims for half of the tolerance if that needs little or no additional copying. Otherwise, replica counts
-// end close to the edge, and traffic at three quarters of the tolerance. It shifts traffic only if the gain exceeds the likely error of the rates, and
-// ignores deviations below [Options.MinTraffic]. The goals that even out load stop filling a disk ten percentage points below the threshold, unless the
-// replica comes from a disk that is as full, so they do not refill a disk that DiskUsage has relieved.
+// end close to the edge, and traffic at three quarters of the tolerance if that costs at most a tenth more. The planner shifts traffic only if the gain
+// exceeds the likely error of the rates, and ignores deviations below [Options.MinTraffic]. It does not start copying for a broker that the error in one
+// partition's rate could have pushed out of the tolerance, by up to a quarter of the tolerance.
+//
+// The goals that even out load stop filling a disk ten percentage points below the threshold, unless the replica comes from a disk that is as full, so
+// they do not refill a disk that DiskUsage has relieved.
 //
 // The planner has no memory. A caller that plans again after executing part of a plan sets [Partition.Former] to rule out that a replica is sent back.
 //
@@ -65,6 +71,7 @@
 //	leaders.go                LeaderRacks and LeaderCount
 //	traffic.go, exchange.go   the greedy search for NetworkTraffic
 //	refine.go, anneal.go      what the annealing may change, and the annealing itself
+//	objective.go              what the annealing minimizes
 //	findings.go               what remains wrong
 //
 //kvorum:pure

@@ -1,21 +1,16 @@
 package balance
 
 import (
-	"math"
 	"slices"
 )
 
 // Limits on refining a plan. They bound its time. A plan with more candidates stays as the greedy search made it.
 const (
-	maxCandidates       = 1024
-	busiestCandidates   = 32 // the partitions with the most traffic in the cluster
-	candidatesPerBroker = 4  // of each kind: the replicas with the most traffic per byte, and the ones that are cheapest to return for them
-)
-
-// Deviations of traffic, as multiples of the tolerance.
-const (
-	justInside = 0.95 // what the refinement accepts if the greedy plan ends outside the tolerance
-	hopeless   = 3    // if the greedy plan ends this far away, the partitions are too large to reach the tolerance
+	maxCandidates     = 1280
+	busiestCandidates = 256 // the partitions with the most traffic in the cluster
+	// The brokers share sharedCandidates of each of two kinds: the replicas with the most traffic per byte, and the ones that are cheapest to return for them.
+	sharedCandidates       = 96
+	minCandidatesPerBroker = 4
 )
 
 // candidate is a partition that the refinement may change.
@@ -23,19 +18,6 @@ type candidate struct {
 	*partition
 	start, best []*broker // the replicas before the search, and in the best assignment so far
 	mayCopy     bool      // otherwise only the preferred leader may change
-}
-
-// scope is what one search may change, and what it must achieve.
-type scope struct {
-	candidates   []*candidate
-	destinations []*broker             // the brokers that may receive new replicas
-	effort       int                   // multiplies the number of steps
-	trafficLimit func(*broker) float64 // the largest acceptable deviation from the broker's even share
-}
-
-// mayCopy reports whether a replica of the candidate may move to b, which includes taking a move back.
-func (sc *scope) mayCopy(c *candidate, b *broker) bool {
-	return c.mayCopy && (!c.isNew(b) || slices.Contains(sc.destinations, b))
 }
 
 // noteUnevenTraffic records the first broker that the plan finds outside the traffic tolerance. It is the reason given for the refinement's changes.
@@ -47,35 +29,15 @@ func (s *state) noteUnevenTraffic() {
 	}
 }
 
-// refineTraffic looks for a plan that is as even as the greedy one and copies less. If the greedy plan leaves traffic uneven, it first looks for a plan
-// that does not. It only reworks a plan that already has moves, so noise in the rates cannot start it.
+// refineTraffic looks for a plan that is even if the greedy one is not, or that copies less. It only reworks a plan that already has moves, so noise in
+// the rates cannot start it.
 func (s *state) refineTraffic() {
 	if s.trafficCause == nil {
 		return
 	}
-	candidates := s.chooseCandidates()
-	if len(candidates) == 0 {
-		return
+	if candidates := s.chooseCandidates(); len(candidates) > 0 {
+		s.anneal(candidates)
 	}
-	var worst float64 // as a multiple of the tolerance
-	for _, b := range s.brokers {
-		if b.leads {
-			worst = max(worst, math.Abs(b.excess(traffic))/s.tolerated(b, traffic))
-		}
-	}
-	if worst > 1 && worst < hopeless {
-		inside := func(b *broker) float64 { return justInside * s.tolerated(b, traffic) }
-		if s.anneal(scope{candidates: candidates, destinations: s.brokers, effort: 3, trafficLimit: inside}) {
-			return
-		}
-	}
-	aim := safeDistance
-	if worst <= 1 {
-		aim = max(aim, worst)
-	}
-	noWorse := func(b *broker) float64 { return max(aim*s.tolerated(b, traffic), math.Abs(b.excess(traffic))) }
-	receivers := slices.DeleteFunc(slices.Clone(s.brokers), func(b *broker) bool { return len(b.incoming) == 0 })
-	s.anneal(scope{candidates: candidates, destinations: receivers, effort: 1, trafficLimit: noWorse})
 }
 
 // revisable reports whether the refinement may take back the plan's change of p. A new broker keeps the cross section of the cluster that
@@ -92,6 +54,7 @@ func (s *state) chooseCandidates() (all []*candidate) {
 			chosen = append(chosen, p.index)
 		}
 	}
+	candidatesPerBroker := max(sharedCandidates/len(s.brokers), minCandidatesPerBroker)
 	if len(chosen) == 0 || len(chosen)+busiestCandidates+2*candidatesPerBroker*len(s.brokers) > maxCandidates {
 		return nil
 	}

@@ -16,6 +16,9 @@ const (
 	exactLevels  = 5   // of those, the levels that may not overshoot
 )
 
+// maxCostlyPasses limits the passes over all brokers with exchanges that are not worth their bytes.
+const maxCostlyPasses = 4
+
 // offer is a partition that could shift traffic away from a broker.
 type offer struct {
 	partition *partition
@@ -46,7 +49,8 @@ type trafficSearch struct {
 	*state
 	inventories []inventory // by broker index
 	why         *cause
-	journal     []partition // the partitions as they were before each change of the current correction
+	journal     []partition // the partitions as they were before each change
+	minYield    float64     // the least traffic that an exchange must shift per unit of copy cost
 	// mayOvershoot allows exchanges that push a broker out of the tolerance on the other side. They are a last resort, because they need a correction in
 	// turn, but partitions that are large compared with a broker's share can move in no other way.
 	mayOvershoot bool
@@ -54,29 +58,53 @@ type trafficSearch struct {
 }
 
 func (s *state) newTrafficSearch() *trafficSearch {
-	return &trafficSearch{state: s, inventories: make([]inventory, len(s.brokers))}
+	return &trafficSearch{state: s, inventories: make([]inventory, len(s.brokers)), minYield: worthwhileYield * s.perReplica[traffic]}
 }
 
-// evenTraffic first relieves the busy brokers with changes of leadership alone, and then also by moving replicas. That usually fixes the quiet brokers
-// too, so they get their turn only in a round in which the busy brokers change nothing.
+// worthwhileYield is the traffic per copied byte that makes an exchange worth its bytes, relative to the average of the cluster.
+const worthwhileYield = 0.5
+
+// evenTraffic pursues NetworkTraffic. It makes exchanges that are not worth their bytes only if nothing else helps, and keeps them only if they bring
+// all brokers within the tolerance.
 func (s *state) evenTraffic() {
 	s.noteUnevenTraffic()
-	t, changes := s.newTrafficSearch(), s.changes
+	t := s.newTrafficSearch()
+	if t.correctAll() || s.trafficIsEven() {
+		return
+	}
+	t.minYield = 0
+	for i := 0; i < maxCostlyPasses && t.correctAll(); i++ {
+		clear(t.inventories)
+	}
+	if !s.trafficIsEven() {
+		t.undo(0)
+	}
+}
+
+func (s *state) trafficIsEven() bool {
+	return !slices.ContainsFunc(s.brokers, func(b *broker) bool { return s.uneven(b, traffic) })
+}
+
+// correctAll first relieves the busy brokers with changes of leadership alone, and then also by moving replicas. That usually fixes the quiet brokers
+// too, so they get their turn only if the busy brokers change nothing. It reports whether it changed the plan.
+func (t *trafficSearch) correctAll() bool {
+	changes := t.changes
 	for _, mayCopy := range []bool{false, true} {
-		for _, b := range s.busiestFirst() {
-			if s.uneven(b, traffic) && b.excess(traffic) > 0 {
+		for _, b := range t.busiestFirst() {
+			if t.uneven(b, traffic) && b.excess(traffic) > 0 {
 				t.correct(b, mayCopy)
 			}
 		}
 	}
-	if s.changes != changes {
-		return
+	if t.changes != changes {
+		return true
 	}
-	for _, b := range slices.Backward(s.busiestFirst()) {
-		if s.uneven(b, traffic) && b.excess(traffic) < 0 {
+	for _, b := range slices.Backward(t.busiestFirst()) {
+		if t.uneven(b, traffic) && b.excess(traffic) < 0 {
 			t.correct(b, true)
 		}
 	}
+	return t.changes != changes
 }
 
 // centerTraffic moves brokers away from the edge of the tolerance, where noise would soon cause another plan. It changes leaders, and moves replicas only
@@ -120,17 +148,17 @@ func (s *state) busiestFirst() []*broker {
 
 func (t *trafficSearch) begin(b *broker) {
 	t.indexReplicas()
-	t.why, t.journal = &cause{NetworkTraffic, b.describe(traffic)}, t.journal[:0]
+	t.why = &cause{NetworkTraffic, b.describe(traffic)}
 }
 
 // correct shifts traffic to or from b. It takes all changes back unless they gain half the tolerance, or a quarter if that brings b within it.
 // Otherwise, a broker that cannot be fixed would cause a few moves whenever the rates change a little.
 func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	t.begin(b)
-	before, changes := math.Abs(b.excess(traffic)), t.changes
+	before, kept := math.Abs(b.excess(traffic)), len(t.journal)
 	worthwhile := max(t.tolerated(b, traffic), t.Tolerance*float64(b.load[traffic])) / 2
 	t.handOver(b, false)
-	if mayCopy && b.receives && t.uneven(b, traffic) {
+	if mayCopy && b.receives && t.certainlyUneven(b) {
 		t.copyReplicas(b, yieldLevels)
 	}
 	if mayCopy && t.uneven(b, traffic) {
@@ -139,12 +167,29 @@ func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	if gain := before - math.Abs(b.excess(traffic)); gain >= worthwhile || gain >= worthwhile/2 && !t.uneven(b, traffic) {
 		return
 	}
-	for _, old := range slices.Backward(t.journal) {
+	t.undo(kept)
+}
+
+// certainlyUneven reports whether b's traffic is outside the tolerance by more than the error in the rate of its busiest replica could explain.
+func (s *state) certainlyUneven(b *broker) bool {
+	var busiest int64
+	for _, i := range b.held {
+		p := &s.partitions[i]
+		busiest = max(busiest, p.trafficAt(slices.Index(p.now, b)))
+	}
+	tolerated := s.tolerated(b, traffic)
+	return math.Abs(b.excess(traffic)) > tolerated+min(rateError*float64(busiest), (1-safeDistance)*tolerated)
+}
+
+// undo takes back all but the first changes of the search.
+func (t *trafficSearch) undo(kept int) {
+	changes := t.changes - int32(len(t.journal)-kept)
+	for _, old := range slices.Backward(t.journal[kept:]) {
 		p := &t.partitions[old.index]
 		t.assign(p, old.now, t.why)
 		p.cause, p.order = old.cause, old.order
 	}
-	t.changes = changes
+	t.changes, t.journal = changes, t.journal[:kept]
 }
 
 // donates reports whether a quiet broker may take traffic from b. A broker above the tolerance has already given up whatever was worthwhile.
@@ -209,6 +254,7 @@ func (t *trafficSearch) copyReplicas(b *broker, lastLevel int) {
 		if t.mayOvershoot = level >= exactLevels; level == yieldLevels {
 			minYield = 0
 		}
+		minYield = max(minYield, t.minYield)
 		n, _ := slices.BinarySearchFunc(offers, -minYield, func(o offer, rank float64) int { return cmp.Compare(o.rank, rank) })
 		t.take(b, offers[:n], func(o offer) bool {
 			if giving {
