@@ -113,11 +113,11 @@ func (s *state) cheapest(candidates iter.Seq[*partition], from, to *broker) (bes
 		if !p.canMove(i, to) {
 			continue
 		}
-		cost, loads := topicInfluence*float64(s.siblings(p, to)-s.siblings(p, from)), p.loadsAt(i)
+		cost, loads := topicWeight*float64(s.topicReplicas(p, to)-s.topicReplicas(p, from)), p.loadsAt(i)
 		for m := leaders; m < measures; m++ {
 			if s.perReplica[m] > 0 {
 				surplus := loads[m]/s.perReplica[m] - 1
-				cost += influence[m] * surplus * (skew[m] + surplus)
+				cost += measureWeight[m] * surplus * (skew[m] + surplus)
 			}
 		}
 		if p.leavesLeaderRacks(i, to) {

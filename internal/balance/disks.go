@@ -54,7 +54,7 @@ func (s *state) relieve(b *broker, dir int) {
 	if need <= 0 {
 		return
 	}
-	candidates = largestFirst(slices.DeleteFunc(candidates, func(p *partition) bool { return p.Bytes <= 0 || s.refuge(p, b) == nil }))
+	candidates = largestFirst(slices.DeleteFunc(candidates, func(p *partition) bool { return p.Bytes <= 0 || s.diskUsageDestination(p, b) == nil }))
 	var rest int64 // the size of the candidates that follow
 	for _, p := range candidates {
 		rest += p.size
@@ -63,15 +63,15 @@ func (s *state) relieve(b *broker, dir int) {
 		if rest -= p.size; need <= 0 || p.size > need && rest >= need {
 			continue
 		}
-		if to := s.refuge(p, b); to != nil {
+		if to := s.diskUsageDestination(p, b); to != nil {
 			s.move(p, b, to, why)
 			need -= p.size
 		}
 	}
 }
 
-// refuge returns the broker that can take p's replica from a full disk of b, or nil.
-func (s *state) refuge(p *partition, b *broker) *broker {
+// diskUsageDestination returns the broker that can take p's replica from a full disk of b, or nil.
+func (s *state) diskUsageDestination(p *partition, b *broker) *broker {
 	if !p.movable {
 		return nil
 	}

@@ -73,7 +73,7 @@ func (t *trafficSearch) try(l leg, minYield float64) bool {
 		return false
 	}
 	for _, l := range e.legs[:e.n] {
-		if t.journal = append(t.journal, *l.partition); l.copies {
+		if t.undoLog = append(t.undoLog, *l.partition); l.copies {
 			t.move(l.partition, l.from, l.to, t.why)
 		} else {
 			t.lead(l.partition, l.to, t.why)

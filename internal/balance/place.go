@@ -29,7 +29,7 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 	var weight [measures]float64 // the replica's load divided by the squared average
 	for m, load := range p.loadsAt(i) {
 		if average := s.perReplica[m]; average > 0 {
-			weight[m] = influence[m] * load / (average * average)
+			weight[m] = measureWeight[m] * load / (average * average)
 		}
 	}
 	for r := range s.racks {
@@ -51,18 +51,18 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 		if best != nil && !r.better(rank) || p.on(b) || limit <= lowMark && p.recentlyLeft(b) || !p.mayEnter(b) {
 			continue
 		}
-		if r.cost += topicInfluence * float64(s.siblings(p, b)); best == nil || r.better(rank) {
+		if r.cost += topicWeight * float64(s.topicReplicas(p, b)); best == nil || r.better(rank) {
 			best, rank = b, r
 		}
 	}
 	return best
 }
 
-// influence weighs the measures when the planner chooses among moves. Stored bytes are not a goal, and leadership can be corrected without copying.
-var influence = [measures]float64{replicas: 1, leaders: 0.1, stored: 0.25, traffic: 0.5}
+// measureWeight weighs the measures when the planner chooses among moves. Stored bytes are not a goal, and leadership can be corrected without copying.
+var measureWeight = [measures]float64{replicas: 1, leaders: 0.1, stored: 0.25, traffic: 0.5}
 
-// topicInfluence is the cost of each replica of the same topic on the destination, relative to one replica too many.
-const topicInfluence = 0.5
+// topicWeight is the cost of each replica of the same topic on the destination, relative to one replica too many.
+const topicWeight = 0.5
 
 // loadsAt returns what the i-th replica adds to its broker.
 func (p *partition) loadsAt(i int) [measures]float64 {

@@ -167,7 +167,7 @@ func newState(c Cluster, o Options) *state {
 	slices.SortFunc(s.brokers, func(a, b *broker) int { return cmp.Compare(a.ID, b.ID) })
 	s.groupRacks()
 	s.groupTopics()
-	s.weigh()
+	s.computeLoads()
 	return s
 }
 
@@ -242,8 +242,8 @@ func (s *state) groupRacks() {
 // attract the traffic of the others.
 const maxUnknownRates = 0.05
 
-// weigh estimates the unknown sizes and computes the initial loads.
-func (s *state) weigh() {
+// computeLoads estimates the unknown sizes and computes the initial loads.
+func (s *state) computeLoads() {
 	var sized, sum, unknownRates int64
 	for i := range s.partitions {
 		p := &s.partitions[i]

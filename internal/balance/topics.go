@@ -21,8 +21,8 @@ func (s *state) groupTopics() {
 	}
 }
 
-// siblings returns the number of replicas of p's topic on b.
-func (s *state) siblings(p *partition, b *broker) (n int32) {
+// topicReplicas returns the number of replicas of p's topic on b.
+func (s *state) topicReplicas(p *partition, b *broker) (n int32) {
 	t := &s.topics[p.topic]
 	if t.end-t.first <= smallTopic {
 		for i := t.first; i < t.end; i++ {

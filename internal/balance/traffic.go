@@ -16,7 +16,7 @@ const (
 	exactLevels  = 5   // of those, the levels that may not overshoot
 )
 
-// maxCostlyPasses limits the passes over all brokers with exchanges that are not worth their bytes.
+// maxCostlyPasses limits the calls to correctAll with exchanges that are not worth their bytes.
 const maxCostlyPasses = 4
 
 // offer is a partition that could shift traffic away from a broker.
@@ -36,8 +36,8 @@ func sortOffers(offers []offer) []offer {
 	return offers
 }
 
-// inventory lists what a broker has to offer. The lists are filled on demand, and their entries become stale as the plan grows.
-type inventory struct {
+// brokerOffers lists what a broker has to offer. The lists are filled on demand, and their entries become stale as the plan grows.
+type brokerOffers struct {
 	busy  []offer   // replicas, by descending traffic per byte
 	quiet []offer   // replicas, by ascending traffic and size
 	led   [][]offer // by follower index: leaderships that the follower could take, by ascending traffic
@@ -47,10 +47,10 @@ type inventory struct {
 // ends because this search finds nothing is therefore followed by an empty plan.
 type trafficSearch struct {
 	*state
-	inventories []inventory // by broker index
-	why         *cause
-	journal     []partition // the partitions as they were before each change
-	minYield    float64     // the least traffic that an exchange must shift per unit of copy cost
+	offerLists []brokerOffers // by broker index
+	why        *cause
+	undoLog    []partition // the partitions as they were before each change
+	minYield   float64     // the least traffic that an exchange must shift per unit of copy cost
 	// mayOvershoot allows exchanges that push a broker out of the tolerance on the other side. They are a last resort, because they need a correction in
 	// turn, but partitions that are large compared with a broker's share can move in no other way.
 	mayOvershoot bool
@@ -58,7 +58,7 @@ type trafficSearch struct {
 }
 
 func (s *state) newTrafficSearch() *trafficSearch {
-	return &trafficSearch{state: s, inventories: make([]inventory, len(s.brokers)), minYield: worthwhileYield * s.perReplica[traffic]}
+	return &trafficSearch{state: s, offerLists: make([]brokerOffers, len(s.brokers)), minYield: worthwhileYield * s.perReplica[traffic]}
 }
 
 // worthwhileYield is the traffic per copied byte that makes an exchange worth its bytes, relative to the average of the cluster.
@@ -74,7 +74,7 @@ func (s *state) evenTraffic() {
 	}
 	t.minYield = 0
 	for i := 0; i < maxCostlyPasses && t.correctAll(); i++ {
-		clear(t.inventories)
+		clear(t.offerLists)
 	}
 	if !s.trafficIsEven() {
 		t.undo(0)
@@ -155,7 +155,7 @@ func (t *trafficSearch) begin(b *broker) {
 // Otherwise, a broker that cannot be fixed would cause a few moves whenever the rates change a little.
 func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	t.begin(b)
-	before, kept := math.Abs(b.excess(traffic)), len(t.journal)
+	before, kept := math.Abs(b.excess(traffic)), len(t.undoLog)
 	worthwhile := max(t.tolerated(b, traffic), t.Tolerance*float64(b.load[traffic])) / 2
 	t.handOver(b, false)
 	if mayCopy && b.receives && t.certainlyUneven(b) {
@@ -183,13 +183,13 @@ func (s *state) certainlyUneven(b *broker) bool {
 
 // undo takes back all but the first changes of the search.
 func (t *trafficSearch) undo(kept int) {
-	changes := t.changes - int32(len(t.journal)-kept)
-	for _, old := range slices.Backward(t.journal[kept:]) {
+	changes := t.changes - int32(len(t.undoLog)-kept)
+	for _, old := range slices.Backward(t.undoLog[kept:]) {
 		p := &t.partitions[old.index]
 		t.assign(p, old.now, t.why)
 		p.cause, p.order = old.cause, old.order
 	}
-	t.changes, t.journal = changes, t.journal[:kept]
+	t.changes, t.undoLog = changes, t.undoLog[:kept]
 }
 
 // donates reports whether a quiet broker may take traffic from b. A broker above the tolerance has already given up whatever was worthwhile.
@@ -309,9 +309,9 @@ func (t *trafficSearch) giveReplica(o offer, brokers []*broker, minYield float64
 	return false
 }
 
-// replicasOf returns b's inventory with the lists of replicas filled.
-func (t *trafficSearch) replicasOf(b *broker) *inventory {
-	v := &t.inventories[b.index]
+// replicasOf returns b's offers with the lists of replicas filled.
+func (t *trafficSearch) replicasOf(b *broker) *brokerOffers {
+	v := &t.offerLists[b.index]
 	if v.busy != nil {
 		return v
 	}
@@ -334,7 +334,7 @@ func (s *state) copyCost(p *partition) float64 {
 
 // leaderships returns the partitions whose leadership could pass between two brokers, the quietest first.
 func (t *trafficSearch) leaderships(from, to *broker) []offer {
-	v := &t.inventories[from.index]
+	v := &t.offerLists[from.index]
 	if v.led == nil {
 		v.led = make([][]offer, len(t.brokers))
 		for p, follower := range t.handovers(from, true) {
