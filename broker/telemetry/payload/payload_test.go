@@ -178,6 +178,7 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 	for range 1000 {
 		deep = nest(deep, 5, 1) // AnyValue.array_value and ArrayValue.values
 	}
+	manyCounts, oneCount := nest(make([]byte, 100_000), 2), nest([]byte{0}, 2) // Buckets.bucket_counts
 	type testCase struct {
 		Encoded
 		tooLarge bool
@@ -190,6 +191,9 @@ func TestBadPayloadsAreRejectedCheaply(t *testing.T) {
 		"deep nesting":      {Encoded{Data: nest(deep, 1, 1, 1, 2)}, true},
 		"long name":         {Encoded{Data: encode(t, gauge(strings.Repeat("n", maxNameBytes+1), 1))}, true},
 		"many attributes":   {Encoded{Data: encode(t, gauge("a", 1, manyAttributes...))}, true},
+		"list in parts":     {Encoded{Data: nest(slices.Concat(manyCounts, bytes.Repeat(oneCount, 1000)), 1, 2, 2, 10, 1, 8)}, true},
+		"buckets in parts":  {Encoded{Data: nest(slices.Concat(nest(manyCounts, 8), bytes.Repeat(nest(oneCount, 8), 1000)), 1, 2, 2, 10, 1)}, true},
+		"bounds in parts":   {Encoded{Data: nest(bytes.Repeat(nest(make([]byte, 8), 7), 10_000), 1, 2, 2, 9, 1)}, true},
 		"truncated":         {Encoded{Data: encode(t, gauge("a", 1))[:10]}, false},
 		"invalid UTF-8":     {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 1)}, false},
 		"invalid attribute": {Encoded{Data: nest([]byte{0xff}, 1, 2, 2, 5, 1, 7, 2, 1)}, false},
@@ -221,6 +225,8 @@ func TestAcceptedPayloadsHaveBoundedMemory(t *testing.T) {
 		"metrics":       nest(bytes.Repeat(nest(nil, 2), messages), 1, 2),
 		"exemplars":     nest(bytes.Repeat(nest(nil, 5), messages), 1, 2, 2, 5, 1),
 		"bucket counts": nest(make([]byte, maxBytes-100), 1, 2, 2, 10, 1, 8, 2),
+		"two parts":     nest(slices.Concat(nest(make([]byte, maxBytes-100), 2), nest([]byte{0}, 2)), 1, 2, 2, 10, 1, 8),
+		"histograms":    nest(bytes.Repeat(nest(slices.Concat(nest(make([]byte, 16), 6), nest(make([]byte, 8), 7)), 1), 16_000), 1, 2, 2, 9),
 	} {
 		if used := allocated(func() { mustDecode(t, Encoded{Data: data}) }); used > 25*maxBytes {
 			t.Errorf("%s: allocated %d bytes", name, used)

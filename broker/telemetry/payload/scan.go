@@ -19,6 +19,9 @@ const (
 	maxAttributes = 32
 	// maxDepth limits the nesting of messages. An attribute value of a data point is at depth 8.
 	maxDepth = 16
+	// maxPackedFields limits the packed lists of one data point. A histogram has two. Protobuf allows a list to be split into any number of fields,
+	// and the decoder copies the whole list for each of them, which would take quadratic time.
+	maxPackedFields = 2
 
 	// A decoded message takes up to 200 bytes of memory but can be encoded in 2, so the size of a payload does not bound its cost. The limits on
 	// messages and data points are proportional to the size limit, and payloads of real clients reach the size limit first.
@@ -50,8 +53,8 @@ type field struct {
 	// wire is the wire type with which an encoder writes the field.
 	wire    protowire.Type
 	message *shape
-	// list is true for repeated strings and numbers, which are allocated like messages.
-	text, list bool
+	// list is true for repeated strings and numbers, which are allocated like messages. packed is true for repeated numbers.
+	text, list, packed bool
 	// name is true for the name of a metric, attribute for the attributes of a data point, and key for the key of any attribute.
 	name, attribute, key bool
 	// idBytes is the length that an ID must have unless it is empty, or 0 for other fields.
@@ -83,7 +86,7 @@ func shapeOf(message protoreflect.MessageDescriptor, known map[protoreflect.Full
 		if d.Message() != nil {
 			f.message = shapeOf(d.Message(), known)
 		} else {
-			f.list = d.IsList()
+			f.list, f.packed = d.IsList(), d.IsPacked()
 		}
 		s.fields = append(s.fields, make([]field, max(0, int(d.Number())+1-len(s.fields)))...)
 		s.fields[d.Number()] = f
@@ -119,6 +122,8 @@ type encodedMetric struct {
 type scanner struct {
 	// messages and points are the numbers of messages and data points that the payload may still contain.
 	messages, points int
+	// packedFields is the number of packed fields that the current data point may still contain.
+	packedFields int
 	// valuesOnly makes the scanner collect the encoded Metric messages in metrics. It also hides the attributes of their number data points.
 	valuesOnly bool
 	metrics    []encodedMetric
@@ -143,7 +148,7 @@ var errTooManyMessages = fmt.Errorf("%w: too many data points or attributes", Er
 // scan checks one encoded message.
 func (s *scanner) scan(message []byte, of *shape, depth int) error {
 	if of.point {
-		s.points--
+		s.points, s.packedFields = s.points-1, maxPackedFields
 	}
 	switch s.messages--; {
 	case s.messages < 0 || s.points < 0:
@@ -192,18 +197,24 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 
 // scanField checks the content of a field, which is nil unless the field is length-delimited.
 func (s *scanner) scanField(content []byte, f *field, depth int) error {
-	if f.list && content != nil {
+	if content == nil {
+		return nil
+	}
+	if f.list {
 		s.messages--
 	}
+	if f.packed {
+		s.packedFields--
+	}
 	switch {
-	case content == nil:
-		return nil
 	case f.message != nil && f.message.resource:
 		return s.scanResource(content, f.message, depth+1)
 	case f.message != nil:
 		return s.scan(content, f.message, depth+1)
 	case s.messages < 0:
 		return errTooManyMessages
+	case s.packedFields < 0:
+		return fmt.Errorf("%w: a data point has more than %d lists of bucket counts or bounds", ErrTooLarge, maxPackedFields)
 	case f.name && len(content) > maxNameBytes:
 		return fmt.Errorf("%w: a metric name is longer than %d bytes", ErrTooLarge, maxNameBytes)
 	case f.text && !utf8.Valid(content):
