@@ -62,6 +62,8 @@ func samples(t testing.TB) map[string]sample {
 		"reserved second key":         {gaugePoint(nest(slices.Concat(key("topic"), key("job")), 7)), false},
 		"removed labels field":        {gaugePoint(nest(key("job"), 1)), false},
 		"unknown field":               {gaugePoint(nest(nil, 100)), false},
+		"padded tag":                  {gaugePoint([]byte("\xc0\x80\x80\x80\x80\x00\x01")), false},
+		"padded length":               {gaugePoint([]byte("\x3a\x80\x80\x80\x80\x80\x00")), false},
 		"wrong wire type":             {gaugePoint(nest(nil, 3)), false},
 	}
 	for _, client := range recordedClients {

@@ -53,8 +53,8 @@ func Decode(e Encoded, maxBytes int, buffer *Buffer) (*metricspb.MetricsData, er
 // DecodeTotals returns one Total for each name and kind in a payload, in order of first appearance. It accepts the same payloads as Decode. It is
 // several times faster, because it validates attributes without decoding them, and they are most of a payload.
 //
-// verbatim reports whether the encoded metrics can be forwarded as they are. They cannot if they have an attribute with a Reserved key, or a field
-// that Decode would discard.
+// verbatim reports whether the encoded metrics can be forwarded as they are. They cannot if they have an attribute with a Reserved key, a field
+// that Decode would discard, or an encoding that a receiver might reject.
 func DecodeTotals(e Encoded, maxBytes int, buffer *Buffer) (totals []Total, verbatim bool, err error) {
 	plain, err := e.decompress(maxBytes, buffer)
 	if err != nil {

@@ -134,7 +134,7 @@ type scanner struct {
 	// splitOnly makes the scanner collect the encoded Resource and ScopeMetrics messages, and skip the content of the ScopeMetrics messages.
 	splitOnly         bool
 	resources, scopes [][]byte
-	// needsRewrite reports whether a field outside the resources is unknown, has an unexpected wire type, or is a reserved key.
+	// needsRewrite reports whether a field outside the resources is unknown, is padded, has an unexpected wire type, or is a reserved key.
 	needsRewrite bool
 }
 
@@ -170,7 +170,7 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 			s.needsRewrite = true
 		} else {
 			f := &of.fields[number]
-			if wire != f.wire {
+			if wire != f.wire || padded(message[:len(message)-len(rest)], content) {
 				s.needsRewrite = true
 			}
 			if f.attribute && content != nil {
@@ -193,6 +193,12 @@ func (s *scanner) scan(message []byte, of *shape, depth int) error {
 		message = rest
 	}
 	return nil
+}
+
+// padded reports whether the tag or the length of an encoded field has more bytes than it needs. Go's decoders accept such a field, but other
+// decoders can reject the whole request. The tags of all OTLP fields need one byte.
+func padded(encoded, content []byte) bool {
+	return encoded[0] >= 0x80 || content != nil && len(encoded) != 1+protowire.SizeBytes(len(content))
 }
 
 // scanField checks the content of a field, which is nil unless the field is length-delimited.
