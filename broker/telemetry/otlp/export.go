@@ -77,8 +77,8 @@ func (f *Forwarder) identity(key core.Key, c core.Client) []*commonpb.KeyValue {
 
 func reserved(a *commonpb.KeyValue) bool { return payload.Reserved([]byte(a.GetKey())) }
 
-// label combines the metrics of a push under one resource that has the given identity. It removes the reserved attributes from the resource, the
-// scopes and the data points, because many backends merge those three levels. It modifies data.
+// label combines the metrics of a push under one resource that has the given identity. It removes the reserved attributes at every level, because
+// many backends merge the levels. It modifies data.
 func label(data *metricspb.MetricsData, identity []*commonpb.KeyValue) *metricspb.ResourceMetrics {
 	out := &metricspb.ResourceMetrics{Resource: resourceOf(identity, payload.ResourceAttributes(data))}
 	for _, resource := range data.GetResourceMetrics() {
@@ -86,29 +86,34 @@ func label(data *metricspb.MetricsData, identity []*commonpb.KeyValue) *metricsp
 	}
 	for _, scope := range out.ScopeMetrics {
 		if scope.Scope != nil {
-			removeReserved(&scope.Scope.Attributes)
+			removeReserved(&scope.Scope.Attributes, nil)
 		}
 		for _, m := range scope.GetMetrics() {
+			removeReserved(&m.Metadata, nil)
 			for _, p := range m.GetGauge().GetDataPoints() {
-				removeReserved(&p.Attributes)
+				removeReserved(&p.Attributes, p.GetExemplars())
 			}
 			for _, p := range m.GetSum().GetDataPoints() {
-				removeReserved(&p.Attributes)
+				removeReserved(&p.Attributes, p.GetExemplars())
 			}
 			for _, p := range m.GetHistogram().GetDataPoints() {
-				removeReserved(&p.Attributes)
+				removeReserved(&p.Attributes, p.GetExemplars())
 			}
 			for _, p := range m.GetExponentialHistogram().GetDataPoints() {
-				removeReserved(&p.Attributes)
+				removeReserved(&p.Attributes, p.GetExemplars())
 			}
 			for _, p := range m.GetSummary().GetDataPoints() {
-				removeReserved(&p.Attributes)
+				removeReserved(&p.Attributes, nil)
 			}
 		}
 	}
 	return out
 }
 
-func removeReserved(attributes *[]*commonpb.KeyValue) {
+// removeReserved removes the reserved attributes from a message and from its exemplars.
+func removeReserved(attributes *[]*commonpb.KeyValue, exemplars []*metricspb.Exemplar) {
 	*attributes = slices.DeleteFunc(*attributes, reserved)
+	for _, e := range exemplars {
+		e.FilteredAttributes = slices.DeleteFunc(e.FilteredAttributes, reserved)
+	}
 }

@@ -4,11 +4,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
 	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/payload"
@@ -60,6 +65,12 @@ func samples(t testing.TB) map[string]sample {
 		"reserved scope attribute":    {nest(key("Client.ID"), 1, 2, 1, 3), false},
 		"reserved point attribute":    {slices.Concat(gaugePoint(nest(key("principal"), 7)), nest(key("group_id"), 1, 1, 1)), false},
 		"reserved second key":         {gaugePoint(nest(slices.Concat(key("topic"), key("job")), 7)), false},
+		"reserved first key":          {gaugePoint(nest(slices.Concat(key("job"), key("topic")), 7)), false},
+		"reserved metadata":           {nest(key("principal"), 1, 2, 2, 12), false},
+		"reserved in gauge exemplar":  {gaugePoint(nest(key("principal"), 5, 7)), false},
+		"reserved in sum exemplar":    {nest(key("principal"), 1, 2, 2, 7, 1, 5, 7), false},
+		"reserved in bucket exemplar": {slices.Concat(nest(key("job"), 1, 2, 2, 9, 1, 8, 7), nest(key("job"), 1, 2, 2, 10, 1, 11, 7)), false},
+		"resource after its scopes":   {nest(slices.Concat(nest(nil, 2), nest(key("job"), 1, 1), nest(key("principal"), 1, 1)), 1), true},
 		"removed labels field":        {gaugePoint(nest(key("job"), 1)), false},
 		"unknown field":               {gaugePoint(nest(nil, 100)), false},
 		"padded tag":                  {gaugePoint([]byte("\xc0\x80\x80\x80\x80\x00\x01")), false},
@@ -80,7 +91,21 @@ func TestOnlyMetricsThatNeedAChangeAreDecodedAgain(t *testing.T) {
 	}
 }
 
-// FuzzAppendPush checks that a receiver gets the same message whether an accepted push is copied or decoded and encoded again.
+// reservedKeys returns the keys of the reserved attributes anywhere in a message, except inside the value of another attribute.
+func reservedKeys(m proto.Message) (keys []string) {
+	protorange.Range(m.ProtoReflect(), func(path protopath.Values) error {
+		if message, ok := path.Index(-1).Value.Interface().(protoreflect.Message); ok {
+			if a, ok := message.Interface().(*commonpb.KeyValue); ok && reserved(a) && !strings.Contains(path.Path.String(), "kvlist_value") {
+				keys = append(keys, a.GetKey())
+			}
+		}
+		return nil
+	})
+	return keys
+}
+
+// FuzzAppendPush checks that a receiver gets the same message whether an accepted push is copied or decoded and encoded again, and that the only
+// reserved attributes in that message are the broker's.
 func FuzzAppendPush(f *testing.F) {
 	for _, s := range samples(f) {
 		f.Add(s.data)
@@ -105,6 +130,9 @@ func FuzzAppendPush(f *testing.F) {
 		want := &metricspb.MetricsData{ResourceMetrics: []*metricspb.ResourceMetrics{label(data, forwarder.identity(p.Key, p.Client))}}
 		if err := proto.Unmarshal(body, got); err != nil || !proto.Equal(got, want) {
 			t.Fatalf("got %v and %v, want %v", got, err, want)
+		}
+		if keys := reservedKeys(got); len(keys) != len(forwarder.identity(p.Key, p.Client)) {
+			t.Fatalf("the forwarded push has the reserved attributes %q", keys)
 		}
 	})
 }
