@@ -149,9 +149,11 @@ func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 	}
 	var totals []payload.Total
 	var verbatim bool
+	var decompressedBytes int
 	var err error
 	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client), func(buffer *payload.Buffer) {
 		totals, verbatim, err = payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
+		decompressedBytes = buffer.Len()
 	})
 	if !decoded {
 		return s.countRejection(p.Key, errcode.ThrottlingQuotaExceeded)
@@ -165,7 +167,7 @@ func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 	s.counts.PushedBytes += int64(len(p.Payload.Data))
 	s.mu.Unlock()
 	if requested && s.forwarder != nil && len(totals) > 0 {
-		s.forwarder.Enqueue(&otlp.Push{Push: p, Verbatim: verbatim})
+		s.forwarder.Enqueue(&otlp.Push{Push: p, Verbatim: verbatim, DecompressedBytes: decompressedBytes})
 	}
 	return errcode.None
 }

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"os"
@@ -76,5 +77,30 @@ func TestConcurrentPushesAndReads(t *testing.T) {
 	all.Wait()
 	if got := s.Snapshot(); got.Pushes[errcode.None] != clients || got.Store.Instances != clients {
 		t.Errorf("got the pushes %v and %+v, want %d pushes and instances", got.Pushes, got.Store, clients)
+	}
+}
+
+func TestAHighlyCompressedPushCountsTowardTheQueueByItsContent(t *testing.T) {
+	// The service does not run, so the push remains queued and nothing is sent.
+	cfg := config.Telemetry{Enabled: true, MaxBytes: 1 << 20, OTLP: config.OTLP{URL: "https://receiver.example/v1/metrics"}}
+	s, err := New(Config{Telemetry: cfg, Clock: clock.System, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.store.SetSubscriptions([]config.ClientSubscription{{Metrics: []string{"*"}, Interval: time.Minute}})
+	data, err := os.ReadFile("payload/testdata/java-producer.zst")
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, err := batch.Zstd.AppendInflated(nil, data, cfg.MaxBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain = bytes.Repeat(plain, cfg.MaxBytes/len(plain))
+	p := core.Push{Payload: payload.Encoded{Codec: batch.Zstd, Data: batch.Zstd.Default().AppendCompressed(nil, plain)}}
+	id, assignment, _ := s.Subscribe(p.Key, p.Client)
+	p.Key.ID, p.SubscriptionID = id, assignment.ID
+	if code, queued := s.Push(t.Context(), p), s.Snapshot().Forwarder.QueueBytes; code != errcode.None || queued < len(plain)/32 {
+		t.Errorf("Push returned %v, and %d bytes that were compressed to %d count as %d", code, len(plain), len(p.Payload.Data), queued)
 	}
 }

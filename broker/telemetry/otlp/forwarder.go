@@ -24,6 +24,9 @@ const (
 	// ownerShare limits the queued bytes of one owner to this multiple of the free space. An owner can therefore fill at most 7/8 of the space that
 	// the other owners leave, and the rest remains for owners that have queued less.
 	ownerShare = 7
+	// maxCompressionRatio sets the minimum that a push counts toward the queue, as a fraction of its decompressed size. The time to forward a push
+	// depends on that size, so without a minimum, one owner could queue gigabytes ahead of the others. Pushes of Java consumers have a ratio of 18.
+	maxCompressionRatio = 32
 	// pushOverhead estimates the memory of a queued push without its payload and client ID.
 	pushOverhead = 512
 	// batchBytes is the uncompressed size at which a batch is complete. gRPC-based backends accept 4 MiB by default.
@@ -64,8 +67,10 @@ type Stats struct {
 // Push is a push that has been decoded successfully.
 type Push struct {
 	core.Push
-	// Verbatim is the result of payload.DecodeTotals for the push.
+	// Verbatim reports whether the encoded metrics can be copied to the receiver. payload.DecodeTotals determines it.
 	Verbatim bool
+	// DecompressedBytes is the size of the payload after decompression.
+	DecompressedBytes int
 }
 
 // Forwarder sends pushes to one receiver. It is safe for concurrent use.
@@ -91,7 +96,10 @@ func New(cfg Config) (*Forwarder, error) {
 	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1), owned: map[string]int{}}, nil
 }
 
-func queueBytes(p *Push) int { return pushOverhead + len(p.Client.ClientID) + cap(p.Payload.Data) }
+// queueBytes returns how much a push counts toward maxQueueBytes.
+func queueBytes(p *Push) int {
+	return pushOverhead + len(p.Client.ClientID) + max(cap(p.Payload.Data), p.DecompressedBytes/maxCompressionRatio)
+}
 
 // Enqueue queues a push, or drops it if its owner's share of the queue is full. It does not block. The push must not be modified afterwards.
 func (f *Forwarder) Enqueue(p *Push) {
