@@ -107,6 +107,7 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 			baselines[c.series.Metric] = c.sum
 		}
 	}
+	// The instance retains the result, so its capacity excludes the deltas, which have no contribution.
 	retained := 0
 	for i := range totals {
 		if totals[i].Kind == payload.Gauge || totals[i].Kind == payload.Cumulative {

@@ -118,7 +118,8 @@ type encodedMetric struct {
 }
 
 // scanner checks the limits and the encoding of a payload before any of it is decoded. It hides a resource that equals the previous one from the
-// decoder, because Java clients repeat the resource for every metric.
+// decoder, because Java clients repeat the resource for every metric. Decode uses it without options, DecodeTotals with valuesOnly, and Split with
+// splitOnly. It decodes no values: it only finds the encoded messages that those functions pass to the protobuf module.
 type scanner struct {
 	// messages and points are the numbers of messages and data points that the payload may still contain.
 	messages, points int
