@@ -41,6 +41,9 @@
 // exceeds the likely error of the rates, and ignores deviations below [Options.MinTraffic]. It does not start copying for a broker that the error in one
 // partition's rate could have pushed out of the tolerance, by up to a quarter of the tolerance.
 //
+// The two passes after the greedy search never start a plan, because noise would then cause many more plans. If a caller executes only part of a plan, the
+// next plan may therefore leave traffic uneven although the first plan did not. Callers should complete a plan that they have begun.
+//
 // The goals that even out load stop filling a disk ten percentage points below the threshold, unless the replica comes from a disk that is as full, so
 // they do not refill a disk that DiskUsage has relieved.
 //

@@ -150,10 +150,13 @@ func (s *state) checkBroker(b *broker) (found []Finding) {
 
 func (s *state) pursuesTraffic() bool { return s.ratesKnown && s.pursues(NetworkTraffic) }
 
-// trafficFinding names a replica that alone exceeds b's share of the traffic, if there is one.
+// trafficFinding explains why b's traffic stays uneven. It names a replica that alone exceeds b's share of the traffic, if there is one.
 func (s *state) trafficFinding(b *broker) Finding {
-	f := Finding{Kind: Uneven, Goal: NetworkTraffic, Broker: b.ID, Message: b.describe(traffic) + "; no permitted move improves the balance enough"}
+	f := Finding{Kind: Uneven, Goal: NetworkTraffic, Broker: b.ID, Message: b.describe(traffic) + "; the planner found no moves that improve the balance enough"}
 	s.indexReplicas()
+	if !s.certainlyUneven(b) {
+		f.Message = b.describe(traffic) + "; an error in one busy partition's rate could explain the excess over the tolerance, so no copying starts for it"
+	}
 	for _, i := range b.held {
 		p := &s.partitions[i]
 		if load := float64(p.trafficAt(slices.Index(p.now, b))); load > b.share[traffic] {

@@ -3,6 +3,7 @@ package balance_test
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"kvorum/internal/balance"
@@ -68,10 +69,10 @@ func TestQuietReplicasStayIfTrafficCannotBeEven(t *testing.T) {
 	}
 }
 
-// twoBrokers returns a cluster with a partition of 1 GiB for each rate, in MiB/s. Partitions have one replica, so only copying shifts traffic.
-func twoBrokers(first, second []int64) balance.Cluster {
-	c := balance.Cluster{Brokers: brokers(2)}
-	for b, rates := range [][]int64{first, second} {
+// singleReplicas returns a cluster with a partition of 1 GiB for each rate, in MiB/s. Partitions have one replica, so only copying shifts traffic.
+func singleReplicas(ratesByBroker ...[]int64) balance.Cluster {
+	c := balance.Cluster{Brokers: brokers(len(ratesByBroker))}
+	for b, rates := range ratesByBroker {
 		for _, rate := range rates {
 			p := partition("t", len(c.Partitions), int32(b+1))
 			p.FetchRate = rate * mib
@@ -84,7 +85,7 @@ func twoBrokers(first, second []int64) balance.Cluster {
 // TestCostlyMovesMustReachTheTolerance lets the first broker give up one large partition with little traffic per byte.
 func TestCostlyMovesMustReachTheTolerance(t *testing.T) {
 	for busiest, wantMoves := range map[int64]int{110: 1, 160: 0} {
-		c := twoBrokers([]int64{20, busiest}, []int64{90})
+		c := singleReplicas([]int64{20, busiest}, []int64{90})
 		c.Partitions[0].Bytes, c.Partitions[1].Excluded = 100*gib, true
 		if r := balance.Plan(c, balance.Options{}); len(r.Moves) != wantMoves {
 			t.Errorf("with a partition of %d MiB/s: got %+v, want %d moves", busiest, r, wantMoves)
@@ -96,9 +97,25 @@ func TestCostlyMovesMustReachTheTolerance(t *testing.T) {
 func TestErrorInOneRateStartsNoCopying(t *testing.T) {
 	for deviation, wantMoves := range map[int64]int{11: 0, 14: 1} {
 		idle := make([]int64, 20)
-		c := twoBrokers(slices.Concat(idle, []int64{10, 90 + deviation}), slices.Concat(idle, []int64{100 - deviation}))
-		if r := balance.Plan(c, balance.Options{}); len(r.Moves) != wantMoves {
+		c := singleReplicas(slices.Concat(idle, []int64{10, 90 + deviation}), slices.Concat(idle, []int64{100 - deviation}))
+		r := balance.Plan(c, balance.Options{})
+		if len(r.Moves) != wantMoves {
 			t.Errorf("with a deviation of %d %%: got %+v, want %d moves", deviation, r, wantMoves)
 		}
+		explained := slices.ContainsFunc(r.Findings, func(f balance.Finding) bool { return strings.Contains(f.Message, "no copying starts") })
+		if explained != (wantMoves == 0) {
+			t.Errorf("with a deviation of %d %%: got the findings %+v", deviation, r.Findings)
+		}
+	}
+}
+
+// TestPlanThatCopiesDoesNotStopJustOutsideTheTolerance has brokers that deviate by 30 % and by 11 %, in a cluster that is too large for the annealing.
+func TestPlanThatCopiesDoesNotStopJustOutsideTheTolerance(t *testing.T) {
+	rates := slices.Concat([][]int64{{30, 100}, {70}, {10, 101}, {89}}, slices.Repeat([][]int64{{100}}, 130))
+	for i := range rates {
+		rates[i] = slices.Concat(rates[i], make([]int64, 20))
+	}
+	if r := balance.Plan(singleReplicas(rates...), balance.Options{}); len(r.Moves) != 2 || len(r.Findings) > 0 {
+		t.Errorf("got the moves %+v and the findings %+v, want two moves and no finding", r.Moves, r.Findings)
 	}
 }

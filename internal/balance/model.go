@@ -159,7 +159,7 @@ const (
 	NoDiskSpace       FindingKind = "no-disk-space"       // no suitable broker has enough disk space
 	PartitionTooLarge FindingKind = "partition-too-large" // a single partition exceeds a broker's share of traffic
 	NoSource          FindingKind = "no-source"           // a partition has no live, in-sync leader to copy from
-	Uneven            FindingKind = "uneven"              // no permitted move brings a broker within the tolerance
+	Uneven            FindingKind = "uneven"              // the plan leaves a broker outside the tolerance
 )
 
 // Finding is a violation of a goal that the planner cannot fix.

@@ -108,7 +108,7 @@ func (t *trafficSearch) correctAll() bool {
 }
 
 // centerTraffic moves brokers away from the edge of the tolerance, where noise would soon cause another plan. It changes leaders, and moves replicas only
-// if the plan already moves some to even out load.
+// if the plan already moves some to even out load. It includes the brokers that are just beyond the edge, for which correct does not start copying.
 func (s *state) centerTraffic() {
 	t, mayCopy := s.newTrafficSearch(), false
 	for _, b := range s.brokers {
@@ -117,8 +117,9 @@ func (s *state) centerTraffic() {
 			return goal == ReplicaCount || goal == NetworkTraffic
 		})
 	}
+	s.indexReplicas()
 	for _, b := range s.busiestFirst() {
-		if b.leads && !s.uneven(b, traffic) && !s.safelyEven(b) {
+		if b.leads && !s.safelyEven(b) && !s.certainlyUneven(b) {
 			t.begin(b)
 			if t.handOver(b, false); mayCopy && b.receives {
 				t.copyReplicas(b, exactLevels-1)
@@ -170,7 +171,8 @@ func (t *trafficSearch) correct(b *broker, mayCopy bool) {
 	t.undo(kept)
 }
 
-// certainlyUneven reports whether b's traffic is outside the tolerance by more than the error in the rate of its busiest replica could explain.
+// certainlyUneven reports whether b's traffic is outside the tolerance by more than the error in the rate of its busiest replica could explain. The
+// replicas must be indexed.
 func (s *state) certainlyUneven(b *broker) bool {
 	var busiest int64
 	for _, i := range b.held {
