@@ -1,7 +1,6 @@
 package balance
 
 import (
-	"math"
 	"math/rand/v2"
 	"slices"
 )
@@ -21,9 +20,10 @@ const (
 
 // The schedule of one search, relative to the cost of a typical copy in the plan.
 const (
-	startTemperature, endTemperature = 0.1, 0.002
-	// The penalty for traffic that is one tolerance beyond its limit starts at the minimum, and reaches the maximum if traffic stays uneven.
-	minTrafficPenalty, maxTrafficPenalty = 0.3, 10000
+	// The temperature is multiplied by cooling in each stage, and ends at 0.002.
+	startTemperature, cooling = 0.1, 0.961635
+	// This penalty is for traffic that is one tolerance beyond its limit. It reaches 10,000 if traffic stays uneven in all stages.
+	startTrafficPenalty, trafficPenaltyGrowth = 0.3, 1.109758
 	// This penalty is for one replica or leader beyond its limit.
 	startCountPenalty, countPenaltyGrowth = 0.02, 1.2
 	clearGain                             = 0.25
@@ -100,17 +100,16 @@ func picksOf(candidates []*candidate) (picks []*candidate) {
 // search takes most copies back. The penalty then rises, so the copies that achieve the most return first.
 func (a *annealing) search(steps int) bool {
 	typicalCost := a.typicalCost
-	goal := outcome{a.best.even, a.best.cost - clearGain*typicalCost}
-	a.prices.excess, a.prices.counts = minTrafficPenalty*typicalCost/a.tolerance, startCountPenalty*typicalCost
+	goal := outcome{a.best.even, a.best.cost - float64(clearGain*typicalCost)}
+	a.prices.excess, a.prices.counts = startTrafficPenalty*typicalCost/a.tolerance, startCountPenalty*typicalCost
 	a.prices.edge = a.marginPrice / float64(len(a.brokers)) // charging it in full at the first broker would keep the search from trying the edge
 	temperature := startTemperature * typicalCost
-	cooling, growth := math.Pow(endTemperature/startTemperature, 1.0/stages), math.Pow(maxTrafficPenalty/minTrafficPenalty, 1.0/stages)
 	for range stages {
 		for range steps {
 			a.step(temperature * float64(a.intN(1000)) / 500)
 		}
 		temperature *= cooling
-		a.prices.excess = adapt(a.prices.excess, a.total.excess, growth)
+		a.prices.excess = adapt(a.prices.excess, a.total.excess, trafficPenaltyGrowth)
 		a.prices.counts = adapt(a.prices.counts, a.total.counts, countPenaltyGrowth)
 	}
 	improved := a.best.better(goal)
@@ -152,7 +151,7 @@ func (a *annealing) restoreBest() {
 			a.replace(c.partition, i, b)
 		}
 		if load := float64(c.trafficAt(0)); c.mayCopy && c.isCopied() {
-			weight, sum = weight+load, sum+load*a.copyCost(c.partition)
+			weight, sum = weight+load, sum+float64(load*a.copyCost(c.partition))
 		}
 	}
 	for _, b := range a.brokers {

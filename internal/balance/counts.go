@@ -47,7 +47,7 @@ func (s *state) aim(b *broker, m measure) float64 {
 	tolerated := s.tolerated(b, m)
 	aim := max(tolerated/2, 1-epsilon)
 	if m == replicas {
-		aim = max(aim, tolerated-extraCopies*(math.Abs(b.excess(m))-tolerated))
+		aim = max(aim, tolerated-float64(extraCopies*(math.Abs(b.excess(m))-tolerated)))
 	}
 	return aim
 }
@@ -117,7 +117,7 @@ func (s *state) cheapest(candidates iter.Seq[*partition], from, to *broker) (bes
 		for m := leaders; m < measures; m++ {
 			if s.perReplica[m] > 0 {
 				surplus := loads[m]/s.perReplica[m] - 1
-				cost += measureWeight[m] * surplus * (skew[m] + surplus)
+				cost += float64(measureWeight[m] * surplus * (skew[m] + surplus))
 			}
 		}
 		if p.leavesLeaderRacks(i, to) {

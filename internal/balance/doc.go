@@ -57,6 +57,14 @@
 // replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. The number of racks does not fall, unless a
 // broker is lost or all brokers of a rack leave. All arrivals on a broker must fit into its fullest directory before any departure frees space.
 //
+// # Determinism
+//
+// A plan depends only on the input, on every platform, so that a simulator seed can be replayed anywhere. The planner therefore does not iterate over maps
+// or call math.Pow, math.Exp or math.Log, whose last bits depend on the CPU. A product that is added to something is wrapped in float64(), which keeps the
+// compiler from fusing the two operations. This command must print nothing:
+//
+//	GOARCH=arm64 go build -gcflags=-S ./internal/balance 2>&1 | grep -E 'FN?M(ADD|SUB)D'
+//
 // # Cost
 //
 // A balanced cluster costs a few passes over its partitions. The search is heuristic, so a plan is not always the cheapest possible. Package

@@ -49,7 +49,7 @@ func (t *trafficSearch) with(e exchange, l leg) (exchange, bool) {
 	e.n++
 	gain := func(b *broker) int { return int(oneIf(l.to == b) - oneIf(l.from == b)) }
 	giver, receiver := gain(e.legs[0].from), gain(e.legs[0].to)
-	e.relief, e.burden, e.gross = e.relief-float64(giver)*load, e.burden+float64(receiver)*load, e.gross+load
+	e.relief, e.burden, e.gross = e.relief-float64(float64(giver)*load), e.burden+float64(float64(receiver)*load), e.gross+load
 	if l.copies {
 		e.replicas, e.cost = e.replicas+receiver, e.cost+t.copyCost(l.partition)
 	}
@@ -105,7 +105,7 @@ func (t *trafficSearch) narrowsGap(e exchange) bool {
 	if t.uneven(giver, traffic) && t.uneven(receiver, traffic) && max(math.Abs(gives), math.Abs(gets)) <= 1 {
 		margin /= 2
 	}
-	return max(e.relief, e.burden)+rateError*e.gross+margin < giver.excess(traffic)-receiver.excess(traffic)
+	return max(e.relief, e.burden)+float64(rateError*e.gross)+margin < giver.excess(traffic)-receiver.excess(traffic)
 }
 
 // complete adds legs until the exchange keeps the counts even and narrows the gap between the two brokers.
@@ -194,6 +194,6 @@ func (t *trafficSearch) withQuietest(e exchange, from, to *broker) (exchange, bo
 
 // improvesWith reports whether the exchange lowers the sum of the squared deviations although it also changes the traffic of a third broker.
 func (e exchange) improvesWith(third *broker) bool {
-	growth := func(b *broker, change float64) float64 { return change * (2*b.excess(traffic) + change) }
+	growth := func(b *broker, change float64) float64 { return float64(change * (2*b.excess(traffic) + change)) }
 	return growth(e.legs[0].from, -e.relief)+growth(e.legs[0].to, e.burden)+growth(third, e.relief-e.burden) < 0
 }

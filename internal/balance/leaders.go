@@ -41,7 +41,7 @@ func (s *state) stepLeaderCount(c *correction) bool {
 		from, to := c.giverFirst(partner, leaders)
 		if average := s.perReplica[traffic] / s.perReplica[leaders]; average > 0 {
 			shifted := float64(p.leaderTraffic()) / average
-			gain += measureWeight[traffic] * shifted * ((from.excess(traffic)-to.excess(traffic))/average - shifted)
+			gain += float64(measureWeight[traffic] * shifted * ((from.excess(traffic)-to.excess(traffic))/average - shifted))
 		}
 		if best == nil || gain > highest {
 			best, receiver, highest = p, to, gain

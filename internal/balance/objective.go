@@ -69,7 +69,7 @@ func newObjective(s *state) objective {
 // addCost adds the i-th replica of p to the cost (sign 1), or subtracts it (sign -1).
 func (o *objective) addCost(p *partition, i int, sign int64) {
 	if p.isNew(p.now[i]) {
-		o.copying += float64(sign) * (float64(p.size)/o.replicaSize + emptyCopyCost)
+		o.copying += float64(float64(sign) * (float64(p.size)/o.replicaSize + emptyCopyCost))
 	}
 	if i == 0 && p.now[0] != p.was[0] {
 		o.leaderChanges += sign
@@ -98,14 +98,14 @@ func (o *objective) rescore(b *broker) {
 
 // cost returns the cost of the assignment without any penalty.
 func (o *objective) cost() float64 {
-	return o.copying + o.leaderPrice*(float64(o.leaderChanges)+edgeLeaderChanges*o.total.edge)
+	return o.copying + float64(o.leaderPrice*(float64(o.leaderChanges)+float64(edgeLeaderChanges*o.total.edge)))
 }
 
 // energy is what a search minimizes. It includes the search's current penalties.
 func (o *objective) energy() float64 {
-	return o.cost() + o.prices.edge*o.total.edge + o.prices.excess*o.total.excess + o.prices.counts*o.total.counts
+	return o.cost() + float64(o.prices.edge*o.total.edge) + float64(o.prices.excess*o.total.excess) + float64(o.prices.counts*o.total.counts)
 }
 
 func (o *objective) outcome() outcome {
-	return outcome{even: o.total.excess < epsilon, cost: o.cost() + o.marginPrice*min(o.total.edge/unsafeEdge, 1) + excessCost*o.total.excess}
+	return outcome{even: o.total.excess < epsilon, cost: o.cost() + float64(o.marginPrice*min(o.total.edge/unsafeEdge, 1)) + float64(excessCost*o.total.excess)}
 }

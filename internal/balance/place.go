@@ -46,12 +46,12 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 		}
 		r.fill, r.offRack = b.disk.fill(p.size), pinned && !p.prefers(b)
 		for m := range measures {
-			r.cost += weight[m] * b.excess(m)
+			r.cost += float64(weight[m] * b.excess(m))
 		}
 		if best != nil && !r.better(rank) || p.on(b) || limit <= lowMark && p.recentlyLeft(b) || !p.mayEnter(b) {
 			continue
 		}
-		if r.cost += topicWeight * float64(s.topicReplicas(p, b)); best == nil || r.better(rank) {
+		if r.cost += float64(topicWeight * float64(s.topicReplicas(p, b))); best == nil || r.better(rank) {
 			best, rank = b, r
 		}
 	}

@@ -25,7 +25,7 @@ func (q quota) perBroker(brokers []int) []float64 {
 		for r, n := range brokers {
 			if n > 0 {
 				shares[r] = min(max(level, q.least[r]/float64(n)), q.most[r]/float64(n))
-				sum += shares[r] * float64(n)
+				sum += float64(shares[r] * float64(n))
 			}
 		}
 		if sum < q.total {
@@ -90,12 +90,12 @@ func (s *state) replicaQuotas(brokers []int, expecting bool) (count, bytes, inbo
 		q := newQuota(len(brokers))
 		for factor, sums := range byFactor {
 			factor, load := min(factor, all), float64(sums[m])
-			q.total += load * float64(factor)
+			q.total += float64(load * float64(factor))
 			for r, n := range brokers {
 				if factor >= racks {
-					q.least[r] += load * float64(max(1, factor-(all-n)))
+					q.least[r] += float64(load * float64(max(1, factor-(all-n))))
 				}
-				q.most[r] += load * float64(min(n, factor, max(1, factor-racks+1)))
+				q.most[r] += float64(load * float64(min(n, factor, max(1, factor-racks+1))))
 			}
 		}
 		quotas[m] = q
@@ -153,7 +153,7 @@ func (s *state) tolerated(b *broker, m measure) float64 {
 	case s.ExactCounts:
 		return 1 - epsilon
 	}
-	return max(s.Tolerance*b.share[m]+epsilon, 1-epsilon)
+	return max(float64(s.Tolerance*b.share[m])+epsilon, 1-epsilon)
 }
 
 // uneven reports whether b deviates from its even share by more than the tolerance.
@@ -171,7 +171,7 @@ func (b *broker) direction(m measure) float64 { return math.Copysign(1, b.excess
 
 // gap returns how much further b is from its share than other, in the direction in which b deviates.
 func (b *broker) gap(other *broker, m measure) float64 {
-	return b.direction(m) * (b.excess(m) - other.excess(m))
+	return float64(b.direction(m) * (b.excess(m) - other.excess(m)))
 }
 
 // giverFirst orders b and its partner so that load flows from the first to the second.
