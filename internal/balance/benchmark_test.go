@@ -60,7 +60,8 @@ func BenchmarkPlan(b *testing.B) {
 }
 
 // BenchmarkHotTopics compares the bytes that a plan copies with the lower bounds, for hot topics of several sizes and rates on three of six brokers. A
-// plan that leaves traffic uneven is compared with the bound for the deviation that it reaches. The bounds take a few minutes.
+// plan that leaves traffic uneven is compared with the bound for the deviation that it reaches, which is an easier goal, so such plans are
+// reported separately. The bounds take a few minutes.
 func BenchmarkHotTopics(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
 	for _, partitionCounts := range [][]int{{6, 12, 24, 48}, {7, 8, 9, 10, 11}} {
@@ -72,34 +73,56 @@ func BenchmarkHotTopics(b *testing.B) {
 					plans[i] = balance.Plan(c, balance.Options{})
 				}
 			}
-			var even, evenLoose, uneven []float64
-			var impossible, replanned float64
+			reportBytes(b, clusters, plans)
 			const samples = 5
-			random := rand.New(rand.NewPCG(1, 0))
+			replanned, random := 0, rand.New(rand.NewPCG(1, 0))
 			for i, c := range clusters {
-				end, moved := evenEndState(c), float64(copied(plans[i].Moves))
-				bound, possible := balancetest.TightLowerBound(c, end)
-				if reached := deviation(plans[i].After, trafficOf); reached <= end.Traffic {
-					even, evenLoose = append(even, moved/float64(bound)), append(evenLoose, moved/float64(balancetest.LowerBound(c, end)))
-				} else {
-					end.Traffic = reached + 1e-6
-					bound, _ = balancetest.TightLowerBound(c, end)
-					uneven = append(uneven, moved/float64(bound))
-				}
-				if !possible {
-					impossible++
-				}
 				for range samples {
-					replanned += min(float64(len(balance.Plan(jitter(execute(c, plans[i].Moves), random, 0.05), balance.Options{}).Moves)), 1)
+					if len(balance.Plan(jitter(execute(c, plans[i].Moves), random, 0.05), balance.Options{}).Moves) > 0 {
+						replanned++
+					}
 				}
 			}
-			reportRatios(b, "even", even)
-			reportRatios(b, "even-loose-bound", evenLoose)
-			reportRatios(b, "uneven", uneven)
-			b.ReportMetric(impossible, "proven-impossible-cases")
-			b.ReportMetric(100*replanned/float64(samples*len(clusters)), "%-replanned-after-noise")
+			b.ReportMetric(100*float64(replanned)/float64(samples*len(clusters)), "%-replanned-after-noise")
 		})
 	}
+}
+
+// reportBytes compares each plan with the lower bound for an end state that the plan satisfies. It fails if the plan misses that end state, because the
+// bound would then be too high, or if the plan copies less than the bound.
+func reportBytes(b *testing.B, clusters []balance.Cluster, plans []balance.Result) {
+	var even, evenLoose, uneven []float64
+	var impossible, worstDeviation float64
+	for i, c := range clusters {
+		plan, end := plans[i], evenEndState(c)
+		missesRacks := slices.ContainsFunc(plan.Findings, func(f balance.Finding) bool { return f.Goal == balance.RackPlacement })
+		if missesRacks || deviation(plan.After, replicasOf) > end.Replicas+1e-9 || deviation(plan.After, leadersOf) > end.Leaders+1e-9 {
+			b.Fatalf("case %d: the plan violates the racks or leaves counts uneven: %+v", i, plan.After)
+		}
+		bound, possible := balancetest.TightLowerBound(c, end)
+		moved, reached := float64(copied(plan.Moves)), deviation(plan.After, trafficOf)
+		isEven := reached <= end.Traffic
+		if !isEven {
+			if !possible {
+				impossible++
+			}
+			end.Traffic, worstDeviation = reached+1e-6, max(worstDeviation, reached)
+			bound, possible = balancetest.TightLowerBound(c, end)
+		}
+		if !possible || moved == 0 || moved < float64(bound) {
+			b.Fatalf("case %d: the plan copies %.0f bytes, and the lower bound is %d (possible: %t)", i, moved, bound, possible)
+		}
+		if isEven {
+			even, evenLoose = append(even, moved/float64(bound)), append(evenLoose, moved/float64(balancetest.LowerBound(c, end)))
+		} else {
+			uneven = append(uneven, moved/float64(bound))
+		}
+	}
+	reportRatios(b, "even", even)
+	reportRatios(b, "even-loose-bound", evenLoose)
+	reportRatios(b, "uneven", uneven)
+	b.ReportMetric(impossible, "proven-impossible-cases")
+	b.ReportMetric(100*worstDeviation, "%-worst-uneven-deviation")
 }
 
 // reportRatios reports the distribution of the bytes moved divided by the lower bound.
