@@ -26,7 +26,8 @@ const (
 	startTrafficPenalty, trafficPenaltyGrowth = 0.3, 1.109758
 	// This penalty is for one replica or leader beyond its limit.
 	startCountPenalty, countPenaltyGrowth = 0.02, 1.2
-	clearGain                             = 0.25
+	// A search fails unless it saves this much, or makes traffic even.
+	clearGain = 0.25
 )
 
 // annealing searches for a better assignment of the candidates by simulated annealing. Each step applies a few random legs, and keeps them unless they
@@ -63,7 +64,10 @@ func (s *state) anneal(candidates []*candidate) {
 	for n, failures := 0, 0; n < maxSearches && failures < maxFailures; n++ {
 		if !a.search(steps) {
 			failures++
-		} else if failures = 0; a.total.edge >= unsafeEdge {
+			continue
+		}
+		failures = 0
+		if a.total.edge >= unsafeEdge {
 			steps = min(steps*stepGrowth, maxSteps)
 		}
 	}
@@ -73,7 +77,8 @@ func (s *state) anneal(candidates []*candidate) {
 		*b = saved[i]
 	}
 	for _, c := range candidates {
-		if c.now = c.start; !slices.Equal(c.best, c.start) {
+		c.now = c.start
+		if !slices.Equal(c.best, c.start) {
 			if c.mayCopy {
 				c.cause = nil // the greedy search's reason no longer applies
 			}
@@ -100,19 +105,19 @@ func picksOf(candidates []*candidate) (picks []*candidate) {
 // search takes most copies back. The penalty then rises, so the copies that achieve the most return first.
 func (a *annealing) search(steps int) bool {
 	typicalCost := a.typicalCost
-	goal := outcome{a.best.even, a.best.cost - float64(clearGain*typicalCost)}
+	target := outcome{a.best.even, a.best.cost - float64(clearGain*typicalCost)}
 	a.prices.excess, a.prices.counts = startTrafficPenalty*typicalCost/a.tolerance, startCountPenalty*typicalCost
 	a.prices.edge = a.marginPrice / float64(len(a.brokers)) // charging it in full at the first broker would keep the search from trying the edge
 	temperature := startTemperature * typicalCost
 	for range stages {
 		for range steps {
-			a.step(temperature * float64(a.intN(1000)) / 500)
+			a.step(temperature * float64(a.intN(1000)) / 500) // the slack is uniform, and its mean is the temperature
 		}
 		temperature *= cooling
 		a.prices.excess = adapt(a.prices.excess, a.total.excess, trafficPenaltyGrowth)
 		a.prices.counts = adapt(a.prices.counts, a.total.counts, countPenaltyGrowth)
 	}
-	improved := a.best.better(goal)
+	improved := a.best.better(target)
 	a.restoreBest()
 	return improved
 }
@@ -190,7 +195,8 @@ func (a *annealing) step(slack float64) {
 		}
 		a.apply(l.partition, l.from, l.to)
 		a.rescore(l.from)
-		if a.rescore(l.to); a.energy() < ceiling {
+		a.rescore(l.to)
+		if a.energy() < ceiling {
 			a.recordIfBest()
 			return
 		}
@@ -238,7 +244,8 @@ func (a *annealing) intN(n int) int { return int(a.random.Uint64() >> 32 * uint6
 // apply gives the role that from has in p to the broker to. If to already has a replica, the two trade places.
 func (a *annealing) apply(p *partition, from, to *broker) {
 	i, j := slices.Index(p.now, from), slices.Index(p.now, to)
-	if a.replace(p, i, to); j >= 0 {
+	a.replace(p, i, to)
+	if j >= 0 {
 		a.replace(p, j, from)
 	}
 }

@@ -73,7 +73,8 @@ func (t *trafficSearch) try(l leg, minYield float64) bool {
 		return false
 	}
 	for _, l := range e.legs[:e.n] {
-		if t.undoLog = append(t.undoLog, *l.partition); l.copies {
+		t.undoLog = append(t.undoLog, *l.partition)
+		if l.copies {
 			t.move(l.partition, l.from, l.to, t.why)
 		} else {
 			t.lead(l.partition, l.to, t.why)

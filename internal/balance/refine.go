@@ -1,8 +1,6 @@
 package balance
 
-import (
-	"slices"
-)
+import "slices"
 
 // Limits on refining a plan. They bound its time. A plan with more candidates stays as the greedy search made it.
 const (

@@ -183,7 +183,7 @@ func (s *state) certainlyUneven(b *broker) bool {
 	return math.Abs(b.excess(traffic)) > tolerated+min(rateError*float64(busiest), (1-safeDistance)*tolerated)
 }
 
-// undo takes back all but the first changes of the search.
+// undo takes back the changes of the search, except for the first kept entries of the undo log.
 func (t *trafficSearch) undo(kept int) {
 	changes := t.changes - int32(len(t.undoLog)-kept)
 	for _, old := range slices.Backward(t.undoLog[kept:]) {

@@ -111,7 +111,7 @@ func (r relaxation) minimum(partitions []balance.Partition, fixed []usage, enoug
 
 // place gives each partition its cheapest replicas at the prices, adds them to loads, and returns the bytes that they copy.
 func (r relaxation) place(partitions []balance.Partition, prices, loads []usage) (bytes float64) {
-	charges := make([]charge, len(r.racks))
+	charges := make([]rackCharge, len(r.racks))
 	for _, p := range partitions {
 		leader, follower := r.loadsOf(p)
 		copied := func(broker int) float64 {
@@ -121,7 +121,7 @@ func (r relaxation) place(partitions []balance.Partition, prices, loads []usage)
 			return float64(p.Bytes)
 		}
 		for at, rack := range r.racks {
-			c := charge{leader: math.Inf(1), follower: math.Inf(1)}
+			c := rackCharge{leader: math.Inf(1), follower: math.Inf(1)}
 			for _, i := range rack {
 				size := copied(i)
 				if price := size + prices[i].dot(leader); price < c.leader {
@@ -147,14 +147,14 @@ func (r relaxation) place(partitions []balance.Partition, prices, loads []usage)
 	return bytes
 }
 
-// charge is the least that a partition pays for a replica in a rack, in each role.
-type charge struct {
+// rackCharge is the least that a partition pays for a replica in a rack, in each role.
+type rackCharge struct {
 	leader, follower             float64
 	leaderBroker, followerBroker int
 }
 
 // cheapestReplicas returns the n replicas with the lowest total charge, the leader first. It reorders all.
-func cheapestReplicas(all []charge, n int) []charge {
+func cheapestReplicas(all []rackCharge, n int) []rackCharge {
 	for i := range n { // A partial selection sort is much faster here than slices.SortFunc.
 		for j := i + 1; j < len(all); j++ {
 			if all[j].follower < all[i].follower {
