@@ -151,7 +151,7 @@ func (b *Broker) Run(ctx context.Context) error {
 	})
 	err := group.Wait()
 	if cause := <-registered; errors.Is(cause, ErrDecommissioned) { // start may have failed first, because the registrar ended
-		err = cause
+		err = fmt.Errorf("%w; to use it again, run `kvorum cluster decommission %d --cancel`, or format new log directories", cause, b.cfg.Node.ID)
 	}
 	return errors.Join(err, b.stop(ctx, stopServices))
 }

@@ -34,7 +34,7 @@ func TestLifecycleInvariants(t *testing.T) {
 				default:
 					a := HeartbeatResult{Fenced: fence || rapid.Bool().Draw(t, "fenced"), Code: code}
 					a.ShouldShutDown = pending == "leave" && rapid.Bool().Draw(t, "leave")
-					ev, granted = a, a.ShouldShutDown && code == errcode.None
+					ev, granted = a, a.ShouldShutDown || code == errcode.StaleBrokerEpoch // A removed registration needs no approval.
 				}
 				pending = ""
 			case "publish":

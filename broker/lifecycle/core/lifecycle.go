@@ -10,8 +10,7 @@ import (
 )
 
 // ErrDecommissioned stops a broker that was decommissioned before it began to serve.
-var ErrDecommissioned = errors.New("this broker was decommissioned and cannot register again; " +
-	"to use it again, run `kvorum cluster decommission ID --cancel`, or format new log directories")
+var ErrDecommissioned = errors.New("this broker was decommissioned and cannot register again")
 
 // Config holds the lifecycle settings. All times are in milliseconds.
 type Config struct {
@@ -205,9 +204,8 @@ func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev HeartbeatResult, out *Ef
 	if ev.Err == nil {
 		ev.Err = ev.Code.Err()
 	}
-	if (ev.Code == errcode.StaleBrokerEpoch || ev.Code == errcode.BrokerIDNotRegistered) && l.state != PendingShutdown {
-		l.registerAgain(nowMs)
-		out.Note = fmt.Sprintf("the controllers no longer recognize this broker's registration, registering again: %v", ev.Err)
+	if ev.Code == errcode.StaleBrokerEpoch || ev.Code == errcode.BrokerIDNotRegistered {
+		l.stepUnrecognized(nowMs, ev.Err, out)
 		return
 	}
 	if ev.Code != errcode.None || ev.Err == nil {
@@ -236,6 +234,18 @@ func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev HeartbeatResult, out *Ef
 		l.state = Running
 		out.Note = "unfenced"
 	}
+}
+
+// stepUnrecognized handles a heartbeat that was rejected because the registration no longer exists. No controller will approve the shutdown of such a broker,
+// and none has leaderships to move for it.
+func (l *Lifecycle) stepUnrecognized(nowMs int64, cause error, out *Effects) {
+	next := "registering again"
+	if l.stopMs != 0 {
+		l.state, next = ShuttingDown, "shutting down"
+	} else {
+		l.registerAgain(nowMs)
+	}
+	out.Note = fmt.Sprintf("the controllers no longer recognize this broker's registration, %s: %v", next, cause)
 }
 
 // registerAgain restarts registration after the broker's registration was replaced or removed, either by a delayed request from an earlier process or

@@ -133,6 +133,7 @@ func decommission(b *testbed) {
 	leaving := b.spares[1]
 	// The command must outlast its own bootstrap broker.
 	b.kvorum("cluster decommission %d --yes -b %s --command-config admin.properties", leaving.ID, leaving.Client)
+	leaving.Stop(b.t) // The broker may not know yet that it has been unregistered.
 	b.forget(leaving)
 	b.converge(b.even)
 	b.await("the broker to be unregistered", func(ctx context.Context) error {
