@@ -151,6 +151,8 @@ func (d *Directory) whyNotIntact() string {
 		return ""
 	case d.Clean && d.CleanEpoch == kafka.NoBrokerEpoch:
 		return "directory was shut down by a broker that was not registered"
+	case d.Clean && m.Epoch == kafka.NoBrokerEpoch:
+		return fmt.Sprintf("directory was shut down with broker epoch %d, and the broker's latest registration did not succeed", d.CleanEpoch)
 	case d.Clean:
 		return fmt.Sprintf("directory was shut down by another program, with broker epoch %d", d.CleanEpoch)
 	case m.Place.Boot != d.Place.Boot && !planted.Is(planted.ResumeAfterPowerLoss):

@@ -78,6 +78,7 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 		{"one disk has another incarnation", two(func(a, _ *Directory) { a.Record.ID = kafka.UUID{15: 9} }), fresh, none, none, "incarnation"},
 		{"controlled shutdown recorded in only one directory", two(func(a, _ *Directory) { a.Record.ShutdownRequested = true }), fresh, none, none, "incarnation"},
 		{"shut down without a registration", both(clean(none)), fresh, none, none, "not registered"},
+		{"shut down after a rejected registration", both(func(f *Directory) { clean(50)(f); f.Record.Epoch = none }), fresh, none, 50, "did not succeed"},
 		{"shut down by another program", both(clean(90)), fresh, none, 90, "another program"},
 		{"clean shutdown of an earlier version", both(func(f *Directory) { clean(40)(f); f.Record = nil }), fresh, none, 40, "does not record"},
 		{"earlier version killed", both(func(f *Directory) { f.Record = nil }), fresh, none, none, "does not record"},
