@@ -87,10 +87,14 @@ func (v *View) awaitedReplicas(m move) (ids []int32) {
 	return ids
 }
 
-// holdMessages returns the messages of the first few holds.
+// holdMessages returns the messages of the first few holds, and the number of the others.
 func (v *View) holdMessages() (messages []string) {
-	for _, h := range v.holds[:min(len(v.holds), 3)] {
+	listed := min(len(v.holds), 3)
+	for _, h := range v.holds[:listed] {
 		messages = append(messages, h.Message)
+	}
+	if others := len(v.holds) - listed; others > 0 {
+		messages = append(messages, "and "+count(others, "more reason", "more reasons"))
 	}
 	return messages
 }
