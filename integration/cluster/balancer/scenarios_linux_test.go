@@ -114,12 +114,12 @@ func (r *run) loseBroker() {
 	r.forget(r.spares[2])
 }
 
-// diskRelieved requires even counts only of the other brokers, because disk usage has the higher priority.
+// diskRelieved requires even replica counts only of the other brokers, because disk usage has the higher priority.
 func (r *run) diskRelieved(l layout) error {
 	if used, total := r.disks[6].Usage(); float64(used) > diskThreshold*float64(total) {
 		return fmt.Errorf("the disk of broker 6 is %d%% full", 100*used/total)
 	}
-	return l.evenCounts(r.brokerIDs()[:5])
+	return errors.Join(evenAmong(r.brokerIDs()[:5], "replicas", l.replicaCounts()), evenAmong(r.brokerIDs(), "leaders", l.leaderCounts()))
 }
 
 func (r *run) createHotTopic() {
