@@ -76,7 +76,7 @@ func (s *Shell) Run(ctx context.Context, line string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", s.Localize(line))
-	cmd.Dir, cmd.WaitDelay = s.Dir, time.Second
+	cmd.Dir, cmd.WaitDelay = s.Dir, 10*time.Second // The delay also limits reading the output after a normal exit, which a busy machine can slow down.
 	cmd.Env = append(os.Environ(), "PATH="+s.Dir+":"+os.Getenv("PATH"), "HOME="+s.Dir, "XDG_CONFIG_HOME=", "KVORUM_PROFILE=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {

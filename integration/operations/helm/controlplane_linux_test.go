@@ -179,7 +179,7 @@ func core(path string) string { return "/api/v1/namespaces/" + namespace + "/" +
 func (k *kubernetes) try(command string) (string, error) {
 	k.Helper()
 	cmd := exec.CommandContext(k.Context(), "sh", "-c", command)
-	cmd.Dir, cmd.WaitDelay = k.root, time.Second
+	cmd.Dir, cmd.WaitDelay = k.root, 10*time.Second
 	cmd.Env = []string{
 		"PATH=" + filepath.Dir(program(k.T, "helm")) + ":" + filepath.Dir(program(k.T, "kubectl")) + ":" + os.Getenv("PATH"),
 		"HOME=" + k.root, "KUBECONFIG=" + k.path("kubeconfig"), "CHART=" + testrepo.Path("deploy/helm/kvorum"),

@@ -106,7 +106,7 @@ func (m *machine) try(line string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", m.initPID, "env", "--chdir", m.dir, "bash", "-e", "-o", "pipefail", "-c", line)
 	cmd.Env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root"}
-	cmd.Stdin, cmd.WaitDelay = strings.NewReader(strings.Repeat("\n", 1<<16)), time.Second
+	cmd.Stdin, cmd.WaitDelay = strings.NewReader(strings.Repeat("\n", 1<<16)), 10*time.Second
 	return output(cmd)
 }
 
