@@ -100,9 +100,9 @@ bench-console:
 	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 5x ./integration/operations/console
 	KVORUM_BENCH=1 go test -run '^$$' -bench SearchAgainstConsume -benchtime 3x ./console/browse
 
-# The balancer's planning time, its longest step on the controller loop, and produce latency during moves. Needs root and takes about eight minutes.
+# The balancer's planning time, its longest step on the controller loop, and produce latency during moves. Needs root and takes about 15 minutes.
 bench-balancer:
-	KVORUM_BENCH=1 go test -run '^$$' -bench 'Plan|HotTopics' ./internal/balance
+	KVORUM_BENCH=1 go test -run '^$$' -bench 'Plan|HotTopics' -timeout 30m ./internal/balance
 	KVORUM_BENCH=1 go test -run '^$$' -bench BalancerStep -benchtime 1x ./quorum/core
 	go test -run '^$$' -bench Balancer -timeout 20m ./integration/cluster/balancer
 
