@@ -67,7 +67,7 @@
 //
 // # Cost
 //
-// A balanced cluster costs a few passes over its partitions. The search is heuristic, so a plan is not always the cheapest possible. Package
+// A balanced cluster costs a few scans of its partitions. The search is heuristic, so a plan is not always the cheapest possible. Package
 // balancetest computes a lower bound to compare it with.
 //
 // # Files

@@ -60,7 +60,7 @@ func (b *Balancer) startSlowly() {
 	}
 }
 
-// noteStart makes sure that a report covers a move that has just started, even if the move ends at once.
+// noteStart makes sure that a report covers a move that has just started, even if the move ends immediately.
 func (b *Balancer) noteStart() {
 	if o := &b.backOff; !o.disturbed {
 		b.schedule.sampleAtMs = b.in.NowMs + b.settings.sampleMs()

@@ -41,7 +41,7 @@ type Conditions struct {
 	// Recovering is true while an unclean recovery is waiting for a partition's replicas.
 	Recovering bool
 	// EpochBase is the difference between the epoch and the Raft term. It is 0 unless a quorum recovery or a migration from KRaft has created this quorum,
-	// whose epochs then start above those of the log that it continues.
+	// whose epochs then start above the epochs of the log that it continues.
 	EpochBase kafka.LeaderEpoch
 }
 
