@@ -560,7 +560,7 @@ func TestReplicasKeepCommittedRecords(t *testing.T) {
 			moved++
 		}
 	})
-	if maximum < 5 || moved == 0 || repaired == 0 {
+	if (maximum < 5 || moved == 0 || repaired == 0) && !testing.Short() { // With -short, rapid runs too few cases for this coverage.
 		t.Fatalf("simulation is too weak: at most %d records were committed, %d runs changed the leader and %d logs were repaired", maximum,
 			moved, repaired)
 	}
