@@ -32,8 +32,9 @@ type fetcher struct {
 	// cancelFetch cancels the in-flight fetch, which does not include the newly posted partitions.
 	cancelFetch context.CancelFunc
 	cancelTimer clock.Timer // pending call of cancelFetch
-	// cancelNotBefore is the earliest time at which the in-flight fetch may be canceled, and cancelLatest is the time for a partition that can wait.
-	cancelNotBefore, cancelLatest time.Time
+	// sentAt is the time at which the latest fetch was sent, and fastPoll is true if that was during a fast poll period. Only the loop writes them.
+	sentAt   time.Time
+	fastPoll bool
 	// interruption is the most urgent change for which cancelTimer was set.
 	interruption fetchChange
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
@@ -47,7 +48,6 @@ type fetcher struct {
 	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
 	failures      int                      // consecutive failures of the source broker
 	fastPollUntil time.Time                // more partitions are expected until this time
-	sentAt        time.Time                // time at which the latest fetch was sent
 	sweepAt       time.Time                // next time at which all partitions are checked
 }
 
@@ -122,9 +122,9 @@ func (f *fetcher) interrupt(change fetchChange) {
 	if f.cancelFetch == nil || change <= f.interruption {
 		return
 	}
-	at := f.cancelLatest
-	if change == fetchNow {
-		at = f.cancelNotBefore
+	at := f.sentAt
+	if change == fetchSoon || f.fastPoll {
+		at = at.Add(minInterruptDelay)
 	}
 	f.stopInterruption()
 	f.interruption, f.cancelTimer = change, f.ps.clock.AfterFunc(max(0, at.Sub(f.ps.clock.Now())), f.cancelFetch)
@@ -352,10 +352,7 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool
 	defer stop()
 	f.mu.Lock()
 	f.sentAt = f.ps.clock.Now()
-	f.cancelFetch, f.cancelNotBefore, f.cancelLatest = stop, f.sentAt, f.sentAt.Add(minInterruptDelay)
-	if f.sentAt.Before(f.fastPollUntil) {
-		f.cancelNotBefore = f.cancelLatest
-	}
+	f.cancelFetch, f.fastPoll = stop, f.sentAt.Before(f.fastPollUntil)
 	for _, change := range f.posted { // posted since the request was built
 		f.interrupt(change)
 	}
