@@ -76,6 +76,13 @@ func notePerSecond(t *testing.T, s side, name string, rates []float64) {
 	note(t, s, name, median, fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, lowest, highest))
 }
 
+// notePercent records the median of the rounds' fractions as a percentage, with the minimum and the maximum.
+func notePercent(t *testing.T, s side, name, unit string, fractions []float64) {
+	t.Helper()
+	lowest, median, highest := spread(fractions)
+	note(t, s, name, median, fmt.Sprintf("%.0f %%%s (%.0f-%.0f)", 100*median, unit, 100*lowest, 100*highest))
+}
+
 // column returns one value from the result of each round.
 func column[R, V any](rounds []R, value func(R) V) (values []V) {
 	for _, r := range rounds {

@@ -137,12 +137,18 @@ func adminOf(t *testing.T, bootstrap string) *kadm.Client {
 
 func createOn(t *testing.T, bootstrap, topic string, partitions int32, replicas int16) {
 	t.Helper()
+	createWith(t, bootstrap, topic, partitions, replicas, nil)
+}
+
+// createWith creates a topic with the given topic configs.
+func createWith(t *testing.T, bootstrap, topic string, partitions int32, replicas int16, configs map[string]*string) {
+	t.Helper()
 	admin := adminOf(t, bootstrap)
 	defer admin.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// The name is unique, so TOPIC_ALREADY_EXISTS means that the response to an earlier attempt was lost in an election.
-	_, err := admin.CreateTopic(ctx, partitions, replicas, nil, topic)
+	_, err := admin.CreateTopic(ctx, partitions, replicas, configs, topic)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		t.Fatal(err)
 	}

@@ -206,16 +206,16 @@ func consumeBytes(t *testing.T, bootstrap, topic string, records int, more ...kg
 }
 
 // steady produces 1 KiB records at a fixed rate and returns the latency of each acknowledgement.
-func steady(t *testing.T, bootstrap, topic string, rate int, length time.Duration) []time.Duration {
+func steady(t *testing.T, bootstrap, topic string, rate int, length time.Duration, options ...kgo.Opt) []time.Duration {
 	t.Helper()
-	return steadyWhile(t, bootstrap, topic, rate, func(elapsed time.Duration) bool { return elapsed < length })
+	return steadyWhile(t, bootstrap, topic, rate, func(elapsed time.Duration) bool { return elapsed < length }, options...)
 }
 
 // steadyWhile is like steady, but continues as long as more returns true.
-func steadyWhile(t *testing.T, bootstrap, topic string, rate int, more func(elapsed time.Duration) bool) []time.Duration {
+func steadyWhile(t *testing.T, bootstrap, topic string, rate int, more func(elapsed time.Duration) bool, options ...kgo.Opt) []time.Duration {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression())}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,8 @@ type side string
 const (
 	kvorum side = "kvorum"
 	apache side = "Apache Kafka 4.4.0"
+	// floorProgram does only the unavoidable work for three replicas. See package floor.
+	floorProgram side = "Floor"
 )
 
 // requireApache returns the kit that runs Apache Kafka. If Apache Kafka is unavailable, it skips or fails the test, depending on KVORUM_PEERS.
@@ -73,6 +75,9 @@ var sizes = struct {
 	removal              time.Duration // wait for the brokers to delete the logs of the idle partitions
 	provisionPartitions  int           // partitions in the sizing benchmark; a multiple of 1,000
 
+	dataBytes int           // bytes per throughput round of the data path benchmarks
+	dataRound time.Duration // duration of their latency rounds
+
 	pairs, pairBytes int           // pairs in a comparison with a baseline, and bytes per round
 	pairRound        time.Duration // duration of a timed round in a comparison of pairs
 
@@ -102,6 +107,7 @@ var sizes = struct {
 	load:            3 * time.Second,
 	replicatedBytes: 16 << 20, brokerKills: map[side]int{kvorum: 1, apache: 1}, hangs: 1, controllerKills: map[side]int{kvorum: 1, apache: 1},
 	replicatedPartitions: 300, idlePartitions: 60, provisionPartitions: 1000,
+	dataBytes: 8 << 20, dataRound: 200 * time.Millisecond,
 	pairs: 3, pairBytes: 8 << 20, pairRound: 100 * time.Millisecond,
 	classicMembers: 4, classicCommits: 10,
 	groupMembers: 30, groupPartitions: 100, heartbeatMembers: 100, heartbeats: 100 * time.Millisecond,
@@ -112,6 +118,9 @@ var sizes = struct {
 }
 
 func init() {
+	if full || quick {
+		sizes.dataBytes, sizes.dataRound = 512<<20, 4*time.Second
+	}
 	if !full {
 		return
 	}

@@ -27,6 +27,8 @@ var tables = []table{
 	{"transactions", "bench-replication", []string{"TestReplication/transactions"}},
 	{"replication", "bench-replication", []string{"TestReplication"}},
 	{"latency", "bench-latency", []string{"TestReplicationLatency"}},
+	{"datapath", "bench-datapath", []string{"TestDataPath"}},
+	{"batches", "bench-batches", []string{"TestDataPathSmallBatches"}},
 	{"failover", "bench-failover", []string{"TestReplicationFailover"}},
 	{"tls", "bench-node", []string{"TestNodeTraffic/tls"}},
 	{"node", "bench-node", []string{"TestNodeStart", "TestNodePartitions", "TestNodeRestart", "TestNodeTraffic", "TestNodeTopics"}},
@@ -50,23 +52,24 @@ func tableOf(t testing.TB) string {
 	return ""
 }
 
-// markdown formats the rows of the table, or returns "" if it has none. A table without figures of Apache Kafka has a single column.
+var ratioHeaders = map[side]string{apache: "Ratio (kvorum : Apache Kafka)", floorProgram: "Ratio (kvorum : floor)"}
+
+// markdown formats the rows of the table, or returns "" if it has none. Each other side that has figures adds a column of values and a column of ratios.
 func (of table) markdown() string {
 	rows := slices.DeleteFunc(slices.Clone(figures.rows), func(f *figure) bool { return f.table != of.name })
 	if len(rows) == 0 {
 		return ""
 	}
+	others := slices.DeleteFunc([]side{apache, floorProgram}, func(s side) bool {
+		return !slices.ContainsFunc(rows, func(f *figure) bool { return f.values[s] != "" })
+	})
 	var b strings.Builder
-	if !slices.ContainsFunc(rows, func(f *figure) bool { return f.values[apache] != "" }) {
-		b.WriteString("| | kvorum |\n|---|---|\n")
-		for _, f := range rows {
-			fmt.Fprintf(&b, "| %s | %s |\n", f.name, f.values[kvorum])
-		}
-		return b.String()
-	}
-	fmt.Fprintf(&b, "| | kvorum | %s | Ratio (kvorum : Apache Kafka) |\n|---|---|---|---|\n", apache)
+	header := slices.Concat([]string{string(kvorum)}, column(others, func(s side) string { return string(s) }),
+		column(others, func(s side) string { return ratioHeaders[s] }))
+	fmt.Fprintf(&b, "| | %s |\n|---|%s\n", strings.Join(header, " | "), strings.Repeat("---|", len(header)))
 	for _, f := range rows {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", f.name, cmp.Or(f.values[kvorum], "-"), cmp.Or(f.values[apache], "-"), f.ratio())
+		cells := slices.Concat(column(append([]side{kvorum}, others...), func(s side) string { return cmp.Or(f.values[s], "-") }), column(others, f.ratio))
+		fmt.Fprintf(&b, "| %s | %s |\n", f.name, strings.Join(cells, " | "))
 	}
 	if workloads := figures.compiling[of.name]; len(workloads) > 0 {
 		fmt.Fprintf(&b, "\nApache Kafka's JIT compilers were still busy during these measurements, so it may do better after a longer warm-up:\n%s.\n",
@@ -75,9 +78,9 @@ func (of table) markdown() string {
 	return b.String()
 }
 
-// ratio formats the ratio of kvorum's figure to Apache Kafka's, with 1 for the smaller.
-func (f *figure) ratio() string {
-	k, a := f.number[kvorum], f.number[apache]
+// ratio formats the ratio of kvorum's figure to another side's, with 1 for the smaller.
+func (f *figure) ratio(other side) string {
+	k, a := f.number[kvorum], f.number[other]
 	if k <= 0 || a <= 0 {
 		return "-"
 	}
@@ -141,6 +144,7 @@ func (of table) write(path, text string) error {
 
 // TestMain prints the tables after the run. If KVORUM_BENCH_TABLE names a file and all tests pass, it also writes the tables into that file.
 func TestMain(m *testing.M) {
+	floorMain()
 	if childMain() {
 		return
 	}

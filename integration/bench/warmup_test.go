@@ -63,15 +63,15 @@ type subject interface {
 }
 
 // compare warms up each subject with a workload and then runs the measured rounds, whose results it returns. The round function runs the workload
-// once and returns its result and its cost (lower is better). The smoke test skips the warm-up.
+// once and returns its result and its cost (lower is better). The smoke test and the floor skip the warm-up.
 //
 // The subjects alternate, and the order is reversed after each round, so that changes in the speed of the machine affect both equally. The subject
 // that is not measured stays up without client load. Suspending its processes would expire broker sessions and trigger elections, so compare logs
 // the CPU time that it uses instead.
 func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup, round func(S) (R, float64)) map[side][]R {
 	t.Helper()
-	if full {
-		for _, s := range subjects {
+	for _, s := range subjects {
+		if full && s.implementation() != floorProgram {
 			warmUp(t, name, s, w, func() float64 {
 				_, cost := round(s)
 				return cost
@@ -83,14 +83,18 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	var compilerCores []float64
 	order := slices.Clone(subjects)
 	for range sizes.measuredRounds {
-		for i, s := range order {
-			other := order[len(order)-1-i]
-			before, compiled, start := cpuSeconds(t, other.processes()...), compilerSeconds(s.processes()), time.Now()
+		for _, s := range order {
+			before := column(order, func(other S) float64 { return cpuSeconds(t, other.processes()...) })
+			compiled, start := compilerSeconds(s.processes()), time.Now()
 			var result R
 			var cost float64
 			undisturbed(t, measuredInterference, func() { result, cost = round(s) })
-			idleCPU[other.implementation()] += cpuSeconds(t, other.processes()...) - before
-			idleTime[other.implementation()] += time.Since(start).Seconds()
+			for i, other := range order {
+				if of := other.implementation(); of != s.implementation() {
+					idleCPU[of] += cpuSeconds(t, other.processes()...) - before[i]
+					idleTime[of] += time.Since(start).Seconds()
+				}
+			}
 			if s.implementation() == apache {
 				compilerCores = append(compilerCores, (compilerSeconds(s.processes())-compiled)/time.Since(start).Seconds())
 			}
@@ -99,11 +103,11 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 		}
 		slices.Reverse(order)
 	}
-	if full && len(subjects) > 1 {
+	if full && len(compilerCores) > 0 {
 		noteCompiler(t, name, medianOf(compilerCores))
 		for _, s := range subjects {
 			of := s.implementation()
-			t.Logf("%s: %s: measured costs %.3g; %.2f cores used during the other side's rounds", of, name, costs[of], idleCPU[of]/idleTime[of])
+			t.Logf("%s: %s: measured costs %.3g; %.2f cores used during the other sides' rounds", of, name, costs[of], idleCPU[of]/idleTime[of])
 		}
 	}
 	return results

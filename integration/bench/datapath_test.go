@@ -1,0 +1,159 @@
+package bench
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/testtier"
+)
+
+// quick reports whether the data path benchmarks run one round of full size without a warm-up and without Apache Kafka, to measure a change within seconds.
+var quick = os.Getenv("KVORUM_BENCH_QUICK") != ""
+
+const dataRecordSize = 1024
+
+// roundRobin spreads consecutive records over all partitions, as keys do. A sticky partitioner would keep only one partition active at a time.
+var roundRobin = kgo.RecordPartitioner(kgo.RoundRobinPartitioner())
+
+// dataWorkload is one workload of TestDataPath. It measures latency if rate is set, and throughput otherwise.
+type dataWorkload struct {
+	test, row  string
+	partitions int32
+	flush      bool  // flush.messages=1
+	rate       int   // records per second
+	batchBytes int32 // the producer's maximum batch size in a throughput round
+	divisor    int   // a throughput round writes sizes.dataBytes divided by this
+}
+
+// dataWorkloads starts with small requests, because the few large requests of a throughput round would take very long to warm up the JVMs.
+var dataWorkloads = []dataWorkload{
+	{test: "flush-latency-100", row: "`flush.messages=1`, 100 partitions, 5,000 records/s", partitions: 100, flush: true, rate: 5000},
+	{test: "flush-latency-6", row: "`flush.messages=1`, 6 partitions, 1,000 records/s", partitions: 6, flush: true, rate: 1000},
+	{test: "throughput-6", row: "6 partitions", partitions: 6, batchBytes: 1_000_000, divisor: 1},
+	{test: "throughput-100", row: "100 partitions", partitions: 100, batchBytes: 1_000_000, divisor: 1},
+	{test: "flush-throughput-6", row: "`flush.messages=1`, 6 partitions", partitions: 6, flush: true, batchBytes: 1_000_000, divisor: 2},
+}
+
+// smallBatchWorkloads have the costs per partition that large batches hide.
+var smallBatchWorkloads = []dataWorkload{
+	{test: "latency-100", row: "100 partitions, 5,000 records/s", partitions: 100, rate: 5000},
+	{test: "small-100", row: "100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 2},
+	{test: "small-1000", row: "1,000 partitions, 2 KiB batches", partitions: 1000, batchBytes: 2 << 10, divisor: 4},
+}
+
+// dataSide is a subject that can host the topic of a workload.
+type dataSide interface {
+	subject
+	openTopic(*testing.T, dataWorkload) dataTopic
+}
+
+// dataTopic is a topic with replication factor 3.
+type dataTopic struct {
+	name, bootstrap string
+	brokers         []running
+	remove          func()
+}
+
+func (c *testCluster) openTopic(t *testing.T, w dataWorkload) dataTopic {
+	t.Helper()
+	var configs map[string]*string
+	if w.flush {
+		configs = map[string]*string{"flush.messages": new("1")}
+	}
+	topic := name()
+	createWith(t, c.clients[0], topic, w.partitions, 3, configs)
+	return dataTopic{topic, c.clients[0], c.processes()[:len(c.brokers)], func() { removeAndWait(t, c.clients[0], topic) }}
+}
+
+// open returns a new topic with one record in each partition, which keeps the creation of the logs and the followers' first backoff out of the rounds.
+func (w dataWorkload) open(t *testing.T, s dataSide) dataTopic {
+	t.Helper()
+	topic := s.openTopic(t, w)
+	writeEach(t, topic.bootstrap, topic.name, int(w.partitions))
+	return topic
+}
+
+// TestDataPath compares the produce and replication paths of six-node clusters with each other and with the floor.
+func TestDataPath(t *testing.T) {
+	measureDataPath(t, dataWorkloads, comparedSides())
+}
+
+// TestDataPathSmallBatches compares kvorum with the floor when many partitions receive small batches.
+func TestDataPathSmallBatches(t *testing.T) {
+	if !quick {
+		testtier.Manual(t, "KVORUM_BENCH")
+	}
+	measureDataPath(t, smallBatchWorkloads, []side{kvorum})
+}
+
+func measureDataPath(t *testing.T, workloads []dataWorkload, implementations []side) {
+	var sides []dataSide
+	for _, s := range implementations {
+		c := formatSix(t, s)
+		c.start(t)
+		sides = append(sides, c)
+	}
+	sides = append(sides, floorSide{})
+	warm := nodeWarmup
+	for _, w := range workloads {
+		t.Run(w.test, func(t *testing.T) {
+			if w.rate > 0 {
+				w.compareLatency(t, sides, warm)
+			} else {
+				w.compareThroughput(t, sides, warm)
+			}
+			warm = nextWarmup
+		})
+	}
+}
+
+func (w dataWorkload) compareLatency(t *testing.T, sides []dataSide, warm warmup) {
+	topics := map[side]dataTopic{}
+	for _, s := range sides {
+		topics[s.implementation()] = w.open(t, s)
+		defer topics[s.implementation()].remove()
+	}
+	type result struct {
+		latencies []time.Duration
+		cores     float64
+	}
+	rounds := compare(t, w.row, sides, warm, func(s dataSide) (result, float64) {
+		topic := topics[s.implementation()]
+		syncDisks()
+		before, start := cpuSeconds(t, topic.brokers...), time.Now()
+		latencies := steady(t, topic.bootstrap, topic.name, w.rate, sizes.dataRound, roundRobin)
+		return result{latencies, (cpuSeconds(t, topic.brokers...) - before) / time.Since(start).Seconds()}, latencyCost(latencies)
+	})
+	for _, s := range column(sides, dataSide.implementation) {
+		noteLatency(t, s, w.row+": latency", slices.Concat(column(rounds[s], func(r result) []time.Duration { return r.latencies })...))
+		notePercent(t, s, w.row+": CPU usage of the brokers", " of a core", column(rounds[s], func(r result) float64 { return r.cores }))
+	}
+}
+
+// compareThroughput writes to a new topic in each round.
+func (w dataWorkload) compareThroughput(t *testing.T, sides []dataSide, warm warmup) {
+	type result struct{ rate, brokerCPU, clientCPU float64 }
+	var memory pageCache
+	total := sizes.dataBytes / w.divisor
+	rounds := compare(t, w.row, sides, warm, func(s dataSide) (result, float64) {
+		topic := w.open(t, s)
+		defer topic.remove()
+		memory.fill(t)
+		syncDisks()
+		brokers, client, start := cpuSeconds(t, topic.brokers...), readStat("/proc/self/stat").cpu, time.Now()
+		produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, roundRobin, kgo.ProducerBatchMaxBytes(w.batchBytes))
+		seconds, gigabytes := time.Since(start).Seconds(), float64(total)/1e9
+		brokers, client = cpuSeconds(t, topic.brokers...)-brokers, readStat("/proc/self/stat").cpu-client
+		return result{float64(total) / seconds, brokers / gigabytes, client / gigabytes}, seconds
+	})
+	for _, s := range column(sides, dataSide.implementation) {
+		noteRate(t, s, w.row+": throughput", dataRecordSize, column(rounds[s], func(r result) float64 { return r.rate }))
+		noteCPU(t, s, w.row+": CPU time of the brokers", column(rounds[s], func(r result) float64 { return r.brokerCPU }))
+		notePercent(t, s, w.row+": the client's share of the CPU time", "",
+			column(rounds[s], func(r result) float64 { return r.clientCPU / (r.clientCPU + r.brokerCPU) }))
+	}
+}

@@ -1,0 +1,144 @@
+package floor
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/vfs"
+	"kvorum/protocol"
+)
+
+// maxInFlight is the number of requests of one connection that may wait for their responses.
+const maxInFlight = 64
+
+// leader serves one client connection. It has its own connection to each follower, on which acknowledgements arrive in the order of the requests.
+type leader struct {
+	config    Config
+	log       *log
+	followers []*net.TCPConn
+	acks      []*bufio.Reader
+	written   atomic.Int64 // number of entries in the log
+}
+
+// pending is an encoded response that has not been sent yet.
+type pending struct {
+	frame []byte
+	entry int64 // the value of leader.written after the request was written, or 0 unless it is a Produce request
+}
+
+func lead(conn net.Conn, log *log, c Config) error {
+	l := &leader{config: c, log: log}
+	responses, failed := make(chan pending, maxInFlight), make(chan error, 1)
+	go func() {
+		defer close(responses)
+		failed <- l.read(conn, responses)
+	}()
+	err := l.respond(conn, responses)
+	_ = conn.Close() // ends read, if respond has failed
+	for range responses {
+	}
+	for _, f := range l.followers {
+		_ = f.Close()
+	}
+	if err != nil {
+		return err
+	}
+	return <-failed
+}
+
+// read handles requests without waiting for the responses to earlier ones.
+func (l *leader) read(conn net.Conn, responses chan<- pending) error {
+	in := bufio.NewReader(conn)
+	entry := make([]byte, entryHeader)
+	for {
+		if _, err := io.ReadFull(in, entry[:4]); err != nil {
+			return err
+		}
+		size := int(binary.BigEndian.Uint32(entry))
+		entry = slices.Grow(entry[:entryHeader], size)[:entryHeader+size]
+		if _, err := io.ReadFull(in, entry[entryHeader:]); err != nil {
+			return err
+		}
+		req, err := protocol.Decode(entry[entryHeader:])
+		if err != nil {
+			return err
+		}
+		resp, err := l.config.response(req.Body)
+		if err != nil {
+			return err
+		}
+		p := pending{frame: protocol.AppendResponse(nil, req.CorrelationID, resp)}
+		if _, ok := resp.(*kmsg.ProduceResponse); ok {
+			if p.entry, err = l.replicate(entry); err != nil {
+				return err
+			}
+		}
+		responses <- p
+	}
+}
+
+// replicate completes an entry, writes it to the log, and sends it from there to the followers. It returns the entry's number.
+func (l *leader) replicate(entry []byte) (int64, error) {
+	if err := l.connect(); err != nil {
+		return 0, err
+	}
+	binary.BigEndian.PutUint32(entry[4:], crc32.Checksum(entry[entryHeader:], castagnoli))
+	at := l.log.allocate(len(entry))
+	if err := l.log.write(entry, at); err != nil {
+		return 0, err
+	}
+	for _, f := range l.followers {
+		_, sent, err := vfs.SendFile(f, l.log.file, at, int64(len(entry)))
+		if !sent { // The system has no sendfile.
+			_, err = f.Write(entry)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return l.written.Add(1), nil
+}
+
+// connect connects to the followers before the first Produce request.
+func (l *leader) connect() error {
+	for len(l.followers) < Replicas-1 {
+		conn, err := net.Dial("tcp", l.config.Peers[(l.config.ID+1+len(l.followers))%Replicas])
+		if err != nil {
+			return fmt.Errorf("connect to a follower: %w", err)
+		}
+		l.followers, l.acks = append(l.followers, conn.(*net.TCPConn)), append(l.acks, bufio.NewReader(conn))
+	}
+	return nil
+}
+
+// respond sends each response once all replicas have its entry.
+func (l *leader) respond(conn net.Conn, responses <-chan pending) error {
+	var synced int64
+	for p := range responses {
+		if l.config.Flush && p.entry > synced {
+			synced = l.written.Load()
+			if err := l.log.file.SyncData(); err != nil {
+				return err
+			}
+		}
+		if p.entry > 0 {
+			for _, acks := range l.acks {
+				if _, err := acks.ReadByte(); err != nil {
+					return err
+				}
+			}
+		}
+		if _, err := conn.Write(p.frame); err != nil {
+			return err
+		}
+	}
+	return nil
+}
