@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestAuthors measures the cost of recording the author of each change in the metadata log. It creates topics on one node with the feature and on one
 // without, in alternating pairs. The first pair is a warm-up.
 func TestAuthors(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	const inFlight = 32
 	nodes := map[string]*cluster.Single{}
 	for _, authors := range []string{"true", "false"} {

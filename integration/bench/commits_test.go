@@ -21,6 +21,7 @@ const minRatio = 0.98
 // KVORUM_BENCH_COMMIT names the baseline commit or the path of a binary, and KVORUM_BENCH_PAIRS sets the number of pairs. Without a baseline, the
 // smoke test compares the binary with itself.
 func TestCommits(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	onOneAndSix(t, func(t *testing.T, name string, nodes map[string]target) {
 		comparePairs(t, name, sizes.pairBytes/int(nodes["now"].replicas), nodes)
 	})
@@ -53,6 +54,7 @@ func alternate[S any](pairs int, first, second S, measure func(pair int, side S)
 
 // TestCommitsRequests compares the CPU time per small request with the baseline. It fails on a statistically significant increase.
 func TestCommitsRequests(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	before, now := baselineBinary(t), cluster.Binary(t)
 	nodes := map[string]target{"before": startOne(t, before), "now": startOne(t, now)}
 	for _, load := range sizes.requests {

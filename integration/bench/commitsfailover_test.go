@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitsFailover compares the controller failover time with the baseline. The quorum holds thousands of topics and is creating more, and one of
 // the two surviving controllers has just restarted. The test fails on a statistically significant increase.
 func TestCommitsFailover(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	before, now := baselineBinary(t), cluster.Binary(t)
 	quorums := map[string]*cluster.Quorum{}
 	for which, binary := range map[string]string{"before": before, "now": now} {

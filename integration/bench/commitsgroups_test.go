@@ -12,11 +12,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitsGroups compares classic consumer groups with the baseline: members join, commit offsets and leave. It fails on a statistically
 // significant increase in CPU time or decrease in commit throughput.
 func TestCommitsGroups(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	before, now := baselineBinary(t), cluster.Binary(t)
 	nodes := map[string]target{}
 	for which, binary := range map[string]string{"before": before, "now": now} {

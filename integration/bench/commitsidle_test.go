@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitsIdle compares the CPU time of six idle nodes with the baseline. Both clusters are sampled during the same intervals. The test fails on a
 // statistically significant increase.
 func TestCommitsIdle(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	clusters := map[string]target{"before": startSix(t, baselineBinary(t)), "now": startSix(t, cluster.Binary(t))}
 	time.Sleep(sizes.idle) // let background work from startup finish
 	taken, sum := map[string][]float64{}, map[string]float64{}

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitsLatency compares the produce latency at fixed rates with the baseline, on one node and on six. It fails on a statistically
 // significant increase.
 func TestCommitsLatency(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	onOneAndSix(t, func(t *testing.T, name string, nodes map[string]target) {
 		for _, l := range nodes {
 			createOn(t, l.bootstrap, "steady", 6, int16(l.replicas))
@@ -29,6 +31,7 @@ func TestCommitsLatency(t *testing.T) {
 
 // TestCommitsControllers compares the topic creation rate of three controllers with the baseline, with 1 and with 64 requests in flight.
 func TestCommitsControllers(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	binaries, quorums := map[string]string{"before": baselineBinary(t), "now": cluster.Binary(t)}, map[string]*cluster.Quorum{}
 	for which, binary := range binaries {
 		q := kvorum.format(t, cluster.Options{Size: 3, Binary: binary})

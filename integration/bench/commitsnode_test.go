@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitsStart compares the time from the start of a formatted node's process to the first acknowledged record with the baseline. It fails on a
@@ -23,6 +24,7 @@ func TestCommitsStart(t *testing.T) {
 
 // TestCommitsTopics compares the latency and CPU time of sequential topic creation with the baseline, on one node and on six.
 func TestCommitsTopics(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	onOneAndSix(t, func(t *testing.T, name string, nodes map[string]target) {
 		median, cpu := map[string][]float64{}, map[string][]float64{}
 		alternate(sizes.pairs+1, "now", "before", func(pair int, which string) {

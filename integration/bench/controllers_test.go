@@ -14,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 	"kvorum/snapshot"
 )
 
@@ -35,6 +36,7 @@ func (c controllers) processes() (all []running) {
 // TestControllers measures three controllers with three stub brokers. The requests go directly to the active controller. The kills come last,
 // because a restarted JVM is cold again.
 func TestControllers(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	var both []controllers
 	for _, s := range availableSides(t) {
 		q := s.format(t, cluster.Options{Size: 3})
@@ -147,6 +149,7 @@ func churn(t *testing.T, q *cluster.Quorum, d time.Duration) int64 {
 // TestFailoverWithLongestLogTail measures the worst case of kvorum's controller failover. It kills controllers just before a snapshot is due, so that
 // each restarted controller has the longest possible log to replay.
 func TestFailoverWithLongestLogTail(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	q := kvorum.format(t, cluster.Options{Size: 3})
 	q.Start(t.Context(), t)
 	brokers(t, q)

@@ -5,6 +5,6 @@
 // A comparison warms up both implementations with the measured workload and then alternates between them. Rows that include JVM startup are labeled
 // "Cold start".
 //
-// `make bench` runs the benchmarks at full size and writes the tables into docs/reference/benchmarks.md. Without KVORUM_BENCH=1, `go test` runs each
-// benchmark once as a small smoke test, whose figures are meaningless.
+// `make bench` runs the benchmarks at full size and writes the tables into docs/reference/benchmarks.md. Without KVORUM_BENCH=1, each benchmark runs
+// once as a small smoke test, whose figures are meaningless. Most of the smoke tests are in the soak tier.
 package bench

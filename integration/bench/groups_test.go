@@ -13,10 +13,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/crowd"
+	"kvorum/internal/testtier"
 )
 
 // TestNodeGroups measures consumer groups that use the consumer rebalance protocol (KIP-848) on one node.
 func TestNodeGroups(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	// The consumers send no heartbeats while the other node is measured, so their sessions must outlast its warm-up.
 	both := startNodesWith(t, map[string]string{"group.consumer.max.session.timeout.ms": "600000", "group.consumer.session.timeout.ms": "600000"})
 	t.Run("changes", func(t *testing.T) { measureRebalances(t, both) })

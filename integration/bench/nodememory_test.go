@@ -9,10 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/testtier"
 )
 
 // TestNodeMemory saturates one node with a producer and a consumer for ten minutes and samples its RSS every two minutes.
 func TestNodeMemory(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	node := formatNodeWith(t, kvorum, map[string]string{"log.retention.check.interval.ms": "1000"})
 	node.StartReady(t.Context(), t)
 	keep := "268435456" // bytes per partition; without retention the load would fill the disk

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"kvorum/internal/testtier"
 )
 
 // TestNodeRequests measures the cost of small requests on one node, with a few busy connections and with many slow ones.
 func TestNodeRequests(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	both, w := startNodesWith(t, nil), nodeWarmup
 	for _, load := range sizes.requests {
 		rounds := compare(t, fmt.Sprintf("%d connections", 2*load.pairs), both, w, func(c testNode) (cost, float64) {

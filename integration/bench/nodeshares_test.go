@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"kvorum/internal/testtier"
 )
 
 // One share group of sharingConsumers members consumes a topic with sharedPartitions partitions.
@@ -21,6 +23,7 @@ const (
 
 // TestNodeShares measures how fast a share group consumes and acknowledges the records of a topic on one node.
 func TestNodeShares(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	properties := map[string]string{
 		"group.coordinator.rebalance.protocols":            "classic,consumer,streams,share",
 		"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",

@@ -11,10 +11,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/testtier"
 )
 
 // TestNodeTraffic measures the latency and throughput of one node, first in plaintext and then with TLS.
 func TestNodeTraffic(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	k := generateKeys(t)
 	both := startSides(t, k, availableSides(t)...)
 	t.Run("throughput", func(t *testing.T) { measureRates(t, both) })

@@ -12,11 +12,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/broker"
+	"kvorum/internal/testtier"
 )
 
 // TestNodeTopics measures the creation of topics with one partition on one node. Each request in flight has its own connection, except in the
 // last measurement.
 func TestNodeTopics(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	const inFlight = 32
 	both := startNodesWith(t, nil)
 	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, inFlight, 1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // server is a node whose resource usage is measured.
@@ -78,6 +79,7 @@ func (p *provision) both(what, format string, controller, broker float64) {
 // TestProvision measures the resources that three controllers and three brokers use per partition and per byte of traffic, with replication factor 3.
 // It logs the table for docs/operate/sizing.md (`make bench-provision`).
 func TestProvision(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	c := formatSix(t, kvorum)
 	c.start(t)
 	var controllers, brokers []server

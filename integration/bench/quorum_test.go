@@ -14,12 +14,14 @@ import (
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 )
 
 // TestAddController adds voters to a quorum of three controllers that is creating topics at full speed, and records the longest pause in topic
 // creation during each addition. Pauses also occur without a quorum change, so it records the longest pause in an equally long interval before each
 // change.
 func TestAddController(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	q := kvorum.format(t, cluster.Options{Size: 3})
 	q.Start(t.Context(), t)
 	brokers(t, q)

@@ -19,6 +19,7 @@ import (
 // TestReadYourWrites creates a topic through one Apache Kafka broker, immediately requests its metadata from another broker, and produces to its
 // leader. It runs on kvorum's controllers with and without the wait for metadata propagation, and on Apache Kafka's controllers, which do not wait.
 func TestReadYourWrites(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	const row = "UNKNOWN_TOPIC_OR_PARTITION immediately after CreateTopics with replication factor %d, Metadata + Produce"
 	run := func(s side, row, wait string, allRounds bool) {
 		t.Run(string(s)+"/wait="+wait, func(t *testing.T) {

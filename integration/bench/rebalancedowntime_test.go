@@ -17,11 +17,13 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testseeds"
+	"kvorum/internal/testtier"
 )
 
 // TestNodeRebalanceDowntime measures how long partitions go unconsumed when a member of a KIP-848 consumer group joins, leaves or crashes, and how long a share
 // group takes to consume a new partition. It runs with kvorum's adaptive heartbeat interval and with Apache Kafka's fixed interval of five seconds.
 func TestNodeRebalanceDowntime(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	for _, interval := range []string{"", "5000"} {
 		if interval != "" && !full {
 			continue

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // testCluster is a cluster of one implementation, normally three controllers and three brokers in separate processes.
@@ -145,6 +146,7 @@ func TestReplication(t *testing.T) {
 // TestReplicationLatency measures the produce latency at a rate far below the capacity of both implementations. At 1,000 records/s, requests queue up
 // whenever one takes more than a millisecond, so that a small difference in speed becomes a large difference in latency.
 func TestReplicationLatency(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	var both []*testCluster
 	for _, s := range comparedSides() {
 		c, _ := startCluster(t, s, "steady", 6)

@@ -13,11 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/broker"
+	"kvorum/internal/testtier"
 )
 
 // TestReplicationFailover measures broker failover on six nodes. It has no warm-up, because every killed JVM restarts cold and Apache Kafka's
 // failover time is determined by broker.session.timeout.ms.
 func TestReplicationFailover(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	for _, s := range comparedSides() {
 		t.Run(string(s), func(t *testing.T) {
 			c, _ := startCluster(t, s, "steady", 6)
@@ -215,6 +217,7 @@ func (c *testCluster) killControllers(t *testing.T, topic string) {
 // TestReplicationPartitions measures the failover of a killed broker that leads a third of a very large number of partitions. It omits Apache Kafka,
 // whose brokers need hours to create that many logs on two cores.
 func TestReplicationPartitions(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	n := sizes.replicatedPartitions
 	c := formatSix(t, kvorum)
 	c.start(t)

@@ -85,6 +85,7 @@ func elect(t *testing.T) time.Duration {
 // TestFirstRecord measures the time from the start of three formatted controllers and three Apache Kafka brokers to the first acknowledged record
 // with replication factor 3.
 func TestFirstRecord(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	bench(t, func(t *testing.T, s side, format func(cluster.Options) *cluster.Quorum) {
 		if s != kvorum {
 			// Six Apache Kafka processes that start concurrently on two cores occasionally exceed their one-minute registration timeout. That failure would be

@@ -20,6 +20,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/testminio"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -113,6 +114,7 @@ func (c *tieredCluster) remove(t *testing.T, p tiering.Partition) {
 
 // TestTieredStorage compares kvorum with Apache Kafka and Aiven's plugin, on a directory.
 func TestTieredStorage(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	var both []*tieredCluster
 	for _, s := range comparedSides() {
 		both = append(both, startTiered(t, s, tiering.NewDirectory(t), nil))
@@ -219,6 +221,7 @@ type minioRound struct {
 
 // TestTieredStorageOnMinIO measures kvorum alone, because the test kit has only the file system backend of Aiven's plugin.
 func TestTieredStorageOnMinIO(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	store := tiering.StartMinIO(t)
 	c := startTiered(t, kvorum, store, nil)
 	p := c.createHistory(t, c.historyBytes, map[string]string{"local.retention.bytes": "1"})

@@ -12,6 +12,7 @@ import (
 	remote "kvorum/broker/remote/core"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 )
 
 // catalogPartitions is the number of tiered partitions over which the segments of a large catalog are spread.
@@ -20,6 +21,7 @@ const catalogPartitions = 100
 // TestTieredCatalog measures what a large catalog adds to the restart of a broker. Each segment describes one record of a real partition. The segments
 // have no objects, because a restart reads none.
 func TestTieredCatalog(t *testing.T) {
+	testtier.Soak(t, "KVORUM_BENCH")
 	perPartition := 10
 	if full {
 		perPartition = 10_000

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // rounds returns the number of repetitions for a test. It is few by default, and scales up if KVORUM_ROUNDS exceeds the CI value of 20.
@@ -75,6 +76,7 @@ func (l *load) finish(ctx context.Context, t *testing.T) {
 // TestKilledBrokersComeBack kills each broker in turn under load. Leadership must move, the broker must rejoin every ISR, no acknowledged record may
 // be lost or duplicated, and the replicas must end up identical.
 func TestKilledBrokersComeBack(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceFaults (integration/faults/randomized) runs for every change.
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	l := startLoad(ctx, t, 3)
@@ -97,6 +99,7 @@ func TestKilledBrokersComeBack(t *testing.T) {
 // TestAllBrokersKilledSimultaneously kills all brokers simultaneously under load, and then pauses one for longer than its session timeout. No acknowledged
 // record may be lost, duplicated or reordered, and the replicas must end up identical.
 func TestAllBrokersKilledSimultaneously(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceFaults (integration/faults/randomized) runs for every change.
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	l := startLoad(ctx, t, 1)

@@ -22,10 +22,11 @@ import (
 	"kvorum/internal/problem"
 )
 
-// TestCorrelatedFaults runs KVORUM_ROUNDS scenarios, starting at KVORUM_SEED, each on a new cluster. The default of 15 rounds combines every kind of
-// stop with every fault. A round mostly waits for default timeouts, so KVORUM_PARALLEL rounds run concurrently.
+// TestCorrelatedFaults runs KVORUM_ROUNDS scenarios, starting at KVORUM_SEED, each on a new cluster. The default rounds cover every kind of stop,
+// every fault and both topologies, and 30 rounds cover every combination. A round mostly waits for default timeouts, so KVORUM_PARALLEL rounds run
+// concurrently.
 func TestCorrelatedFaults(t *testing.T) {
-	first, rounds := cluster.EnvInt(t, "KVORUM_SEED", 1), cluster.EnvInt(t, "KVORUM_ROUNDS", 15)
+	first, rounds := cluster.EnvInt(t, "KVORUM_SEED", 1), cluster.EnvInt(t, "KVORUM_ROUNDS", len(faults))
 	var total totals
 	var running errgroup.Group
 	running.SetLimit(cluster.EnvInt(t, "KVORUM_PARALLEL", defaultParallel))

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock/jump"
+	"kvorum/internal/testtier"
 )
 
 // The numbers of clock faults for KVORUM_ROUNDS=200, scaled as in faultMix. A jump and the jump back count as one fault.
@@ -180,7 +181,10 @@ func (c *clockTestbed) startWithWrongClock(by time.Duration) {
 // TestClockJumps moves the nodes' wall clocks forward and backward by an hour under load. No broker or consumer session may expire, no leader may
 // change, no replica may leave an ISR, and no write may fail. Nodes then start with a wrong clock, which is later corrected. The test takes 8 s for
 // KVORUM_ROUNDS=20, plus the time to build the binary with an adjustable clock.
-func TestClockJumps(t *testing.T) { jumpClocks(t, testbedOptions{properties: clockJumpConfigs}) }
+func TestClockJumps(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceClockJumps runs for every change.
+	jumpClocks(t, testbedOptions{properties: clockJumpConfigs})
+}
 
 // TestReferenceClockJumps is TestClockJumps on the reference cluster, where nodes also have to
 // accept each other's certificates with a wrong clock.

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/network"
+	"kvorum/internal/testtier"
 )
 
 // weightedFault is a fault and the number of times it occurs in a full run (KVORUM_ROUNDS=200). Other runs scale the number, but include each fault
@@ -30,7 +31,10 @@ var faultMix = []weightedFault{
 // TestRandomFaults injects every kind of fault, in random order, into three controllers and three brokers under idempotent producers and a consumer group. It
 // checks that no acknowledged record is lost, duplicated or reordered, that no committed offset moves backward, and that the replicas end up
 // identical. It takes 85 s for KVORUM_ROUNDS=20.
-func TestRandomFaults(t *testing.T) { startDefaultTestbed(t).play(number(t, "KVORUM_ROUNDS", 2)) }
+func TestRandomFaults(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceFaults runs for every change.
+	startDefaultTestbed(t).play(number(t, "KVORUM_ROUNDS", 2))
+}
 
 // play injects the faults for the given number of rounds, including the additional faults in more, and validates the result.
 func (s *testbed) play(rounds int, more ...weightedFault) {
@@ -145,7 +149,10 @@ func (s *testbed) partition(kind, what string, cut func()) {
 }
 
 // TestRollingRestart restarts each of the six nodes with a clean shutdown under load. No client may see an error. It takes 5 s.
-func TestRollingRestart(t *testing.T) { startDefaultTestbed(t).roll() }
+func TestRollingRestart(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceRollingRestart runs for every change.
+	startDefaultTestbed(t).roll()
+}
 
 func (s *testbed) roll() {
 	t := s.t

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -32,6 +33,7 @@ func TestKillActive(t *testing.T) {
 
 // TestKillEach kills each controller in turn, whether or not it is active.
 func TestKillEach(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestKillActive runs for every change.
 	run(t, func(w *killTest, _ int) {
 		for victim := range w.quorum.Controllers {
 			w.kill(victim)

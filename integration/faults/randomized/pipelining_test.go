@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -25,6 +26,7 @@ const (
 // TestPipelinedProducers kills partition leaders while idempotent producers have several requests in flight, and checks that each partition has every
 // record once and in order.
 func TestPipelinedProducers(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferencePipelinedProducers runs for every change.
 	python := peer.Python(t)
 	session := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
 	killLeadersOfPipelinedProducers(t, python, startCombined(t.Context(), t, session))

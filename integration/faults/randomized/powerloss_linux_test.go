@@ -110,6 +110,7 @@ func (p *powerTestbed) loseAll() { p.cutPower(p.random.Perm(len(p.nodes)), len(p
 // min.insync.replicas brokers lose power at a time, and all replicas are in sync before each loss. It takes 20 s for KVORUM_ROUNDS=20, plus the time
 // to build the binary that simulates power loss.
 func TestPowerLoss(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferencePowerLoss runs for every change.
 	rounds := number(t, "KVORUM_ROUNDS", 2)
 	share := func(full int) int { return max(1, full*rounds/200) }
 	plan := slices.Concat(slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseOne}, share(loseOneFull)),

@@ -15,6 +15,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -46,6 +47,7 @@ type copiers struct {
 // offsets and copies are committed together, that read_committed consumers get exactly the committed records, and that no transaction hangs. It takes
 // 20 s for KVORUM_ROUNDS=1.
 func TestTransactionsUnderFaults(t *testing.T) {
+	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceFaults runs for every change.
 	c := startCopiers(startDefaultTestbed(t))
 	c.play(number(t, "KVORUM_ROUNDS", 1))
 	c.finish()

@@ -14,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // timeout limits requests to a broker that has just started.
@@ -29,6 +30,7 @@ type turn struct {
 // TestBrokerImplementationsTakeTurns runs Apache Kafka 3.9.2, Apache Kafka 4.3.1 and kvorum in turn as the same broker of one cluster, on one log
 // directory. Some turns end with a kill. Each broker must find all records and committed offsets from the earlier turns, and then adds its own.
 func TestBrokerImplementationsTakeTurns(t *testing.T) {
+	testtier.Soak(t) // TestApacheAndBack and TestMovesInTurns run for every change.
 	kit39, kit43 := peer.Require(t, peer.V39), peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()

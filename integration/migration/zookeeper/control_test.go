@@ -15,6 +15,7 @@ import (
 
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/convert"
@@ -29,6 +30,7 @@ import (
 // test claims ZooKeeper and then elects leaders, creates and deletes topics, and moves replicas with control requests alone. It verifies each change
 // through a client or on the broker's disk.
 func TestControlRequests(t *testing.T) {
+	testtier.Soak(t) // TestMigrate and TestRollbackToZooKeeper send control requests to real brokers for every change.
 	ctx := t.Context()
 	c := StartWith(ctx, t, 2, map[string]string{
 		"zookeeper.metadata.migration.enable":      "true",

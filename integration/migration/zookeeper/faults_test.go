@@ -21,6 +21,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
@@ -31,6 +32,7 @@ import (
 // status must report the problem, and the migration must continue and pass verification. The last fault is unrecoverable, so the test rolls back.
 // With KVORUM_FAULTS=all, ZooKeeper stays down for 30 s and the test migrates again at the end.
 func TestFaultsInDualWrite(t *testing.T) {
+	testtier.Soak(t, "KVORUM_FAULTS") // TestWholeMigrationByRunners, TestMirror and TestRollbackToZooKeeper run for every change.
 	ctx := t.Context()
 	c := StartWith(ctx, t, 2, map[string]string{"offsets.topic.replication.factor": "2", "offsets.topic.num.partitions": "5",
 		"min.insync.replicas": "1"})

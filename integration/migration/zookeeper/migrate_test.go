@@ -213,6 +213,9 @@ func TestMigrate(t *testing.T) {
 	m := commands{ctx, t, q}
 	start = time.Now()
 	for i := range c.Brokers {
+		if c.copied(ctx, t) {
+			t.Fatalf("the metadata was copied before broker %d registered", i+1)
+		}
 		c.Migrate(ctx, t, q, i)
 	}
 	phase("brokers restarted for the migration", start)
@@ -223,6 +226,8 @@ func TestMigrate(t *testing.T) {
 	x.awaitProgress(t)
 	phase("dual write", start)
 	t.Logf("the first CreateTopics took %v", took)
+	checkStatusOutput(ctx, t, q)
+	throughProfiles(ctx, t, c, q)
 
 	active := q.Active(ctx, t)
 	start = time.Now()

@@ -15,6 +15,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testterminal"
+	"kvorum/internal/testtier"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
@@ -24,6 +25,7 @@ import (
 // ZooKeeper mode and keep serving, and the metadata must be copied only after the last broker registers. After that, the controllers handle topic
 // creation through any broker.
 func TestBrokersRegister(t *testing.T) {
+	testtier.Soak(t) // TestMigrate registers brokers and checks the commands for every change.
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	c := Start(ctx, t, 3)
@@ -38,8 +40,6 @@ func TestBrokersRegister(t *testing.T) {
 	}
 	waitUntil(t, "the metadata copy", func() bool { return c.copied(ctx, t) })
 	createTopic(ctx, t, adm, "after")
-	checkStatusOutput(ctx, t, q)
-	throughProfiles(ctx, t, c, q)
 	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node) // the active controller has the complete log
 	for _, controller := range q.Controllers {
 		controller.Stop(t)
