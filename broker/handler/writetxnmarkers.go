@@ -134,15 +134,20 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 	nowMs := w.cfg.Clock.Now().UnixMilli()
 	done, err := p.Append(batch.AppendEndTxn(nil, 0, epoch, nowMs, end), replica.AppendOptions{
 		AppendOptions: storage.AppendOptions{Origin: producer.Coordinator, NowMs: nowMs, TransactionVersion: version},
-		Acks:          -1, LeaderEpoch: epoch,
+		Acks:          -1, LeaderEpoch: epoch, FlushLater: true,
 	})
 	return markerWait{partition: p, upTo: done.Last + 1, epoch: epoch}, err
 }
 
 // wait waits until all appended markers are committed.
 func (w *markers) wait() {
+	for _, m := range w.waits { // Every partition is flushed before the first wait for followers, which can take long.
+		*m.code = w.errorCode(m.partition.Flush())
+	}
 	for _, m := range w.waits {
-		*m.code = w.errorCode(m.partition.WaitCommitted(w.ctx, m.upTo, m.epoch))
+		if errcode.Code(*m.code) == errcode.None {
+			*m.code = w.errorCode(m.partition.WaitCommitted(w.ctx, m.upTo, m.epoch))
+		}
 	}
 	_ = w.offsets.Wait() // the goroutines never return an error
 }

@@ -20,17 +20,22 @@ type AppendOptions struct {
 	Acks int16
 	// LeaderEpoch is the leader epoch that the caller expects, or kafka.NoEpoch for any. Coordinators set it so that a deposed coordinator cannot write.
 	LeaderEpoch kafka.LeaderEpoch
+	// FlushLater leaves the call of Partition.Flush to the caller, so that the appends to several partitions share one fsync.
+	FlushLater bool
 }
 
 // Append appends complete batches as the leader. It assigns their offsets, their leader epoch and, if the topic is configured for it, their
-// timestamps. On return the records are in the page cache, and neither fsynced nor committed. Use WaitCommitted to wait for the commit. Errors are
-// protocol errors.
+// timestamps. On return the records are in the page cache, and fsynced only if flush.messages requires it. Use WaitCommitted to wait for the commit.
+// Errors are protocol errors.
 func (p *Partition) Append(records []byte, o AppendOptions) (storage.Appended, error) {
 	done, _, err := p.append(records, o)
+	if err == nil && !o.FlushLater {
+		err = p.Flush()
+	}
 	return done, err
 }
 
-// append is like Append, but also returns the leader generation in which it appended.
+// append is like Append, but never flushes, and also returns the leader generation in which it appended.
 func (p *Partition) append(records []byte, o AppendOptions) (storage.Appended, uint64, error) {
 	p.role.RLock()
 	defer p.role.RUnlock()

@@ -22,6 +22,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		return fmt.Errorf("the leader supports Fetch only up to version %d, but version %d is required", response.Version, minFetchVersion)
 	}
 	var outside []*fetchState
+	var unflushed []*Partition
 	for i := range response.Topics {
 		t := &response.Topics[i]
 		for j := range t.Partitions {
@@ -33,8 +34,14 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 				outside = append(outside, l)
 			default:
 				f.processPartition(ctx, l, p)
+				if l.partition.Log().FlushDue() {
+					unflushed = append(unflushed, l.partition)
+				}
 			}
 		}
+	}
+	if len(unflushed) > 0 {
+		flushAll(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
 	}
 	for _, l := range outside { // handled last, because another request reuses the response buffer
 		if err := f.handleOutOfRange(ctx, l); err != nil {

@@ -19,11 +19,11 @@ type fetchPosition struct {
 	maxBytes int32 // set by the fetcher
 }
 
-// position returns the log end offset, the high watermark and the last epoch of the log.
+// position returns the log end offset, the high watermark and the last epoch of the log. It excludes records whose flush has failed.
 func (p *Partition) position() core.Position { return positionOf(p.Log()) }
 
 func positionOf(l *storage.Log) core.Position {
-	at := core.Position{End: l.LogEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), LogStart: l.LogStart()}
+	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), LogStart: l.LogStart()}
 	at.Tiered = l.Config().Tiered
 	return at
 }
@@ -41,7 +41,7 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 }
 
 // applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in
-// the page cache, and the next fetch reports them to the leader. It returns false, and does nothing, if the response belongs to an outdated request.
+// the page cache, and the caller must call Flush before the next fetch. It returns false, and does nothing, if the response belongs to an outdated request.
 // The error is a protocol error.
 func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchResponse, records []byte) (bool, error) {
 	// A truncation waits for all readers of the log, but an append does not.

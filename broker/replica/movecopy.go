@@ -165,5 +165,6 @@ func (p *Partition) finishMove(m *move) (copied int, done bool, err error) {
 		l.AssignEpochStart(p.epoch, l.LogEnd()) // in case the epoch has no records yet
 	}
 	p.switchLog(l)
+	p.flushed() // The new log has completed a flush that was due on the old one.
 	return copied, err == nil, err
 }

@@ -167,7 +167,7 @@ func (p *Partition) appended(end kafka.Offset, bytes int, nowMs int64) {
 	p.traffic.Produced(bytes)
 	p.changed()
 	p.fetches.moved(toLogEnd, int64(bytes))
-	p.step(core.Appended{End: end, NowMs: nowMs})
+	p.step(core.Appended{End: end, Unflushed: max(0, end-p.Log().FlushedEnd()), NowMs: nowMs})
 }
 
 // wakeAll wakes all waiting requests, because the leader has changed or the partition was removed. The caller must hold mu.

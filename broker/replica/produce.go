@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -20,7 +21,7 @@ type ProduceOptions struct {
 	InternalTopics bool
 	// NowMs is the time of the request, used for timestamps and producer state.
 	NowMs int64
-	// Appended, if not nil, is called before any wait for the in-sync replicas. Records are no longer read from then on.
+	// Appended, if not nil, is called before any wait for a flush or for the in-sync replicas. Records are no longer read from then on.
 	Appended func()
 }
 
@@ -68,6 +69,9 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 	for i := range in {
 		out = append(out, ps.produce(o, &in[i]))
 	}
+	if flushProduced(o, out[first:]) {
+		o.Appended = nil
+	}
 	// The lease is checked after the append, because the process or its disk can stall at any time before.
 	if o.Acks == acksAll || o.Acks == 1 && ps.LeaseExpired() {
 		ps.awaitAcks(ctx, o, out[first:])
@@ -80,6 +84,27 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 		}
 	}
 	return out
+}
+
+// flushProduced waits for the flushes that flush.messages requires, and reports whether there were any. Followers fetch the records meanwhile.
+func flushProduced(o ProduceOptions, out []ProduceResult) bool {
+	var due []*Partition
+	for i := range out {
+		if r := &out[i]; r.Err == nil && r.partition != nil && r.partition.Log().FlushDue() {
+			due = append(due, r.partition)
+		}
+	}
+	if len(due) == 0 {
+		return false
+	}
+	if o.Appended != nil && o.Acks != 0 { // With acks=0, only this wait slows the producer down.
+		o.Appended()
+	}
+	failed := flushAll(due)
+	for i := range out {
+		out[i].Err = cmp.Or(out[i].Err, failed[out[i].partition])
+	}
+	return true
 }
 
 func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceResult {

@@ -49,6 +49,8 @@ func (p *Partition) applyRole(a assignment, s core.State) {
 	if p.fault() != nil || !p.closeGap(a) {
 		return
 	}
+	// Both roles start from the log end offset, which other brokers then count as durable. An error has taken the log offline.
+	_ = p.flushInRole()
 	if leads {
 		p.owner.fetchers.remove(p)
 		p.makeLeader(s)

@@ -58,8 +58,8 @@ func (r *appendSummary) add(v batch.View) {
 }
 
 // AppendLeader assigns the next offsets and the leader epoch to the batches of a client or a coordinator, in place, and appends them with a single
-// write. A client sends exactly one batch, which is validated (batch.Rules). On return the batches are in the page cache, and they are fsynced if
-// flush.messages requires it. The high watermark determines when they are committed. The log does not retain records, but may have modified it.
+// write. A client sends exactly one batch, which is validated (batch.Rules). On return the batches are in the page cache. If flush.messages requires an
+// fsync, see Options.WAL. The high watermark determines when they are committed. The log does not retain records, but may have modified it.
 //
 // Client errors are protocol errors (MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, OUT_OF_ORDER_SEQUENCE_NUMBER and others) or a *batch.Rejection, and nothing is
 // written. KAFKA_STORAGE_ERROR means that the log is now offline.
@@ -75,16 +75,12 @@ func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 	if !a.Duplicate {
 		a.LogAppendTimeMs = ready.logAppendTimeMs
 	}
-	due := err == nil && l.flushDue()
 	l.appending.Unlock()
-	if due {
-		err = l.Flush()
+	if err == nil {
+		err = l.finishAppend()
 	}
 	return a, err
 }
-
-// flushDue reports whether flush.messages requires a flush. l.appending must be held.
-func (l *Log) flushDue() bool { return l.unflushed >= l.config.Load().FlushMessages }
 
 func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOptions) (Appended, error) {
 	if err := l.check(); err != nil {
@@ -106,8 +102,8 @@ func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 }
 
 // AppendFollower appends batches with the leader's offsets, which may have gaps, and the leader's epochs. If the batches do not continue the log, it
-// fails and writes nothing. Like AppendLeader, it fsyncs before it returns if flush.messages requires it, because the next fetch tells the leader
-// that this replica has the batches.
+// fails and writes nothing. flush.messages applies as it does to AppendLeader, because the next fetch tells the leader that this replica has the
+// batches.
 func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	var r appendSummary
 	next := l.LogEnd()
@@ -131,28 +127,26 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	if r.batches == 0 {
 		return Appended{First: next, Last: next - 1, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: -1}, nil
 	}
-	a, due, err := l.appendFollower(records, r, nowMs)
-	if due {
-		defer l.options.Disk.Begin().End()
-		err = l.Flush()
+	a, err := l.appendFollower(records, r, nowMs)
+	if err == nil {
+		err = l.finishAppend()
 	}
 	return a, err
 }
 
-func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (a Appended, due bool, err error) {
+func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appended, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	defer l.options.Disk.Begin().End()
 	if err := l.check(); err != nil {
-		return Appended{}, false, err
+		return Appended{}, err
 	}
 	if r.first < l.LogEnd() {
-		return Appended{}, false, fmt.Errorf("append to follower log %s: batch at offset %d conflicts with a concurrent append (log end offset %d)",
+		return Appended{}, fmt.Errorf("append to follower log %s: batch at offset %d conflicts with a concurrent append (log end offset %d)",
 			l.options.Partition, r.first, l.LogEnd())
 	}
 	r.hasProducerID = r.hasProducerID && !planted.Is(planted.ForgetProducers)
-	a, err = l.append(records, r, AppendOptions{Origin: producer.Replication, NowMs: nowMs})
-	return a, err == nil && l.flushDue(), err
+	return l.append(records, r, AppendOptions{Origin: producer.Replication, NowMs: nowMs})
 }
 
 // append writes validated batches that have their final offsets. l.appending must be held.
@@ -185,10 +179,10 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 		return Appended{}, l.fail(err)
 	}
 	l.noteEpochs(records, r)
+	l.noteAppend(s, records, r, c.FlushMessages)
 	l.end.Store(int64(r.last) + 1)
 	s.size.Add(r.size)
 	s.modified = o.NowMs
-	l.unflushed += int64(r.last-r.first) + 1
 	return a, nil
 }
 

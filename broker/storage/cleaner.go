@@ -393,6 +393,9 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	l := c.l
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
+	if err := l.releaseWAL(); err != nil {
+		return nil, errors.Join(err, cleaned.remove())
+	}
 	replaced := group
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
-	"syscall"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
@@ -128,7 +127,7 @@ func (l *Log) searchFailed(err error) error {
 	case CorruptionFault, LimitFault:
 		return wireError(err)
 	case ExhaustionFault:
-		if isOutOfFDs(err) { // Nothing was modified, and the next read may get a file descriptor.
+		if vfs.NoDescriptors(err) { // Nothing was modified, and the next read may get a file descriptor.
 			l.logger.Error("read failed: out of file descriptors", "partition", l.options.Partition.String(), "error", err)
 			return errcode.KafkaStorageError.Err()
 		}
@@ -165,8 +164,4 @@ func (l *Log) confirmCorruption(err error) *segment {
 
 // IsExhausted reports whether err means that the disk is full, or that the process or the system is out of file descriptors. Both conditions are
 // temporary, and neither is a disk failure.
-func IsExhausted(err error) bool { return vfs.NoSpace(err) || isOutOfFDs(err) }
-
-func isOutOfFDs(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
-}
+func IsExhausted(err error) bool { return vfs.Exhausted(err) }

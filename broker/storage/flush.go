@@ -17,6 +17,11 @@ import (
 func (l *Log) Flush() error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
+	return l.flush()
+}
+
+// flush implements Flush. l.flushing must be held.
+func (l *Log) flush() error {
 	if err := l.check(); err != nil {
 		return err
 	}
@@ -253,8 +258,9 @@ func (l *Log) hasProducers() bool {
 // errRemoved is the reason why a removed log is offline.
 var errRemoved = errors.New("partition was removed from the log directory")
 
-// Abandon takes a removed log offline and closes it without writing anything. Its files remain, and need recovery if they are opened again.
+// Abandon takes a removed log offline and closes it without writing to its files. They remain, and need recovery if they are opened again. The
+// directory may be renamed afterwards.
 func (l *Log) Abandon() error {
 	l.Fail(errRemoved) // Prevent Close from writing.
-	return l.Close()
+	return errors.Join(l.Close(), l.releaseWAL())
 }

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -81,6 +82,9 @@ type Options struct {
 	SyncParent func() error
 	// Disk monitors the disk that contains Dir, for HasSpaceFor and for stall detection. It is nil if the disk is not monitored.
 	Disk *diskspace.Disk
+	// WAL is the write-ahead log of the log directory. If it is set, an append never waits for the fsync that flush.messages requires, and the caller must
+	// call CompleteFlush. If it is nil, the append fsyncs the log's files before it returns.
+	WAL *wal.WAL
 }
 
 // Log is one partition on disk. It is safe for concurrent use. Appends and other modifications are serialized. Reads wait for neither appends nor
@@ -89,6 +93,7 @@ type Log struct {
 	options Options
 	files   *Files
 	dir     string
+	dirName string // the last element of dir
 	logger  *slog.Logger
 
 	config  atomic.Pointer[settings]
@@ -123,7 +128,7 @@ type Log struct {
 	uncreated bool           // the log's directory does not exist yet
 	newDir    bool           // the directory or its partition.metadata may not be fsynced
 	idSynced  bool           // persistTopicID has fsynced partition.metadata, so Flush need not
-	unflushed int64          // number of records since the recovery point
+	unflushed int64          // number of records since a Flush was last started or due
 	newFiles  bool           // the directory has entries that are not fsynced
 	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
 
@@ -141,6 +146,7 @@ type Log struct {
 	// flushing serializes fsyncs. It is acquired before appending.
 	flushing      sync.Mutex
 	recoveryPoint atomic.Int64
+	due           dueFlush
 	truncation    atomic.Pointer[truncationMarker] // not nil while the marker file may exist
 }
 

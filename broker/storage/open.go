@@ -18,7 +18,10 @@ import (
 // must not be opened twice at the same time.
 func Open(o Options) (*Log, error) {
 	l := newLog(o)
-	err := l.load()
+	err := l.releaseWAL() // Recovery may truncate a log that this process has written to before.
+	if err == nil {
+		err = l.load()
+	}
 	if err == nil {
 		err = l.verify()
 	}
@@ -27,6 +30,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.flushTruncation()
+	}
+	if err == nil {
+		err = l.flushRecovered()
 	}
 	if err == nil {
 		err = l.reconcileTiering()
@@ -43,11 +49,12 @@ func Open(o Options) (*Log, error) {
 }
 
 func newLog(o Options) *Log {
-	l := &Log{options: o, files: o.Files, dir: o.Dir, logger: o.Logger}
+	l := &Log{options: o, files: o.Files, dir: o.Dir, dirName: o.Files.FS().PathBase(o.Dir), logger: o.Logger}
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
 	l.startFile.Store(int64(kafka.NoOffset))
+	l.due.from.Store(noneDue)
 	l.storeConfig(o.Config)
 	l.producers = producer.New(o.LogStart, o.ProducerExpirationMs)
 	return l

@@ -105,6 +105,10 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 // offset changes. l.appending must be held.
 func (l *Log) deleteFirst(n int, advance bool) ([]string, error) {
 	all := *l.segments.Load()
+	// If a crash brought back a segment without its last records, recovery would truncate the log there.
+	if err := l.releaseWAL(); err != nil {
+		return nil, err
+	}
 	if err := l.unlist(all[:n]); err != nil {
 		return nil, err
 	}

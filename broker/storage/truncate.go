@@ -40,7 +40,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	if restart {
 		to = min(to, l.LogStart())
 	}
-	err := l.lowerRecoveryPoint(to)
+	err := l.beginTruncation(to)
 	if err == nil {
 		if restart {
 			err = l.startAt(to)
@@ -51,6 +51,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	if err != nil {
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}
+	l.noteTruncation(l.LogEnd())
 	l.wantFlush()
 	return nil
 }
@@ -70,19 +71,21 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 		return err
 	}
 	l.truncations.Add(1)
-	err := l.lowerRecoveryPoint(start)
+	err := l.beginTruncation(start)
 	if err == nil {
 		err = replace()
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
 	}
+	l.noteTruncation(0)
 	return nil
 }
 
-func (l *Log) lowerRecoveryPoint(to kafka.Offset) error {
-	if to >= l.RecoveryPoint() {
-		return nil
+// beginTruncation makes sure that neither a replay of the write-ahead log nor recovery relies on the records from an offset on.
+func (l *Log) beginTruncation(to kafka.Offset) error {
+	if err := l.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
+		return err
 	}
 	// Lower the in-memory value first, so that a concurrent checkpoint cannot restore the higher recovery point.
 	l.recoveryPoint.Store(int64(to))

@@ -268,6 +268,14 @@ const (
 	DropLastInSyncReplica
 	// LeakThrottles leaves the balancer's replication throttles in place after its moves have ended.
 	LeakThrottles
+	// WALSkipSync acknowledges a commit of the write-ahead log without an fsync.
+	WALSkipSync
+	// WALSkipRelease leaves the entries of a truncated, compacted or deleted log in the write-ahead log, so that a replay overwrites other records.
+	WALSkipRelease
+	// WALSkipCheckpointFlush discards the entries of the write-ahead log without flushing their segments.
+	WALSkipCheckpointFlush
+	// WALCommitBeforeFlush advances the high watermark before the leader's own flush has completed.
+	WALCommitBeforeFlush
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -293,6 +301,7 @@ var names = [Bugs]string{
 	"ExpireUnconfirmed", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
 	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
+	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -313,6 +322,9 @@ var TieredBugs = []Bug{
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
 	BootstrapFromOtherHistory,
 }
+
+// WALBugs lists the bugs in group commit, which the simulation of a whole cluster does not run.
+var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALCommitBeforeFlush}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

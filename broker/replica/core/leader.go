@@ -15,6 +15,7 @@ import (
 //   - The high watermark waits for every member of the maximal ISR, which is the ISR in the image plus the members of any proposal that the image has
 //     not decided yet.
 //   - The high watermark also waits for followers that are caught up and about to join the ISR.
+//   - The high watermark waits for the leader's own flush, if flush.messages requires one.
 //
 // A Leader is not safe for concurrent use.
 type Leader struct {
@@ -32,6 +33,7 @@ type Leader struct {
 	minISR         int              // effective value: at most the number of replicas
 
 	end, highWatermark kafka.Offset
+	flushed            kafka.Offset // see Flushed
 	followers          []follower
 
 	proposal *Proposal // sent to the controller but not decided in the image; nil if none
@@ -47,7 +49,7 @@ type LeaderOptions struct {
 	SlowFollowerMs int64
 	// State is the partition's state in the image. Its leader must be Self.
 	State State
-	// End is the log end offset, at which the leader epoch of State starts.
+	// End is the log end offset, at which the leader epoch of State starts. No flush may be due.
 	End kafka.Offset
 	// HighWatermark is the log's high watermark, which may be far behind.
 	HighWatermark kafka.Offset
@@ -116,7 +118,7 @@ func NewLeader(o LeaderOptions) (*Leader, Effects) {
 	l := &Leader{
 		self: o.Self, lagMaxMs: o.LagMaxMs, slowMs: o.SlowFollowerMs,
 		epoch: o.State.LeaderEpoch, epochStart: o.End, partitionEpoch: o.State.PartitionEpoch,
-		end: o.End, highWatermark: o.HighWatermark,
+		end: o.End, flushed: o.End, highWatermark: o.HighWatermark,
 	}
 	invariant.Check(o.HighWatermark <= o.End, "high watermark %d is greater than log end offset %d", o.HighWatermark, o.End)
 	l.applyState(o.State)
@@ -205,7 +207,10 @@ func (l *Leader) advance(nowMs int64) bool {
 	if l.UnderMinISR() && !planted.Is(planted.CommitUnderMinISR) {
 		return false
 	}
-	to := l.end
+	to := min(l.end, l.flushed)
+	if planted.Is(planted.WALCommitBeforeFlush) {
+		to = l.end
+	}
 	for i := range l.followers {
 		f := &l.followers[i]
 		if f.end < to && (l.InMaximalISR(f.id) || (f.eligible() && !l.heldDown(f, nowMs) && f.caughtUp(l.end, nowMs, l.lagMaxMs))) {

@@ -14,6 +14,15 @@ type Event interface{ leaderEvent() }
 
 // Appended reports that the log has been written to the file system up to End (exclusive). The events of concurrent appends may arrive in any order.
 type Appended struct {
+	End kafka.Offset
+	// Unflushed is the number of offsets before End that wait for the flush that flush.messages requires. Followers may fetch them, but the high watermark
+	// stays below them until Flushed.
+	Unflushed kafka.Offset
+	NowMs     int64
+}
+
+// Flushed reports that the log is as durable as flush.messages requires up to End (exclusive).
+type Flushed struct {
 	End   kafka.Offset
 	NowMs int64
 }
@@ -56,6 +65,7 @@ type EvaluateSample struct{ NowMs int64 }
 
 func (EvaluateSample) leaderEvent()       {}
 func (Appended) leaderEvent()             {}
+func (Flushed) leaderEvent()              {}
 func (FollowerFetched) leaderEvent()      {}
 func (ImageChanged) leaderEvent()         {}
 func (AlterPartitionResult) leaderEvent() {}
@@ -73,7 +83,10 @@ type Effects struct {
 func (l *Leader) Step(e Event) Effects {
 	switch e := e.(type) {
 	case Appended:
-		l.end = max(l.end, e.End)
+		l.end, l.flushed = max(l.end, e.End), max(l.flushed, e.End-e.Unflushed)
+		return Effects{HighWatermarkMoved: l.advance(e.NowMs)}
+	case Flushed:
+		l.flushed = max(l.flushed, e.End)
 		return Effects{HighWatermarkMoved: l.advance(e.NowMs)}
 	case FollowerFetched:
 		return l.fetched(e)

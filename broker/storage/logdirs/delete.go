@@ -27,6 +27,7 @@ func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.removeLogs(
 func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition) error {
 	var errs []error
 	renamed := renames{}
+	d.releaseFromWAL(ps)
 	for _, p := range ps {
 		errs = append(errs, d.dropFuture(p, kind))
 		e := d.detach(p)

@@ -16,6 +16,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/wal"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -93,8 +94,8 @@ var DefaultTimes = Times{
 // Dirs manages the log directories of a broker (LogManager). It maps partitions to directories and runs the background tasks of all logs. It is safe
 // for concurrent use.
 //
-// Open reads only the directory listings and the checkpoints, so startup time does not grow with the amount of data. A log is opened on first
-// use, or by Run, which recovers the logs after an unclean shutdown.
+// Open reads only the directory listings, the checkpoints and the write-ahead logs, so startup time does not grow with the amount of data. A log is opened
+// on first use, or by Run, which recovers the logs after an unclean shutdown.
 //
 // A directory goes offline on an I/O error and stays offline until the broker restarts. Its logs return KAFKA_STORAGE_ERROR. Running out of disk
 // space or file descriptors does not count as a disk failure. Only the logs that failed to write go offline, and Run reopens them from their files as
@@ -162,6 +163,8 @@ type directory struct {
 
 	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
+
+	wal *wal.WAL // nil if the directory failed at startup
 
 	inventory *inventory // nil unless losses are detected
 	listedAt  time.Time  // the directory's modification time when findVanished last listed it
@@ -250,6 +253,9 @@ func (d *Dirs) scan(dir *directory) error {
 		return err
 	}
 	if err := checkpoint.RemoveCleanShutdown(d.o.FS, dir.Path); err != nil {
+		return err
+	}
+	if err := d.openWAL(dir); err != nil {
 		return err
 	}
 	names, err := d.o.FS.List(dir.Path)
@@ -406,7 +412,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 
 // logOptions returns the options for the log of e.
 func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
-	return d.watchLoss(e, storage.Options{
+	o := storage.Options{
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfirmUntiered: d.untieredCheck(e.partition.Topic),
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
@@ -415,7 +421,11 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
 		Disk:               e.parent.disk,
-	})
+	}
+	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
+		o.WAL = e.parent.wal
+	}
+	return d.watchLoss(e, o)
 }
 
 // wallMs returns the wall-clock time, which determines the age of records and is stored in files.

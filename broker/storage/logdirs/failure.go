@@ -62,6 +62,9 @@ func (d *Dirs) diskError(dir *directory, err error) {
 
 // fail takes a directory offline. Run then takes its logs offline and notifies the owner.
 func (d *Dirs) fail(dir *directory, err error) {
+	if dir.wal != nil {
+		dir.wal.Fail(err)
+	}
 	if dir.failure.CompareAndSwap(nil, &err) {
 		d.o.Logger.Error("log directory is offline; repair or replace the disk and restart the broker",
 			"path", dir.Path, "directory", dir.ID.String(), "error", err)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/storage/wal"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
@@ -44,7 +45,7 @@ func parseDirName(name string) (kafka.TopicPartition, dirKind) {
 		break
 	}
 	dash := strings.LastIndexByte(name, '-')
-	if dash < 1 || name == nodedir.MetadataDir {
+	if dash < 1 || name == nodedir.MetadataDir || wal.IsMark(name) {
 		return kafka.TopicPartition{}, notPartition
 	}
 	n, err := strconv.ParseUint(name[dash+1:], 10, 31)

@@ -99,8 +99,13 @@ func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
 	var errs []error
 	var purged []kafka.TopicPartition
 	renamed := renames{}
-	for _, k := range logs {
-		p := kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
+	ps := make([]kafka.TopicPartition, len(logs))
+	for i, k := range logs {
+		ps[i] = kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
+	}
+	d.releaseFromWAL(ps)
+	for i, k := range logs {
+		p := ps[i]
 		if slices.Contains(purgedTopics, k.TopicID) {
 			purged = append(purged, p)
 			continue

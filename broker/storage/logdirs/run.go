@@ -19,6 +19,9 @@ func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
 		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
+		if dir.wal != nil {
+			work.Go(func() { d.maintainWAL(ctx, dir) })
+		}
 	}
 	work.Go(func() { d.flushWanted(ctx) })
 	work.Go(func() { d.runDirCreator(ctx) })
@@ -243,6 +246,9 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 		}
 		return nil
 	})
+	if dir.wal != nil {
+		err = errors.Join(err, dir.wal.Close())
+	}
 	if dir.offline() != nil {
 		return nil // Nothing can be written, and the owner already knows of the failure.
 	}

@@ -207,10 +207,7 @@ func (h *File) Sync() error {
 		return err
 	}
 	defer h.Release()
-	if err := f.SyncData(); err != nil {
-		return fmt.Errorf("fsync %s: %w", h.Name(), err)
-	}
-	return nil
+	return vfs.SyncError(h.Name(), f.SyncData())
 }
 
 // add inserts an opened file into the ring and evicts files above the limit. h.mu must be held.

@@ -1,0 +1,66 @@
+package replica
+
+import (
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/broker/replica/core"
+)
+
+// Flush returns when the appended records are as durable as flush.messages requires, and lets the high watermark pass them. It does no I/O for a topic
+// without that config. Errors are protocol errors.
+func (p *Partition) Flush() error {
+	if !p.Log().FlushDue() {
+		return nil
+	}
+	p.role.RLock()
+	defer p.role.RUnlock()
+	return p.flushInRole()
+}
+
+// flushInRole implements Flush. The caller must hold role.
+func (p *Partition) flushInRole() error {
+	if err := p.Log().CompleteFlush(); err != nil {
+		return p.owner.failed(p, err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.flushed()
+	return nil
+}
+
+// flushed tells the leader core how much of the log is flushed. The caller must hold mu.
+func (p *Partition) flushed() {
+	p.step(core.Flushed{End: p.Log().FlushedEnd(), NowMs: p.owner.nowMs()})
+}
+
+// maxConcurrentFlushes limits the logs that one request flushes concurrently. Each waiting fsync occupies an OS thread.
+const maxConcurrentFlushes = 16
+
+// flushAll flushes the partitions of one produce request or fetch response, and returns the errors. The partitions that use the write-ahead log share the
+// fsync of the first one, and the others are flushed concurrently.
+func flushAll(all []*Partition) (failed map[*Partition]error) {
+	var mu sync.Mutex
+	flush := func(p *Partition) {
+		if err := p.Flush(); err != nil {
+			mu.Lock()
+			defer mu.Unlock()
+			if failed == nil {
+				failed = map[*Partition]error{}
+			}
+			failed[p] = err
+		}
+	}
+	var own errgroup.Group
+	own.SetLimit(maxConcurrentFlushes)
+	for _, p := range all {
+		if len(all) > 1 && p.Log().NeedsOwnFlush() {
+			own.Go(func() error { flush(p); return nil })
+		} else {
+			flush(p)
+		}
+	}
+	_ = own.Wait() // The functions return no errors.
+	return failed
+}

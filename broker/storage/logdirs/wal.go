@@ -1,0 +1,104 @@
+package logdirs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kvorum/broker/storage/wal"
+	"kvorum/internal/kafka"
+)
+
+// walCheckpointInterval is the longest time between checkpoints of a write-ahead log. It is shorter than the 30 s after which Linux writes back all dirty
+// files at once, which would delay the commits far more than a checkpoint's sequential flushes do.
+const walCheckpointInterval = 20 * time.Second
+
+// openWAL replays the write-ahead log that a crash has left in a directory, and gives the directory a new one.
+func (d *Dirs) openWAL(dir *directory) error {
+	r, err := wal.Replay(d.o.FS, dir.Path, wal.ReplayOptions{})
+	if errors.Is(err, wal.ErrCorrupt) {
+		return fmt.Errorf("%w; to start without the affected records, stop the broker and run `kvorum storage replay --skip-corrupt %s`", err, dir.Path)
+	}
+	if err != nil {
+		return err
+	}
+	if r.Marked {
+		d.o.Logger.Info("replayed the write-ahead log", "path", dir.Path, "entries", r.Entries, "restored", r.Restored, "unmatched", r.Unmatched)
+	}
+	dir.wal = wal.New(wal.Options{
+		FS: d.o.FS, Dir: dir.Path, Random: d.o.Random,
+		Flush:  func(name string) bool { return d.flushNamed(dir, name) },
+		Failed: func(err error) { d.fail(dir, err) },
+	})
+	return nil
+}
+
+// flushNamed flushes the open log in a partition directory, and reports whether it succeeded.
+func (d *Dirs) flushNamed(dir *directory, name string) bool {
+	p, _ := PartitionOf(name)
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil || e.parent != dir {
+		return false
+	}
+	l := e.log.Load()
+	return l != nil && l.Flush() == nil
+}
+
+// maintainWAL checkpoints the write-ahead log of a directory until ctx is done. While the disk is low on space, it removes the WAL files instead, and the
+// logs fsync their own segments.
+func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
+	select {
+	case <-dir.wal.Used():
+	case <-ctx.Done():
+		return
+	}
+	lastMs := d.nowMs()
+	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
+		if dir.offline() != nil {
+			return
+		}
+		if dir.low() {
+			d.walError(dir, dir.wal.Drain())
+			return
+		}
+		d.walError(dir, dir.wal.Resume())
+		if now := d.nowMs(); dir.wal.NeedsCheckpoint() || now-lastMs >= walCheckpointInterval.Milliseconds() {
+			lastMs = now
+			d.walError(dir, dir.wal.Checkpoint())
+		}
+	})
+}
+
+func (d *Dirs) walError(dir *directory, err error) {
+	if err != nil {
+		d.diskError(dir, err)
+	}
+}
+
+// releaseFromWAL releases the logs of partitions that are about to be removed. Each log also does that when it is closed, but one call for all of them
+// shares the fsyncs.
+func (d *Dirs) releaseFromWAL(ps []kafka.TopicPartition) {
+	names := make([]string, len(ps))
+	for i, p := range ps {
+		names[i] = dirName(p, current, kafka.UUID{})
+	}
+	for _, dir := range d.dirs {
+		if dir.offline() == nil {
+			d.walError(dir, dir.wal.Release(names...))
+		}
+	}
+}
+
+// WALStats returns the counters of the write-ahead logs, by the path of the log directory.
+func (d *Dirs) WALStats() map[string]wal.Stats {
+	all := map[string]wal.Stats{}
+	for _, dir := range d.dirs {
+		if dir.wal != nil {
+			all[dir.Path] = dir.wal.Stats()
+		}
+	}
+	return all
+}

@@ -1,0 +1,264 @@
+package wal
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/vfs"
+)
+
+// ErrCorrupt means that a commit that was durable cannot be read. A torn last commit is not corruption, because nothing was acknowledged for it.
+var ErrCorrupt = errors.New("the write-ahead log is corrupt")
+
+// ReplayOptions configures Replay.
+type ReplayOptions struct {
+	// DryRun changes nothing.
+	DryRun bool
+	// SkipCorrupt replays only the entries that follow the last corruption, because the unreadable part may have canceled any earlier entry. The WAL files
+	// are moved to the log directory, with the prefix SetAsidePrefix.
+	SkipCorrupt bool
+}
+
+// SetAsidePrefix starts the names of corrupt WAL files that were set aside.
+const SetAsidePrefix = DirName + "-corrupt-"
+
+// Report is the result of Replay.
+type Report struct {
+	// Marked is true if the log directory had a WAL or a part of its mark.
+	Marked bool
+	// Entries counts the entries that applied to a segment. Restored counts those that the segment lacked, and RestoredBytes is their size.
+	Entries, Restored, RestoredBytes int64
+	// Unmatched counts the entries whose segment is missing, is too short, or belongs to another topic. A power loss leaves such entries only for records
+	// that were never acknowledged.
+	Unmatched int64
+	// Skipped counts the readable entries that ReplayOptions.SkipCorrupt left out. SetAside lists the paths of the WAL files in that case.
+	Skipped  int64
+	SetAside []string
+}
+
+// Replay writes the entries of a log directory's WAL to their segments, fsyncs the segments, and removes the WAL and its mark. The caller must have locked
+// the log directory, and must not have opened any of its logs. Replay can be interrupted and repeated. It holds one WAL file in memory at a time.
+func Replay(fsys vfs.FS, logDir string, o ReplayOptions) (Report, error) {
+	r := &replay{fs: fsys, logDir: logDir, dir: fsys.PathJoin(logDir, DirName), o: o, released: map[string]int64{}, segments: map[string]*replayedSegment{}}
+	err := r.run()
+	if err != nil {
+		err = fmt.Errorf("replay the write-ahead log of %s: %w", logDir, err)
+	}
+	return r.report, err
+}
+
+// replay is the state of Replay. It numbers the records from 1 in the order in which they were written.
+type replay struct {
+	fs          vfs.FS
+	logDir, dir string
+	o           ReplayOptions
+	files       []fileID
+	// released has the number of each log's last release record.
+	released map[string]int64
+	// corruption is the last corruption, and beforeCorruption is the number of the last record before it.
+	corruption       error
+	beforeCorruption int64
+	segments         map[string]*replayedSegment // by path
+	report           Report
+}
+
+// replayedSegment is a segment that entries refer to.
+type replayedSegment struct {
+	usable bool
+	size   int64
+}
+
+func (r *replay) run() error {
+	if err := r.list(); err != nil || !r.report.Marked {
+		return err
+	}
+	if err := r.scan(r.noteRelease); err != nil {
+		return err
+	}
+	if r.corruption != nil && !r.o.SkipCorrupt {
+		return r.corruption
+	}
+	if err := r.scan(r.apply); err != nil || r.o.DryRun {
+		return err
+	}
+	// A segment that needed no write is fsynced too, because after a kill its records may be only in the page cache.
+	for _, path := range slices.Sorted(maps.Keys(r.segments)) {
+		if err := syncSegment(r.fs, path); err != nil {
+			return err
+		}
+	}
+	if r.corruption != nil {
+		if err := r.setAside(); err != nil {
+			return err
+		}
+	}
+	if err := removeFiles(r.fs, r.dir, r.files); err != nil {
+		return err
+	}
+	return removeMark(r.fs, r.logDir)
+}
+
+// list finds the mark and the WAL files.
+func (r *replay) list() error {
+	for _, name := range append([]string{DirName}, markFiles...) {
+		_, err := r.fs.Stat(r.fs.PathJoin(r.logDir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		r.report.Marked = r.report.Marked || err == nil
+	}
+	names, err := r.fs.List(r.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if id, ok := parseFileName(name); ok {
+			r.files = append(r.files, id)
+		} else if strings.HasSuffix(name, fileSuffix) {
+			return fmt.Errorf("%q has an unknown format; use the kvorum version that wrote it", r.fs.PathJoin(r.dir, name))
+		}
+	}
+	return nil
+}
+
+// maxReadBytes limits the memory for a WAL file that another program has enlarged.
+const maxReadBytes = 2 * defaultFileBytes
+
+// scan visits every readable record. A commit is written only after the previous one is durable, so a frame that follows a missing one proves corruption.
+func (r *replay) scan(visit func(number int64, rec *record) error) error {
+	var number int64
+	var last Commit
+	for _, id := range r.files {
+		path := r.fs.PathJoin(r.dir, id.name())
+		content, err := vfs.ReadStart(r.fs, path, maxReadBytes)
+		if err != nil {
+			return err
+		}
+		corrupt := func(f frame, what string) {
+			r.corruption = fmt.Errorf("%w: %s at position %d of %s", ErrCorrupt, what, f.position, path)
+			r.beforeCorruption = max(r.beforeCorruption, number)
+		}
+		for f := range frames(content, id.salt) {
+			if last == 0 && f.position > 0 || last != 0 && f.number != last+1 {
+				corrupt(f, "a commit is missing before the one")
+			}
+			last = f.number
+			for rest := f.records; len(rest) > 0; {
+				rec, after, ok := decodeRecord(rest)
+				if !ok {
+					corrupt(f, "invalid record in the commit")
+					break
+				}
+				number, rest = number+1, after
+				if err := visit(number, &rec); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (r *replay) noteRelease(number int64, rec *record) error {
+	if rec.kind == releaseRecord {
+		r.released[rec.Log] = number
+	}
+	return nil
+}
+
+func (r *replay) apply(number int64, rec *record) error {
+	if rec.kind != appendRecord || number < r.released[rec.Log] {
+		return nil
+	}
+	if number <= r.beforeCorruption {
+		r.report.Skipped++
+		return nil
+	}
+	path := segmentPath(r.fs, r.logDir, rec.Log, rec.Segment)
+	s, err := r.segment(path, &rec.Entry)
+	if err != nil {
+		return err
+	}
+	if !s.usable || rec.Position > s.size {
+		r.report.Unmatched++
+		return nil
+	}
+	r.report.Entries++
+	s.size = max(s.size, rec.Position+int64(len(rec.Data)))
+	return r.restore(path, &rec.Entry)
+}
+
+// segment returns the state of an entry's segment. Only a different topic ID proves that a partition directory belongs to another topic.
+func (r *replay) segment(path string, e *Entry) (*replayedSegment, error) {
+	if s := r.segments[path]; s != nil {
+		return s, nil
+	}
+	s := new(replayedSegment)
+	r.segments[path] = s
+	info, err := r.fs.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	id, ok, err := checkpoint.ReadTopicID(r.fs, r.fs.PathDir(path))
+	if err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
+		return nil, err
+	}
+	s.usable, s.size = !ok || id == e.TopicID, info.Size()
+	return s, nil
+}
+
+// restore writes an entry to its segment unless the segment already has those bytes. Intact segments thus keep their modification times, which retention and
+// the detection of restored backups depend on.
+func (r *replay) restore(path string, e *Entry) (err error) {
+	var f vfs.File
+	if r.o.DryRun {
+		f, err = r.fs.Open(path)
+	} else {
+		f, err = vfs.OpenReadWrite(r.fs, path)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	found := make([]byte, len(e.Data))
+	n, err := f.ReadAt(found, e.Position)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if bytes.Equal(found[:n], e.Data) {
+		return nil
+	}
+	r.report.Restored++
+	r.report.RestoredBytes += int64(len(e.Data))
+	if r.o.DryRun {
+		return nil
+	}
+	_, err = f.WriteAt(e.Data, e.Position)
+	return err
+}
+
+// setAside moves the WAL files to the log directory, oldest first. Both implementations ignore unknown files there.
+func (r *replay) setAside() error {
+	for _, id := range r.files {
+		to := r.fs.PathJoin(r.logDir, SetAsidePrefix+id.name())
+		if err := r.fs.Rename(r.fs.PathJoin(r.dir, id.name()), to); err != nil {
+			return err
+		}
+		if err := errors.Join(syncDir(r.fs, r.logDir), syncDir(r.fs, r.dir)); err != nil {
+			return err
+		}
+		r.report.SetAside = append(r.report.SetAside, to)
+	}
+	return nil
+}
