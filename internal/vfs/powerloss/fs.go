@@ -20,6 +20,7 @@ import (
 // FS is the operating system's file system with a journal of unsynced changes.
 type FS struct {
 	pebblevfs.FS
+	killSwitch
 	dir  string // journal directory
 	boot string // appended to the boot ID: the number of power losses so far
 	// longest is the argument of Freeze, or 0 if the disk never freezes.
@@ -99,13 +100,14 @@ func (s *FS) Open(path string, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return f, err
 	}
-	return s.wrap(f, nil)
+	return s.wrap(path, f, nil)
 }
 
 // OpenReadWrite opens a file, creating it if necessary.
 func (s *FS) OpenReadWrite(path string, c pebblevfs.DiskWriteCategory, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	if _, err := os.Lstat(path); err == nil {
-		return s.wrap(s.FS.OpenReadWrite(path, c, o...))
+		f, err := s.FS.OpenReadWrite(path, c, o...)
+		return s.wrap(path, f, err)
 	}
 	return s.changeAndOpen(change{Kind: made, Path: path}, path, func() (vfs.File, error) { return s.FS.OpenReadWrite(path, c, o...) })
 }
@@ -121,11 +123,11 @@ func (s *FS) ReuseForWrite(from, to string, c pebblevfs.DiskWriteCategory) (vfs.
 // changeAndOpen journals a directory change that also opens a file.
 func (s *FS) changeAndOpen(c change, path string, open func() (vfs.File, error)) (f vfs.File, err error) {
 	err = s.change(c, path, func() (err error) { f, err = open(); return err })
-	return s.wrap(f, err)
+	return s.wrap(path, f, err)
 }
 
 // wrap returns a handle that journals writes to f.
-func (s *FS) wrap(f vfs.File, err error) (vfs.File, error) {
+func (s *FS) wrap(path string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +143,7 @@ func (s *FS) wrap(f vfs.File, err error) (vfs.File, error) {
 		s.inodes[stat.Ino] = n
 	}
 	n.open++
-	return &file{File: f, fs: s, inode: n, id: stat.Ino}, nil
+	return &file{File: f, fs: s, inode: n, id: stat.Ino, path: absolute(path)}, nil
 }
 
 // file is an open file whose writes are journaled.
@@ -150,7 +152,8 @@ type file struct {
 	fs    *FS
 	inode *inode
 	id    uint64
-	at    int64 // position for Read and Write
+	path  string // as of the time when the file was opened
+	at    int64  // position for Read and Write
 }
 
 func (f *file) Read(p []byte) (int, error) {
@@ -159,10 +162,18 @@ func (f *file) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// before must precede a change to the bytes [from, to). f.inode.mu must be held.
+func (f *file) before(from, to int64) error {
+	if err := f.fs.countCall(); err != nil {
+		return err
+	}
+	return f.inode.before(f.File, from, to)
+}
+
 func (f *file) Write(p []byte) (int, error) {
 	f.inode.mu.Lock()
 	defer f.inode.mu.Unlock()
-	if err := f.inode.before(f.File, f.at, f.at+int64(len(p))); err != nil {
+	if err := f.before(f.at, f.at+int64(len(p))); err != nil {
 		return 0, err
 	}
 	n, err := f.File.Write(p)
@@ -173,7 +184,7 @@ func (f *file) Write(p []byte) (int, error) {
 func (f *file) WriteAt(p []byte, at int64) (int, error) {
 	f.inode.mu.Lock()
 	defer f.inode.mu.Unlock()
-	if err := f.inode.before(f.File, at, at+int64(len(p))); err != nil {
+	if err := f.before(at, at+int64(len(p))); err != nil {
 		return 0, err
 	}
 	return f.File.WriteAt(p, at)
@@ -196,14 +207,25 @@ func (f *file) Truncate(size int64) error {
 	if err != nil {
 		return err
 	}
-	if err := f.inode.before(f.File, size, max(size, info.Size())); err != nil {
+	if err := f.before(size, max(size, info.Size())); err != nil {
 		return err
 	}
 	return f.File.(interface{ Truncate(size int64) error }).Truncate(size)
 }
 
-func (f *file) Sync() error     { f.fs.waitForStall(); return f.inode.sync(f.File, f.File.Sync) }
-func (f *file) SyncData() error { f.fs.waitForStall(); return f.inode.sync(f.File, f.File.SyncData) }
+func (f *file) Sync() error     { return f.sync(f.File.Sync) }
+func (f *file) SyncData() error { return f.sync(f.File.SyncData) }
+
+func (f *file) sync(do func() error) error {
+	f.fs.waitForStall()
+	if err := f.fs.countCall(); err != nil {
+		return err
+	}
+	if err := f.fs.injectFailure(f.path); err != nil {
+		return err
+	}
+	return f.inode.sync(f.File, do)
+}
 
 // SyncTo guarantees nothing, like the operating system's implementation.
 func (f *file) SyncTo(int64) (fullSync bool, err error) { return false, nil }

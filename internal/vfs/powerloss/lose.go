@@ -149,11 +149,18 @@ func loseNames(dir string, random *rand.Rand, lost *Lost) error {
 			kept[d] = random.IntN(byDir[d] + 1)
 		}
 	}
-	for _, c := range slices.Backward(pending) {
+	survives := make([]bool, len(pending))
+	for i, c := range pending {
 		d := filepath.Dir(c.Path)
-		byDir[d]--
-		if byDir[d] < kept[d] {
+		survives[i] = kept[d] > 0
+		kept[d]--
+	}
+	for i, c := range slices.Backward(pending) {
+		if survives[i] {
 			continue
+		}
+		if c.Kind == renamed {
+			relocate(pending[:i], c.Path, c.From)
 		}
 		lost.Names++
 		if err := c.undo(dir); err != nil {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"kvorum/internal/vfs"
@@ -37,6 +38,9 @@ type change struct {
 
 // change journals a change and then performs it. path is the file being replaced or removed, which is preserved until the change is on disk.
 func (s *FS) change(c change, path string, do func() error) error {
+	if err := s.countCall(); err != nil {
+		return err
+	}
 	c.Path, c.From = absolute(c.Path), absolute(c.From)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,8 +55,28 @@ func (s *FS) change(c change, path string, do func() error) error {
 	if err := s.write(c); err != nil {
 		return err
 	}
-	s.pending = append(s.pending, c)
+	s.pending = c.appendTo(s.pending)
 	return do() // undo treats a failed change as one that never happened
+}
+
+// appendTo adds c to the unsynced changes. If c renames a directory, the changes inside it follow, so that they do not affect a later directory with the
+// old name.
+func (c change) appendTo(pending []change) []change {
+	if c.Kind == renamed {
+		relocate(pending, c.From, c.Path)
+	}
+	return append(pending, c)
+}
+
+// relocate updates the changes below a directory that was renamed.
+func relocate(changes []change, from, to string) {
+	for i := range changes {
+		for _, path := range []*string{&changes[i].Path, &changes[i].From} {
+			if rest, below := strings.CutPrefix(*path, from+"/"); below {
+				*path = filepath.Join(to, rest)
+			}
+		}
+	}
 }
 
 // absolute resolves a path for the journal, because Lose runs in a process with another working directory.
@@ -138,6 +162,9 @@ func (d *directory) SyncData() error { return d.Sync() }
 
 func (d *directory) Sync() error {
 	d.fs.waitForStall()
+	if err := d.fs.countCall(); err != nil {
+		return err
+	}
 	d.fs.mu.Lock()
 	covered := d.fs.sequence
 	d.fs.mu.Unlock()
@@ -217,7 +244,7 @@ func readChanges(dir string) ([]change, error) {
 		if c.Kind == synced {
 			pending = c.leaves(pending)
 		} else {
-			pending = append(pending, c)
+			pending = c.appendTo(pending)
 		}
 	}
 	return pending, nil
