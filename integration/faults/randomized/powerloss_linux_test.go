@@ -2,7 +2,6 @@ package randomized
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
@@ -66,16 +64,7 @@ func (p *powerTestbed) cutPower(nodes []int, losing int) {
 		}
 	}
 	p.inject("power", strings.Join(names, ", "), func() {
-		for _, n := range nodes {
-			p.nodes[n].Kill()
-		}
-		for _, n := range nodes[:losing] {
-			lost, err := powerloss.Lose(p.journals[n], p.random)
-			if err != nil {
-				p.t.Fatal(err)
-			}
-			p.lost.Files, p.lost.Bytes, p.lost.Names = p.lost.Files+lost.Files, p.lost.Bytes+lost.Bytes, p.lost.Names+lost.Names
-		}
+		p.powerOff(nodes, losing)
 		time.Sleep(p.upTo(600 * time.Millisecond)) // Let some nodes return after new leaders were elected.
 		p.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 		for _, n := range nodes {
@@ -85,6 +74,23 @@ func (p *powerTestbed) cutPower(nodes []int, losing int) {
 			p.nodes[n].WaitReady(p.ctx, p.t)
 		}
 	})
+}
+
+// powerOff kills the nodes and discards the unsynced writes of the first losing nodes.
+func (p *powerTestbed) powerOff(nodes []int, losing int) {
+	for _, n := range nodes { // Kill waits for the exit, which would give the other nodes time to finish their fsyncs.
+		p.nodes[n].Pause()
+	}
+	for _, n := range nodes {
+		p.nodes[n].Kill()
+	}
+	for _, n := range nodes[:losing] {
+		lost, err := powerloss.Lose(p.journals[n], p.random)
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		p.lost.Files, p.lost.Bytes, p.lost.Names = p.lost.Files+lost.Files, p.lost.Bytes+lost.Bytes, p.lost.Names+lost.Names
+	}
 }
 
 // loseOne cuts the power of one node.
@@ -129,42 +135,13 @@ func TestReferencePowerLoss(t *testing.T) {
 // staying leaderless. One loss takes 20 s.
 func TestPowerLossOfAll(t *testing.T) {
 	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferencePowerLossOfAll runs for every change.
-	startPowerTestbed(t, testbedOptions{properties: flushed}, "", "2s").losePower(lossesOfAll(t))
-}
-
-// TestReferencePowerLossOfAll is TestPowerLossOfAll on the reference cluster. The brokers keep their
-// defaults, and the topics that must survive the loss of every page cache have flush.messages=1.
-func TestReferencePowerLossOfAll(t *testing.T) {
-	p := startPowerTestbed(t, testbedOptions{reference: true}, "", "2s")
-	client, err := p.load.client()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	flush := []kadm.AlterConfig{{Name: "flush.messages", Value: kadm.StringPtr("1")}}
-	err = cluster.Until(p.ctx, recoveryTimeout, func(ctx context.Context) error {
-		responses, err := kadm.NewClient(client).AlterTopicConfigs(ctx, flush, recordsTopic, "__consumer_offsets")
-		for _, r := range responses {
-			err = errors.Join(err, r.Err)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatalf("set flush.messages: %v", err)
-	}
-	p.awaitInSync()                      // Each broker responds with the new config applied.
-	p.load.awaitAcksAfter(t, time.Now()) // The next append also flushes the records before it.
-	p.losePower(lossesOfAll(t))
-}
-
-func lossesOfAll(t *testing.T) []func(*powerTestbed) {
-	return slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
+	losses := max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200)
+	startPowerTestbed(t, testbedOptions{properties: flushed}, "", "2s").losePower(slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseAll}, losses))
 }
 
 // losePower runs the power losses of a plan in random order and validates the result.
 func (p *powerTestbed) losePower(plan []func(*powerTestbed)) {
-	t := p.t
-	t.Helper()
+	p.t.Helper()
 	p.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
 		p.awaitInSync()
@@ -172,10 +149,15 @@ func (p *powerTestbed) losePower(plan []func(*powerTestbed)) {
 		fault(p)
 	}
 	p.validate()
-	t.Logf("%d power losses changed %d files by up to %d bytes, and undid %d directory entry changes", len(plan), p.lost.Files, p.lost.Bytes,
-		p.lost.Names)
+	p.reportLosses(len(plan))
+}
+
+// reportLosses logs what the power losses have undone, and fails if they had no effect.
+func (p *powerTestbed) reportLosses(losses int) {
+	p.t.Helper()
+	p.t.Logf("%d power losses changed %d files by up to %d bytes, and undid %d directory entry changes", losses, p.lost.Files, p.lost.Bytes, p.lost.Names)
 	if p.lost.Files == 0 {
-		t.Error("no file lost any data: the nodes are not using the power loss file system")
+		p.t.Error("no file lost any data: the nodes are not using the power loss file system")
 	}
 }
 

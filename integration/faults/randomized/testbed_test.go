@@ -33,6 +33,7 @@ type testbed struct {
 	ctx       context.Context
 	network   *network.Network
 	secured   *cluster.Secured // nil for an unsecured cluster
+	shell     *cluster.Shell   // nil except in the reference cluster
 	nodes     []cluster.Server
 	addresses []string // listener address of each node
 	load      *nodeLoad
@@ -43,12 +44,13 @@ type testbed struct {
 
 // testbedOptions configures a testbed. The zero value is six unsecured nodes built from this tree.
 type testbedOptions struct {
-	reference  bool                    // Use the README's three combined nodes instead of six. Only binary and wrap apply.
+	reference  bool                    // Use the README's three combined nodes instead of six. Only binary, wrap and prepare apply.
 	secured    bool                    // Use TLS and SASL on every connection, with reauthentication every few seconds.
 	apache     []*peer.Kit             // The releases of the last brokers, which run Apache Kafka.
 	binary     string                  // An alternative kvorum binary.
 	wrap       func(host int) []string // Returns the command prefix for a node.
 	properties map[string]string       // Additional configs.
+	prepare    func(*testbed)          // Runs after the nodes have started and before the clients start.
 }
 
 // startDefaultTestbed starts three controllers, three brokers and the clients.
@@ -70,6 +72,9 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 		m.binary = cluster.Binary(t)
 	}
 	start(s, m, places)
+	if m.prepare != nil {
+		m.prepare(s)
+	}
 	s.startLoad()
 	return s
 }
@@ -100,6 +105,15 @@ func (s *testbed) startLoad() {
 	s.began = time.Now()
 }
 
+// client returns a new client, which the caller must close.
+func (s *testbed) client(options ...kgo.Opt) *kgo.Client {
+	client, err := s.load.client(options...)
+	if err != nil {
+		panic(err) // The options are invalid.
+	}
+	return client
+}
+
 // firstBroker returns the index of the first broker in nodes. The brokers are the last nodes.
 func (s *testbed) firstBroker() int { return len(s.nodes) - numBrokers }
 
@@ -111,7 +125,7 @@ func (s *testbed) startReference(m testbedOptions, places []cluster.Place) {
 func (s *testbed) startDeployment(d *cluster.Deployment) {
 	s.t.Helper()
 	d.Start(s.ctx)
-	s.ctx, s.addresses = d.Context(s.ctx), d.Bootstrap()
+	s.ctx, s.addresses, s.shell = d.Context(s.ctx), d.Bootstrap(), d.Shell
 	for _, n := range d.Nodes {
 		s.nodes = append(s.nodes, n)
 	}

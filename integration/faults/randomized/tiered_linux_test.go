@@ -53,7 +53,6 @@ type nodeFault func(host int) (what string, do func())
 // still reaches the bucket during a network partition.
 type tieredTestbed struct {
 	*copiers
-	shell     *cluster.Shell
 	client    *tiering.Client
 	bulk      *tiering.Topic
 	store     *tiering.Store
@@ -116,7 +115,7 @@ func startTieredTestbed(t *testing.T) *tieredTestbed {
 	}
 	base.startDeployment(d)
 	base.startLoad()
-	s := &tieredTestbed{copiers: startCopiers(base), shell: d.Shell, store: store, proxy: proxy, replayed: map[history.Position]string{}}
+	s := &tieredTestbed{copiers: startCopiers(base), store: store, proxy: proxy, replayed: map[history.Position]string{}}
 	s.client = tiering.Connect(t, base.load.options()...)
 	s.transport = &http.Transport{}
 	t.Cleanup(s.transport.CloseIdleConnections)

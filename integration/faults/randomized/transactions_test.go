@@ -81,15 +81,6 @@ func startCopiers(s *testbed) *copiers {
 	return c
 }
 
-// client returns a new client, which the caller must close.
-func (c *copiers) client(options ...kgo.Opt) *kgo.Client {
-	client, err := c.load.client(options...)
-	if err != nil {
-		panic(err) // The options are invalid.
-	}
-	return client
-}
-
 // order produces orders. A record whose request failed may still be in the log, and is then copied too.
 func (c *copiers) order(ctx context.Context) {
 	client := c.client(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())
