@@ -51,6 +51,8 @@ func (b *Broker) RecordControllerContact(sent time.Time, end kafka.Offset) {
 var faultMetrics = []metric[*Broker]{
 	gauge("kvorum_broker_unreachable_brokers", "Leaders and followers that this broker cannot reach and that are not fenced.",
 		func(b *Broker) int { return len(b.faults.Unreachable()) }),
+	gauge("kvorum_broker_parked_peers", "Leaders and followers with which all replica fetches are parked, because the shared partitions are idle.",
+		func(b *Broker) int { return b.faults.ParkedPeers() }),
 	gauge("kvorum_broker_lease_expired", "1 if the broker's metadata may be stale, so that acks=1 writes wait for the in-sync followers, otherwise 0.",
 		func(b *Broker) int {
 			if b.replicas.LeaseExpired() {

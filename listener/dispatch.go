@@ -23,6 +23,7 @@ import (
 type dispatcher struct {
 	resume      chan struct{} // capacity 1; wakes an idle goroutine to read
 	turn        chan struct{} // capacity 1; passes the turn to the reader
+	queued      chan struct{} // capacity 1; holds a value while the reader waits for the turn, and after it has stopped reading
 	readDone    chan struct{} // closed when no more requests are read
 	peerClosed  chan struct{} // closed when the peer has stopped sending while a write request is still in flight
 	lastIsWrite bool          // the latest request is a write (see frame.isWrite); owned by the reader
@@ -38,7 +39,18 @@ type dispatcher struct {
 const maxInFlight = 32
 
 func newDispatcher() dispatcher {
-	return dispatcher{resume: make(chan struct{}, 1), turn: make(chan struct{}, 1), readDone: make(chan struct{}), peerClosed: make(chan struct{}), hasTurn: true}
+	return dispatcher{
+		resume: make(chan struct{}, 1), turn: make(chan struct{}, 1), queued: make(chan struct{}, 1),
+		readDone: make(chan struct{}), peerClosed: make(chan struct{}), hasTurn: true,
+	}
+}
+
+// signalQueued tells a handler that waits on Request.Interrupted to respond.
+func (t *dispatcher) signalQueued() {
+	select {
+	case t.queued <- struct{}{}:
+	default:
+	}
 }
 
 // busy reports whether any request is in flight.
@@ -50,6 +62,7 @@ func (c *conn) work(ctx context.Context) {
 		f := c.next(ctx)
 		if f == nil {
 			close(c.dispatcher.readDone)
+			c.dispatcher.signalQueued()
 			if c.dispatcher.busy() {
 				c.awaitEnd() // cancels the in-flight requests if the client disconnects
 			}
@@ -111,11 +124,16 @@ func (c *conn) awaitTurn(ctx context.Context) bool {
 	if c.dispatcher.hasTurn {
 		return true
 	}
+	c.dispatcher.signalQueued()
 	select {
 	case <-c.dispatcher.turn:
 		c.dispatcher.hasTurn = true
 	case <-ctx.Done():
 	case <-c.l.draining:
+	}
+	select {
+	case <-c.dispatcher.queued: // the signal was not meant for the next request
+	default:
 	}
 	return c.dispatcher.hasTurn
 }

@@ -85,6 +85,13 @@ func (r *Request) ShortWaitContext(ctx context.Context, maxWait time.Duration) c
 	return ctx
 }
 
+// Interrupted returns a channel that receives one value when the client sends another request or the listener drains. A handler that waits for longer than
+// the protocol specifies must respond then.
+func (r *Request) Interrupted() <-chan struct{} {
+	r.exchange.handOffRead()
+	return r.exchange.conn.dispatcher.queued
+}
+
 // requester returns the sender of the request for the audit.
 func (r *Request) requester() Requester {
 	return Requester{Principal: r.Principal, Client: r.Client.Addr(), Listener: r.Listener}

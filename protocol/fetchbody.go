@@ -30,7 +30,9 @@ func AppendFetch(body *Body, resp *kmsg.FetchResponse, records []Source) {
 		panic(fmt.Sprintf("protocol: %d more sources than partitions in a Fetch response", len(e.records)))
 	}
 	if e.flexible {
+		e.uvarint(min(len(resp.Brokers), 1) + resp.UnknownTags.Len()) // number of tagged fields
 		e.nodes(resp.Brokers)
+		body.Bytes = resp.UnknownTags.AppendEach(body.Bytes)
 	}
 }
 
@@ -179,11 +181,10 @@ func bit(set bool) int {
 	return 0
 }
 
-// nodes writes the response's only tagged field, the endpoints of the leaders. The field is defined for version 16 and later, but as a tagged field
+// nodes writes the tagged field with the endpoints of the leaders, if there are any. The field is defined for version 16 and later, but as a tagged field
 // it may be sent from version 12.
 func (e *fetchEncoder) nodes(nodes []kmsg.FetchResponseBroker) {
 	if len(nodes) == 0 {
-		e.uvarint(0)
 		return
 	}
 	inner := fetchEncoder{body: &Body{}, flexible: true}
@@ -200,8 +201,7 @@ func (e *fetchEncoder) nodes(nodes []kmsg.FetchResponseBroker) {
 		}
 		inner.uvarint(0)
 	}
-	e.uvarint(1) // number of tagged fields
-	e.uvarint(0)
+	e.uvarint(0) // tag
 	e.uvarint(len(inner.body.Bytes))
 	e.body.Bytes = append(e.body.Bytes, inner.body.Bytes...)
 }

@@ -47,6 +47,8 @@ type Observer interface {
 	SetStoppedPeers([]kafka.BrokerID)
 	// Reconnect is called when a peer is no longer unreachable. Connections to the peer may still be waiting for a TCP retransmission.
 	Reconnect(kafka.BrokerID)
+	// Unpark is called when the result of MayPark may have changed. It must end all parked fetches.
+	Unpark()
 }
 
 // Monitor is the shell around a core.Detector. It is safe for concurrent use.
@@ -92,6 +94,33 @@ func (m *Monitor) RecordResponse(peer kafka.BrokerID) {
 	m.detector.RecordResponse(peer, m.nowMs())
 }
 
+// MayPark reports whether the replica fetches of a link may be parked.
+func (m *Monitor) MayPark(l core.Link) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.detector.MayPark(l)
+}
+
+// Park records that one of a link's fetchers causes no traffic for up to maxWait. The caller must call unpark when traffic is expected again. Further calls
+// of unpark do nothing.
+func (m *Monitor) Park(l core.Link, fetchers int, maxWait time.Duration) (unpark func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.detector.Park(l, fetchers, m.nowMs()+maxWait.Milliseconds())
+	return sync.OnceFunc(func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.detector.Unpark(l, m.nowMs())
+	})
+}
+
+// ParkedPeers returns the number of leaders and followers with which all replica fetches are parked.
+func (m *Monitor) ParkedPeers() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.detector.ParkedPeers(m.nowMs())
+}
+
 // DiskStalled reports whether one of the broker's disks was stalled at the last tick.
 func (m *Monitor) DiskStalled() bool { return m.diskStalled.Load() }
 
@@ -104,6 +133,9 @@ func (m *Monitor) Run(ctx context.Context, observer Observer) {
 		m.mu.Lock()
 		out, im, stopped := m.detector.Tick(m.nowMs()), m.image, m.detector.Stopped()
 		m.mu.Unlock()
+		if out.Unpark {
+			observer.Unpark()
+		}
 		for _, id := range out.Probe {
 			work.Go(func() { m.probe(ctx, im.Broker(id)) })
 		}

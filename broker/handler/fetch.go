@@ -48,6 +48,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		f.buildEmptyResponse()
 	} else {
 		f.buildResponse()
+		f.allowParking()
 	}
 	body := new(protocol.Body)
 	protocol.AppendFetch(body, f.res, f.records)
@@ -139,7 +140,7 @@ func (f *fetchOp) buildEmptyResponse() {
 func (f *fetchOp) read(ctx context.Context) {
 	f.collect(f.plan.parts)
 	o := f.options()
-	if len(f.in) > 0 || o.Idle != nil && len(f.rejected) == 0 {
+	if !f.park(ctx, &o) && (len(f.in) > 0 || o.Idle != nil && len(f.rejected) == 0) {
 		f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
 	}
 	if f.collect(f.plan.changedPartitions()); len(f.in) > len(f.results) {

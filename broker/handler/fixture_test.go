@@ -45,6 +45,7 @@ type fixture struct {
 	t        testing.TB
 	dirs     *logdirs.Dirs
 	replicas *replica.Partitions
+	faults   parkingMonitor
 	handlers *Handlers
 	bound    *protocol.Handlers[listener.Handler]
 	image    atomic.Pointer[image.Image]
@@ -82,6 +83,7 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 	}
 	w.replicas = replica.New(replica.Config{
 		Self: self, Dirs: w.dirs, FS: fs, Clock: clock.System, Log: slog.New(slog.DiscardHandler), LagMax: 30 * time.Second, Controller: w,
+		Faults: &w.faults,
 	})
 	t.Cleanup(func() {
 		if err := w.dirs.Close(epochOf(self)); err != nil {

@@ -101,6 +101,9 @@ type Replicas interface {
 	Lookup(kafka.TopicPartition) (*replica.Partition, error)
 	Produce(context.Context, replica.ProduceOptions, []replica.ProducePartition, []replica.ProduceResult) []replica.ProduceResult
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
+	// ParkingLimit and Park hold the fetches of idle followers.
+	ParkingLimit(follower kafka.BrokerID) time.Duration
+	Park(context.Context, *replica.FetchOptions, protocol.ParkingOffer) bool
 	// Guard returns the verification guard that is required to append a transactional batch.
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.GuardRequest) (kafka.Guard, error)
 	// Load describes a replica, whose files have the given size, for DescribeLoad.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,6 +15,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -26,6 +28,8 @@ type fetcher struct {
 	logger *slog.Logger
 
 	wake chan struct{} // capacity 1; signals that posted is not empty
+	// hasPartitions is true while states is not empty.
+	hasPartitions atomic.Bool
 
 	mu     sync.Mutex
 	posted map[*Partition]fetchChange
@@ -37,6 +41,8 @@ type fetcher struct {
 	fastPoll bool
 	// interruption is the most urgent change for which cancelTimer was set.
 	interruption fetchChange
+	// recall makes the leader respond to the in-flight fetch. It is nil unless that fetch may be parked.
+	recall context.CancelFunc
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
 	abort context.CancelFunc
 
@@ -48,6 +54,7 @@ type fetcher struct {
 	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
 	failures      int                      // consecutive failures of the source broker
 	fastPollUntil time.Time                // more partitions are expected until this time
+	parkFor       time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
 	sweepAt       time.Time                // next time at which all partitions are checked
 }
 
@@ -117,8 +124,11 @@ func (f *fetcher) post(p *Partition, change fetchChange) {
 	}
 }
 
-// interrupt cancels the in-flight fetch, if there is one, as soon as a change requires. The caller must hold mu.
+// interrupt ends the in-flight fetch, if there is one, as soon as a change requires. The caller must hold mu.
 func (f *fetcher) interrupt(change fetchChange) {
+	if f.recall != nil && change != stopFetching {
+		f.recall()
+	}
 	if f.cancelFetch == nil || change <= f.interruption {
 		return
 	}
@@ -163,7 +173,7 @@ func (f *fetcher) fetchUntilDone(ctx context.Context) {
 	defer f.disconnect()
 	for ctx.Err() == nil {
 		f.receive()
-		if len(f.states) == 0 {
+		if f.hasPartitions.Store(len(f.states) > 0); len(f.states) == 0 {
 			f.disconnect()
 			f.sleep(ctx, -1)
 			continue
@@ -311,6 +321,7 @@ func (f *fetcher) disconnect() {
 		f.link.Close()
 		f.link = nil
 	}
+	f.parkFor = 0
 	f.session.reset(f.states)
 }
 
@@ -378,11 +389,16 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if err := f.connect(ctx); err != nil {
 		return 0, err
 	}
-	req, parked := f.request(epoch)
+	req, wait := f.request(epoch)
 	if req == nil {
-		return f.nextDelay(parked), nil
+		return f.nextDelay(wait), nil
 	}
-	resp, err := f.send(ctx, req, true)
+	var resp kmsg.Response
+	if f.parkFor > 0 {
+		resp, err = f.sendParked(ctx, req)
+	} else {
+		resp, err = f.send(ctx, req, true)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -393,6 +409,7 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if !ok {
 		return 0, fmt.Errorf("unexpected %T in response to a Fetch request", resp)
 	}
+	f.parkFor = protocol.AllowedParking(response)
 	switch code := errcode.Code(response.ErrorCode); code {
 	case errcode.None:
 	case errcode.FetchSessionIDNotFound, errcode.InvalidFetchSessionEpoch, errcode.FetchSessionTopicIDError:

@@ -24,8 +24,9 @@ type source struct {
 	dialed   chan string
 	requests chan kmsg.Request
 	answers  chan kmsg.Response
-	dialing  func() // if not nil, called once during the first Dial
-	session  int32  // session ID in its responses
+	recalls  chan context.Context // receives the interrupt of each parked fetch
+	dialing  func()               // if not nil, called once during the first Dial
+	session  int32                // session ID in its responses
 }
 
 // follows connects the world's fetchers to a new source.
@@ -54,6 +55,11 @@ func (s *source) Dial(_ context.Context, to kafka.Endpoint) (Link, error) {
 }
 
 func (s *source) Close() {}
+
+func (s *source) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error) {
+	s.recalls <- interrupt
+	return s.Do(ctx, req)
+}
 
 func (s *source) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	select {

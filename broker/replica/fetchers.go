@@ -43,6 +43,8 @@ type Link interface {
 	// Do sends req at the highest version that both sides support and returns the response, whose byte slices are valid until the next Do. After any
 	// error, including ctx's, the link is unusable.
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+	// DoInterruptible is like Do. When interrupt is done, it makes a leader that has allowed parking respond immediately, and the link stays usable.
+	DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close()
 }
 

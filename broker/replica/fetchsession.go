@@ -102,7 +102,7 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	if s.epoch == 0 {
 		req.ForgottenTopics = nil
 	}
-	if f.ps.clock.Now().Before(f.fastPollUntil) {
+	if f.ps.clock.Now().Before(f.fastPollUntil) && f.parkFor == 0 {
 		wait = min(wait, fastPollWait)
 	}
 	req.SessionID, req.SessionEpoch = s.id, s.epoch

@@ -23,6 +23,8 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 		case <-o.Idle.wakeChan():
 			runtime.Gosched()
 			last = true
+		case <-o.Interrupted:
+			last = true
 		case <-timer.C():
 			last = true
 		case <-ctx.Done():

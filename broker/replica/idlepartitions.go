@@ -2,6 +2,7 @@ package replica
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"kvorum/internal/kafka"
 )
@@ -13,6 +14,8 @@ import (
 // only until the partition changes.
 type IdlePartitions struct {
 	wake chan struct{} // capacity 1; signals that changed is not empty
+	// parkedUntilMs is when the follower's latest parked fetch has ended or will end. It is 0 if no fetch was parked.
+	parkedUntilMs atomic.Int64
 
 	mu      sync.Mutex // acquired under a partition's mu
 	changed []*Partition
@@ -88,6 +91,7 @@ func (s *IdlePartitions) wakeChan() <-chan struct{} {
 // changed records that the result or the effect of a fetch from the partition may now be different. The caller must hold mu.
 func (p *Partition) changed() {
 	p.changes++
+	p.creditParked()
 	for _, s := range p.idleIn {
 		s.set.markChanged(p)
 	}

@@ -102,5 +102,8 @@ func (ps *Partitions) redirectConsumer(out []FetchResult) {
 func (p *Partition) redirectsConsumers(nowMs int64, expired *leaseState) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.creditParked() {
+		p.changed() // only the next fetch shows whether the follower is still there
+	}
 	return p.leader != nil && p.leader.RedirectsConsumers(nowMs, expired.stopped)
 }

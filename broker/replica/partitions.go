@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	faultscore "kvorum/broker/faults/core"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
@@ -63,6 +64,8 @@ type Config struct {
 type FaultMonitor interface {
 	RecordFetch(follower kafka.BrokerID) (reachable bool)
 	RecordResponse(leader kafka.BrokerID)
+	MayPark(faultscore.Link) bool
+	Park(l faultscore.Link, fetchers int, maxWait time.Duration) (unpark func())
 	DiskStalled() bool
 }
 
@@ -83,6 +86,7 @@ type Partitions struct {
 	faults         FaultMonitor
 	slowFollowerMs int64
 	sampled        sampledPartitions
+	unparked       atomic.Pointer[chan struct{}] // closed and replaced by Unpark
 
 	remote         *reader.Reader
 	remoteTuning   atomic.Pointer[config.RemoteTuning]
@@ -140,6 +144,7 @@ func New(c Config) *Partitions {
 	ps.remote, ps.bootstrapSlots = c.Remote, make(chan struct{}, maxBootstraps)
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = newFetchers(ps)
+	ps.unparked.Store(new(make(chan struct{})))
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)
 	ps.image.Store(image.Empty())

@@ -26,6 +26,10 @@ func (r directPeer) Endpoint() string                                   { return
 func (r directPeer) Dial(context.Context, kafka.Endpoint) (Link, error) { return r, nil }
 func (r directPeer) Close()                                             {}
 
+func (r directPeer) DoInterruptible(ctx, _ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.Do(ctx, req)
+}
+
 func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	switch req := sent(req).(type) {
 	case *kmsg.FetchRequest:

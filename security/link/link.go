@@ -3,6 +3,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,6 +125,12 @@ func (c *Conn) Close() { c.socket.Close() }
 // Do sends a request and returns its response, which has the request's API and version. If ctx is done, Do is interrupted and returns the cause. For
 // a response that may be large, use a context from clock.WithIdleTimeout. After any error other than ErrNoVersion, the connection is unusable.
 func (c *Conn) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.DoInterruptible(ctx, nil, req)
+}
+
+// DoInterruptible is like Do, for a request that the peer holds until the next request arrives. When interrupt is done, it sends ApiVersions as that next
+// request and discards the response. Unlike the end of ctx, this keeps the connection usable. interrupt may be nil.
+func (c *Conn) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if !c.reauthAt.IsZero() && !time.Now().Before(c.reauthAt) {
 		if err := c.startSession(ctx); err != nil {
 			return nil, err
@@ -136,7 +143,7 @@ func (c *Conn) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) 
 		}
 		req.SetVersion(version)
 	}
-	return c.exchange(ctx, req)
+	return c.exchangeInterruptible(ctx, interrupt, req)
 }
 
 // highestVersion returns the highest version of a request that both sides support.
@@ -162,6 +169,10 @@ func (c *Conn) failed(req kmsg.Request, err error) error {
 var longAgo = time.Unix(1, 0)
 
 func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.exchangeInterruptible(ctx, nil, req)
+}
+
+func (c *Conn) exchangeInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := context.Cause(ctx); err != nil {
 		return nil, c.failed(req, err)
 	}
@@ -170,7 +181,7 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 		defer c.interrupts.Done()
 		c.socket.SetDeadline(longAgo) // fails only on a closed socket, which has no pending I/O
 	})
-	resp, err := c.roundTrip(clock.TrackProgress(ctx, c.socket), req)
+	resp, err := c.roundTrip(interrupt, clock.TrackProgress(ctx, c.socket), req)
 	if unhook() {
 		c.interrupts.Done()
 	} else {
@@ -189,7 +200,7 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 	return resp, nil
 }
 
-func (c *Conn) roundTrip(socket io.ReadWriter, req kmsg.Request) (kmsg.Response, error) {
+func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req kmsg.Request) (kmsg.Response, error) {
 	c.correlation++
 	c.out = protocol.AppendRequest(c.out[:0], c.correlation, &c.options.ClientID, req)
 	if _, err := socket.Write(c.out); err != nil {
@@ -198,6 +209,28 @@ func (c *Conn) roundTrip(socket io.ReadWriter, req kmsg.Request) (kmsg.Response,
 	if !c.options.Reuse {
 		c.out = nil
 	}
+	if interrupt == nil {
+		return c.receive(socket, req)
+	}
+	next, sent := NewAPIVersionsRequest(), make(chan error, 1)
+	withdraw := context.AfterFunc(interrupt, func() {
+		_, err := socket.Write(protocol.AppendRequest(nil, c.correlation+1, &c.options.ClientID, next))
+		sent <- err
+	})
+	resp, err := c.receive(socket, req)
+	if withdraw() {
+		return resp, err
+	}
+	if err := cmp.Or(err, <-sent); err != nil {
+		return nil, err
+	}
+	c.correlation++
+	_, err = protocol.ReadResponseFrame(socket, c.options.MaxResponse, nil, c.correlation, next.ResponseKind())
+	return resp, err
+}
+
+// receive reads the response to the latest request.
+func (c *Conn) receive(socket io.Reader, req kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind()
 	frame, err := protocol.ReadResponseFrame(socket, c.options.MaxResponse, c.frame, c.correlation, resp)
 	if c.options.Reuse {

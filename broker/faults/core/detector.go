@@ -5,6 +5,7 @@
 package core
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -40,7 +41,11 @@ type Detector struct {
 	leaders, followers map[kafka.BrokerID]int
 	image              *image.Image
 	peers              map[kafka.BrokerID]*peer // at most one per registered broker
-	wakeAtMs           int64
+	parked             map[Link]parkedFetches   // only links with a parked fetch
+	witnesses          []Link                   // the links that are never parked
+	// outdated is true if the peers and the witnesses must be derived again. Most ticks skip that work.
+	outdated bool
+	wakeAtMs int64
 }
 
 // peer is the state of one broker incarnation.
@@ -57,6 +62,8 @@ type peer struct {
 type Effects struct {
 	// Probe lists the peers to probe on a new connection.
 	Probe []kafka.BrokerID
+	// Unpark is true if the witnesses have changed, so that the parked fetches must end and MayPark must be consulted again.
+	Unpark bool
 	// WakeAtMs is when the next tick is due.
 	WakeAtMs int64
 }
@@ -65,13 +72,16 @@ type Effects struct {
 func New(cfg Config) *Detector {
 	return &Detector{
 		cfg: cfg, leaders: map[kafka.BrokerID]int{}, followers: map[kafka.BrokerID]int{}, image: image.Empty(), peers: map[kafka.BrokerID]*peer{},
+		parked: map[Link]parkedFetches{},
 	}
 }
 
 // Apply applies a metadata change. It must be called with every change, in order.
 func (d *Detector) Apply(c *image.Changes) {
+	d.outdated = d.outdated || !d.image.SameBrokers(c.New)
 	d.image = c.New
 	for t := range c.Topics() {
+		d.outdated = true
 		for p := range t.Partitions() {
 			d.count(p.Old, -1)
 			d.count(p.New, 1)
@@ -94,15 +104,16 @@ func (d *Detector) count(p *image.Partition, delta int) {
 // RecordResponse records that a peer responded to a fetch or a probe.
 func (d *Detector) RecordResponse(id kafka.BrokerID, nowMs int64) {
 	if p := d.peers[id]; p != nil {
+		d.outdated = d.outdated || p.unreachable
 		*p = d.newPeer(p.epoch, nowMs)
 	}
 }
 
-// RecordFetch records a fetch from a follower. A firewall can block connections in one direction, so the fetch does not count if this broker also has to
-// reach that peer, or has already failed to.
+// RecordFetch records a fetch from a follower. A firewall can block connections in one direction, so the fetch does not count if this broker also expects
+// responses from that peer, or has already failed to reach it.
 func (d *Detector) RecordFetch(id kafka.BrokerID, nowMs int64) (reachable bool) {
 	p := d.peers[id]
-	if reachable = p == nil || !p.unreachable; reachable && d.leaders[id] == 0 {
+	if reachable = p == nil || !p.unreachable; reachable && d.quiet(Link{id, Outbound}, nowMs) {
 		d.RecordResponse(id, nowMs)
 	}
 	return reachable
@@ -121,22 +132,27 @@ func (d *Detector) newPeer(epoch kafka.BrokerEpoch, nowMs int64) peer {
 
 // Tick advances the time.
 func (d *Detector) Tick(nowMs int64) Effects {
-	d.updatePeers(nowMs)
-	paused := nowMs-d.wakeAtMs >= probeIntervalMs
 	out := Effects{WakeAtMs: nowMs + maxTickMs}
-	for _, id := range slices.Sorted(maps.Keys(d.peers)) { // sorted for determinism
-		p := d.peers[id]
+	if d.outdated {
+		d.updatePeers(nowMs)
+		out.Unpark, d.outdated = d.chooseWitnesses(), false
+	}
+	paused := nowMs-d.wakeAtMs >= probeIntervalMs
+	for id, p := range d.peers {
+		d.excuseSilence(id, p, nowMs)
 		if paused && !p.unreachable {
 			p.probes = 0 // this process was paused, so the responses may be waiting in its sockets
 		}
 		if nowMs >= p.probeAtMs {
 			probed := p.probes >= minProbes || planted.Is(planted.AccuseWithoutProbing)
 			p.unreachable = probed && nowMs-p.contactMs >= d.cfg.TimeoutMs
+			d.outdated = d.outdated || p.unreachable
 			p.probes, p.probeAtMs = p.probes+1, nowMs+probeIntervalMs
 			out.Probe = append(out.Probe, id)
 		}
 		out.WakeAtMs = min(out.WakeAtMs, p.probeAtMs)
 	}
+	slices.Sort(out.Probe) // for determinism
 	d.wakeAtMs = out.WakeAtMs
 	return out
 }
@@ -158,20 +174,22 @@ func (d *Detector) updatePeers(nowMs int64) {
 
 // Unreachable returns the unreachable peers, sorted by ID.
 func (d *Detector) Unreachable(nowMs int64) (all []protocol.UnreachablePeer) {
-	for b := range d.image.Brokers() {
-		if p := d.peers[b.ID]; p != nil && p.unreachable {
-			all = append(all, protocol.UnreachablePeer{Broker: b.ID, Epoch: p.epoch, SilentMs: nowMs - p.contactMs})
+	for id, p := range d.peers {
+		if p.unreachable {
+			all = append(all, protocol.UnreachablePeer{Broker: id, Epoch: p.epoch, SilentMs: nowMs - p.contactMs})
 		}
 	}
+	slices.SortFunc(all, func(a, b protocol.UnreachablePeer) int { return cmp.Compare(a.Broker, b.Broker) })
 	return all
 }
 
 // Stopped returns the peers whose hosts refuse connections, sorted by ID. A refusal shows that the network works and that the peer is not running.
 func (d *Detector) Stopped() (all []kafka.BrokerID) {
-	for b := range d.image.Brokers() {
-		if p := d.peers[b.ID]; p != nil && p.refused {
-			all = append(all, b.ID)
+	for id, p := range d.peers {
+		if p.refused {
+			all = append(all, id)
 		}
 	}
+	slices.Sort(all)
 	return all
 }

@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	faultscore "kvorum/broker/faults/core"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+)
+
+// A leader parks a follower's fetch, far beyond replica.fetch.wait.max.ms, while every partition of the session is idle. Idle brokers then exchange almost
+// no requests. See docs/internals/design/0016-idle-partitions.md.
+
+const (
+	// maxParking limits how long a follower can miss a log start offset that retention has advanced, or a link that has failed in one direction.
+	maxParking = 15 * time.Second
+	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection.
+	recallTimeout = 500 * time.Millisecond
+)
+
+// ParkingLimit returns how long this broker parks the fetches of a follower, or 0 if the follower must keep polling.
+func (ps *Partitions) ParkingLimit(follower kafka.BrokerID) time.Duration {
+	if ps.faults == nil || !ps.faults.MayPark(faultscore.Link{Peer: follower, Direction: faultscore.Inbound}) {
+		return 0
+	}
+	return min(maxParking, time.Duration(ps.lagMaxMs)*time.Millisecond/2)
+}
+
+// Park waits until a partition of o.Idle changes, the offer expires, the fetch is interrupted, or ctx is done. All partitions of the follower's session
+// must be in o.Idle. Park returns false without waiting if the follower must keep polling.
+func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.ParkingOffer) bool {
+	unparked := *ps.unparked.Load() // before the limit is read, so that no change is missed
+	wait, start := min(offer.MaxWait, ps.ParkingLimit(o.Replica)), ps.clock.Now()
+	if wait <= 0 {
+		return false
+	}
+	defer ps.faults.Park(faultscore.Link{Peer: o.Replica, Direction: faultscore.Inbound}, offer.Fetchers, wait)()
+	o.Idle.parkedUntilMs.Store(ps.steady.Ms(start.Add(wait)))
+	timer := ps.clock.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-o.Idle.wake:
+		runtime.Gosched() // let imminent appends join the same response
+	case <-o.Interrupted:
+	case <-unparked:
+	case <-timer.C():
+	case <-ctx.Done():
+	}
+	o.Idle.parkedUntilMs.Store(ps.nowMs())
+	o.Waited(ps.clock.Now().Sub(start))
+	return true
+}
+
+// Unpark ends all parked fetches, from followers and to leaders. It implements faults.Observer.
+func (ps *Partitions) Unpark() {
+	close(*ps.unparked.Swap(new(make(chan struct{}))))
+	ps.fetchers.mu.Lock()
+	defer ps.fetchers.mu.Unlock()
+	for _, f := range ps.fetchers.all {
+		f.mu.Lock()
+		if f.recall != nil {
+			f.recall()
+		}
+		f.mu.Unlock()
+	}
+}
+
+// creditParked counts the followers as caught up for the time that their fetches were parked, and reports whether one still is. The caller must hold mu.
+func (p *Partition) creditParked() (parked bool) {
+	for _, e := range p.idleIn {
+		if untilMs := e.set.parkedUntilMs.Load(); untilMs != 0 && p.leader != nil {
+			nowMs := p.owner.nowMs()
+			p.leader.RecordParked(e.follower, min(untilMs, nowMs))
+			parked = parked || nowMs < untilMs
+		}
+	}
+	return parked
+}
+
+// sendParked sends a fetch to a leader that has allowed parking. post can recall the fetch, which keeps the connection and the session.
+func (f *fetcher) sendParked(ctx context.Context, req *kmsg.FetchRequest) (kmsg.Response, error) {
+	recalled, recall := context.WithCancel(ctx)
+	defer recall()
+	f.setRecall(recall) // before MayPark, so that Unpark is not missed
+	defer f.setRecall(nil)
+	link := faultscore.Link{Peer: f.source, Direction: faultscore.Outbound}
+	offer := protocol.ParkingOffer{Fetchers: f.ps.fetchers.countActive(f.source)}
+	if f.ps.faults.MayPark(link) {
+		offer.MaxWait = f.nextDelay(min(f.parkFor, maxParking))
+	}
+	protocol.OfferParking(req, offer)
+	unpark := f.ps.faults.Park(link, offer.Fetchers, offer.MaxWait)
+	defer unpark()
+
+	attempt, cancel := clock.WithIdleTimeout(ctx, offer.MaxWait+f.ps.rules.Timeout)
+	defer cancel()
+	defer context.AfterFunc(recalled, func() { // returns when attempt is canceled, at the latest
+		if unpark(); clock.Sleep(attempt, recallTimeout) {
+			cancel()
+		}
+	})()
+	resp, err := f.link.DoInterruptible(attempt, recalled, req)
+	if err != nil && recalled.Err() != nil && ctx.Err() == nil {
+		err = errInterrupted
+	}
+	return resp, err
+}
+
+func (f *fetcher) setRecall(recall context.CancelFunc) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.recall = recall
+	for _, change := range f.posted { // posted since the request was built
+		f.interrupt(change)
+	}
+}
+
+// countActive returns the number of fetchers that have partitions of a leader.
+func (fs *fetchers) countActive(source kafka.BrokerID) (n int) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for index := range max(1, fs.perSource) {
+		if f := fs.all[fetcherKey{source, index}]; f != nil && f.hasPartitions.Load() {
+			n++
+		}
+	}
+	return n
+}

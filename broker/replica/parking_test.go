@@ -1,0 +1,108 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	faultscore "kvorum/broker/faults/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// noWitnesses is a fault monitor that lets every fetch be parked.
+type noWitnesses struct{}
+
+func (noWitnesses) RecordFetch(kafka.BrokerID) bool                 { return true }
+func (noWitnesses) RecordResponse(kafka.BrokerID)                   {}
+func (noWitnesses) MayPark(faultscore.Link) bool                    { return true }
+func (noWitnesses) Park(faultscore.Link, int, time.Duration) func() { return func() {} }
+func (noWitnesses) DiskStalled() bool                               { return false }
+
+// park parks a fetch of the follower, which has both records, and returns a channel that is closed when the fetch ends.
+func (w *isolated) park() <-chan struct{} {
+	w.ps.faults = noWitnesses{}
+	w.follow(other, from("orders", 0, 2))
+	o := FetchOptions{Replica: other, Idle: NewIdlePartitions(), Waited: func(time.Duration) {}}
+	if !o.Idle.Add(other, new(w.follow(other, from("orders", 0, 2)))) {
+		w.t.Fatal("the partition is not idle")
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		w.ps.Park(w.t.Context(), &o, protocol.ParkingOffer{MaxWait: time.Hour, Fetchers: 1})
+	}()
+	return ended
+}
+
+func TestParkedFollowerHasTheFullLagAfterAWrite(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		ended, lagMax := w.park(), time.Duration(w.ps.lagMaxMs)*time.Millisecond
+		time.Sleep(lagMax / 3)
+		w.produce(ProduceOptions{Acks: 0}, "orders", 1)
+		<-ended
+		removed := func(after time.Duration) bool {
+			time.Sleep(after)
+			w.ps.tick()
+			return w.ps.Hosted()[0].leader.Proposed() != nil
+		}
+		if removed(lagMax) || !removed(time.Second) {
+			t.Errorf("the follower was not removed from the ISR exactly %v after its fetch was parked last", lagMax)
+		}
+	})
+}
+
+func TestLeaderWithoutLeaseRedirectsConsumersOnlyIfAParkedFollowerStaysAway(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		consume := func() error {
+			o := FetchOptions{Replica: Consumer, AllowFollower: true, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Second}
+			return w.ps.Fetch(t.Context(), o, []FetchPartition{from("orders", 0, 2)}, nil)[0].Err
+		}
+		ended := w.park()
+		time.Sleep(8 * time.Second)
+		wantCode(t, consume(), errcode.None)
+		synctest.Wait()
+		select {
+		case <-ended:
+		default:
+			t.Fatal("the consumer's fetch did not end the parking")
+		}
+		time.Sleep(7 * time.Second)
+		wantCode(t, consume(), errcode.NotLeaderOrFollower)
+	})
+}
+
+// allowParking responds to the first fetch of a new source with an invitation to park, and returns the next fetch.
+func (s *source) allowParking() *kmsg.FetchRequest {
+	s.t.Helper()
+	if _, offered := protocol.OfferedParking(s.next()); offered {
+		s.t.Fatal("the follower offered parking before the leader had allowed it")
+	}
+	resp := &kmsg.FetchResponse{Version: 17, SessionID: s.session}
+	protocol.AllowParking(resp, 10*time.Second)
+	s.answers <- resp
+	return s.next()
+}
+
+func TestFollowerRecallsAParkedFetchToAddAPartition(t *testing.T) {
+	w := newWorld(t)
+	w.ps.faults = noWitnesses{}
+	s := w.follows(t)
+	s.recalls = make(chan context.Context, 2)
+	w.publish(topic("orders"), partition("orders", 0, other, self))
+	if offer, _ := protocol.OfferedParking(s.allowParking()); offer != (protocol.ParkingOffer{MaxWait: 10 * time.Second, Fetchers: 1}) {
+		t.Fatalf("got the offer %+v, want 10 seconds for one fetcher", offer)
+	}
+	w.publish(topic("payments"), partition("payments", 0, other, self))
+	<-(<-s.recalls).Done()
+	<-s.dialed
+	<-s.dialed // the leader does not respond to the recall, so the follower replaces the connection
+	req := s.next()
+	if _, offered := protocol.OfferedParking(req); offered || len(req.Topics) != 2 {
+		t.Errorf("the fetch on the new connection lists %d topics and offers parking: %v, want 2 topics and no offer", len(req.Topics), offered)
+	}
+}
