@@ -3,7 +3,7 @@
 .PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
-.PHONY: bench-datapath bench-batches
+.PHONY: bench-datapath bench-datapath-details
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -24,7 +24,7 @@ lint:
 
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
-bench: bench-replication bench-latency bench-datapath bench-batches
+bench: bench-replication bench-latency bench-datapath bench-datapath-details
 bench: bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-catalog bench-controllers bench-scale
 
 BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
@@ -41,9 +41,9 @@ bench-latency:
 bench-datapath:
 	$(BENCH) -run '^TestDataPath$$'
 
-# Small batches to 100 and 1,000 partitions, against the floor.
-bench-batches:
-	$(BENCH) -run '^TestDataPathSmallBatches$$'
+# Small batches to 100 and 1,000 partitions, and TLS, against the floor.
+bench-datapath-details:
+	$(BENCH) -run '^TestDataPathDetails$$'
 
 # Failover on six nodes and on three combined nodes.
 bench-failover:

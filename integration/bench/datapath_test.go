@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -45,6 +47,11 @@ var smallBatchWorkloads = []dataWorkload{
 	{test: "small-1000", row: "1,000 partitions, 2 KiB batches", partitions: 1000, batchBytes: 2 << 10, divisor: 4},
 }
 
+var securedWorkloads = []dataWorkload{
+	{test: "throughput-6", row: "TLS, 6 partitions", partitions: 6, batchBytes: 1_000_000, divisor: 2},
+	{test: "small-100", row: "TLS, 100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 2},
+}
+
 // dataSide is a subject that can host the topic of a workload.
 type dataSide interface {
 	subject
@@ -55,48 +62,90 @@ type dataSide interface {
 type dataTopic struct {
 	name, bootstrap string
 	brokers         []running
+	security        []kgo.Opt
 	remove          func()
+}
+
+// options returns the client options of a producer.
+func (d dataTopic) options(more ...kgo.Opt) []kgo.Opt {
+	return slices.Concat(d.security, []kgo.Opt{roundRobin}, more)
 }
 
 func (c *testCluster) openTopic(t *testing.T, w dataWorkload) dataTopic {
 	t.Helper()
-	var configs map[string]*string
-	if w.flush {
-		configs = map[string]*string{"flush.messages": new("1")}
-	}
 	topic := name()
-	createWith(t, c.clients[0], topic, w.partitions, 3, configs)
-	return dataTopic{topic, c.clients[0], c.processes()[:len(c.brokers)], func() { removeAndWait(t, c.clients[0], topic) }}
+	createWith(t, c.clients[0], topic, w.partitions, 3, w.configs())
+	return dataTopic{name: topic, bootstrap: c.clients[0], brokers: c.processes()[:len(c.brokers)], remove: func() { removeAndWait(t, c.clients[0], topic) }}
+}
+
+// securedCluster is the README's cluster: three combined nodes with TLS and SASL.
+type securedCluster struct{ *cluster.Deployment }
+
+func (securedCluster) implementation() side { return kvorum }
+
+func (c securedCluster) processes() []running {
+	return column(c.Nodes, func(n *cluster.Node) running { return n })
+}
+
+func (c securedCluster) openTopic(t *testing.T, w dataWorkload) dataTopic {
+	t.Helper()
+	admin, topic := kadm.NewClient(c.Client()), name()
+	if _, err := admin.CreateTopic(t.Context(), w.partitions, 3, w.configs(), topic); err != nil {
+		t.Fatal(err)
+	}
+	return dataTopic{name: topic, bootstrap: c.Bootstrap()[0], brokers: c.processes(), security: c.Security, remove: func() {
+		if _, err := admin.DeleteTopic(t.Context(), topic); err != nil {
+			t.Error(err)
+		}
+		awaitIdleNodes(t, c.processes())
+	}}
+}
+
+func (w dataWorkload) configs() map[string]*string {
+	if w.flush {
+		return map[string]*string{"flush.messages": new("1")}
+	}
+	return nil
 }
 
 // open returns a new topic with one record in each partition, which keeps the creation of the logs and the followers' first backoff out of the rounds.
 func (w dataWorkload) open(t *testing.T, s dataSide) dataTopic {
 	t.Helper()
 	topic := s.openTopic(t, w)
-	writeEach(t, topic.bootstrap, topic.name, int(w.partitions))
+	writeEach(t, topic.bootstrap, topic.name, int(w.partitions), topic.security...)
 	return topic
 }
 
 // TestDataPath compares the produce and replication paths of six-node clusters with each other and with the floor.
 func TestDataPath(t *testing.T) {
-	measureDataPath(t, dataWorkloads, comparedSides())
+	measureDataPath(t, dataWorkloads, column(comparedSides(), func(s side) dataSide { return startBare(t, s) })...)
 }
 
-// TestDataPathSmallBatches compares kvorum with the floor when many partitions receive small batches.
-func TestDataPathSmallBatches(t *testing.T) {
+// TestDataPathDetails compares kvorum with the floor when many partitions receive small batches, and with TLS.
+func TestDataPathDetails(t *testing.T) {
 	if !quick {
 		testtier.Manual(t, "KVORUM_BENCH")
 	}
-	measureDataPath(t, smallBatchWorkloads, []side{kvorum})
+	t.Run("plaintext", func(t *testing.T) { measureDataPath(t, smallBatchWorkloads, startBare(t, kvorum)) })
+	t.Run("tls", func(t *testing.T) {
+		d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
+		for _, n := range d.Nodes {
+			n.Arguments = append(n.Arguments, "--override", "kvorum.topic.restore.window.ms=0", "--override", "log.segment.delete.delay.ms=1000")
+		}
+		d.Start(t.Context())
+		measureDataPath(t, securedWorkloads, securedCluster{d})
+	})
 }
 
-func measureDataPath(t *testing.T, workloads []dataWorkload, implementations []side) {
-	var sides []dataSide
-	for _, s := range implementations {
-		c := formatSix(t, s)
-		c.start(t)
-		sides = append(sides, c)
-	}
+// startBare starts a six-node cluster without a topic for the workloads.
+func startBare(t *testing.T, s side) *testCluster {
+	c := formatSix(t, s)
+	c.start(t)
+	return c
+}
+
+// measureDataPath runs the workloads on the given sides and on the floor.
+func measureDataPath(t *testing.T, workloads []dataWorkload, sides ...dataSide) {
 	sides = append(sides, floorSide{})
 	warm := nodeWarmup
 	for _, w := range workloads {
@@ -125,7 +174,7 @@ func (w dataWorkload) compareLatency(t *testing.T, sides []dataSide, warm warmup
 		topic := topics[s.implementation()]
 		syncDisks()
 		before, start := cpuSeconds(t, topic.brokers...), time.Now()
-		latencies := steady(t, topic.bootstrap, topic.name, w.rate, sizes.dataRound, roundRobin)
+		latencies := steady(t, topic.bootstrap, topic.name, w.rate, sizes.dataRound, topic.options()...)
 		return result{latencies, (cpuSeconds(t, topic.brokers...) - before) / time.Since(start).Seconds()}, latencyCost(latencies)
 	})
 	for _, s := range column(sides, dataSide.implementation) {
@@ -145,7 +194,7 @@ func (w dataWorkload) compareThroughput(t *testing.T, sides []dataSide, warm war
 		memory.fill(t)
 		syncDisks()
 		brokers, client, start := cpuSeconds(t, topic.brokers...), readStat("/proc/self/stat").cpu, time.Now()
-		produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, roundRobin, kgo.ProducerBatchMaxBytes(w.batchBytes))
+		produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, topic.options(kgo.ProducerBatchMaxBytes(w.batchBytes))...)
 		seconds, gigabytes := time.Since(start).Seconds(), float64(total)/1e9
 		brokers, client = cpuSeconds(t, topic.brokers...)-brokers, readStat("/proc/self/stat").cpu-client
 		return result{float64(total) / seconds, brokers / gigabytes, client / gigabytes}, seconds

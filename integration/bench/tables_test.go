@@ -28,7 +28,7 @@ var tables = []table{
 	{"replication", "bench-replication", []string{"TestReplication"}},
 	{"latency", "bench-latency", []string{"TestReplicationLatency"}},
 	{"datapath", "bench-datapath", []string{"TestDataPath"}},
-	{"batches", "bench-batches", []string{"TestDataPathSmallBatches"}},
+	{"details", "bench-datapath-details", []string{"TestDataPathDetails"}},
 	{"failover", "bench-failover", []string{"TestReplicationFailover"}},
 	{"tls", "bench-node", []string{"TestNodeTraffic/tls"}},
 	{"node", "bench-node", []string{"TestNodeStart", "TestNodePartitions", "TestNodeRestart", "TestNodeTraffic", "TestNodeTopics"}},
