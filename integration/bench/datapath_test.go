@@ -186,13 +186,12 @@ func (w dataWorkload) compareLatency(t *testing.T, sides []dataSide, warm warmup
 // compareThroughput writes to a new topic in each round.
 func (w dataWorkload) compareThroughput(t *testing.T, sides []dataSide, warm warmup) {
 	type result struct{ rate, brokerCPU, clientCPU float64 }
-	var memory pageCache
 	total := sizes.dataBytes / w.divisor
 	rounds := compare(t, w.row, sides, warm, func(s dataSide) (result, float64) {
 		topic := w.open(t, s)
 		defer topic.remove()
-		memory.fill(t)
 		syncDisks()
+		touchFreeMemory(t, 5*total) // three replicas, and the buffers of the client and the brokers
 		brokers, client, start := cpuSeconds(t, topic.brokers...), readStat("/proc/self/stat").cpu, time.Now()
 		produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, topic.options(kgo.ProducerBatchMaxBytes(w.batchBytes))...)
 		seconds, gigabytes := time.Since(start).Seconds(), float64(total)/1e9

@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
-	"slices"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,7 +62,10 @@ func (l *leader) read(conn net.Conn, responses chan<- pending) error {
 			return err
 		}
 		size := int(binary.BigEndian.Uint32(entry))
-		entry = slices.Grow(entry[:entryHeader], size)[:entryHeader+size]
+		if cap(entry) < entryHeader+size { // The spare capacity costs nothing until it is used, and makes further allocations rare.
+			entry = append(make([]byte, 0, entryHeader+8*size), entry[:4]...)
+		}
+		entry = entry[:entryHeader+size]
 		if _, err := io.ReadFull(in, entry[entryHeader:]); err != nil {
 			return err
 		}
