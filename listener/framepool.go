@@ -10,10 +10,13 @@ import (
 // collections without use empty them.
 const (
 	minFrameBits = 12 // smaller frames are not worth pooling
-	maxFrameBits = 24 // larger frames are rare; the default producer limit is 1 MiB
+	maxFrameBits = 27 // covers the default socket.request.max.bytes; a request can hold a full batch for each of a hundred partitions
 	// firstChunk is the initial allocation for a body if no pooled buffer is available. The buffer doubles as data arrives, so a client that only
 	// announces a large frame consumes budget but little memory.
 	firstChunk = 64 << 10
+	// lastDoubling is the capacity from which a buffer grows to the size of the whole frame in one step. Doubling further would copy a large frame once
+	// more, into memory that is used only once. The client is authenticated and has been charged for the whole frame.
+	lastDoubling = 1 << 20
 )
 
 var framePools [maxFrameBits - minFrameBits + 1]sync.Pool
@@ -47,6 +50,9 @@ func putFrame(b []byte) {
 
 // grow returns a copy of b with more capacity, for a frame of the given total size.
 func grow(b []byte, size int) []byte {
-	want := min(2*cap(b), 1<<bits.Len(uint(size-1)))
+	want := 1 << bits.Len(uint(size-1))
+	if cap(b) < lastDoubling {
+		want = min(want, 2*cap(b))
+	}
 	return append(make([]byte, 0, want), b...)
 }
