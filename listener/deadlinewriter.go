@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"crypto/tls"
 	"io"
 	"net"
 	"syscall"
@@ -20,8 +21,11 @@ const writeStep = 256 << 10
 // deadlineWriter returns the writer for responses. Only the writer for a plaintext socket implements SyscallConn, which is used to send files.
 func (c *conn) deadlineWriter() io.Writer {
 	t := deadlineWriter{c.sock, c.l.cfg.WriteTimeout}
-	if raw, ok := c.sock.(syscall.Conn); ok {
-		return rawDeadlineWriter{t, raw}
+	switch sock := c.sock.(type) {
+	case syscall.Conn:
+		return rawDeadlineWriter{t, sock}
+	case *tls.Conn:
+		t.sock = coalescingConn{sock, c.under}
 	}
 	return t
 }

@@ -25,6 +25,11 @@ type tlsSocket struct {
 	net.Conn
 	mu    sync.Mutex
 	ended bool // if set, only data that the kernel accepts immediately is sent
+
+	// writing serializes writes, because the reader also writes, for example an alert. It guards the fields below.
+	writing sync.Mutex
+	held    *[]byte // the records that have not been sent yet; nil except between hold and flush
+	failed  error   // the error of a coalesced write, after which the stream may end inside a record
 }
 
 // closeNotifyTimeout is the time allowed for sending the close_notify alert.
