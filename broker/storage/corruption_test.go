@@ -27,6 +27,7 @@ func corruptBatch(t *testing.T, fsys vfs.FS, l *Log, at kafka.Offset) {
 		t.Fatal(err)
 	}
 	storagetest.Overwrite(t, fsys, where.File, where.Position+8, 0xff, 0xff, 0xff, 0xff)
+	l.active().recent.Clear() // The header of a batch that was just appended is not read again.
 	if _, err := l.Read(at, 1<<20, l.LogEnd(), true); errcode.CodeOf(err) != errcode.CorruptMessage {
 		t.Fatalf("read of the corrupt batch at offset %d: got %v, want CORRUPT_MESSAGE", at, err)
 	}

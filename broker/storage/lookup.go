@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
@@ -19,14 +18,15 @@ type bounds struct {
 	upTo  kafka.Offset
 	whole bool // every batch below limit starts below upTo
 
-	maxBytes int64
-	minOne   bool
+	highWatermark kafka.Offset
+	maxBytes      int64
+	minOne        bool
 }
 
 // slice returns the batches within b. found is false if the segment has no batch that ends at or after b.from.
 func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bool, err error) {
-	first, found := s.lastBatch.find(b.from, b.limit)
-	if !found || s.corruption.Load() != nil { // Treat everything after corruption as lost, even if the cache could still find it.
+	first, found := s.findRecent(b.from, b)
+	if !found {
 		first, found, err = s.seek(f, b.from, b.limit, exact)
 	}
 	if err != nil || !found || first.Base >= b.upTo {
@@ -34,7 +34,9 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	}
 	stop := b.limit
 	if !b.whole {
-		if stop, err = s.positionOf(f, b.upTo, first.Position, b.limit); err != nil {
+		if next, found := s.findRecent(b.upTo, b); found && next.Base == b.upTo {
+			stop = next.Position
+		} else if stop, err = s.positionOf(f, b.upTo, first.Position, b.limit); err != nil {
 			return Slice{}, true, err
 		}
 	}
@@ -52,24 +54,12 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	return Slice{file: s.log, f: f, position: first.Position, length: stop - first.Position, Base: first.Base}, true, nil
 }
 
-// lastBatch caches the header of the most recently appended batch. Consumers and followers that are caught up read exactly that batch, and can locate
-// it without reading the index or the file. It is safe for concurrent use.
-type lastBatch struct {
-	mu sync.Mutex
-	h  batchscan.Header // has no epoch; size is 0 if nothing is cached
-}
-
-func (n *lastBatch) set(h batchscan.Header) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.h = h
-}
-
-// find returns the cached batch if it contains the offset and starts below position limit.
-func (n *lastBatch) find(at kafka.Offset, limit int64) (h batchscan.Header, found bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.h, n.h.Size > 0 && n.h.Base <= at && at <= n.h.Last && n.h.Position < limit
+// findRecent returns the batch that contains an offset without any file I/O, if it is the latest batch or a recent one that is not committed yet. Older
+// batches may have left the page cache, so their headers are read again, which detects corruption.
+func (s *segment) findRecent(at kafka.Offset, b bounds) (batchscan.Header, bool) {
+	h, latest, found := s.recent.Find(at)
+	// Everything after corruption counts as lost, even if its position is still known.
+	return h, found && (latest || at >= b.highWatermark) && h.Position < b.limit && s.corruption.Load() == nil
 }
 
 // errIndexAhead marks an index entry that points past the segment size that a reader observed. The entry either belongs to a concurrently appended

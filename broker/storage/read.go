@@ -81,7 +81,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		if i < len(all)-1 {
 			end = all[i+1].base
 		}
-		b := bounds{from: from, limit: limit, upTo: upTo, whole: upTo >= end, maxBytes: maxBytes, minOne: minOne}
+		b := bounds{from: from, limit: limit, upTo: upTo, whole: upTo >= end, highWatermark: l.HighWatermark(), maxBytes: maxBytes, minOne: minOne}
 		s, found, err := l.readSegment(all[i], b, i < len(all)-1)
 		if err != nil || found || i == len(all)-1 {
 			return s, err

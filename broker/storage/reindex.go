@@ -103,7 +103,7 @@ func (s *segment) reset() error {
 
 // truncate truncates the segment file to size bytes.
 func (s *segment) truncate(size int64) error {
-	s.lastBatch.set(batchscan.Header{})
+	s.recent.Clear()
 	if err := s.log.Truncate(size); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/recent"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -31,7 +32,7 @@ type segment struct {
 	// it leaves the file empty.
 	synced atomic.Int64
 
-	lastBatch lastBatch
+	recent recent.Batches // empty once the segment is sealed
 
 	// The remaining fields belong to the appender.
 
@@ -149,10 +150,8 @@ func (s *segment) index(records []byte, position, interval int64) error {
 		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
-		position += h.Size
-		if records = rest; len(records) == 0 {
-			s.lastBatch.set(h)
-		}
+		s.recent.Add(h)
+		position, records = position+h.Size, rest
 	}
 	return nil
 }
@@ -228,6 +227,7 @@ func (l *Log) firstWritten(s *segment) (int64, error) {
 
 // seal finalizes the indexes of a segment that receives no more appends. It does nothing if the segment has no file.
 func (s *segment) seal() error {
+	s.recent.Clear()
 	if s.prepare != nil {
 		return nil
 	}

@@ -89,6 +89,7 @@ func (h *File) Acquire() (vfs.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("open %s: %w", h.Name(), err)
 		}
+		vfs.SkipAccessTime(f)
 		h.f = f
 		h.cache.add(h)
 	}
