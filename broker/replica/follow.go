@@ -181,7 +181,7 @@ func (p *Partition) followerLogChanged(bytes int, highWatermark kafka.Offset, tr
 // appendablePrefix returns the prefix of fetched records that may be appended. The prefix contains only complete batches, because a leader cuts its response at
 // a byte limit, and only batches with a leader epoch up to upTo (core.LogChange.UpToEpoch).
 func appendablePrefix(records []byte, upTo kafka.LeaderEpoch) []byte {
-	for rest := records; ; {
+	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		switch {
 		case err != nil && !errors.Is(err, batch.ErrShort):
@@ -191,4 +191,5 @@ func appendablePrefix(records []byte, upTo kafka.LeaderEpoch) []byte {
 		}
 		rest = after
 	}
+	return records
 }

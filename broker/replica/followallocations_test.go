@@ -1,0 +1,15 @@
+package replica
+
+import "testing"
+
+// A follower calls appendablePrefix for each partition of each response.
+func TestAppendablePrefixOfCompleteBatchesDoesNotAllocate(t *testing.T) {
+	data := batchAt(0, 1, 3)
+	if n := testing.AllocsPerRun(100, func() {
+		if got := appendablePrefix(data, 1); len(got) != len(data) {
+			t.Fatalf("got %d of %d bytes", len(got), len(data))
+		}
+	}); n != 0 {
+		t.Errorf("got %v allocations, want 0", n)
+	}
+}
