@@ -50,9 +50,8 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		f.buildResponse()
 		f.allowParking()
 	}
-	body := new(protocol.Body)
-	protocol.AppendFetch(body, f.res, f.records)
-	return listener.RawReply(body, f.release).Of(f.res), nil
+	protocol.AppendFetch(&f.body, f.res, f.records)
+	return listener.RawReply(&f.body, f.release).Of(f.res), nil
 }
 
 // follower returns the replica ID in the request. It is negative for a consumer.
@@ -70,8 +69,6 @@ type fetchOp struct {
 	replicates bool // the sender is an authorized follower
 	plan       fetchContext
 	res        *kmsg.FetchResponse
-	// records holds the records of each response partition, in response order. The data stays in the segment files until the listener sends it.
-	records []protocol.Source
 	*fetchLists
 	rejected []rejection
 }
@@ -243,7 +240,8 @@ func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, r
 		n++
 	}
 	t := &f.res.Topics[n-1]
-	t.Partitions = append(t.Partitions, p)
+	f.partitions = append(f.partitions, p)
+	t.Partitions = f.partitions[len(f.partitions)-len(t.Partitions)-1:]
 }
 
 func emptyPartition(id kafka.PartitionID, code errcode.Code) kmsg.FetchResponseTopicPartition {

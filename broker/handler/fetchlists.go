@@ -4,7 +4,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/broker/replica"
+	"kvorum/protocol"
 )
 
 // fetchLists holds the per-partition slices of one Fetch. They are pooled, because a follower fetches all partitions that it shares with a leader, up
@@ -13,12 +16,21 @@ type fetchLists struct {
 	in      []replica.FetchPartition
 	of      []*cachedPartition // aligned with in
 	results []replica.FetchResult
+
+	// partitions holds the partitions of the response in order. Each topic of the response refers to a range of it.
+	partitions []kmsg.FetchResponseTopicPartition
+	// records is aligned with partitions. The data stays in the segment files until the listener sends it.
+	records []protocol.Source
+	body    protocol.Body
 }
 
 var fetchListPool = sync.Pool{New: func() any { return new(fetchLists) }}
 
 // maxPooledLists is the largest capacity that is pooled, so that a Fetch of very many partitions does not pin its memory.
 const maxPooledLists = 4096
+
+// maxPooledBody is the same limit for the encoded response, which can also contain many aborted transactions.
+const maxPooledBody = 128 * maxPooledLists
 
 // grow reserves capacity for n more partitions.
 func (l *fetchLists) grow(n int) {
@@ -37,8 +49,11 @@ func (l *fetchLists) release() {
 	l.drop()
 	clear(l.in)
 	clear(l.of)
-	if cap(l.results) <= maxPooledLists {
-		l.in, l.of = l.in[:0], l.of[:0]
+	clear(l.partitions)
+	clear(l.records)
+	l.body.Reset()
+	if max(cap(l.results), cap(l.partitions)) <= maxPooledLists && cap(l.body.Bytes) <= maxPooledBody {
+		l.in, l.of, l.partitions, l.records = l.in[:0], l.of[:0], l.partitions[:0], l.records[:0]
 		fetchListPool.Put(l)
 	}
 }

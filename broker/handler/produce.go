@@ -29,7 +29,8 @@ const adminClient = "__admin_client"
 // coordinator also adds the partition to the transaction (KIP-890).
 func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.ProduceRequest)
-	p := produceOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse)}
+	p := produceOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse), produceLists: produceListPool.Get().(*produceLists)}
+	defer p.release()
 	p.collect()
 	p.join(ctx)
 	start := h.cfg.Clock.Now()
@@ -49,15 +50,12 @@ func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, err
 	}
 }
 
-// produceOp is the state of one Produce in progress. The response is laid out first, in request order. at[i] is the response partition for the append
-// in[i].
+// produceOp is the state of one Produce in progress. The response is laid out first, in request order.
 type produceOp struct {
 	*call
-	req      *kmsg.ProduceRequest
-	res      *kmsg.ProduceResponse
-	in       []replica.ProducePartition
-	at       []*kmsg.ProduceResponseTopicPartition
-	results  []replica.ProduceResult
+	req *kmsg.ProduceRequest
+	res *kmsg.ProduceResponse
+	*produceLists
 	rejected error // the error of a partition that was rejected before the append
 
 	// joining lists the transactional batches, with their indexes into in.
@@ -86,6 +84,11 @@ func isProduce(r *listener.Request) bool { return r.Key == protocol.KeyProduce }
 // collect builds the list of appends and rejects the other partitions. It checks only that each partition has a single v2 batch. The log validates
 // the contents of the batch.
 func (p *produceOp) collect() {
+	n := 0
+	for i := range p.req.Topics {
+		n += len(p.req.Topics[i].Partitions)
+	}
+	p.grow(n)
 	p.res.Topics = make([]kmsg.ProduceResponseTopic, len(p.req.Topics))
 	for i := range p.req.Topics {
 		requested, out := &p.req.Topics[i], &p.res.Topics[i]
@@ -125,7 +128,8 @@ func (p *produceOp) collect() {
 
 // rejectAll fails all partitions with code and discards the collected appends.
 func (p *produceOp) rejectAll(code errcode.Code) {
-	p.in, p.at, p.joining, p.rejected = nil, nil, nil, code.Err()
+	p.reset()
+	p.joining, p.rejected = nil, code.Err()
 	for i := range p.res.Topics {
 		for j := range p.res.Topics[i].Partitions {
 			p.res.Topics[i].Partitions[j].ErrorCode = int16(code)
