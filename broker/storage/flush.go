@@ -246,6 +246,9 @@ func (l *Log) writeRest() error {
 	if err != nil || w.epochs == nil {
 		return err
 	}
+	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
+		return checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs)
+	}
 	return writeFile(l.fs(), l.at(checkpoint.EpochsFile), w.epochs.Append(nil))
 }
 

@@ -59,6 +59,10 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 			if err := s.truncate(size); err != nil {
 				return 0, err
 			}
+			// If the log ends at its recovery point and then rolls, no flush visits this segment again.
+			if err := s.log.Sync(); err != nil {
+				return 0, err
+			}
 		}
 		if i < len(all)-1 {
 			if err := s.seal(); err != nil {

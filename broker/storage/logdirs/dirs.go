@@ -285,7 +285,7 @@ func (d *Dirs) scan(dir *directory) error {
 		}
 	}
 	d.checkCopies(dir)
-	d.dropStaleCheckpoints(dir, recovery, high)
+	d.dropStaleCheckpoints(dir, recovery, start, high)
 	return nil
 }
 

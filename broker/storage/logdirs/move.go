@@ -306,6 +306,9 @@ func (d *Dirs) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	e.parent.logs--
 	d.scheduleDelete(e.parent, gone, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	d.mu.Unlock()
+	if e.parent != f.parent { // A later log of this partition in the old directory must not inherit the checkpoints.
+		d.refreshCheckpoints(e.parent)
+	}
 	return moved, nil
 }
 

@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	iofs "io/fs"
 	"slices"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -313,6 +315,12 @@ func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error
 // a power loss could otherwise bring back the old name without the file.
 func (d *Dirs) restoreDir(k *retainedEntry, name string) error {
 	fs := d.o.FS
+	// An open log takes the leader epoch checkpoint to be durable, but the deletion may have written it without an fsync.
+	if err := d.syncFile(fs.PathJoin(k.parent.Path, k.name, checkpoint.EpochsFile)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		err = fmt.Errorf("fsync the leader epochs of %s in log directory %s: %w", k.name, k.parent.Path, err)
+		d.diskError(k.parent, err)
+		return err
+	}
 	if err := fs.Rename(fs.PathJoin(k.parent.Path, k.name), fs.PathJoin(k.parent.Path, name)); err != nil {
 		err = fmt.Errorf("rename %s to %s in log directory %s: %w", k.name, name, k.parent.Path, err)
 		d.diskError(k.parent, err)
