@@ -19,7 +19,8 @@
 // Durability: an append is a single write(2) of one or more batches to the end of the active segment. When AppendLeader returns, the batches are in
 // the page cache, so they survive a process crash but not a power loss. Flush fsyncs them and advances the recovery point. The first Flush also makes
 // the name of the partition directory and its topic ID durable. Indexes are derived from the segment and may lag behind it on disk. After an unclean
-// shutdown, recovery reads, validates and reindexes everything past the recovery point.
+// shutdown, recovery reads, validates and reindexes everything past the recovery point. With flush.messages=1, package wal makes appends durable between
+// flushes (see CompleteFlush).
 //
 // # Tiered storage
 //

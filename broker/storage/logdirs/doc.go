@@ -2,6 +2,6 @@
 // partition, and package storage, which implements one log.
 //
 // Dirs owns every storage.Log of the broker. It decides where a log is placed and when it is opened, flushed, compacted, moved, repaired and deleted.
-// It also owns the files that belong to a log directory as a whole: the lock, the offset checkpoints, the clean shutdown marker and the partition
-// inventory. It never modifies a segment itself. A log reports events to Dirs through the callbacks in storage.Options.
+// It also owns the files that belong to a log directory as a whole: the lock, the offset checkpoints, the clean shutdown marker, the partition
+// inventory and the write-ahead log. It never modifies the segments of an open log itself. A log reports events to Dirs through the callbacks in storage.Options.
 package logdirs

@@ -56,6 +56,9 @@ const logsPerWorker, maxWorkers = 128, 32
 
 // syncLogs fsyncs segments. If flush is not nil, it is tried first for each log.
 func (w *WAL) syncLogs(all dirtyLogs, workers int, flush func(string) bool) error {
+	if err := w.failure(); err != nil {
+		return err
+	}
 	var g errgroup.Group
 	g.SetLimit(min(workers, maxWorkers))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -74,9 +77,7 @@ func (w *WAL) syncLogs(all dirtyLogs, workers int, flush func(string) bool) erro
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.err // See Fail.
+	return w.failure() // See Fail.
 }
 
 // NeedsCheckpoint reports whether the WAL has grown so much that a checkpoint should not wait for its regular interval.

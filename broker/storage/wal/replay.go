@@ -71,8 +71,8 @@ type replay struct {
 
 // replayedSegment is a segment that entries refer to.
 type replayedSegment struct {
-	usable bool
-	size   int64
+	usable, restored bool
+	size             int64
 }
 
 func (r *replay) run() error {
@@ -88,8 +88,10 @@ func (r *replay) run() error {
 	if err := r.scan(r.apply); err != nil || r.o.DryRun {
 		return err
 	}
-	// A segment that needed no write is fsynced too, because after a kill its records may be only in the page cache.
 	for _, path := range slices.Sorted(maps.Keys(r.segments)) {
+		if !r.segments[path].restored {
+			continue
+		}
 		if err := syncSegment(r.fs, path); err != nil {
 			return err
 		}
@@ -193,7 +195,7 @@ func (r *replay) apply(number int64, rec *record) error {
 	}
 	r.report.Entries++
 	s.size = max(s.size, rec.Position+int64(len(rec.Data)))
-	return r.restore(path, &rec.Entry)
+	return r.restore(path, s, &rec.Entry)
 }
 
 // segment returns the state of an entry's segment. Only a different topic ID proves that a partition directory belongs to another topic.
@@ -215,12 +217,27 @@ func (r *replay) segment(path string, e *Entry) (*replayedSegment, error) {
 		return nil, err
 	}
 	s.usable, s.size = !ok || id == e.TopicID, info.Size()
-	return s, nil
+	if !s.usable || r.o.DryRun {
+		return s, nil
+	}
+	return s, r.settle(path, e.Position)
+}
+
+// settle makes reads of a segment from a position on return durable bytes. After a kill, the page cache has records that are not on the disk yet. After a
+// failed fsync, it may have records that the kernel will never write.
+func (r *replay) settle(path string, from int64) error {
+	f, err := r.fs.Open(path)
+	if err != nil {
+		return err
+	}
+	err = vfs.SyncError(path, f.Sync())
+	vfs.DropCache(f, from)
+	return errors.Join(err, f.Close())
 }
 
 // restore writes an entry to its segment unless the segment already has those bytes. Intact segments thus keep their modification times, which retention and
 // the detection of restored backups depend on.
-func (r *replay) restore(path string, e *Entry) (err error) {
+func (r *replay) restore(path string, s *replayedSegment, e *Entry) (err error) {
 	var f vfs.File
 	if r.o.DryRun {
 		f, err = r.fs.Open(path)
@@ -244,6 +261,7 @@ func (r *replay) restore(path string, e *Entry) (err error) {
 	if r.o.DryRun {
 		return nil
 	}
+	s.restored = true
 	_, err = f.WriteAt(e.Data, e.Position)
 	return err
 }

@@ -215,6 +215,12 @@ func (w *WAL) Fail(cause error) bool {
 	return first
 }
 
+func (w *WAL) failure() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.err
+}
+
 var errClosed = errors.New("the write-ahead log is closed")
 
 // Close fsyncs the segments that have entries, and removes the WAL files and the mark. The log directory is then in Apache Kafka's format. After a failure,

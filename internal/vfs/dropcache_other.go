@@ -1,0 +1,6 @@
+//go:build !linux
+
+package vfs
+
+// DropCache does nothing on this platform.
+func DropCache(File, int64) {}
