@@ -349,6 +349,9 @@ func (c collector) logs(out chan<- prometheus.Metric) {
 	d.retained = dirs.RetainedBytes()
 	collect(out, directoryMetrics, d)
 	collect(out, cleanerMetrics, dirs.CleanerStats())
+	for path, stats := range dirs.WALStats() {
+		collect(out, walMetrics, stats, path)
+	}
 	c.corruption(out, dirs.CorruptLogs())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return

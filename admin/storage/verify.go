@@ -49,6 +49,7 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 	}
 	logDir := filepath.Dir(partitions[0].path)
 	v := &Verification{Findings: []FileFinding{}, Running: localdir.CheckStopped(logDir) != nil}
+	v.checkReplayed(logDir)
 	for _, p := range partitions {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()

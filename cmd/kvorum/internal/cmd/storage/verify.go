@@ -2,10 +2,12 @@ package storage
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin/storage"
+	"kvorum/broker/storage/wal"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -43,6 +45,10 @@ func verifyCommand() *cobra.Command {
 			}
 			if out.IsTable() && v.Running {
 				output.Fprintln(cmd.OutOrStdout(), "a broker is running on this directory: data that it is still writing was not checked")
+			}
+			if len(v.Findings) > 0 && filepath.Base(v.Findings[0].File) == wal.DirName {
+				return exit.UnhealthyError(fmt.Sprintf("the broker did not shut down cleanly: run `kvorum storage replay %s`, then verify again",
+					filepath.Dir(v.Findings[0].File)))
 			}
 			if len(v.Findings) > 0 {
 				return exit.UnhealthyError(fmt.Sprintf("%d problems in %s: at startup, a broker truncates a corrupt log tail and rebuilds missing indexes; "+

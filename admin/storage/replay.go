@@ -1,0 +1,55 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"kvorum/broker/storage/wal"
+	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
+)
+
+// Replayed is the result of Replay.
+type Replayed struct {
+	Directory string `json:"directory"`
+	// Found is false if the directory has no write-ahead log, so that there was nothing to do.
+	Found  bool `json:"found"`
+	DryRun bool `json:"dry_run"`
+	// The remaining fields are those of wal.Report.
+	Entries       int64    `json:"entries"`
+	Restored      int64    `json:"restored"`
+	RestoredBytes int64    `json:"restored_bytes"`
+	Unmatched     int64    `json:"unmatched"`
+	Skipped       int64    `json:"skipped"`
+	SetAside      []string `json:"set_aside"`
+}
+
+// Replay applies the write-ahead log of a stopped broker's log directory to its segments and removes it, which leaves the directory in Apache Kafka's format.
+func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
+	if _, err := nodedir.ReadMeta(dir); err != nil {
+		return nil, fmt.Errorf("specify one of the broker's log.dirs: %w", err)
+	}
+	lock, err := vfs.Default.Lock(filepath.Join(dir, nodedir.LockFile))
+	if err != nil {
+		return nil, fmt.Errorf("cannot lock %s; stop the broker, and run the command as the user that owns the directory: %w", dir, err)
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	r, err := wal.Replay(vfs.Default, dir, o)
+	if err != nil {
+		return nil, err
+	}
+	return &Replayed{
+		Directory: dir, Found: r.Marked, DryRun: o.DryRun, Entries: r.Entries, Restored: r.Restored, RestoredBytes: r.RestoredBytes,
+		Unmatched: r.Unmatched, Skipped: r.Skipped, SetAside: append([]string{}, r.SetAside...),
+	}, nil
+}
+
+// checkReplayed adds a finding if a stopped broker's log directory has a write-ahead log, because its segments may then lack acknowledged records.
+func (v *Verification) checkReplayed(logDir string) {
+	path := filepath.Join(logDir, wal.DirName)
+	if _, err := vfs.Default.Stat(path); err == nil && !v.Running {
+		v.Findings = append(v.Findings, FileFinding{File: path, Offset: -1,
+			Problem: "the write-ahead log has not been replayed, so segments may be incomplete: start the broker or replay it"})
+	}
+}

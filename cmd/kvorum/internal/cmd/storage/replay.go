@@ -1,0 +1,71 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin/storage"
+	"kvorum/broker/storage/wal"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func replayCommand() *cobra.Command {
+	var o wal.ReplayOptions
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "replay DIR", Short: "Replay and remove the write-ahead log of a stopped broker", Args: cobra.ExactArgs(1),
+		Long: "Write the records in a log directory's write-ahead log to their segments, and remove the write-ahead\n" +
+			"log. Apache Kafka and kvorum releases before 0.9.0 can then start on the directory.\n\n" +
+			"A directory has a write-ahead log only if it holds a topic with flush.messages=1 and its broker did\n" +
+			"not shut down cleanly. kvorum replays it at startup, so you need this command only to switch to\n" +
+			"another broker or to read the segments with other tools. Stop the broker first, and run the command\n" +
+			"for each directory in log.dirs. It is safe to interrupt it and run it again.\n\n" +
+			"If the write-ahead log is corrupt, the command changes nothing and fails. --skip-corrupt then\n" +
+			"replays only the entries after the corruption, and keeps the files in the log directory. The broker\n" +
+			"fetches any missing records from other replicas; without another replica, they are lost.",
+		Example: "  kvorum storage replay /var/lib/kvorum/data --dry-run\n  kvorum storage replay /var/lib/kvorum/data",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.SkipCorrupt {
+				question := fmt.Sprintf("Skip any corrupt part of the write-ahead log in %s, which may hold acknowledged records?", args[0])
+				if err := cli.ConfirmOnTerminal(cmd, question); err != nil {
+					return err
+				}
+			}
+			p := output.NewProgress(cmd)
+			p.Update("replaying the write-ahead log")
+			r, err := storage.Replay(args[0], o)
+			p.End()
+			if errors.Is(err, wal.ErrCorrupt) {
+				return fmt.Errorf("%w; to continue without the affected records, add --skip-corrupt", err)
+			}
+			if err != nil {
+				return err
+			}
+			return out.Print(cmd, r, replayRows(r))
+		},
+	}
+	cmd.Flags().BoolVar(&o.SkipCorrupt, "skip-corrupt", false, "continue if the write-ahead log is corrupt, which can lose records")
+	cli.AddDryRun(cmd, &o.DryRun)
+	cli.AddYes(cmd, nil)
+	out.Add(cmd)
+	return cmd
+}
+
+func replayRows(r *storage.Replayed) [][]string {
+	result := "replayed"
+	switch {
+	case !r.Found:
+		result = "no write-ahead log"
+	case r.DryRun:
+		result = "would be replayed"
+	case len(r.SetAside) > 0:
+		result = "replayed; the corrupt files are now " + wal.SetAsidePrefix + "*"
+	}
+	return [][]string{
+		{"DIRECTORY", "ENTRIES", "RESTORED", "UNMATCHED", "SKIPPED", "RESULT"},
+		{r.Directory, output.Decimal(r.Entries), output.Decimal(r.Restored), output.Decimal(r.Unmatched), output.Decimal(r.Skipped), result},
+	}
+}
