@@ -85,8 +85,8 @@ func (w *WAL) NeedsCheckpoint() bool {
 	return w.Stats().PendingBytes >= checkpointFiles*w.files.fileBytes
 }
 
-// Checkpoint flushes the logs that have entries, and then recycles the files that contain those entries. Commits continue meanwhile. The caller must not
-// hold the lock of any log, and must not call Checkpoint concurrently.
+// Checkpoint flushes the logs that have entries, and then recycles the files that contain those entries. Commits continue concurrently. The caller must
+// not hold the lock of any log, and must not call Checkpoint concurrently.
 func (w *WAL) Checkpoint() error {
 	w.mu.Lock()
 	if len(w.logs) == 0 && w.stats.PendingBytes == 0 {
