@@ -401,6 +401,9 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 		replaced = group[1:]
 	}
 	if err := l.unlist(replaced); err != nil {
+		if vfs.SyncFailed(err) {
+			err = l.fail(err)
+		}
 		return nil, errors.Join(err, cleaned.remove())
 	}
 	if err := cleaned.renameFrom(cleanedSuffix, swapSuffix); err != nil {

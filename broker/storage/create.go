@@ -77,6 +77,9 @@ func (l *Log) createDir() error {
 	if !l.uncreated {
 		return nil
 	}
+	if err := l.releaseWAL(); err != nil { // An earlier log of this name is removed even if its release fails.
+		return err
+	}
 	if err := l.fs().MkdirAll(l.dir, 0o755); err != nil {
 		return fmt.Errorf("create the directory of %s: %w", l.options.Partition, err)
 	}

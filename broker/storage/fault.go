@@ -33,6 +33,8 @@ const (
 // FaultOf classifies an error from Open, Log.Err or Options.Failed.
 func FaultOf(err error) Fault {
 	switch {
+	case vfs.SyncFailed(err):
+		return DiskFault
 	case IsExhausted(err):
 		return ExhaustionFault
 	case errors.Is(err, batch.ErrTooLarge):

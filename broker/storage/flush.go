@@ -30,6 +30,9 @@ func (l *Log) flush() error {
 		err = l.syncPending(w)
 	}
 	if err == nil {
+		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
+	}
+	if err == nil {
 		err = l.removeTruncationMarker()
 	}
 	if err != nil {
@@ -152,7 +155,7 @@ func syncFile(fsys vfs.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return vfs.SyncAndClose(f, path)
 }
 
 // changedEpochs returns a copy of the epochs of the records before end, or nil if the checkpoint file already contains exactly those. An epoch that

@@ -265,9 +265,10 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// fail takes the log offline after a storage error, notifies the owner once, and returns the error for the client.
+// fail takes the log offline after a storage error, notifies the owner, and returns the error for the client. Of the later errors, it reports only a
+// failed fsync, because the owner might otherwise reopen the log.
 func (l *Log) fail(cause error) error {
-	if l.failure.CompareAndSwap(nil, &cause) {
+	if l.failure.CompareAndSwap(nil, &cause) || vfs.SyncFailed(cause) {
 		level := slog.LevelError
 		if IsExhausted(cause) && l.options.Failed != nil {
 			level = slog.LevelDebug // The owner logs one message for all affected logs.

@@ -48,6 +48,9 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 			err = l.truncate(to)
 		}
 	}
+	if err == nil { // The log may end before to, and the next appends must not count as flushed.
+		err = l.beginTruncation(l.LogEnd())
+	}
 	if err != nil {
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}

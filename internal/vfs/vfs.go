@@ -30,7 +30,7 @@ func SyncDir(fs FS, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return SyncAndClose(d, path)
 }
 
 // ReadStart returns at most the first limit bytes of a file, which bounds the memory used for a corrupt file.

@@ -50,12 +50,10 @@ func SyncTopicID(fs vfs.FS, dir string) error {
 	switch _, err := fs.Stat(path); {
 	case err == nil:
 		f, err := vfs.OpenReadWrite(fs, path)
-		if err == nil {
-			err = errors.Join(f.Sync(), f.Close())
-		}
 		if err != nil {
 			return fmt.Errorf("fsync %s: %w", path, err)
 		}
+		return vfs.SyncAndClose(f, path)
 	case !errors.Is(err, iofs.ErrNotExist):
 		return fmt.Errorf("stat %s: %w", path, err)
 	}

@@ -395,6 +395,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	}
 	l, err := storage.Open(d.logOptions(e, id, d.o.Config(e.partition.Topic)))
 	if err != nil {
+		d.checkFsync(e.parent, err)
 		return nil, err
 	}
 	d.verifyOpened(e, l)

@@ -60,6 +60,13 @@ func (d *Dirs) diskError(dir *directory, err error) {
 	d.fail(dir, err)
 }
 
+// checkFsync takes a directory offline if err is a failed fsync. It is for operations that are retried after any other error.
+func (d *Dirs) checkFsync(dir *directory, err error) {
+	if vfs.SyncFailed(err) {
+		d.fail(dir, err)
+	}
+}
+
 // fail takes a directory offline. Run then takes its logs offline and notifies the owner.
 func (d *Dirs) fail(dir *directory, err error) {
 	if dir.wal != nil {

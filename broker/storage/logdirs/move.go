@@ -315,7 +315,10 @@ func (d *Dirs) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 // renameDir durably renames a directory within a log directory.
 func (d *Dirs) renameDir(parent *directory, from, to string) error {
 	fs := d.o.FS
-	err := fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
+	err := parent.wal.Release(from, to) // If an earlier release has failed, a replay would overwrite the log that takes the name.
+	if err == nil {
+		err = fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
+	}
 	if err == nil {
 		err = parent.sync(fs)
 	}

@@ -2,7 +2,6 @@ package logdirs
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"kvorum/internal/diskspace"
@@ -114,7 +113,8 @@ func (d *Dirs) syncRetained(k *retainedEntry, now int64) {
 			}
 		}
 		if err != nil {
-			return // The next call retries, unless the log was restored concurrently.
+			d.checkFsync(k.parent, err)
+			return // After any other error, the next call retries, unless the log was restored concurrently.
 		}
 	}
 	d.mu.Lock()
@@ -126,6 +126,7 @@ func (d *Dirs) syncRetained(k *retainedEntry, now int64) {
 	noted := *k
 	d.mu.Unlock()
 	if err := d.writeRetainedFile(&noted, noted.name, true); err != nil {
+		d.checkFsync(k.parent, err)
 		d.o.Logger.Debug("cannot write the metadata file of a retained log", "path", path, "error", err)
 	}
 }
@@ -135,5 +136,5 @@ func (d *Dirs) syncFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close())
+	return vfs.SyncAndClose(f, path)
 }

@@ -144,6 +144,7 @@ func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x 
 	}
 	for _, name := range []string{checkpoint.LogStart, checkpoint.RecoveryPoint} {
 		if err := d.writeCheckpoint(e.parent, name, false); err != nil {
+			d.checkFsync(e.parent, err)
 			return err
 		}
 	}

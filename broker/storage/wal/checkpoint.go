@@ -56,7 +56,7 @@ const logsPerWorker, maxWorkers = 128, 32
 
 // syncLogs fsyncs segments. If flush is not nil, it is tried first for each log.
 func (w *WAL) syncLogs(all dirtyLogs, workers int, flush func(string) bool) error {
-	if err := w.failure(); err != nil {
+	if err := w.Err(); err != nil {
 		return err
 	}
 	var g errgroup.Group
@@ -77,7 +77,7 @@ func (w *WAL) syncLogs(all dirtyLogs, workers int, flush func(string) bool) erro
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return w.failure() // See Fail.
+	return w.Err() // See Fail.
 }
 
 // NeedsCheckpoint reports whether the WAL has grown so much that a checkpoint should not wait for its regular interval.

@@ -108,7 +108,7 @@ func (s *files) openNext() error {
 	}
 	info, err := f.Stat()
 	if err == nil && !reused {
-		err = syncDir(s.fs, s.dir)
+		err = vfs.SyncDir(s.fs, s.dir)
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())
@@ -175,7 +175,7 @@ func (s *files) recycleOldest() error {
 	if err := s.fs.Rename(s.path(s.written[0]), s.path(id)); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	if err := syncPath(dir, s.dir); err != nil {
+	if err := vfs.SyncAndClose(dir, s.dir); err != nil {
 		return err
 	}
 	s.spare = append(s.spare, id)
@@ -212,7 +212,7 @@ func removeFiles(fsys vfs.FS, dir string, ids []fileID) error {
 		if err := fsys.RemoveAll(fsys.PathJoin(dir, id.name())); err != nil {
 			return err
 		}
-		if err := syncDir(fsys, dir); err != nil {
+		if err := vfs.SyncDir(fsys, dir); err != nil {
 			return err
 		}
 	}

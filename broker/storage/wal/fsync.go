@@ -9,19 +9,6 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// syncPath fsyncs a file or a directory that has just been opened, and closes it.
-func syncPath(f vfs.File, path string) error {
-	return errors.Join(vfs.SyncError(path, f.Sync()), f.Close())
-}
-
-func syncDir(fsys vfs.FS, path string) error {
-	f, err := fsys.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	return syncPath(f, path)
-}
-
 // syncSegment fsyncs a segment file. A file that no longer exists was released, or was removed by another program, which the log directory detects.
 func syncSegment(fsys vfs.FS, path string) error {
 	f, err := fsys.Open(path)
@@ -31,7 +18,7 @@ func syncSegment(fsys vfs.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	return syncPath(f, path)
+	return vfs.SyncAndClose(f, path)
 }
 
 func segmentPath(fsys vfs.FS, logDir, log string, base kafka.Offset) string {

@@ -35,7 +35,7 @@ func createMark(fsys vfs.FS, logDir string) error {
 	if err := fsys.MkdirAll(fsys.PathJoin(logDir, DirName), 0o755); err != nil {
 		return err
 	}
-	return syncDir(fsys, logDir)
+	return vfs.SyncDir(fsys, logDir)
 }
 
 // removeMark durably removes the mark. The WAL files must have been removed durably.
@@ -48,5 +48,5 @@ func removeMark(fsys vfs.FS, logDir string) error {
 			return err
 		}
 	}
-	return syncDir(fsys, logDir)
+	return vfs.SyncDir(fsys, logDir)
 }

@@ -273,7 +273,7 @@ func (r *replay) setAside() error {
 		if err := r.fs.Rename(r.fs.PathJoin(r.dir, id.name()), to); err != nil {
 			return err
 		}
-		if err := errors.Join(syncDir(r.fs, r.logDir), syncDir(r.fs, r.dir)); err != nil {
+		if err := errors.Join(vfs.SyncDir(r.fs, r.logDir), vfs.SyncDir(r.fs, r.dir)); err != nil {
 			return err
 		}
 		r.report.SetAside = append(r.report.SetAside, to)

@@ -215,7 +215,11 @@ func (w *WAL) Fail(cause error) bool {
 	return first
 }
 
-func (w *WAL) failure() error {
+// Err returns the reason why the WAL has stopped, or nil if it is running or w is nil.
+func (w *WAL) Err() error {
+	if w == nil {
+		return nil
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.err
