@@ -21,7 +21,7 @@ func follow(conn net.Conn, log *log, flush bool) error {
 			continue
 		}
 		if flush {
-			if err := log.file.SyncData(); err != nil {
+			if err := log.sync(log.writes.Load()); err != nil {
 				return err
 			}
 		}
@@ -52,7 +52,7 @@ func appendEntry(in *bufio.Reader, log *log) error {
 		}
 		b, _ := in.Peek(min(remaining, in.Buffered()))
 		sum = crc32.Update(sum, castagnoli, b[skip:])
-		if err := log.write(b, at); err != nil {
+		if _, err := log.write(b, at); err != nil {
 			return err
 		}
 		_, _ = in.Discard(len(b)) // cannot fail for buffered bytes

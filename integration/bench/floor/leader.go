@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,13 +23,12 @@ type leader struct {
 	log       *log
 	followers []*net.TCPConn
 	acks      []*bufio.Reader
-	written   atomic.Int64 // number of entries in the log
 }
 
 // pending is an encoded response that has not been sent yet.
 type pending struct {
 	frame []byte
-	entry int64 // the value of leader.written after the request was written, or 0 unless it is a Produce request
+	write int64 // the number of the write that stored a Produce request, or 0 for other requests
 }
 
 func lead(conn net.Conn, log *log, c Config) error {
@@ -79,7 +77,7 @@ func (l *leader) read(conn net.Conn, responses chan<- pending) error {
 		}
 		p := pending{frame: protocol.AppendResponse(nil, req.CorrelationID, resp)}
 		if _, ok := resp.(*kmsg.ProduceResponse); ok {
-			if p.entry, err = l.replicate(entry); err != nil {
+			if p.write, err = l.replicate(entry); err != nil {
 				return err
 			}
 		}
@@ -87,14 +85,15 @@ func (l *leader) read(conn net.Conn, responses chan<- pending) error {
 	}
 }
 
-// replicate completes an entry, writes it to the log, and sends it from there to the followers. It returns the entry's number.
+// replicate completes an entry, writes it to the log, and sends it from there to the followers. It returns the number of the write.
 func (l *leader) replicate(entry []byte) (int64, error) {
 	if err := l.connect(); err != nil {
 		return 0, err
 	}
 	binary.BigEndian.PutUint32(entry[4:], crc32.Checksum(entry[entryHeader:], castagnoli))
 	at := l.log.allocate(len(entry))
-	if err := l.log.write(entry, at); err != nil {
+	write, err := l.log.write(entry, at)
+	if err != nil {
 		return 0, err
 	}
 	for _, f := range l.followers {
@@ -106,7 +105,7 @@ func (l *leader) replicate(entry []byte) (int64, error) {
 			return 0, err
 		}
 	}
-	return l.written.Add(1), nil
+	return write, nil
 }
 
 // connect connects to the followers before the first Produce request.
@@ -123,15 +122,13 @@ func (l *leader) connect() error {
 
 // respond sends each response once all replicas have its entry.
 func (l *leader) respond(conn net.Conn, responses <-chan pending) error {
-	var synced int64
 	for p := range responses {
-		if l.config.Flush && p.entry > synced {
-			synced = l.written.Load()
-			if err := l.log.file.SyncData(); err != nil {
+		if l.config.Flush && p.write > 0 {
+			if err := l.log.sync(p.write); err != nil {
 				return err
 			}
 		}
-		if p.entry > 0 {
+		if p.write > 0 {
 			for _, acks := range l.acks {
 				if _, err := acks.ReadByte(); err != nil {
 					return err

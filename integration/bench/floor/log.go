@@ -3,6 +3,7 @@ package floor
 import (
 	"hash/crc32"
 	"sync"
+	"sync/atomic"
 
 	"kvorum/internal/vfs"
 )
@@ -25,6 +26,10 @@ type log struct {
 
 	mu            sync.Mutex // also held during a write, because concurrent writers would spin on the file's lock in the kernel
 	end, reserved int64
+
+	writes  atomic.Int64 // number of completed writes
+	syncing sync.Mutex
+	synced  int64 // number of durable writes; guarded by syncing
 }
 
 func createLog(path string, zeroed int64) (*log, error) {
@@ -52,9 +57,21 @@ func (l *log) allocate(n int) int64 {
 	return at
 }
 
-func (l *log) write(b []byte, at int64) error {
+// write returns the number of the write, for sync.
+func (l *log) write(b []byte, at int64) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, err := l.file.WriteAt(b, at)
-	return err
+	return l.writes.Add(1), err
+}
+
+// sync makes the writes up to the given number durable. Callers that wait for the same fsync share the next one.
+func (l *log) sync(write int64) error {
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	if write <= l.synced {
+		return nil
+	}
+	l.synced = l.writes.Load()
+	return l.file.SyncData()
 }
