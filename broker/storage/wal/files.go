@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"sync"
 
@@ -172,7 +173,10 @@ func (s *files) recycleOldest() error {
 	if err != nil {
 		return err
 	}
-	if err := s.fs.Rename(s.path(s.written[0]), s.path(id)); err != nil {
+	switch err := s.fs.Rename(s.path(s.written[0]), s.path(id)); {
+	case errors.Is(err, fs.ErrNotExist): // A temporary error has interrupted the creation or the removal of the file.
+		return vfs.SyncAndClose(dir, s.dir)
+	case err != nil:
 		return errors.Join(err, dir.Close())
 	}
 	if err := vfs.SyncAndClose(dir, s.dir); err != nil {

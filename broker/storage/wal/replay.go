@@ -138,7 +138,7 @@ const maxReadBytes = 2 * defaultFileBytes
 func (r *replay) scan(visit func(number int64, rec *record) error) error {
 	var number int64
 	var last Commit
-	for _, id := range r.files {
+	for i, id := range r.files {
 		path := r.fs.PathJoin(r.dir, id.name())
 		content, err := vfs.ReadStart(r.fs, path, maxReadBytes)
 		if err != nil {
@@ -149,7 +149,7 @@ func (r *replay) scan(visit func(number int64, rec *record) error) error {
 			r.beforeCorruption = max(r.beforeCorruption, number)
 		}
 		for f := range frames(content, id.salt) {
-			if last == 0 && f.position > 0 || last != 0 && f.number != last+1 {
+			if last == 0 && (i > 0 || f.position > 0) || last != 0 && f.number != last+1 {
 				corrupt(f, "a commit is missing before the one")
 			}
 			last = f.number

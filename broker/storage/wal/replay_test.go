@@ -109,3 +109,15 @@ func TestReplayRejectsALaterFormat(t *testing.T) {
 		t.Errorf("got %v, want an error and no change", err)
 	}
 }
+
+func TestReplayDetectsAnUnreadableOldestFile(t *testing.T) {
+	f := newFixture(t, "a-0")
+	for range 2 { // Each commit fills a file.
+		f.commit("a-0", strings.Repeat("x", 3000))
+	}
+	disk := f.powerLoss()
+	f.must(vfs.Replace(disk, f.files.path(f.files.written[0]), make([]byte, 4096)))
+	if _, err := Replay(disk, logDir, ReplayOptions{}); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
+	}
+}

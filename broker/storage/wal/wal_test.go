@@ -336,3 +336,17 @@ func FuzzFrames(f *testing.F) {
 		}
 	})
 }
+
+func TestCheckpointAfterAFileCouldNotBeCreated(t *testing.T) {
+	f := newFixture(t, "a-0")
+	data := strings.Repeat("x", 3000) // Each commit fills a file.
+	f.commit("a-0", data)
+	c, _ := f.add("a-0", data)
+	f.failOn("", syscall.EMFILE, errorfs.OpOpen, errorfs.OpCreate)
+	if err := f.Sync(c); !vfs.Exhausted(err) {
+		t.Fatalf("got %v, want EMFILE", err)
+	}
+	f.inject.Store(nil)
+	f.must(errors.Join(f.Checkpoint(), f.Sync(c)))
+	f.wantAfterPowerLoss("a-0", data+data)
+}
