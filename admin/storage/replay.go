@@ -27,8 +27,11 @@ type Replayed struct {
 
 // Replay applies the write-ahead log of a stopped broker's log directory to its segments and removes it, which leaves the directory in Apache Kafka's format.
 func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
-	if _, err := nodedir.ReadMeta(dir); err != nil {
-		return nil, fmt.Errorf("specify one of the broker's log.dirs: %w", err)
+	switch _, err := nodedir.ReadMeta(dir); {
+	case errors.Is(err, nodedir.ErrNotFormatted): // This error advises formatting the directory, which is dangerous after a typo.
+		return nil, fmt.Errorf("%s is not a log directory, because it has no %s; specify one of the broker's log.dirs", dir, nodedir.MetaFile)
+	case err != nil:
+		return nil, err
 	}
 	lock, err := vfs.Default.Lock(filepath.Join(dir, nodedir.LockFile))
 	if err != nil {

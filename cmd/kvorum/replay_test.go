@@ -26,7 +26,7 @@ func TestStorageReplay(t *testing.T) {
 	run(exit.OK, "", "topic", "create", "orders", "-p", "1", "-c", "flush.messages=1", "-b", broker)
 	writeBatches(t, broker, "orders", 3)
 	run(exit.Failure, "stop the broker", "storage", "replay", running)
-	run(exit.Failure, "log.dirs", "storage", "replay", t.TempDir())
+	run(exit.Failure, "is not a log directory", "storage", "replay", t.TempDir())
 
 	// The copy is the directory after a power loss that spared only the first batch, which the broker has fsynced in its segment.
 	for _, dir := range []string{"orders-0", "kvorum-wal"} {
