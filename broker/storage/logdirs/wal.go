@@ -18,7 +18,8 @@ const walCheckpointInterval = 20 * time.Second
 func (d *Dirs) openWAL(dir *directory) error {
 	r, err := wal.Replay(d.o.FS, dir.Path, wal.ReplayOptions{})
 	if errors.Is(err, wal.ErrCorrupt) {
-		return fmt.Errorf("%w; to start without the affected records, stop the broker and run `kvorum storage replay --skip-corrupt %s`", err, dir.Path)
+		return fmt.Errorf("%w; to start without the affected records, check that other brokers have them, stop this broker and run "+
+			"`kvorum storage replay --skip-corrupt %s` (docs/operate/flushing.md)", err, dir.Path)
 	}
 	if err != nil {
 		return err
