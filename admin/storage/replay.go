@@ -16,7 +16,8 @@ type Replayed struct {
 	// Found is false if the directory has no write-ahead log, so that there was nothing to do.
 	Found  bool `json:"found"`
 	DryRun bool `json:"dry_run"`
-	// The remaining fields are those of wal.Report.
+	// The remaining fields are described in wal.Report.
+	Corrupt       bool     `json:"corrupt"`
 	Entries       int64    `json:"entries"`
 	Restored      int64    `json:"restored"`
 	RestoredBytes int64    `json:"restored_bytes"`
@@ -43,7 +44,7 @@ func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
 		return nil, err
 	}
 	return &Replayed{
-		Directory: dir, Found: r.Marked, DryRun: o.DryRun, Entries: r.Entries, Restored: r.Restored, RestoredBytes: r.RestoredBytes,
+		Directory: dir, Found: r.Marked, DryRun: o.DryRun, Corrupt: r.Corrupt, Entries: r.Entries, Restored: r.Restored, RestoredBytes: r.RestoredBytes,
 		Unmatched: r.Unmatched, Skipped: r.Skipped, SetAside: append([]string{}, r.SetAside...),
 	}, nil
 }

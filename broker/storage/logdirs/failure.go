@@ -73,7 +73,7 @@ func (d *Dirs) fail(dir *directory, err error) {
 		dir.wal.Fail(err)
 	}
 	if dir.failure.CompareAndSwap(nil, &err) {
-		d.o.Logger.Error("log directory is offline; repair or replace the disk and restart the broker",
+		d.o.Logger.Error("log directory is offline; fix the error or replace the disk, and restart the broker",
 			"path", dir.Path, "directory", dir.ID.String(), "error", err)
 		d.failures <- dir // The channel has one slot per directory, so this never blocks.
 	}

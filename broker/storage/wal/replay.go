@@ -1,16 +1,16 @@
 package wal
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"slices"
 	"strings"
 
-	"kvorum/broker/storage/checkpoint"
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/vfs"
 )
 
@@ -33,6 +33,8 @@ const SetAsidePrefix = DirName + "-corrupt-"
 type Report struct {
 	// Marked is true if the log directory had a WAL or a part of its mark.
 	Marked bool
+	// Corrupt is true if a part of the WAL is unreadable.
+	Corrupt bool
 	// Entries counts the entries that applied to a segment. Restored counts those that the segment lacked, and RestoredBytes is their size.
 	Entries, Restored, RestoredBytes int64
 	// Unmatched counts the entries whose segment is missing, is too short, or belongs to another topic. A power loss leaves such entries only for records
@@ -46,7 +48,10 @@ type Report struct {
 // Replay writes the entries of a log directory's WAL to their segments, fsyncs the segments, and removes the WAL and its mark. The caller must have locked
 // the log directory, and must not have opened any of its logs. Replay can be interrupted and repeated. It holds one WAL file in memory at a time.
 func Replay(fsys vfs.FS, logDir string, o ReplayOptions) (Report, error) {
-	r := &replay{fs: fsys, logDir: logDir, dir: fsys.PathJoin(logDir, DirName), o: o, released: map[string]int64{}, segments: map[string]*replayedSegment{}}
+	r := &replay{
+		fs: fsys, logDir: logDir, dir: fsys.PathJoin(logDir, DirName), o: o,
+		released: map[string]int64{}, segments: map[string][]*replayedSegment{}, open: filecache.New(fsys, maxOpenSegments),
+	}
 	err := r.run()
 	if err != nil {
 		err = fmt.Errorf("replay the write-ahead log of %s: %w", logDir, err)
@@ -65,36 +70,30 @@ type replay struct {
 	// corruption is the last corruption, and beforeCorruption is the number of the last record before it.
 	corruption       error
 	beforeCorruption int64
-	segments         map[string]*replayedSegment // by path
+	segments         map[string][]*replayedSegment // by partition directory
+	open             *filecache.Cache
 	report           Report
 }
 
-// replayedSegment is a segment that entries refer to.
-type replayedSegment struct {
-	usable, restored bool
-	size             int64
-}
+// maxOpenSegments limits the file descriptors of a replay.
+const maxOpenSegments = 256
 
 func (r *replay) run() error {
 	if err := r.list(); err != nil || !r.report.Marked {
 		return err
 	}
-	if err := r.scan(r.noteRelease); err != nil {
+	if err := r.scan(r.collect); err != nil {
 		return err
 	}
-	if r.corruption != nil && !r.o.SkipCorrupt {
+	if r.report.Corrupt = r.corruption != nil; r.report.Corrupt && !r.o.SkipCorrupt {
 		return r.corruption
 	}
-	if err := r.scan(r.apply); err != nil || r.o.DryRun {
-		return err
+	err := r.eachSegment(func(s *replayedSegment) error { return s.prepare(r.o.DryRun) })
+	if err == nil {
+		err = r.scan(r.apply)
 	}
-	for _, path := range slices.Sorted(maps.Keys(r.segments)) {
-		if !r.segments[path].restored {
-			continue
-		}
-		if err := syncSegment(r.fs, path); err != nil {
-			return err
-		}
+	if err := errors.Join(err, r.eachSegment((*replayedSegment).finish)); err != nil || r.o.DryRun {
+		return err
 	}
 	if r.corruption != nil {
 		if err := r.setAside(); err != nil {
@@ -169,11 +168,42 @@ func (r *replay) scan(visit func(number int64, rec *record) error) error {
 	return nil
 }
 
-func (r *replay) noteRelease(number int64, rec *record) error {
+// collect finds the segments of the entries that are not canceled.
+func (r *replay) collect(number int64, rec *record) error {
 	if rec.kind == releaseRecord {
 		r.released[rec.Log] = number
+		delete(r.segments, rec.Log)
+		return nil
+	}
+	if r.segment(&rec.Entry) == nil {
+		path := segmentPath(r.fs, r.logDir, rec.Log, rec.Segment)
+		r.segments[rec.Log] = append(r.segments[rec.Log], &replayedSegment{
+			File: r.open.File(path), base: rec.Segment, topicID: rec.TopicID, from: rec.Position,
+		})
 	}
 	return nil
+}
+
+// segment returns the segment of an entry, or nil if it has not been collected.
+func (r *replay) segment(e *Entry) *replayedSegment {
+	for _, s := range slices.Backward(r.segments[e.Log]) {
+		if s.base == e.Segment {
+			return s
+		}
+	}
+	return nil
+}
+
+// eachSegment calls f for all segments concurrently, because thousands of them may need an fsync.
+func (r *replay) eachSegment(f func(*replayedSegment) error) error {
+	var g errgroup.Group
+	g.SetLimit(maxWorkers)
+	for _, log := range slices.Sorted(maps.Keys(r.segments)) {
+		for _, s := range r.segments[log] {
+			g.Go(func() error { return f(s) })
+		}
+	}
+	return g.Wait()
 }
 
 func (r *replay) apply(number int64, rec *record) error {
@@ -184,85 +214,17 @@ func (r *replay) apply(number int64, rec *record) error {
 		r.report.Skipped++
 		return nil
 	}
-	path := segmentPath(r.fs, r.logDir, rec.Log, rec.Segment)
-	s, err := r.segment(path, &rec.Entry)
-	if err != nil {
-		return err
-	}
-	if !s.usable || rec.Position > s.size {
+	s := r.segment(&rec.Entry)
+	if s == nil || !s.usable || rec.Position > s.size {
 		r.report.Unmatched++
 		return nil
 	}
 	r.report.Entries++
-	s.size = max(s.size, rec.Position+int64(len(rec.Data)))
-	return r.restore(path, s, &rec.Entry)
-}
-
-// segment returns the state of an entry's segment. Only a different topic ID proves that a partition directory belongs to another topic.
-func (r *replay) segment(path string, e *Entry) (*replayedSegment, error) {
-	if s := r.segments[path]; s != nil {
-		return s, nil
+	restored, err := s.restore(&rec.Entry, r.o.DryRun)
+	if restored {
+		r.report.Restored++
+		r.report.RestoredBytes += int64(len(rec.Data))
 	}
-	s := new(replayedSegment)
-	r.segments[path] = s
-	info, err := r.fs.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	id, ok, err := checkpoint.ReadTopicID(r.fs, r.fs.PathDir(path))
-	if err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
-		return nil, err
-	}
-	s.usable, s.size = !ok || id == e.TopicID, info.Size()
-	if !s.usable || r.o.DryRun {
-		return s, nil
-	}
-	return s, r.settle(path, e.Position)
-}
-
-// settle makes reads of a segment from a position on return durable bytes. After a kill, the page cache has records that are not on the disk yet. After a
-// failed fsync, it may have records that the kernel will never write.
-func (r *replay) settle(path string, from int64) error {
-	f, err := r.fs.Open(path)
-	if err != nil {
-		return err
-	}
-	err = vfs.SyncError(path, f.Sync())
-	vfs.DropCache(f, from)
-	return errors.Join(err, f.Close())
-}
-
-// restore writes an entry to its segment unless the segment already has those bytes. Intact segments thus keep their modification times, which retention and
-// the detection of restored backups depend on.
-func (r *replay) restore(path string, s *replayedSegment, e *Entry) (err error) {
-	var f vfs.File
-	if r.o.DryRun {
-		f, err = r.fs.Open(path)
-	} else {
-		f, err = vfs.OpenReadWrite(r.fs, path)
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	found := make([]byte, len(e.Data))
-	n, err := f.ReadAt(found, e.Position)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if bytes.Equal(found[:n], e.Data) {
-		return nil
-	}
-	r.report.Restored++
-	r.report.RestoredBytes += int64(len(e.Data))
-	if r.o.DryRun {
-		return nil
-	}
-	s.restored = true
-	_, err = f.WriteAt(e.Data, e.Position)
 	return err
 }
 

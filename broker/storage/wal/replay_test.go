@@ -68,7 +68,7 @@ func TestReplayStopsAtCorruption(t *testing.T) {
 			}
 			r, err := Replay(disk, logDir, ReplayOptions{SkipCorrupt: true})
 			f.must(err)
-			if len(r.SetAside) != 2 || len(f.marks(disk)) > 0 || f.content(disk, "a-0") != "" || f.content(disk, "b-0") != "later"+padding {
+			if !r.Corrupt || len(r.SetAside) != 2 || len(f.marks(disk)) > 0 || f.content(disk, "a-0") != "" || f.content(disk, "b-0") != "later"+padding {
 				t.Errorf("got %+v and\n%s", r, disk)
 			}
 		})

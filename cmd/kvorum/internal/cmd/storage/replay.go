@@ -59,9 +59,11 @@ func replayRows(r *storage.Replayed) [][]string {
 	switch {
 	case !r.Found:
 		result = "no write-ahead log"
+	case r.DryRun && r.Corrupt:
+		result = "corrupt; the rest would be replayed"
 	case r.DryRun:
 		result = "would be replayed"
-	case len(r.SetAside) > 0:
+	case r.Corrupt:
 		result = "replayed; the corrupt files are now " + wal.SetAsidePrefix + "*"
 	}
 	return [][]string{
