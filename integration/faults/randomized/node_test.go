@@ -139,10 +139,14 @@ func (l *nodeLoad) options(more ...kgo.Opt) []kgo.Opt {
 	}, slices.Concat(l.auth, more)...)
 }
 
+func newNodeLoad(ctx context.Context, bootstrap []string) *nodeLoad {
+	return &nodeLoad{bootstrap: bootstrap, auth: peer.ClientOptions(ctx), history: history.New(), group: history.NewGroup()}
+}
+
 // startNodeLoad creates recordsTopic with a replica on every broker, and starts the clients.
 func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *nodeLoad {
 	t.Helper()
-	l := &nodeLoad{bootstrap: bootstrap, auth: peer.ClientOptions(ctx), history: history.New(), group: history.NewGroup()}
+	l := newNodeLoad(ctx, bootstrap)
 	client, err := l.client()
 	if err != nil {
 		t.Fatal(err)

@@ -4,79 +4,87 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
 // flushEachRecord is the topic config with which acknowledged records survive the loss of every page cache.
 var flushEachRecord = map[string]*string{"flush.messages": new("1")}
 
-// TestReferencePowerLossOfAll cuts the power of the whole reference cluster once in each of KVORUM_ROUNDS rounds. The brokers keep their defaults, and
-// the topics have flush.messages=1. No acknowledged record, committed offset or committed transaction may be lost.
-//
-// Besides the load of TestReferenceFaults, a wideTopic receives small and large batches on many partitions. Each round first gives the write-ahead log
-// something that its replay must respect. The disks stall briefly, so that the power often fails while an fsync is pending.
-func TestReferencePowerLossOfAll(t *testing.T) {
-	p := startPowerTestbed(t, testbedOptions{reference: true, prepare: createFlushedTopics}, "", "60ms")
-	c, w := startCopiers(p.testbed), newWideTopic(p.testbed)
-	preludes := []func(){func() { w.during(p.forceTruncation) }, w.recreate, func() {}}
-	rounds, offset := number(t, "KVORUM_ROUNDS", len(preludes)), number(t, "KVORUM_SEED", 1)-1
-	losses := 0
-	for round := range rounds {
-		preludes[(offset+round)%len(preludes)]()
-		interrupt := (offset+round)%4 == 2
-		p.inject("power", fmt.Sprintf("all, round %d", round), func() {
-			w.during(func() {
-				time.Sleep(p.upTo(200 * time.Millisecond)) // Vary the timing of the power loss.
-				p.powerOffAll()
-			})
-			losses++
-			if p.startAll(); interrupt {
-				time.Sleep(p.upTo(400 * time.Millisecond)) // The power fails again while the nodes recover.
-				p.powerOffAll()
-				losses++
-				p.startAll()
-			}
-			for _, n := range p.nodes {
-				n.WaitReady(p.ctx, t)
-			}
-		})
-		w.check()
-	}
-	c.finish()
-	c.check()
-	p.validate()
-	p.reportLosses(losses)
-	truncations := p.truncations()
-	if truncations == 0 && rounds >= 20 {
-		t.Error("no follower has truncated its log")
-	}
-	t.Logf("%d power losses in %d rounds: %d records acknowledged in %d incarnations of %s; %d truncations", losses, rounds, w.acknowledged(),
-		w.incarnations, wideTopicName, truncations)
+// outages is the reference cluster with clients that run only while the test needs a load. After a power loss, the controller waits for a third of the
+// session timeout before it accepts the new broker incarnations, and clients would spend that time on failed connections.
+type outages struct {
+	*powerTestbed
+	wide     *wideTopic
+	counters *counters
+	losses   int
 }
 
-// createFlushedTopics creates the topics of the workloads and of the coordinators with flush.messages=1, before they have any records.
-func createFlushedTopics(s *testbed) {
-	client, err := kgo.NewClient(append(peer.ClientOptions(s.ctx), kgo.SeedBrokers(s.addresses...))...)
-	if err != nil {
-		s.t.Fatal(err)
+// TestReferencePowerLossOfAll cuts the power of the whole reference cluster in each of KVORUM_ROUNDS rounds. The brokers keep their defaults, and the
+// topics have flush.messages=1. No acknowledged record, committed offset or committed transaction may be lost.
+//
+// Two of three rounds begin with a change that the replay of the write-ahead log must respect. In every fourth round, the power fails again while the
+// nodes recover. The disks stall briefly, so that the power often fails while an fsync is pending. A round takes about 5 s.
+func TestReferencePowerLossOfAll(t *testing.T) {
+	o := &outages{powerTestbed: startPowerTestbed(t, testbedOptions{reference: true, idle: true}, "", "60ms")}
+	o.createFlushedTopics()
+	o.wide, o.counters = newWideTopic(o.testbed), newCounters(o.testbed)
+	preludes := []func(){o.forceTruncation, o.wide.recreate, func() {}}
+	rounds, offset := number(t, "KVORUM_ROUNDS", len(preludes)), number(t, "KVORUM_SEED", 1)-1 // The batches of .ci/soak continue each other's sequence.
+	for round := offset; round < offset+rounds && !t.Failed(); round++ {
+		began := time.Now()
+		preludes[round%len(preludes)]()
+		o.underLoad(func() {
+			time.Sleep(o.upTo(300 * time.Millisecond)) // Vary the timing of the power loss.
+			o.powerOffAll()
+		})
+		o.startAll()
+		if round%4 == 2 {
+			time.Sleep(o.upTo(300 * time.Millisecond))
+			o.powerOffAll()
+			o.startAll()
+		}
+		for _, n := range o.nodes {
+			n.WaitReady(o.ctx, t)
+		}
+		o.wide.check()
+		o.counters.checkCommits()
+		t.Logf("round %d took %s", round+1, ms(time.Since(began)))
 	}
+	o.counters.check()
+	o.awaitInSync()
+	var dirs []string
+	for _, n := range o.nodes {
+		dirs = append(dirs, n.DataDir())
+	}
+	cluster.SameBytes(o.ctx, t, dirs, wideTopicName, widePartitions)
+	cluster.SameBytes(o.ctx, t, dirs, copiesTopic, partitions)
+	o.reportLosses(o.losses)
+	truncations, replays := o.countLogged("follower truncated its log"), o.countLogged("replayed the write-ahead log")
+	if replays == 0 || truncations == 0 && rounds >= 20 {
+		t.Error("the rounds have not caused both replays and truncations")
+	}
+	t.Logf("%d power losses: %d records acknowledged in %d incarnations of the topic, %d offset commits; %d replays, %d truncations", o.losses,
+		o.wide.acknowledged(), o.wide.incarnations, o.counters.acknowledgedCommits, replays, truncations)
+}
+
+// createFlushedTopics creates the topics of the counters and of the coordinators with flush.messages=1, before they have any records.
+func (o *outages) createFlushedTopics() {
+	client := o.client()
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	for _, topic := range []string{recordsTopic, ordersTopic, copiesTopic} {
-		create(s.ctx, s.t, admin, partitions, numBrokers, flushEachRecord, topic)
+		create(o.ctx, o.t, admin, partitions, numBrokers, flushEachRecord, topic)
 	}
-	err = cluster.Until(s.ctx, recoveryTimeout, func(ctx context.Context) error {
+	err := cluster.Until(o.ctx, recoveryTimeout, func(ctx context.Context) error {
 		// Looking up a coordinator creates its topic.
-		if err := errors.Join(admin.FindGroupCoordinators(ctx, nodeGroup).Error(), admin.FindTxnCoordinators(ctx, "any").Error()); err != nil {
+		if err := errors.Join(admin.FindGroupCoordinators(ctx, nodeGroup).Error(), admin.FindTxnCoordinators(ctx, counterID).Error()); err != nil {
 			return err
 		}
 		responses, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "flush.messages", Value: new("1")}}, "__consumer_offsets", "__transaction_state")
@@ -86,47 +94,82 @@ func createFlushedTopics(s *testbed) {
 		return err
 	})
 	if err != nil {
-		s.t.Fatalf("set flush.messages for the coordinators' topics: %v", err)
+		o.t.Fatalf("set flush.messages for the coordinators' topics: %v", err)
 	}
 }
 
-func (p *powerTestbed) powerOffAll() { p.powerOff(p.random.Perm(len(p.nodes)), len(p.nodes)) }
+// underLoad calls do once all clients have been served, and then stops the clients.
+func (o *outages) underLoad(do func()) {
+	o.t.Helper()
+	for _, start := range []func() (stop func()){o.counters.startTransactions, o.counters.startCommits, o.wide.start} {
+		stop := start()
+		defer stop()
+	}
+	do()
+}
+
+// background runs a client until stop is called or the test ends. It returns when the client has called served.
+func (s *testbed) background(what string, client func(ctx context.Context, served func())) (stop func()) {
+	s.t.Helper()
+	ctx, cancel := context.WithCancel(s.ctx)
+	served := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() { client(ctx, sync.OnceFunc(func() { close(served) })) })
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	select {
+	case <-served:
+	case <-time.After(recoveryTimeout):
+		stop()
+		s.t.Fatalf("timed out after %v waiting for an acknowledgement from %s; the brokers report:\n%s", recoveryTimeout, what, s.load.views(s.ctx))
+	}
+	return stop
+}
+
+func (o *outages) powerOffAll() {
+	o.powerOff(o.random.Perm(len(o.nodes)), len(o.nodes))
+	o.losses++
+}
 
 // startAll starts the nodes in random order and does not wait for them.
-func (p *powerTestbed) startAll() {
-	for _, n := range p.random.Perm(len(p.nodes)) {
-		p.nodes[n].Start(p.t)
+func (o *outages) startAll() {
+	for _, n := range o.random.Perm(len(o.nodes)) {
+		o.nodes[n].Start(o.t)
 	}
 }
 
 // forceTruncation lets a node append records that do not reach its followers, and kills it. When it returns as a follower, it truncates those records.
-func (p *powerTestbed) forceTruncation() {
-	host := p.random.IntN(len(p.nodes))
-	n := p.nodes[host]
-	p.inject("truncate", n.String(), func() {
-		for other := range p.nodes {
+func (o *outages) forceTruncation() {
+	o.awaitInSync()
+	host := o.random.IntN(len(o.nodes))
+	n := o.nodes[host]
+	o.underLoad(func() {
+		for other := range o.nodes {
 			if other != host {
-				p.network.Cut(host, other)
+				o.network.Cut(host, other)
 			}
 		}
-		time.Sleep(100 * time.Millisecond) // Let the producers reach the node.
+		time.Sleep(100 * time.Millisecond) // Let the clients reach the node.
 		n.Kill()
-		p.network.Heal()
-		p.load.awaitAcksAfter(p.t, time.Now()) // The other nodes have taken over.
-		n.Start(p.t)
-		n.WaitReady(p.ctx, p.t)
-		p.awaitInSync()
+		o.network.Heal()
 	})
+	stop := o.wide.start() // It returns when the other nodes have taken over.
+	stop()
+	n.Start(o.t)
+	n.WaitReady(o.ctx, o.t)
+	o.awaitInSync()
 }
 
-// truncations returns how often the nodes have logged that a follower truncated its log.
-func (p *powerTestbed) truncations() (count int) {
-	for _, n := range p.nodes {
+// countLogged returns how often the nodes have logged a message.
+func (o *outages) countLogged(message string) (count int) {
+	for _, n := range o.nodes {
 		text, err := os.ReadFile(n.Process().Log())
 		if err != nil {
-			p.t.Fatal(err)
+			o.t.Fatal(err)
 		}
-		count += bytes.Count(text, []byte("follower truncated its log"))
+		count += bytes.Count(text, []byte(message))
 	}
 	return count
 }

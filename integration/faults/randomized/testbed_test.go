@@ -44,13 +44,13 @@ type testbed struct {
 
 // testbedOptions configures a testbed. The zero value is six unsecured nodes built from this tree.
 type testbedOptions struct {
-	reference  bool                    // Use the README's three combined nodes instead of six. Only binary, wrap and prepare apply.
+	reference  bool                    // Use the README's three combined nodes instead of six. Only binary, wrap and idle apply.
 	secured    bool                    // Use TLS and SASL on every connection, with reauthentication every few seconds.
 	apache     []*peer.Kit             // The releases of the last brokers, which run Apache Kafka.
 	binary     string                  // An alternative kvorum binary.
 	wrap       func(host int) []string // Returns the command prefix for a node.
 	properties map[string]string       // Additional configs.
-	prepare    func(*testbed)          // Runs after the nodes have started and before the clients start.
+	idle       bool                    // Start no clients and create no topic.
 }
 
 // startDefaultTestbed starts three controllers, three brokers and the clients.
@@ -72,10 +72,11 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 		m.binary = cluster.Binary(t)
 	}
 	start(s, m, places)
-	if m.prepare != nil {
-		m.prepare(s)
+	if m.idle {
+		s.load = newNodeLoad(s.ctx, s.addresses[s.firstBroker():])
+	} else {
+		s.startLoad()
 	}
-	s.startLoad()
 	return s
 }
 

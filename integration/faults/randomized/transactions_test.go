@@ -206,6 +206,11 @@ func (c *copiers) finish() {
 	})
 	c.stopConsuming()
 	c.running.Wait()
+	c.awaitNoOpenTransaction()
+}
+
+func (c *copiers) awaitNoOpenTransaction() {
+	c.t.Helper()
 	c.await("every last stable offset has reached the end offset", func(ctx context.Context) error {
 		topics := []string{copiesTopic, ordersTopic, "__consumer_offsets"}
 		ends, err := c.admin.ListEndOffsets(ctx, topics...)
@@ -252,6 +257,12 @@ func (c *copiers) check() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.checkUpTo(ends, offsets)
+}
+
+// checkUpTo is like check for the given end offsets of the orders and committed offsets of the copiers.
+func (c *copiers) checkUpTo(ends, offsets map[int32]int64) {
+	c.t.Helper()
 	o := history.Copied{Committed: c.committed(), Offsets: offsets}
 	for p, end := range ends {
 		for at := range end {

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -24,7 +23,7 @@ const (
 	// bulkPartitions is the number of partitions that also receive large records. Their segments roll by size.
 	bulkPartitions = 2
 	largestRecord  = 600 << 10
-	// mostLargeRecords limits the large records of one call of during, so that hundreds of rounds fit in memory.
+	// mostLargeRecords limits the large records of one producer, so that hundreds of rounds fit in memory.
 	mostLargeRecords = 4
 	widePause        = 10 * time.Millisecond
 )
@@ -58,7 +57,10 @@ func (w *wideTopic) create() {
 
 // recreate writes to the topic, deletes it and creates it again. The new partitions must not receive the records of the old ones.
 func (w *wideTopic) recreate() {
-	w.during(func() {})
+	for range 2 { // The second record of each partition is in the write-ahead log.
+		stop := w.start()
+		stop()
+	}
 	command := "kvorum topic delete " + wideTopicName
 	if w.incarnations%4 != 1 { // Brokers retain the logs of a topic that is not purged, which would slow down every later start.
 		command += " --purge"
@@ -74,24 +76,23 @@ func (w *wideTopic) acknowledged() int {
 	return w.earlier + records
 }
 
-// during runs a producer, and calls do once every partition has acknowledged a record. It stops the producer when do returns.
-func (w *wideTopic) during(do func()) {
+// start runs a producer until stop is called. It returns once every partition has acknowledged a record.
+func (w *wideTopic) start() (stop func()) {
 	w.t.Helper()
 	client := w.client(kgo.DefaultProduceTopic(wideTopicName), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
-	ctx, cancel := context.WithCancel(w.ctx)
 	w.senders++
 	p := &wideProducer{client: client, history: w.history, name: fmt.Sprint("wide", w.senders), random: rand.New(rand.NewPCG(w.random.Uint64(), 8))}
-	var running sync.WaitGroup
-	defer func() {
-		cancel()
-		running.Wait()
+	return w.background("every partition of "+wideTopicName, func(ctx context.Context, served func()) {
+		for partition := range widePartitions {
+			p.send(ctx, partition, 1)
+		}
+		p.pending.Wait()
+		served()
+		p.run(ctx)
 		client.Close()
 		p.pending.Wait()
-	}()
-	p.sendToEach(ctx, w.t)
-	running.Go(func() { p.run(ctx) })
-	do()
+	})
 }
 
 // check reads the topic and stops the test if it differs from the history. No producer may be running.
@@ -141,19 +142,6 @@ type wideProducer struct {
 	random  *rand.Rand
 	sent    int
 	pending sync.WaitGroup // records without an outcome
-}
-
-// sendToEach sends a record to each partition and waits for the outcomes.
-func (p *wideProducer) sendToEach(ctx context.Context, t *testing.T) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	for partition := range widePartitions {
-		p.send(ctx, partition, 1)
-	}
-	if p.pending.Wait(); ctx.Err() != nil {
-		t.Fatalf("not every partition of %s acknowledged a record within %v", wideTopicName, recoveryTimeout)
-	}
 }
 
 // run sends small records to random partitions, and a few large records.
