@@ -17,17 +17,21 @@ import (
 const (
 	overloadProducers  = 64
 	overloadPartitions = 100
-	overloadBuffer     = 48 << 20 // bytes that each producer keeps unacknowledged
-	// overloadRSS is the limit for one broker. Requests hold up to 128 MiB of frames, in buffers of up to twice that size. The pool of each buffer size
-	// keeps its idle buffers for two garbage collections, and the heap can double between collections.
-	overloadRSS = 1280 << 20
+	overloadBuffer     = 24 << 20 // bytes that each producer keeps unacknowledged
+	// overloadBudget is queued.max.request.bytes. The minimum lets a load that fits a small machine exceed the budget many times over.
+	overloadBudget = 64 << 20
+	// overloadRSS is the limit for one broker. Requests hold up to half of the budget in frames, in buffers of up to twice that size. The pool of each buffer size
+	// keeps its idle buffers for two garbage collections, and the heap can double between collections. Each broker writes 1.5 GiB, so it cannot
+	// retain the records and stay below the limit.
+	overloadRSS = 10 * overloadBudget
 )
 
 // TestOverload checks that the RSS of three brokers stays bounded while producers offer far more than the brokers can write.
 func TestOverload(t *testing.T) {
 	testtier.Soak(t)
 	properties := propertiesOf(t, cluster.Binary(t))
-	properties["log.retention.check.interval.ms"] = "1000"
+	properties["queued.max.request.bytes"] = fmt.Sprint(overloadBudget)
+	properties["log.retention.check.interval.ms"], properties["log.initial.task.delay.ms"] = "1000", "0"
 	q := kvorum.format(t, cluster.Options{Size: 1})
 	q.Controllers[0].Start(t)
 	brokers := q.StartKvorumBrokers(t.Context(), t, 3, properties)
