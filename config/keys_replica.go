@@ -13,7 +13,7 @@ var replicaKeys = table(ScopeNode, []Key{
 	{Name: "replica.fetch.min.bytes", Type: Int, Default: is("1"), Effect: OnBroker,
 		Doc: "Minimum number of bytes that a leader accumulates before it responds to a follower's fetch."},
 	{Name: "replica.fetch.wait.max.ms", Type: Int, Default: is("500"), Effect: OnBroker,
-		Doc: "Maximum time that a follower's fetch waits for data."},
+		Doc: "Maximum time that a follower's fetch waits for data. Between kvorum brokers, a fetch of only idle partitions can wait for up to 15 seconds."},
 	{Name: "replica.fetch.response.max.bytes", Type: Int, Default: is("10485760"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "Maximum number of bytes that a follower requests in one fetch response."},
 	{Name: "replica.fetch.backoff.ms", Type: Int, Default: is("1000"), Valid: atLeast(0), Effect: OnBroker,

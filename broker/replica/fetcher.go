@@ -55,6 +55,7 @@ type fetcher struct {
 	failures      int                      // consecutive failures of the source broker
 	fastPollUntil time.Time                // more partitions are expected until this time
 	parkFor       time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
+	activeUntil   time.Time                // no fetch is parked before this time
 	sweepAt       time.Time                // next time at which all partitions are checked
 }
 
@@ -126,8 +127,8 @@ func (f *fetcher) post(p *Partition, change fetchChange) {
 
 // interrupt ends the in-flight fetch, if there is one, as soon as a change requires. The caller must hold mu.
 func (f *fetcher) interrupt(change fetchChange) {
-	if f.recall != nil && change != stopFetching {
-		f.recall()
+	if f.recall != nil {
+		f.recall() // also for a removal, because the leader's machine may have failed, and its connection must not outlast the failover
 	}
 	if f.cancelFetch == nil || change <= f.interruption {
 		return

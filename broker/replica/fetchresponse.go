@@ -23,10 +23,12 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 	}
 	var outside []*fetchState
 	var unflushed []*Partition
+	records := false
 	for i := range response.Topics {
 		t := &response.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
+			records = records || len(p.RecordBatches) > 0
 			l := f.states[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}]
 			switch {
 			case l == nil || !l.inSession: // not requested, or removed from the session since
@@ -39,6 +41,9 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 				}
 			}
 		}
+	}
+	if records {
+		f.keepPolling()
 	}
 	if len(unflushed) > 0 {
 		flushAll(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.

@@ -122,6 +122,9 @@ func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 		s.forget(key, l)
 		return
 	}
+	if q.full {
+		f.keepPolling() // only a fetch tells the leader that the disk has space again
+	}
 	var wait time.Duration
 	if q.maxBytes, wait = f.allowance(l); wait > 0 {
 		f.delayFor(l, wait)

@@ -19,6 +19,8 @@ import (
 const (
 	// maxParking limits how long a follower can miss a log start offset that retention has advanced, or a link that has failed in one direction.
 	maxParking = 15 * time.Second
+	// activePeriod is how long a follower keeps polling after it has received records or found its disk full. It must exceed sweepInterval.
+	activePeriod = 3 * time.Second
 	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection.
 	recallTimeout = 500 * time.Millisecond
 )
@@ -90,12 +92,13 @@ func (f *fetcher) sendParked(ctx context.Context, req *kmsg.FetchRequest) (kmsg.
 	defer f.setRecall(nil)
 	link := faultscore.Link{Peer: f.source, Direction: faultscore.Outbound}
 	offer := protocol.ParkingOffer{Fetchers: f.ps.fetchers.countActive(f.source)}
-	if f.ps.faults.MayPark(link) {
+	unpark := func() {}
+	if !f.ps.clock.Now().Before(f.activeUntil) && f.ps.faults.MayPark(link) {
 		offer.MaxWait = f.nextDelay(min(f.parkFor, maxParking))
+		unpark = f.ps.faults.Park(link, offer.Fetchers, offer.MaxWait)
 	}
-	protocol.OfferParking(req, offer)
-	unpark := f.ps.faults.Park(link, offer.Fetchers, offer.MaxWait)
 	defer unpark()
+	protocol.OfferParking(req, offer) // an offer without a wait still allows a recall
 
 	attempt, cancel := clock.WithIdleTimeout(ctx, offer.MaxWait+f.ps.rules.Timeout)
 	defer cancel()
@@ -110,6 +113,9 @@ func (f *fetcher) sendParked(ctx context.Context, req *kmsg.FetchRequest) (kmsg.
 	}
 	return resp, err
 }
+
+// keepPolling postpones parking. A follower cannot tell a parked fetch from a failed leader, so it would otherwise not monitor a leader between two writes.
+func (f *fetcher) keepPolling() { f.activeUntil = f.ps.clock.Now().Add(activePeriod) }
 
 func (f *fetcher) setRecall(recall context.CancelFunc) {
 	f.mu.Lock()

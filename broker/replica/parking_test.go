@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	faultscore "kvorum/broker/faults/core"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -82,18 +83,83 @@ func (s *source) allowParking() *kmsg.FetchRequest {
 	if _, offered := protocol.OfferedParking(s.next()); offered {
 		s.t.Fatal("the follower offered parking before the leader had allowed it")
 	}
+	return s.respondIdle()
+}
+
+// respondIdle sends an empty response that allows parking, and returns the next fetch.
+func (s *source) respondIdle() *kmsg.FetchRequest {
+	s.t.Helper()
 	resp := &kmsg.FetchResponse{Version: 17, SessionID: s.session}
 	protocol.AllowParking(resp, 10*time.Second)
 	s.answers <- resp
 	return s.next()
 }
 
-func TestFollowerRecallsAParkedFetchToAddAPartition(t *testing.T) {
-	w := newWorld(t)
+// followsParking returns the source of the partition orders-0, to which the follower may offer parking.
+func (w *world) followsParking(t *testing.T) *source {
 	w.ps.faults = noWitnesses{}
 	s := w.follows(t)
-	s.recalls = make(chan context.Context, 2)
+	s.recalls = make(chan context.Context, 10)
 	w.publish(topic("orders"), partition("orders", 0, other, self))
+	return s
+}
+
+func wantOffer(t *testing.T, req *kmsg.FetchRequest, want time.Duration) {
+	t.Helper()
+	if offer, ok := protocol.OfferedParking(req); !ok || offer.MaxWait != want {
+		t.Fatalf("the follower offers parking: %v, for %v, want an offer for %v", ok, offer.MaxWait, want)
+	}
+}
+
+func TestFollowerKeepsPollingBetweenWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newWorld(t).followsParking(t)
+		wantOffer(t, s.allowParking(), 10*time.Second)
+		s.respond("orders", func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = batchAt(0, 0, 1) })
+		s.next()
+		time.Sleep(activePeriod - time.Millisecond)
+		wantOffer(t, s.respondIdle(), 0)
+		time.Sleep(time.Millisecond)
+		wantOffer(t, s.respondIdle(), 10*time.Second)
+	})
+}
+
+// The leader would remove the follower from the ISR at the next write if a parked fetch still reported a full disk.
+func TestFollowerKeepsPollingWhileItsDiskIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisk(t)
+		s := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk}).followsParking(t)
+		s.allowParking()
+		d.set(full)
+		for range 2 {
+			time.Sleep(activePeriod)
+			wantOffer(t, s.respondIdle(), 0)
+		}
+		d.set(enough)
+		time.Sleep(activePeriod)
+		wantOffer(t, s.respondIdle(), 10*time.Second)
+	})
+}
+
+func TestFollowerAbandonsTheParkedFetchOfAFailedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.followsParking(t)
+		s.allowParking()
+		w.publish(elect("orders", 0, kafka.NoLeader))
+		time.Sleep(recallTimeout + time.Millisecond)
+		returned := time.Now()
+		w.publish(elect("orders", 0, other))
+		if req, _ := s.nextFetch(); req.SessionEpoch != 0 || len(s.dialed) != 2 || time.Since(returned) > 0 {
+			t.Errorf("got session epoch %d on connection %d after %v, want a new session and connection without a delay", req.SessionEpoch, len(s.dialed),
+				time.Since(returned))
+		}
+	})
+}
+
+func TestFollowerRecallsAParkedFetchToAddAPartition(t *testing.T) {
+	w := newWorld(t)
+	s := w.followsParking(t)
 	if offer, _ := protocol.OfferedParking(s.allowParking()); offer != (protocol.ParkingOffer{MaxWait: 10 * time.Second, Fetchers: 1}) {
 		t.Fatalf("got the offer %+v, want 10 seconds for one fetcher", offer)
 	}
