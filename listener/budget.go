@@ -26,6 +26,7 @@ import (
 type Budget struct {
 	frames, decoded pool
 	preAuth         authPool
+	idle            largeFrames
 }
 
 // These sizes are in bytes.
@@ -52,7 +53,10 @@ func NewBudget(bytes int64) *Budget {
 	if bytes < MinBudget {
 		panic(fmt.Sprintf("listener: budget of %d bytes is below the minimum of %d", bytes, MinBudget))
 	}
-	return &Budget{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}}}
+	return &Budget{
+		frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}},
+		idle: largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
+	}
 }
 
 // acquire blocks until memory is available for a frame of the given size from c.

@@ -232,7 +232,7 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 	if resp.raw != nil && resp.raw.Size() > readAhead {
 		x.handOffRead() // the client may send more requests before it has read this response
 	}
-	if f.pooled {
+	if f.reuse != nil {
 		f.release() // the response does not refer to the records, and may have to wait for earlier responses
 	}
 	held := x.held

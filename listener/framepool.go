@@ -6,11 +6,11 @@ import (
 )
 
 // Buffers for Produce frames are reused, because at 600 MB/s the garbage would trigger the collector many times per second. Buffer sizes are powers
-// of two, so at most half of a buffer is wasted. The pools hold no more than was being read concurrently, which the Budget limits, and two garbage
-// collections without use empty them.
+// of two, so at most half of a buffer is wasted. Two garbage collections without use empty the pools. Buffers that are too large for the pools are
+// reused through largeFrames.
 const (
 	minFrameBits = 12 // smaller frames are not worth pooling
-	maxFrameBits = 27 // covers the default socket.request.max.bytes; a request can hold a full batch for each of a hundred partitions
+	maxFrameBits = 24 // a sync.Pool can hold one idle buffer per CPU, which is too much for larger frames
 	// firstChunk is the initial allocation for a body if no pooled buffer is available. The buffer doubles as data arrives, so a client that only
 	// announces a large frame consumes budget but little memory.
 	firstChunk = 64 << 10
@@ -28,9 +28,12 @@ func frameClass(size int) (class int, ok bool) {
 }
 
 // getFrame returns an empty buffer for a frame of the given size. It is either a pooled buffer that fits the whole frame or a new initial chunk.
-func getFrame(size int) []byte {
+func (b *Budget) getFrame(size int) []byte {
 	class, ok := frameClass(size)
 	if !ok {
+		if used := b.idle.take(size); used != nil {
+			return used
+		}
 		return make([]byte, 0, firstChunk)
 	}
 	if used, ok := framePools[class].Get().(*[]byte); ok {
@@ -40,11 +43,13 @@ func getFrame(size int) []byte {
 }
 
 // putFrame returns a buffer that is no longer in use to its pool. The pointer that wraps the slice is not reused, which costs 24 bytes per frame.
-func putFrame(b []byte) {
-	size := cap(b)
-	class, ok := frameClass(size)
-	if ok && size == 1<<(class+minFrameBits) {
-		framePools[class].Put(&b)
+func (b *Budget) putFrame(buffer []byte) {
+	size := cap(buffer)
+	switch class, ok := frameClass(size); {
+	case !ok:
+		b.idle.put(buffer)
+	case size == 1<<(class+minFrameBits):
+		framePools[class].Put(&buffer)
 	}
 }
 

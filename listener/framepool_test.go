@@ -16,7 +16,8 @@ func TestLargeFrameGrowsInOneStepAfterItsFirstMebibyte(t *testing.T) {
 	if copied > 2*lastDoubling {
 		t.Errorf("%d bytes were copied, want at most %d", copied, 2*lastDoubling)
 	}
-	if class, pooled := frameClass(size); !pooled || cap(b) != 1<<(class+minFrameBits) {
+	budget := NewBudget(DefaultBudget)
+	if budget.putFrame(b); cap(budget.getFrame(size)) != cap(b) {
 		t.Errorf("a buffer of %d bytes cannot be reused for the next frame", cap(b))
 	}
 }

@@ -20,8 +20,8 @@ type frame struct {
 	charge lease
 	// decoded is the charge for the memory that decoding may allocate. The goroutine that handles the request acquires it.
 	decoded lease
-	pooled  bool // bytes is a pooled buffer (Produce requests only)
-	bare    bool // bytes is a raw SASL token without a request header
+	reuse   *Budget // takes bytes back for reuse; nil except for Produce requests
+	bare    bool    // bytes is a raw SASL token without a request header
 }
 
 // release frees the frame's buffer and budget. It is called after the response is written, or earlier at the handler's request.
@@ -29,8 +29,8 @@ func (f *frame) release() {
 	if f.bytes == nil {
 		return
 	}
-	if f.pooled {
-		putFrame(f.bytes)
+	if f.reuse != nil {
+		f.reuse.putFrame(f.bytes)
 	}
 	f.bytes = nil
 	f.charge.release()
@@ -272,7 +272,9 @@ func (c *conn) readBody(ctx context.Context, size int64) (*frame, Reason, error)
 	whole := c.in.hasFrame()
 	c.in.take(4)
 	begun := c.in.take(min(len(c.in.rest()), int(size)))
-	f.pooled = isProduce(begun)
+	if isProduce(begun) {
+		f.reuse = c.l.cfg.Budget
+	}
 	if f.bytes, err = c.readBytes(begun, int(size)); err != nil {
 		charge.release()
 		return c.incompleteFrame(err)
@@ -299,7 +301,7 @@ func (c *conn) readBytes(begun []byte, size int) ([]byte, error) {
 	produce := isProduce(begun)
 	var body []byte
 	if produce {
-		body = append(getFrame(size), begun...)
+		body = append(c.l.cfg.Budget.getFrame(size), begun...)
 	} else {
 		body = append(make([]byte, 0, min(size, firstChunk)), begun...)
 	}
@@ -324,7 +326,7 @@ func (c *conn) readBytes(begun []byte, size int) ([]byte, error) {
 		}
 		old := body
 		if body = grow(old, size); produce {
-			putFrame(old)
+			c.l.cfg.Budget.putFrame(old)
 		}
 	}
 }
