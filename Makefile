@@ -37,7 +37,7 @@ bench-replication:
 bench-latency:
 	$(BENCH) -run '^TestReplicationLatency$$'
 
-# Latency with flush.messages=1, and throughput with 6 and 100 partitions, against Apache Kafka and the floor. Takes about 15 minutes.
+# Latency with flush.messages=1, and throughput with 6 and 100 partitions, against Apache Kafka and the floor. Takes up to 25 minutes.
 bench-datapath:
 	$(BENCH) -run '^TestDataPath$$'
 

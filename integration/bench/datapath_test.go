@@ -123,9 +123,7 @@ func TestDataPath(t *testing.T) {
 
 // TestDataPathDetails compares kvorum with the floor when many partitions receive small batches, and with TLS.
 func TestDataPathDetails(t *testing.T) {
-	if !quick {
-		testtier.Manual(t, "KVORUM_BENCH")
-	}
+	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_QUICK")
 	t.Run("plaintext", func(t *testing.T) { measureDataPath(t, smallBatchWorkloads, startBare(t, kvorum)) })
 	t.Run("tls", func(t *testing.T) {
 		d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
@@ -147,15 +145,17 @@ func startBare(t *testing.T, s side) *testCluster {
 // measureDataPath runs the workloads on the given sides and on the floor.
 func measureDataPath(t *testing.T, workloads []dataWorkload, sides ...dataSide) {
 	sides = append(sides, floorSide{})
-	warm := nodeWarmup
+	// Small and large requests have different hot paths, so the first workload of each kind gets the full warm-up.
+	latency, throughput := clusterWarmup, clusterWarmup
 	for _, w := range workloads {
 		t.Run(w.test, func(t *testing.T) {
 			if w.rate > 0 {
-				w.compareLatency(t, sides, warm)
+				w.compareLatency(t, sides, latency)
+				latency = nextWarmup
 			} else {
-				w.compareThroughput(t, sides, warm)
+				w.compareThroughput(t, sides, throughput)
+				throughput = nextWarmup
 			}
-			warm = nextWarmup
 		})
 	}
 }

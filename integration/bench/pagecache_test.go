@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -64,20 +63,4 @@ func freeMemory() int64 {
 		}
 	}
 	return 0
-}
-
-// touchFreeMemory writes to n bytes of free memory and frees them again. Linux reuses the most recently freed pages first, so the round that follows
-// causes no page faults in the host. Otherwise their cost would depend on how long ago the previous round deleted its files.
-func touchFreeMemory(t *testing.T, n int) {
-	t.Helper()
-	memory, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for at := 0; at < n; at += os.Getpagesize() {
-		memory[at] = 1
-	}
-	if err := syscall.Munmap(memory); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -2,4 +2,8 @@
 
 package bench
 
+import "testing"
+
 func syncDisks() {}
+
+func touchFreeMemory(*testing.T, int) {}
