@@ -47,8 +47,8 @@ type Observer interface {
 	SetStoppedPeers([]kafka.BrokerID)
 	// Reconnect is called when a peer is no longer unreachable. Connections to the peer may still be waiting for a TCP retransmission.
 	Reconnect(kafka.BrokerID)
-	// Unpark is called when the result of MayPark may have changed. It must end all parked fetches.
-	Unpark()
+	// Unpark is called when MayPark has become false for a link. It must end the link's parked fetches.
+	Unpark(core.Link)
 }
 
 // Monitor is the shell around a core.Detector. It is safe for concurrent use.
@@ -133,8 +133,8 @@ func (m *Monitor) Run(ctx context.Context, observer Observer) {
 		m.mu.Lock()
 		out, im, stopped := m.detector.Tick(m.nowMs()), m.image, m.detector.Stopped()
 		m.mu.Unlock()
-		if out.Unpark {
-			observer.Unpark()
+		for _, l := range out.Unpark {
+			observer.Unpark(l)
 		}
 		for _, id := range out.Probe {
 			work.Go(func() { m.probe(ctx, im.Broker(id)) })

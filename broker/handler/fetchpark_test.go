@@ -45,10 +45,10 @@ func TestParkedFetchReturnsEveryChange(t *testing.T) {
 		event func(*fixture)
 		want  map[int32]string
 	}{
-		"record appended":   {func(w *fixture) { w.add(1) }, map[int32]string{1: "error 0, 1 batches, committed 0 to 1"}},
-		"records deleted":   {func(w *fixture) { w.trim(1) }, map[int32]string{1: "error 0, 0 batches, committed 1 to 1"}},
-		"leader changed":    {func(w *fixture) { w.elect(1, other) }, map[int32]string{1: "error 6, 0 batches, committed -1 to -1"}},
-		"witnesses changed": {func(w *fixture) { w.replicas.Unpark() }, nil},
+		"record appended": {func(w *fixture) { w.add(1) }, map[int32]string{1: "error 0, 1 batches, committed 0 to 1"}},
+		"records deleted": {func(w *fixture) { w.trim(1) }, map[int32]string{1: "error 0, 0 batches, committed 1 to 1"}},
+		"leader changed":  {func(w *fixture) { w.elect(1, other) }, map[int32]string{1: "error 6, 0 batches, committed -1 to -1"}},
+		"new witness":     {func(w *fixture) { w.replicas.Unpark(faultscore.Link{Peer: other, Direction: faultscore.Inbound}) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, f := parkingFixture(t)

@@ -21,8 +21,9 @@ const (
 	maxParking = 15 * time.Second
 	// activePeriod is how long a follower keeps polling after it has received records or found its disk full. It must exceed sweepInterval.
 	activePeriod = 3 * time.Second
-	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection.
-	recallTimeout = 500 * time.Millisecond
+	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection. A shorter timeout
+	// would add reconnects to the load of a leader that is merely busy.
+	recallTimeout = 3 * time.Second
 )
 
 // ParkingLimit returns how long this broker parks the fetches of a follower, or 0 if the follower must keep polling.
@@ -36,11 +37,11 @@ func (ps *Partitions) ParkingLimit(follower kafka.BrokerID) time.Duration {
 // Park waits until a partition of o.Idle changes, the offer expires, the fetch is interrupted, or ctx is done. All partitions of the follower's session
 // must be in o.Idle. Park returns false without waiting if the follower must keep polling.
 func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.ParkingOffer) bool {
-	unparked := *ps.unparked.Load() // before the limit is read, so that no change is missed
-	wait, start := min(offer.MaxWait, ps.ParkingLimit(o.Replica)), ps.clock.Now()
-	if wait <= 0 {
+	if ps.ParkingLimit(o.Replica) == 0 { // only registered brokers get an entry in ps.unparked
 		return false
 	}
+	unparked, _ := ps.unparked.LoadOrStore(o.Replica, make(chan struct{}))
+	wait, start := min(offer.MaxWait, ps.ParkingLimit(o.Replica)), ps.clock.Now() // read again, so that no call of Unpark is missed
 	defer ps.faults.Park(faultscore.Link{Peer: o.Replica, Direction: faultscore.Inbound}, offer.Fetchers, wait)()
 	o.Idle.parkedUntilMs.Store(ps.steady.Ms(start.Add(wait)))
 	timer := ps.clock.NewTimer(wait)
@@ -49,7 +50,7 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 	case <-o.Idle.wake:
 		runtime.Gosched() // let imminent appends join the same response
 	case <-o.Interrupted:
-	case <-unparked:
+	case <-unparked.(chan struct{}):
 	case <-timer.C():
 	case <-ctx.Done():
 	}
@@ -58,14 +59,19 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 	return true
 }
 
-// Unpark ends all parked fetches, from followers and to leaders. It implements faults.Observer.
-func (ps *Partitions) Unpark() {
-	close(*ps.unparked.Swap(new(make(chan struct{}))))
+// Unpark ends the parked fetches of a link. It implements faults.Observer.
+func (ps *Partitions) Unpark(l faultscore.Link) {
+	if l.Direction == faultscore.Inbound {
+		if unparked, ok := ps.unparked.LoadAndDelete(l.Peer); ok {
+			close(unparked.(chan struct{}))
+		}
+		return
+	}
 	ps.fetchers.mu.Lock()
 	defer ps.fetchers.mu.Unlock()
 	for _, f := range ps.fetchers.all {
 		f.mu.Lock()
-		if f.recall != nil {
+		if f.source == l.Peer && f.recall != nil {
 			f.recall()
 		}
 		f.mu.Unlock()

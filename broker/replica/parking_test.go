@@ -165,10 +165,8 @@ func TestFollowerRecallsAParkedFetchToAddAPartition(t *testing.T) {
 	}
 	w.publish(topic("payments"), partition("payments", 0, other, self))
 	<-(<-s.recalls).Done()
-	<-s.dialed
-	<-s.dialed // the leader does not respond to the recall, so the follower replaces the connection
-	req := s.next()
-	if _, offered := protocol.OfferedParking(req); offered || len(req.Topics) != 2 {
-		t.Errorf("the fetch on the new connection lists %d topics and offers parking: %v, want 2 topics and no offer", len(req.Topics), offered)
+	s.respond("", nil)
+	if req, _ := s.nextFetch(); req.Topics[0].TopicID != topicID("payments") || req.SessionEpoch != 2 || len(s.dialed) != 1 {
+		t.Errorf("got %+v after %d connections, want only the new partition in the same session and connection", req, len(s.dialed))
 	}
 }

@@ -86,7 +86,7 @@ type Partitions struct {
 	faults         FaultMonitor
 	slowFollowerMs int64
 	sampled        sampledPartitions
-	unparked       atomic.Pointer[chan struct{}] // closed and replaced by Unpark
+	unparked       sync.Map // a channel for each follower that has been parked, which Unpark closes and removes
 
 	remote         *reader.Reader
 	remoteTuning   atomic.Pointer[config.RemoteTuning]
@@ -144,7 +144,6 @@ func New(c Config) *Partitions {
 	ps.remote, ps.bootstrapSlots = c.Remote, make(chan struct{}, maxBootstraps)
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = newFetchers(ps)
-	ps.unparked.Store(new(make(chan struct{})))
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)
 	ps.image.Store(image.Empty())

@@ -7,6 +7,7 @@ package core
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -18,6 +19,9 @@ import (
 const (
 	// probeIntervalMs is the interval between the probes of a silent peer. Probes overlap, because TCP repeats a lost SYN only after a second.
 	probeIntervalMs = 250
+	// maxProbesPerInterval limits the probes of all peers together. In an overloaded cluster, every broker would otherwise probe every other broker, and
+	// the probes would keep the cluster overloaded.
+	maxProbesPerInterval = 4
 	// minProbes is the number of probes that must get no response for probeIntervalMs before a peer is unreachable.
 	minProbes = 2
 	// fetchSlackMs is how much later than its maximum wait a fetch may complete before the peer is probed.
@@ -45,7 +49,10 @@ type Detector struct {
 	witnesses          []Link                   // the links that are never parked
 	// outdated is true if the peers and the witnesses must be derived again. Most ticks skip that work.
 	outdated bool
-	wakeAtMs int64
+	// probesLeft is how many more peers may be probed before intervalEndMs.
+	probesLeft    int
+	intervalEndMs int64
+	wakeAtMs      int64
 }
 
 // peer is the state of one broker incarnation.
@@ -62,8 +69,8 @@ type peer struct {
 type Effects struct {
 	// Probe lists the peers to probe on a new connection.
 	Probe []kafka.BrokerID
-	// Unpark is true if the witnesses have changed, so that the parked fetches must end and MayPark must be consulted again.
-	Unpark bool
+	// Unpark lists the links whose parked fetches must end, because their peers have become witnesses.
+	Unpark []Link
 	// WakeAtMs is when the next tick is due.
 	WakeAtMs int64
 }
@@ -138,6 +145,7 @@ func (d *Detector) Tick(nowMs int64) Effects {
 		out.Unpark, d.outdated = d.chooseWitnesses(), false
 	}
 	paused := nowMs-d.wakeAtMs >= probeIntervalMs
+	var due []kafka.BrokerID
 	for id, p := range d.peers {
 		d.excuseSilence(id, p, nowMs)
 		if paused && !p.unreachable {
@@ -147,14 +155,45 @@ func (d *Detector) Tick(nowMs int64) Effects {
 			probed := p.probes >= minProbes || planted.Is(planted.AccuseWithoutProbing)
 			p.unreachable = probed && nowMs-p.contactMs >= d.cfg.TimeoutMs
 			d.outdated = d.outdated || p.unreachable
-			p.probes, p.probeAtMs = p.probes+1, nowMs+probeIntervalMs
-			out.Probe = append(out.Probe, id)
+			due = append(due, id)
+		} else {
+			out.WakeAtMs = min(out.WakeAtMs, p.probeAtMs)
 		}
-		out.WakeAtMs = min(out.WakeAtMs, p.probeAtMs)
 	}
-	slices.Sort(out.Probe) // for determinism
+	if len(due) > 0 {
+		out.Probe = d.startProbes(due, nowMs)
+		out.WakeAtMs = min(out.WakeAtMs, nowMs+probeIntervalMs)
+	}
+	if len(out.Probe) < len(due) {
+		out.WakeAtMs = min(out.WakeAtMs, d.intervalEndMs)
+	}
 	d.wakeAtMs = out.WakeAtMs
 	return out
+}
+
+// startProbes returns as many of the due peers as the limit allows. Peers whose probes have started but not concluded come first, and then the peers that
+// have waited longest. The hash makes different brokers start with different peers.
+func (d *Detector) startProbes(due []kafka.BrokerID, nowMs int64) []kafka.BrokerID {
+	if nowMs >= d.intervalEndMs {
+		d.probesLeft, d.intervalEndMs = maxProbesPerInterval, nowMs+probeIntervalMs
+	}
+	waitingSince := func(id kafka.BrokerID) int64 {
+		if p := d.peers[id]; p.probes == 0 || p.unreachable {
+			return p.probeAtMs
+		}
+		return math.MinInt64
+	}
+	slices.SortFunc(due, func(a, b kafka.BrokerID) int {
+		return cmp.Or(cmp.Compare(waitingSince(a), waitingSince(b)), cmp.Compare(pairHash(d.cfg.Self, a), pairHash(d.cfg.Self, b)), cmp.Compare(a, b))
+	})
+	due = due[:min(len(due), d.probesLeft)]
+	d.probesLeft -= len(due)
+	for _, id := range due {
+		p := d.peers[id]
+		p.probes, p.probeAtMs = p.probes+1, nowMs+probeIntervalMs
+	}
+	slices.Sort(due)
+	return due
 }
 
 // updatePeers aligns the peers with the image. An unreachable peer remains one after the controller has moved the shared partitions, because the controller

@@ -79,6 +79,20 @@ func TestHealthyClusterOf100BrokersNeedsNoProbes(t *testing.T) {
 	}
 }
 
+func TestManySilentPeersAreProbedAtALimitedRate(t *testing.T) {
+	o := newObserver(t)
+	for id := kafka.BrokerID(3); id <= 40; id++ {
+		o.assign(kafka.PartitionID(id-1), 0, id)
+	}
+	if o.run(1201, silence); len(o.Unreachable(o.nowMs)) != maxProbesPerInterval {
+		t.Errorf("%d peers are unreachable after the timeout, want the first %d", len(o.Unreachable(o.nowMs)), maxProbesPerInterval)
+	}
+	o.run(10_000-o.nowMs, silence)
+	if n, limit := len(o.Unreachable(o.nowMs)), 10_000/probeIntervalMs*maxProbesPerInterval; n != 40 || o.probes > limit {
+		t.Errorf("%d peers are unreachable after %d probes, want all 40 after at most %d", n, o.probes, limit)
+	}
+}
+
 func TestSilentPeersAreUnreachableUntilTheyRespondOrAreFenced(t *testing.T) {
 	o := newObserver(t)
 	o.run(1200, func() {})

@@ -96,9 +96,9 @@ func (d *Detector) excuseSilence(id kafka.BrokerID, p *peer, nowMs int64) {
 	}
 }
 
-// chooseWitnesses updates the witnesses and reports whether they have changed. It prefers other racks, so that the witnesses survive the loss of this
+// chooseWitnesses updates the witnesses and returns the new ones. It prefers other racks, so that the witnesses survive the loss of this
 // broker's rack. Within that preference, a hash spreads the role over the cluster and keeps the choice stable when other peers come and go.
-func (d *Detector) chooseWitnesses() (changed bool) {
+func (d *Detector) chooseWitnesses() (added []Link) {
 	type candidate struct {
 		id   kafka.BrokerID
 		rank uint64
@@ -125,8 +125,9 @@ func (d *Detector) chooseWitnesses() (changed bool) {
 			chosen = append(chosen, Link{c.id, Outbound})
 		}
 	}
-	changed, d.witnesses = !slices.Equal(chosen, d.witnesses), chosen
-	return changed
+	added = slices.DeleteFunc(slices.Clone(chosen), func(l Link) bool { return slices.Contains(d.witnesses, l) })
+	d.witnesses = chosen
+	return added
 }
 
 // pairHash is a multiplicative hash of two broker IDs.

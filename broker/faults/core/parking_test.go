@@ -92,12 +92,13 @@ func TestTwoWitnessesInOtherRacksKeepPolling(t *testing.T) {
 	if len(before) != 2 || before[0]%3 != 2 || before[1]%3 != 2 || len(o.polling(peers, Outbound)) > 0 {
 		t.Fatalf("followers %v and leaders %v keep polling, want two followers in rack b", before, o.polling(peers, Outbound))
 	}
-	if o.assign(peers, 0, 1); o.Tick(1).Unpark {
+	if o.assign(peers, 0, 1); len(o.Tick(1).Unpark) > 0 {
 		t.Error("a new partition changed the witnesses")
 	}
 	o.apply(&record.FenceBrokerRecord{ID: before[0], Epoch: 5})
 	unpark, after := o.Tick(2).Unpark, o.polling(peers, Inbound)
-	if !unpark || len(after) != 2 || slices.Contains(after, before[0]) || !slices.Contains(after, before[1]) {
+	if len(unpark) != 1 || !slices.Contains(after, unpark[0].Peer) || len(after) != 2 ||
+		slices.Contains(after, before[0]) || !slices.Contains(after, before[1]) {
 		t.Errorf("after broker %d was fenced, followers %v keep polling and Unpark is %v, want one replacement", before[0], after, unpark)
 	}
 }
