@@ -26,8 +26,8 @@ import (
 
 const (
 	// eventQueue limits the number of requests waiting for the loop. Each request also blocks its connection, so the listener's memory budget covers the
-	// bytes that it holds.
-	eventQueue = 1024
+	// bytes that it holds. A fetch that finds the queue full is not recorded, so the queue must hold one for every broker.
+	eventQueue = 4096
 	// readChunk is how many bytes of the committed log one step folds. It is large enough for a fast replay after a restart, and small enough not to
 	// delay requests.
 	readChunk = 1 << 20
@@ -287,6 +287,8 @@ func (c *Controller) handle(q queued) error {
 		return nil
 	}
 	switch ev := q.event.(type) {
+	case core.Fetched:
+		return c.handleFetches(ev)
 	case core.QuorumChanged:
 		if err := c.syncMembership(); err != nil { // must come first, because the next step depends on the membership
 			return err
@@ -299,6 +301,24 @@ func (c *Controller) handle(q queued) error {
 		delete(c.waiting, ev.ID)
 	}
 	return c.step(q.event)
+}
+
+// handleFetches feeds the core a fetch together with the fetches that are queued directly behind it. Every broker fetches after every change, and each step
+// of the core takes time in proportion to the number of brokers.
+func (c *Controller) handleFetches(first core.Fetched) error {
+	fetches := core.Fetches{first}
+	for range len(c.events) { // only this loop receives
+		q := <-c.events
+		next, ok := q.event.(core.Fetched)
+		if !ok {
+			if err := c.step(fetches); err != nil {
+				return err
+			}
+			return c.handle(q)
+		}
+		fetches = append(fetches, next)
+	}
+	return c.step(fetches)
 }
 
 // step feeds one event to the core and executes the resulting effects.

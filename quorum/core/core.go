@@ -215,6 +215,10 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		c.cancelVoterRequest(ev.ID)
 	case Fetched:
 		c.stepFetched(ev)
+	case Fetches:
+		for _, f := range ev {
+			c.stepFetched(f)
+		}
 	case Probed:
 		c.stepProbed(ev)
 	case Applied:

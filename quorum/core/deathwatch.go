@@ -1,7 +1,6 @@
 package core
 
 import (
-	"maps"
 	"math/bits"
 	"slices"
 
@@ -51,6 +50,8 @@ const (
 type deathWatch struct {
 	brokers map[kafka.BrokerID]*watchedBroker
 	number  uint64 // number of the latest dial
+	// pruned and surveyedIn are the images that tick and survey have last processed, or nil. Both run after every event, and skip unchanged brokers.
+	pruned, surveyedIn *image.Image
 }
 
 // watchedBroker is the state of one broker incarnation.
@@ -81,6 +82,9 @@ type watchedBroker struct {
 // survey schedules a standby controller's first dial of each unfenced broker in another process. The standby thereby learns which addresses accept its
 // connections, and can prove the crash of a broker that dies together with the active controller.
 func (w *deathWatch) survey(img *image.Image, nowMs int64, self kafka.NodeID) {
+	if !brokersChanged(&w.surveyedIn, img) {
+		return
+	}
 	for b := range img.Brokers() {
 		if !b.SupportsFastFailover() || b.Fenced || kafka.NodeID(b.ID) == self {
 			continue
@@ -96,6 +100,9 @@ func (w *deathWatch) surveyed(ev Dialed) {
 	if b := w.finishDial(ev); b != nil {
 		b.recordReached(ev.Answers)
 		b.startupDials++
+		if !b.allReached() {
+			w.surveyedIn = nil // the next survey schedules another dial
+		}
 	}
 }
 
@@ -118,6 +125,7 @@ func (w *deathWatch) watch(b *image.Broker) *watchedBroker {
 
 // reset discards everything except the addresses that have accepted a connection. It is called when the controller's role changes.
 func (w *deathWatch) reset() {
+	w.pruned, w.surveyedIn = nil, nil
 	for _, b := range w.brokers {
 		*b = watchedBroker{epoch: b.epoch, listeners: b.listeners, reached: b.reached}
 	}
@@ -302,17 +310,25 @@ func (b *watchedBroker) allReached() bool { return !slices.Contains(b.reached, "
 
 // tick returns the dials that are due, and drops brokers that are no longer registered.
 func (w *deathWatch) tick(img *image.Image, nowMs int64) (dials []Dial) {
-	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // sorted for determinism
-		b, reg := w.brokers[id], img.Broker(id)
-		switch {
+	changed := brokersChanged(&w.pruned, img)
+	var due []kafka.BrokerID
+	for id, b := range w.brokers {
+		if !changed && b.dueMs == 0 && !b.suspected {
+			continue
+		}
+		switch reg := img.Broker(id); {
 		case reg == nil || reg.Epoch != b.epoch:
 			delete(w.brokers, id)
 		case reg.Fenced:
 			b.suspected, b.dueMs = false, 0 // already fenced, so no proof is needed
 		case b.dueMs > 0 && nowMs >= b.dueMs && b.dial == 0:
 			b.dueMs = 0
-			dials = append(dials, w.newDial(id, b, b.addresses()))
+			due = append(due, id)
 		}
+	}
+	slices.Sort(due) // for determinism
+	for _, id := range due {
+		dials = append(dials, w.newDial(id, w.brokers[id], w.brokers[id].addresses()))
 	}
 	return dials
 }

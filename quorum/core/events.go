@@ -100,6 +100,9 @@ type Fetched struct {
 	Arriving bool
 }
 
+// Fetches reports several fetches in one event, oldest first.
+type Fetches []Fetched
+
 // Probed reports the outcome of a Probe.
 type Probed struct {
 	// Broker, Epoch and Leader are copied from the Probe.
@@ -194,6 +197,7 @@ func (Request) event()         {}
 func (MigrationBatch) event()  {}
 func (Cancelled) event()       {}
 func (Fetched) event()         {}
+func (Fetches) event()         {}
 func (Probed) event()          {}
 func (Applied) event()         {}
 func (Membership) event()      {}

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"maps"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -33,6 +32,7 @@ const (
 // hangWatch detects hanging brokers. It is owned by the core and has no clock or I/O. It has at most one entry per registered broker.
 type hangWatch struct {
 	brokers map[kafka.BrokerID]*steadyBroker
+	pruned  *image.Image // the image with which brokers was last compared; may be nil
 }
 
 // steadyBroker is the state of one broker incarnation.
@@ -94,18 +94,28 @@ func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-LivenessTimeoutMs, 0, false, false
 }
 
-// tick returns the brokers that are due for a liveness check, and drops brokers that are no longer registered.
+// tick returns the brokers that are due for a liveness check, and drops brokers that are no longer registered. It runs after every event, so it looks
+// up as few brokers in the image as possible.
 func (w *hangWatch) tick(img *image.Image, nowMs int64) (toCheck []kafka.BrokerID) {
-	for _, id := range slices.Sorted(maps.Keys(w.brokers)) { // sorted for determinism
-		switch b := w.brokers[id]; {
-		case !b.registered(img, id):
+	changed := brokersChanged(&w.pruned, img)
+	for id, b := range w.brokers {
+		switch {
+		case changed && !b.registered(img, id):
 			delete(w.brokers, id)
-		case b.due(img, id) && nowMs >= b.checkAtMs:
+		case nowMs >= b.checkAtMs && b.due(img, id):
 			b.checkAtMs, b.early = nowMs+recheckMs, nowMs+LivenessTimeoutMs < b.lastContactMs+b.timeoutMs
 			toCheck = append(toCheck, id)
 		}
 	}
+	slices.Sort(toCheck) // for determinism
 	return toCheck
+}
+
+// brokersChanged reports whether the broker registrations of img differ from the ones in *last, which may be nil. It then stores img in *last.
+func brokersChanged(last **image.Image, img *image.Image) bool {
+	changed := *last == nil || !(*last).SameBrokers(img)
+	*last = img
+	return changed
 }
 
 func (b *steadyBroker) registered(img *image.Image, id kafka.BrokerID) bool {
@@ -159,7 +169,7 @@ func (w *hangWatch) late(id kafka.BrokerID, nowMs int64) bool {
 // nextMs returns the time at which tick must run next, or 0 if nothing is scheduled.
 func (w *hangWatch) nextMs(img *image.Image) (next int64) {
 	for id, b := range w.brokers {
-		if b.due(img, id) && (next == 0 || b.checkAtMs < next) {
+		if (next == 0 || b.checkAtMs < next) && b.due(img, id) {
 			next = b.checkAtMs
 		}
 	}

@@ -1,6 +1,9 @@
 package core
 
 import (
+	"cmp"
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -123,23 +126,27 @@ func (l *observedBrokers) begin() {
 // recordFetch records the applied offset that a broker reports in its Fetch. A broker whose Fetch does not report one is probed, even if earlier
 // Fetches did, because an older release may resume the same incarnation.
 func (l *observedBrokers) recordFetch(ev Fetched) {
-	for _, b := range l.list {
-		switch {
-		case kafka.NodeID(b.id) != ev.Replica:
-		case ev.Applied:
-			b.reportedEnd = max(b.reportedEnd, ev.Offset)
-		default:
-			b.reportedEnd = 0
-		}
+	switch b := l.byID(kafka.BrokerID(ev.Replica)); {
+	case b == nil:
+	case ev.Applied:
+		b.reportedEnd = max(b.reportedEnd, ev.Offset)
+	default:
+		b.reportedEnd = 0
 	}
+}
+
+// byID returns a broker, or nil if it is not registered.
+func (l *observedBrokers) byID(id kafka.BrokerID) *observedBroker {
+	if i, ok := slices.BinarySearchFunc(l.list, id, func(b *observedBroker, id kafka.BrokerID) int { return cmp.Compare(b.id, id) }); ok {
+		return l.list[i]
+	}
+	return nil
 }
 
 // find returns a broker incarnation, or nil if it is not registered.
 func (l *observedBrokers) find(id kafka.BrokerID, epoch kafka.BrokerEpoch) *observedBroker {
-	for _, b := range l.list {
-		if b.id == id && b.epoch == epoch {
-			return b
-		}
+	if b := l.byID(id); b != nil && b.epoch == epoch {
+		return b
 	}
 	return nil
 }
