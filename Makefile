@@ -4,6 +4,7 @@
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
 .PHONY: bench-datapath bench-datapath-details
+.PHONY: bench-brokers bench-brokers-operations bench-brokers-simulated
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -90,6 +91,18 @@ bench-controllers:
 # Large clusters and quorum changes, for kvorum alone.
 bench-scale:
 	$(BENCH) -run '^Test(ReplicationPartitions|NodeManyTopics|Image|FailoverWithLongestLogTail|AddController)$$'
+
+# Idle CPU usage and topic creation with 30 brokers and 10,000 partitions. Takes under two minutes.
+bench-brokers:
+	$(BENCH) -run '^TestManyBrokers$$'
+
+# Restarts and failures with 100 brokers and 100,000 partitions. Needs an otherwise idle machine with 24 GB of memory.
+bench-brokers-operations:
+	$(BENCH) -run '^TestManyBrokersOperations$$'
+
+# Three controllers with 1,000 simulated brokers and 1,000,000 partitions.
+bench-brokers-simulated:
+	$(BENCH) -run '^TestManyBrokersSimulated$$'
 
 # Logs how long partitions go unconsumed when consumers join, leave or crash, for docs/operate/groups.md. Runs eight mostly idle nodes in parallel.
 bench-readers:

@@ -38,6 +38,9 @@ var tables = []table{
 	{"tiered", "bench-tiered", []string{"TestTieredStorage", "TestTieredStorageOnMinIO"}},
 	{"catalog", "bench-catalog", []string{"TestTieredCatalog"}},
 	{"controllers", "bench-controllers", []string{"TestControllers", "TestOneController"}},
+	{"brokers", "bench-brokers", []string{"TestManyBrokers"}},
+	{"operations", "bench-brokers-operations", []string{"TestManyBrokersOperations"}},
+	{"simulated", "bench-brokers-simulated", []string{"TestManyBrokersSimulated"}},
 	{"scale", "bench-scale",
 		[]string{"TestReplicationPartitions", "TestNodeManyTopics", "TestImage", "TestFailoverWithLongestLogTail", "TestAddController"}},
 }
@@ -101,7 +104,7 @@ func (of table) describeRun(started time.Time, commit string) string {
 	if !full {
 		command = "go test ./integration/bench"
 	}
-	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD", historyVariable} {
+	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD", "KVORUM_BENCH_BROKERS", "KVORUM_BENCH_TOPICS", historyVariable} {
 		if value := os.Getenv(variable); value != "" {
 			command = variable + "=" + value + " " + command
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 )
 
 const (
@@ -23,6 +24,8 @@ const (
 	catchUpInterval   = 50 * time.Millisecond
 	// retryBackoff is Kafka's controller.quorum.retry.backoff.ms.
 	retryBackoff = 20 * time.Millisecond
+	// A kvorum broker doubles retryBackoff up to kvorumMaxBackoff, and waits longer for a controller that is slow.
+	kvorumMaxBackoff, kvorumCallTimeout = 250 * time.Millisecond, 9 * time.Second
 	// callTimeout is Kafka's controller.quorum.request.timeout.ms.
 	callTimeout = 2 * time.Second
 	// fetchWait is how long a Fetch waits for records (KafkaRaftClient.MAX_FETCH_WAIT_MS).
@@ -35,8 +38,20 @@ type Config struct {
 	ClusterID string
 	// Controllers holds the controller addresses in ID order, starting at ID 1.
 	Controllers []string
-	// Address is the address that the broker registers. Nothing listens on it.
+	// Address is the address that the broker registers. Nothing listens on it unless Kvorum is set.
 	Address string
+	Rack    string // may be empty
+	// Kvorum simulates a kvorum broker, which reports its applied offset in each fetch, responds to liveness checks, backs off exponentially, and
+	// sends heartbeats only to the controller that serves its fetches.
+	Kvorum bool
+	// From is where the broker starts to fetch, as if it had the earlier records on disk.
+	From Position
+}
+
+// Position is the next offset to fetch, with the epoch of the record before it.
+type Position struct {
+	Offset int64
+	Epoch  int32
 }
 
 // Broker is a running simulated broker. Create it with Start and stop it with Close.
@@ -45,7 +60,11 @@ type Broker struct {
 	incarnation kafka.UUID
 	directory   kafka.UUID
 	offset      atomic.Int64 // next offset to fetch
+	active      atomic.Int32 // index of the controller that served the latest fetch, or -1
+	skipping    atomic.Bool
+	resume      chan Position // capacity 1
 	unfenced    chan struct{}
+	wasFenced   atomic.Bool
 	stop        context.CancelFunc
 	wait        sync.WaitGroup
 
@@ -55,7 +74,9 @@ type Broker struct {
 
 // Start starts a broker. Use Unfenced to wait until it is ready.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
-	b := &Broker{cfg: cfg, unfenced: make(chan struct{})}
+	b := &Broker{cfg: cfg, resume: make(chan Position, 1), unfenced: make(chan struct{})}
+	b.offset.Store(cfg.From.Offset)
+	b.active.Store(-1)
 	for _, id := range []*kafka.UUID{&b.incarnation, &b.directory} {
 		var err error
 		if *id, err = kafka.RandomUUID(rand.Reader); err != nil {
@@ -63,10 +84,42 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 		}
 	}
 	ctx, b.stop = context.WithCancel(ctx)
+	if cfg.Kvorum {
+		l, err := net.Listen("tcp", cfg.Address)
+		if err != nil {
+			b.stop()
+			return nil, err
+		}
+		b.wait.Go(func() { respondToChecks(ctx, l) })
+	}
 	b.wait.Go(func() { b.follow(ctx) })
 	b.wait.Go(func() { b.heartbeatLoop(ctx) })
 	return b, nil
 }
+
+// respondToChecks closes every connection, which shows that the process is running, until ctx is done.
+func respondToChecks(ctx context.Context, l net.Listener) {
+	context.AfterFunc(ctx, func() { l.Close() })
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		conn.Close()
+	}
+}
+
+// Offset returns the next offset to fetch.
+func (b *Broker) Offset() int64 { return b.offset.Load() }
+
+// WasFenced reports whether a heartbeat has shown that the broker was fenced again after it had been unfenced.
+func (b *Broker) WasFenced() bool { return b.wasFenced.Load() }
+
+// SkipRecords stops the fetches until ResumeAt is called. The heartbeats continue.
+func (b *Broker) SkipRecords() { b.skipping.Store(true) }
+
+// ResumeAt continues the fetches at a later position. It must follow SkipRecords.
+func (b *Broker) ResumeAt(p Position) { b.resume <- p }
 
 // Unfenced returns a channel that is closed when a controller unfences the broker.
 func (b *Broker) Unfenced() <-chan struct{} { return b.unfenced }
@@ -96,6 +149,8 @@ type link struct {
 	b    *Broker
 	at   int // index into Config.Controllers
 	conn *Conn
+	// backoff is the previous delay. It is 0 after a success.
+	backoff time.Duration
 }
 
 // call sends a request to the controller, connecting first if necessary, and reports whether it received a response. After an error, it backs off and
@@ -112,7 +167,11 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response) b
 	// Closing the broker interrupts a pending Call.
 	conn := l.conn
 	stop := context.AfterFunc(ctx, conn.Close)
-	err := conn.Call(req, resp, callTimeout)
+	timeout := callTimeout
+	if l.b.cfg.Kvorum {
+		timeout = kvorumCallTimeout
+	}
+	err := conn.Call(req, resp, timeout)
 	stop()
 	if err != nil {
 		l.next(ctx)
@@ -122,7 +181,20 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response) b
 
 func (l *link) next(ctx context.Context) {
 	l.switchTo((l.at + 1) % len(l.b.cfg.Controllers))
-	pause(ctx, retryBackoff)
+	if l.backoff = min(max(2*l.backoff, retryBackoff), kvorumMaxBackoff); !l.b.cfg.Kvorum {
+		l.backoff = retryBackoff
+	}
+	pause(ctx, l.backoff)
+}
+
+// followFetches switches to the controller that serves the broker's fetches. It returns false if there is none, or if the broker has not fetched its own
+// registration yet.
+func (l *link) followFetches(epoch int64) bool {
+	at := int(l.b.active.Load())
+	if at >= 0 && at != l.at {
+		l.switchTo(at)
+	}
+	return at >= 0 && l.b.Offset() > epoch
 }
 
 // switchTo switches to another controller without a backoff.
@@ -151,6 +223,10 @@ func (b *Broker) heartbeatLoop(ctx context.Context) {
 	defer l.close()
 	epoch, unfenced := int64(-1), false
 	for ctx.Err() == nil {
+		if b.cfg.Kvorum && !l.followFetches(epoch) {
+			pause(ctx, catchUpInterval)
+			continue
+		}
 		if epoch < 0 {
 			epoch = b.register(ctx, l)
 			continue
@@ -168,8 +244,10 @@ func (b *Broker) heartbeatLoop(ctx context.Context) {
 		case !resp.IsFenced && !unfenced:
 			unfenced = true
 			close(b.unfenced)
+		case resp.IsFenced && unfenced:
+			b.wasFenced.Store(true)
 		}
-		if unfenced {
+		if l.backoff = 0; unfenced {
 			pause(ctx, heartbeatInterval)
 		} else {
 			pause(ctx, catchUpInterval)
@@ -200,6 +278,12 @@ func (b *Broker) register(ctx context.Context, l *link) int64 {
 		feature := kmsg.NewBrokerRegistrationRequestFeature()
 		feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion = f.name, f.min, f.max
 		req.Features = append(req.Features, feature)
+	}
+	if b.cfg.Kvorum {
+		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: image.FeatureFastFailover, MaxSupportedVersion: 1})
+	}
+	if b.cfg.Rack != "" {
+		req.Rack = &b.cfg.Rack
 	}
 	if !l.call(ctx, req, resp) {
 		return -1

@@ -22,10 +22,19 @@ func (b *Broker) follow(ctx context.Context) {
 	l := &link{b: b}
 	defer l.close()
 	// leaderEpoch is the latest leader epoch that the broker knows. epoch is the epoch of its last record.
-	var leaderEpoch, epoch int32
+	leaderEpoch, epoch := b.cfg.From.Epoch, b.cfg.From.Epoch
 	for ctx.Err() == nil {
+		if b.skipping.Swap(false) {
+			select {
+			case at := <-b.resume:
+				b.offset.Store(at.Offset)
+				leaderEpoch, epoch = max(leaderEpoch, at.Epoch), at.Epoch
+			case <-ctx.Done():
+			}
+		}
 		resp := kmsg.NewPtrFetchResponse()
 		if !l.call(ctx, b.fetch(leaderEpoch, epoch), resp) {
+			b.active.Store(-1)
 			continue
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
@@ -34,6 +43,12 @@ func (b *Broker) follow(ctx context.Context) {
 			continue
 		}
 		p := &resp.Topics[0].Partitions[0]
+		if p.ErrorCode == 0 {
+			l.backoff = 0
+			b.active.Store(int32(l.at))
+		} else {
+			b.active.Store(-1)
+		}
 		if p.CurrentLeader.LeaderEpoch > leaderEpoch {
 			leaderEpoch = p.CurrentLeader.LeaderEpoch
 		}
@@ -78,6 +93,9 @@ func (b *Broker) fetch(leaderEpoch, epoch int32) *kmsg.FetchRequest {
 	req.Version, req.ClusterID = fetchVersion, &b.cfg.ClusterID
 	req.ReplicaState.ID, req.ReplicaState.Epoch = b.cfg.ID, -1
 	req.MaxWaitMillis, req.MaxBytes, req.SessionEpoch = int32(fetchWait.Milliseconds()), maxBytes, -1
+	if b.cfg.Kvorum {
+		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
+	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = leaderEpoch, b.offset.Load(), epoch
 	part.ReplicaDirectoryID = b.directory
