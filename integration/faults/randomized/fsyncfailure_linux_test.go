@@ -115,7 +115,9 @@ func (w *directWriter) write(ctx context.Context, partition int32) error {
 		req.Acks, req.TimeoutMillis = -1, int32(operationTimeout.Milliseconds())
 		req.Topics = []kmsg.ProduceRequestTopic{{
 			Topic: recordsTopic, TopicID: metadata.Topics[0].TopicID,
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch.AppendData(nil, 0, 0, time.Now().UnixMilli(), [][]byte{[]byte(value)})}},
+			Partitions: []kmsg.ProduceRequestTopicPartition{{
+				Partition: partition, Records: batch.AppendData(nil, 0, 0, time.Now().UnixMilli(), [][]byte{[]byte(value)}),
+			}},
 		}}
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {
