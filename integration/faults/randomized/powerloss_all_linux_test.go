@@ -30,7 +30,7 @@ type outages struct {
 // topics have flush.messages=1. No acknowledged record, committed offset or committed transaction may be lost.
 //
 // Two of three rounds begin with a change that the replay of the write-ahead log must respect. In every fourth round, the power fails again while the
-// nodes recover. The disks stall briefly, so that the power often fails while an fsync is pending. A round takes about 5 s.
+// nodes recover. The disks stall briefly, so that the power often fails while an fsync is pending.
 func TestReferencePowerLossOfAll(t *testing.T) {
 	o := &outages{powerTestbed: startPowerTestbed(t, testbedOptions{reference: true, idle: true}, "", "60ms")}
 	o.createFlushedTopics()
