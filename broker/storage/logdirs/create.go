@@ -136,7 +136,9 @@ func (d *Dirs) createPendingDirs(ctx context.Context) {
 			later = append(later, e)
 			continue
 		}
-		_ = e.log.Load().CreateDir() // logFailed handles a failure.
+		if l := e.log.Load(); l != nil { // A failed move may have closed the log.
+			_ = l.CreateDir() // logFailed handles a failure.
+		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

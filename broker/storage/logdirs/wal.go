@@ -10,9 +10,12 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// walCheckpointInterval is the longest time between checkpoints of a write-ahead log. It is shorter than the 30 s after which Linux writes back all dirty
-// files at once, which would delay the commits far more than a checkpoint's sequential flushes do.
-const walCheckpointInterval = 20 * time.Second
+// A burst of write-back delays the commits that producers wait for. A checkpoint therefore spreads its flushes over walCheckpointSpread, and each log is
+// flushed before the 30 s after which Linux would write back all of them at once.
+const (
+	walCheckpointInterval = 20 * time.Second
+	walCheckpointSpread   = 8 * time.Second
+)
 
 // openWAL replays the write-ahead log that a crash has left in a directory, and gives the directory a new one.
 func (d *Dirs) openWAL(dir *directory) error {
@@ -68,9 +71,22 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 		d.walError(dir, dir.wal.Resume())
 		if now := d.nowMs(); dir.wal.NeedsCheckpoint() || now-lastMs >= walCheckpointInterval.Milliseconds() {
 			lastMs = now
-			d.walError(dir, dir.wal.Checkpoint())
+			d.walError(dir, dir.wal.Checkpoint(func(steps int) { d.pauseCheckpoint(ctx, dir, steps) }))
 		}
 	})
+}
+
+// pauseCheckpoint waits between two of a checkpoint's flushes, unless the disk needs the space.
+func (d *Dirs) pauseCheckpoint(ctx context.Context, dir *directory, steps int) {
+	if dir.low() {
+		return
+	}
+	timer := d.o.Clock.NewTimer(min(walCheckpointSpread/time.Duration(steps), d.o.Times.Probe))
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-ctx.Done():
+	}
 }
 
 func (d *Dirs) walError(dir *directory, err error) {

@@ -60,7 +60,7 @@ func (w *WAL) syncLogs(all dirtyLogs, workers int, flush func(string) bool) erro
 		return err
 	}
 	var g errgroup.Group
-	g.SetLimit(min(workers, maxWorkers))
+	g.SetLimit(workers)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		g.Go(func() error {
 			if flush != nil && flush(name) {
@@ -87,7 +87,9 @@ func (w *WAL) NeedsCheckpoint() bool {
 
 // Checkpoint flushes the logs that have entries, and then recycles the files that contain those entries. Commits continue concurrently. The caller must
 // not hold the lock of any log, and must not call Checkpoint concurrently.
-func (w *WAL) Checkpoint() error {
+//
+// If pause is not nil, it is called after each log unless the WAL is growing too fast. steps is the number of calls that follow each other.
+func (w *WAL) Checkpoint(pause func(steps int)) error {
 	w.mu.Lock()
 	if len(w.logs) == 0 && w.stats.PendingBytes == 0 {
 		w.mu.Unlock()
@@ -102,7 +104,14 @@ func (w *WAL) Checkpoint() error {
 	bytes, drains := w.stats.PendingBytes-queued, w.drains
 	w.mu.Unlock()
 	if err == nil && !planted.Is(planted.WALSkipCheckpointFlush) {
-		err = w.syncLogs(all, 1+len(all)/logsPerWorker, w.o.Flush)
+		workers := min(1+len(all)/logsPerWorker, maxWorkers)
+		err = w.syncLogs(all, workers, func(log string) bool {
+			flushed := w.o.Flush != nil && w.o.Flush(log)
+			if pause != nil && w.Stats().PendingBytes < unpacedFiles*w.files.fileBytes {
+				pause((len(all) + workers - 1) / workers)
+			}
+			return flushed
+		})
 	}
 	if err == nil {
 		err = w.classify(w.files.recycle(lastFile))

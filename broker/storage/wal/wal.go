@@ -17,8 +17,9 @@ const (
 	maxQueuedBytes = 8 << 20
 	// defaultFileBytes is the size of a WAL file.
 	defaultFileBytes = 32 << 20
-	// A checkpoint is due when the entries fill checkpointFiles files. At maxFiles, Add declines, which limits the disk usage and the time for a replay.
-	checkpointFiles, maxFiles = 4, 16
+	// A checkpoint is due when the entries fill checkpointFiles files, and no longer pauses at unpacedFiles. At maxFiles, Add declines, which limits the disk
+	// usage and the time for a replay.
+	checkpointFiles, unpacedFiles, maxFiles = 4, 6, 16
 )
 
 // Options configures a WAL.

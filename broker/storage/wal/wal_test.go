@@ -182,12 +182,27 @@ func TestCheckpointsReuseFiles(t *testing.T) {
 		want += data
 		f.commit("a-0", data)
 		if f.NeedsCheckpoint() {
-			f.must(f.Checkpoint())
+			f.must(f.Checkpoint(nil))
 		}
 		f.wantAfterPowerLoss("a-0", want)
 	}
 	if files := f.walFiles(f.mem); len(files) > checkpointFiles+2 {
 		t.Errorf("the WAL has %d files", len(files))
+	}
+}
+
+func TestCheckpointPausesUnlessTheWALGrowsTooFast(t *testing.T) {
+	for commits, want := range map[int]int{checkpointFiles: 2, unpacedFiles + 1: 0} {
+		f := newFixture(t, "a-0", "b-0")
+		f.commit("a-0", "one")
+		for range commits {
+			f.commit("b-0", strings.Repeat("x", 4000))
+		}
+		pauses := 0
+		f.must(f.Checkpoint(func(int) { pauses++ }))
+		if pauses != want {
+			t.Errorf("with %d full files, the checkpoint paused %d times, want %d", commits, pauses, want)
+		}
 	}
 }
 
@@ -203,7 +218,7 @@ func TestAddDeclinesAtItsLimits(t *testing.T) {
 			t.Fatal("the files grow without limit")
 		}
 	}
-	f.must(f.Checkpoint())
+	f.must(f.Checkpoint(nil))
 	f.commit("a-0", "accepted again")
 
 	w := New(Options{FS: f.mem, Dir: logDir})
@@ -222,11 +237,11 @@ func TestAFailedFsyncIsNeverRetried(t *testing.T) {
 				f.commit("a-0", "one")
 				f.failOn(part, cause, errorfs.OpFileSync, errorfs.OpFileSyncData)
 				c, _ := f.add("a-0", "two")
-				if name == "checkpoint" && f.Checkpoint() == nil || f.Sync(c) == nil {
+				if name == "checkpoint" && f.Checkpoint(nil) == nil || f.Sync(c) == nil {
 					t.Fatal("the failure was not reported")
 				}
 				f.inject.Store(nil)
-				for _, err := range []error{f.Sync(c), f.Checkpoint(), f.Release("a-0"), f.Drain(), f.Close()} {
+				for _, err := range []error{f.Sync(c), f.Checkpoint(nil), f.Release("a-0"), f.Drain(), f.Close()} {
 					if err == nil || vfs.Exhausted(err) {
 						t.Errorf("got %v after the failure, want a permanent error", err)
 					}
@@ -277,7 +292,7 @@ func TestConcurrentCommitsCheckpointsAndReleases(t *testing.T) {
 	f := newFixture(t, logs...)
 	var writers, background sync.WaitGroup
 	var done atomic.Bool
-	for _, task := range []func() error{f.Checkpoint, func() error { return f.Release("a-0", "b-0") }} {
+	for _, task := range []func() error{func() error { return f.Checkpoint(nil) }, func() error { return f.Release("a-0", "b-0") }} {
 		background.Go(func() {
 			for !done.Load() {
 				if err := task(); err != nil {
@@ -347,6 +362,6 @@ func TestCheckpointAfterAFileCouldNotBeCreated(t *testing.T) {
 		t.Fatalf("got %v, want EMFILE", err)
 	}
 	f.inject.Store(nil)
-	f.must(errors.Join(f.Checkpoint(), f.Sync(c)))
+	f.must(errors.Join(f.Checkpoint(nil), f.Sync(c)))
 	f.wantAfterPowerLoss("a-0", data+data)
 }
