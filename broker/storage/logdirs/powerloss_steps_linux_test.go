@@ -193,7 +193,7 @@ func (m *crashModel) restart(*modelPartition) error {
 	return m.start()
 }
 
-func (m *crashModel) checkpointWAL(p *modelPartition) error { return m.walOf(p).Checkpoint() }
+func (m *crashModel) checkpointWAL(p *modelPartition) error { return m.walOf(p).Checkpoint(nil) }
 
 // drainWAL does what a broker does when a disk is briefly low on space.
 func (m *crashModel) drainWAL(p *modelPartition) error {
