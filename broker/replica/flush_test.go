@@ -66,7 +66,7 @@ func TestOneFsyncCoversAProduceRequest(t *testing.T) {
 	}
 }
 
-// commitsBeforeFlush holds the leader's fsync while its follower replicates a record. It reports whether the record was committed or acknowledged meanwhile.
+// commitsBeforeFlush holds the leader's fsync while its follower replicates a record. It reports whether the record was committed or acknowledged early.
 func commitsBeforeFlush(t *testing.T, acks int16) (early bool) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

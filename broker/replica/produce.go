@@ -86,7 +86,7 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 	return out
 }
 
-// flushProduced waits for the flushes that flush.messages requires, and reports whether there were any. Followers fetch the records meanwhile.
+// flushProduced waits for the flushes that flush.messages requires, and reports whether there were any. Followers fetch the records concurrently.
 func flushProduced(o ProduceOptions, out []ProduceResult) bool {
 	var due []*Partition
 	for i := range out {

@@ -12,7 +12,7 @@ import (
 
 // An append that flush.messages makes due is durable after one of two fsyncs. With flush.messages=1, a small append is added to the write-ahead log, whose
 // fsync all logs of the directory share. Any other append needs a Flush. If the log has a write-ahead log, the append returns before either fsync, so that
-// followers can fetch the records meanwhile, and the caller then calls CompleteFlush.
+// followers can fetch the records concurrently, and the caller then calls CompleteFlush.
 
 // noneDue is the value of dueFlush.from while no flush is due.
 const noneDue = math.MaxInt64

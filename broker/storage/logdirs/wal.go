@@ -11,7 +11,7 @@ import (
 )
 
 // A burst of write-back delays the commits that producers wait for. A checkpoint therefore spreads its flushes over walCheckpointSpread, and each log is
-// flushed before the 30 s after which Linux would write back all of them at once.
+// flushed before the 30 s after which Linux would write back all of them in one burst.
 const (
 	walCheckpointInterval = 20 * time.Second
 	walCheckpointSpread   = 8 * time.Second
