@@ -36,7 +36,7 @@
 //	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
 //	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, OldestCopied, DeleteOldestCopied
 //	Compaction   DirtyRange, Compact, InactiveSegments
-//	Failures     FaultOf, IsExhausted, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
+//	Failures     FaultOf, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
 //
 // The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
 // (batchscan) and the selection of the records that survive compaction (compaction).

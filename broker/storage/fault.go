@@ -35,7 +35,7 @@ func FaultOf(err error) Fault {
 	switch {
 	case vfs.SyncFailed(err):
 		return DiskFault
-	case IsExhausted(err):
+	case vfs.Exhausted(err):
 		return ExhaustionFault
 	case errors.Is(err, batch.ErrTooLarge):
 		return LimitFault
@@ -163,7 +163,3 @@ func (l *Log) confirmCorruption(err error) *segment {
 	}
 	return nil
 }
-
-// IsExhausted reports whether err means that the disk is full, or that the process or the system is out of file descriptors. Both conditions are
-// temporary, and neither is a disk failure.
-func IsExhausted(err error) bool { return vfs.Exhausted(err) }

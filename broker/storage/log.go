@@ -270,7 +270,7 @@ func (l *Log) Err() error {
 func (l *Log) fail(cause error) error {
 	if l.failure.CompareAndSwap(nil, &cause) || vfs.SyncFailed(cause) {
 		level := slog.LevelError
-		if IsExhausted(cause) && l.options.Failed != nil {
+		if vfs.Exhausted(cause) && l.options.Failed != nil {
 			level = slog.LevelDebug // The owner logs one message for all affected logs.
 		}
 		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir, "error", cause)

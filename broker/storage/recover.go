@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -218,7 +219,7 @@ func (l *Log) rollPastCorruption() error {
 	if s.corruption.Load() == nil || l.LogEnd() <= s.base {
 		return nil
 	}
-	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !IsExhausted(err) {
+	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !vfs.Exhausted(err) {
 		return err
 	}
 	return nil

@@ -157,7 +157,7 @@ func (l *Log) persistSnapshot(all []*segment, base kafka.Offset) error {
 	if err == nil {
 		err = vfs.Replace(l.fs(), l.at(fileName(base, snapshotSuffix)), data)
 	}
-	if isCorrupt(err) || IsExhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
+	if isCorrupt(err) || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
 		l.logger.Warn("cannot rebuild producer snapshot", "partition", l.options.Partition.String(), "offset", int64(base), "error", err)
 		return nil
 	}

@@ -43,7 +43,7 @@ func (l *Log) persistTruncation(m *truncationMarker) error {
 	if m != nil {
 		l.truncation.Store(m)
 		err := vfs.Replace(l.fs(), l.at(truncationFile), fmt.Appendf(nil, truncationFormat, m.base, m.epoch))
-		if !IsExhausted(err) {
+		if !vfs.Exhausted(err) {
 			return err
 		}
 	}

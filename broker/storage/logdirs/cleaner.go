@@ -114,7 +114,7 @@ func (d *Dirs) cleanDirtiest(all context.Context) bool {
 	case vfs.NoSpace(err):
 		d.reportExhaustion(e.parent, "compaction is paused", err)
 		return false
-	case storage.IsExhausted(err):
+	case vfs.Exhausted(err):
 		d.o.Logger.Warn("out of file descriptors; compaction is paused", "partition", e.partition.String(), "error", err)
 		return false
 	case err != nil:
@@ -149,7 +149,7 @@ func (d *Dirs) dirtiest(stop context.CancelFunc) (*logEntry, *storage.Log, stora
 		if d.inBackoff(l, r.DirtyBytes) {
 			continue
 		}
-		if storage.IsExhausted(err) {
+		if vfs.Exhausted(err) {
 			d.reportExhaustion(e.parent, "compaction is paused", err)
 			continue
 		}

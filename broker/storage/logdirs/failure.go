@@ -53,7 +53,7 @@ const exhaustionLogIntervalMs = 60_000
 
 // diskError handles an I/O error on a file that does not belong to a log.
 func (d *Dirs) diskError(dir *directory, err error) {
-	if storage.IsExhausted(err) {
+	if vfs.Exhausted(err) {
 		d.reportExhaustion(dir, "the write will be retried", err)
 		return
 	}
@@ -138,7 +138,7 @@ func (d *Dirs) reopenExhausted() {
 			continue
 		}
 		again, err := d.reopen(e, l)
-		if storage.IsExhausted(err) {
+		if vfs.Exhausted(err) {
 			d.reportExhaustion(e.parent, "the log is offline and will be reopened", err)
 			continue
 		}

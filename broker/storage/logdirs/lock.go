@@ -5,7 +5,6 @@ import (
 	"fmt"
 	iofs "io/fs"
 
-	"kvorum/broker/storage"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
@@ -41,7 +40,7 @@ func (d *Dirs) checkWritable(dir *directory) error {
 	if err == nil {
 		err = errors.Join(f.Close(), d.o.FS.Remove(path))
 	}
-	if err != nil && !storage.IsExhausted(err) {
+	if err != nil && !vfs.Exhausted(err) {
 		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
 	}
 	return nil
