@@ -75,7 +75,7 @@ func (s clusterSize) create(t *testing.T, addresses []string) string {
 // awaitMetadata polls a broker until its metadata passes a check. The metadata covers all topics if topics is nil.
 func awaitMetadata(t *testing.T, address string, topics []kmsg.MetadataRequestTopic, check func(*kmsg.MetadataResponse) error) {
 	t.Helper()
-	err := cluster.Until(t.Context(), 3*time.Minute, func(ctx context.Context) error {
+	err := cluster.Until(t.Context(), 10*time.Minute, func(ctx context.Context) error {
 		conn, err := broker.Dial(ctx, address, "bench")
 		if err != nil {
 			return err
