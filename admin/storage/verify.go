@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"kvorum/admin/internal/localdir"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/verify"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -54,7 +54,7 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		report, err := storage.Verify(vfs.Default, p.path)
+		report, err := verify.Partition(vfs.Default, p.path)
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +75,7 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 
 // beingWritten reports whether a finding concerns data that a running broker may still be writing: an index of the last segment, or the end of its
 // last batch.
-func beingWritten(dir string, f storage.Finding) bool {
+func beingWritten(dir string, f verify.Finding) bool {
 	segments, err := filepath.Glob(filepath.Join(dir, "*.log")) // sorted by name
 	if err != nil || len(segments) == 0 {
 		return false

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
@@ -63,7 +64,7 @@ func (s Slice) aborted(all []*segment, from, upTo kafka.Offset) ([]AbortedTransa
 		return nil, err
 	}
 	next, err := s.Next()
-	if isCorrupt(err) {
+	if batchscan.IsCorrupt(err) {
 		return found, nil // Reporting too many transactions is harmless.
 	}
 	if err != nil {

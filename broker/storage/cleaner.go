@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/compaction"
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -301,7 +302,7 @@ func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 // cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
 func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) ([]string, error) {
 	l := c.l
-	cleaned, err := createSegment(l.files, l.dir, group[0].base, cleanedSuffix, c.nowMs)
+	cleaned, err := createSegment(l.files, l.dir, group[0].base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
 	}
@@ -406,7 +407,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 		}
 		return nil, errors.Join(err, cleaned.remove())
 	}
-	if err := cleaned.renameFrom(cleanedSuffix, swapSuffix); err != nil {
+	if err := cleaned.renameFrom(logfile.Cleaned, logfile.Swap); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
@@ -428,7 +429,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	l.segments.Store(&next)
 	paths, err := markDeleted(group)
 	if err == nil {
-		err = cleaned.renameFrom(swapSuffix, "")
+		err = cleaned.renameFrom(logfile.Swap, "")
 	}
 	if err == nil {
 		err = vfs.SyncDir(l.fs(), l.dir)
@@ -444,11 +445,11 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 func markDeleted(segments []*segment) ([]string, error) {
 	var paths []string
 	for _, s := range segments {
-		if err := s.rename(deletedSuffix); err != nil {
+		if err := s.rename(logfile.Deleted); err != nil {
 			return paths, err
 		}
 		for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
-			if path := h.Name(); strings.HasSuffix(path, deletedSuffix) {
+			if path := h.Name(); strings.HasSuffix(path, logfile.Deleted) {
 				paths = append(paths, path)
 			}
 		}

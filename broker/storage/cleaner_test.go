@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/broker/storage/internal/compaction"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -443,7 +444,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		}
 		names := storagetest.ListAll(t, image, "/log")
 		if slices.ContainsFunc(names, func(n string) bool {
-			return strings.HasSuffix(n, cleanedSuffix) || strings.HasSuffix(n, swapSuffix) || strings.HasSuffix(n, deletedSuffix)
+			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted)
 		}) {
 			t.Fatalf("%s: temporary files remain in %v", disk.At[i], names)
 		}

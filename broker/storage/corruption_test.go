@@ -10,8 +10,10 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/verify"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
@@ -111,7 +113,7 @@ func TestTimestampLookupPastCorruption(t *testing.T) {
 			}
 			storagetest.Overwrite(t, mem, where.File, where.Position+8, 0xff, 0xff, 0xff, 0xff)
 			if !c.indexes {
-				for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+				for _, suffix := range []string{logfile.Index, logfile.TimeIndex} {
 					if err := mem.Remove("/orders-3/00000000000000000000" + suffix); err != nil {
 						t.Fatal(err)
 					}
@@ -163,7 +165,7 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 				t.Fatal(err)
 			}
 			index := "/orders-3/00000000000000000000.txnindex"
-			want, err := readFile(mem, index)
+			want, err := logfile.Read(mem, index)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -179,7 +181,7 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 				t.Errorf("got aborted transactions %v, %v; want one of producer 7 at offset 1", aborted, err)
 			}
 			s.Release()
-			if got, err := readFile(mem, index); err != nil || !bytes.Equal(got, want) {
+			if got, err := logfile.Read(mem, index); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("index content: got %x, %v; want %x", got, err, want)
 			}
 		})
@@ -215,7 +217,7 @@ func TestHugeBatch(t *testing.T) {
 			if err := l.Close(); err != nil {
 				t.Fatal(err)
 			}
-			report, err := Verify(mem, "/orders-3")
+			report, err := verify.Partition(mem, "/orders-3")
 			if err != nil || (len(report.Findings) == 0) != (c.code == errcode.None) {
 				t.Errorf("Verify checked %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
 			}

@@ -39,5 +39,5 @@
 //	Failures     FaultOf, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
 //
 // The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
-// (batchscan) and the selection of the records that survive compaction (compaction).
+// (batchscan), the file names (logfile) and the selection of the records that survive compaction (compaction).
 package storage

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -39,17 +40,12 @@ func FaultOf(err error) Fault {
 		return ExhaustionFault
 	case errors.Is(err, batch.ErrTooLarge):
 		return LimitFault
-	case isCorrupt(err), errors.Is(err, index.ErrCorrupt), errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producer.ErrCorrupt),
+	case batchscan.IsCorrupt(err), errors.Is(err, index.ErrCorrupt), errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producer.ErrCorrupt),
 		errors.Is(err, errNotExist), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return CorruptionFault
 	default:
 		return DiskFault
 	}
-}
-
-// isCorrupt reports whether err means that stored bytes are not a valid batch.
-func isCorrupt(err error) bool {
-	return errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrMagic)
 }
 
 // Corruption describes a corrupt location in the files of a partition.
@@ -99,7 +95,7 @@ func CorruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corru
 	var where *batchscan.Error
 	if errors.As(cause, &where) {
 		d.File, d.Position = where.File, where.Position
-		if base, _, ok := parseName(filepath.Base(where.File)); ok {
+		if base, _, ok := logfile.Parse(filepath.Base(where.File)); ok {
 			d.Segment = base
 		}
 	}
@@ -156,7 +152,7 @@ func (l *Log) confirmCorruption(err error) *segment {
 		defer s.log.Release()
 		w := batchscan.Headers(f, where.File)
 		defer w.Release()
-		if _, err = w.Next(where.Position, size); isCorrupt(err) {
+		if _, err = w.Next(where.Position, size); batchscan.IsCorrupt(err) {
 			return s
 		}
 		return nil

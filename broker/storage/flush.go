@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -139,7 +140,7 @@ func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 
 // syncSnapshot makes a snapshot durable, and its history file if it has one.
 func (l *Log) syncSnapshot(at kafka.Offset) error {
-	history := l.at(fileName(at, historySuffix))
+	history := l.at(logfile.Name(at, logfile.History))
 	_, err := l.fs().Stat(history)
 	if err == nil {
 		err = syncFile(l.fs(), history)
@@ -147,7 +148,7 @@ func (l *Log) syncSnapshot(at kafka.Offset) error {
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
-	return syncFile(l.fs(), l.at(fileName(at, snapshotSuffix)))
+	return syncFile(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
 }
 
 func syncFile(fsys vfs.FS, path string) error {
@@ -252,7 +253,7 @@ func (l *Log) writeRest() error {
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
 		return checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs)
 	}
-	return writeFile(l.fs(), l.at(checkpoint.EpochsFile), w.epochs.Append(nil))
+	return logfile.Write(l.fs(), l.at(checkpoint.EpochsFile), w.epochs.Append(nil))
 }
 
 func (l *Log) hasProducers() bool {

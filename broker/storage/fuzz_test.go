@@ -6,6 +6,8 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/verify"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -53,7 +55,7 @@ func seedLog(t testing.TB) map[string][]byte {
 	}
 	files := map[string][]byte{}
 	for _, name := range names {
-		if files[name], err = readFile(o.Files.FS(), o.Files.FS().PathJoin(o.Dir, name)); err != nil {
+		if files[name], err = logfile.Read(o.Files.FS(), o.Files.FS().PathJoin(o.Dir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -106,7 +108,7 @@ func FuzzRecover(f *testing.F) {
 // segmentBytes returns the content of the log's only segment.
 func segmentBytes(t testing.TB, l *Log) []byte {
 	t.Helper()
-	data, err := readFile(l.fs(), l.at("00000000000000000000.log"))
+	data, err := logfile.Read(l.fs(), l.at("00000000000000000000.log"))
 	if err != nil || int64(len(data)) != l.Size() {
 		t.Fatalf("%d bytes, size %d: %v", len(data), l.Size(), err)
 	}
@@ -166,7 +168,7 @@ func FuzzVerify(f *testing.F) {
 		o := fuzzDir(t, map[string][]byte{
 			"00000000000000000000.log": log, "00000000000000000000.index": index, "00000000000000000000.timeindex": times,
 		})
-		if _, err := Verify(o.Files.FS(), o.Dir); err != nil {
+		if _, err := verify.Partition(o.Files.FS(), o.Dir); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/verify"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -104,7 +105,7 @@ func compareFiles(t *testing.T, apache, ours, suffix string) {
 
 func noFindings(t *testing.T, dir string) {
 	t.Helper()
-	report, err := Verify(vfs.Default, dir)
+	report, err := verify.Partition(vfs.Default, dir)
 	if err != nil || len(report.Findings) > 0 || report.Batches == 0 {
 		t.Fatalf("verify %s: %+v, %v", dir, report, err)
 	}
@@ -226,7 +227,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 			}
 			name := corruptFile(t, o.Dir, tc.file, tc.change)
 			want = changed(t, want, o.Dir, tc.name)
-			if report, err := Verify(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
+			if report, err := verify.Partition(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
 				t.Errorf("verify of %s found %v, want %q: %v", name, report.Findings, tc.findings, err)
 			}
 			o.Files, o.Clean = NewFiles(vfs.Default, 4), tc.clean
@@ -272,7 +273,7 @@ func changed(t *testing.T, want []byte, dir, name string) []byte {
 	return logBytes(t, dir)
 }
 
-func mentions(r Report, name, text string) bool {
+func mentions(r verify.Report, name, text string) bool {
 	for _, f := range r.Findings {
 		if strings.HasSuffix(f.File, name) && strings.Contains(f.String(), text) {
 			return true

@@ -3,7 +3,9 @@ package storage
 import (
 	"errors"
 
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -25,7 +27,7 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 		return nil
 	}
 	var history []producer.Entry
-	data, err := readFile(l.fs(), l.at(fileName(at, historySuffix)))
+	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.History)))
 	if err == nil {
 		history, err = producer.ParseHistory(data)
 	}
@@ -33,7 +35,7 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 		history, err = l.scanBatches(at)
 	}
 	// Corruption below a snapshot is reported by the reads that encounter it. It must not keep the log offline.
-	if err != nil && !isCorrupt(err) && !errors.Is(err, index.ErrCorrupt) {
+	if err != nil && !batchscan.IsCorrupt(err) && !errors.Is(err, index.ErrCorrupt) {
 		return err
 	}
 	l.producing.Lock()

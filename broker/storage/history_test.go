@@ -6,6 +6,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -54,7 +55,7 @@ func mustSucceed(t *testing.T, errs ...error) {
 
 func TestRetriesAreRecognizedAfterASnapshotIsLoaded(t *testing.T) {
 	restart := func(t *testing.T, l *Log, o Options, whileStopped func(history string) error) *Log {
-		mustSucceed(t, l.Close(), whileStopped(l.at(fileName(l.LogEnd(), historySuffix))))
+		mustSucceed(t, l.Close(), whileStopped(l.at(logfile.Name(l.LogEnd(), logfile.History))))
 		o.Clean = true
 		return mustOpen(t, o)
 	}
@@ -98,12 +99,12 @@ func TestHistoryFilesAreRemovedWithTheirSnapshots(t *testing.T) {
 	appendPipeline(t, l)
 	mustSucceed(t, l.Roll(testNow), l.TruncateTo(4))
 	check := func(when string) {
-		if names := storagetest.ListAll(t, l.fs(), o.Dir); storagetest.CountSuffix(names, historySuffix) > 0 {
+		if names := storagetest.ListAll(t, l.fs(), o.Dir); storagetest.CountSuffix(names, logfile.History) > 0 {
 			t.Fatalf("%s: %s", when, strings.Join(names, " "))
 		}
 	}
 	check("after a truncation")
-	mustSucceed(t, l.Close(), l.fs().Remove(l.at(fileName(4, snapshotSuffix))))
+	mustSucceed(t, l.Close(), l.fs().Remove(l.at(logfile.Name(4, logfile.Snapshot))))
 	l = mustOpen(t, o)
 	check("after another implementation removed the snapshot")
 }

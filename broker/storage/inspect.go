@@ -17,7 +17,7 @@ func (l *Log) Inspect(at kafka.Offset) error {
 	for _, s := range all[max(floor(all, at), 0):] {
 		found, err := s.inspect(at)
 		switch {
-		case isCorrupt(err):
+		case batchscan.IsCorrupt(err):
 			l.recordCorruption(s, err, at)
 			return wireError(err)
 		case found || err != nil:

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -194,7 +195,7 @@ func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
 
 // readSnapshot returns the validated content of a producer snapshot file.
 func (l *Log) readSnapshot(at kafka.Offset) ([]byte, error) {
-	data, err := readFile(l.fs(), l.at(fileName(at, snapshotSuffix)))
+	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
 	if err == nil {
 		_, err = producer.ParseSnapshot(data)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 )
@@ -38,9 +39,9 @@ func goldenSegments(t testing.TB) (all []*SealedSegment) {
 		base, end   kafka.Offset
 		offsetIndex int
 	}{{0, 1021, 528}, {1021, 2042, 504}} {
-		unzipped, err := gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/tiered/" + fileName(g.base, ".log.gz")))))
+		unzipped, err := gzip.NewReader(bytes.NewReader(must(os.ReadFile("testdata/tiered/" + logfile.Name(g.base, ".log.gz")))))
 		must(nil, err)
-		log, x := must(io.ReadAll(unzipped)), must(os.ReadFile("testdata/tiered/"+fileName(g.base, ".indexes")))
+		log, x := must(io.ReadAll(unzipped)), must(os.ReadFile("testdata/tiered/"+logfile.Name(g.base, ".indexes")))
 		all = append(all, &SealedSegment{
 			ReaderAt: bytes.NewReader(log), Size: int64(len(log)), End: g.end,
 			OffsetIndex: x[:g.offsetIndex], TimeIndex: x[g.offsetIndex:576], ProducerSnapshot: x[576:632], LeaderEpochs: x[632:640], TransactionIndex: x[640:],
@@ -100,10 +101,10 @@ func TestLentSegmentOutlivesRetention(t *testing.T) {
 
 func TestLendSegmentRebuildsLostFiles(t *testing.T) {
 	for name, lose := range map[string]func(*tiered){
-		"missing snapshot": func(x *tiered) { x.remove(fileName(30, snapshotSuffix)) },
-		"corrupt snapshot": func(x *tiered) { x.overwrite(fileName(30, snapshotSuffix), "torn") },
-		"offset index":     func(x *tiered) { x.overwrite(fileName(20, indexSuffix), "12345678") },
-		"time index":       func(x *tiered) { x.overwrite(fileName(20, timeIndexSuffix), "123456789012") },
+		"missing snapshot": func(x *tiered) { x.remove(logfile.Name(30, logfile.Snapshot)) },
+		"corrupt snapshot": func(x *tiered) { x.overwrite(logfile.Name(30, logfile.Snapshot), "torn") },
+		"offset index":     func(x *tiered) { x.overwrite(logfile.Name(20, logfile.Index), "12345678") },
+		"time index":       func(x *tiered) { x.overwrite(logfile.Name(20, logfile.TimeIndex), "123456789012") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			want, x := newTiered(t).lend(20), newTail(t)

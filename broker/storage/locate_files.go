@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -22,7 +23,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	}
 	var bases []kafka.Offset
 	for _, name := range names {
-		if base, suffix, ok := parseName(name); ok && suffix == logSuffix {
+		if base, suffix, ok := logfile.Parse(name); ok && suffix == logfile.Log {
 			bases = append(bases, base)
 		}
 	}
@@ -46,10 +47,10 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 // locateFile searches one segment. It uses the index to find a batch before the offset, and scans batch headers from there.
 func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found bool, err error) {
 	where := Location{
-		File: fs.PathJoin(dir, fileName(base, logSuffix)), Segment: base, Index: fs.PathJoin(dir, fileName(base, indexSuffix)),
+		File: fs.PathJoin(dir, logfile.Name(base, logfile.Log)), Segment: base, Index: fs.PathJoin(dir, logfile.Name(base, logfile.Index)),
 		IndexOffset: kafka.NoOffset,
 	}
-	data, err := readFile(fs, where.Index)
+	data, err := logfile.Read(fs, where.Index)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return where, false, err
 	}

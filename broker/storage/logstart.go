@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
@@ -18,7 +19,7 @@ import (
 // The start file is durable before the first segment moves past the log start offset, and before leader epochs are removed.
 
 // startSuffix is the suffix of the start file. Apache Kafka and earlier releases remove a file that ends in .deleted, so they cannot leave it stale.
-const startSuffix = ".logstart" + deletedSuffix
+const startSuffix = ".logstart" + logfile.Deleted
 
 // LocalStart returns the first offset that can be read from this log's segments. The records from LogStart up to it are in remote storage.
 func (l *Log) LocalStart() kafka.Offset { return max(l.LogStart(), l.FirstSegmentBase()) }
@@ -52,16 +53,16 @@ func (l *Log) AdvanceStartDurably(to kafka.Offset) error {
 
 // saveStart makes the start file durably record an offset. Only the first call needs disk space. l.appending must be held.
 func (l *Log) saveStart(start kafka.Offset) error {
-	old, path := l.savedStart(), l.at(fileName(start, startSuffix))
+	old, path := l.savedStart(), l.at(logfile.Name(start, startSuffix))
 	if old == start {
 		return nil
 	}
 	err := errNotExist
 	if old != kafka.NoOffset {
-		err = l.fs().Rename(l.at(fileName(old, startSuffix)), path)
+		err = l.fs().Rename(l.at(logfile.Name(old, startSuffix)), path)
 	}
 	if errors.Is(err, errNotExist) {
-		err = createEmpty(l.fs(), path)
+		err = logfile.Write(l.fs(), path, nil)
 	}
 	if err == nil {
 		err = vfs.SyncDir(l.fs(), l.dir)
@@ -130,7 +131,7 @@ func (l *Log) hasRemotePrefix(all []*segment) bool {
 func (l *Log) findStartFile(names []string) error {
 	var found []kafka.Offset
 	for _, name := range names {
-		if at, suffix, ok := parseName(name); ok && suffix == startSuffix {
+		if at, suffix, ok := logfile.Parse(name); ok && suffix == startSuffix {
 			found = append(found, at)
 		}
 	}
@@ -140,7 +141,7 @@ func (l *Log) findStartFile(names []string) error {
 	slices.Sort(found)
 	l.startFile.Store(int64(found[0]))
 	for _, at := range found[1:] {
-		if err := l.fs().Remove(l.at(fileName(at, startSuffix))); err != nil {
+		if err := l.fs().Remove(l.at(logfile.Name(at, startSuffix))); err != nil {
 			return err
 		}
 	}

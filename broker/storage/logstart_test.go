@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/config"
 	"kvorum/internal/kafka"
@@ -11,7 +12,7 @@ import (
 )
 
 // asApacheKafka removes the files that Apache Kafka does not write.
-func (x *tiered) asApacheKafka() { x.remove(deletedSuffix, historySuffix) }
+func (x *tiered) asApacheKafka() { x.remove(logfile.Deleted, logfile.History) }
 
 func (x *tiered) useOldImage(c LogConfig) {
 	x.o.Config, x.o.ConfirmUntiered = c, func() bool { return false }
@@ -110,9 +111,9 @@ func TestLostStateOfRemoteRecords(t *testing.T) {
 		"missing epochs":    func(x *tiered) { x.remove(checkpoint.EpochsFile) },
 		"corrupt epochs":    func(x *tiered) { x.overwrite(checkpoint.EpochsFile, "garbage") },
 		"all evidence":      func(x *tiered) { x.asApacheKafka(); x.remove(checkpoint.EpochsFile) },
-		"missing snapshots": func(x *tiered) { x.remove(snapshotSuffix) },
-		"missing segment":   func(x *tiered) { x.remove(fileName(20, logSuffix)) },
-		"no segments":       func(x *tiered) { x.remove(logSuffix) },
+		"missing snapshots": func(x *tiered) { x.remove(logfile.Snapshot) },
+		"missing segment":   func(x *tiered) { x.remove(logfile.Name(20, logfile.Log)) },
+		"no segments":       func(x *tiered) { x.remove(logfile.Log) },
 	} {
 		forBothShutdowns(t, name, func(t *testing.T, clean bool) {
 			x := newTail(t)
@@ -134,7 +135,7 @@ func TestLostStateOfRemoteRecords(t *testing.T) {
 func TestCorruptFirstSegmentRetainsLogStart(t *testing.T) {
 	x := newTail(t)
 	x.stop(false)
-	storagetest.Overwrite(t, x.mem, x.at(fileName(20, logSuffix)), 100, 0xff)
+	storagetest.Overwrite(t, x.mem, x.at(logfile.Name(20, logfile.Log)), 100, 0xff)
 	x.o.RecoveryPoint = 0
 	x.open()
 	x.wantStarts(0, 20)

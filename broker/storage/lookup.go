@@ -104,7 +104,7 @@ func (s *segment) positionOf(f vfs.File, at kafka.Offset, start, limit int64) (i
 	defer w.Release()
 	for position := max(from.Position, start); position < limit; {
 		h, err := s.follow(w, from, position, limit)
-		if isCorrupt(err) && position > start {
+		if batchscan.IsCorrupt(err) && position > start {
 			return position, nil // The batches before the corruption are intact.
 		}
 		if err != nil {
@@ -130,7 +130,7 @@ func (s *segment) fit(f vfs.File, first batchscan.Header, maxBytes, limit int64)
 	position := max(from.Position, first.Position)
 	for position < limit {
 		h, err := s.follow(w, from, position, limit)
-		if isCorrupt(err) && position > first.Position {
+		if batchscan.IsCorrupt(err) && position > first.Position {
 			break
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -95,7 +96,7 @@ func (l *Log) lossReason() string {
 		return fmt.Sprintf("the log ends at offset %d, but its checkpoints are at offset %d", end, expected)
 	}
 	if listed := l.list.bases; len(listed) > 0 && listed[len(listed)-1] > l.active().base {
-		return fmt.Sprintf("segment %s is missing", fileName(listed[len(listed)-1], logSuffix))
+		return fmt.Sprintf("segment %s is missing", logfile.Name(listed[len(listed)-1], logfile.Log))
 	}
 	if o.HadSegments && l.fresh() {
 		return "the partition directory has no segments"

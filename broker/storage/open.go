@@ -3,14 +3,13 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"sort"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // Open opens the log in a directory, or starts a new log if the directory is empty (LogLoader). After an unclean shutdown, it validates the data past
@@ -152,7 +151,7 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 		exists[name] = true
 	}
 	for _, s := range all {
-		if exists[fileName(s.base, indexSuffix)] && exists[fileName(s.base, timeIndexSuffix)] {
+		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {
 			continue
 		}
 		if !l.options.Clean && s.base >= l.options.RecoveryPoint {
@@ -198,8 +197,8 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 	var all []*segment
 	var last kafka.Offset
 	for _, name := range names {
-		base, suffix, ok := parseName(name)
-		if !ok || suffix != logSuffix {
+		base, suffix, ok := logfile.Parse(name)
+		if !ok || suffix != logfile.Log {
 			continue
 		}
 		s := newSegment(l.files, l.dir, base, "", l.options.NowMs)
@@ -216,14 +215,4 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].base < all[j].base })
 	return all, nil
-}
-
-// readFile reads an entire small file.
-func readFile(fsys vfs.FS, path string) ([]byte, error) {
-	f, err := fsys.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	data, err := io.ReadAll(f)
-	return data, errors.Join(err, f.Close())
 }

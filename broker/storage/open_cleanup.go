@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -46,13 +47,13 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err error) {
 	unfinished := kafka.Offset(math.MaxInt64)
 	for _, name := range names {
-		base, suffix, ok := parseName(name)
+		base, suffix, ok := logfile.Parse(name)
 		switch {
 		case name == segmentListFile && l.options.Lost != nil, ok && suffix == startSuffix:
 			continue
-		case strings.HasSuffix(name, tmpSuffix):
-		case ok && strings.HasSuffix(suffix, deletedSuffix):
-		case ok && strings.HasSuffix(suffix, cleanedSuffix):
+		case strings.HasSuffix(name, logfile.Temporary):
+		case ok && strings.HasSuffix(suffix, logfile.Deleted):
+		case ok && strings.HasSuffix(suffix, logfile.Cleaned):
 			unfinished = min(unfinished, base)
 		default:
 			continue
@@ -61,9 +62,9 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 		err = errors.Join(err, l.fs().Remove(l.at(name)))
 	}
 	for _, name := range names {
-		base, suffix, ok := parseName(name)
+		base, suffix, ok := logfile.Parse(name)
 		switch {
-		case !ok || !strings.HasSuffix(suffix, swapSuffix):
+		case !ok || !strings.HasSuffix(suffix, logfile.Swap):
 		case base >= unfinished:
 			changed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))
@@ -78,8 +79,8 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 func (l *Log) finishSwap(swaps []string) error {
 	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
 	for _, name := range swaps {
-		base, suffix, _ := parseName(name)
-		if suffix != logSuffix+swapSuffix {
+		base, suffix, _ := logfile.Parse(name)
+		if suffix != logfile.Log+logfile.Swap {
 			continue
 		}
 		next, err := l.endOf(name, base)
@@ -93,7 +94,7 @@ func (l *Log) finishSwap(swaps []string) error {
 		return err
 	}
 	for _, name := range names {
-		base, suffix, ok := parseName(name)
+		base, suffix, ok := logfile.Parse(name)
 		if !ok || base < first || base >= end || !segmentFile(suffix) {
 			continue
 		}
@@ -102,7 +103,7 @@ func (l *Log) finishSwap(swaps []string) error {
 		}
 	}
 	for _, name := range swaps {
-		if err := l.fs().Rename(l.at(name), l.at(strings.TrimSuffix(name, swapSuffix))); err != nil {
+		if err := l.fs().Rename(l.at(name), l.at(strings.TrimSuffix(name, logfile.Swap))); err != nil {
 			return err
 		}
 	}
@@ -135,7 +136,7 @@ func (l *Log) endOf(name string, base kafka.Offset) (kafka.Offset, error) {
 
 func segmentFile(suffix string) bool {
 	switch suffix {
-	case logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix:
+	case logfile.Log, logfile.Index, logfile.TimeIndex, logfile.TxnIndex:
 		return true
 	}
 	return false
@@ -148,8 +149,8 @@ func (l *Log) removeOrphans(names []string) (changed bool, err error) {
 		exists[name] = true
 	}
 	for _, name := range names {
-		base, suffix, _ := parseName(name)
-		if segmentFile(suffix) && !exists[fileName(base, logSuffix)] || suffix == historySuffix && !exists[fileName(base, snapshotSuffix)] {
+		base, suffix, _ := logfile.Parse(name)
+		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] || suffix == logfile.History && !exists[logfile.Name(base, logfile.Snapshot)] {
 			changed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))
 		}

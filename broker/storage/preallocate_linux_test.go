@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/testtier"
@@ -53,7 +54,7 @@ func TestPreallocatedSpaceIsReleased(t *testing.T) {
 		if err := l.Flush(); err != nil { // Delayed allocations are not counted until they are flushed.
 			t.Fatal(err)
 		}
-		files, err := filepath.Glob(filepath.Join(o.Dir, "*"+logSuffix))
+		files, err := filepath.Glob(filepath.Join(o.Dir, "*"+logfile.Log))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v, %v", when, files, err)
 		}

@@ -117,7 +117,7 @@ func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Off
 	w := batchscan.Batches(f, s.log.Name())
 	for position := int64(0); position < size; {
 		h, err := l.recoverBatch(s, w, position, size, end)
-		if isCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
+		if batchscan.IsCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
 			l.logger.Warn("truncating log at a torn or corrupt batch", "partition", l.options.Partition.String(),
 				"file", s.log.Name(), "position", position, "offset", end, "bytes", size-position, "error", err)
 			return end, position, nil
@@ -181,7 +181,7 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 		l.options.Clean = false
 		return l.recover(all)
 	}
-	if isCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) {
+	if batchscan.IsCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) {
 		end, err = l.endFromCheckpoint(s, end, err)
 	}
 	if err != nil {

@@ -37,7 +37,7 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	interval := l.config.Load().IndexIntervalBytes
 	for position := int64(0); position < size; {
 		h, err := w.Next(position, size)
-		if isCorrupt(err) {
+		if batchscan.IsCorrupt(err) {
 			l.recordCorruption(s, err, s.base)
 			s.unread, s.unindexed = err, err
 			break

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -125,7 +126,7 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
 		return err
 	}
-	if err := vfs.Replace(l.fs(), l.at(fileName(r.End, snapshotSuffix)), r.ProducerSnapshot); err != nil {
+	if err := vfs.Replace(l.fs(), l.at(logfile.Name(r.End, logfile.Snapshot)), r.ProducerSnapshot); err != nil {
 		return err
 	}
 	l.snapshots = append(l.snapshots, r.End)

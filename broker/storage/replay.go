@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -46,8 +47,8 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 		if at > until {
 			continue
 		}
-		path := l.at(fileName(at, snapshotSuffix))
-		data, err := readFile(l.fs(), path)
+		path := l.at(logfile.Name(at, logfile.Snapshot))
+		data, err := logfile.Read(l.fs(), path)
 		if err != nil {
 			return 0, err
 		}
@@ -162,7 +163,7 @@ func (s *segment) abort(ended []producer.Completed) error {
 // findSnapshots collects the offsets of the snapshot files in a directory listing.
 func (l *Log) findSnapshots(names []string) {
 	for _, name := range names {
-		if at, suffix, ok := parseName(name); ok && suffix == snapshotSuffix {
+		if at, suffix, ok := logfile.Parse(name); ok && suffix == logfile.Snapshot {
 			l.snapshots = append(l.snapshots, at)
 		}
 	}
@@ -189,8 +190,8 @@ func (l *Log) dropSnapshotsDurably(from kafka.Offset) error {
 
 func (l *Log) removeSnapshots(list []kafka.Offset) error {
 	for _, at := range list {
-		for _, suffix := range []string{snapshotSuffix, historySuffix} {
-			if err := l.fs().Remove(l.at(fileName(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
+		for _, suffix := range []string{logfile.Snapshot, logfile.History} {
+			if err := l.fs().Remove(l.at(logfile.Name(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
 				return err
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -155,9 +157,9 @@ func (l *Log) persistSnapshot(all []*segment, base kafka.Offset) error {
 	states, from := l.statesBefore(all[0].base, base)
 	data, err := replaySnapshot(all, states, from, base)
 	if err == nil {
-		err = vfs.Replace(l.fs(), l.at(fileName(base, snapshotSuffix)), data)
+		err = vfs.Replace(l.fs(), l.at(logfile.Name(base, logfile.Snapshot)), data)
 	}
-	if isCorrupt(err) || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
+	if batchscan.IsCorrupt(err) || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
 		l.logger.Warn("cannot rebuild producer snapshot", "partition", l.options.Partition.String(), "offset", int64(base), "error", err)
 		return nil
 	}

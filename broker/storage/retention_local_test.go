@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/verify"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -189,7 +191,7 @@ func TestTailOfTieredLogIsIntact(t *testing.T) {
 		t.Errorf("got a tail from %d to %d, want 20 to 40", tail.Start, tail.End)
 	}
 	x.stop(true)
-	if report, err := Verify(x.mem, crashDir); err != nil || len(report.Findings) > 0 {
+	if report, err := verify.Partition(x.mem, crashDir); err != nil || len(report.Findings) > 0 {
 		t.Errorf("Verify: %v, %v", report.Findings, err)
 	}
 }
@@ -198,10 +200,10 @@ func TestTailOfTieredLogIsIntact(t *testing.T) {
 func TestLocalRetentionPersistsSnapshot(t *testing.T) {
 	for name, prepare := range map[string]func(*tiered){
 		"not fsynced": func(*tiered) {},
-		"torn":        func(x *tiered) { x.overwrite(fileName(40, snapshotSuffix), "torn") },
+		"torn":        func(x *tiered) { x.overwrite(logfile.Name(40, logfile.Snapshot), "torn") },
 		"missing": func(x *tiered) {
 			x.stop(true)
-			x.remove(fileName(40, snapshotSuffix))
+			x.remove(logfile.Name(40, logfile.Snapshot))
 			x.o.Clean = false
 			x.o.RecoveryPoint = 30
 			x.open()

@@ -6,6 +6,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -132,10 +133,10 @@ func checkDeleted(t *testing.T, fsys vfs.FS, paths []string, atLeast int) {
 	t.Helper()
 	logs := 0
 	for _, path := range paths {
-		if _, err := fsys.Stat(path); err != nil || !strings.HasSuffix(path, deletedSuffix) {
+		if _, err := fsys.Stat(path); err != nil || !strings.HasSuffix(path, logfile.Deleted) {
 			t.Errorf("%s: %v", path, err)
 		}
-		if strings.HasSuffix(path, logSuffix+deletedSuffix) {
+		if strings.HasSuffix(path, logfile.Log+logfile.Deleted) {
 			logs++
 		}
 	}

@@ -1,9 +1,9 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -79,26 +79,13 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	snapshot, history := l.producers.Snapshot(), l.producers.History()
 	l.producing.Unlock()
 	if history != nil {
-		if err := writeFile(l.fs(), l.at(fileName(at, historySuffix)), history); err != nil {
+		if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.History)), history); err != nil {
 			return err
 		}
 	}
-	if err := writeFile(l.fs(), l.at(fileName(at, snapshotSuffix)), snapshot); err != nil {
+	if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)), snapshot); err != nil {
 		return err
 	}
 	l.snapshots, l.newFiles = append(l.snapshots, at), true
-	return nil
-}
-
-// writeFile creates or overwrites a file without an fsync.
-func writeFile(fsys vfs.FS, path string, data []byte) error {
-	f, err := vfs.Create(fsys, path)
-	if err != nil {
-		return fmt.Errorf("create %s: %w", path, err)
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
 	return nil
 }

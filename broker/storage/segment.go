@@ -9,9 +9,9 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/recent"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -60,13 +60,13 @@ const noFirst = math.MinInt64
 // part of the log yet.
 func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) *segment {
 	at := func(suffix string) *filecache.File {
-		return files.File(files.FS().PathJoin(dir, fileName(base, suffix+extra)))
+		return files.File(files.FS().PathJoin(dir, logfile.Name(base, suffix+extra)))
 	}
 	return &segment{
-		base: base, log: at(logSuffix),
-		offsets: index.NewOffset(at(indexSuffix), base),
-		times:   index.NewTime(at(timeIndexSuffix), base),
-		aborted: index.NewTxn(at(txnIndexSuffix), base),
+		base: base, log: at(logfile.Log),
+		offsets: index.NewOffset(at(logfile.Index), base),
+		times:   index.NewTime(at(logfile.TimeIndex), base),
+		aborted: index.NewTxn(at(logfile.TxnIndex), base),
 		largest: index.NoTime, createdMs: nowMs, modified: nowMs, first: noFirst,
 	}
 }
@@ -95,7 +95,7 @@ func (s *segment) empty() {
 func createSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) (*segment, error) {
 	s := newSegment(files, dir, base, extra, nowMs)
 	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File()} {
-		if err := createEmpty(files.FS(), h.Name()); err != nil {
+		if err := logfile.Write(files.FS(), h.Name(), nil); err != nil {
 			return nil, err
 		}
 	}
@@ -104,17 +104,6 @@ func createSegment(files *Files, dir string, base kafka.Offset, extra string, no
 	}
 	s.empty()
 	return s, nil
-}
-
-func createEmpty(fs vfs.FS, path string) error {
-	f, err := vfs.Create(fs, path)
-	if err == nil {
-		err = f.Close()
-	}
-	if err != nil {
-		return fmt.Errorf("create %s: %w", path, err)
-	}
-	return nil
 }
 
 // append writes complete batches with their final offsets to the end of the file and indexes them (LogSegment.append). It does not update size. The
@@ -217,7 +206,7 @@ func (s *segment) firstTimestamp() (int64, error) {
 // firstWritten returns the timestamp of a segment's first batch, or -1 if the batch has none or is corrupt. l.appending must be held.
 func (l *Log) firstWritten(s *segment) (int64, error) {
 	t, err := s.firstTimestamp()
-	if isCorrupt(err) {
+	if batchscan.IsCorrupt(err) {
 		l.recordCorruption(s, err, s.base)
 		s.first = -1
 		return s.first, nil

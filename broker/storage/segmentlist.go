@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -18,7 +19,7 @@ import (
 //
 // The name ends in .deleted so that Apache Kafka and earlier releases remove the file when they open the log. They do not
 // update the list, and a stale list would report the segments that their retention deleted as lost.
-const segmentListFile = "00000000000000000000.segments" + deletedSuffix
+const segmentListFile = "00000000000000000000.segments" + logfile.Deleted
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -73,7 +74,7 @@ func (l *Log) readList(names []string) error {
 	if !slices.Contains(names, segmentListFile) {
 		return nil
 	}
-	text, err := readFile(l.fs(), l.at(segmentListFile))
+	text, err := logfile.Read(l.fs(), l.at(segmentListFile))
 	if err != nil {
 		return err
 	}
@@ -163,7 +164,7 @@ func (l *Log) replaceList() error {
 // writeList writes the list. l.list.mu must be held. A failure only disables the detection of missing segments until the next write, so it does not
 // take the log offline.
 func (l *Log) writeList() {
-	write := writeFile
+	write := logfile.Write
 	if l.list.hasGap {
 		write = vfs.Replace
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -42,7 +43,7 @@ func SizeIn(fs vfs.FS, path string) (int64, error) {
 	}
 	var size int64
 	for _, name := range names {
-		if !strings.HasSuffix(name, logSuffix) {
+		if !strings.HasSuffix(name, logfile.Log) {
 			continue
 		}
 		info, err := fs.Stat(fs.PathJoin(path, name))

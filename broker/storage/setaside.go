@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -86,7 +87,7 @@ func (s *SetAsideStore) Load(logDir string) error {
 		path := s.fs.PathJoin(logDir, name)
 		switch {
 		case !strings.HasPrefix(name, setAsidePrefix):
-		case strings.HasSuffix(name, tmpSuffix):
+		case strings.HasSuffix(name, logfile.Temporary):
 			err = errors.Join(err, s.fs.Remove(path))
 		case strings.HasSuffix(name, setAsideSuffix):
 			a, readErr := readSetAsideHeader(s.fs, path)
@@ -107,7 +108,7 @@ func (s *SetAsideStore) Add(t Tail, committed bool, nowMs int64) (SetAside, erro
 	}
 	err := ErrNoSpace
 	if t.disk == nil || fitsCopy(a.Bytes, t.disk.Refresh()) {
-		tmp := s.fs.PathJoin(t.logDir, fmt.Sprint(setAsidePrefix, s.written.Add(1), tmpSuffix))
+		tmp := s.fs.PathJoin(t.logDir, fmt.Sprint(setAsidePrefix, s.written.Add(1), logfile.Temporary))
 		if err = writeSetAside(s.fs, tmp, &a, t); vfs.NoSpace(err) {
 			err = ErrNoSpace
 		}

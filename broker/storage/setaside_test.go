@@ -11,6 +11,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -69,7 +70,7 @@ func TestSetAsideIsCompleteOrAbsentAfterAPowerLoss(t *testing.T) {
 				t.Fatalf("crash %d left an incomplete copy: %v", crashes, err)
 			}
 		}
-		if storagetest.CountSuffix(storagetest.ListAll(t, image, "/logs"), tmpSuffix) > 0 {
+		if storagetest.CountSuffix(storagetest.ListAll(t, image, "/logs"), logfile.Temporary) > 0 {
 			t.Fatalf("crash %d: a temporary file remains after Load", crashes)
 		}
 		return len(s.List())

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -103,7 +104,7 @@ func (l *Log) keepUntimed(x Excess) (Excess, error) {
 	defer w.Release()
 	for position := x.aged; position < x.Bytes; {
 		h, err := w.Next(position, x.Bytes)
-		if isCorrupt(err) {
+		if batchscan.IsCorrupt(err) {
 			return Excess{}, nil
 		}
 		if err != nil {
@@ -154,7 +155,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if err := l.checkRest(x); err != nil {
 		return nil, err
 	}
-	short, err := createSegment(l.files, l.dir, s.base, cleanedSuffix, c.nowMs)
+	short, err := createSegment(l.files, l.dir, s.base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +204,7 @@ func (l *Log) checkRest(x Excess) error {
 	defer w.Release()
 	for position, size := x.Bytes, x.segment.size.Load(); position < size; {
 		h, err := w.Next(position, size)
-		if isCorrupt(err) {
+		if batchscan.IsCorrupt(err) {
 			l.recordCorruption(x.segment, err, x.start)
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
@@ -80,7 +81,7 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	}
 	h, found, err := all[0].find(t.Start)
 	switch {
-	case isCorrupt(err) || errors.Is(err, index.ErrCorrupt):
+	case batchscan.IsCorrupt(err) || errors.Is(err, index.ErrCorrupt):
 		t.Start = all[0].base // The offset cannot be located, so the whole segment is included.
 	case err != nil:
 		return t, err
@@ -120,7 +121,7 @@ func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark 
 	}
 	slices.Sort(names)
 	for _, name := range slices.Backward(names) {
-		if _, suffix, ok := parseName(name); !ok || suffix != logSuffix {
+		if _, suffix, ok := logfile.Parse(name); !ok || suffix != logfile.Log {
 			continue
 		}
 		shared, err := t.prependUnshared(replacement.files.File(fs.PathJoin(dir, name)), replacement)
@@ -153,7 +154,7 @@ func (t *Tail) prependUnshared(segment *filecache.File, other *Log) (shared bool
 	var first, last batchscan.Header
 	for position := int64(0); position < r.size; position = last.End() {
 		h, err := w.Next(position, r.size)
-		if isCorrupt(err) {
+		if batchscan.IsCorrupt(err) {
 			break
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
@@ -135,7 +136,7 @@ func TestSnapshotOfLostRecordsStaysDeleted(t *testing.T) {
 	x := newTail(t)
 	x.produce(99, true, 4)
 	x.must(x.Roll(testNow), x.syncSnapshot(41))
-	x.remove(fileName(41, logSuffix))
+	x.remove(logfile.Name(41, logfile.Log))
 	x.must(vfs.SyncDir(x.mem, crashDir))
 	for range 2 {
 		x.losePower()
@@ -143,7 +144,7 @@ func TestSnapshotOfLostRecordsStaysDeleted(t *testing.T) {
 		if x.LogEnd() != 40 || len(x.Producers()) != 2 {
 			t.Fatalf("got log end offset %d and producers %+v", x.LogEnd(), x.Producers())
 		}
-		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.at(fileName(41, snapshotSuffix))); err == nil {
+		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.at(logfile.Name(41, logfile.Snapshot))); err == nil {
 			t.Fatal("the snapshot survives the next power loss")
 		}
 	}

@@ -108,7 +108,7 @@ func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
-	if isCorrupt(err) {
+	if batchscan.IsCorrupt(err) {
 		l.recordCorruption(s, err, s.base)
 		s.unread, err = err, nil
 	}
@@ -139,7 +139,7 @@ func (s *segment) confirmTime() error {
 	defer w.Release()
 	for position := from; position < size; {
 		h, err := w.Next(position, size)
-		if isCorrupt(err) && (t == index.NoTime || !s.offsets.HasEntryAfter(position)) {
+		if batchscan.IsCorrupt(err) && (t == index.NoTime || !s.offsets.HasEntryAfter(position)) {
 			s.unindexed = err
 		}
 		if err != nil {

@@ -3,6 +3,7 @@ package storage
 import (
 	"testing"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -26,7 +27,7 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 				mustSucceed(t, err)
 				want = batches
 			}
-			mustSucceed(t, writeFile(l.fs(), l.active().log.Name(), all))
+			mustSucceed(t, logfile.Write(l.fs(), l.active().log.Name(), all))
 			reopened := mustOpen(t, o)
 			if names := storagetest.ListAll(t, l.fs(), o.Dir); reopened.LogEnd() != want || storagetest.CountSuffix(names, truncationFile) > 0 {
 				t.Errorf("the log ends at %d, want %d; its files are %v", reopened.LogEnd(), want, names)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -58,7 +59,7 @@ func (l *Log) loadTruncationMarker(names []string) error {
 	if !slices.Contains(names, truncationFile) {
 		return nil
 	}
-	data, err := readFile(l.fs(), l.at(truncationFile))
+	data, err := logfile.Read(l.fs(), l.at(truncationFile))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 )
@@ -67,7 +68,7 @@ func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Off
 		if at > base || at < first {
 			continue
 		}
-		data, err := readFile(l.fs(), l.at(fileName(at, snapshotSuffix)))
+		data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
 		if err != nil {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -79,7 +80,7 @@ func (l *Log) leaveTiering() error {
 	if saved == kafka.NoOffset || l.LocalStart() > l.LogStart() || !l.confirmedUntiered() {
 		return l.reconcileTiering()
 	}
-	if err := l.fs().Remove(l.at(fileName(saved, startSuffix))); err != nil && !errors.Is(err, errNotExist) {
+	if err := l.fs().Remove(l.at(logfile.Name(saved, startSuffix))); err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {

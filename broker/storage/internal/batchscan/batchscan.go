@@ -239,3 +239,8 @@ func (s *Scanner) LegacyError(h Header, size int64, err error) error {
 	}
 	return s.BadBatch(h.Position, batch.ErrCorrupt, "a pre-v2 magic byte but no valid pre-v2 checksum")
 }
+
+// IsCorrupt reports whether err means that stored bytes are not a valid batch.
+func IsCorrupt(err error) bool {
+	return errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrMagic)
+}

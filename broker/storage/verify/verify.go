@@ -1,14 +1,17 @@
-package storage
+// Package verify checks the files of a partition directory without opening the log, for `kvorum storage verify`.
+package verify
 
 import (
 	"errors"
 	"fmt"
+	"os"
 	"sort"
 	"strings"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -28,7 +31,7 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s: position %d, offset %d: %v", f.File, f.Position, f.Offset, f.Err)
 }
 
-// Report is the result of Verify for one directory.
+// Report is the result of Partition for one directory.
 type Report struct {
 	Segments, Batches, Records int64
 	Bytes                      int64
@@ -46,9 +49,9 @@ type verifier struct {
 	end    kafka.Offset // end offset of the batches checked so far
 }
 
-// Verify checks every batch, record, index, snapshot and checkpoint in a partition directory, and reports the problems that it finds. It writes
+// Partition checks every batch, record, index, snapshot and checkpoint in a partition directory, and reports the problems that it finds. It writes
 // nothing, and can run on a directory that no broker has open. It returns an error only for I/O failures.
-func Verify(fs vfs.FS, dir string) (Report, error) {
+func Partition(fs vfs.FS, dir string) (Report, error) {
 	v := &verifier{fs: fs, dir: dir}
 	names, err := fs.List(dir)
 	if err != nil {
@@ -56,11 +59,11 @@ func Verify(fs vfs.FS, dir string) (Report, error) {
 	}
 	sort.Strings(names)
 	for _, name := range names {
-		base, suffix, ok := parseName(name)
+		base, suffix, ok := logfile.Parse(name)
 		switch {
-		case ok && suffix == logSuffix:
+		case ok && suffix == logfile.Log:
 			err = v.segment(base)
-		case ok && suffix == snapshotSuffix:
+		case ok && suffix == logfile.Snapshot:
 			err = v.checkFile(name, func(data []byte) error { _, err := producer.ParseSnapshot(data); return err })
 		case name == checkpoint.EpochsFile:
 			err = v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseEpochs(name, data); return err })
@@ -83,7 +86,7 @@ func (v *verifier) found(name string, position int64, at kafka.Offset, err error
 
 // checkFile reads an entire small file and checks its content.
 func (v *verifier) checkFile(name string, check func([]byte) error) error {
-	data, err := readFile(v.fs, v.fs.PathJoin(v.dir, name))
+	data, err := logfile.Read(v.fs, v.fs.PathJoin(v.dir, name))
 	if err != nil {
 		return err
 	}
@@ -95,7 +98,7 @@ func (v *verifier) checkFile(name string, check func([]byte) error) error {
 
 // segment checks the batches of a segment and then its indexes.
 func (v *verifier) segment(base kafka.Offset) error {
-	name := fileName(base, logSuffix)
+	name := logfile.Name(base, logfile.Log)
 	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
 	if err != nil {
 		return err
@@ -120,7 +123,7 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 	for position := int64(0); position < info.Size(); {
 		h, err := w.Next(position, info.Size())
 		if err != nil {
-			if !isCorrupt(err) {
+			if !batchscan.IsCorrupt(err) {
 				return nil, err
 			}
 			v.found(name, position, kafka.NoOffset, err)
@@ -130,7 +133,7 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 			v.found(name, position, h.Base, fmt.Errorf("%w: base offset is below the expected offset %d", batch.ErrCorrupt, next))
 		}
 		if err := v.records(f, w, h); err != nil {
-			if !isCorrupt(err) && !errors.Is(err, batch.ErrTooLarge) {
+			if !batchscan.IsCorrupt(err) && !errors.Is(err, batch.ErrTooLarge) {
 				return nil, err
 			}
 			v.found(name, position, h.Base, err)
@@ -177,7 +180,7 @@ func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error 
 	for _, h := range headers {
 		at[h.Position] = h
 	}
-	err := v.entries(fileName(base, indexSuffix), index.OffsetEntrySize, func(e []byte) error {
+	err := v.entries(logfile.Name(base, logfile.Index), index.OffsetEntrySize, func(e []byte) error {
 		entry := index.DecodeOffsetEntry(e, base)
 		if h, ok := at[entry.Position]; !ok || h.Last != entry.Last {
 			return fmt.Errorf("%w: no batch at position %d ends with offset %d", index.ErrCorrupt, entry.Position, entry.Last)
@@ -188,7 +191,7 @@ func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error 
 		return err
 	}
 	previous := index.TimeEntry{Timestamp: -1, Offset: base - 1}
-	err = v.entries(fileName(base, timeIndexSuffix), index.TimeEntrySize, func(e []byte) error {
+	err = v.entries(logfile.Name(base, logfile.TimeIndex), index.TimeEntrySize, func(e []byte) error {
 		t := index.DecodeTimeEntry(e, base)
 		if t.Timestamp <= previous.Timestamp || t.Offset < previous.Offset {
 			return fmt.Errorf("%w: timestamp %d at offset %d is out of order after timestamp %d at offset %d",
@@ -204,9 +207,9 @@ func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error 
 	if err != nil {
 		return err
 	}
-	name := fileName(base, txnIndexSuffix)
+	name := logfile.Name(base, logfile.TxnIndex)
 	err = v.checkFile(name, func(data []byte) error { _, err := index.ParseAborted(data, base); return err })
-	if errors.Is(err, errNotExist) {
+	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
@@ -215,8 +218,8 @@ func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error 
 // entries calls check for each entry of an index, and reports a missing index as a finding. Trailing zeros in a file that Apache Kafka preallocated
 // are not entries.
 func (v *verifier) entries(name string, width int, check func([]byte) error) error {
-	data, err := readFile(v.fs, v.fs.PathJoin(v.dir, name))
-	if errors.Is(err, errNotExist) {
+	data, err := logfile.Read(v.fs, v.fs.PathJoin(v.dir, name))
+	if errors.Is(err, os.ErrNotExist) {
 		v.found(name, 0, kafka.NoOffset, fmt.Errorf("%w: file is missing", index.ErrCorrupt))
 		return nil
 	}

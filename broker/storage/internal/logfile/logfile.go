@@ -1,0 +1,78 @@
+// Package logfile names the files of a partition directory, and reads and writes the small ones.
+package logfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// File name suffixes in a partition directory (LogFileUtils, UnifiedLog).
+const (
+	Log       = ".log"
+	Index     = ".index"
+	TimeIndex = ".timeindex"
+	TxnIndex  = ".txnindex"
+	Snapshot  = ".snapshot"
+	// History marks a kvorum-specific file that accompanies a snapshot and contains each producer's last five batches.
+	History = ".batches"
+
+	// Deleted marks a file that was removed from the log and awaits deletion.
+	Deleted = ".deleted"
+	// Cleaned marks the output of an unfinished compaction. Open discards it.
+	Cleaned = ".cleaned"
+	// Swap marks the output of a finished compaction. Open replaces the source segments with it.
+	Swap = ".swap"
+	// Temporary marks the temporary file of an atomic replacement.
+	Temporary = ".tmp"
+)
+
+// baseDigits is the number of digits of an offset in a file name.
+const baseDigits = 20
+
+// Name returns the name of the file with the given base offset and suffix.
+func Name(base kafka.Offset, suffix string) string {
+	return fmt.Sprintf("%0*d%s", baseDigits, base, suffix)
+}
+
+// Parse parses the name of a segment file or a snapshot file. suffix is everything after the digits, such as ".log" or ".timeindex.swap". ok is
+// false for any other file.
+func Parse(name string) (base kafka.Offset, suffix string, ok bool) {
+	digits, _, found := strings.Cut(name, ".")
+	if !found || len(digits) != baseDigits {
+		return 0, "", false
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || n < 0 || digits[0] == '+' {
+		return 0, "", false
+	}
+	return kafka.Offset(n), name[baseDigits:], true
+}
+
+// Read reads an entire small file.
+func Read(fsys vfs.FS, path string) ([]byte, error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(f)
+	return data, errors.Join(err, f.Close())
+}
+
+// Write creates or overwrites a file without an fsync.
+func Write(fsys vfs.FS, path string, data []byte) error {
+	f, err := vfs.Create(fsys, path)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", path, err)
+	}
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}
