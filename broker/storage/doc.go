@@ -11,6 +11,7 @@
 //	00000000000000000042.snapshot   producer state at offset 42
 //	00000000000000000042.batches    the last five batches of those producers (kvorum only)
 //	00000000000000000007.logstart.deleted  an empty file that records the log start offset of a tiered log (kvorum only)
+//	00000000000000000042.rolled.deleted    an empty file that records the end of a rolled segment until it is flushed (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
 // A partition directory may contain only partition.metadata. The first segment file is created with the first record. Its index files are created

@@ -34,7 +34,7 @@ func (l *Log) flush() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = l.removeTruncationMarker()
+		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers))
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
@@ -60,6 +60,8 @@ type pendingWork struct {
 	topicID   bool
 	names     bool
 	epochs    *checkpoint.Epochs // nil if the leader epoch checkpoint is up to date
+	// rollMarkers become unnecessary once the segments are durable.
+	rollMarkers []kafka.Offset
 }
 
 // pending collects everything that is not yet durable, and writes the buffered index entries.
@@ -84,6 +86,7 @@ func (l *Log) pending() (pendingWork, error) {
 		}
 	}
 	w.epochs = l.changedEpochs(w.end)
+	w.rollMarkers, l.rollMarkers = l.rollMarkers, nil
 	l.newFiles, l.newDir, l.unflushed = false, false, 0
 	return w, nil
 }

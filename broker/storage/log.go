@@ -131,6 +131,8 @@ type Log struct {
 	unflushed int64          // number of records since a Flush was last started or due
 	newFiles  bool           // the directory has entries that are not fsynced
 	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
+	// rollMarkers holds the offsets of the roll markers that no Flush has taken over, ascending.
+	rollMarkers []kafka.Offset
 
 	// producing guards producers. It is acquired after appending, and is held across neither write(2) nor fsync.
 	producing sync.Mutex

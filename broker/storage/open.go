@@ -107,12 +107,16 @@ func (l *Log) load() error {
 		l.options.Clean, l.options.RecoveryPoint = false, 0
 	}
 	l.findSnapshots(names)
+	l.findRollMarkers(names)
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}
 	l.findGap(all)
 	end, err := l.findLog(all, names)
 	if err != nil {
+		return err
+	}
+	if err := l.dropRollMarkers(end); err != nil {
 		return err
 	}
 	// Such a replica cannot locate its remote records or does not know their open transactions, so it must be replaced if another one is intact.

@@ -49,7 +49,7 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
 		switch {
-		case name == segmentListFile && l.options.Lost != nil, ok && suffix == startSuffix:
+		case name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix):
 			continue
 		case strings.HasSuffix(name, logfile.Temporary):
 		case ok && strings.HasSuffix(suffix, logfile.Deleted):

@@ -34,7 +34,7 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	}
 	for i := first; i < len(all); i++ {
 		s := all[i]
-		if l.lost(end, s.base, i > first) {
+		if l.lostBefore(end, s.base) {
 			l.logger.Warn("truncating log at a gap left by lost writes", "partition", l.options.Partition.String(), "file", s.log.Name(), "offset", end)
 			later := all[i:]
 			all = all[:i:i]
@@ -77,13 +77,6 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	}
 	l.newFiles = true
 	return end, nil
-}
-
-// lost reports whether the segment at base does not continue the previous segment, which ends at end and was not fully synced. That happens if the
-// previous segment lost its last bytes although a later file was written back. Compaction also leaves gaps, so compacted logs are exempt.
-func (l *Log) lost(end, base kafka.Offset, before bool) bool {
-	_, missingFiles := l.Gap() // The segments after a missing one may be the only copy of their records.
-	return before && end < base && !l.config.Load().Compact && !missingFiles
 }
 
 // syncAborted fsyncs the rebuilt transaction index of a segment that has records below the recovery point. A later flush might never visit this

@@ -40,11 +40,8 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	if err := l.seal(old); err != nil {
 		return nil, err
 	}
-	// Recovery cannot tell a gap in a compacted log from lost writes (see lost), so the new segment must not survive without the records before it.
-	if l.config.Load().Compact && l.FlushDue() {
-		if err := old.log.Sync(); err != nil {
-			return nil, err
-		}
+	if err := l.markRoll(old); err != nil {
+		return nil, err
 	}
 	if err := l.writeSnapshot(base); err != nil {
 		return nil, err

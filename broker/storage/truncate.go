@@ -129,6 +129,9 @@ func (l *Log) truncate(to kafka.Offset) error {
 		l.start.Store(int64(end))
 	}
 	l.truncateEpochs(end)
+	if err := l.dropRollMarkers(end); err != nil {
+		return err
+	}
 	if err := l.rewindProducers(end); err != nil {
 		return err
 	}
@@ -213,7 +216,7 @@ func (l *Log) dropAll() error {
 	if err := l.drop(*l.segments.Load()); err != nil {
 		return err
 	}
-	return l.removeTruncationMarker()
+	return errors.Join(l.removeTruncationMarker(), l.dropRollMarkers(kafka.NoOffset))
 }
 
 // createOnlySegment makes an empty segment at offset end the only segment, and sets the log start offset and the log end offset.

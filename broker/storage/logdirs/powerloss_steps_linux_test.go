@@ -162,9 +162,6 @@ func (m *crashModel) move(p *modelPartition) error {
 }
 
 func (m *crashModel) changeFlushMessages(p *modelPartition) error {
-	if p.name.Topic == compactedTopic { // As in Apache Kafka, a power loss can leave a gap in a compacted log that is not flushed.
-		return nil
-	}
 	p.lazy, p.flushes = !p.lazy, false
 	p.log.SetConfig(p.config())
 	return nil

@@ -40,6 +40,9 @@ func TestPowerLossStories(t *testing.T) {
 		"a compacted log has no gap before a new segment": {
 			script(compactedTopic, add, flush, add, "roll", add),
 		},
+		"a compacted log has no gap with the default flush.messages": {
+			script(compactedTopic, "change flush.messages", add, add, add, "roll", add),
+		},
 		"a restored log retains its leader epochs": {
 			script("a", add, flush, "change the leader", add, flush, "roll", add, flush, "delete and restore", checkpoint),
 		},
