@@ -165,7 +165,8 @@ func (f *devFlags) banner(cfg *config.Node, s node.Serving) []string {
 	if f.controllerPort == 0 {
 		lines = append(lines, fmt.Sprintf("  Controller:  %s", s.Controller))
 	}
-	return append(lines, "  Try next:    kvorum topic create orders -b "+output.ShellQuote(broker))
+	// After `go run` or `./kvorum`, the program may not be on the PATH.
+	return append(lines, fmt.Sprintf("  Try next:    %s topic create orders -b %s", output.ShellQuote(os.Args[0]), output.ShellQuote(broker)))
 }
 
 // dataDirectory returns the default data directory of `kvorum dev`.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -55,7 +56,7 @@ func TestDevPicksFreePorts(t *testing.T) {
 	check := func(banner string) (clusterID string) {
 		t.Helper()
 		m := regexp.MustCompile(`connect to (\S+) \(cluster (\S+),.*\n  Web console: (\S+)\n  Controller:  (\S+)\n  Try next: `).FindStringSubmatch(banner)
-		if m == nil {
+		if m == nil || !strings.Contains(banner, os.Args[0]) { // The suggested command must run the same program.
 			t.Fatalf("unexpected banner:\n%s", banner)
 		}
 		status, err := admin.Access{Brokers: []string{m[1]}, ThroughBrokers: true, Timeout: consoleRequestTimeout}.Quorum(t.Context())
