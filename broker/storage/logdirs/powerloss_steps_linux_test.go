@@ -132,7 +132,9 @@ func (m *crashModel) deleteAndRestore(p *modelPartition) error {
 		return err
 	}
 	p.deleting = false
-	return m.recover(p)
+	err := m.recover(p)
+	p.deleting = m.fs.Killed() // The retained log has not been fsynced, so a power loss during the restore may complete the deletion.
+	return err
 }
 
 // move moves a log to the other log directory.
