@@ -188,7 +188,7 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 	}
 }
 
-// TestHugeBatch checks that the largest batch that a producer may send supports timestamp lookups and passes Verify. A batch that decompresses to
+// TestHugeBatch checks that the largest batch that a producer may send supports timestamp lookups and passes verification. A batch that decompresses to
 // more than the limit fails only the operations that read its records.
 func TestHugeBatch(t *testing.T) {
 	testtier.Sequential(t)
@@ -219,7 +219,7 @@ func TestHugeBatch(t *testing.T) {
 			}
 			report, err := verify.Partition(mem, "/orders-3")
 			if err != nil || (len(report.Findings) == 0) != (c.code == errcode.None) {
-				t.Errorf("Verify checked %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
+				t.Errorf("verified %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
 			}
 		})
 	}

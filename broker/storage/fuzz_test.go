@@ -160,7 +160,7 @@ func FuzzOffsetIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.inde
 
 func FuzzTimeIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.timeindex") }
 
-// FuzzVerify checks that Verify never returns an error because of the content of the files.
+// FuzzVerify checks that verify.Partition never returns an error because of the content of the files.
 func FuzzVerify(f *testing.F) {
 	files := seedLog(f)
 	f.Add(files["00000000000000000000.log"], files["00000000000000000000.index"], files["00000000000000000000.timeindex"])

@@ -180,7 +180,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 		change     func([]byte) []byte
 		clean      bool
 		repaired   bool   // all batches are served; otherwise an error reports the location
-		findings   string // substring of the findings of Verify before the log is opened
+		findings   string // substring of the findings of verify.Partition before the log is opened
 	}{
 		{"missing index", "00000000000000000000.index", nil, true, true, "missing"},
 		{"missing index of the active segment", "*1.index", nil, true, true, "missing"},

@@ -192,7 +192,7 @@ func TestTailOfTieredLogIsIntact(t *testing.T) {
 	}
 	x.stop(true)
 	if report, err := verify.Partition(x.mem, crashDir); err != nil || len(report.Findings) > 0 {
-		t.Errorf("Verify: %v, %v", report.Findings, err)
+		t.Errorf("verify.Partition: %v, %v", report.Findings, err)
 	}
 }
 
