@@ -112,8 +112,9 @@ func (l *Log) findGap(found []*segment) {
 			return
 		}
 		next := found[i+1].base
-		// A power loss can empty a segment that was never flushed. Recovery truncates the log there.
-		flushed := l.options.Clean || next <= l.options.RecoveryPoint
+		// A power loss can empty a segment that still has its roll marker, and recovery truncates the log there. Without a marker, the segment was flushed,
+		// even if the checkpoint is older. The exception is an interrupted roll of an empty segment, which has not listed the next segment yet.
+		flushed := l.options.Clean || next <= l.options.RecoveryPoint || !l.hasRollMarker(base, next) && slices.Contains(l.list.bases, next)
 		missing := i < 0 || found[i].base != base || found[i].size.Load() == 0 && flushed
 		if missing && next > l.options.LogStart {
 			l.list.lowerGap(base)

@@ -14,7 +14,8 @@ import (
 )
 
 // recover returns the log end offset after an unclean shutdown (LogLoader.recoverLog). It trusts the segments that lie entirely below the recovery
-// point. In the other segments it validates the data past the recovery point, and truncates the log before the first torn or corrupt batch.
+// point. In the other segments it validates the data past the recovery point, and truncates the log before the first torn or corrupt batch, or at
+// the end of a segment that does not reach its roll marker.
 func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	l.suspendEpochs(all)
 	defer func() { l.unverifiedEpochs = nil }()
@@ -34,7 +35,11 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	}
 	for i := first; i < len(all); i++ {
 		s := all[i]
-		if l.lostBefore(end, s.base) {
+		lost := l.hasRollMarker(end, s.base)
+		if _, hasGap := l.Gap(); lost && hasGap { // The segments after a missing one may be the only copy of their records.
+			l.list.lowerGap(end)
+			l.list.gapUnsaved = true
+		} else if lost {
 			l.logger.Warn("truncating log at a gap left by lost writes", "partition", l.options.Partition.String(), "file", s.log.Name(), "offset", end)
 			later := all[i:]
 			all = all[:i:i]

@@ -41,11 +41,8 @@ func (l *Log) findRollMarkers(names []string) {
 	slices.Sort(l.rollMarkers)
 }
 
-// lostBefore reports whether the log, which recovery has read up to end, had more records before the segment at base.
-func (l *Log) lostBefore(end, base kafka.Offset) bool {
-	if _, missingFiles := l.Gap(); missingFiles { // The segments after a missing one may be the only copy of their records.
-		return false
-	}
+// hasRollMarker reports whether a marker shows that the log had unflushed records at or after offset end and before the segment at base.
+func (l *Log) hasRollMarker(end, base kafka.Offset) bool {
 	return slices.ContainsFunc(l.rollMarkers, func(at kafka.Offset) bool { return end < at && at <= base })
 }
 

@@ -46,6 +46,11 @@ func TestGapBetweenSegments(t *testing.T) {
 			must(t, l.TruncateTo(1))
 			appendSegments(t, l, nil, []kafka.Offset{7})
 		}, 8},
+		"a gap where a segment ended before a full truncation": {func(t *testing.T, l *Log) {
+			appendSegments(t, l, []kafka.Offset{0, 1, 2}, []kafka.Offset{3})
+			must(t, l.TruncateFullyAndStartAt(0))
+			appendSegments(t, l, []kafka.Offset{0}, []kafka.Offset{7})
+		}, 8},
 		"a gap where a segment ended before recovery": {func(t *testing.T, l *Log) {
 			appendSegments(t, l, []kafka.Offset{0, 1, 2}, []kafka.Offset{3})
 			losePages(t, l)

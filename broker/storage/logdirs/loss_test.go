@@ -117,6 +117,42 @@ func TestMissingSegmentsAreALoss(t *testing.T) {
 	}
 }
 
+// TestShortSegmentsAfterAKill checks which evidence applies to a middle segment when no checkpoint has the log's recovery point.
+func TestShortSegmentsAfterAKill(t *testing.T) {
+	empty := func(w *watched) { w.must(os.Truncate(w.segment(10), 0)) }
+	for name, c := range map[string]struct {
+		flushed        bool
+		damage         func(*watched)
+		end, intactEnd kafka.Offset
+		losses         int
+	}{
+		"an empty flushed segment is a gap":       {flushed: true, damage: empty, end: 40, intactEnd: 10, losses: 1},
+		"an empty unflushed segment ends the log": {damage: empty, end: 10, intactEnd: 10},
+		"lost writes before a missing segment extend the gap": {
+			damage: func(w *watched) { empty(w); w.removeSegments(20) }, end: 40, intactEnd: 10, losses: 1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWatched(t)
+			if c.flushed {
+				w.must(w.log().Flush())
+			}
+			w.stop(false)
+			c.damage(w)
+			for range 2 { // The result must survive another kill.
+				w.start()
+				l := w.log()
+				if intact, _ := l.IntactEnd(); len(w.losses) != c.losses || l.LogEnd() != c.end || intact.Offset != c.intactEnd {
+					t.Errorf("losses %v, log end %d, intact to %d; want %d losses, %d, %d", w.losses, l.LogEnd(), intact.Offset, c.losses, c.end, c.intactEnd)
+				}
+				w.must(l.Flush())
+				w.stop(false)
+			}
+			w.start()
+		})
+	}
+}
+
 func TestAGapRemainsUntilItIsAccepted(t *testing.T) {
 	w := newWatched(t)
 	w.stop(true)
