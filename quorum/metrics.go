@@ -38,6 +38,8 @@ var (
 		"Number of brokers that this controller fenced because neither it nor other brokers could reach them.")
 	descDemoted = desc("kvorum_controller", "brokers_demoted",
 		"Number of brokers that this active controller has demoted because of a disk fault or a partial network partition.")
+	descSuspended = desc("kvorum_controller", "fast_failover_suspended",
+		"1 if this active controller waits for the session timeout before it acts on a silent broker, because many suspicions were wrong, otherwise 0.")
 	descMonitored = desc("kvorum_controller", "brokers_in_sight",
 		"Number of brokers whose crash this active controller would detect immediately: it holds their heartbeat connection and has connected to all of their "+
 			"listeners.")
@@ -110,6 +112,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	counter(descHanging, s.Stats.FencedHanging)
 	counter(descUnreachable, s.Stats.FencedUnreachable)
 	gauge(descDemoted, float64(len(s.Demoted)))
+	gauge(descSuspended, b2f(s.FastFailoverSuspended))
 	gauge(descMonitored, float64(s.MonitoredBrokers))
 	counter(descEvents, s.Stats.EventsHandled)
 	counter(descWithoutWait, s.Stats.RepliesWithoutWait)

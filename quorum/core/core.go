@@ -133,6 +133,7 @@ type Core struct {
 	deaths     deathWatch
 	hangs      hangWatch
 	failover   failover
+	alarms     falseAlarms
 	recoveries recoveries
 	balancer   *balancer.Balancer
 	balanced   *balancer.View // the view in the last published state
@@ -178,6 +179,7 @@ func New(cfg Config) *Core {
 		c.limits.batchRecords = min(cfg.BatchRecords, maxBatchRecords)
 	}
 	c.mutations = newMutations(cfg.MutationWindow)
+	c.alarms.accusations = map[kafka.BrokerID]accusation{}
 	c.rejectionLoggedMs = map[kafka.BrokerID]int64{}
 	c.replay = replay.New(c.observeControl)
 	c.timers = c.newTimers()
@@ -243,6 +245,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		return out, err
 	}
 	c.reclaim()
+	c.watchFalseAlarms()
 	c.watchHangs()
 	c.watchDeaths()
 	c.watchFaults()
@@ -290,6 +293,8 @@ func (c *Core) State() *State {
 		MonitoredBrokers: c.deaths.monitored(),
 		Demoted:          c.failover.demoted,
 		Balancer:         c.balanced,
+
+		FastFailoverSuspended: c.alarms.suspended,
 
 		Stats: c.stats,
 	}

@@ -66,8 +66,11 @@ const (
 )
 
 // fenceDead fences a broker that is proven dead, hanging or unreachable. It does nothing if the evidence suggests that this controller is the one that is
-// isolated, or if too much data is waiting to commit. The broker is then fenced when its session expires.
+// isolated or that the cluster is overloaded, or if too much data is waiting to commit. The broker is then fenced when its session expires.
 func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why fenceReason) bool {
+	if why != provenDead && c.alarms.suspended {
+		return false
+	}
 	if c.majoritySuspected(why) {
 		c.note(true, "broker %d appears to be down (%s), but so do most brokers: this controller may be partitioned from them; brokers will be fenced only when "+
 			"their sessions expire", id, why)

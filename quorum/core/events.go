@@ -327,6 +327,8 @@ type State struct {
 	MonitoredBrokers int
 	// Demoted maps each broker that this active controller has demoted to the reason.
 	Demoted map[kafka.BrokerID]string
+	// FastFailoverSuspended is true while this active controller waits for the session timeout before it acts on a broker's silence.
+	FastFailoverSuspended bool
 	// Balancer is the state of the balancer. It is nil unless this controller is active.
 	Balancer *balancer.View
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.

@@ -10,6 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -38,11 +39,16 @@ type failover struct {
 
 func newFailover() failover { return failover{reports: faultReports{}, probations: probations{}} }
 
-// stepFaultReport handles a ReportFaults request. The reply does not wait for a commit, because it reveals no state.
+// stepFaultReport handles a ReportFaults request. The reply does not wait for a commit, because it reveals no state. A standby rejects the report, but
+// counts the false alarms, because an overload can also cause a controller failover.
 func (c *Core) stepFaultReport(ev Request) {
 	r, err := protocol.ReadFaultReport(ev.Body.(*protocol.DocumentRequest))
 	if err != nil {
 		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err})
+		return
+	}
+	if c.recordWithdrawals(r); c.role != active {
+		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errcode.New(errcode.NotController, "%s", errcode.NotController.Message())})
 		return
 	}
 	if b := c.pending.Broker(r.Broker); c.watchesDeaths() && b.Active() && b.Epoch == r.Epoch {
@@ -111,7 +117,11 @@ func (c *Core) confirmedFaults() controller.Faults {
 			silent[b.ID] = c.hangs.silent(b.ID, c.now)
 		}
 	}
-	faults := isolate(reports.links(c.silenceTimeoutMs), silent, active/2, c.compareSuspects)
+	var links map[controller.Link]bool
+	if !c.alarms.suspended {
+		links = reports.links(c.silenceTimeoutMs)
+	}
+	faults := isolate(links, silent, active/2, c.compareSuspects)
 	faults.Disks, faults.Silent = reports.diskFaults(active/2), silent
 	for _, r := range reports {
 		faults.BrokerMinISR = max(faults.BrokerMinISR, r.MinISR)

@@ -19,17 +19,24 @@ import (
 
 const healthyLayout = "4:[4 5 6] 5:[5 6 4] 6:[6 4 5]"
 
-// faultCluster is a controller with brokers 4, 5 and 6, each of which is the preferred leader of one partition.
+// faultCluster is a controller with brokers whose IDs start at 4, each of which is the preferred leader of one partition.
 type faultCluster struct {
 	*soloCore
 	// down holds the result of dialing each broker that has no contact with the controller.
 	down map[kafka.BrokerID]DialAnswer
-	// unreachable and disks hold the faults that each broker reports.
+	// unreachable and disks hold the faults that each broker reports. An empty list of peers withdraws the earlier report.
 	unreachable map[kafka.BrokerID][]kafka.BrokerID
 	disks       map[kafka.BrokerID]protocol.DiskFaults
 }
 
+// newFaultCluster returns a cluster with brokers 4, 5 and 6.
 func newFaultCluster(t *testing.T, minISR string, oldBrokers ...kafka.BrokerID) *faultCluster {
+	c := newFaultClusterOf(t, 3, minISR, oldBrokers...)
+	c.want(healthyLayout)
+	return c
+}
+
+func newFaultClusterOf(t *testing.T, brokers int32, minISR string, oldBrokers ...kafka.BrokerID) *faultCluster {
 	c := &faultCluster{soloCore: newSoloCore(t)}
 	c.start(1, 1, func(cfg *Config) {
 		cfg.Settings.FenceOnDeath, cfg.Settings.HangTimeoutMs, cfg.BalanceIntervalMs = true, 1200, 300_000
@@ -37,7 +44,7 @@ func newFaultCluster(t *testing.T, minISR string, oldBrokers ...kafka.BrokerID) 
 	topic := kmsg.CreateTopicsRequestTopic{
 		Topic: "t", NumPartitions: -1, ReplicationFactor: -1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &minISR}},
 	}
-	for i := range int32(3) {
+	for i := range brokers {
 		req := &kmsg.BrokerRegistrationRequest{
 			Version: 4, BrokerID: 4 + i, ClusterID: c.core.cfg.Settings.ClusterID, IncarnationID: [16]byte{1, byte(i)}, PreviousBrokerEpoch: -1,
 			Listeners: []kmsg.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "localhost", Port: uint16(9092 + i)}},
@@ -51,11 +58,10 @@ func newFaultCluster(t *testing.T, minISR string, oldBrokers ...kafka.BrokerID) 
 		}
 		c.send(req)
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
-			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: []int32{4 + i, 4 + (i+1)%3, 4 + (i+2)%3}})
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: []int32{4 + i, 4 + (i+1)%brokers, 4 + (i+2)%brokers}})
 	}
 	c.run(500)
 	c.send(&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
-	c.want(healthyLayout)
 	return c
 }
 
@@ -91,7 +97,7 @@ func (c *faultCluster) contact(b *image.Broker) {
 	for _, id := range c.unreachable[b.ID] {
 		r.Unreachable = append(r.Unreachable, protocol.UnreachablePeer{Broker: id, Epoch: c.core.committed().Broker(id).Epoch, SilentMs: 1200})
 	}
-	if !r.Empty() {
+	if !r.Empty() || c.unreachable[b.ID] != nil {
 		c.send(r.Request())
 	}
 }

@@ -33,6 +33,8 @@ const (
 type hangWatch struct {
 	brokers map[kafka.BrokerID]*steadyBroker
 	pruned  *image.Image // the image with which brokers was last compared; may be nil
+	// recovered lists the brokers that were hanging or fenced, and have made contact in this step before their session would have expired.
+	recovered []kafka.BrokerID
 }
 
 // steadyBroker is the state of one broker incarnation.
@@ -87,11 +89,20 @@ func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 	if b == nil {
 		return
 	}
+	if (b.unresponsive || b.fenced) && nowMs-b.lastContactMs < sessionMs {
+		w.recovered = append(w.recovered, id)
+	}
 	if b.fenced {
 		b.timeoutMs = min(2*b.timeoutMs, max(sessionMs, b.timeoutMs))
 	}
 	b.lastContactMs, b.checkFailed = nowMs, false
 	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-LivenessTimeoutMs, 0, false, false
+}
+
+// takeRecovered returns and clears the list of recovered brokers.
+func (w *hangWatch) takeRecovered() (ids []kafka.BrokerID) {
+	ids, w.recovered = w.recovered, nil
+	return ids
 }
 
 // tick returns the brokers that are due for a liveness check, and drops brokers that are no longer registered. It runs after every event, so it looks

@@ -118,12 +118,12 @@ func (c *Core) stepRequest(ev Request) {
 		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Response: describeQuorumOnStandby(q)})
 		return
 	}
-	if c.role != active {
-		reject(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
-		return
-	}
 	if protocol.Key(ev.Body.Key()) == protocol.KeyReportFaults {
 		c.stepFaultReport(ev)
+		return
+	}
+	if c.role != active {
+		reject(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 		return
 	}
 	if c.bytes > c.limits.pendingBytes || c.parked.len()+c.recoveries.requests() >= c.cfg.MaxParked {
