@@ -8,6 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
 
@@ -34,6 +35,21 @@ func AlterPartition(in Input, req *kmsg.AlterPartitionRequest) (Decision, *kmsg.
 		resp.Topics = append(resp.Topics, result)
 	}
 	return pass.decision(), resp
+}
+
+// OnlyExpandsISRs reports whether records do nothing but enlarge ISRs that already have two members in img. With the usual min.insync.replicas, no write waits
+// for such a change.
+func OnlyExpandsISRs(img *image.Image, records []record.Message) bool {
+	for _, m := range records {
+		r, ok := m.Record.(*record.PartitionChangeRecord)
+		if !ok || r.Leader != leaderUnchanged || r.Replicas != nil {
+			return false
+		}
+		if p := img.Partition(r.TopicID, r.PartitionID); p == nil || len(p.ISR) < 2 || len(r.ISR) <= len(p.ISR) {
+			return false
+		}
+	}
+	return true
 }
 
 // memberEpoch is a member of a proposed ISR, with the broker epoch that the leader last saw for it. kafka.NoBrokerEpoch matches any epoch.

@@ -120,6 +120,8 @@ type Core struct {
 	queue      []pendingBatch
 	inFlight   int // number of queued batches in the append in flight, or 0
 	bytes      int // total size of queue
+	// nextExpansionMs is the earliest time of the next proposal that only expands ISRs.
+	nextExpansionMs int64
 	// nextVoters is the latest voter set, including uncommitted ones in queue.
 	nextVoters *record.KRaftVoters
 	// transaction is the open metadata transaction of a ZooKeeper migration, or nil.
@@ -160,6 +162,8 @@ type pendingBatch struct {
 	end  kafka.Offset
 	data []byte
 	noOp bool // the batch contains only a no-op record
+	// expandsISRs is true if the batch only adds replicas to ISRs.
+	expandsISRs bool
 }
 
 // New returns a core with empty state. The caller must first feed it a Loaded event, or Committed events starting at offset 0.

@@ -58,6 +58,11 @@ func (c *Core) apply(d controller.Decision) error {
 		return err
 	}
 	c.stats.UncleanElections += controller.UncleanElections(c.pending, d.Records)
+	if controller.OnlyExpandsISRs(c.pending, d.Records) {
+		for i := range batches {
+			batches[i].expandsISRs = true
+		}
+	}
 	c.pending = folded
 	if _, only := d.Records[0].Record.(*record.NoOpRecord); only && len(d.Records) == 1 {
 		batches[0].noOp = true
@@ -171,9 +176,9 @@ func (c *Core) split(values [][]byte, limit int) []pendingBatch {
 	return out
 }
 
-// propose proposes as many queued batches as fit in one proposal, unless a proposal is already in flight.
+// propose proposes as many queued batches as fit in one proposal, unless a proposal is already in flight or the batches are paced.
 func (c *Core) propose() {
-	if c.role != active || c.inFlight > 0 || len(c.queue) == 0 {
+	if c.role != active || c.inFlight > 0 || len(c.queue) == 0 || c.pacedUntilMs() > 0 {
 		return
 	}
 	n, size := 1, len(c.queue[0].data)
@@ -186,6 +191,9 @@ func (c *Core) propose() {
 		proposal = append(proposal, b.data...)
 		if !b.noOp {
 			changeEnd = b.end
+		}
+		if b.expandsISRs {
+			c.nextExpansionMs = c.now + c.pacingMs()
 		}
 	}
 	c.inFlight = n

@@ -118,6 +118,9 @@ func (c *Core) nextWake() int64 {
 	if c.reclaimAt > 0 && (next == 0 || c.reclaimAt < next) {
 		next = c.reclaimAt
 	}
+	if due := c.pacedUntilMs(); due > 0 && (next == 0 || due < next) {
+		next = due
+	}
 	if due := c.nextVoterMs(); due > 0 && (next == 0 || due < next) {
 		next = due
 	}
