@@ -57,6 +57,8 @@ type fetcher struct {
 	parkFor       time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
 	activeUntil   time.Time                // no fetch is parked before this time
 	sweepAt       time.Time                // next time at which all partitions are checked
+	// jitter shortens the backoff. It is between 0 and 1, and changes with each fetch, so the partitions that fail in one response are retried in one request.
+	jitter float64
 }
 
 // fetchChange is a change to a fetcher's set of partitions, in order of urgency.
@@ -180,6 +182,7 @@ func (f *fetcher) fetchUntilDone(ctx context.Context) {
 			continue
 		}
 		f.resumeDue()
+		f.jitter = rand.Float64()
 		pause, err := f.fetchOnce(ctx)
 		switch {
 		case err == nil:
@@ -298,7 +301,7 @@ func (f *fetcher) nextDelay(limit time.Duration) time.Duration {
 func (f *fetcher) backoff(failures int) time.Duration {
 	maximum := max(f.ps.rules.Backoff, time.Millisecond)
 	d := min(maximum, max(maximum/50, time.Millisecond)<<min(failures-1, 20))
-	return d/2 + rand.N(d/2+1)
+	return d - time.Duration(f.jitter*float64(d/2))
 }
 
 // sleep waits until a change is posted or, unless d is negative, until d has elapsed.
