@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +27,34 @@ const (
 	recallTimeout = 3 * time.Second
 )
 
+// unparkSignals ends the parked fetches of individual followers. The zero value is ready to use, and it is safe for concurrent use.
+type unparkSignals struct {
+	mu         sync.Mutex
+	byFollower map[kafka.BrokerID]chan struct{}
+}
+
+// channel returns a channel that the next signal for a follower closes.
+func (s *unparkSignals) channel(follower kafka.BrokerID) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byFollower == nil {
+		s.byFollower = map[kafka.BrokerID]chan struct{}{}
+	}
+	if s.byFollower[follower] == nil {
+		s.byFollower[follower] = make(chan struct{})
+	}
+	return s.byFollower[follower]
+}
+
+func (s *unparkSignals) signal(follower kafka.BrokerID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.byFollower[follower]; c != nil {
+		close(c)
+		delete(s.byFollower, follower)
+	}
+}
+
 // ParkingLimit returns how long this broker parks the fetches of a follower, or 0 if the follower must keep polling.
 func (ps *Partitions) ParkingLimit(follower kafka.BrokerID) time.Duration {
 	if ps.faults == nil || !ps.faults.MayPark(faultscore.Link{Peer: follower, Direction: faultscore.Inbound}) {
@@ -40,7 +69,7 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 	if ps.ParkingLimit(o.Replica) == 0 { // only registered brokers get an entry in ps.unparked
 		return false
 	}
-	unparked, _ := ps.unparked.LoadOrStore(o.Replica, make(chan struct{}))
+	unparked := ps.unparked.channel(o.Replica)
 	wait, start := min(offer.MaxWait, ps.ParkingLimit(o.Replica)), ps.clock.Now() // read again, so that no call of Unpark is missed
 	defer ps.faults.Park(faultscore.Link{Peer: o.Replica, Direction: faultscore.Inbound}, offer.Fetchers, wait)()
 	o.Idle.parkedUntilMs.Store(ps.steady.Ms(start.Add(wait)))
@@ -50,7 +79,7 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 	case <-o.Idle.wake:
 		runtime.Gosched() // let imminent appends join the same response
 	case <-o.Interrupted:
-	case <-unparked.(chan struct{}):
+	case <-unparked:
 	case <-timer.C():
 	case <-ctx.Done():
 	}
@@ -62,9 +91,7 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 // Unpark ends the parked fetches of a link. It implements faults.Observer.
 func (ps *Partitions) Unpark(l faultscore.Link) {
 	if l.Direction == faultscore.Inbound {
-		if unparked, ok := ps.unparked.LoadAndDelete(l.Peer); ok {
-			close(unparked.(chan struct{}))
-		}
+		ps.unparked.signal(l.Peer)
 		return
 	}
 	ps.fetchers.mu.Lock()

@@ -86,7 +86,7 @@ type Partitions struct {
 	faults         FaultMonitor
 	slowFollowerMs int64
 	sampled        sampledPartitions
-	unparked       sync.Map // a channel for each follower that has been parked, which Unpark closes and removes
+	unparked       unparkSignals
 
 	remote         *reader.Reader
 	remoteTuning   atomic.Pointer[config.RemoteTuning]
