@@ -222,6 +222,10 @@ func partitionChanges(old, next *Topic) iter.Seq[PartitionChange] {
 	return func(yield func(PartitionChange) bool) {
 		a, b := chunksOf(old), chunksOf(next)
 		for len(a) > 0 || len(b) > 0 {
+			if len(a) > 0 && len(b) > 0 && a[0] == b[0] { // reading a shared chunk would cost a cache miss
+				a, b = a[1:], b[1:]
+				continue
+			}
 			var before, after *chunk
 			if len(b) == 0 || len(a) > 0 && a[0].first <= b[0].first {
 				before = a[0]
@@ -235,7 +239,7 @@ func partitionChanges(old, next *Topic) iter.Seq[PartitionChange] {
 			if after != nil {
 				b = b[1:]
 			}
-			if before != after && !chunkChanges(before, after, yield) {
+			if !chunkChanges(before, after, yield) {
 				return
 			}
 		}
