@@ -72,18 +72,17 @@ func (t *Topics) Next(c *image.Changes) *Topics {
 		c = image.Diff(image.Empty(), c.New)
 	}
 	for topic := range c.Topics() {
+		if topic.Old != nil && topic.New != nil && !replicasChanged(topic) {
+			continue
+		}
 		if !all {
 			next.describeChange(topic)
 		}
 		switch {
-		case topic.New == nil:
-			if c.New.TopicByName(topic.Old.Name) == nil { // otherwise the topic was recreated with the same name
-				next.hashes.Delete(topic.Old.Name)
-			}
-		case topic.Old == nil || replicasChanged(topic):
+		case topic.New != nil:
 			next.hashes.Set(topic.New.Name, topicHash(c.New, topic.New))
-		default:
-			continue
+		case c.New.TopicByName(topic.Old.Name) == nil: // otherwise the topic was recreated with the same name
+			next.hashes.Delete(topic.Old.Name)
 		}
 		next.Changed = c.New.At().Offset
 		if topic.Old == nil {
@@ -93,7 +92,7 @@ func (t *Topics) Next(c *image.Changes) *Topics {
 	return next
 }
 
-// describeChange records a description of a topic change.
+// describeChange records a description of a change to a topic or its replica assignment.
 func (t *Topics) describeChange(c image.TopicChange) {
 	switch {
 	case c.New == nil:
@@ -102,7 +101,7 @@ func (t *Topics) describeChange(c image.TopicChange) {
 		t.recordChange(c.New.Name, "was created")
 	case c.Old.PartitionCount() != c.New.PartitionCount():
 		t.recordChange(c.New.Name, "now has "+strconv.Itoa(c.New.PartitionCount())+" partitions")
-	case replicasChanged(c):
+	default:
 		t.recordChange(c.New.Name, "was reassigned")
 	}
 }
@@ -212,6 +211,7 @@ func topicHash(im *image.Image, t *image.Topic) uint64 {
 	b = appendText(b, t.Name)
 	b = binary.LittleEndian.AppendUint32(b, uint32(t.PartitionCount()))
 	var racks []string
+	encoded := map[string][]byte{} // by rack
 	for id, p := range t.Partitions() {
 		b = binary.LittleEndian.AppendUint32(b, uint32(id))
 		racks = racks[:0]
@@ -222,8 +222,10 @@ func topicHash(im *image.Image, t *image.Topic) uint64 {
 		}
 		slices.Sort(racks)
 		for _, rack := range racks {
-			b = binary.LittleEndian.AppendUint32(b, uint32(len(utf16.Encode([]rune(rack)))))
-			b = appendText(b, rack)
+			if encoded[rack] == nil {
+				encoded[rack] = appendText(binary.LittleEndian.AppendUint32(nil, uint32(len(utf16.Encode([]rune(rack))))), rack)
+			}
+			b = append(b, encoded[rack]...)
 		}
 	}
 	return xxh3.Hash(b)
