@@ -24,6 +24,8 @@ type Replayed struct {
 	Unmatched     int64    `json:"unmatched"`
 	Skipped       int64    `json:"skipped"`
 	SetAside      []string `json:"set_aside"`
+
+	Missing map[string]wal.OffsetRange `json:"missing"`
 }
 
 // Replay applies the write-ahead log of a stopped broker's log directory to its segments and removes it, which leaves the directory in Apache Kafka's format.
@@ -45,7 +47,7 @@ func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
 	}
 	return &Replayed{
 		Directory: dir, Found: r.Marked, DryRun: o.DryRun, Corrupt: r.Corrupt, Entries: r.Entries, Restored: r.Restored, RestoredBytes: r.RestoredBytes,
-		Unmatched: r.Unmatched, Skipped: r.Skipped, SetAside: append([]string{}, r.SetAside...),
+		Unmatched: r.Unmatched, Skipped: r.Skipped, SetAside: append([]string{}, r.SetAside...), Missing: r.Missing,
 	}, nil
 }
 

@@ -93,7 +93,7 @@ func (l *Log) lossReason() string {
 		return fmt.Sprintf("the log is incomplete from offset %d", gap)
 	}
 	if expected := max(o.RecoveryPoint, o.HighWatermark); end < expected {
-		return fmt.Sprintf("the log ends at offset %d, but its checkpoints are at offset %d", end, expected)
+		return fmt.Sprintf("the log ends at offset %d, but it had reached at least offset %d", end, expected)
 	}
 	if listed := l.list.bases; len(listed) > 0 && listed[len(listed)-1] > l.active().base {
 		return fmt.Sprintf("segment %s is missing", logfile.Name(listed[len(listed)-1], logfile.Log))

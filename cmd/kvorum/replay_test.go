@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -24,7 +25,7 @@ func TestStorageReplay(t *testing.T) {
 		return r.stdout
 	}
 	run(exit.OK, "", "topic", "create", "orders", "-p", "1", "-c", "flush.messages=1", "-b", broker)
-	writeBatches(t, broker, "orders", 3)
+	writeBatches(t, broker, "orders", 4)
 	run(exit.Failure, "stop the broker", "storage", "replay", running)
 	run(exit.Failure, "is not a log directory", "storage", "replay", t.TempDir())
 
@@ -44,20 +45,46 @@ func TestStorageReplay(t *testing.T) {
 	segment := filepath.Join(crashed, "orders-0", "00000000000000000000.log")
 	want, err := os.ReadFile(segment)
 	if err == nil {
-		err = os.Truncate(segment, int64(len(want)/3))
+		err = os.Truncate(segment, int64(len(want)/4))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
+	// The third batch is unreadable in a second copy, so the second batch is skipped and the fourth has no place in the segment.
+	corrupt := filepath.Join(t.TempDir(), "corrupt")
+	if err := os.CopyFS(corrupt, os.DirFS(crashed)); err != nil {
+		t.Fatal(err)
+	}
+	corruptWAL(t, corrupt, want[len(want)/2:len(want)/4*3])
+	run(exit.Failure, "add --skip-corrupt", "storage", "replay", corrupt)
+	run(exit.OK, "orders-0 lacks at least offsets 10 to 39", "storage", "replay", corrupt, "--skip-corrupt", "--dry-run")
+	run(exit.OK, `"last_offset": 39`, "storage", "replay", corrupt, "--skip-corrupt", "-o", "json")
+
 	run(exit.Unhealthy, "kvorum storage replay", "storage", "verify", crashed)
 	run(exit.OK, "would be replayed", "storage", "replay", crashed, "--dry-run")
 	var replayed storage.Replayed
-	if err := json.Unmarshal([]byte(run(exit.OK, "", "storage", "replay", crashed, "-o", "json")), &replayed); err != nil || replayed.Restored != 2 {
-		t.Errorf("got %+v, %v; want two restored batches", replayed, err)
+	if err := json.Unmarshal([]byte(run(exit.OK, "", "storage", "replay", crashed, "-o", "json")), &replayed); err != nil || replayed.Restored != 3 {
+		t.Errorf("got %+v, %v; want three restored batches", replayed, err)
 	}
 	if got, err := os.ReadFile(segment); err != nil || string(got) != string(want) {
 		t.Errorf("the segment has %d bytes, want %d; %v", len(got), len(want), err)
 	}
 	run(exit.OK, "no write-ahead log", "storage", "replay", crashed)
+}
+
+// corruptWAL overwrites a batch in the only write-ahead log file of a log directory.
+func corruptWAL(t *testing.T, dir string, batch []byte) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "kvorum-wal", "*.wal"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("got the files %v, %v; want one", files, err)
+	}
+	content, err := os.ReadFile(files[0])
+	if err == nil {
+		err = os.WriteFile(files[0], bytes.Replace(content, batch, make([]byte, len(batch)), 1), 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -43,6 +43,9 @@ type Report struct {
 	// Skipped counts the readable entries that ReplayOptions.SkipCorrupt left out. SetAside lists the paths of the WAL files in that case.
 	Skipped  int64
 	SetAside []string
+	// Missing has the offsets of the readable records that a corruption kept from being restored, by partition directory. Records in the unreadable part of
+	// the WAL are unknown, so more may be missing.
+	Missing map[string]OffsetRange
 }
 
 // Replay writes the entries of a log directory's WAL to their segments, fsyncs the segments, and removes the WAL and its mark. The caller must have locked
@@ -51,6 +54,7 @@ func Replay(fsys vfs.FS, logDir string, o ReplayOptions) (Report, error) {
 	r := &replay{
 		fs: fsys, logDir: logDir, dir: fsys.PathJoin(logDir, DirName), o: o,
 		released: map[string]int64{}, segments: map[string][]*replayedSegment{}, open: filecache.New(fsys, maxOpenSegments),
+		report: Report{Missing: map[string]OffsetRange{}},
 	}
 	err := r.run()
 	if err != nil {
@@ -210,14 +214,14 @@ func (r *replay) apply(number int64, rec *record) error {
 	if rec.kind != appendRecord || number < r.released[rec.Log] {
 		return nil
 	}
+	s := r.segment(&rec.Entry)
 	if number <= r.beforeCorruption {
 		r.report.Skipped++
-		return nil
+		return r.noteMissing(s, &rec.Entry)
 	}
-	s := r.segment(&rec.Entry)
 	if s == nil || !s.usable || rec.Position > s.size {
 		r.report.Unmatched++
-		return nil
+		return r.noteMissing(s, &rec.Entry)
 	}
 	r.report.Entries++
 	restored, err := s.restore(&rec.Entry, r.o.DryRun)

@@ -52,23 +52,33 @@ func (s *replayedSegment) prepare(dryRun bool) error {
 	return err
 }
 
-// restore writes an entry unless the segment already has its bytes, and reports whether they were missing. Intact segments thus keep their modification
-// times, which retention and the detection of restored backups depend on.
-func (s *replayedSegment) restore(e *Entry, dryRun bool) (missing bool, err error) {
+// lacks reports whether the segment has other bytes than an entry at the entry's position.
+func (s *replayedSegment) lacks(e *Entry) (bool, error) {
 	f, err := s.Acquire()
 	if err != nil {
 		return false, err
 	}
 	defer s.Release()
-	s.size = max(s.size, e.Position+int64(len(e.Data)))
 	found := make([]byte, len(e.Data))
 	n, err := f.ReadAt(found, e.Position)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
-	if missing = !bytes.Equal(found[:n], e.Data); !missing || dryRun {
-		return missing, nil
+	return !bytes.Equal(found[:n], e.Data), nil
+}
+
+// restore writes an entry unless the segment already has its bytes, and reports whether they were missing. Intact segments thus keep their modification
+// times, which retention and the detection of restored backups depend on.
+func (s *replayedSegment) restore(e *Entry, dryRun bool) (missing bool, err error) {
+	s.size = max(s.size, e.Position+int64(len(e.Data)))
+	if missing, err = s.lacks(e); !missing || dryRun || err != nil {
+		return missing, err
 	}
+	f, err := s.Acquire()
+	if err != nil {
+		return false, err
+	}
+	defer s.Release()
 	s.written = true
 	_, err = f.WriteAt(e.Data, e.Position)
 	return true, err

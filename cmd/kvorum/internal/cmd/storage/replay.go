@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,8 +26,9 @@ func replayCommand() *cobra.Command {
 			"another broker or to read the segments with other tools. Stop the broker first, and run the command\n" +
 			"for each directory in log.dirs. It is safe to interrupt it and run it again.\n\n" +
 			"If the write-ahead log is corrupt, the command changes nothing and fails. --skip-corrupt then\n" +
-			"replays only the entries after the corruption, and keeps the files in the log directory. The broker\n" +
-			"fetches any missing records from other replicas; without another replica, they are lost.",
+			"replays only the entries after the corruption, keeps the files in the log directory, and lists the\n" +
+			"offsets that it knows to be missing. The broker fetches missing records from other replicas; without\n" +
+			"another replica, they are lost.",
 		Example: "  kvorum storage replay /var/lib/kvorum/data --dry-run\n  kvorum storage replay /var/lib/kvorum/data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.SkipCorrupt {
@@ -44,6 +47,7 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer warnOfMissing(cmd, r)
 			return out.Print(cmd, r, replayRows(r))
 		},
 	}
@@ -52,6 +56,17 @@ func replayCommand() *cobra.Command {
 	cli.AddYes(cmd, nil)
 	out.Add(cmd)
 	return cmd
+}
+
+// warnOfMissing names the records that a corruption has cost. The broker cannot detect all of them later, because its checkpoints are older than they are.
+func warnOfMissing(cmd *cobra.Command, r *storage.Replayed) {
+	for _, name := range slices.Sorted(maps.Keys(r.Missing)) {
+		offsets := r.Missing[name]
+		output.Fprintln(cmd.ErrOrStderr(), fmt.Sprintf("Warning: this replica of %s lacks at least offsets %d to %d.", name, offsets.First, offsets.Last))
+	}
+	if r.Corrupt {
+		output.Fprintln(cmd.ErrOrStderr(), "Warning: the unreadable part of the write-ahead log may have held records of any partition with flush.messages=1.")
+	}
 }
 
 func replayRows(r *storage.Replayed) [][]string {
