@@ -128,3 +128,11 @@ func TestProduceTimeoutReportsBrokerError(t *testing.T) {
 		t.Errorf("with one replica: got %+v\nwant %q", r, want)
 	}
 }
+
+func TestProduceWarnsOfAnIgnoredPartitionField(t *testing.T) {
+	broker := kvorumtest.Start(t)
+	r := kvorumReads(t, "7 v\n", "topic", "produce", "a", "--allow-auto-topic-creation", "-f", `%p %v\n`, "-b", broker)
+	if r.code != exit.OK || !strings.Contains(r.stderr, "%p in --format is ignored") {
+		t.Errorf("got %+v, want success and a warning", r)
+	}
+}

@@ -151,7 +151,8 @@ func statusCommand() *cobra.Command {
 		Long: "Show the active controller and the replication lag of each voter and observer.\n\n" +
 			"Through brokers, the command needs an active controller. If there is none, run it on a node with -c\n" +
 			"server.properties. It then connects to every controller and reports the state of each.\n\n" +
-			"Exits with status 2 if no controller is active, or if a controller is lagging or down.",
+			"Exits with status 2 if no controller is active, or if a controller is lagging or down. A controller\n" +
+			"counts as down after 10 seconds without contact.",
 		Example: "  kvorum quorum status\n  kvorum quorum status -b host1:9092\n  kvorum quorum status -c server.properties\n" +
 			"  kvorum quorum status --bootstrap-controller host1:9093,host2:9093 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {

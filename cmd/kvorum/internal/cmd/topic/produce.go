@@ -38,7 +38,8 @@ func produceCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"each record when it is acknowledged. With --acks all, the producer is idempotent, so a retry after a\n" +
 			"lost response does not create a duplicate.\n\n" +
 			"Exits with status 1 at the first record that is not acknowledged.\n\n" +
-			"--format and --output-format use the same syntax as rpk.\n\n" + output.RecordFormatHelp + "\n\n" + schemaHelp,
+			"--format and --output-format use the same syntax as rpk. In the input, %p and %o only skip a field:\n" +
+			"the key or --partition selects the partition.\n\n" + output.RecordFormatHelp + "\n\n" + schemaHelp,
 		Example: "  kvorum topic produce orders -k customer-7 -H source=shop < lines.txt\n" +
 			"  kvorum topic produce orders --file lines.txt -o ''\n" +
 			"  echo hello | kvorum topic produce orders\n" +
@@ -85,6 +86,9 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	read, err := f.reader(in)
 	if err != nil {
 		return err
+	}
+	if f.produce.Partition < 0 && strings.Contains(f.format, "%p") {
+		output.Fprintln(cmd.ErrOrStderr(), "Warning: %p in --format is ignored; use --partition to select a partition.")
 	}
 	if err := f.schemas.begin(f, c); err != nil {
 		return err
