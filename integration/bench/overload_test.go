@@ -12,25 +12,22 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
+	"kvorum/listener"
 )
 
 const (
-	overloadProducers  = 64
+	overloadProducers  = 192
 	overloadPartitions = 100
 	overloadBuffer     = 24 << 20 // bytes that each producer keeps unacknowledged
-	// overloadBudget is queued.max.request.bytes. The minimum lets a load that fits a small machine exceed the budget many times over.
-	overloadBudget = 64 << 20
-	// overloadRSS is the limit for one broker. Requests hold up to half of the budget in frames, in buffers of up to twice that size. The pool of each buffer size
-	// keeps its idle buffers for two garbage collections, and the heap can double between collections. Each broker writes 1.5 GiB, so it cannot
-	// retain the records and stay below the limit.
-	overloadRSS = 10 * overloadBudget
+	// overloadRSS is the limit for one broker. Requests hold up to half of the budget in frames, in buffers of up to twice that size. Idle buffers take up
+	// to another budget, and the heap can double between collections.
+	overloadRSS = 4 * listener.DefaultBudget
 )
 
 // TestOverload checks that the RSS of three brokers stays bounded while producers offer far more than the brokers can write.
 func TestOverload(t *testing.T) {
 	testtier.Soak(t)
 	properties := propertiesOf(t, cluster.Binary(t))
-	properties["queued.max.request.bytes"] = fmt.Sprint(overloadBudget)
 	properties["log.retention.check.interval.ms"], properties["log.initial.task.delay.ms"] = "1000", "0"
 	q := kvorum.format(t, cluster.Options{Size: 1})
 	q.Controllers[0].Start(t)
