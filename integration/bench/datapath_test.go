@@ -48,6 +48,7 @@ var smallBatchWorkloads = []dataWorkload{
 }
 
 var securedWorkloads = []dataWorkload{
+	{test: "flush-latency-100", row: "TLS, `flush.messages=1`, 100 partitions, 5,000 records/s", partitions: 100, flush: true, rate: 5000},
 	{test: "throughput-6", row: "TLS, 6 partitions", partitions: 6, batchBytes: 1_000_000, divisor: 2},
 	{test: "small-100", row: "TLS, 100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 2},
 }
