@@ -42,6 +42,7 @@ type falseAlarms struct {
 }
 
 type accusation struct {
+	epoch      kafka.BrokerEpoch // of the reporting broker
 	peers      []protocol.UnreachablePeer
 	receivedMs int64
 }
@@ -57,10 +58,12 @@ func (f *falseAlarms) record(brokers controller.Link, clusterSize int, nowMs int
 	related := func(a falseAlarm) bool {
 		return slices.Contains(a.brokers[:], brokers[0]) || slices.Contains(a.brokers[:], brokers[1])
 	}
-	if i := slices.IndexFunc(f.recent, related); i >= 0 {
-		f.recent[i].atMs = nowMs
-	} else {
+	switch i := slices.IndexFunc(f.recent, related); {
+	case i < 0:
 		f.recent = append(f.recent, falseAlarm{brokers, nowMs})
+	case !slices.ContainsFunc(f.recent[i+1:], related):
+		// The brokers are replaced together with the time. One flapping broker would otherwise keep the false alarms of all its peers from expiring.
+		f.recent[i] = falseAlarm{brokers, nowMs}
 	}
 	switch {
 	case len(f.recent) < max(minFalseAlarms, clusterSize/brokersPerFalseAlarm):
@@ -74,29 +77,36 @@ func (f *falseAlarms) record(brokers controller.Link, clusterSize int, nowMs int
 	f.untilMs = nowMs + f.periodMs
 }
 
-// withdrawn stores a broker's report, and returns the peers that its previous report listed and this one does not.
-func (f *falseAlarms) withdrawn(r protocol.FaultReport, nowMs int64) []protocol.UnreachablePeer {
-	previous := f.accusations[r.Broker]
-	f.accusations[r.Broker] = accusation{slices.Clone(r.Unreachable), nowMs}
-	if nowMs-previous.receivedMs > falseAlarmWindowMs {
+// withdrawn stores a broker's report, and returns the peers that the previous report of the same incarnation listed and this one does not. It ignores the
+// peers that are not watched, so it stores at most one entry per registered broker.
+func (f *falseAlarms) withdrawn(r protocol.FaultReport, watched func(kafka.BrokerID, kafka.BrokerEpoch) bool, nowMs int64) []protocol.UnreachablePeer {
+	previous, next := f.accusations[r.Broker], accusation{epoch: r.Epoch, receivedMs: nowMs}
+	listed := map[kafka.BrokerID]bool{}
+	for _, p := range r.Unreachable {
+		if !listed[p.Broker] && watched(p.Broker, p.Epoch) {
+			listed[p.Broker], next.peers = true, append(next.peers, p)
+		}
+	}
+	f.accusations[r.Broker] = next
+	if previous.epoch != r.Epoch || nowMs-previous.receivedMs > falseAlarmWindowMs {
 		return nil
 	}
-	return slices.DeleteFunc(previous.peers, func(p protocol.UnreachablePeer) bool {
-		return slices.ContainsFunc(r.Unreachable, func(q protocol.UnreachablePeer) bool { return q.Broker == p.Broker })
-	})
+	return slices.DeleteFunc(previous.peers, func(p protocol.UnreachablePeer) bool { return listed[p.Broker] || !watched(p.Broker, p.Epoch) })
 }
 
-// recordWithdrawals records a false alarm for each peer that a broker no longer reports as unreachable, unless the peer was fenced or has restarted.
+// recordWithdrawals records a false alarm for each peer that a broker no longer reports as unreachable, unless the peer was fenced or either broker has
+// restarted. Peers without fast failover do not count, because the controller never acts on reports about them.
 func (c *Core) recordWithdrawals(r protocol.FaultReport) {
 	img := cmp.Or(c.pending, c.committed())
-	active := func(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
-		return img.Broker(id).Active() && img.Broker(id).Epoch == epoch
+	watched := func(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
+		b := img.Broker(id)
+		return b.Active() && b.Epoch == epoch && b.SupportsFastFailover()
 	}
-	if !c.cfg.Settings.FenceOnDeath || !active(r.Broker, r.Epoch) {
+	if !c.cfg.Settings.FenceOnDeath || !watched(r.Broker, r.Epoch) {
 		return
 	}
-	for _, p := range c.alarms.withdrawn(r, c.now) {
-		if active(p.Broker, p.Epoch) && p.SilentMs < c.cfg.Settings.SessionTimeoutMs {
+	for _, p := range c.alarms.withdrawn(r, watched, c.now) {
+		if p.SilentMs < c.cfg.Settings.SessionTimeoutMs {
 			c.alarms.record(controller.NewLink(r.Broker, p.Broker), img.BrokerCount(), c.now)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/quorum/controller"
 )
 
@@ -164,5 +165,44 @@ func TestOneFlappingBrokerCountsOnce(t *testing.T) {
 	}
 	if len(f.recent) != 1 || f.untilMs > 0 {
 		t.Errorf("got %+v, want one false alarm and no suspension", f)
+	}
+}
+
+func TestOneFlappingBrokerDoesNotProlongSuspension(t *testing.T) {
+	c := newFaultClusterOf(t, 12, "2")
+	c.accuseBriefly()
+	c.wantSuspended(true)
+	for until := c.now + falseAlarmWindowMs + firstSuspensionMs; c.now <= until; c.run(10_000) {
+		c.unreachable = accusations{12: {4, 6, 8, 10}}
+		c.run(250)
+		c.unreachable = accusations{12: {}}
+	}
+	c.wantSuspended(false)
+}
+
+func TestPausesOfApacheKafkaBrokersAreNoFalseAlarms(t *testing.T) {
+	c := newFaultClusterOf(t, 12, "2", 5, 7, 9, 11)
+	c.accuseBriefly()
+	c.wantSuspended(false)
+}
+
+func TestFirstCheckOfNewControllerIsNoFalseAlarm(t *testing.T) {
+	c := newFaultClusterOf(t, 12, "2")
+	c.dials = nil
+	c.step(Leadership{Term: 2, Self: true})
+	c.stall(LivenessTimeoutMs, 4, 5, 6, 7)
+	c.wantFenced()
+	c.wantSuspended(false)
+}
+
+func TestStoredReports(t *testing.T) {
+	f := falseAlarms{accusations: map[kafka.BrokerID]accusation{}}
+	registered := func(id kafka.BrokerID, _ kafka.BrokerEpoch) bool { return id < 10 }
+	f.withdrawn(protocol.FaultReport{Broker: 4, Epoch: 1, Unreachable: []protocol.UnreachablePeer{{Broker: 5}, {Broker: 5}, {Broker: 99}}}, registered, 1000)
+	if got := f.accusations[4].peers; len(got) != 1 {
+		t.Errorf("stored %v, want each registered broker once", got)
+	}
+	if got := f.withdrawn(protocol.FaultReport{Broker: 4, Epoch: 2}, registered, 2000); len(got) > 0 {
+		t.Errorf("a restart of the reporting broker withdrew %v", got)
 	}
 }

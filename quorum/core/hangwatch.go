@@ -89,7 +89,8 @@ func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 	if b == nil {
 		return
 	}
-	if (b.unresponsive || b.fenced) && nowMs-b.lastContactMs < sessionMs {
+	// A new active controller checks every broker before its timeout is due, so an unresponsive broker is not necessarily a suspect yet.
+	if silentMs := nowMs - b.lastContactMs; (b.fenced || b.unresponsive && silentMs >= b.timeoutMs) && silentMs < sessionMs {
 		w.recovered = append(w.recovered, id)
 	}
 	if b.fenced {
