@@ -37,15 +37,23 @@ func AlterPartition(in Input, req *kmsg.AlterPartitionRequest) (Decision, *kmsg.
 	return pass.decision(), resp
 }
 
-// OnlyExpandsISRs reports whether records do nothing but enlarge ISRs that already have two members in img. With the usual min.insync.replicas, no write waits
+// OnlyExpandsISRs reports whether records do nothing but enlarge ISRs that already have at least two members and min.insync.replicas members. No write waits
 // for such a change.
-func OnlyExpandsISRs(img *image.Image, records []record.Message) bool {
+func OnlyExpandsISRs(in Input, records []record.Message) bool {
+	var topic *image.Topic
+	floor := 0
 	for _, m := range records {
 		r, ok := m.Record.(*record.PartitionChangeRecord)
 		if !ok || r.Leader != leaderUnchanged || r.Replicas != nil {
 			return false
 		}
-		if p := img.Partition(r.TopicID, r.PartitionID); p == nil || len(p.ISR) < 2 || len(r.ISR) <= len(p.ISR) {
+		if topic == nil || topic.ID != r.TopicID {
+			if topic = in.Image.Topic(r.TopicID); topic == nil {
+				return false
+			}
+			floor = max(2, minInSyncReplicas(in.Image, in.Settings, topic.Name))
+		}
+		if p := topic.Partition(r.PartitionID); p == nil || len(p.ISR) < floor || len(r.ISR) <= len(p.ISR) {
 			return false
 		}
 	}

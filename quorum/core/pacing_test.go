@@ -26,23 +26,25 @@ func TestISRExpansionsArePacedInLargeClusters(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		brokers int32
+		minISR  string
 		// then runs after three expansions. waiting is the number of batches that are not committed afterward.
 		then    func(*faultCluster)
 		waiting int
 	}{
-		{"small cluster", 9, func(*faultCluster) {}, 0},
-		{"before the interval ends", 20, func(c *faultCluster) { c.now += 2*pacingStepMs - 1; c.step(Tick{}) }, 2},
-		{"at the wakeup", 20, func(c *faultCluster) { c.now = c.core.wakeAt; c.step(Tick{}) }, 0},
-		{"an ISR shrinks", 20, func(c *faultCluster) { c.alterISR(4, 2) }, 0},
-		{"a single replica gains a follower", 20, func(c *faultCluster) { c.alterISR(3, 2) }, 0},
-		{"many replies wait", 20, func(c *faultCluster) {
+		{"small cluster", 9, "2", func(*faultCluster) {}, 0},
+		{"writes wait for the third replica", 20, "3", func(*faultCluster) {}, 0},
+		{"before the interval ends", 20, "2", func(c *faultCluster) { c.now += 2*pacingStepMs - 1; c.step(Tick{}) }, 2},
+		{"at the wakeup", 20, "2", func(c *faultCluster) { c.now = c.core.wakeAt; c.step(Tick{}) }, 0},
+		{"an ISR shrinks", 20, "2", func(c *faultCluster) { c.alterISR(4, 2) }, 0},
+		{"a single replica gains a follower", 20, "2", func(c *faultCluster) { c.alterISR(3, 2) }, 0},
+		{"many replies wait", 20, "2", func(c *faultCluster) {
 			for range c.core.cfg.MaxParked/2 - 2 {
 				c.send(&kmsg.ListPartitionReassignmentsRequest{})
 			}
 		}, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newFaultClusterOf(t, tc.brokers, "2")
+			c := newFaultClusterOf(t, tc.brokers, tc.minISR)
 			c.alterISR(3, 1)
 			for id := range kafka.PartitionID(3) {
 				c.alterISR(id, 2)

@@ -58,7 +58,7 @@ func (c *Core) apply(d controller.Decision) error {
 		return err
 	}
 	c.stats.UncleanElections += controller.UncleanElections(c.pending, d.Records)
-	if controller.OnlyExpandsISRs(c.pending, d.Records) {
+	if controller.OnlyExpandsISRs(c.input(controller.Caller{}), d.Records) {
 		for i := range batches {
 			batches[i].expandsISRs = true
 		}
