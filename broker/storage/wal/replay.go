@@ -217,11 +217,13 @@ func (r *replay) apply(number int64, rec *record) error {
 	s := r.segment(&rec.Entry)
 	if number <= r.beforeCorruption {
 		r.report.Skipped++
-		return r.noteMissing(s, &rec.Entry)
+		r.noteMissing(s, &rec.Entry)
+		return nil
 	}
 	if s == nil || !s.usable || rec.Position > s.size {
 		r.report.Unmatched++
-		return r.noteMissing(s, &rec.Entry)
+		r.noteMissing(s, &rec.Entry)
+		return nil
 	}
 	r.report.Entries++
 	restored, err := s.restore(&rec.Entry, r.o.DryRun)

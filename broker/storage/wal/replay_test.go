@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -72,6 +74,24 @@ func TestReplayStopsAtCorruption(t *testing.T) {
 				t.Errorf("got %+v and\n%s", r, disk)
 			}
 		})
+	}
+}
+
+func TestSkipCorruptToleratesAnUnreadableSegment(t *testing.T) {
+	f := newFixture(t, "a-0", "b-0")
+	f.commit("a-0", "skipped")
+	f.commit("a-0", "corrupted")
+	f.commit("b-0", "later")
+	disk := f.powerLoss()
+	f.corrupt(disk, "corrupted")
+	failing := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt && op.Path == segmentPath(disk, logDir, "a-0", 0) {
+			return errorfs.ErrInjected
+		}
+		return nil
+	}))
+	if r, err := Replay(failing, logDir, ReplayOptions{SkipCorrupt: true}); err != nil || r.Skipped != 1 || f.content(disk, "b-0") != "later" {
+		t.Errorf("got %+v, %v and\n%s", r, err, disk)
 	}
 }
 
