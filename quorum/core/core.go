@@ -30,11 +30,14 @@ type limits struct {
 	pendingBytes, proposalBytes int
 	// batchRecords and batchBytes limit one batch. atomicBytes limits a batch that must not be split.
 	batchRecords, batchBytes, atomicBytes int
+	// slowFencingPartitions is the number of partitions from which a fencing delays heartbeats noticeably.
+	slowFencingPartitions int
 }
 
 var defaultLimits = limits{
 	pendingBytes: maxPendingBytes, proposalBytes: maxProposalBytes,
 	batchRecords: maxBatchRecords, batchBytes: maxBatchBytes, atomicBytes: maxAtomicBytes,
+	slowFencingPartitions: 100_000,
 }
 
 // role is a controller's state. The transitions are follower → claiming → activating → active, and from any state back to follower when Raft
@@ -101,8 +104,10 @@ type Core struct {
 	raftTerm  uint64
 	reclaimAt int64
 	wakeAt    int64 // deadline for the next step, or 0 for none
-	rand      *rand.Rand
-	mutations mutations
+	// slowStepMs is the start of the previous step if its duration must not count against broker sessions, and otherwise 0.
+	slowStepMs int64
+	rand       *rand.Rand
+	mutations  mutations
 
 	// Committed state.
 	replay *replay.Replayer

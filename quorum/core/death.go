@@ -87,6 +87,7 @@ func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why fenceRe
 		c.note(true, "failed to fence broker %d (%s): %v", id, why, err)
 		return false
 	}
+	c.recordFencing()
 	presume := c.sessions.PresumeDead
 	if why != provenDead {
 		c.hangs.recordFenced(id, c.now)

@@ -277,3 +277,43 @@ func TestLinksAmongFiveBrokersAreAttributedToAMinority(t *testing.T) {
 		}
 	}
 }
+
+// TestSlowFencingsExpireNoHealthyBroker lets the fencings of a rack take longer than the session timeout, while the other brokers' heartbeats wait.
+func TestSlowFencingsExpireNoHealthyBroker(t *testing.T) {
+	const brokers, lost, fencingMs = 40, 16, 700
+	c := newFaultClusterOf(t, brokers, "2")
+	c.core.limits.slowFencingPartitions, c.core.cfg.Settings.HangTimeoutMs = brokers, 0
+	step := func(ev Event) Effects { // commits nothing, so no step follows a fencing until fencingMs have passed
+		out, err := c.core.Step(c.now, ev)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	heartbeat := func(id kafka.BrokerID) Request {
+		return Request{Connection: uint64(id), DeadlineMs: c.now + 1000, Body: &kmsg.BrokerHeartbeatRequest{
+			BrokerID: int32(id), BrokerEpoch: int64(c.core.committed().Broker(id).Epoch), CurrentMetadataOffset: int64(c.core.end()),
+		}}
+	}
+	c.down = dialResults{}
+	for id := kafka.BrokerID(4); id < 4+lost; id++ {
+		c.step(heartbeat(id))
+		c.run(250) // the controller dials the listener
+		c.step(heartbeat(id))
+		c.down[id] = DialAnswer{Refused: true}
+	}
+	for id := kafka.BrokerID(4); id < 4+lost; id++ {
+		dials := step(ConnectionEnded{Connection: uint64(id), ByPeer: true}).Dials
+		for range refusalsNeeded {
+			if len(dials) == 0 {
+				c.now += refusalPauseMs
+				dials = step(Tick{}).Dials
+			}
+			dials = step(Dialed{Broker: id, Epoch: dials[0].Epoch, Number: dials[0].Number, Answers: []DialAnswer{c.down[id]}}).Dials
+		}
+		c.now += fencingMs
+	}
+	if step(Tick{}); c.core.stats.FencedOnDeath != lost || c.core.stats.FencedBySession > 0 {
+		t.Errorf("%d brokers were fenced as crashed and %d as expired, want %d and 0", c.core.stats.FencedOnDeath, c.core.stats.FencedBySession, lost)
+	}
+}

@@ -65,6 +65,7 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 		return d, false
 	}
 	c.stats.FencedBySession++
+	c.recordFencing()
 	if c.watchesDeaths() && c.pending.Broker(id).SupportsFastFailover() {
 		c.failover.probations.recordFault(id, c.now)
 	}
@@ -73,10 +74,25 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 }
 
 // compensateForPause extends broker sessions by the time that this controller was paused, because the brokers' heartbeats are still unread in its
-// sockets. A pause is detected when the core wakes much later than it requested.
+// sockets. A pause is detected when the core wakes much later than it requested, or follows from recordFencing.
 func (c *Core) compensateForPause() {
-	if late := c.now - c.wakeAt; c.role == active && c.wakeAt > 0 && late > 2*c.sessionCheckMs() {
-		c.sessions.ExtendAfterPause(late, c.now)
+	var pauseMs int64
+	if late := c.now - c.wakeAt; c.wakeAt > 0 && late > 2*c.sessionCheckMs() {
+		pauseMs = late
+	}
+	if c.slowStepMs > 0 {
+		pauseMs, c.slowStepMs = max(pauseMs, c.now-c.slowStepMs), 0
+	}
+	if c.role == active && pauseMs > 0 {
+		c.sessions.ExtendAfterPause(pauseMs, c.now)
+	}
+}
+
+// recordFencing makes the current step count as a pause if the cluster has many partitions. A fencing examines all of them, so the fencings of a large rack
+// keep heartbeats waiting for longer than the session timeout. The healthy brokers would expire next, and their fencings would prolong the wait.
+func (c *Core) recordFencing() {
+	if c.pending.PartitionCount() >= c.limits.slowFencingPartitions {
+		c.slowStepMs = c.now
 	}
 }
 
