@@ -115,7 +115,7 @@ func (b *Broker) Offset() int64 { return b.offset.Load() }
 // WasFenced reports whether a heartbeat has shown that the broker was fenced again after it had been unfenced.
 func (b *Broker) WasFenced() bool { return b.wasFenced.Load() }
 
-// SkipRecords stops the fetches until ResumeAt is called. The heartbeats continue.
+// SkipRecords stops the fetches until ResumeAt is called. The heartbeats continue, and find a new active controller on their own.
 func (b *Broker) SkipRecords() { b.skipping.Store(true) }
 
 // ResumeAt continues the fetches at a later position. It must follow SkipRecords.
@@ -223,7 +223,7 @@ func (b *Broker) heartbeatLoop(ctx context.Context) {
 	defer l.close()
 	epoch, unfenced := int64(-1), false
 	for ctx.Err() == nil {
-		if b.cfg.Kvorum && !l.followFetches(epoch) {
+		if b.cfg.Kvorum && !b.skipping.Load() && !l.followFetches(epoch) {
 			pause(ctx, catchUpInterval)
 			continue
 		}

@@ -24,10 +24,11 @@ func (b *Broker) follow(ctx context.Context) {
 	// leaderEpoch is the latest leader epoch that the broker knows. epoch is the epoch of its last record.
 	leaderEpoch, epoch := b.cfg.From.Epoch, b.cfg.From.Epoch
 	for ctx.Err() == nil {
-		if b.skipping.Swap(false) {
+		if b.skipping.Load() {
 			select {
 			case at := <-b.resume:
 				b.offset.Store(at.Offset)
+				b.skipping.Store(false)
 				leaderEpoch, epoch = max(leaderEpoch, at.Epoch), at.Epoch
 			case <-ctx.Done():
 			}
