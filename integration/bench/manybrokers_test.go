@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,7 +44,7 @@ func startLarge(t *testing.T, size clusterSize, properties map[string]string) (l
 	c := largeCluster{&testCluster{side: kvorum, quorum: kvorum.format(t, cluster.Options{Size: 3, Properties: properties})}, size}
 	for i, n := range c.quorum.FormatKvorumBrokers(t.Context(), t, size.brokers, properties) {
 		n.AddProperties(t, map[string]string{"broker.rack": fmt.Sprint("rack-", i%size.racks)})
-		n.Wrap = []string{"nice", "-n", "10"} // in production, busy brokers do not take CPU time from the controllers
+		n.Wrap = []string{"nice", "-n", "19"} // in production, busy brokers do not take CPU time from the controllers
 		c.brokers, c.ids, c.clients = append(c.brokers, n), append(c.ids, n.ID), append(c.clients, n.Client)
 	}
 	t.Cleanup(func() { // hundreds of controlled shutdowns would take longer than the benchmark
@@ -174,16 +175,9 @@ func TestManyBrokers(t *testing.T) {
 	noteSerialCreation(t, c.clients, c.processes())
 }
 
-// sharedCoreTimeouts lets 100 brokers share two cores. After a large change, a broker then waits several seconds for CPU time. The default timeouts treat
-// that as a failure, and the resulting leader changes keep the machine overloaded. A killed broker is still detected immediately.
-var sharedCoreTimeouts = map[string]string{
-	"kvorum.broker.hang.timeout.ms": "60000", "kvorum.broker.unreachable.timeout.ms": "60000", "broker.session.timeout.ms": "60000",
-	"controller.quorum.request.timeout.ms": "30000",
-}
-
 // TestManyBrokersOperations measures maintenance and failures in a large cluster. The first broker is never stopped, and provides the metadata.
 func TestManyBrokersOperations(t *testing.T) {
-	c, startup := startLarge(t, sizeOf(t, clusterSize{brokers: 100, racks: 5, topics: 4, partitionsPerTopic: 25_000}), sharedCoreTimeouts)
+	c, startup := startLarge(t, sizeOf(t, clusterSize{brokers: 100, racks: 5, topics: 4, partitionsPerTopic: 25_000}), nil)
 	noteDuration(t, kvorum, fmt.Sprintf("Start of 3 controllers and %d brokers without topics", c.size.brokers), startup)
 	started := time.Now()
 	for range c.size.topics {
@@ -235,13 +229,16 @@ func (c largeCluster) loseRack(t *testing.T) {
 	var lost []int32
 	started := time.Now()
 	for i := c.size.racks - 1; i < len(c.brokers); i += c.size.racks {
-		c.brokers[i].Kill()
+		c.brokers[i].Process().Signal(syscall.SIGKILL) // waiting for each exit would turn one failure into many
 		lost = append(lost, c.ids[i])
 	}
 	c.awaitPartitions(t, len(c.brokers)-len(lost), func(p *kmsg.MetadataResponseTopicPartition) bool {
 		return p.Leader >= 0 && !slices.Contains(lost, p.Leader)
 	})
 	noteDuration(t, kvorum, fmt.Sprintf("A rack of %d brokers killed, until every partition has a leader", len(lost)), time.Since(started))
+	for _, id := range lost {
+		c.brokers[c.index(id)].Kill()
+	}
 	c.awaitQuiet(t)
 	started = time.Now()
 	for _, id := range lost {

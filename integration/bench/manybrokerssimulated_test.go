@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -86,11 +87,12 @@ func TestManyBrokersSimulated(t *testing.T) {
 	noteIdleTotal(t, "Idle CPU usage of the three controllers", c.processes(), 10*time.Second)
 	noteRSS(t, kvorum, "RSS of the active controller", c.processes()[c.Active(t.Context(), t)])
 	noteSerialCreation(t, c.Addresses, c.processes())
-	c.replaceBroker(t)
+	witness := c.addRealBroker(t)
+	c.replaceBroker(t, witness)
 	noteDuration(t, kvorum, "Active controller killed, until a topic is created", kill(t, c.Quorum))
 	c.awaitFetched(t, c.brokers)
 	fenced := 0
-	for _, b := range c.brokers {
+	for _, b := range c.loseRack(t, size, witness) {
 		if b.WasFenced() {
 			fenced++
 		}
@@ -117,8 +119,8 @@ func (c *simulatedCluster) fill(t *testing.T, size clusterSize) {
 	c.awaitFetched(t, c.brokers)
 }
 
-// replaceBroker kills the first simulated broker and starts it again. A real broker joins first, and shows when the other one is fenced.
-func (c *simulatedCluster) replaceBroker(t *testing.T) {
+// addRealBroker starts a real broker, whose metadata shows when other brokers are fenced.
+func (c *simulatedCluster) addRealBroker(t *testing.T) *cluster.Node {
 	t.Helper()
 	witness := c.FormatKvorumBrokers(t.Context(), t, 1, nil)[0]
 	started := time.Now()
@@ -126,8 +128,13 @@ func (c *simulatedCluster) replaceBroker(t *testing.T) {
 	awaitBrokers(t, witness.Client, len(c.brokers)+1)
 	noteDuration(t, kvorum, "Start of a new real broker, until it serves the metadata", time.Since(started))
 	noteRSS(t, kvorum, "RSS of that broker, which has no replicas", witness)
+	return witness
+}
 
-	started = time.Now()
+// replaceBroker kills the first simulated broker and starts it again.
+func (c *simulatedCluster) replaceBroker(t *testing.T, witness *cluster.Node) {
+	t.Helper()
+	started := time.Now()
 	c.brokers[0].Close()
 	awaitBrokers(t, witness.Client, len(c.brokers))
 	c.awaitFetched(t, c.brokers[1:])
@@ -138,5 +145,25 @@ func (c *simulatedCluster) replaceBroker(t *testing.T) {
 	c.start(t, 0)
 	awaitUnfenced(t, c.brokers[0])
 	noteDuration(t, kvorum, "Registration of that broker, until it is unfenced", time.Since(started))
+}
+
+// loseRack kills the simulated brokers of the last rack, and returns the others. The others skip the resulting records, as in fill.
+func (c *simulatedCluster) loseRack(t *testing.T, size clusterSize, witness *cluster.Node) (left []*broker.Broker) {
+	t.Helper()
+	started := time.Now()
+	var closing sync.WaitGroup
+	for i, b := range c.brokers {
+		if i%size.racks == size.racks-1 {
+			closing.Go(b.Close)
+		} else {
+			b.SkipRecords()
+			left = append(left, b)
+		}
+	}
+	closing.Wait()
+	awaitBrokers(t, witness.Client, len(left)+1)
+	row := fmt.Sprintf("A rack of %d brokers killed, until the real broker has the new leaders; the others do not fetch", len(c.brokers)-len(left))
+	noteDuration(t, kvorum, row, time.Since(started))
 	witness.Kill()
+	return left
 }
