@@ -309,6 +309,9 @@ func TestSlowFencingsExpireNoHealthyBroker(t *testing.T) {
 				c.now += refusalPauseMs
 				dials = step(Tick{}).Dials
 			}
+			if len(dials) == 0 {
+				t.Fatalf("broker %d is not dialed; %d sessions have expired", id, c.core.stats.FencedBySession)
+			}
 			dials = step(Dialed{Broker: id, Epoch: dials[0].Epoch, Number: dials[0].Number, Answers: []DialAnswer{c.down[id]}}).Dials
 		}
 		c.now += fencingMs
