@@ -49,6 +49,9 @@ func startLarge(t *testing.T, size clusterSize, properties map[string]string) (l
 	}
 	t.Cleanup(func() { // hundreds of controlled shutdowns would take longer than the benchmark
 		for _, n := range c.processes() {
+			n.Process().Signal(syscall.SIGKILL)
+		}
+		for _, n := range c.processes() {
 			n.Process().Kill()
 		}
 	})
