@@ -178,9 +178,22 @@ func TestManyBrokers(t *testing.T) {
 	noteSerialCreation(t, c.clients, c.processes())
 }
 
+// timeouts returns the configs that let more than 60 brokers share two cores. Such a broker can wait for CPU time for longer than the default session timeout,
+// and the leaders that find it unreachable keep it out of their ISRs. A killed broker is still detected immediately.
+func (s clusterSize) timeouts() map[string]string {
+	if s.brokers <= 60 {
+		return nil
+	}
+	return map[string]string{
+		"kvorum.broker.hang.timeout.ms": "60000", "kvorum.broker.unreachable.timeout.ms": "60000", "broker.session.timeout.ms": "60000",
+		"controller.quorum.request.timeout.ms": "30000",
+	}
+}
+
 // TestManyBrokersOperations measures maintenance and failures in a large cluster. The first broker is never stopped, and provides the metadata.
 func TestManyBrokersOperations(t *testing.T) {
-	c, startup := startLarge(t, sizeOf(t, clusterSize{brokers: 100, racks: 5, topics: 4, partitionsPerTopic: 25_000}), nil)
+	size := sizeOf(t, clusterSize{brokers: 100, racks: 5, topics: 4, partitionsPerTopic: 25_000})
+	c, startup := startLarge(t, size, size.timeouts())
 	noteDuration(t, kvorum, fmt.Sprintf("Start of 3 controllers and %d brokers without topics", c.size.brokers), startup)
 	started := time.Now()
 	for range c.size.topics {
