@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
@@ -41,10 +42,13 @@ type largeCluster struct {
 // startLarge starts a cluster without topics, with additional properties for every node. It also returns the time until every broker is unfenced.
 func startLarge(t *testing.T, size clusterSize, properties map[string]string) (largeCluster, time.Duration) {
 	t.Helper()
-	c := largeCluster{&testCluster{side: kvorum, quorum: kvorum.format(t, cluster.Options{Size: 3, Properties: properties})}, size}
+	c := largeCluster{&testCluster{side: kvorum, quorum: kvorum.format(t, cluster.Options{Size: 3, Properties: properties, Dir: memoryDir(t)})}, size}
 	for i, n := range c.quorum.FormatKvorumBrokers(t.Context(), t, size.brokers, properties) {
 		n.AddProperties(t, map[string]string{"broker.rack": fmt.Sprint("rack-", i%size.racks)})
-		n.Wrap = []string{"nice", "-n", "19"} // in production, busy brokers do not take CPU time from the controllers
+		// In production, busy brokers do not take CPU time from the controllers. The first broker needs a larger share to respond to the benchmark's polls.
+		if i > 0 {
+			n.Wrap = []string{"nice", "-n", "19"}
+		}
 		c.brokers, c.ids, c.clients = append(c.brokers, n), append(c.ids, n.ID), append(c.clients, n.Client)
 	}
 	t.Cleanup(func() { // hundreds of controlled shutdowns would take longer than the benchmark
@@ -62,6 +66,17 @@ func startLarge(t *testing.T, size clusterSize, properties map[string]string) (l
 	}
 	c.awaitHealthy(t)
 	return c, time.Since(started)
+}
+
+// memoryDir returns a temporary directory in memory, or "" if the system has none. Controllers that share a disk with 100 brokers stall in fsync and hold
+// elections.
+func memoryDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "kvorum-controllers-")
+	if err != nil {
+		return ""
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }
 
 // create creates one of the topics through the first address that responds, and returns its name.
@@ -91,7 +106,7 @@ func awaitMetadata(t *testing.T, address string, topics []kmsg.MetadataRequestTo
 			return err
 		}
 		if err = check(resp); err != nil {
-			time.Sleep(min(time.Since(started), time.Second)) // a large response must not keep the machine busy
+			time.Sleep(min(4*time.Since(started), 2*time.Second)) // a large response must not keep the machine busy
 		}
 		return err
 	})

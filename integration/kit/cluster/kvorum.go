@@ -147,7 +147,10 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 		binary = Binary(t)
 	}
 	q, initial := plan(t, o)
-	dir := t.TempDir()
+	dir := o.Dir
+	if dir == "" {
+		dir = t.TempDir()
+	}
 	raft := o.addresses(t, 0, o.Size, raftPort)
 	var secured map[string]string
 	if o.Places != nil {

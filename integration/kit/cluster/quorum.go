@@ -53,6 +53,7 @@ type Options struct {
 	Binary         string            // kvorum binary to run; "" builds the current tree
 	Properties     map[string]string // added to each server.properties
 	Scram          string            // value of --add-scram; "" for no user
+	Dir            string            // parent directory of kvorum controllers; "" for a temporary directory
 	// Static configures Apache Kafka controllers as a static quorum (controller.quorum.voters, kraft.version 0), as a ZooKeeper migration requires.
 	Static bool
 	// Places lists the hosts of the controllers, then of the kvorum brokers, and finally of the Apache Kafka brokers. If it is nil, nodes use free ports
