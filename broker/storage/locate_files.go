@@ -21,13 +21,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	if err != nil {
 		return Location{}, err
 	}
-	var bases []kafka.Offset
-	for _, name := range names {
-		if base, suffix, ok := logfile.Parse(name); ok && suffix == logfile.Log {
-			bases = append(bases, base)
-		}
-	}
-	slices.Sort(bases)
+	bases := logfile.Offsets(names, logfile.Log)
 	if len(bases) == 0 || at < bases[0] {
 		return Location{}, errcode.New(errcode.OffsetOutOfRange, "%s: no segment contains offset %d", dir, at)
 	}

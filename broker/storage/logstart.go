@@ -129,16 +129,10 @@ func (l *Log) hasRemotePrefix(all []*segment) bool {
 
 // findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
 func (l *Log) findStartFile(names []string) error {
-	var found []kafka.Offset
-	for _, name := range names {
-		if at, suffix, ok := logfile.Parse(name); ok && suffix == startSuffix {
-			found = append(found, at)
-		}
-	}
+	found := logfile.Offsets(names, startSuffix)
 	if len(found) == 0 {
 		return nil
 	}
-	slices.Sort(found)
 	l.startFile.Store(int64(found[0]))
 	for _, at := range found[1:] {
 		if err := l.fs().Remove(l.at(logfile.Name(at, startSuffix))); err != nil {

@@ -106,8 +106,7 @@ func (l *Log) load() error {
 	if lacksRemoteEpochs { // Rebuild the epochs of the local records.
 		l.options.Clean, l.options.RecoveryPoint = false, 0
 	}
-	l.findSnapshots(names)
-	l.findRollMarkers(names)
+	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}

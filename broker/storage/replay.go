@@ -160,16 +160,6 @@ func (s *segment) abort(ended []producer.Completed) error {
 	return nil
 }
 
-// findSnapshots collects the offsets of the snapshot files in a directory listing.
-func (l *Log) findSnapshots(names []string) {
-	for _, name := range names {
-		if at, suffix, ok := logfile.Parse(name); ok && suffix == logfile.Snapshot {
-			l.snapshots = append(l.snapshots, at)
-		}
-	}
-	sort.Slice(l.snapshots, func(i, j int) bool { return l.snapshots[i] < l.snapshots[j] })
-}
-
 // dropSnapshots removes the snapshots at or after an offset.
 func (l *Log) dropSnapshots(from kafka.Offset) error {
 	keep := sort.Search(len(l.snapshots), func(i int) bool { return l.snapshots[i] >= from })

@@ -31,16 +31,6 @@ func (l *Log) markRoll(old *segment) error {
 	return vfs.SyncDir(l.fs(), l.dir)
 }
 
-// findRollMarkers collects the offsets of the markers in a directory listing.
-func (l *Log) findRollMarkers(names []string) {
-	for _, name := range names {
-		if at, suffix, ok := logfile.Parse(name); ok && suffix == rollMarkerSuffix {
-			l.rollMarkers = append(l.rollMarkers, at)
-		}
-	}
-	slices.Sort(l.rollMarkers)
-}
-
 // hasRollMarker reports whether a marker shows that the log had unflushed records at or after offset end and before the segment at base.
 func (l *Log) hasRollMarker(end, base kafka.Offset) bool {
 	return slices.ContainsFunc(l.rollMarkers, func(at kafka.Offset) bool { return end < at && at <= base })

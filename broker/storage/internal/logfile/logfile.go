@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -52,6 +53,18 @@ func Parse(name string) (base kafka.Offset, suffix string, ok bool) {
 		return 0, "", false
 	}
 	return kafka.Offset(n), name[baseDigits:], true
+}
+
+// Offsets returns the offsets in the names that have exactly the given suffix, in ascending order.
+func Offsets(names []string, suffix string) []kafka.Offset {
+	var offsets []kafka.Offset
+	for _, name := range names {
+		if at, found, ok := Parse(name); ok && found == suffix {
+			offsets = append(offsets, at)
+		}
+	}
+	slices.Sort(offsets)
+	return offsets
 }
 
 // Read reads an entire small file.
