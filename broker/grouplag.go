@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/group"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -42,18 +42,11 @@ func lagDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("kafka_consumergroup_"+name, help, append([]string{"consumergroup"}, labels...), nil)
 }
 
-// groupOffsets holds the committed offsets of one group.
-type groupOffsets struct {
-	id      string
-	members int
-	offsets map[kafka.TopicPartition]kafka.Offset
-}
-
 // groupLags caches the latest committed offsets and high watermarks.
 type groupLags struct {
 	mu     sync.Mutex // held during a refresh, so that concurrent scrapes share its result
 	at     time.Time
-	groups []groupOffsets
+	groups []group.Summary
 	ends   map[kafka.TopicPartition]kafka.Offset
 }
 
@@ -66,7 +59,7 @@ func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, limit i
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.at) >= lagAge {
-		l.groups = b.committed(ctx, limit)
+		l.groups = b.groups.Summaries(ctx, limit)
 		l.ends = b.logEnds(ctx, b.visible.Load(), l.groups)
 		l.at = time.Now()
 	}
@@ -75,69 +68,46 @@ func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, limit i
 	})
 }
 
-// emitLags emits the metrics of each group. A partition with an unknown high watermark gets no lag metric.
-func emitLags(groups []groupOffsets, ends map[kafka.TopicPartition]kafka.Offset, emit func(*prometheus.Desc, float64, ...string)) {
+// emitLags emits the metrics of each group. A partition with an unknown high watermark gets no lag metric, and its topic gets no sum of lags,
+// because a partial sum would look like a group that is catching up.
+func emitLags(groups []group.Summary, ends map[kafka.TopicPartition]kafka.Offset, emit func(*prometheus.Desc, float64, ...string)) {
 	lines := 0
 	for _, g := range groups {
-		emit(membersMetric, float64(g.members), g.id)
-		type sum struct{ offset, lag kafka.Offset }
+		emit(membersMetric, float64(g.Members), g.ID)
+		type sum struct {
+			offset, lag kafka.Offset
+			partial     bool
+		}
 		topics := map[string]sum{}
-		lines += len(g.offsets)
-		for tp, offset := range g.offsets {
+		lines += len(g.Offsets)
+		for tp, offset := range g.Offsets {
 			end, known := ends[tp]
 			lag := max(0, end-offset)
 			s := topics[tp.Topic]
-			s.offset += offset
-			if known {
-				s.lag += lag
-			}
-			topics[tp.Topic] = s
+			topics[tp.Topic] = sum{offset: s.offset + offset, lag: s.lag + lag, partial: s.partial || !known}
 			if lines > maxLagOffsets {
 				continue
 			}
 			partition := strconv.Itoa(int(tp.Partition))
-			emit(offsetMetric, float64(offset), g.id, tp.Topic, partition)
+			emit(offsetMetric, float64(offset), g.ID, tp.Topic, partition)
 			if known {
-				emit(lagMetric, float64(lag), g.id, tp.Topic, partition)
+				emit(lagMetric, float64(lag), g.ID, tp.Topic, partition)
 			}
 		}
 		for topic, s := range topics {
-			emit(offsetSumMetric, float64(s.offset), g.id, topic)
-			emit(lagSumMetric, float64(s.lag), g.id, topic)
-		}
-	}
-}
-
-// committed returns the committed offsets of at most limit groups that this broker coordinates, in name order.
-func (b *Broker) committed(ctx context.Context, limit int) []groupOffsets {
-	listed := b.groups.ListGroups(ctx, &kmsg.ListGroupsRequest{Version: 5}).Groups
-	found := make([]groupOffsets, 0, min(len(listed), limit))
-	for _, listed := range listed[:min(len(listed), limit)] {
-		if ctx.Err() != nil {
-			break
-		}
-		id := listed.Group
-		g := groupOffsets{id: id, members: b.groups.Members(ctx, id), offsets: map[kafka.TopicPartition]kafka.Offset{}}
-		all := kmsg.NewOffsetFetchRequestGroup()
-		all.Group = id
-		req := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{all}}
-		for _, t := range b.groups.OffsetFetch(ctx, groupcore.Client{}, req).Groups[0].Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 && p.Offset >= 0 {
-					g.offsets[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)
-				}
+			emit(offsetSumMetric, float64(s.offset), g.ID, topic)
+			if !s.partial {
+				emit(lagSumMetric, float64(s.lag), g.ID, topic)
 			}
 		}
-		found = append(found, g)
 	}
-	return found
 }
 
 // logEnds returns the high watermarks of all partitions for which the groups have committed offsets.
-func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []groupOffsets) map[kafka.TopicPartition]kafka.Offset {
+func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []group.Summary) map[kafka.TopicPartition]kafka.Offset {
 	wanted := map[kafka.BrokerID]map[kafka.TopicPartition]bool{}
 	for _, g := range groups {
-		for tp := range g.offsets {
+		for tp := range g.Offsets {
 			t := im.TopicByName(tp.Topic)
 			if t == nil || t.Partition(tp.Partition) == nil {
 				continue // deleted

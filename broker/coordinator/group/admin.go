@@ -95,19 +95,6 @@ func (g *Groups) describe(ctx context.Context, version int16, id string) kmsg.De
 	return d
 }
 
-// Members returns the number of members in a group of any type, or 0 if the number cannot be determined.
-func (g *Groups) Members(ctx context.Context, id string) int {
-	p, err := g.PartitionOf(id)
-	if err != nil {
-		return 0
-	}
-	var n int
-	if code := g.read(ctx, p, func(s *core.State) { n = s.Members(id) }); code != errcode.None {
-		return 0 // the partition's loop may still write to n
-	}
-	return n
-}
-
 // ListGroups lists the groups of all partitions that this broker leads. If a partition is still loading, the whole request fails with
 // COORDINATOR_LOAD_IN_PROGRESS, so that a client cannot mistake a partial list for a complete one. A partition whose leadership was just lost is
 // skipped.
