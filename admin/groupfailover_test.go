@@ -78,6 +78,12 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
 		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "offline")
 	}})
+	// A retry has less time than the first attempt, and the last one has almost none. The group that was described must not depend on them.
+	fetches := 0
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.OffsetFetch}, Delay: time.Minute, Match: func(kmsg.Request) bool {
+		fetches++
+		return fetches > 1
+	}})
 	if groups, err := c.DescribeGroups(t.Context(), "billing", "offline"); len(groups) != 1 || !errors.Is(err, kerr.CoordinatorNotAvailable) {
 		t.Errorf("got %+v, %v; want billing and COORDINATOR_NOT_AVAILABLE", groups, err)
 	}

@@ -115,15 +115,7 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 			names = append(names, g.Name)
 		}
 	}
-	// The errors of all groups are joined, so that a permanent error does not hide a retriable one. Each group keeps its own error.
-	all, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (descriptions, error) {
-		all := describeWithLag(ctx, c, names)
-		var errs []error
-		for _, d := range all {
-			errs = append(errs, d.err)
-		}
-		return all, errors.Join(errs...)
-	})
+	all := describeAfterFailover(ctx, c, names)
 	groups, failed := []Group{}, failure.Failures{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if d := all[name]; d.err != nil {
@@ -134,6 +126,24 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 	}
 	addRebalances(ctx, c, groups)
 	return groups, failed.Err()
+}
+
+// describeAfterFailover is like describeWithLag, but waits for the coordinators that are unavailable. It retries only the groups that have failed, because
+// the last attempts have too little time to describe any group.
+func describeAfterFailover(ctx context.Context, c *conn.Cluster, names []string) descriptions {
+	all := descriptions{}
+	_, _ = conn.AwaitFailover(ctx, c, func(ctx context.Context) (descriptions, error) { // Each group keeps its own error.
+		var errs []error // They are joined, so that a permanent error does not hide a retriable one.
+		for name, d := range describeWithLag(ctx, c, names) {
+			if all[name] == nil || !errors.Is(d.err, context.DeadlineExceeded) { // An earlier error shows the cause.
+				all[name] = d
+			}
+			errs = append(errs, all[name].err)
+		}
+		names = all.names(func(d *description) bool { return d.err != nil })
+		return all, errors.Join(errs...)
+	})
+	return all
 }
 
 // Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
