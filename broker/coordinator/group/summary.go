@@ -44,20 +44,23 @@ func (g *Groups) Summaries(ctx context.Context, limit int) []Summary {
 	return summaries
 }
 
-// summarize returns false if the group's partition is unavailable.
+// summarize returns false if the group's partition is unavailable. Unlike OffsetFetch, it does not wait until a new coordinator's log is committed, which
+// would leave no time for the other groups. The offsets can therefore be older than the latest commit just after a failover.
 func (g *Groups) summarize(ctx context.Context, id string) (Summary, bool) {
 	p, err := g.PartitionOf(id)
 	if err != nil {
 		return Summary{}, false
 	}
 	var members int
-	if g.read(ctx, p, func(s *core.State) { members = s.Members(id) }) != errcode.None {
+	var fetched kmsg.OffsetFetchResponseGroup
+	read := func(s *core.State) {
+		members, fetched = s.Members(id), s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: id}, false)
+	}
+	if g.read(ctx, p, read) != errcode.None || errcode.Code(fetched.ErrorCode) != errcode.None {
 		return Summary{}, false
 	}
-	all := kmsg.NewOffsetFetchRequestGroup()
-	all.Group = id
 	summary := Summary{ID: id, Members: members, Offsets: map[kafka.TopicPartition]kafka.Offset{}}
-	for _, t := range g.fetch(ctx, core.Client{}, &all, false).Topics {
+	for _, t := range fetched.Topics {
 		for _, p := range t.Partitions {
 			if errcode.Code(p.ErrorCode) == errcode.None && p.Offset >= 0 {
 				summary.Offsets[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)

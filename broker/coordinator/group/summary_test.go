@@ -10,7 +10,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-func TestLoadingPartitionHidesOnlyItsOwnGroups(t *testing.T) {
+func TestUnavailablePartitionHidesOnlyItsOwnGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, second := newGroups(t, memlog.New(t)), memlog.New(t)
 		g.SetPartitions(2)
@@ -41,6 +41,13 @@ func TestLoadingPartitionHidesOnlyItsOwnGroups(t *testing.T) {
 		synctest.Wait()
 		check("after loading", 10, "[{a 0 map[t-0:7]} {b 0 map[t-0:7]}]")
 		check("with a limit", 1, "[{a 0 map[t-0:7]}]")
+
+		// The new leader's log ends with a commit that is not replicated yet.
+		second.Hold(true)
+		go g.commit("a", "t", 0, 8)
+		synctest.Wait()
+		elect()
+		check("before the log is committed", 10, "[{a 0 map[t-0:7]} {b 0 map[t-0:7]}]")
 		g.Close()
 	})
 }
