@@ -89,6 +89,22 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 	}
 }
 
+// TestLagIsCompletedDuringFailover checks a group whose partition has no leader at first, as when one broker was its leader and another group's coordinator.
+func TestLagIsCompletedDuringFailover(t *testing.T) {
+	cluster := startWithConsumerGroup(t)
+	c := connectTo(t, cluster)
+	if _, err := c.DescribeGroups(t.Context(), "billing"); err != nil { // The client caches this group's coordinator.
+		t.Fatal(err)
+	}
+	offline := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListOffsets}, Error: kerr.UnknownServerError, Times: 2})
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
+		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "other")
+	}, Times: 1})
+	if groups, err := c.DescribeGroups(t.Context(), "billing", "other"); len(groups) != 1 || groups[0].LagIncomplete || offline.Count() != 2 {
+		t.Errorf("after %d failed ListOffsets requests: got %+v, %v; want billing with its complete lag", offline.Count(), groups, err)
+	}
+}
+
 // startWithConsumerGroup starts a broker with the group billing, whose member uses the consumer protocol (KIP-848).
 func startWithConsumerGroup(t *testing.T) *kvorumtest.Cluster {
 	t.Helper()

@@ -128,22 +128,33 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 	return groups, failed.Err()
 }
 
-// describeAfterFailover is like describeWithLag, but waits for the coordinators that are unavailable. It retries only the groups that have failed, because
-// the last attempts have too little time to describe any group.
+// describeAfterFailover is like describeWithLag, but waits for the coordinators that are unavailable. It retries only the groups that have failed or whose
+// lag is incomplete, and keeps each group's best result, because the last attempts have too little time to describe any group.
 func describeAfterFailover(ctx context.Context, c *conn.Cluster, names []string) descriptions {
 	all := descriptions{}
 	_, _ = conn.AwaitFailover(ctx, c, func(ctx context.Context) (descriptions, error) { // Each group keeps its own error.
 		var errs []error // They are joined, so that a permanent error does not hide a retriable one.
 		for name, d := range describeWithLag(ctx, c, names) {
-			if all[name] == nil || !errors.Is(d.err, context.DeadlineExceeded) { // An earlier error shows the cause.
+			if d.improves(all[name]) {
 				all[name] = d
 			}
 			errs = append(errs, all[name].err)
 		}
-		names = all.names(func(d *description) bool { return d.err != nil })
+		names = all.names(func(d *description) bool { return d.err != nil || d.LagIncomplete })
 		return all, errors.Join(errs...)
 	})
 	return all
+}
+
+// improves reports whether d is more useful than an earlier description of the same group, which may be nil.
+func (d *description) improves(earlier *description) bool {
+	switch {
+	case earlier == nil:
+		return true
+	case earlier.err != nil:
+		return !errors.Is(d.err, context.DeadlineExceeded) // The earlier error shows the cause.
+	}
+	return d.err == nil && !d.LagIncomplete
 }
 
 // Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
