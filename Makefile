@@ -96,8 +96,8 @@ bench-scale:
 bench-brokers:
 	$(BENCH) -run '^TestManyBrokers$$'
 
-# Restarts and failures with 100 brokers and 100,000 partitions. Needs an otherwise idle machine with 24 GB of memory, 20 GB of disk space and more than
-# two cores. KVORUM_BENCH_BROKERS=60 KVORUM_BENCH_TOPICS=2 fits two cores.
+# Restarts and failures with 100 brokers and 100,000 partitions. Needs an otherwise idle machine with 24 GB of memory and 20 GB of disk space, and takes
+# 20 minutes on two cores. With KVORUM_BENCH_BROKERS=60 KVORUM_BENCH_TOPICS=2, it runs on default configs.
 bench-brokers-operations:
 	$(BENCH) -run '^TestManyBrokersOperations$$'
 
