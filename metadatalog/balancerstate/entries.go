@@ -5,17 +5,14 @@
 package balancerstate
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 )
 
 // Pause is an operator's pause of the balancer.
@@ -61,6 +58,14 @@ type Move struct {
 	StartedMs int64            `json:"started_ms"`
 }
 
+// Validate returns an error if the move cannot have been written by the balancer.
+func (m Move) Validate() error {
+	if len(m.From) == 0 || len(m.To) != len(m.From) {
+		return errors.New("the replica lists are empty or differ in length")
+	}
+	return nil
+}
+
 // Added returns the replicas that the move creates.
 func (m Move) Added() []kafka.BrokerID { return without(m.To, m.From) }
 
@@ -71,28 +76,15 @@ func without(ids, removed []kafka.BrokerID) []kafka.BrokerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id kafka.BrokerID) bool { return slices.Contains(removed, id) })
 }
 
-// Partition identifies a partition.
-type Partition struct {
-	Topic     kafka.TopicID
-	Partition kafka.PartitionID
-}
-
-// Table is one kind of entry, stored in one config resource with one config per entry.
-type Table[K comparable, V any] struct {
-	name      string
-	formatKey func(K) string
-	parseKey  func(string) (K, error)
-}
-
 // PauseKey is the only key of Pauses.
 const PauseKey = "paused"
 
 // The tables.
 var (
-	Pauses        = Table[string, Pause]{"balancer", func(k string) string { return k }, parsePauseKey}
-	Maintenances  = Table[kafka.BrokerID, Maintenance]{"balancer.maintenance", formatBroker, parseBroker}
-	Decommissions = Table[kafka.BrokerID, Decommission]{"balancer.decommissions", formatBroker, parseBroker}
-	Moves         = Table[Partition, Move]{"balancer.moves", formatPartition, parsePartition}
+	Pauses        = statetable.New[string, Pause]("balancer", func(k string) string { return k }, parsePauseKey)
+	Maintenances  = statetable.New[kafka.BrokerID, Maintenance]("balancer.maintenance", formatBroker, parseBroker)
+	Decommissions = statetable.New[kafka.BrokerID, Decommission]("balancer.decommissions", formatBroker, parseBroker)
+	Moves         = statetable.New[statetable.Partition, Move]("balancer.moves", statetable.FormatPartition, statetable.ParsePartition)
 )
 
 func parsePauseKey(key string) (string, error) {
@@ -107,147 +99,6 @@ func formatBroker(id kafka.BrokerID) string { return strconv.Itoa(int(id)) }
 func parseBroker(key string) (kafka.BrokerID, error) {
 	id, err := strconv.ParseInt(key, 10, 32)
 	return kafka.BrokerID(id), err
-}
-
-func formatPartition(p Partition) string {
-	return p.Topic.String() + ":" + strconv.Itoa(int(p.Partition))
-}
-
-func parsePartition(key string) (Partition, error) {
-	topic, partition, _ := strings.Cut(key, ":")
-	id, topicErr := kafka.ParseUUID(topic)
-	n, partitionErr := strconv.ParseInt(partition, 10, 32)
-	return Partition{id, kafka.PartitionID(n)}, cmp.Or(topicErr, partitionErr)
-}
-
-// Resource returns the config resource that holds the table.
-func (t Table[K, V]) Resource() image.Resource {
-	return image.Resource{Type: image.ResourceController, Name: t.name}
-}
-
-// Has reports whether an entry exists, even if it cannot be decoded.
-func (t Table[K, V]) Has(im *image.Image, key K) bool {
-	c := im.Config(t.Resource())
-	if c == nil {
-		return false
-	}
-	_, found := c.Get(t.formatKey(key))
-	return found
-}
-
-// Get returns an entry. It returns false if there is none, or if it cannot be decoded.
-func (t Table[K, V]) Get(im *image.Image, key K) (value V, ok bool) {
-	text, found := im.ConfigValue(t.Resource(), t.formatKey(key))
-	return value, found && json.Unmarshal([]byte(text), &value) == nil
-}
-
-// Put returns the record that stores an entry.
-func (t Table[K, V]) Put(key K, value V) record.Message {
-	text, err := json.Marshal(value)
-	if err != nil {
-		panic("balancerstate: " + err.Error()) // the entry types always encode
-	}
-	return ConfigRecord(t.Resource(), t.formatKey(key), string(text))
-}
-
-// Delete returns the record that removes an entry.
-func (t Table[K, V]) Delete(key K) record.Message {
-	return ConfigRecord(t.Resource(), t.formatKey(key), "")
-}
-
-// ConfigRecord returns the record that sets a config, or removes it if value is empty.
-func ConfigRecord(r image.Resource, name, value string) record.Message {
-	c := &record.ConfigRecord{ResourceType: int8(r.Type), ResourceName: r.Name, Name: name}
-	if value != "" {
-		c.Value = &value
-	}
-	return record.Message{Record: c}
-}
-
-// Entry is a decoded entry of a table.
-type Entry[K comparable, V any] struct {
-	Key   K
-	Value V
-
-	name, text string
-}
-
-// Invalid is a stored entry that cannot be decoded.
-type Invalid struct {
-	Resource image.Resource
-	Name     string
-	Err      error
-}
-
-// String describes the entry and its error.
-func (i Invalid) String() string {
-	return fmt.Sprintf("entry %.100q of %s: %v", i.Name, i.Resource.Name, i.Err)
-}
-
-// Contents is a decoded table. The zero value is an empty table. It is immutable.
-type Contents[K comparable, V any] struct {
-	// Entries are ordered by the text of their keys.
-	Entries []Entry[K, V]
-	Invalid []Invalid
-
-	source *image.ResourceConfig
-}
-
-// Get returns the value of an entry. It takes time proportional to the number of entries.
-func (c Contents[K, V]) Get(key K) (value V, ok bool) {
-	for i := range c.Entries {
-		if c.Entries[i].Key == key {
-			return c.Entries[i].Value, true
-		}
-	}
-	return value, false
-}
-
-// Read decodes the table. It reuses the entries of previous that have not changed, and reports whether any has.
-func (t Table[K, V]) Read(im *image.Image, previous Contents[K, V]) (next Contents[K, V], changed bool) {
-	next.source = im.Config(t.Resource())
-	if next.source == previous.source {
-		return previous, false
-	}
-	if next.source == nil {
-		return next, true
-	}
-	next.Entries = make([]Entry[K, V], 0, next.source.Len())
-	known := previous.Entries
-	for _, name := range next.source.Keys() {
-		text, _ := next.source.Get(name)
-		for len(known) > 0 && known[0].name < name {
-			known = known[1:]
-		}
-		if len(known) > 0 && known[0].name == name && known[0].text == text {
-			next.Entries = append(next.Entries, known[0])
-			continue
-		}
-		changed = true
-		if e, err := t.decode(name, text); err != nil {
-			next.Invalid = append(next.Invalid, Invalid{t.Resource(), name, err})
-		} else {
-			next.Entries = append(next.Entries, e)
-		}
-	}
-	return next, changed || len(next.Entries) != len(previous.Entries) || len(next.Invalid) != len(previous.Invalid)
-}
-
-func (t Table[K, V]) decode(name, text string) (e Entry[K, V], err error) {
-	e.name, e.text = name, text
-	if e.Key, err = t.parseKey(name); err != nil {
-		return e, err
-	}
-	if t.formatKey(e.Key) != name {
-		return e, errors.New("the key is not in canonical form")
-	}
-	if err := json.Unmarshal([]byte(text), &e.Value); err != nil {
-		return e, err
-	}
-	if m, ok := any(&e.Value).(*Move); ok && (len(m.From) == 0 || len(m.To) != len(m.From)) {
-		return e, errors.New("the replica lists are empty or differ in length")
-	}
-	return e, nil
 }
 
 // IsTransient reports whether a config record holds balancer state that refers to the brokers or reassignments of this cluster, and must therefore not

@@ -7,6 +7,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/errcode"
@@ -117,7 +118,7 @@ func (b *Balancer) resume() (records []record.Message) {
 		records = append(records, balancerstate.Pauses.Delete(balancerstate.PauseKey))
 	}
 	for _, e := range b.stored.invalid() {
-		records = append(records, balancerstate.ConfigRecord(e.Resource, e.Name, ""))
+		records = append(records, statetable.ConfigRecord(e.Resource, e.Name, ""))
 	}
 	return records
 }

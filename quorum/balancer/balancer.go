@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/load"
 	"kvorum/quorum/controller"
@@ -83,7 +83,7 @@ type epochState struct {
 	// loads holds the directories and latencies of the latest report.
 	loads load.Snapshot
 	// progress has an entry for each move that this controller has started or received a report on.
-	progress map[balancerstate.Partition]progress
+	progress map[statetable.Partition]progress
 	backOff  backOff
 	// staleTopics and staleRates are the throttles that may differ from what the moves in progress need.
 	staleTopics []string
@@ -104,7 +104,7 @@ func (b *Balancer) Observe(nowMs int64, im *image.Image) { b.history.observe(now
 func (b *Balancer) Activate(nowMs int64) {
 	b.epochState = epochState{
 		activatedMs: nowMs, advancedMs: nowMs, due: true,
-		progress: map[balancerstate.Partition]progress{}, operator: newOperatorActions(),
+		progress: map[statetable.Partition]progress{}, operator: newOperatorActions(),
 	}
 }
 
@@ -190,7 +190,7 @@ func (b *Balancer) write(goal string, request kmsg.Key, records []record.Message
 }
 
 // partition returns a partition of the pending image, or nil if it does not exist.
-func (b *Balancer) partition(key balancerstate.Partition) *image.Partition {
+func (b *Balancer) partition(key statetable.Partition) *image.Partition {
 	return b.in.Image.Partition(key.Topic, key.Partition)
 }
 

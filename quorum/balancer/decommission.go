@@ -12,6 +12,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/errcode"
@@ -150,7 +151,7 @@ func (b *Balancer) unregister(id kafka.BrokerID, d balancerstate.Decommission) {
 	if broker != nil {
 		records = append(records, record.Message{Record: &record.UnregisterBrokerRecord{BrokerID: id, BrokerEpoch: broker.Epoch}})
 	}
-	type entry = balancerstate.Entry[kafka.BrokerID, balancerstate.Decommission]
+	type entry = statetable.Entry[kafka.BrokerID, balancerstate.Decommission]
 	finished := slices.DeleteFunc(slices.Clone(b.stored.decommissions.Entries), func(e entry) bool { return !e.Value.Finished() })
 	if len(finished) >= maxFinishedDecommissions {
 		oldest := slices.MinFunc(finished, func(a, b entry) int { return cmp.Compare(a.Value.FinishedMs, b.Value.FinishedMs) })

@@ -11,6 +11,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 	"kvorum/quorum/controller"
 )
@@ -141,7 +142,7 @@ func (b *Balancer) end(m move, e ending, changes []record.Message) {
 	delete(b.progress, m.Key)
 	b.recordEnd(m, e)
 	if e.pinned {
-		b.pins.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, frozen: true}, b.settings.pinMs())
+		b.pins.add(pin{partitions: []statetable.Partition{m.Key}, atMs: b.in.NowMs, frozen: true}, b.settings.pinMs())
 	}
 	if e.outcome != api.OutcomeCompleted {
 		b.invalidatePlan(b.settings.replanMs()) // the plan counted on the move
@@ -162,7 +163,7 @@ func (b *Balancer) recordEnd(m move, e ending) {
 		b.advancedMs = b.in.NowMs
 		if copies(&v) {
 			b.history.recordDeparture(b.in.NowMs, v.Removed())
-			b.operator.departures.add(pin{partitions: []balancerstate.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
+			b.operator.departures.add(pin{partitions: []statetable.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
 		}
 		b.logMove("balancer: move completed", m)
 	case api.OutcomeCanceled:

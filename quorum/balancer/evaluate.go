@@ -11,6 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/load"
 	"kvorum/quorum/controller"
@@ -43,7 +44,7 @@ type evaluation struct {
 	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
 	replicas map[kafka.BrokerID]int
 	// reassigning lists the partitions that an operator is reassigning.
-	reassigning []balancerstate.Partition
+	reassigning []statetable.Partition
 	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a canceled move.
 	heldBack map[kafka.BrokerID]int
 	// putLast is the set of brokers whose place in the replica lists looks like the result of starting maintenance.
@@ -55,7 +56,7 @@ type evaluation struct {
 
 // plannedMove is a move that has not started.
 type plannedMove struct {
-	key balancerstate.Partition
+	key statetable.Partition
 	balancerstate.Move
 	// replicaBytes is the disk space that a new replica needs, and produceRate is in bytes per second. Each is 0 if it is unknown.
 	replicaBytes, produceRate int64
@@ -161,7 +162,7 @@ func (t *Task) discountDepartures(c balance.Cluster, loads load.Snapshot) {
 
 // modelPartitions describes all partitions to the planner, and records in e which of them an operator has touched.
 func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Partition {
-	pinned, former, ours := map[balancerstate.Partition]pin{}, map[balancerstate.Partition][]int32{}, map[balancerstate.Partition]bool{}
+	pinned, former, ours := map[statetable.Partition]pin{}, map[statetable.Partition][]int32{}, map[statetable.Partition]bool{}
 	for _, p := range t.planning.pins {
 		for _, key := range p.partitions {
 			pinned[key] = pin{frozen: p.frozen || pinned[key].frozen}
@@ -180,7 +181,7 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 			rules = config.BalancerTopicOf(c.Values())
 		}
 		for id, part := range topic.Partitions() {
-			key := balancerstate.Partition{Topic: topic.ID, Partition: id}
+			key := statetable.Partition{Topic: topic.ID, Partition: id}
 			m := modelPartition(key, part, loads)
 			p, isPinned := pinned[key]
 			m.Topic, m.LeaderRacks, m.Former = topic.Name, rules.LeaderRacks, former[key]
@@ -207,7 +208,7 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 	return all
 }
 
-func modelPartition(key balancerstate.Partition, part *image.Partition, loads load.Snapshot) balance.Partition {
+func modelPartition(key statetable.Partition, part *image.Partition, loads load.Snapshot) balance.Partition {
 	m := balance.Partition{
 		Index: int32(key.Partition), Replicas: kafka.Int32s(part.Replicas), ISR: kafka.Int32s(part.ISR), Leader: int32(part.Leader),
 		Bytes: balance.Unknown, ProduceRate: balance.Unknown, FetchRate: balance.Unknown,
@@ -237,7 +238,7 @@ func modelPartition(key balancerstate.Partition, part *image.Partition, loads lo
 
 func (t *Task) plannedMove(m balance.Move, loads load.Snapshot) *plannedMove {
 	topic := t.Image.TopicByName(m.Topic)
-	key := balancerstate.Partition{Topic: topic.ID, Partition: kafka.PartitionID(m.Partition)}
+	key := statetable.Partition{Topic: topic.ID, Partition: kafka.PartitionID(m.Partition)}
 	part := topic.Partition(key.Partition)
 	size := loads.Partition(load.Key(key), part.Leader, part.Replicas)
 	p := &plannedMove{

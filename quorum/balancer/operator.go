@@ -11,6 +11,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 )
 
 // These limit a pinList. The oldest pins are dropped first.
@@ -36,7 +37,7 @@ func newOperatorActions() operatorActions {
 
 // pin restricts the planning of partitions for a while. It is immutable.
 type pin struct {
-	partitions []balancerstate.Partition
+	partitions []statetable.Partition
 	atMs       int64
 	// frozen also forbids the moves off lost and decommissioned brokers, which other pins allow.
 	frozen bool
@@ -71,14 +72,14 @@ func (l *pinList) since(ms int64) []pin {
 // ClientChanged informs the balancer of the records that a client's request has applied to the image before. The caller must then call Step.
 func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Image, records []record.Message) {
 	b.in.NowMs = nowMs
-	var reassigned []balancerstate.Partition
+	var reassigned []statetable.Partition
 	var changes []*record.PartitionChangeRecord
 	replan := false
 	for _, m := range records {
 		switch r := m.Record.(type) {
 		case *record.PartitionChangeRecord:
 			if request == kmsg.AlterPartitionAssignments {
-				reassigned = append(reassigned, balancerstate.Partition{Topic: r.TopicID, Partition: r.PartitionID})
+				reassigned = append(reassigned, statetable.Partition{Topic: r.TopicID, Partition: r.PartitionID})
 				changes = append(changes, r)
 			}
 		case *record.PartitionRecord: // a restored topic can have replicas on a broker that is being decommissioned

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 )
 
@@ -33,7 +34,7 @@ func (r copyReport) left() int64 {
 }
 
 // progressIn returns the progress of a move, which is unknown for an inherited move before the first report.
-func progressIn(all map[balancerstate.Partition]progress, m move) progress {
+func progressIn(all map[statetable.Partition]progress, m move) progress {
 	if p, known := all[m.Key]; known {
 		return p
 	}

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/batch"
 )
@@ -67,7 +67,7 @@ func (b *Balancer) Replay(nowMs int64, before, after *image.Image, batches []byt
 	in.Image = after
 	b.settings.read(in)
 	b.stored.readMoves(before)
-	h, targets := &b.log, map[balancerstate.Partition][]kafka.BrokerID{}
+	h, targets := &b.log, map[statetable.Partition][]kafka.BrokerID{}
 	for _, m := range b.stored.moves.Entries {
 		targets[m.Key] = m.Value.To
 	}
@@ -87,7 +87,7 @@ func (b *Balancer) Replay(nowMs int64, before, after *image.Image, batches []byt
 
 // pinReassignments pins the partitions whose assignment a batch changes, except for the balancer's own moves. Without author records, those moves are pinned
 // too, which only delays their partitions' next moves. targets holds the targets of the balancer's moves in progress, and is updated for the batch.
-func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets map[balancerstate.Partition][]kafka.BrokerID) {
+func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets map[statetable.Partition][]kafka.BrokerID) {
 	reassigned, takenOver := pin{atMs: atMs}, pin{atMs: atMs, frozen: true}
 	for it := v.MetadataRecords(); it.Next(); {
 		own := b.log.ownRecords > 0
@@ -103,7 +103,7 @@ func (b *Balancer) pinReassignments(v batch.View, atMs int64, targets map[balanc
 				b.log.ownRecords = author.Records
 			}
 		case *record.PartitionChangeRecord:
-			key := balancerstate.Partition{Topic: r.TopicID, Partition: r.PartitionID}
+			key := statetable.Partition{Topic: r.TopicID, Partition: r.PartitionID}
 			target := targets[key]
 			delete(targets, key)
 			switch {

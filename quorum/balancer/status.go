@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/balance"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 )
 
@@ -97,7 +98,7 @@ func (v *View) describePlan(limit int) (p api.Plan) {
 	return p
 }
 
-func describeMove(key balancerstate.Partition, m balancerstate.Move) api.Move {
+func describeMove(key statetable.Partition, m balancerstate.Move) api.Move {
 	return api.Move{
 		Topic: m.Topic, Partition: int32(key.Partition), From: kafka.Int32s(m.From), To: kafka.Int32s(m.To), Goal: m.Goal, Reason: m.Reason, Bytes: m.Bytes,
 	}

@@ -6,17 +6,18 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
 )
 
 // move is a stored move with its partition.
-type move = balancerstate.Entry[balancerstate.Partition, balancerstate.Move]
+type move = statetable.Entry[statetable.Partition, balancerstate.Move]
 
 // stored holds the balancer's decoded entries. Its fields are replaced and never modified, so a copy can be read off the loop.
 type stored struct {
-	pauses        balancerstate.Contents[string, balancerstate.Pause]
-	maintenance   balancerstate.Contents[kafka.BrokerID, balancerstate.Maintenance]
-	decommissions balancerstate.Contents[kafka.BrokerID, balancerstate.Decommission]
-	moves         balancerstate.Contents[balancerstate.Partition, balancerstate.Move]
+	pauses        statetable.Contents[string, balancerstate.Pause]
+	maintenance   statetable.Contents[kafka.BrokerID, balancerstate.Maintenance]
+	decommissions statetable.Contents[kafka.BrokerID, balancerstate.Decommission]
+	moves         statetable.Contents[statetable.Partition, balancerstate.Move]
 	// draining lists the brokers whose decommission has not finished.
 	draining []kafka.BrokerID
 }
@@ -53,7 +54,7 @@ func (s *stored) drains(m *balancerstate.Move) bool {
 }
 
 // invalid returns the entries that cannot be decoded.
-func (s *stored) invalid() []balancerstate.Invalid {
+func (s *stored) invalid() []statetable.Invalid {
 	return slices.Concat(s.pauses.Invalid, s.maintenance.Invalid, s.decommissions.Invalid, s.moves.Invalid)
 }
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/load"
 )
@@ -31,7 +31,7 @@ type Result struct {
 	loads load.Snapshot
 	// lagging counts, for each active broker, its replicas that should be in the ISR and are not.
 	lagging    map[kafka.BrokerID]int
-	copies     map[balancerstate.Partition]copyReport
+	copies     map[statetable.Partition]copyReport
 	evaluation *evaluation
 }
 
@@ -51,7 +51,7 @@ type copyReport struct {
 
 // Run computes the result from the collected loads, which may be incomplete or nil. It visits every partition, and is safe to call on any goroutine.
 func (t *Task) Run(loads load.Snapshot) *Result {
-	r := &Result{number: t.number, loads: load.Snapshot{}, lagging: laggingReplicas(t.Image), copies: map[balancerstate.Partition]copyReport{}}
+	r := &Result{number: t.number, loads: load.Snapshot{}, lagging: laggingReplicas(t.Image), copies: map[statetable.Partition]copyReport{}}
 	for id, b := range loads {
 		b.Replicas = nil
 		r.loads[id] = b

@@ -12,6 +12,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 )
 
 // The balancer's throttles are a function of its moves in progress. Its values are marked (see package balancerstate), so it adds and removes only its
@@ -113,9 +114,9 @@ func (b *Balancer) rateChanges(id kafka.BrokerID, wanted rates) (records []recor
 		have, _ := strconv.ParseInt(text, 10, 64) // an invalid value is replaced
 		switch {
 		case want == 0 && own && !planted.Is(planted.LeakThrottles):
-			records = append(records, balancerstate.ConfigRecord(resource, name, ""))
+			records = append(records, statetable.ConfigRecord(resource, name, ""))
 		case want != 0 && max(want-have, have-want) > want/10:
-			records = append(records, balancerstate.ConfigRecord(resource, name, balancerstate.Rate(want)))
+			records = append(records, statetable.ConfigRecord(resource, name, balancerstate.Rate(want)))
 		}
 	}
 	return records
@@ -158,7 +159,7 @@ func (b *Balancer) listChanges(moves []move, name string) (records []record.Mess
 		case len(after) > max(maxListBytes, len(before)):
 			fits = false
 		default:
-			records = append(records, balancerstate.ConfigRecord(resource, config, after))
+			records = append(records, statetable.ConfigRecord(resource, config, after))
 		}
 	}
 	return records, fits

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
 	api "kvorum/protocol/balancer"
 )
 
@@ -23,7 +23,7 @@ type View struct {
 	// outdated is true if something has invalidated the evaluation.
 	outdated bool
 	plan     plan
-	progress map[balancerstate.Partition]progress
+	progress map[statetable.Partition]progress
 	recent   []api.Ended
 	counters api.Counters
 	throttle api.Throttle

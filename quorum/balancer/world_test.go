@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/batch"
@@ -330,7 +330,7 @@ func (w *world) alter(subject string, document []byte) (result api.Result, err e
 
 // configure sets or, if value is empty, removes a config as a client would.
 func (w *world) configure(r image.Resource, name, value string) {
-	w.apply(kmsg.IncrementalAlterConfigs, controller.Decision{Records: []record.Message{balancerstate.ConfigRecord(r, name, value)}})
+	w.apply(kmsg.IncrementalAlterConfigs, controller.Decision{Records: []record.Message{statetable.ConfigRecord(r, name, value)}})
 }
 
 func responseError(code int16, message *string) error {

@@ -17,6 +17,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	api "kvorum/protocol/balancer"
 	"kvorum/protocol/batch"
@@ -131,7 +132,7 @@ func (c *balancedCore) converge() api.Status {
 	for round := range 100_000 {
 		c.nowMs += 50
 		c.step(Tick{})
-		moves, _ := balancerstate.Moves.Read(c.core.committed(), balancerstate.Contents[balancerstate.Partition, balancerstate.Move]{})
+		moves, _ := balancerstate.Moves.Read(c.core.committed(), statetable.Contents[statetable.Partition, balancerstate.Move]{})
 		for _, m := range moves.Entries {
 			c.catchUp(m.Key)
 		}
@@ -146,7 +147,7 @@ func (c *balancedCore) converge() api.Status {
 	return api.Status{}
 }
 
-func (c *balancedCore) catchUp(key balancerstate.Partition) {
+func (c *balancedCore) catchUp(key statetable.Partition) {
 	part := c.core.committed().Partition(key.Topic, key.Partition)
 	p := kmsg.NewAlterPartitionRequestTopicPartition()
 	p.Partition, p.LeaderEpoch, p.PartitionEpoch, p.NewISR = int32(key.Partition), int32(part.LeaderEpoch), int32(part.PartitionEpoch), kafka.Int32s(part.Replicas)
