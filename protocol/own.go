@@ -29,6 +29,10 @@ const (
 	KeyDescribeGuardrails
 	KeyAlterGuardrails
 	KeyDescribeClients
+	KeyDescribeMirrors
+	KeyAlterMirror
+	KeySyncMirror
+	KeyReportMirror
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -85,6 +89,10 @@ var own = [...]API{
 		OnBroker: byHandler("DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true},
 	{Key: KeyAlterGuardrails, Name: "AlterGuardrails", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)},
+	{Key: KeyDescribeMirrors, Name: "DescribeMirrors", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
+	{Key: KeyAlterMirror, Name: "AlterMirror", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeySyncMirror, Name: "SyncMirror", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
+	{Key: KeyReportMirror, Name: "ReportMirror", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -106,6 +114,10 @@ const ownShapes = `20000 0-0 T
 20015 0-0 cdT
 20016 0-0 cdT
 20017 0-0 cdT
+20018 0-0 cdT
+20019 0-0 cdT
+20020 0-0 cdT
+20021 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -118,7 +130,8 @@ func NewRequest(k Key) kmsg.Request {
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
 	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
-		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients:
+		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients,
+		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

@@ -34,6 +34,10 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyDescribeGuardrails, "", []byte(`{}`)),
 		NewDocumentRequest(KeyAlterGuardrails, "", []byte(`{}`)),
 		NewDocumentRequest(KeyDescribeClients, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeMirrors, "", []byte(`{}`)),
+		NewDocumentRequest(KeyAlterMirror, "", []byte(`{}`)),
+		NewDocumentRequest(KeySyncMirror, "", []byte(`{}`)),
+		NewDocumentRequest(KeyReportMirror, "", []byte(`{}`)),
 	}
 }
 

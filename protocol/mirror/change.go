@@ -1,0 +1,96 @@
+package mirror
+
+import "kvorum/internal/kafka"
+
+// Action is the operation of an AlterMirror request.
+type Action string
+
+// The actions.
+const (
+	// Create stores a new mirror from Settings, Credentials and SourceClusterID. It starts paused if Paused is set.
+	Create Action = "create"
+	// Update replaces Settings, Credentials or both.
+	Update Action = "update"
+	// Adopt turns the existing topics in Sources into mirror topics, and starts a new leader epoch in their partitions.
+	Adopt Action = "adopt"
+	// Pause and Resume apply to Topics, or to the whole mirror. Resume also retries stopped partitions, and stores AcceptGaps and Truncate.
+	Pause  Action = "pause"
+	Resume Action = "resume"
+	// Promote and Failover start the sealing of Topics, or of all topics. Neither can be undone. The controller cannot see the source, so the client must
+	// make the checks of a planned promotion first.
+	Promote  Action = "promote"
+	Failover Action = "failover"
+	// Delete removes a mirror that has only promoted topics, which remain.
+	Delete Action = "delete"
+)
+
+// Change is the document of an AlterMirror request. The request's subject must be Subject().
+type Change struct {
+	Action Action `json:"action"`
+	Mirror string `json:"mirror"`
+	// Topics is empty if the action applies to the whole mirror.
+	Topics   []string  `json:"topics,omitempty"`
+	Settings *Settings `json:"settings,omitempty"`
+	// Credentials is nil if an update retains the stored credentials.
+	Credentials     Credentials       `json:"credentials"`
+	SourceClusterID string            `json:"source_cluster_id,omitempty"`
+	Paused          bool              `json:"paused,omitempty"`
+	Sources         []SourceTopic     `json:"sources,omitempty"`
+	AcceptGaps      []PartitionOffset `json:"accept_gaps,omitempty"`
+	Truncate        []PartitionOffset `json:"truncate,omitempty"`
+	ValidateOnly    bool              `json:"validate_only,omitempty"`
+}
+
+// Subject describes the change for the audit log. It is empty for a change that is only validated.
+func (c Change) Subject() string {
+	if c.ValidateOnly {
+		return ""
+	}
+	return string(c.Action) + " " + c.Mirror
+}
+
+// PartitionOffset is an offset in a partition.
+type PartitionOffset struct {
+	Topic     string            `json:"topic"`
+	Partition kafka.PartitionID `json:"partition"`
+	Offset    kafka.Offset      `json:"offset"`
+}
+
+// SourceTopic describes a topic of the source cluster.
+type SourceTopic struct {
+	Name string `json:"name"`
+	// ID is zero if the source does not report IDs.
+	ID         kafka.TopicID `json:"id"`
+	Partitions int           `json:"partitions"`
+	// Configs becomes Topic.Configs. Nil retains the stored values.
+	Configs map[string]string `json:"configs,omitempty"`
+	// Set lists the topic configs to write at the destination.
+	Set map[string]string `json:"set,omitempty"`
+}
+
+// Report is the document of a ReportMirror request, which a broker sends to the active controller. A broker may repeat a report.
+type Report struct {
+	Mirror string `json:"mirror"`
+	// Topics lists source topics whose mirror topics need to be created, to get more partitions, or to get other configs.
+	Topics []SourceTopic `json:"topics,omitempty"`
+	// Sealed lists partitions whose producer barrier is committed. A topic is promoted in the batch that stores its last StopPoint.
+	Sealed []SealedPartition `json:"sealed,omitempty"`
+}
+
+// SealedPartition reports that a partition has been sealed.
+type SealedPartition struct {
+	TopicID   kafka.TopicID     `json:"topic_id"`
+	Partition kafka.PartitionID `json:"partition"`
+	// LeaderEpoch is the reporting leader's epoch. The controller ignores a report from an earlier epoch.
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+	StopPoint
+}
+
+// MaxReported limits the length of each list in a Report.
+const MaxReported = 500
+
+// ReportResult is the document of a ReportMirror response.
+type ReportResult struct {
+	// Rejected maps the name of each rejected topic to the reason.
+	Rejected map[string]string `json:"rejected,omitempty"`
+}

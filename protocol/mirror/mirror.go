@@ -1,0 +1,119 @@
+// Package mirror defines the JSON documents of the requests that manage mirrors: DescribeMirrors, AlterMirror, SyncMirror and ReportMirror. A mirror
+// copies topics from a source cluster with their offsets (docs/internals/design/0023-mirroring.md). The types in this file are also the entries that
+// package metadatalog/mirrorstate stores, so their JSON names must not change.
+//
+//kvorum:pure
+package mirror
+
+import "kvorum/internal/kafka"
+
+// Limits on what a cluster mirrors. They bound the metadata and the status documents.
+const (
+	MaxMirrors    = 32
+	MaxTopics     = 10_000
+	MaxPartitions = 100_000
+	// MaxBatchBytes is the largest record batch that is mirrored.
+	MaxBatchBytes = 64 << 20
+	// MaxAbortedListed is the number of aborted transactions that a StopPoint lists.
+	MaxAbortedListed = 32
+)
+
+// Settings are what an operator specifies for a mirror. The patterns are RE2 expressions that must match a whole name. An empty pattern matches nothing.
+type Settings struct {
+	// Source lists the source cluster's bootstrap servers as HOST:PORT.
+	Source        []string `json:"source"`
+	Topics        string   `json:"topics"`
+	ExcludeTopics string   `json:"exclude_topics,omitempty"`
+	// Groups selects the consumer groups whose offsets are copied.
+	Groups        string `json:"groups,omitempty"`
+	ExcludeGroups string `json:"exclude_groups,omitempty"`
+	// ACLs is true if the ACLs of the mirrored topics and groups are copied.
+	ACLs bool `json:"acls,omitempty"`
+	// BytesPerSecond limits what all brokers together fetch from the source. 0 means no limit.
+	BytesPerSecond int64 `json:"bytes_per_second,omitempty"`
+	// ReplicationFactor applies to new mirror topics. 0 means default.replication.factor.
+	ReplicationFactor int16 `json:"replication_factor,omitempty"`
+}
+
+// Credentials are the Apache Kafka client properties for connecting to the source, such as security.protocol and sasl.jaas.config. A value may contain
+// config provider placeholders, which each broker resolves. No response includes them.
+type Credentials map[string]string
+
+// Mirror is the definition and the state of a mirror.
+type Mirror struct {
+	Settings
+	// SourceClusterID is the ID that the source had when the mirror was created. Brokers fetch from no other cluster. It is empty if the source has no ID.
+	SourceClusterID string `json:"source_cluster_id,omitempty"`
+	// Paused stops all fetching and synchronization.
+	Paused bool `json:"paused,omitempty"`
+	// Ended is true once the mirror was promoted or failed over as a whole. It then adds no topics.
+	Ended     bool   `json:"ended,omitempty"`
+	Principal string `json:"principal"`
+	CreatedMs int64  `json:"created_ms"`
+}
+
+// Phase is the stage of a mirror topic's life. A topic passes through the phases in order, and only Promoted accepts writes.
+type Phase string
+
+// The phases.
+const (
+	// Mirroring topics are fetched from the source.
+	Mirroring Phase = "mirroring"
+	// Sealing topics are not fetched. Each leader aborts the open transactions, appends a producer barrier, and reports its StopPoint.
+	Sealing Phase = "sealing"
+	// Promoted topics are ordinary topics. Their entries remain as a record until the mirror or the topic is deleted.
+	Promoted Phase = "promoted"
+)
+
+// Topic is the state of a mirror topic, which has the same name as its source topic.
+type Topic struct {
+	Mirror string `json:"mirror"`
+	// SourceID is the topic's ID in the source cluster, or zero if the source does not report IDs.
+	SourceID kafka.TopicID `json:"source_id"`
+	Phase    Phase         `json:"phase"`
+	// SinceMs is when the phase began.
+	SinceMs int64 `json:"since_ms"`
+	// Failover is true if sealing was requested without waiting for the source.
+	Failover bool `json:"failover,omitempty"`
+	Paused   bool `json:"paused,omitempty"`
+	// Attempt increases with each resume, which makes the leaders retry the partitions that have stopped.
+	Attempt int `json:"attempt,omitempty"`
+	// Configs holds the source's values of the followed configs, as of their last synchronization. A config is written only if its value at the source
+	// changes, so that an operator's override at the destination lasts.
+	Configs map[string]string `json:"configs,omitempty"`
+}
+
+// Partition is the state of a partition of a mirror topic. Most partitions have none until they are sealed.
+type Partition struct {
+	// AcceptGapAt is the log end offset from which the leader may skip to the source's log start offset.
+	AcceptGapAt *kafka.Offset `json:"accept_gap_at,omitempty"`
+	Truncate    *Truncation   `json:"truncate,omitempty"`
+	Stop        *StopPoint    `json:"stop,omitempty"`
+}
+
+// Truncation is an operator's instruction to set aside and remove the records from Offset on that were appended before LeaderEpoch. The controller starts
+// that leader epoch in the batch that stores the instruction, so the instruction cannot apply to records that are mirrored afterward.
+type Truncation struct {
+	Offset      kafka.Offset      `json:"offset"`
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+}
+
+// StopPoint is where the mirroring of a partition ended. After a failover, it is the recovery point.
+type StopPoint struct {
+	// EndOffset is the offset after the last mirrored record.
+	EndOffset kafka.Offset `json:"end_offset"`
+	// TimestampMs is the largest timestamp in the last mirrored batch, or -1.
+	TimestampMs int64 `json:"timestamp_ms"`
+	// SourceEndOffset is the source's high watermark as the leader last saw it, or -1 if the leader never reached the source.
+	SourceEndOffset kafka.Offset `json:"source_end_offset"`
+	// AbortedCount is the number of transactions that were open and were aborted. Aborted lists at most MaxAbortedListed of them.
+	AbortedCount int           `json:"aborted_count,omitempty"`
+	Aborted      []Transaction `json:"aborted,omitempty"`
+}
+
+// Transaction identifies a transaction in one partition.
+type Transaction struct {
+	ProducerID kafka.ProducerID `json:"producer_id"`
+	// FirstOffset is -1 if it is unknown.
+	FirstOffset kafka.Offset `json:"first_offset"`
+}
