@@ -25,6 +25,8 @@ type MirrorStatus struct {
 	Coordinator kafka.BrokerID `json:"coordinator"`
 	// Sync is set only by the coordinator.
 	Sync *SyncStatus `json:"sync,omitempty"`
+	// BrokerBytes counts what the responding broker has appended for the mirror since the broker started. It does not decrease when leadership moves.
+	BrokerBytes int64 `json:"broker_bytes"`
 	// TopicStatuses is sorted by name.
 	TopicStatuses []TopicStatus `json:"topic_statuses"`
 }
