@@ -109,6 +109,14 @@ const (
 	SourceRecreated FindingKind = "source-recreated"
 	// ConfigPending means that a changed config would delete records, and waits for confirmation.
 	ConfigPending FindingKind = "config-pending"
+	// TieredSource, which only a preflight reports, means that the source topic may retain more data than the destination's disks can hold.
+	TieredSource FindingKind = "tiered-source"
+	// ACLNotCopied means that ACLs of the source are missing at the destination.
+	ACLNotCopied FindingKind = "acl-not-copied"
+	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have. A mirror never deletes an ACL.
+	ACLNotAtSource FindingKind = "acl-not-at-source"
+	// LimitExceeded means that the mirror or its list of findings is incomplete because of a limit.
+	LimitExceeded FindingKind = "limit-exceeded"
 )
 
 // Finding is something about a mirror that an operator should know.
