@@ -46,6 +46,9 @@ type Options struct {
 	Negotiate bool
 	// Reuse lets the connection reuse its buffers. The byte slices in a response are then valid only until the next request.
 	Reuse bool
+	// Foreign is for a peer that may be Apache Kafka 2.0 or another implementation, and requires Negotiate. The connection uses version 0 of ApiVersions,
+	// and negotiates before it authenticates, because the versions of SaslAuthenticate differ too.
+	Foreign bool
 }
 
 // ErrNoVersion means that the peer and this node have no version of a request in common. The connection remains usable.
@@ -97,8 +100,15 @@ func NewAPIVersionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
+func (c *Conn) apiVersionsRequest() *kmsg.ApiVersionsRequest {
+	if c.options.Foreign {
+		return kmsg.NewPtrApiVersionsRequest()
+	}
+	return NewAPIVersionsRequest()
+}
+
 func (c *Conn) negotiate(ctx context.Context) error {
-	body, err := c.exchange(ctx, NewAPIVersionsRequest())
+	body, err := c.exchange(ctx, c.apiVersionsRequest())
 	if err != nil {
 		return err
 	}
@@ -137,7 +147,7 @@ func (c *Conn) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request)
 		}
 	}
 	if c.versions != nil {
-		version, ok := c.highestVersion(req)
+		version, ok := c.HighestVersion(req)
 		if !ok {
 			return nil, c.failed(req, ErrNoVersion)
 		}
@@ -146,8 +156,8 @@ func (c *Conn) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request)
 	return c.exchangeInterruptible(ctx, interrupt, req)
 }
 
-// highestVersion returns the highest version of a request that both sides support.
-func (c *Conn) highestVersion(req kmsg.Request) (version int16, ok bool) {
+// HighestVersion returns the highest version of a request that both sides support. It requires Options.Negotiate.
+func (c *Conn) HighestVersion(req kmsg.Request) (version int16, ok bool) {
 	served, ok := c.versions[req.Key()]
 	version = min(served.max, req.MaxVersion())
 	if api, known := protocol.Lookup(protocol.Key(req.Key())); known {
@@ -212,7 +222,7 @@ func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req km
 	if interrupt == nil {
 		return c.receive(socket, req)
 	}
-	next, sent := NewAPIVersionsRequest(), make(chan error, 1)
+	next, sent := c.apiVersionsRequest(), make(chan error, 1)
 	withdraw := context.AfterFunc(interrupt, func() {
 		_, err := socket.Write(protocol.AppendRequest(nil, c.correlation+1, &c.options.ClientID, next))
 		sent <- err

@@ -14,12 +14,15 @@ import (
 
 // setUpSecured authenticates, if the listener requires it, and negotiates API versions before the first request.
 func (c *Conn) setUpSecured(ctx context.Context) (err error) {
-	if c.securedConn.mechanism != nil {
+	if c.options.Foreign {
+		err = c.negotiate(ctx)
+	}
+	if err == nil && c.securedConn.mechanism != nil {
 		err = c.startSession(ctx)
 	}
 	// With TLS 1.3, the server verifies the client certificate after the client has completed its handshake. Without SASL, only the first response
 	// confirms that the certificate was accepted.
-	if err == nil && (c.options.Negotiate || c.securedConn.mechanism == nil) {
+	if err == nil && !c.options.Foreign && (c.options.Negotiate || c.securedConn.mechanism == nil) {
 		err = c.negotiate(ctx)
 	}
 	if err != nil {
@@ -68,6 +71,9 @@ func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err er
 	for done := false; err == nil && (!done || len(token) > 0); {
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.Version, req.SASLAuthBytes = 1, token
+		if version, ok := c.HighestVersion(req); ok {
+			req.Version = min(req.Version, version)
+		}
 		if body, err = c.exchange(ctx, req); err != nil {
 			break
 		}
