@@ -6,8 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"strconv"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,12 +17,13 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 	"kvorum/security/link"
-	"kvorum/security/login"
 )
 
 const (
-	// maxResponseBytes leaves room for the largest batch, and for the headers of the other partitions in a Fetch response.
-	maxResponseBytes = mirror.MaxBatchBytes + 16<<20
+	// maxFetchResponseBytes leaves room for the largest batch, and for the headers of the other partitions in a Fetch response.
+	maxFetchResponseBytes = mirror.MaxBatchBytes + 16<<20
+	// maxMetadataBytes is enough for about 500,000 partitions.
+	maxMetadataBytes = 32 << 20
 	// connectTimeout limits a connection attempt, including TLS and SASL.
 	connectTimeout = 10 * time.Second
 	// RequestTimeout limits the wait for a response, or for the next part of a large response.
@@ -37,67 +39,84 @@ type Config struct {
 	// ClusterID is the ID that the cluster must have. If it is empty, any cluster is accepted.
 	ClusterID   string
 	Credentials mirror.Credentials
-	// Resolver resolves the placeholders in Credentials.
+	// Static holds the broker's static configs, whose config providers resolve the placeholders in Credentials.
+	Static map[string]string
+	// Resolver is not used.
 	Resolver *config.Resolver
 }
 
-// Cluster opens connections to the brokers of a source cluster. It holds none itself, and is safe for concurrent use.
-type Cluster struct{ cfg Config }
+// Cluster opens connections to the brokers of a source cluster. It is safe for concurrent use.
+type Cluster struct {
+	cfg Config
 
-// New returns a Cluster. Invalid credentials are reported by Dial.
-func New(cfg Config) *Cluster { return &Cluster{cfg} }
+	mu sync.Mutex
+	// identity is shared by all connections until a placeholder resolves to another value, so that they share OAuth tokens and Kerberos tickets.
+	identity *identity
 
-// Dial connects to a broker. The byte slices in a response are valid until the next request on the connection.
+	// metadata holds the one metadataLink while no call uses it. Unlike with a mutex, a caller can stop waiting.
+	metadata chan *metadataLink
+}
+
+// New returns a Cluster, which the caller must close. Invalid credentials are reported by Dial.
+func New(cfg Config) *Cluster {
+	c := &Cluster{cfg: cfg, metadata: make(chan *metadataLink, 1)}
+	c.metadata <- &metadataLink{}
+	return c
+}
+
+// Dial connects to a broker, and checks that it belongs to the source cluster. The byte slices in a response are valid until the next request on the
+// connection.
 func (c *Cluster) Dial(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
-	settings, err := login.FromProperties(c.cfg.Credentials)
+	return c.dial(ctx, to, link.Options{MaxResponse: maxFetchResponseBytes, Reuse: true})
+}
+
+// DialAdmin is like Dial for requests other than Fetch. Its responses remain valid.
+func (c *Cluster) DialAdmin(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
+	return c.dial(ctx, to, link.Options{MaxResponse: maxMetadataBytes})
+}
+
+func (c *Cluster) dial(ctx context.Context, to kafka.Endpoint, options link.Options) (*link.Conn, error) {
+	id, err := c.currentIdentity()
 	if err != nil {
-		return nil, fmt.Errorf("credentials of mirror %s: %w", c.cfg.Mirror, err)
+		return nil, fmt.Errorf("invalid credentials for the source cluster: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errNoResponse)
 	defer cancel()
-	return link.Open(ctx, to, link.Options{
-		Dial: link.DialWith(settings), ClientID: "kvorum-mirror-" + c.cfg.Mirror, Peer: "source broker", MaxResponse: maxResponseBytes, Negotiate: true, Reuse: true,
-	})
-}
-
-// Metadata returns the brokers and the named topics, or all topics if topics is nil. It never creates a topic. It fails if the cluster has another ID
-// than Config.ClusterID.
-func (c *Cluster) Metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	for _, name := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-	var errs error
-	for _, address := range c.cfg.Bootstrap {
-		resp, err := c.metadataFrom(ctx, address, req)
-		if err == nil {
-			return resp, nil
-		}
-		errs = errors.Join(errs, err)
-	}
-	return nil, errs
-}
-
-func (c *Cluster) metadataFrom(ctx context.Context, address string, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
-	host, portText, _ := net.SplitHostPort(address)
-	port, _ := strconv.ParseUint(portText, 10, 16)
-	conn, err := c.Dial(ctx, kafka.Endpoint{Host: host, Port: uint16(port)})
+	options.Dial, options.ClientID, options.Peer = link.DialWith(id.settings), "kvorum-mirror-"+c.cfg.Mirror, "source broker"
+	options.Negotiate, options.Foreign = true, true
+	conn, err := link.Open(ctx, to, options)
 	if err != nil {
-		return nil, err
+		return nil, id.redact(explain(err))
 	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	body, err := conn.Do(ctx, req)
-	if err != nil {
-		return nil, err
+	// This request also shows whether the listener requires SASL, which ApiVersions does not.
+	if _, err := c.requestMetadata(ctx, conn, []string{}); err != nil {
+		conn.Close()
+		return nil, id.redact(explain(err))
 	}
-	resp := body.(*kmsg.MetadataResponse)
-	if c.cfg.ClusterID != "" && (resp.ClusterID == nil || *resp.ClusterID != c.cfg.ClusterID) {
-		return nil, fmt.Errorf("%s does not belong to the source cluster %s", address, c.cfg.ClusterID)
-	}
-	return resp, nil
+	return conn, nil
 }
 
-// Close releases the connections that Metadata retains.
-func (c *Cluster) Close() {}
+var errNoResponse = errors.New("the request timed out")
+
+// explain adds the most likely remedy to the error of a connection attempt.
+func explain(err error) error {
+	var network *net.OpError
+	switch {
+	case errors.As(err, &network) && network.Op == "dial":
+		return fmt.Errorf("%w; every broker of this cluster must be able to reach the bootstrap servers and the advertised listeners of the source", err)
+	case errors.Is(err, io.EOF), errors.Is(err, errNoResponse):
+		return fmt.Errorf("%w; check that the source is running, and that security.protocol in the credentials matches its listener", err)
+	}
+	return err
+}
+
+// Limit returns a request that is sent at no later version than the given one. Use it to avoid the versions that identify topics by ID.
+func Limit(req kmsg.Request, version int16) kmsg.Request { return limited{req, version} }
+
+type limited struct {
+	kmsg.Request
+	version int16
+}
+
+// MaxVersion implements kmsg.Request.
+func (l limited) MaxVersion() int16 { return l.version }

@@ -1,0 +1,182 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"unicode"
+
+	"kvorum/config"
+	"kvorum/config/external"
+	"kvorum/config/jaas"
+	"kvorum/protocol/mirror"
+	"kvorum/security/login"
+)
+
+const (
+	jaasProperty   = "sasl.jaas.config"
+	maxKeytabBytes = 1 << 20
+	// maxErrorBytes limits an error message, which can quote the source.
+	maxErrorBytes = 1000
+)
+
+// identity holds the credentials with their placeholders resolved, and the client settings that were built from them.
+type identity struct {
+	resolved mirror.Credentials
+	// options are those of the JAAS entry.
+	options  map[string]string
+	resolver *config.Resolver // hides the resolved values
+	settings *login.Settings
+}
+
+// currentIdentity resolves the placeholders again, so that a new connection uses a rotated secret.
+func (c *Cluster) currentIdentity() (*identity, error) {
+	next, err := resolve(c.cfg.Credentials, c.cfg.Static)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.identity == nil || !maps.Equal(c.identity.resolved, next.resolved) {
+		if err := next.load(); err != nil {
+			return nil, next.redact(err)
+		}
+		c.identity = next
+	}
+	return c.identity, nil
+}
+
+// resolve replaces the placeholders in credentials, with the config providers that the static configs declare.
+func resolve(credentials mirror.Credentials, static map[string]string) (*identity, error) {
+	if err := credentials.Validate(); err != nil { // In particular, the credentials must not declare providers.
+		return nil, err
+	}
+	var written config.Properties
+	for _, name := range slices.Sorted(maps.Keys(credentials)) {
+		written = append(written, config.Property{Name: name, Value: credentials[name]})
+	}
+	for name, value := range static {
+		if strings.HasPrefix(name, "config.providers") {
+			written = append(written, config.Property{Name: name, Value: value})
+		}
+	}
+	properties, resolver, err := written.Resolve(external.NewProvider)
+	if err != nil {
+		return nil, err
+	}
+	id := &identity{resolved: mirror.Credentials{}, resolver: resolver}
+	for _, p := range properties[:len(credentials)] {
+		id.resolved[p.Name] = p.Value
+	}
+	return id, nil
+}
+
+// load validates the resolved credentials and builds the settings.
+func (id *identity) load() (err error) {
+	if text := id.resolved[jaasProperty]; text != "" {
+		entry, err := jaas.Parse(text)
+		if err != nil { // The parser's error can quote a part of a secret.
+			return errors.New(jaasProperty + ` is not a valid JAAS entry; use the form MODULE required NAME="VALUE"; and check the secrets for quotes ` +
+				"and line breaks")
+		}
+		id.options = entry.Options
+	}
+	for _, values := range []map[string]string{id.resolved, id.options} {
+		for name, value := range values {
+			if strings.HasPrefix(value, "${") && strings.HasSuffix(value, "}") && config.HasPlaceholder(value) {
+				return fmt.Errorf("%s has a placeholder for an unknown config provider; declare the provider in config.providers on every broker", name)
+			}
+		}
+	}
+	if err := id.resolved.Validate(); err != nil {
+		return err
+	}
+	if err := mirror.ValidateJAASOptions(id.options); err != nil {
+		return err
+	}
+	if err := id.checkKeytab(); err != nil {
+		return err
+	}
+	id.settings, err = login.FromProperties(id.resolved)
+	return err
+}
+
+// checkKeytab keeps Kerberos from using the ticket cache of the broker's account, and from reading a device or a pipe.
+func (id *identity) checkKeytab() error {
+	protocol, err := login.Protocol(id.resolved)
+	if mechanism := strings.TrimSpace(id.resolved["sasl.mechanism"]); err != nil || !protocol.SASL() || mechanism != "" && mechanism != config.GSSAPI {
+		return err
+	}
+	path := strings.TrimPrefix(id.options["keyTab"], "FILE:")
+	if path == "" {
+		return errors.New("set sasl.mechanism, or for Kerberos, set principal and keyTab in " + jaasProperty)
+	}
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxKeytabBytes {
+		return fmt.Errorf("the keytab %s must be a regular file of at most %d bytes on every broker", path, maxKeytabBytes)
+	}
+	return nil
+}
+
+// Redact returns an error whose message is safe to show: it has no secret of the mirror, no control character, and a bounded length. The errors of Dial
+// and Metadata are already redacted. Use Redact for the errors of a connection, which can come from reauthentication.
+func (c *Cluster) Redact(err error) error {
+	c.mu.Lock()
+	id := c.identity
+	c.mu.Unlock()
+	if id == nil {
+		id = &identity{}
+	}
+	return id.redact(err)
+}
+
+func (id *identity) redact(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := err.Error()
+	for _, values := range []map[string]string{id.resolved, id.options} {
+		for name, value := range values {
+			if name = strings.ToLower(name); value != "" && (strings.HasSuffix(name, "password") || strings.HasSuffix(name, "secret")) {
+				text = hide(text, value)
+			}
+		}
+	}
+	if id.resolver != nil {
+		text = id.resolver.RedactMessage(text)
+	}
+	return &redactedError{Printable(text, maxErrorBytes), err}
+}
+
+// minHidden is the length from which a secret is hidden. Replacing a shorter one within ordinary words would reveal it.
+const minHidden = 6
+
+func hide(text, secret string) string {
+	if len(secret) < minHidden {
+		return text
+	}
+	return strings.ReplaceAll(text, secret, "[hidden]")
+}
+
+// Printable truncates a text from the source to limit bytes, and replaces its control characters and invalid bytes.
+func Printable(text string, limit int) string {
+	if len(text) > limit {
+		text = text[:limit] + "..."
+	}
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+type redactedError struct {
+	text  string
+	cause error
+}
+
+func (e *redactedError) Error() string { return e.text }
+func (e *redactedError) Unwrap() error { return e.cause }
