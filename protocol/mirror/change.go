@@ -54,6 +54,9 @@ type PartitionOffset struct {
 	Topic     string            `json:"topic"`
 	Partition kafka.PartitionID `json:"partition"`
 	Offset    kafka.Offset      `json:"offset"`
+	// LeaderEpoch, in a truncation, is the leader epoch in which the divergence was seen. The controller ignores the truncation if it has stored one since
+	// then, so a repeated request cannot remove records that were mirrored in between. If LeaderEpoch is nil, the truncation always applies.
+	LeaderEpoch *kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
 }
 
 // SourceTopic describes a topic of the source cluster.
