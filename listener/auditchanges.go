@@ -142,7 +142,7 @@ func aclDetail(permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, p
 var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
-	protocol.KeyAlterBalancer: "balancer",
+	protocol.KeyAlterBalancer: "balancer", protocol.KeyAlterMirror: "mirror", protocol.KeySyncMirror: "mirror",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -172,10 +172,13 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 }
 
 // documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a
-// guardrail or the balancer, it is the change itself.
+// guardrail, the balancer or a mirror, it is the change itself.
 func documentDetail(r *protocol.DocumentRequest) string {
 	if key := protocol.Key(r.Key()); key == protocol.KeyAlterGuardrails || key == protocol.KeyAlterBalancer {
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
+	}
+	if protocol.Key(r.Key()) == protocol.KeyAlterMirror {
+		return mirrorDetail(r.Document)
 	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size
 		TopicID kafka.TopicID `json:"topic_id"`

@@ -50,7 +50,8 @@ func auditSubjectOf(r *protocol.Request) auditSubject {
 			rule = protocol.AuditDenials
 		}
 	case *protocol.DocumentRequest:
-		if (r.Key == protocol.KeyAlterGuardrails || r.Key == protocol.KeyAlterBalancer) && body.Subject == "" { // The request only validates a change.
+		validates := r.Key == protocol.KeyAlterGuardrails || r.Key == protocol.KeyAlterBalancer || r.Key == protocol.KeyAlterMirror
+		if validates && body.Subject == "" { // The request only validates a change.
 			rule = protocol.AuditDenials
 		}
 		if r.Key == protocol.KeyRestoreUser && body.Subject == "" { // The request only compares credentials.

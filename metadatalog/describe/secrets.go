@@ -1,6 +1,8 @@
 package describe
 
 import (
+	"strings"
+
 	"kvorum/config"
 	"kvorum/metadatalog/image"
 )
@@ -18,7 +20,8 @@ var configScopes = map[image.ResourceType]config.Scope{
 func IsSecretConfig(resource image.ResourceType, name string) bool {
 	scope, ok := configScopes[resource]
 	if !ok {
-		return resource != image.ResourceController // The controller's own state holds no secrets.
+		// The only secrets in the controller's own state are the credentials of mirrors. Their names are MIRROR/PROPERTY, and no other entry has a slash.
+		return resource != image.ResourceController || strings.Contains(name, "/")
 	}
 	key, _ := config.Lookup(scope, name)
 	return key == nil || key.Sensitive()
