@@ -200,6 +200,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyAlterMirror, h.guard(kind, h.forward))
 	return out
 }
 

@@ -33,6 +33,9 @@ func (b *Broker) SupportsFastFailover() bool {
 // balancer and enforces guardrails when it is active. It is not among SupportedFeatures, so ApiVersions and UpdateFeatures do not know it.
 const FeatureControllerState = "kvorum.controller.state.version"
 
+// FeatureMirror appears only in the registration of a kvorum broker or controller and is never finalized. It indicates that the node supports mirrors.
+const FeatureMirror = "kvorum.mirror.version"
+
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"
@@ -45,7 +48,8 @@ func HasFeature(features []FeatureRange, name string) bool {
 // BrokerFeatures returns the features with which a kvorum broker registers.
 func BrokerFeatures() []FeatureRange {
 	return append(SupportedFeatures(),
-		FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1}, FeatureRange{Name: FeatureFastFailover, MaxSupportedVersion: 1})
+		FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1}, FeatureRange{Name: FeatureFastFailover, MaxSupportedVersion: 1},
+		FeatureRange{Name: FeatureMirror, MaxSupportedVersion: 1})
 }
 
 // MetadataVersion is a level of metadata.version (MetadataVersion.java). It determines the version at which each record is written.

@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"slices"
 	"strconv"
-	"strings"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -21,22 +20,6 @@ var (
 	Topics     = statetable.New[kafka.TopicID, mirror.Topic]("mirror.topics", kafka.UUID.String, kafka.ParseUUID)
 	Partitions = statetable.New[statetable.Partition, mirror.Partition]("mirror.partitions", statetable.FormatPartition, statetable.ParsePartition)
 )
-
-// CredentialsResource holds the credentials of all mirrors, as one config per property with the name MIRROR/PROPERTY. All its values are secrets.
-var CredentialsResource = image.Resource{Type: image.ResourceController, Name: "mirror.credentials"}
-
-// Credentials returns the stored credentials of a mirror.
-func Credentials(im *image.Image, name string) mirror.Credentials {
-	found := mirror.Credentials{}
-	if c := im.Config(CredentialsResource); c != nil {
-		for _, key := range c.Keys() {
-			if property, ok := strings.CutPrefix(key, name+"/"); ok {
-				found[property], _ = c.Get(key)
-			}
-		}
-	}
-	return found
-}
 
 // State holds the decoded mirrors and mirror topics of an image. It is immutable, and the zero value is empty.
 type State struct {

@@ -6,6 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -32,7 +33,9 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 		case !in.Caller.authorized(opAlter, resourceTopic, topic.Topic):
 			err = codeOnlyError(errcode.TopicAuthorizationFailed)
 		default:
-			records, err = addPartitions(in, guard, topic, records)
+			if err = mirrorstate.CheckNewPartitions(in.Image, in.Image.TopicByName(topic.Topic)); err == nil {
+				records, err = addPartitions(in, guard, topic, records)
+			}
 		}
 		count[topic.Topic] = 0
 		r := kmsg.NewCreatePartitionsResponseTopic()

@@ -6,6 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -68,6 +69,9 @@ type topicDeletion struct {
 func (d *topicDeletion) remove(topic *image.Topic) {
 	err := protectRemoteMetadata(d.in.Image, topic.Name, "delete")
 	if err == nil {
+		err = mirrorstate.CheckDeletion(d.in.Image, topic)
+	}
+	if err == nil {
 		err = d.guard.Delete(topic.Name)
 	}
 	if err == nil {
@@ -76,6 +80,7 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 	if err == nil {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 		d.records = append(d.records, d.guard.Deleted(topic)...)
+		d.records = append(d.records, mirrorstate.Forget(d.in.Image, topic)...)
 	}
 	d.addResult(&topic.Name, topic.ID, err)
 }

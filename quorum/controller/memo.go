@@ -9,11 +9,12 @@ import (
 	"kvorum/config"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 )
 
 // Memo caches the latest results of computations that many decisions repeat: the node's effective configs, the configs of a topic without overrides
-// (which every CreateTopics response lists), delegation token HMACs, and guardrails. It never affects a response. The zero value is an empty cache. A
-// Memo must be used by a single event loop with a single Settings.
+// (which every CreateTopics response lists), delegation token HMACs, guardrails and mirrors. It never affects a response. The zero value is an empty
+// cache. A Memo must be used by a single event loop with a single Settings.
 type Memo struct {
 	broker, cluster map[string]string // the inputs from which defaults was computed
 	defaults        []kmsg.CreateTopicsResponseTopicConfig
@@ -24,6 +25,7 @@ type Memo struct {
 	passwords map[string][]byte // delegation token passwords, by token ID
 
 	guardrails guardrail.Cache
+	mirrors    mirrorstate.Cache
 }
 
 // maxPasswords is the maximum number of cached token passwords, which take about 200 bytes each. The cache is cleared when it is full.

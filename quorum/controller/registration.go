@@ -95,6 +95,9 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 	if err := checkDirectories(in.Image, req); err != nil {
 		return err
 	}
+	if topic := MirrorTopicThatExcludes(in, req); topic != "" {
+		return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker does not support mirrors, and topic %s is mirrored.", topic)
+	}
 	return checkBrokerFeatures(in, req)
 }
 

@@ -7,6 +7,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -41,6 +42,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	c := topicCreation{in: in}
 	if !t.Replace.IsZero() {
 		c.records = append(c.records, message(&record.RemoveTopicRecord{TopicID: t.Replace}))
+		c.records = append(c.records, mirrorstate.Forget(in.Image, in.Image.Topic(t.Replace))...)
 	}
 	c.records = append(c.records, message(&record.TopicRecord{Name: t.Name, TopicID: t.TopicID}))
 	c.addConfigs(t.Name, t.Configs)
@@ -133,7 +135,7 @@ func checkRestoredName(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	if !in.Settings.DeleteTopicEnable {
 		return codeOnlyError(errcode.TopicDeletionDisabled)
 	}
-	return nil
+	return mirrorstate.CheckDeletion(in.Image, in.Image.Topic(t.Replace))
 }
 
 // restoredPartition returns the record for a restored partition. The leader is the first active replica that holds the records. If there is none, the

@@ -12,6 +12,11 @@ import (
 //
 // A stopped voter counts with the release that it last registered with. self is the calling controller, which need not have registered yet.
 func CheckVoterSupport(im *image.Image, self kafka.NodeID, voters []kafka.NodeID, action string) *errcode.Error {
+	return checkVoterFeature(im, self, voters, action, image.FeatureControllerState, "the balancer and guardrails")
+}
+
+// checkVoterFeature is CheckVoterSupport for any feature. description names the feature in the error.
+func checkVoterFeature(im *image.Image, self kafka.NodeID, voters []kafka.NodeID, action, feature, description string) *errcode.Error {
 	for _, id := range voters {
 		switch registration := im.Controller(id); {
 		case id == self:
@@ -21,9 +26,9 @@ func CheckVoterSupport(im *image.Image, self kafka.NodeID, voters []kafka.NodeID
 		case registration == nil:
 			return errcode.New(errcode.UnsupportedVersion, "Cannot %s: controller %d has not registered, so its release is unknown. "+
 				"Start the controller, or remove it from the quorum.", action, id)
-		case !image.HasFeature(registration.Features, image.FeatureControllerState):
-			return errcode.New(errcode.UnsupportedVersion, "Cannot %s: controller %d runs a release without the balancer and guardrails. "+
-				"Upgrade all controllers first.", action, id)
+		case !image.HasFeature(registration.Features, feature):
+			return errcode.New(errcode.UnsupportedVersion, "Cannot %s: controller %d runs a release without %s. Upgrade all controllers first.",
+				action, id, description)
 		}
 	}
 	return nil

@@ -37,17 +37,14 @@ func (c *Core) alterBalancer(in controller.Input, ev Request) (controller.Decisi
 // rejectionLogIntervalMs is the shortest time between two log messages about the rejected registrations of one decommissioned broker.
 const rejectionLogIntervalMs = 600_000
 
-// logDecommissionedBroker logs the rejected registration of a decommissioned broker. Such a broker retries for as long as it runs.
-func (c *Core) logDecommissionedBroker(id kafka.BrokerID, from controller.Caller) {
+// logRejectedBroker logs a rejected registration, at a limited rate, because the broker retries for as long as it runs.
+func (c *Core) logRejectedBroker(id kafka.BrokerID, from controller.Caller, text string, attrs ...any) {
 	maps.DeleteFunc(c.rejectionLoggedMs, func(_ kafka.BrokerID, ms int64) bool { return c.now >= ms+rejectionLogIntervalMs })
 	if _, logged := c.rejectionLoggedMs[id]; logged {
 		return
 	}
 	c.rejectionLoggedMs[id] = c.now
-	c.out.Notes = append(c.out.Notes, Note{
-		Text:  "rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission",
-		Attrs: []any{"broker", id, "host", from.Host},
-	})
+	c.out.Notes = append(c.out.Notes, Note{Text: text, Attrs: append([]any{"broker", id, "host", from.Host}, attrs...)})
 }
 
 // balancerLoop implements balancer.Loop.

@@ -72,6 +72,8 @@ var deciders = map[int16]decider{
 	int16(protocol.KeyRestoreUser):          bindVisible(controller.RestoreUser),
 	int16(protocol.KeyAlterBalancer):        {decideWithCore: (*Core).alterBalancer, visible: true},
 	int16(protocol.KeyAlterGuardrails):      bindVisible(controller.AlterGuardrails),
+	int16(protocol.KeyAlterMirror):          bindVisible(controller.AlterMirror),
+	int16(protocol.KeyReportMirror):         bindVisible(controller.ReportMirror),
 	kmsg.CreatePartitions.Int16():           bindVisible(controller.CreatePartitions),
 	kmsg.AlterConfigs.Int16():               bindVisible(controller.AlterConfigs),
 	kmsg.IncrementalAlterConfigs.Int16():    bindVisible(controller.IncrementalAlterConfigs),
@@ -205,11 +207,18 @@ func (c *Core) applyFailure(ev Request, err error) *errcode.Error {
 	return errcode.New(code, "%s", text)
 }
 
-// afterRegistration starts the broker's session, or logs that the broker is decommissioned.
+// afterRegistration starts the broker's session, or logs the reason for a rejection that the response cannot explain.
 func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 	req, resp := ev.Body.(*kmsg.BrokerRegistrationRequest), r.(*kmsg.BrokerRegistrationResponse)
 	if _, decommissioned := protocol.Tagged(&resp.UnknownTags, protocol.TagDecommissioned); decommissioned {
-		c.logDecommissionedBroker(kafka.BrokerID(req.BrokerID), ev.Caller)
+		c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller,
+			"rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission")
+	}
+	if errcode.Code(resp.ErrorCode) == errcode.UnsupportedVersion {
+		if topic := controller.MirrorTopicThatExcludes(c.input(ev.Caller), req); topic != "" {
+			c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller,
+				"rejected the registration of a broker that does not support mirrors; upgrade the broker, or promote all mirror topics", "topic", topic)
+		}
 	}
 	if resp.ErrorCode == 0 {
 		c.recordContact(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(resp.BrokerEpoch), ev.Connection)

@@ -1,0 +1,53 @@
+package mirrorstate
+
+import (
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+	"kvorum/protocol/errcode"
+	"kvorum/protocol/mirror"
+)
+
+// CheckDeletion rejects the deletion of a mirror topic that is not promoted, because the mirror would create the topic again. A topic that is being
+// sealed is protected as well, because it may hold the only copy of its records. A topic whose entry is invalid can be deleted.
+func CheckDeletion(im *image.Image, topic *image.Topic) *errcode.Error {
+	switch entry, _ := topicEntry(im, topic.ID); {
+	case !isValid(entry) || entry.Phase == mirror.Promoted:
+		return nil
+	case entry.Phase == mirror.Sealing:
+		return errcode.New(errcode.PolicyViolation, "Cannot delete topic %s while mirror %s promotes it. Retry when the promotion has completed.",
+			topic.Name, entry.Mirror)
+	default:
+		return errcode.New(errcode.PolicyViolation, "Cannot delete topic %s, because mirror %s copies it from another cluster. Promote or fail over the "+
+			"topic first, and exclude it from the mirror so that it is not created again.", topic.Name, entry.Mirror)
+	}
+}
+
+// CheckNewPartitions rejects a client's request to add partitions to a mirror topic that is not promoted. topic may be nil.
+func CheckNewPartitions(im *image.Image, topic *image.Topic) *errcode.Error {
+	if topic == nil {
+		return nil
+	}
+	if entry, found := topicEntry(im, topic.ID); !found || entry.Phase == mirror.Promoted {
+		return nil
+	}
+	return errcode.New(errcode.PolicyViolation, "Cannot add partitions to topic %s, because it is a mirror topic and follows the partition count of its "+
+		"source. Add the partitions in the source cluster, or promote the topic first.", topic.Name)
+}
+
+// Forget returns the records that remove the entries of a topic and of its partitions.
+func Forget(im *image.Image, topic *image.Topic) []record.Message {
+	if !Topics.Has(im, topic.ID) {
+		return nil
+	}
+	return append(forgetPartitions(im, topic), Topics.Delete(topic.ID))
+}
+
+// ReadOnlyTopic returns the first name among the topics that are not promoted, or "" if there is no such topic.
+func (s State) ReadOnlyTopic(im *image.Image) (name string) {
+	for id, entry := range s.Topics {
+		if topic := im.Topic(id); topic != nil && entry.Phase != mirror.Promoted && (name == "" || topic.Name < name) {
+			name = topic.Name
+		}
+	}
+	return name
+}
