@@ -41,7 +41,7 @@ type appendSummary struct {
 	size          int64
 	first, last   kafka.Offset
 	maxTimestamp  int64
-	hasProducerID bool // at least one batch has a producer ID
+	hasProducerID bool // at least one batch has a producer ID or is a producer barrier
 	epoch         kafka.LeaderEpoch
 }
 
@@ -53,7 +53,7 @@ func (r *appendSummary) add(v batch.View) {
 	r.size += int64(v.Size())
 	r.last = v.LastOffset()
 	r.maxTimestamp = max(r.maxTimestamp, v.MaxTimestamp())
-	r.hasProducerID = r.hasProducerID || v.ProducerID() >= 0
+	r.hasProducerID = r.hasProducerID || producer.AffectedBy(v)
 	r.epoch = max(r.epoch, v.Epoch())
 }
 
@@ -198,7 +198,7 @@ func (l *Log) validateProducers(records []byte, o AppendOptions) (earlier produc
 			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
 		}
 		rest = after
-		if v.ProducerID() < 0 {
+		if !producer.AffectedBy(v) {
 			continue
 		}
 		earlier, duplicate, err = l.producers.Add(v, o.TransactionVersion)

@@ -29,6 +29,13 @@ func (l *Log) Producers() []producer.Entry {
 	return l.producers.Entries()
 }
 
+// OpenTransactions returns the producers that have an open transaction, oldest first.
+func (l *Log) OpenTransactions() []producer.Entry {
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	return l.producers.Open()
+}
+
 // ExpireProducers removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
 func (l *Log) ExpireProducers(nowMs int64) int {
 	l.producing.Lock()

@@ -137,7 +137,7 @@ func (l *Log) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
 // foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
 func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State) ([]producer.Completed, error) {
 	v, err := w.View(h)
-	if err != nil || v.ProducerID() < 0 {
+	if err != nil || !producer.AffectedBy(v) {
 		return nil, err
 	}
 	if h.Base < states.End() { // Either this batch or the previous one is corrupt.

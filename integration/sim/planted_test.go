@@ -151,7 +151,7 @@ func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Range(t, 1000)
 	for bug := planted.None + 1; bug < planted.Bugs; bug++ {
-		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.TieredBugs, planted.WALBugs), bug) {
+		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.TieredBugs, planted.WALBugs, planted.MirrorBugs), bug) {
 			continue // the simulator does not exercise these; the models in other packages detect them
 		}
 		t.Run(bug.String(), func(t *testing.T) {

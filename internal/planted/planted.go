@@ -276,6 +276,20 @@ const (
 	WALSkipCheckpointFlush
 	// WALCommitBeforeFlush advances the high watermark before the leader's own flush has completed.
 	WALCommitBeforeFlush
+	// IgnoreProducerBarrier retains the mirrored producers after a promotion, so that they collide with new producers that have the same IDs.
+	IgnoreProducerBarrier
+	// CompactProducerBarrier lets compaction remove a producer barrier, so that a new replica retains the mirrored producers.
+	CompactProducerBarrier
+	// KeepSourceEpochs appends mirrored batches with the source's leader epochs.
+	KeepSourceEpochs
+	// LeaveTransactionsOpen seals a mirrored partition without aborting its open transactions.
+	LeaveTransactionsOpen
+	// TrustSourceHistory continues to mirror after a leader change without comparing the log with the source.
+	TrustSourceHistory
+	// SkipSourceGap skips records that the source has deleted, without an operator's consent.
+	SkipSourceGap
+	// TruncateMirrorAgain applies an operator's truncation to records that were mirrored after it.
+	TruncateMirrorAgain
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -302,6 +316,8 @@ var names = [Bugs]string{
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
 	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
 	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
+	"IgnoreProducerBarrier", "CompactProducerBarrier", "KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
+	"TruncateMirrorAgain",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -325,6 +341,11 @@ var TieredBugs = []Bug{
 
 // WALBugs lists the bugs in group commit, which the simulation of a whole cluster does not run.
 var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALCommitBeforeFlush}
+
+// MirrorBugs lists the bugs in mirroring, which has its own simulation (integration/sim/mirrored).
+var MirrorBugs = []Bug{
+	IgnoreProducerBarrier, CompactProducerBarrier, KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,
+}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

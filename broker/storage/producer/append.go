@@ -15,6 +15,7 @@ type pending struct {
 	index     map[kafka.ProducerID]int // index into updates
 	started   []transaction
 	completed []Completed
+	barrier   bool // the append contains a producer barrier
 }
 
 // update is the state that a producer will have after the append.
@@ -26,7 +27,7 @@ type update struct {
 }
 
 func (p *pending) reset(origin Origin) {
-	p.origin, p.guard = origin, 0
+	p.origin, p.guard, p.barrier = origin, 0, false
 	clear(p.index)
 	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
 }
@@ -35,7 +36,7 @@ func (p *pending) reset(origin Origin) {
 func (s *State) Begin(origin Origin) { s.pending.reset(origin) }
 
 // Add validates one batch of the append against the state and the batches added before it. The batch must have its final offsets. A batch without a
-// producer ID has no effect.
+// producer ID has no effect, unless it is a producer barrier.
 //
 // If a client's batch matches a retained batch, it is a duplicate. Add then returns the original batch, and the append must not be written.
 // transactionVersion comes from the WriteTxnMarkers request and applies only to markers. It is 0 if unknown.
@@ -46,6 +47,9 @@ func (s *State) Begin(origin Origin) { s.pending.reset(origin) }
 func (s *State) Add(v batch.View, transactionVersion int16) (earlier Batch, duplicate bool, err error) {
 	id := v.ProducerID()
 	if id < 0 {
+		if v.Barrier() {
+			s.pending.addBarrier()
+		}
 		return Batch{}, false, nil
 	}
 	if v.Control() {
@@ -80,7 +84,7 @@ func (s *State) update(id kafka.ProducerID) *update {
 		return &p.updates[i]
 	}
 	u := update{unknown: true, Entry: blank(id)}
-	if e := s.producers[id]; e != nil {
+	if e := s.producers[id]; e != nil && (!p.barrier || e.TransactionFirst != kafka.NoOffset) {
 		u = update{Entry: *e, unknown: e.Epoch == NoEpoch}
 	}
 	if p.index == nil {
@@ -157,6 +161,9 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 		s.put(&p.updates[i].Entry)
 		s.dropGuard(&p.updates[i].Entry)
 	}
+	if p.barrier {
+		s.commitBarrier()
+	}
 	for _, t := range p.started {
 		s.start(t)
 	}
@@ -168,6 +175,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 	}
 	s.end = end
 	done := p.completed
+	p.barrier = false
 	clear(p.index)
 	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
 	return done

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
 )
 
@@ -51,6 +52,9 @@ type Filter struct {
 func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 	if err := v.CheckCRC(); err != nil {
 		return dst, err
+	}
+	if v.Barrier() && !planted.Is(planted.CompactProducerBarrier) { // A replica that is built from this log must forget the same producers.
+		return append(dst, v...), nil
 	}
 	discardable, err := f.Transactions.Read(v)
 	if err != nil {

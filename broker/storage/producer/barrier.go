@@ -1,0 +1,43 @@
+package producer
+
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/protocol/batch"
+)
+
+// AffectedBy reports whether a batch changes the producer state.
+func AffectedBy(v batch.View) bool { return v.ProducerID() >= 0 || v.Barrier() }
+
+// addBarrier adds a producer barrier (batch.AppendBarrier) to the append. The batches after it see only the producers with an open transaction.
+func (p *pending) addBarrier() {
+	if planted.Is(planted.IgnoreProducerBarrier) {
+		return
+	}
+	p.barrier = true
+	for i := range p.updates {
+		if u := &p.updates[i]; u.TransactionFirst == kafka.NoOffset {
+			*u = update{Entry: blank(u.ID), unknown: true}
+		}
+	}
+}
+
+// commitBarrier forgets the producers that a barrier in the append has cleared. The append's updates must already be stored.
+func (s *State) commitBarrier() {
+	for id, e := range s.producers {
+		_, updated := s.pending.index[id]
+		if e.TransactionFirst == kafka.NoOffset && (!updated || *e == blank(id)) {
+			delete(s.producers, id)
+			s.idle--
+		}
+	}
+}
+
+// Open returns the producers that have an open transaction, ordered by its first offset.
+func (s *State) Open() []Entry {
+	var all []Entry
+	for _, t := range s.open {
+		all = append(all, *s.producers[t.producer])
+	}
+	return all
+}
