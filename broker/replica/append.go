@@ -22,6 +22,8 @@ type AppendOptions struct {
 	LeaderEpoch kafka.LeaderEpoch
 	// FlushLater leaves the call of Partition.Flush to the caller, so that the appends to several partitions share one fsync.
 	FlushLater bool
+	// EvenIfReadOnly bypasses Config.CheckWritable.
+	EvenIfReadOnly bool
 }
 
 // Append appends complete batches as the leader. It assigns their offsets, their leader epoch and, if the topic is configured for it, their
@@ -93,6 +95,11 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 	l, err := p.leaderCore(o.LeaderEpoch)
 	if err != nil {
 		return kafka.NoEpoch, 0, err
+	}
+	if p.owner.checkWritable != nil && !o.EvenIfReadOnly {
+		if err := p.owner.checkWritable(p.topicID); err != nil {
+			return kafka.NoEpoch, 0, err
+		}
 	}
 	if o.Acks == acksAll && l.UnderMinISR() {
 		return kafka.NoEpoch, 0, errcode.New(errcode.NotEnoughReplicas, "the ISR %v of partition %s is smaller than min.insync.replicas %d",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -113,6 +114,14 @@ func (ps *Partitions) known(tp kafka.TopicPartition) *Partition {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	return ps.hosted[tp]
+}
+
+// LogIfOpen returns the log of a hosted partition, or nil if it is not open. It does no I/O.
+func (ps *Partitions) LogIfOpen(tp kafka.TopicPartition) *storage.Log {
+	if p := ps.known(tp); p != nil {
+		return p.Log()
+	}
+	return nil
 }
 
 // getOpen returns the hosted partition tp and opens it if necessary. It returns nil if tp is not hosted.

@@ -58,6 +58,8 @@ type Config struct {
 	ThrottleWindow quota.Window
 	// Remote reads from remote storage. It is nil if tiered storage is disabled.
 	Remote *reader.Reader
+	// CheckWritable returns a protocol error if a topic is read-only. It must not block, and must know an image before Publish does. It may be nil.
+	CheckWritable func(kafka.TopicID) error
 }
 
 // FaultMonitor is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
@@ -81,6 +83,8 @@ type Partitions struct {
 	logger     *slog.Logger
 	lagMaxMs   int64
 	controller Controller
+
+	checkWritable func(kafka.TopicID) error
 
 	lease          lease
 	faults         FaultMonitor
@@ -132,7 +136,7 @@ func New(c Config) *Partitions {
 		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, started: now, steady: clock.SteadyFrom(now), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
-		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,
+		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, checkWritable: c.CheckWritable,
 		faults:         c.Faults,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
 		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),

@@ -1,0 +1,57 @@
+package replica
+
+import (
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// AppendMirrored appends batches that already have their offsets and the given leader epoch, without validating them against the producer state. It
+// fails unless this broker is the leader in that epoch and has enough in-sync replicas. The caller must call Flush. Errors are protocol errors.
+func (p *Partition) AppendMirrored(records []byte, epoch kafka.LeaderEpoch) error {
+	p.role.RLock()
+	defer p.role.RUnlock()
+	if _, _, err := p.mayAppend(AppendOptions{Acks: acksAll, LeaderEpoch: epoch, EvenIfReadOnly: true}); err != nil {
+		return err
+	}
+	if err := p.checkDiskSpace(producer.Client, len(records)); err != nil {
+		return err
+	}
+	err := appendTo(p.Log(), records, p.owner.clock.Now().UnixMilli())
+	p.mu.Lock()
+	p.appended(p.Log().LogEnd(), len(records), p.owner.nowMs()) // After an error, the first batches may be in the log.
+	p.mu.Unlock()
+	if err != nil {
+		return p.owner.failed(p, err)
+	}
+	return nil
+}
+
+// TruncateMirrored sets aside the leader's records from an offset on, and removes them. The log must have no record of the given epoch, which is the
+// current one. The epoch then starts at the new log end offset, so the followers truncate as they do after an unclean election.
+func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) error {
+	l := p.Log()
+	end := l.LogEnd()
+	// The copy can take a long time, so it is made before the role lock is acquired.
+	if err := p.owner.truncationGuard.preserve(l, to, core.Committed); err != nil {
+		return err
+	}
+	p.role.Lock()
+	defer p.role.Unlock()
+	im := p.owner.image.Load()
+	topic, state := im.Topic(p.topicID), im.Partition(p.topicID, p.name.Partition)
+	if current, leads := p.LeaderEpoch(); !leads || current != epoch || state == nil || state.LeaderEpoch != epoch || l != p.Log() || l.LogEnd() != end {
+		return errcode.New(errcode.NotLeaderOrFollower, "partition %s changed before it could be truncated", p.name)
+	}
+	if err := l.TruncateTo(to); err != nil {
+		return p.owner.failed(p, err)
+	}
+	l.AssignEpochStart(epoch, l.LogEnd())
+	p.owner.moves.markTruncated(p)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.begin(coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+	p.wakeAll()
+	return nil
+}
