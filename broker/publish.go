@@ -40,11 +40,13 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.faults.Publish(c)
 	layers := p.layers(c, im)
 	p.cordon(layers)
+	b.mirroring.Prepare(c, im)
 	if m.Kind == replay.FromSnapshot {
 		b.replicas.PublishSnapshot(c, im)
 	} else {
 		b.replicas.Publish(c, im)
 	}
+	b.mirroring.Apply()
 	if b.remote != nil {
 		b.remote.Publish(c, m.Kind != replay.FromSnapshot)
 	}

@@ -19,6 +19,7 @@ import (
 	"kvorum/broker/coordinator/txn"
 	"kvorum/broker/handler"
 	"kvorum/broker/lifecycle/core"
+	"kvorum/broker/mirroring"
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
@@ -44,6 +45,7 @@ type services struct {
 	ownDisks    []*diskspace.Disk          // the disks whose monitors this broker runs
 	dirs        *logdirs.Dirs
 	replicas    *replica.Partitions
+	mirroring   *mirroring.Service
 	groups      *group.Groups
 	producerIDs *producerid.IDs
 	// transactions is the transaction coordinator. stateLogs holds the runtimes of the transaction, group and share coordinators, by state topic.
@@ -84,12 +86,14 @@ func (b *Broker) openServices() {
 	node, own := b.cfg.Node, b.cfg.Node.Broker
 	self := kafka.BrokerID(node.ID)
 	b.quotas = listener.NewQuotas(quota.Window(node.Quotas))
+	b.mirroring = b.newMirroring()
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Resolver: node.Resolver, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
 		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults, Remote: b.remoteReader,
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
+		CheckWritable: b.mirroring.CheckWritable,
 	})
 	b.openShareStates()
 	b.groups = group.New(group.Config{
@@ -118,7 +122,7 @@ func (b *Broker) openServices() {
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry, Connections: b.connections,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
-		RemoteStatus: b.remoteStatus, Clock: clock.System, Log: b.logger.With("component", "handler"),
+		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
@@ -226,6 +230,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })
+	running.Go(func() { b.mirroring.Run(ctx) })
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })
 	}

@@ -8,6 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// FrameSizeError is the error for a response that is larger than the reader's limit.
+type FrameSizeError struct {
+	Size  int64
+	Limit int
+}
+
+func (e *FrameSizeError) Error() string {
+	return fmt.Sprintf("response size of %d bytes exceeds the limit of %d", e.Size, e.Limit)
+}
+
 // ReadFrame reads the next frame and returns it without its length prefix. It reuses into if the capacity is sufficient, and otherwise allocates a
 // buffer with spare capacity. If into is nil, it allocates exactly the frame size. A frame larger than limit is rejected before its body is read.
 // After an error, the contents of the returned slice are undefined, but it can be passed as into again.
@@ -19,7 +29,7 @@ func ReadFrame(r io.Reader, limit int, into []byte) ([]byte, error) {
 	n := int64(binary.BigEndian.Uint32(size[:]))
 	switch {
 	case n > int64(limit):
-		return into, fmt.Errorf("response size of %d bytes exceeds the limit of %d", n, limit)
+		return into, &FrameSizeError{Size: n, Limit: limit}
 	case into == nil:
 		into = make([]byte, n)
 	case int64(cap(into)) < n:

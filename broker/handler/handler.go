@@ -25,6 +25,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/load"
+	"kvorum/protocol/mirror"
 	"kvorum/protocol/remotestatus"
 )
 
@@ -80,6 +81,8 @@ type Config struct {
 	Problems func() []problem.Problem
 	// RemoteStatus reports on the tiered partitions that this broker leads. If it is nil, there are none.
 	RemoteStatus func() []remotestatus.Partition
+	// DescribeMirrors returns the mirrors with the status of this broker's work on them.
+	DescribeMirrors func(mirror.Query) mirror.Description
 
 	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
 	Authorizer Authorizer
@@ -200,6 +203,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyDescribeMirrors, h.guard(kind, reply(h.describeMirrors)))
 	out.Bind(protocol.KeyAlterMirror, h.guard(kind, h.forward))
 	return out
 }

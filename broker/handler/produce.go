@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/mirroring"
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
@@ -201,11 +202,12 @@ func (p *produceOp) count(in *replica.ProducePartition, r *replica.ProduceResult
 	}
 }
 
-// fail sets the error of a partition. As in Apache Kafka, rejected batches get an error message. The only other error with a message is a full disk.
+// fail sets the error of a partition. As in Apache Kafka, rejected batches get an error message. The only other errors with a message are a full disk and a
+// read-only topic.
 func (p *produceOp) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
 	code, text := errcode.From(err)
 	to.ErrorCode = int16(code)
-	if err == replica.ErrFull {
+	if _, readOnly := errors.AsType[*mirroring.ReadOnlyError](err); readOnly || err == replica.ErrFull {
 		to.ErrorMessage = text
 	}
 	var rejection *batch.Rejection

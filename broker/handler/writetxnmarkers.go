@@ -2,7 +2,9 @@ package handler
 
 import (
 	"context"
+	"errors"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,6 +12,7 @@ import (
 
 	"kvorum/broker/coordinator/group"
 	txncore "kvorum/broker/coordinator/txn/core"
+	"kvorum/broker/mirroring"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
@@ -42,12 +45,13 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Respo
 		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 	}
 	c.Exempt() // sent by coordinators
-	if c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction) {
+	fromCoordinator := c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction)
+	if fromCoordinator {
 		c.AuditOnlyIfDenied()
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(markerCommitTimeout, h.cfg.Broker.MarkerTimeout))
 	defer cancel()
-	writer := markers{Handlers: h, ctx: ctx}
+	writer := markers{Handlers: h, ctx: ctx, fromCoordinator: fromCoordinator}
 	writer.offsets.SetLimit(maxConcurrentTransactions)
 	res := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	res.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
@@ -70,8 +74,9 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Respo
 // markers writes the markers of one request. It appends all of them before it waits for the first.
 type markers struct {
 	*Handlers
-	ctx   context.Context
-	waits []markerWait
+	ctx             context.Context
+	fromCoordinator bool
+	waits           []markerWait
 	// offsets runs the markers for __consumer_offsets, which the group coordinator appends and waits for.
 	offsets errgroup.Group
 }
@@ -132,10 +137,20 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 	}
 	epoch, _ := p.LeaderEpoch()
 	nowMs := w.cfg.Clock.Now().UnixMilli()
-	done, err := p.Append(batch.AppendEndTxn(nil, 0, epoch, nowMs, end), replica.AppendOptions{
+	marker, options := batch.AppendEndTxn(nil, 0, epoch, nowMs, end), replica.AppendOptions{
 		AppendOptions: storage.AppendOptions{Origin: producer.Coordinator, NowMs: nowMs, TransactionVersion: version},
 		Acks:          -1, LeaderEpoch: epoch, FlushLater: true,
-	})
+	}
+	done, err := p.Append(marker, options)
+	// A marker would make a mirror partition diverge from its source, which decides how its transactions end. An error would make the coordinator retry
+	// forever.
+	if readOnly, ok := errors.AsType[*mirroring.ReadOnlyError](err); ok && w.fromCoordinator {
+		if !readOnly.Draining || !slices.ContainsFunc(p.Log().OpenTransactions(), func(e producer.Entry) bool { return e.ID == end.ProducerID }) {
+			return markerWait{partition: p, epoch: epoch}, nil
+		}
+		options.EvenIfReadOnly = true
+		done, err = p.Append(marker, options)
+	}
 	return markerWait{partition: p, upTo: done.Last + 1, epoch: epoch}, err
 }
 

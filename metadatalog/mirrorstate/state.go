@@ -41,7 +41,7 @@ func Read(im *image.Image, previous State) (next State, changed bool) {
 	if !mirrorsChanged && !topicsChanged {
 		return next, false
 	}
-	next.Mirrors, next.Topics = byKey(next.mirrors), byKey(next.topics)
+	next.Mirrors, next.Topics = next.mirrors.Map(), next.topics.Map()
 	next.Invalid = slices.Concat(next.mirrors.Invalid, next.topics.Invalid)
 	for _, invalid := range next.topics.Invalid { // A topic whose entry cannot be decoded stays read-only.
 		if id, err := kafka.ParseUUID(invalid.Name); err == nil {
@@ -49,14 +49,6 @@ func Read(im *image.Image, previous State) (next State, changed bool) {
 		}
 	}
 	return next, true
-}
-
-func byKey[K comparable, V any](c statetable.Contents[K, V]) map[K]V {
-	all := make(map[K]V, len(c.Entries))
-	for _, e := range c.Entries {
-		all[e.Key] = e.Value
-	}
-	return all
 }
 
 // Coordinator returns the broker that synchronizes a mirror, or kafka.NoLeader if no broker is active. Rendezvous hashing changes the result only if that

@@ -131,6 +131,15 @@ func (c Contents[K, V]) Get(key K) (value V, ok bool) {
 	return value, false
 }
 
+// Map returns the entries by key.
+func (c Contents[K, V]) Map() map[K]V {
+	all := make(map[K]V, len(c.Entries))
+	for _, e := range c.Entries {
+		all[e.Key] = e.Value
+	}
+	return all
+}
+
 // Read decodes the table. It reuses the entries of previous that have not changed, and reports whether any has.
 func (t Table[K, V]) Read(im *image.Image, previous Contents[K, V]) (next Contents[K, V], changed bool) {
 	next.source = im.Config(t.Resource())

@@ -1,0 +1,84 @@
+package core
+
+import (
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/protocol/batch"
+	"kvorum/protocol/mirror"
+)
+
+// noCoordinator is the coordinator epoch of the abort markers that a mirror writes. No transaction coordinator has it.
+const noCoordinator = -1
+
+func appendAbort(dst []byte, at kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, e producer.Entry) []byte {
+	return batch.AppendEndTxn(dst, at, epoch, timestampMs, batch.EndTxn{ProducerID: e.ID, ProducerEpoch: e.Epoch, CoordinatorEpoch: noCoordinator})
+}
+
+// Seal returns the batches that the log still lacks before it can accept producers: an abort marker for each open transaction, and a producer barrier.
+// sinceMs is when the sealing of the topic began. The batches carry it as their timestamp, which tells them from mirrored ones, so that any later leader
+// can continue. A log that has never had a record needs nothing.
+func Seal(l Log, epoch kafka.LeaderEpoch, sinceMs int64) ([]byte, error) {
+	end := l.LogEnd()
+	last, err := batchBefore(l, end)
+	if err != nil || end == 0 || last != nil && last.Barrier() && last.BaseTimestamp() == sinceMs {
+		return nil, err
+	}
+	var records []byte
+	if !planted.Is(planted.LeaveTransactionsOpen) {
+		for _, e := range l.OpenTransactions() {
+			records = appendAbort(records, end, epoch, sinceMs, e)
+			end++
+		}
+	}
+	return batch.AppendBarrier(records, end, epoch, sinceMs), nil
+}
+
+// StopPointOf returns where the mirrored records of a sealed log end. It leaves SourceEndOffset unknown.
+func StopPointOf(l Log, sinceMs int64) (mirror.StopPoint, error) {
+	stop := mirror.StopPoint{EndOffset: l.LogEnd(), TimestampMs: -1, SourceEndOffset: kafka.NoOffset}
+	for {
+		v, err := batchBefore(l, stop.EndOffset)
+		if err != nil {
+			return stop, err
+		}
+		if v == nil {
+			break
+		}
+		if !isPartOfSeal(v, sinceMs) {
+			stop.TimestampMs = v.MaxTimestamp()
+			break
+		}
+		stop.EndOffset--
+	}
+	aborted, err := l.AbortedFrom(stop.EndOffset)
+	stop.AbortedCount, stop.Aborted = len(aborted), aborted[:min(len(aborted), mirror.MaxAbortedListed)]
+	return stop, err
+}
+
+func isPartOfSeal(v batch.View, sinceMs int64) bool {
+	marker, isMarker, _ := v.EndTxn() // The log has validated its markers.
+	return v.BaseTimestamp() == sinceMs && (v.Barrier() || isMarker && marker.CoordinatorEpoch == noCoordinator)
+}
+
+// batchBefore returns the batch that ends at an offset, or nil if the local log has none.
+func batchBefore(l Log, end kafka.Offset) (batch.View, error) {
+	if end <= l.LocalStart() {
+		return nil, nil
+	}
+	v, err := l.Batch(end - 1)
+	if err != nil || v == nil || v.EndOffset() != end {
+		return nil, err
+	}
+	return v, nil
+}
+
+// MustTruncate reports whether the log still has records that an operator has asked to remove. t may be nil. A leader truncates before it appends
+// anything, so the first record from the offset on tells whether some leader has already done so.
+func MustTruncate(l Log, t *mirror.Truncation) bool {
+	if t == nil {
+		return false
+	}
+	first := max(t.Offset, l.LocalStart())
+	return first < l.LogEnd() && (l.EpochAt(first) < t.LeaderEpoch || planted.Is(planted.TruncateMirrorAgain))
+}

@@ -1,0 +1,57 @@
+package mirroring
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/statetable"
+	"kvorum/protocol/mirror"
+)
+
+// Describe returns the mirrors in this broker's metadata, with the status of the partitions that it leads. It does no I/O.
+func (s *Service) Describe(q mirror.Query) mirror.Description {
+	latest, led, now := s.applied.Load(), s.led.Load(), time.Now()
+	topics := map[string][]mirror.TopicStatus{}
+	for id, t := range latest.Topics {
+		if topic := latest.image.Topic(id); topic != nil && (q.Mirror == "" || q.Mirror == t.Mirror) {
+			topics[t.Mirror] = append(topics[t.Mirror], s.describeTopic(latest, led, topic, now))
+		}
+	}
+	d := mirror.Description{Broker: s.cfg.Self, MetadataOffset: latest.image.At().Offset, Mirrors: []mirror.MirrorStatus{}}
+	for _, name := range slices.Sorted(maps.Keys(latest.Mirrors)) {
+		if q.Mirror != "" && q.Mirror != name {
+			continue
+		}
+		slices.SortFunc(topics[name], func(a, b mirror.TopicStatus) int { return cmp.Compare(a.Name, b.Name) })
+		m := mirror.MirrorStatus{Name: name, Mirror: latest.Mirrors[name], Coordinator: mirrorstate.Coordinator(latest.image, name), TopicStatuses: topics[name]}
+		if bytes := led.bytes[name]; bytes != nil {
+			m.BrokerBytes = bytes.Load()
+		}
+		d.Mirrors = append(d.Mirrors, m)
+	}
+	return d
+}
+
+func (s *Service) describeTopic(latest *snapshot, led *ledPartitions, topic *image.Topic, now time.Time) mirror.TopicStatus {
+	t := mirror.TopicStatus{Name: topic.Name, Topic: latest.Topics[topic.ID], PartitionCount: topic.PartitionCount()}
+	for id := range kafka.PartitionID(t.PartitionCount) {
+		key := statetable.Partition{Topic: topic.ID, Partition: id}
+		if stop := latest.partitions[key].Stop; stop != nil {
+			if t.Stops == nil {
+				t.Stops = map[kafka.PartitionID]mirror.StopPoint{}
+			}
+			t.Stops[id] = *stop
+			continue
+		}
+		// The loop may not have reached this image yet. A status from before a resume or a new leader epoch would be misleading.
+		if p := led.partitions[key]; p != nil && p.assignment == latest.assignment(topic, id) {
+			t.Partitions = append(t.Partitions, p.progress.load().status(p.assignment, s.cfg.OpenLog(p.name), now))
+		}
+	}
+	return t
+}

@@ -1,0 +1,256 @@
+package mirroring
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/mirroring/core"
+	"kvorum/broker/mirroring/source"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/security/link"
+)
+
+const (
+	// maxResponseBytes limits one fetch. A connection carries one request at a time, so only large responses fill a link with a long round trip.
+	maxResponseBytes = 48 << 20
+	// responseBudget is divided among the fetchers of a broker, each of which retains a buffer for its largest response.
+	responseBudget = 256 << 20
+	// maxWait is how long the source may hold a fetch. A new partition waits for that fetch to end.
+	maxWait = 500 * time.Millisecond
+	// heldWait is the interval at which a fetcher checks whether the followers of a partition have caught up.
+	heldWait = 5 * time.Millisecond
+	// sweepInterval is how often a fetcher visits the partitions that have had no response.
+	sweepInterval = time.Second
+	// maxThrottle limits the delay that a source can demand with one response.
+	maxThrottle = time.Minute
+)
+
+// fetcher fetches partitions of one mirror from one source broker, over one connection. Its loop owns all fields except routes.
+type fetcher struct {
+	router *router
+	leader kafka.Endpoint
+	routes mailbox[[]*route]
+	stop   context.CancelFunc
+
+	conn    *link.Conn // nil if there is no connection
+	retry   backoff
+	session session
+	states  map[kafka.TopicPartition]*fetchState
+	// names maps the source's topic IDs to names. byName is true if some topic has no ID.
+	names  map[kafka.TopicID]string
+	byName bool
+	// queue lists the partitions whose position may differ from the one in the session.
+	queue []*fetchState
+	// alone is the suspect that the current request is for, if any. It is cleared of suspicion if the request is from its log end offset and succeeds.
+	alone      *fetchState
+	aloneAtEnd bool
+	// respondedAt is when the source last responded to a fetch without a delay by its quota, and throttledAt when it last demanded one.
+	respondedAt, throttledAt, throttledUntil, sweptAt time.Time
+}
+
+func startFetcher(ctx context.Context, r *router, leader kafka.Endpoint) *fetcher {
+	f := &fetcher{router: r, leader: leader, routes: newMailbox[[]*route]()}
+	ctx, f.stop = context.WithCancel(ctx)
+	r.running.Go(func() { f.run(ctx) })
+	return f
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	f.router.fetcherCount.Add(1)
+	defer f.router.fetcherCount.Add(-1)
+	defer f.disconnect()
+	for ctx.Err() == nil {
+		select {
+		case routes := <-f.routes:
+			f.assign(routes)
+		default:
+		}
+		idle, err := f.exchange(ctx)
+		if err != nil && ctx.Err() == nil {
+			idle = f.recover(err)
+		}
+		if idle > 0 {
+			f.sleep(ctx, idle)
+		}
+	}
+}
+
+// sleep waits for a duration or for new routes.
+func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case routes := <-f.routes:
+		f.assign(routes)
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// assign replaces the routes. Any change starts a new session, in which the source responds for every partition.
+func (f *fetcher) assign(routes []*route) {
+	states, changed := make(map[kafka.TopicPartition]*fetchState, len(routes)), len(routes) != len(f.states)
+	f.names, f.byName = map[kafka.TopicID]string{}, false
+	for _, r := range routes {
+		s := f.states[r.partition.name]
+		if s == nil || s.route != r {
+			s, changed = &fetchState{route: r}, true
+		}
+		states[r.partition.name], f.names[r.topicID], f.byName = s, r.partition.name.Topic, f.byName || r.topicID.IsZero()
+	}
+	if f.states = states; changed {
+		f.resetSession()
+	}
+}
+
+// resetSession makes the next request a full one, which replaces the session. The order of the partitions varies, so that a source without sessions
+// does not always fill its response with the same ones.
+func (f *fetcher) resetSession() {
+	f.session, f.queue = session{id: f.session.id}, f.queue[:0]
+	for _, s := range f.states {
+		s.sent, s.queued = core.Request{}, false
+		f.enqueue(s)
+	}
+}
+
+func (f *fetcher) enqueue(s *fetchState) {
+	if !s.queued {
+		s.queued, f.queue = true, append(f.queue, s)
+	}
+}
+
+// postpone delays a partition after an error.
+func (f *fetcher) postpone(s *fetchState) {
+	s.notBefore = time.Now().Add(s.retry.next())
+	f.enqueue(s)
+}
+
+// exchange sends the next requests and handles their responses. If there is nothing to send, it returns how long to wait.
+func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) {
+	now := time.Now()
+	if now.Sub(f.sweptAt) >= sweepInterval {
+		f.sweep(now)
+	}
+	limited, maxBytes := f.router.bandwidth.allow(int32(min(responseBudget/f.router.fetcherCount.Load(), maxResponseBytes)), now)
+	if delay := max(limited, f.throttledUntil.Sub(now)); delay > 0 {
+		return min(delay, sweepInterval), nil
+	}
+	locate, wait := f.plan(now)
+	if f.session.size == 0 {
+		f.session = session{id: f.session.id} // The source still has the partitions that were removed.
+		if len(locate) == 0 {
+			return wait, nil
+		}
+	}
+	if f.conn == nil {
+		if f.conn, err = f.router.cluster.Dial(ctx, f.leader); err != nil {
+			return 0, err
+		}
+	}
+	if len(locate) > 0 {
+		if err := f.locate(ctx, locate); err != nil || f.session.size == 0 {
+			return 0, err
+		}
+		wait = 0
+	}
+	resp, err := f.send(ctx, f.session.request(wait, maxBytes, f.byName))
+	if err != nil {
+		return 0, err
+	}
+	return 0, f.handleFetch(resp.(*kmsg.FetchResponse))
+}
+
+// sweep confirms the partitions that the source has left out of its responses because they have not changed, and plans them again in case their logs have.
+func (f *fetcher) sweep(now time.Time) {
+	f.sweptAt = now
+	for _, s := range f.states {
+		if s.sent.Kind == core.Fetch {
+			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt, f.throttledAt)
+		}
+		f.enqueue(s)
+	}
+}
+
+// plan updates the session with the positions of the queued partitions. It returns the partitions that need the source's offsets, and the time until a
+// queued partition is due.
+func (f *fetcher) plan(now time.Time) (locate []*fetchState, wait time.Duration) {
+	queue := f.queue
+	f.queue, f.alone, wait = nil, nil, maxWait
+	for _, s := range queue {
+		var next plan
+		if s.queued = false; now.After(s.notBefore) {
+			var ok bool
+			if next, ok = s.partition.next(s.route); !ok {
+				f.postpone(s)
+			}
+		}
+		switch {
+		case !now.After(s.notBefore):
+			f.enqueue(s)
+			wait = min(wait, max(s.notBefore.Sub(now), time.Millisecond))
+		case next.held || next.unsettled:
+			f.enqueue(s)
+			wait = min(wait, heldWait)
+		}
+		if next.Kind == core.ListOffsets {
+			locate = append(locate, s)
+		}
+		if next.Kind != core.Fetch || next.held {
+			next.Request = core.Request{}
+		} else if s.suspect && f.alone == nil {
+			f.alone, f.aloneAtEnd = s, next.following
+		}
+		f.session.set(s, next.Request)
+	}
+	if f.alone != nil {
+		request := f.alone.sent
+		f.resetSession()
+		f.session.set(f.alone, request)
+		wait = 0
+	}
+	return locate, wait
+}
+
+func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := clock.WithIdleTimeout(ctx, source.RequestTimeout)
+	defer cancel()
+	resp, err := f.conn.Do(ctx, req)
+	if err != nil {
+		return nil, f.router.cluster.Redact(err)
+	}
+	return resp, nil
+}
+
+// recover handles an error that affects the whole connection, and returns how long to wait.
+func (f *fetcher) recover(cause error) time.Duration {
+	// The size of a response does not tell which partition has the oversized batch, so each partition is fetched alone until that one is found.
+	_, tooLarge := errors.AsType[*protocol.FrameSizeError](cause)
+	if tooLarge && f.alone != nil {
+		f.alone.suspect = false
+		f.alone.partition.apply(f.alone.route, func(c *core.Partition, _ core.Log) { c.RejectBatch(cause) })
+	}
+	for _, s := range f.states {
+		if tooLarge {
+			s.suspect = s.suspect || f.alone == nil && s.sent.Kind == core.Fetch
+			s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.Interrupt() })
+		} else {
+			s.partition.fail(s.route, cause)
+		}
+	}
+	f.disconnect()
+	f.resetSession()
+	f.router.refresh()
+	return f.retry.next()
+}
+
+func (f *fetcher) disconnect() {
+	if f.conn != nil {
+		f.conn.Close()
+		f.conn = nil
+	}
+}

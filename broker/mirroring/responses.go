@@ -1,0 +1,162 @@
+package mirroring
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/mirroring/core"
+	"kvorum/broker/replica"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// The timestamps with which ListOffsets requests the log start offset and the high watermark.
+const (
+	earliestTimestamp = -2
+	latestTimestamp   = -1
+)
+
+// handleFetch applies a Fetch response to the partitions.
+func (f *fetcher) handleFetch(resp *kmsg.FetchResponse) error {
+	now := time.Now()
+	if resp.ThrottleMillis > 0 {
+		f.throttledAt, f.throttledUntil = now, now.Add(min(time.Duration(resp.ThrottleMillis)*time.Millisecond, maxThrottle))
+	}
+	switch code := errcode.Code(resp.ErrorCode); {
+	case code == errcode.None:
+	case f.session.epoch > 0 && (code == errcode.FetchSessionIDNotFound || code == errcode.InvalidFetchSessionEpoch):
+		f.resetSession()
+		return nil
+	default:
+		return sourceError(code)
+	}
+	f.retry.reset()
+	if resp.ThrottleMillis <= 0 { // A throttled response omits partitions that have changed.
+		f.respondedAt = now
+		if f.alone != nil && f.aloneAtEnd {
+			f.alone.suspect = false
+		}
+	}
+	appended, bytes := map[*fetchState]*replica.Partition{}, 0
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		if resp.Version > lastVersionByName {
+			t.Topic = f.names[t.TopicID]
+		}
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			bytes += len(p.RecordBatches)
+			if s := f.states[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && s.sent.Kind == core.Fetch {
+				if local := f.handlePartition(s, p); local != nil {
+					appended[s] = local
+				}
+			}
+		}
+	}
+	f.router.bandwidth.spend(bytes, now)
+	for s, local := range appended { // After all appends, so that the partitions share an fsync.
+		if err := local.Flush(); err != nil {
+			s.partition.fail(s.route, err)
+		}
+	}
+	if f.session.advance(resp.SessionID); resp.SessionID == 0 {
+		f.resetSession()
+	}
+	return nil
+}
+
+// handlePartition applies one partition of a Fetch response. It returns the replica if it has appended records.
+func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicPartition) *replica.Partition {
+	f.enqueue(s)
+	switch code := errcode.Code(p.ErrorCode); code {
+	case errcode.None:
+	case errcode.OffsetOutOfRange:
+		s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.OutOfRange() })
+		f.postpone(s)
+		return nil
+	case errcode.CorruptMessage:
+		s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.RejectBatch(sourceError(code)) })
+		return nil
+	default:
+		f.reject(s, code)
+		return nil
+	}
+	local, ok := s.partition.fetched(s.route, s.sent, core.Response{
+		LogStart: kafka.Offset(p.LogStartOffset), HighWatermark: kafka.Offset(p.HighWatermark), DivergingEnd: kafka.Offset(p.DivergingEpoch.EndOffset),
+		Records: p.RecordBatches,
+	})
+	if ok {
+		s.retry.reset()
+	} else {
+		f.postpone(s)
+	}
+	return local
+}
+
+// reject handles an error that the source has returned for a partition.
+func (f *fetcher) reject(s *fetchState, code errcode.Code) {
+	s.partition.fail(s.route, sourceError(code))
+	f.postpone(s)
+	f.router.refresh()
+}
+
+// locate requests the source's log start offsets and high watermarks of some partitions.
+func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
+	starts, err := f.listOffsets(ctx, states, earliestTimestamp)
+	if err != nil {
+		return err
+	}
+	ends, err := f.listOffsets(ctx, states, latestTimestamp)
+	if err != nil {
+		return err
+	}
+	for _, s := range states {
+		start, end := starts[s.partition.name], ends[s.partition.name]
+		switch {
+		case start == nil || end == nil:
+			f.reject(s, errcode.UnknownTopicOrPartition)
+		case start.ErrorCode != 0:
+			f.reject(s, errcode.Code(start.ErrorCode))
+		case end.ErrorCode != 0:
+			f.reject(s, errcode.Code(end.ErrorCode))
+		case start.Offset < 0 || end.Offset < start.Offset:
+			f.reject(s, errcode.OffsetNotAvailable)
+		default:
+			s.partition.apply(s.route, func(c *core.Partition, l core.Log) {
+				c.HandleOffsets(l, kafka.Offset(start.Offset), kafka.Offset(end.Offset))
+			})
+			f.enqueue(s)
+		}
+	}
+	return nil
+}
+
+func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timestamp int64) (map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = -1
+	topics := map[string]int{}
+	for _, s := range states {
+		name := s.partition.name
+		if _, found := topics[name.Topic]; !found {
+			topics[name.Topic] = len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
+		}
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(name.Partition), int32(s.epoch), timestamp
+		t := &req.Topics[topics[name.Topic]]
+		t.Partitions = append(t.Partitions, p)
+	}
+	resp, err := f.send(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	found := map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition{}
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for i := range t.Partitions {
+			found[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(t.Partitions[i].Partition)}] = &t.Partitions[i]
+		}
+	}
+	return found, nil
+}
