@@ -50,7 +50,7 @@ func (d *decision) alter(c mirror.Change) *errcode.Error {
 }
 
 func (d *decision) create(c mirror.Change) *errcode.Error {
-	if err := checkName(d.name); err != nil {
+	if err := CheckName(d.name); err != nil {
 		return err
 	}
 	switch stored := d.Image.Config(Mirrors.Resource()); {

@@ -22,7 +22,7 @@ func Report(in Input, r mirror.Report) ([]record.Message, mirror.ReportResult, *
 		if err != nil {
 			return nil, result, err
 		}
-		selects := topicSelector(m.Settings)
+		selects := Selector(m.Topics, m.ExcludeTopics)
 		for _, source := range r.Topics {
 			if d.Image.TopicByName(source.Name) == nil {
 				err = d.createTopic(m, selects, source)

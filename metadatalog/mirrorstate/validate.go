@@ -124,6 +124,21 @@ func ReadReport(document []byte) (mirror.Report, *errcode.Error) {
 	return r, checkDistinct(r.Topics)
 }
 
+// ReadSyncRequest decodes a SyncMirror request.
+func ReadSyncRequest(subject string, document []byte) (mirror.SyncRequest, *errcode.Error) {
+	var r mirror.SyncRequest
+	if err := decode("SyncMirror", document, &r); err != nil {
+		return r, err
+	}
+	switch {
+	case subject != r.Subject():
+		return r, invalid("The subject of the SyncMirror request does not match its document.")
+	case len(r.Topics) > mirror.MaxTopics:
+		return r, invalid("A SyncMirror request can list at most %d topics.", mirror.MaxTopics)
+	}
+	return r, nil
+}
+
 func checkDistinct(topics []mirror.SourceTopic) *errcode.Error {
 	seen := make(map[string]bool, len(topics))
 	for _, t := range topics {
@@ -135,7 +150,8 @@ func checkDistinct(topics []mirror.SourceTopic) *errcode.Error {
 	return nil
 }
 
-func checkName(name string) *errcode.Error {
+// CheckName returns INVALID_REQUEST if name cannot be the name of a mirror.
+func CheckName(name string) *errcode.Error {
 	if len(name) > maxNameBytes || !validName.MatchString(name) {
 		return invalid("Invalid mirror name %.80q. Use at most %d letters, digits, '.', '_' and '-', and start with a letter or a digit.", name, maxNameBytes)
 	}
@@ -213,10 +229,10 @@ func expandedSize(r *syntax.Regexp) int {
 	return min(size*max(1, r.Min, r.Max), maxPatternSize+1)
 }
 
-// topicSelector returns the predicate for the topics that the settings select. Invalid patterns select nothing.
-func topicSelector(s mirror.Settings) func(name string) bool {
-	include, includeErr := compile(s.Topics)
-	exclude, excludeErr := compile(s.ExcludeTopics)
+// Selector returns the predicate for the names that match pattern and do not match excluded. Invalid patterns select nothing.
+func Selector(pattern, excluded string) func(name string) bool {
+	include, includeErr := compile(pattern)
+	exclude, excludeErr := compile(excluded)
 	return func(name string) bool {
 		return includeErr == nil && excludeErr == nil && include.MatchString(name) && !exclude.MatchString(name)
 	}
