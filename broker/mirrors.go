@@ -21,5 +21,9 @@ func (b *Broker) newMirroring() *mirroring.Service {
 
 // describeMirrors returns the mirrors with the status of this broker's work on them. It does not block.
 func (b *Broker) describeMirrors(q mirror.Query) mirror.Description {
-	return b.mirroring.Describe(q)
+	d := b.mirroring.Describe(q)
+	for i := range d.Mirrors {
+		d.Mirrors[i].Sync = b.mirrorSync.Status(d.Mirrors[i].Name)
+	}
+	return d
 }

@@ -20,6 +20,7 @@ import (
 	"kvorum/broker/handler"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/mirroring"
+	"kvorum/broker/mirroring/syncer"
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
@@ -46,6 +47,7 @@ type services struct {
 	dirs        *logdirs.Dirs
 	replicas    *replica.Partitions
 	mirroring   *mirroring.Service
+	mirrorSync  *syncer.Syncer
 	groups      *group.Groups
 	producerIDs *producerid.IDs
 	// transactions is the transaction coordinator. stateLogs holds the runtimes of the transaction, group and share coordinators, by state topic.
@@ -110,6 +112,7 @@ func (b *Broker) openServices() {
 	}
 	b.autoCreate = newAutoCreate(b.forwarding, node, b.visible, b.logger)
 	b.openShares()
+	b.mirrorSync = b.newMirrorSync()
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
@@ -122,7 +125,8 @@ func (b *Broker) openServices() {
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry, Connections: b.connections,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
-		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, Clock: clock.System, Log: b.logger.With("component", "handler"),
+		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, MirrorSync: b.mirrorSync,
+		Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
@@ -231,6 +235,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })
 	running.Go(func() { b.mirroring.Run(ctx) })
+	running.Go(func() { b.runMirrorSync(ctx) })
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })
 	}

@@ -83,6 +83,7 @@ type Config struct {
 	RemoteStatus func() []remotestatus.Partition
 	// DescribeMirrors returns the mirrors with the status of this broker's work on them.
 	DescribeMirrors func(mirror.Query) mirror.Description
+	MirrorSync      MirrorSync
 
 	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
 	Authorizer Authorizer
@@ -204,6 +205,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeMirrors, h.guard(kind, reply(h.describeMirrors)))
+	out.Bind(protocol.KeySyncMirror, h.guard(kind, reply(h.syncMirror)))
 	out.Bind(protocol.KeyAlterMirror, h.guard(kind, h.forward))
 	return out
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 	"kvorum/security/link"
@@ -41,8 +40,6 @@ type Config struct {
 	Credentials mirror.Credentials
 	// Static holds the broker's static configs, whose config providers resolve the placeholders in Credentials.
 	Static map[string]string
-	// Resolver is not used.
-	Resolver *config.Resolver
 }
 
 // Cluster opens connections to the brokers of a source cluster. It is safe for concurrent use.

@@ -1,0 +1,36 @@
+package handler
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/metadatalog/mirrorstate"
+	"kvorum/protocol"
+	"kvorum/protocol/mirror"
+)
+
+// MirrorSync contacts the source of a mirror. It is implemented by syncer.Syncer.
+type MirrorSync interface {
+	Sync(context.Context, mirror.SyncRequest) (mirror.SyncResult, error)
+}
+
+// syncMirror handles a kvorum-specific request. It synchronizes a mirror with its source immediately, or checks the source of a planned mirror.
+func (h *Handlers) syncMirror(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
+	q, invalid := mirrorstate.ReadSyncRequest(req.Subject, req.Document)
+	if invalid != nil {
+		return protocol.Failure(c.Request.Request, invalid)
+	}
+	endWait := c.beginWait()
+	result, err := h.cfg.MirrorSync.Sync(ctx, q)
+	endWait()
+	res := req.ResponseKind().(*protocol.DocumentResponse)
+	if err == nil {
+		res.Document, err = json.Marshal(result)
+	}
+	if err != nil {
+		return protocol.Failure(c.Request.Request, err)
+	}
+	return res
+}

@@ -1,0 +1,140 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/mirror"
+)
+
+// MaxACLs limits the ACLs that a mirror maintains at the destination.
+const MaxACLs = 50_000
+
+// wildcard is the literal name that matches every resource, and the host that matches every client.
+const wildcard = "*"
+
+// Resource is a topic or a group.
+type Resource struct {
+	Type kmsg.ACLResourceType
+	Name string
+}
+
+// Rule is the part of an ACL that does not depend on the resource.
+type Rule struct {
+	Principal, Host string
+	Operation       kmsg.ACLOperation
+	Permission      kmsg.ACLPermissionType
+}
+
+// Denies reports whether the rule is a DENY rule.
+func (r Rule) Denies() bool { return r.Permission == kmsg.ACLPermissionTypeDeny }
+
+// String formats the rule for a message.
+func (r Rule) String() string {
+	return fmt.Sprintf("%s %s %s from host %s", r.Permission, quote(r.Principal), r.Operation, quote(r.Host))
+}
+
+// ACL is a rule for a literal name or a prefix.
+type ACL struct {
+	Resource
+	Prefixed bool
+	Rule
+}
+
+// denyWrites is the rule that a promotion puts on a source topic to stop its producers. A copy would stop them at the destination too.
+var denyWrites = Rule{"User:*", wildcard, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny}
+
+// aclIndex holds rules by their literal name or their prefix.
+type aclIndex struct{ literal, prefixed map[Resource][]Rule }
+
+func indexACLs(acls []ACL) aclIndex {
+	x := aclIndex{map[Resource][]Rule{}, map[Resource][]Rule{}}
+	for _, a := range acls {
+		switch {
+		case a.Prefixed:
+			x.prefixed[a.Resource] = append(x.prefixed[a.Resource], a.Rule)
+		case a.Type != kmsg.ACLResourceTypeTopic || a.Name == wildcard || a.Rule != denyWrites:
+			x.literal[a.Resource] = append(x.literal[a.Resource], a.Rule)
+		}
+	}
+	return x
+}
+
+// applying returns the rules that apply to a resource.
+func (x aclIndex) applying(r Resource) map[Rule]bool {
+	rules := map[Rule]bool{}
+	add := func(more []Rule) {
+		for _, rule := range more {
+			rules[rule] = true
+		}
+	}
+	add(x.literal[r])
+	add(x.literal[Resource{r.Type, wildcard}])
+	for n := 1; n <= len(r.Name) && len(x.prefixed) > 0; n++ {
+		add(x.prefixed[Resource{r.Type, r.Name[:n]}])
+	}
+	return rules
+}
+
+// PlanACLs returns the ACLs to create at the destination. Each source ACL that applies to one of the resources becomes a literal ACL on that resource,
+// so that a prefix or a wildcard never grants access to an unrelated topic or group. The caller must create the DENY ACLs of a resource first.
+//
+// No ACL is ever deleted, because a copy cannot be distinguished from an ACL that an operator has created. An ACL that the source lacks is a finding.
+func PlanACLs(resources []Resource, source, destination []ACL, findings *Findings) []ACL {
+	from, to := indexACLs(source), indexACLs(destination)
+	existing := make(map[ACL]bool, len(destination))
+	for _, a := range destination {
+		existing[a] = true
+	}
+	var create []ACL
+	total := 0
+	for i, r := range resources {
+		if r.Name == wildcard { // A group can have this name, but an ACL for it would apply to all groups.
+			continue
+		}
+		wanted := from.applying(r)
+		if total += len(wanted); total > MaxACLs {
+			findings.Add(mirror.ACLNotCopied, "", "The ACLs of %d topics and groups are not copied, because a mirror copies at most %d ACLs. "+
+				"Create prefixed ACLs in this cluster instead.", len(resources)-i, MaxACLs)
+			break
+		}
+		for _, rule := range slices.SortedFunc(maps.Keys(wanted), compareRules) {
+			if a := (ACL{Resource: r, Rule: rule}); !existing[a] {
+				create = append(create, a)
+			}
+		}
+		var extra []string
+		for _, rule := range to.literal[r] {
+			if !wanted[rule] {
+				extra = append(extra, rule.String())
+			}
+		}
+		if len(extra) > 0 {
+			slices.Sort(extra)
+			findings.Add(mirror.ACLNotAtSource, r.Topic(), "This cluster has ACLs on %s that the source does not have: %s. If they were revoked at the source, "+
+				"delete them here.", r, enumerate(extra))
+		}
+	}
+	return create
+}
+
+func compareRules(a, b Rule) int {
+	return cmp.Or(cmp.Compare(a.Permission, b.Permission), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
+		cmp.Compare(a.Operation, b.Operation))
+}
+
+// Topic returns the name of a topic, and is empty for a group.
+func (r Resource) Topic() string {
+	if r.Type != kmsg.ACLResourceTypeTopic {
+		return ""
+	}
+	return r.Name
+}
+
+// String formats the resource for a message.
+func (r Resource) String() string { return strings.ToLower(r.Type.String()) + " " + quote(r.Name) }

@@ -1,0 +1,141 @@
+package core
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
+)
+
+// Offset is a committed offset.
+type Offset struct {
+	Offset   kafka.Offset
+	Metadata string
+	// HasEpoch is true if the offset was committed with a leader epoch, which a mirror never does.
+	HasEpoch bool
+}
+
+// Offsets holds the committed offsets of one group.
+type Offsets map[kafka.TopicPartition]Offset
+
+// Topics returns the sorted names of the topics in o.
+func (o Offsets) Topics() []string {
+	names := map[string]bool{}
+	for tp := range o {
+		names[tp.Topic] = true
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// Ledger remembers the offsets that this coordinator has committed, by group. It distinguishes them from the progress of the destination's consumers.
+//
+// A new coordinator starts with an empty ledger. It commits an offset that equals the source's once more, which also restarts that offset's retention.
+type Ledger map[string]Commits
+
+// Commits holds the latest commit of each partition of a group.
+type Commits map[kafka.TopicPartition]ledgerEntry
+
+type ledgerEntry struct {
+	offset Offset
+	at     time.Time
+}
+
+// Record notes a successful commit.
+func (l Ledger) Record(group string, tp kafka.TopicPartition, offset Offset, now time.Time) {
+	if l[group] == nil {
+		l[group] = Commits{}
+	}
+	l[group][tp] = ledgerEntry{offset, now}
+}
+
+// GroupState is a group as both clusters have reported it.
+type GroupState struct {
+	Name                string
+	Source, Destination Offsets
+	// HasMembers is true if the group has members at the destination.
+	HasMembers bool
+}
+
+// GroupPlan is the decision for one group.
+type GroupPlan struct {
+	Commit  Offsets
+	Clamped int
+	// Skipped is why some offsets are not copied, or empty.
+	Skipped string
+	// Incomplete is true if an offset could not be decided, and a later attempt may succeed.
+	Incomplete bool
+}
+
+// Plan decides which offsets to commit. ends holds the destination's high watermarks. They must have been read after the destination's offsets, so that
+// the progress of a consumer is never beyond them. An unchanged offset is committed again if its last commit was before refreshBefore.
+func (l Ledger) Plan(g GroupState, ends map[kafka.TopicPartition]kafka.Offset, refreshBefore time.Time) GroupPlan {
+	plan := GroupPlan{Commit: Offsets{}}
+	if g.HasMembers {
+		plan.Skipped = HasMembers
+		return plan
+	}
+	maps.DeleteFunc(l[g.Name], func(tp kafka.TopicPartition, e ledgerEntry) bool {
+		current, exists := g.Destination[tp]
+		return !exists || current != e.offset
+	})
+	var ahead, unknown []kafka.TopicPartition
+	for tp, from := range g.Source {
+		end, known := ends[tp]
+		if !known {
+			unknown = append(unknown, tp)
+			continue
+		}
+		target := Offset{Offset: min(from.Offset, end), Metadata: from.Metadata}
+		if from.Offset > end {
+			plan.Clamped++
+		}
+		current, exists := g.Destination[tp]
+		entry, ours := l[g.Name][tp]
+		switch {
+		case !exists, current.Offset < target.Offset, current.Offset > end:
+		case current.Offset > target.Offset && !ours:
+			ahead = append(ahead, tp)
+			continue
+		case current.HasEpoch, ours && current == target && !entry.at.Before(refreshBefore):
+			continue
+		}
+		plan.Commit[tp] = target
+	}
+	switch {
+	case len(unknown) > 0:
+		plan.Incomplete = true
+		plan.Skipped = fmt.Sprintf("the end offset of %s in this cluster is unknown", describePartitions(unknown))
+	case len(ahead) > 0:
+		plan.Skipped = fmt.Sprintf("the group is further ahead in this cluster than at the source in %s; to follow the source, delete its offsets here",
+			describePartitions(ahead))
+	}
+	return plan
+}
+
+// HasMembers is why a group with members at the destination is skipped.
+const HasMembers = "the group has members in this cluster"
+
+func describePartitions(partitions []kafka.TopicPartition) string {
+	slices.SortFunc(partitions, kafka.TopicPartition.Compare)
+	names := make([]string, len(partitions))
+	for i, tp := range partitions {
+		names[i] = tp.String()
+	}
+	return enumerate(names)
+}
+
+// DeniedGroups reports the groups whose offsets the source does not disclose.
+func DeniedGroups(groups []string, findings *Findings) {
+	if len(groups) == 0 {
+		return
+	}
+	names := make([]string, len(groups))
+	for i, name := range slices.Sorted(slices.Values(groups)) {
+		names[i] = quote(name)
+	}
+	findings.Add(mirror.MissingPermission, "", "The source does not allow DESCRIBE on these groups, so their offsets are not copied: %s. Grant it, or exclude "+
+		"the groups from the mirror.", enumerate(names))
+}

@@ -1,0 +1,32 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"kvorum/internal/kafka"
+)
+
+// maxNamed limits the result of Named.
+const maxNamed = 1000
+
+// Named returns the selected names that a pattern such as orders|payments spells out. A source hides the topics and groups that a principal may not
+// describe, so only a request for a name can reveal that a permission is missing.
+func Named(pattern string, selects func(string) bool) []string {
+	var names []string
+	for alternative := range strings.SplitSeq(pattern, "|") {
+		name := strings.ReplaceAll(strings.Trim(strings.TrimPrefix(alternative, "(?:"), "()^$"), `\`, "")
+		if name != "" && !strings.ContainsAny(name, "*+?[]{}()") && selects(name) && len(names) < maxNamed && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// internalPrefixes start the names of topics that belong to the source's brokers, although Metadata does not mark them as internal.
+var internalPrefixes = []string{kafka.RemoteMetadataTopic, "__cluster_metadata", "__amazon_msk_", "__redpanda", "_redpanda."}
+
+func isInternal(t SourceTopic) bool {
+	return t.Internal || kafka.InternalTopic(t.Name) ||
+		slices.ContainsFunc(internalPrefixes, func(prefix string) bool { return strings.HasPrefix(t.Name, prefix) })
+}

@@ -1,0 +1,124 @@
+package syncer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
+)
+
+// position selects the offset that ListOffsets returns.
+type position struct {
+	timestamp int64
+	isolation int8
+}
+
+var (
+	logStart      = position{timestamp: -2}
+	highWatermark = position{timestamp: -1}
+	lastStable    = position{timestamp: -1, isolation: 1}
+)
+
+// byLeader holds partitions by the address of their leader. The partitions of a topic are adjacent.
+type byLeader map[kafka.Endpoint][]kafka.TopicPartition
+
+func sourceLeaders(topics []core.SourceTopic) byLeader {
+	leaders := byLeader{}
+	for _, t := range topics {
+		for i, leader := range t.Leaders {
+			if leader.Known() {
+				leaders[leader] = append(leaders[leader], kafka.TopicPartition{Topic: t.Name, Partition: kafka.PartitionID(i)})
+			}
+		}
+	}
+	return leaders
+}
+
+// listOffsets sends one request to each leader. The result omits the partitions that failed, and the error is that of a leader that did not respond.
+func (c *client) listOffsets(ctx context.Context, leaders byLeader, at position) (map[kafka.TopicPartition]kafka.Offset, error) {
+	var mu sync.Mutex
+	found := map[kafka.TopicPartition]kafka.Offset{}
+	return found, forEach(maps.Keys(leaders), func(leader kafka.Endpoint) error {
+		req, requested := kmsg.NewPtrListOffsetsRequest(), map[kafka.TopicPartition]bool{}
+		req.ReplicaID, req.IsolationLevel = -1, at.isolation
+		for topic, numbers := range kafka.ByTopic(leaders[leader]) {
+			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+			for _, number := range numbers {
+				p := kmsg.NewListOffsetsRequestTopicPartition()
+				p.Partition, p.Timestamp = number, at.timestamp
+				t.Partitions, requested[partition(topic, number)] = append(t.Partitions, p), true
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		body, err := c.do(ctx, leader, req)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				if tp := partition(t.Topic, p.Partition); requested[tp] && p.ErrorCode == 0 && p.Offset >= 0 {
+					found[tp] = kafka.Offset(p.Offset)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func partition(topic string, number int32) kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: topic, Partition: kafka.PartitionID(number)}
+}
+
+// localEndpoint returns the address of an unfenced broker's inter-broker listener, in the form that FindCoordinator returns.
+func (p *pass) localEndpoint(v view, id kafka.BrokerID) (kafka.Endpoint, bool) {
+	b := v.image.Broker(id)
+	at, ok := b.Endpoint(p.cfg.Listener)
+	return kafka.Endpoint{Host: at.Host, Port: at.Port}, ok && !b.Fenced
+}
+
+// localEnds returns the destination's high watermarks of the sorted partitions, as far as their leaders report them in time.
+func (p *pass) localEnds(ctx context.Context, partitions []kafka.TopicPartition) map[kafka.TopicPartition]kafka.Offset {
+	ends := make(map[kafka.TopicPartition]kafka.Offset, len(partitions))
+	retry(ctx, p.retryBudget(), func() bool {
+		v, leaders := p.syncer.view(), byLeader{}
+		for _, tp := range partitions {
+			if _, known := ends[tp]; known {
+				continue
+			}
+			if state := v.image.TopicByName(tp.Topic).Partition(tp.Partition); state != nil {
+				if leader, ok := p.localEndpoint(v, state.Leader); ok {
+					leaders[leader] = append(leaders[leader], tp)
+				}
+			}
+		}
+		found, _ := p.local.listOffsets(ctx, leaders, highWatermark) // Each group reports the partitions that it lacks.
+		maps.Copy(ends, found)
+		return len(ends) == len(partitions)
+	})
+	return ends
+}
+
+// readEnds reads the source's end offsets. It reads the last stable offsets first, so that they never exceed the high watermarks.
+func (p *pass) readEnds(ctx context.Context, names []string) error {
+	topics, err := p.confirm(ctx, names)
+	if err != nil {
+		return err
+	}
+	leaders := sourceLeaders(topics)
+	stable, _ := p.remote.listOffsets(ctx, leaders, lastStable) // The result omits the partitions of a leader that fails.
+	ends, _ := p.remote.listOffsets(ctx, leaders, highWatermark)
+	for _, tp := range slices.SortedFunc(maps.Keys(ends), kafka.TopicPartition.Compare) {
+		if lso, ok := stable[tp]; ok {
+			p.ends = append(p.ends, mirror.SourceEnd{Topic: tp.Topic, Partition: tp.Partition, HighWatermark: ends[tp], LastStableOffset: lso})
+		}
+	}
+	return nil
+}

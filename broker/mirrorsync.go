@@ -1,0 +1,34 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+
+	"kvorum/broker/mirroring/syncer"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+	"kvorum/security/link"
+)
+
+// newMirrorSync returns the coordinator of the mirrors that select this broker.
+func (b *Broker) newMirrorSync() *syncer.Syncer {
+	node := b.cfg.Node
+	at := node.Broker.InterBrokerListener()
+	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-mirror-sync", node.ID))
+	return syncer.New(syncer.Config{
+		Self: kafka.BrokerID(node.ID), ClusterID: b.cfg.ClusterID, Images: b.visible, Layers: func() config.Layers { return *b.layers.Load() },
+		OffsetsRetention: node.Broker.Group.OffsetsRetention, Listener: at.Name,
+		Dial: func(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
+			to.Listener, to.Security = at.Name, at.Security
+			return link.Open(ctx, to, options)
+		},
+		Controller: b.forwarding.Do, ControllerSilence: b.sinceControllerResponse, Log: b.logger.With("component", "mirror-sync"),
+	})
+}
+
+// runMirrorSync coordinates mirrors, once the controllers have confirmed this broker's image.
+func (b *Broker) runMirrorSync(ctx context.Context) {
+	if b.waitConfirmed(ctx) == nil {
+		b.mirrorSync.Run(ctx)
+	}
+}
