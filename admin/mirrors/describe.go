@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/admin/internal/cluster"
@@ -56,16 +55,11 @@ func Get(ctx context.Context, c *admin.Cluster, name string) (*Mirror, error) {
 	return &report.Mirrors[0], nil
 }
 
-// liveBrokers returns the brokers that are not fenced. A fenced broker leads no partition, whatever it believes. The request can go to any broker, so
-// a caller that polls survives the loss of the bootstrap broker.
+// liveBrokers returns the brokers that are not fenced. A fenced broker leads no partition, even if it has not learned that yet.
 func liveBrokers(ctx context.Context, c *conn.Cluster) ([]cluster.BrokerInfo, error) {
-	ctx, cancel := c.Within(ctx)
-	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // An empty list requests no topics.
-	resp, err := req.RequestWith(ctx, c.Client)
+	resp, err := brokerMetadata(ctx, c)
 	if err != nil {
-		return nil, fmt.Errorf("list brokers: %w", err)
+		return nil, err
 	}
 	if len(resp.Brokers) == 0 {
 		return nil, errors.New("list brokers: the cluster has no live broker")

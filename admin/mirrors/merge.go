@@ -94,7 +94,11 @@ func (m *Mirror) add(broker kafka.BrokerID, s *mirror.MirrorStatus) {
 	}
 	for _, reported := range s.TopicStatuses {
 		t := m.Topic(reported.Name)
-		if t == nil || t.Phase == mirror.Promoted || t.SourceID != reported.SourceID {
+		if t == nil || t.SourceID != reported.SourceID {
+			continue
+		}
+		t.Propagating = t.Propagating || reported.Phase != t.Phase
+		if t.Phase == mirror.Promoted {
 			continue
 		}
 		for _, status := range reported.Partitions {

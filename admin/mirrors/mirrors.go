@@ -59,7 +59,9 @@ type Mirror struct {
 type Topic struct {
 	Name string `json:"name"`
 	mirror.Topic
-	Summary Summary `json:"summary"`
+	// Propagating is true if a broker has not yet learned the phase.
+	Propagating bool    `json:"propagating,omitempty"`
+	Summary     Summary `json:"summary"`
 	// Partitions has every partition of the topic, indexed by its ID.
 	Partitions []Partition `json:"partitions"`
 }
@@ -91,11 +93,21 @@ func (m *Mirror) Select(names []string) ([]Topic, error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		t := m.Topic(name)
 		if t == nil {
-			return nil, fmt.Errorf("mirror %s has no topic %q: list its topics with `kvorum mirror status %[1]s`", m.Name, name)
+			return nil, fmt.Errorf("topic %q %w in mirror %s: list its topics with `kvorum mirror status %[3]s`", name, ErrNotFound, m.Name)
 		}
 		selected = append(selected, *t)
 	}
 	return selected, nil
+}
+
+// Restrict removes all topics but the named ones from the status and its summary. It does nothing if there are no names.
+func (m *Mirror) Restrict(names []string) error {
+	topics, err := m.Select(names)
+	if err == nil {
+		m.TopicStatuses = topics
+		m.summarize()
+	}
+	return err
 }
 
 // Names returns the names of topics.
@@ -107,7 +119,7 @@ func Names(topics []Topic) []string {
 	return names
 }
 
-// ErrNotFound is wrapped by the error for a mirror that does not exist.
+// ErrNotFound is wrapped by the error for a mirror, or a topic of a mirror, that does not exist.
 var ErrNotFound = errors.New("does not exist")
 
 // unsupportedError matches errors.ErrUnsupported.

@@ -1,0 +1,100 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+)
+
+// denyWrites returns the ACLs that deny all principals to write to the topics.
+func denyWrites(topics ...string) []admin.ACL {
+	acls := make([]admin.ACL, len(topics))
+	for i, topic := range topics {
+		acls[i] = admin.ACL{
+			ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral},
+			Principal:   "User:*", Host: "*", Operation: kmsg.ACLOperationWrite, Permission: kmsg.ACLPermissionTypeDeny,
+		}
+	}
+	return acls
+}
+
+// aclsPerRequest stays below the 10,000 records that a controller writes for one request.
+const aclsPerRequest = 1000
+
+// denial tracks the ACLs that deny writes at the source.
+type denial struct {
+	// topics lists the topics that may have the ACL. created lists the topics that did not have it before.
+	topics, created []string
+	warnings        []string
+}
+
+func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []string) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	existing, err := source.ACLs(ctx, admin.ACL{ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeTopic}})
+	if err != nil {
+		return fmt.Errorf("deny writes at the source: %w", err)
+	}
+	d.topics = slices.Clone(topics)
+	d.created = slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return slices.Contains(existing, denyWrites(t)[0]) })
+	if i := slices.IndexFunc(topics, func(t string) bool { return !hasACL(existing, t) }); i >= 0 {
+		d.warnings = append(d.warnings, fmt.Sprintf("topic %s had no ACL at the source; if the source sets allow.everyone.if.no.acl.found, the new ACL also "+
+			"prevents the mirror and consumers from reading, unless an ACL allows them", topics[i]))
+	}
+	for some := range slices.Chunk(d.created, aclsPerRequest) {
+		if err := source.CreateACLs(ctx, denyWrites(some...)); err != nil {
+			return fmt.Errorf("deny writes at the source: %w", err)
+		}
+	}
+	return nil
+}
+
+// hasACL reports whether any of the topic ACLs applies to a topic.
+func hasACL(acls []admin.ACL, topic string) bool {
+	return slices.ContainsFunc(acls, func(a admin.ACL) bool {
+		if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+			return strings.HasPrefix(topic, a.Name)
+		}
+		return a.Name == topic || a.Name == "*"
+	})
+}
+
+// undo deletes the ACLs that create has added. It also runs after an interrupt, because the source's producers would otherwise stay blocked.
+func (d *denial) undo(ctx context.Context, source *admin.Cluster) error {
+	if len(d.created) == 0 {
+		return nil
+	}
+	ctx = context.WithoutCancel(ctx)
+	if err := allowWrites(ctx, source, d.created); err != nil {
+		// A principal that cannot delete the ACLs usually could not create them either.
+		remaining, unknown := deniedTopics(ctx, source, d.created)
+		if unknown != nil || len(remaining) > 0 {
+			return fmt.Errorf("writes may still be denied at the source: %w", err)
+		}
+	}
+	d.topics = slices.DeleteFunc(d.topics, func(t string) bool { return slices.Contains(d.created, t) })
+	return nil
+}
+
+// allowWrites deletes the ACLs that deny writes to the topics.
+func allowWrites(ctx context.Context, c *admin.Cluster, topics []string) error {
+	var failed error
+	for some := range slices.Chunk(topics, aclsPerRequest) {
+		_, err := c.DeleteACLs(ctx, denyWrites(some...))
+		failed = errors.Join(failed, err)
+	}
+	return failed
+}
+
+// deniedTopics returns the topics that have the ACL of denyWrites.
+func deniedTopics(ctx context.Context, c *admin.Cluster, topics []string) ([]string, error) {
+	existing, err := c.ACLs(ctx, denyWrites("")[0])
+	return slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return !slices.Contains(existing, denyWrites(t)[0]) }), err
+}

@@ -1,0 +1,203 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/offsets"
+	"kvorum/admin/mirrors"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
+)
+
+// Reversal specifies how the source of a mirror becomes a mirror of the destination.
+type Reversal struct {
+	// Primary has the mirror named Mirror. Standby is that mirror's source, and gets the reverse mirror named Name.
+	Primary, Standby *admin.Cluster
+	Mirror, Name     string
+	// Addresses and Credentials are what the standby's brokers use to connect to the primary. Addresses defaults to the primary's advertised addresses.
+	Addresses         []string
+	Credentials       mirror.Credentials
+	AllowActiveGroups bool
+	// Timeout limits each wait.
+	Timeout  time.Duration
+	Progress Progress
+}
+
+// ReversePlan lists the steps of a reversal that remain to be done.
+type ReversePlan struct {
+	Mirror        string `json:"mirror"`
+	ReverseMirror string `json:"reverse_mirror"`
+	// Replace is true if the standby has a finished mirror with the name of the reverse mirror, which is deleted.
+	Replace bool `json:"replace"`
+	Create  bool `json:"create"`
+	// Adopt lists the standby's topics that become read-only.
+	Adopt []string `json:"adopt"`
+	// Promote lists the primary's topics that are still being mirrored. If there are any, the reversal is a planned swap.
+	Promote []string `json:"promote"`
+	Readiness
+	// Denied lists the topics whose ACL from a promotion is deleted on the standby, because it would block the producers after a swap back.
+	Denied []string `json:"denied_topics"`
+	// Diverged lists the records that only the standby has. Before the reversal, it is derived from the stop points.
+	Diverged []Range `json:"diverged"`
+
+	settings  mirror.Settings
+	primaryID string
+	sources   []mirror.SourceTopic
+}
+
+// Plan checks a reversal. It changes neither cluster, except that the check of a planned swap copies the group offsets.
+func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
+	m, err := mirrors.Get(ctx, r.Primary, r.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	reverse, err := mirrors.Get(ctx, r.Standby, r.Name)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return nil, fmt.Errorf("cannot reverse mirror %s, because its source runs Apache Kafka or an earlier release of kvorum", r.Mirror)
+	case err != nil && !errors.Is(err, mirrors.ErrNotFound):
+		return nil, fmt.Errorf("the old source: %w", err)
+	}
+	primary, err := conn.Of(r.Primary).Metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	standby, err := conn.Of(r.Standby).Metadata(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the old source: %w", err)
+	}
+	plan, err := planReversal(r.Name, m, reverse, primary, standby)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Addresses) > 0 {
+		plan.settings.Source = r.Addresses
+	}
+	if plan.Create {
+		if err := r.preflight(ctx, plan); err != nil {
+			return nil, err
+		}
+	}
+	if plan.Denied, err = deniedTopics(ctx, r.Standby, mirrors.Names(m.TopicStatuses)); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
+		return nil, fmt.Errorf("the old source: %w", err)
+	}
+	if err := r.predictDivergence(ctx, plan, m, standby.Topics); err != nil {
+		return nil, err
+	}
+	readiness, err := Check(ctx, r.Primary, r.promotion())
+	if err != nil {
+		return nil, err
+	}
+	// Writes end when the standby becomes read-only, and the lag ends soon afterward. Any other blocker could leave both clusters read-only for long.
+	plan.Readiness = *readiness
+	plan.Blockers = slices.DeleteFunc(plan.Blockers, func(b Blocker) bool {
+		return b.Kind == BlockedByWrites || b.Kind == BlockedByLag || b.Kind == BlockedByGroupOffsets
+	})
+	return plan, nil
+}
+
+func (r *Reversal) promotion() Promotion {
+	return Promotion{Mirror: r.Mirror, AllowActiveGroups: r.AllowActiveGroups, Timeout: r.Timeout, Progress: r.Progress}
+}
+
+// planReversal decides the steps. reverse is the standby's mirror with the given name, or nil.
+func planReversal(name string, m, reverse *mirrors.Mirror, primary, standby kadm.Metadata) (*ReversePlan, error) {
+	plan := &ReversePlan{
+		Mirror: m.Name, ReverseMirror: name, Create: reverse == nil, Adopt: []string{}, Diverged: []Range{},
+		Promote: mirrors.Names(inPhase(m.TopicStatuses, mirror.Mirroring)), settings: m.Settings, primaryID: primary.Cluster,
+	}
+	plan.settings.Source, plan.settings.ReplicationFactor = nil, 0 // The standby may have fewer brokers.
+	for _, b := range primary.Brokers[:min(len(primary.Brokers), conn.NodeConcurrency)] {
+		plan.settings.Source = append(plan.settings.Source, kafka.HostPort(b.Host, uint16(b.Port)))
+	}
+	if reverse != nil {
+		promoted := len(inPhase(reverse.TopicStatuses, mirror.Promoted))
+		switch finished := promoted == len(reverse.TopicStatuses) && (promoted > 0 || reverse.Ended); {
+		case reverse.SourceClusterID != primary.Cluster:
+			return nil, fmt.Errorf("the old source already has a mirror %s of another cluster: choose another name with --reverse-name", name)
+		case finished && len(plan.Promote) == 0 && reverse.CreatedMs > m.CreatedMs:
+			return nil, fmt.Errorf("the old source has since promoted its own mirror %s of this cluster, so it has the later records: run the command "+
+				"against that cluster, or delete its mirror first", name)
+		case finished:
+			plan.Replace, plan.Create, reverse = true, true, nil
+		case len(inPhase(reverse.TopicStatuses, mirror.Mirroring)) < len(reverse.TopicStatuses):
+			return nil, fmt.Errorf("mirror %s on the old source is partly promoted: complete its promotion or failover first", name)
+		}
+	}
+	for _, t := range m.TopicStatuses {
+		here, there := primary.Topics[t.Name], standby.Topics[t.Name]
+		switch {
+		case !standby.Topics.Has(t.Name) || reverse != nil && reverse.Topic(t.Name) != nil:
+			continue // The reverse mirror creates a missing topic.
+		case !primary.Topics.Has(t.Name):
+			return nil, fmt.Errorf("cannot describe topic %s on this cluster: the principal needs DESCRIBE on it", t.Name)
+		case len(there.Partitions) > len(here.Partitions):
+			return nil, fmt.Errorf("topic %s has %d partitions on the old source and %d here: add the missing partitions here first",
+				t.Name, len(there.Partitions), len(here.Partitions))
+		}
+		plan.Adopt = append(plan.Adopt, t.Name)
+		plan.sources = append(plan.sources, mirror.SourceTopic{Name: t.Name, ID: kafka.TopicID(here.ID), Partitions: len(here.Partitions)})
+	}
+	return plan, nil
+}
+
+// preflight checks that the standby's brokers can read the primary, before any topic becomes read-only.
+func (r *Reversal) preflight(ctx context.Context, plan *ReversePlan) error {
+	found, err := mirrors.Preflight(ctx, r.Standby, r.Name, plan.settings, r.Credentials)
+	if err != nil {
+		return fmt.Errorf("the old source cannot connect to this cluster (see --reverse-config and --reverse-source): %w", err)
+	}
+	if found.SourceClusterID != plan.primaryID {
+		return fmt.Errorf("the old source reaches cluster %s instead of this cluster, %s: check --reverse-source", found.SourceClusterID, plan.primaryID)
+	}
+	for _, f := range found.Findings {
+		if f.Kind == mirror.MissingPermission {
+			return fmt.Errorf("the principal in --reverse-config lacks a permission on this cluster: %s", f.Message)
+		}
+	}
+	return nil
+}
+
+// predictDivergence lists the standby's records beyond the stop points. Topics that an earlier attempt has adopted report their own divergence.
+func (r *Reversal) predictDivergence(ctx context.Context, plan *ReversePlan, m *mirrors.Mirror, standby kadm.TopicDetails) error {
+	if !plan.Create {
+		reverse, err := mirrors.Get(ctx, r.Standby, r.Name)
+		if err != nil {
+			return err
+		}
+		plan.Diverged = Diverged(reverse.TopicStatuses)
+	}
+	if len(plan.Adopt) == 0 {
+		return nil
+	}
+	bounds, err := offsets.ListBounds(ctx, conn.Of(r.Standby), false, plan.Adopt...)
+	if err != nil {
+		return fmt.Errorf("the old source: %w", err)
+	}
+	for _, name := range plan.Adopt {
+		t := m.Topic(name)
+		for _, p := range t.Partitions {
+			end, exists := bounds.End.Lookup(name, int32(p.Partition))
+			if !exists || p.Stop == nil {
+				continue
+			}
+			start := kafka.Offset(bounds.Start[name][int32(p.Partition)].Offset)
+			if t.SourceID.IsZero() || t.SourceID == kafka.TopicID(standby[name].ID) { // A recreated topic shares no record with the primary.
+				start = max(start, p.Stop.EndOffset)
+			}
+			if start < kafka.Offset(end.Offset) {
+				plan.Diverged = append(plan.Diverged, Range{Topic: name, Partition: p.Partition, StartOffset: start, EndOffset: kafka.Offset(end.Offset)})
+			}
+		}
+	}
+	return nil
+}

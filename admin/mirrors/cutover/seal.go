@@ -1,0 +1,155 @@
+package cutover
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/admin"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/offsets"
+	"kvorum/admin/mirrors"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
+)
+
+// Result is the outcome of a promotion or a failover.
+type Result struct {
+	Mirror string `json:"mirror"`
+	Readiness
+	// Topics lists the selected topics, and Writable lists the topics that accept writes. Both are empty if the sealing did not start.
+	Topics     []string          `json:"topics"`
+	Writable   []string          `json:"writable"`
+	Partitions []SealedPartition `json:"partitions"`
+	// SourceChecked is true if the source's end offsets were read after the sealing.
+	SourceChecked bool `json:"source_checked"`
+	// Denied lists the topics whose writes an ACL denies at the source.
+	Denied   []string `json:"denied_topics,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// SealedPartition is the outcome for one partition.
+type SealedPartition struct {
+	Topic     string            `json:"topic"`
+	Partition kafka.PartitionID `json:"partition"`
+	// Stop is nil if the partition is not sealed yet. Waiting then gives the reason.
+	Stop    *mirror.StopPoint `json:"stop"`
+	Waiting string            `json:"waiting,omitempty"`
+	// Unmirrored is the number of offsets that the source is known to have beyond the stop point, or -1 if the source's end offset is unknown. Unless
+	// Result.SourceChecked is set, it is a lower bound.
+	Unmirrored int64 `json:"unmirrored"`
+}
+
+func newResult(name string) *Result {
+	return &Result{Mirror: name, Readiness: Readiness{Blockers: []Blocker{}}, Topics: []string{}, Writable: []string{}, Partitions: []SealedPartition{}}
+}
+
+// Failover makes topics writable without contacting the source. names is empty to fail over the whole mirror. If some partitions are not sealed within
+// the timeout, the result shows them, and their leaders continue on their own.
+func Failover(ctx context.Context, c *admin.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
+	done, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
+		m, err := mirrors.Get(ctx, c, name)
+		if err == nil {
+			err = seal(ctx, c, m, mirror.Failover, names)
+		}
+		if err != nil {
+			progress.report("retrying: " + err.Error())
+		}
+		return true, err
+	})
+	if !done {
+		return nil, fmt.Errorf("fail over mirror %s: %w", name, err)
+	}
+	result := newResult(name)
+	return result, result.awaitSealing(ctx, c, names, timeout, progress)
+}
+
+// seal asks the controller to start the sealing, unless it has already started.
+func seal(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, action mirror.Action, names []string) error {
+	topics, err := m.Select(names)
+	if err != nil {
+		return err
+	}
+	pending := mirrors.Names(inPhase(topics, mirror.Mirroring))
+	switch change := (mirror.Change{Action: action, Mirror: m.Name}); {
+	case len(names) == 0 && (!m.Ended || len(pending) > 0):
+		return mirrors.Alter(ctx, c, change)
+	case len(pending) > 0:
+		change.Topics = pending
+		return mirrors.Alter(ctx, c, change)
+	}
+	return nil
+}
+
+// awaitSealing waits until all brokers that respond have promoted the topics, and records the stop points.
+func (r *Result) awaitSealing(ctx context.Context, c *admin.Cluster, names []string, timeout time.Duration, progress Progress) error {
+	var failed error
+	_, err := await(ctx, c, r.Mirror, timeout, func(m *mirrors.Mirror) bool {
+		var topics []mirrors.Topic
+		if topics, failed = m.Select(names); failed != nil {
+			return true
+		}
+		sealed := r.record(topics)
+		progress.report(fmt.Sprintf("sealed %d of %d partitions", sealed, len(r.Partitions)))
+		return len(r.Writable) == len(r.Topics)
+	})
+	if err == nil {
+		err = failed
+	}
+	if err != nil {
+		return fmt.Errorf("the sealing of mirror %s has started and continues; repeat the command to see its result: %w", r.Mirror, err)
+	}
+	return nil
+}
+
+// record sets the topics and partitions of r, and returns the number of sealed partitions.
+func (r *Result) record(topics []mirrors.Topic) (sealed int) {
+	r.Topics, r.Writable, r.Partitions = mirrors.Names(topics), []string{}, []SealedPartition{}
+	for _, t := range topics {
+		if t.Phase == mirror.Promoted && !t.Propagating {
+			r.Writable = append(r.Writable, t.Name)
+		}
+		for _, p := range t.Partitions {
+			outcome := SealedPartition{Topic: t.Name, Partition: p.Partition, Stop: p.Stop, Unmirrored: -1}
+			switch {
+			case p.Stop != nil:
+				if sealed++; p.Stop.SourceEndOffset >= 0 {
+					outcome.Unmirrored = max(0, int64(p.Stop.SourceEndOffset-p.Stop.EndOffset))
+				}
+			case t.Phase == mirror.Promoted:
+				continue // The partition was added after the promotion.
+			case p.State == mirrors.StateUnknown:
+				outcome.Waiting = "the partition has no leader that responds"
+			case p.Error != "":
+				outcome.Waiting = p.Error
+			default:
+				outcome.Waiting = fmt.Sprintf("leader %d has not committed the producer barrier; check the partition's ISR", p.Leader)
+			}
+			r.Partitions = append(r.Partitions, outcome)
+		}
+	}
+	return sealed
+}
+
+// readSourceEnds finds the records that reached the source after the checks. The promotion has happened by now, so a failure is only a warning.
+func (r *Result) readSourceEnds(ctx context.Context, source *admin.Cluster) {
+	var sealed kadm.TopicsSet
+	for _, p := range r.Partitions {
+		if p.Stop != nil {
+			sealed.Add(p.Topic, int32(p.Partition))
+		}
+	}
+	ends, err := offsets.List(ctx, conn.Of(source), sealed, offsets.LatestTimestamp)
+	if err != nil {
+		r.Warnings = append(r.Warnings, "cannot check the source for records beyond the stop points: "+err.Error())
+		return
+	}
+	r.SourceChecked = true
+	for i, p := range r.Partitions {
+		if end, ok := ends[p.Topic][int32(p.Partition)]; ok {
+			r.Partitions[i].Unmirrored = max(0, end-int64(p.Stop.EndOffset))
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package cutover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/mirrors"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
+)
+
+// Range is a range of offsets in a partition. EndOffset is exclusive.
+type Range struct {
+	Topic       string            `json:"topic"`
+	Partition   kafka.PartitionID `json:"partition"`
+	StartOffset kafka.Offset      `json:"start_offset"`
+	EndOffset   kafka.Offset      `json:"end_offset"`
+	// seenIn is the leader epoch in which a divergence was reported. It prevents a second truncation if two operators act on the same status.
+	seenIn *kafka.LeaderEpoch
+}
+
+// Diverged returns the records that the topics have and their source does not have.
+func Diverged(topics []mirrors.Topic) []Range {
+	ranges := []Range{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			if p.State == mirror.StateDiverged && p.DivergedAt != nil {
+				ranges = append(ranges, Range{t.Name, p.Partition, *p.DivergedAt, p.EndOffset, &p.LeaderEpoch})
+			}
+		}
+	}
+	return ranges
+}
+
+// Gaps returns the records that the source of the topics has deleted before they were mirrored.
+func Gaps(topics []mirrors.Topic) []Range {
+	ranges := []Range{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			if p.State == mirror.StateGap {
+				ranges = append(ranges, Range{Topic: t.Name, Partition: p.Partition, StartOffset: p.EndOffset, EndOffset: p.SourceStartOffset})
+			}
+		}
+	}
+	return ranges
+}
+
+// instruct sends a Resume with the start offsets of the ranges, which fill assigns to a field. It limits the size of each request.
+func instruct(ctx context.Context, c *admin.Cluster, name string, ranges []Range, fill func(*mirror.Change, []mirror.PartitionOffset)) error {
+	for some := range slices.Chunk(ranges, mirror.MaxReported) {
+		change, starts := mirror.Change{Action: mirror.Resume, Mirror: name}, make([]mirror.PartitionOffset, len(some))
+		for i, r := range some {
+			starts[i] = mirror.PartitionOffset{Topic: r.Topic, Partition: r.Partition, Offset: r.StartOffset, LeaderEpoch: r.seenIn}
+			change.Topics = append(change.Topics, r.Topic)
+		}
+		change.Topics = slices.Compact(change.Topics)
+		fill(&change, starts)
+		if err := mirrors.Alter(ctx, c, change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AcceptGaps lets the leaders skip the ranges that Gaps has returned. If dryRun is set, it only validates the change.
+func AcceptGaps(ctx context.Context, c *admin.Cluster, name string, gaps []Range, dryRun bool) error {
+	return instruct(ctx, c, name, gaps, func(change *mirror.Change, at []mirror.PartitionOffset) {
+		change.AcceptGaps, change.ValidateOnly = at, dryRun
+	})
+}
+
+// LoweredOffset is a committed offset that was beyond a truncation.
+type LoweredOffset struct {
+	Group     string            `json:"group"`
+	Topic     string            `json:"topic"`
+	Partition kafka.PartitionID `json:"partition"`
+	Old       kafka.Offset      `json:"old"`
+	New       kafka.Offset      `json:"new"`
+	// Error is why the offset could not be lowered, or empty.
+	Error string `json:"error,omitempty"`
+}
+
+// Truncate sets aside and removes the ranges that Diverged has returned. It lowers the committed offsets that lie beyond a truncation, because their
+// groups would skip the records that replace the removed records. If dryRun is set, it only validates the change and lists those offsets.
+func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
+	if len(diverged) == 0 {
+		return nil, nil
+	}
+	truncate := func(validate bool) error {
+		return instruct(ctx, c, name, diverged, func(change *mirror.Change, at []mirror.PartitionOffset) {
+			change.Truncate, change.ValidateOnly = at, validate
+		})
+	}
+	if err := truncate(true); err != nil {
+		return nil, err
+	}
+	// A repeated command no longer finds a divergence, so the offsets are lowered first. The second pass finds what was committed in between.
+	lowered, err := lowerOffsets(ctx, conn.Of(c), diverged, dryRun)
+	if err != nil || dryRun {
+		return lowered, err
+	}
+	if err := truncate(false); err != nil {
+		return lowered, err
+	}
+	later, err := lowerOffsets(ctx, conn.Of(c), diverged, false)
+	if err != nil {
+		return lowered, fmt.Errorf("the partitions are truncated, but their group offsets could not be checked again: %w", err)
+	}
+	return append(slices.DeleteFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }), later...), nil
+}
+
+func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRun bool) (all []LoweredOffset, _ error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	groups, err := c.Admin.ListGroups(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the groups whose offsets may lie beyond the truncation: %w", err)
+	}
+	fetched := c.Admin.FetchManyOffsets(ctx, groups.Groups()...)
+	for _, group := range slices.Sorted(maps.Keys(fetched)) {
+		if err := fetched[group].Err; err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // A share group has no committed offsets.
+			return all, fmt.Errorf("fetch the offsets of group %s: %w", group, err)
+		}
+		var lowered []LoweredOffset
+		var commit kadm.Offsets
+		for _, r := range truncated {
+			if o, ok := fetched[group].Fetched.Lookup(r.Topic, int32(r.Partition)); ok && o.At > int64(r.StartOffset) {
+				lowered = append(lowered, LoweredOffset{Group: group, Topic: r.Topic, Partition: r.Partition, Old: kafka.Offset(o.At), New: r.StartOffset})
+				commit.Add(kadm.Offset{Topic: r.Topic, Partition: o.Partition, At: int64(r.StartOffset), LeaderEpoch: -1, Metadata: o.Metadata})
+			}
+		}
+		if len(lowered) > 0 && !dryRun {
+			err := c.Admin.CommitAllOffsets(ctx, group, commit)
+			if errors.Is(err, kerr.UnknownMemberID) {
+				err = errors.New("the group has members; stop them, and then run `kvorum group reset-offsets`")
+			}
+			for i := 0; err != nil && i < len(lowered); i++ {
+				lowered[i].Error = err.Error()
+			}
+		}
+		all = append(all, lowered...)
+	}
+	return all, nil
+}
