@@ -35,6 +35,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/kubernetes"
 	"kvorum/cmd/kvorum/internal/cmd/metadata"
 	"kvorum/cmd/kvorum/internal/cmd/migrate"
+	"kvorum/cmd/kvorum/internal/cmd/mirror"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/cmd/profile"
 	"kvorum/cmd/kvorum/internal/cmd/quorum"
@@ -132,7 +133,7 @@ func rootCommand() *cobra.Command {
 		{"Topics as code", apply.Commands()},
 		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
 		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), guardrail.Command(), token.Command(), tls.Command()}},
-		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command(), kubernetes.Command()}},
+		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command(), mirror.Command(), kubernetes.Command()}},
 	}
 	commands := []*cobra.Command{version.Command()}
 	var titles []*cobra.Group

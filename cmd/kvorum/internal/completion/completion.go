@@ -37,14 +37,14 @@ var argCompletions = map[string]candidates{
 	"TOPIC": topicNames, "GROUP": groupNames, "TRANSACTIONAL-ID": transactionalIDs, "NAME": profileNames, "KEY=VALUE": brokerKeys("="), "KEY": brokerKeys(""),
 	"TOPIC-PARTITION=BROKER,BROKER,...": partitionNames,
 	"RESOURCE":                          resourceNames, "PRINCIPAL": aclCheckArgs, "USER": userNames, "TOKEN": tokenIDs,
-	"CLIENT": clientIDs, "SUBSCRIPTION": subscriptionNames, "GUARDRAIL": guardrailNames,
+	"CLIENT": clientIDs, "SUBSCRIPTION": subscriptionNames, "GUARDRAIL": guardrailNames, "MIRROR": mirrorNames,
 	"LIMIT=VALUE": fixedNames(quota.LimitNames("=")...), "LIMIT": fixedNames(quota.LimitNames("")...),
 }
 
 // flagCompletions maps a flag name to the candidates for its value.
 var flagCompletions = map[string]candidates{
 	"partition": givenPartitions, "partitions": givenPartitions,
-	"topic": topicNames, "topics": topicNames, "group": groupNames, "to-group": groupNames, "profile": profileNames,
+	"topic": topicNames, "topics": topicNames, "group": groupNames, "to-group": groupNames, "profile": profileNames, "source-profile": profileNames,
 	"broker": brokerIDs, "of": brokerIDs, "onto": brokerIDs, "without": brokerIDs,
 	"client": clientIDs, "software": clientSoftware,
 	"topic-config": topicKeys("="), "set": topicKeys("="), "delete": topicKeys(""),

@@ -1,0 +1,173 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/admin/mirrors"
+	"kvorum/admin/mirrors/cutover"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/mirror"
+)
+
+type resumeFlags struct {
+	selected                           topicsFlag
+	acceptGap, truncate, acceptConfigs bool
+	yes, dryRun                        bool
+}
+
+// resumed is the details of the result of `kvorum mirror resume`.
+type resumed struct {
+	Gaps     []cutover.Range         `json:"accepted_gaps,omitempty"`
+	Diverged []cutover.Range         `json:"truncated,omitempty"`
+	Lowered  []cutover.LoweredOffset `json:"lowered_offsets,omitempty"`
+	Configs  []mirror.Finding        `json:"accepted_configs,omitempty"`
+}
+
+func resumeCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var f resumeFlags
+	cmd := &cobra.Command{
+		Use: "resume MIRROR", Short: "Continue a paused mirror, or partitions that have stopped", Args: oneName,
+		Long: "Resume a mirror or some of its topics, and retry the partitions that have stopped. A mirror never\n" +
+			"skips or removes records on its own. These flags allow it once, for what the command shows:\n\n" +
+			"--accept-gap skips the records that the source deleted before they were mirrored.\n\n" +
+			"--truncate removes the records that the source no longer has, for example after an unclean leader\n" +
+			"election. Brokers retain them for `kvorum partitions set-aside`. Group offsets on this cluster that\n" +
+			"lie beyond the truncation are lowered to it. Without a terminal, --truncate requires --yes.\n\n" +
+			"--accept-configs applies the source's config changes that delete records, such as shorter retention.",
+		Example: "  kvorum mirror resume legacy\n  kvorum mirror resume legacy --topics clicks --accept-gap\n" +
+			"  kvorum mirror resume legacy --topics orders --truncate --dry-run\n  kvorum mirror resume legacy --accept-configs",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
+				return f.run(ctx, cmd, c, m, topics)
+			})
+		},
+	}
+	f.selected.add(cmd)
+	cmd.Flags().BoolVar(&f.acceptGap, "accept-gap", false, "skip the records that the source has deleted")
+	cmd.Flags().BoolVar(&f.truncate, "truncate", false, "set aside and remove the records that have diverged from the source")
+	cmd.Flags().BoolVar(&f.acceptConfigs, "accept-configs", false, "apply the config changes that wait for confirmation")
+	cli.AddYes(cmd, &f.yes)
+	cli.AddDryRun(cmd, &f.dryRun)
+	output.AddResults(cmd)
+	return cmd
+}
+
+func (f *resumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
+	r := f.plan(cmd, m, topics)
+	table := output.Printer{Format: output.Table}
+	if err := table.PrintTables(cmd, nil, rangeRows("SKIPPED OFFSETS", r.Gaps), rangeRows("DIVERGED OFFSETS", r.Diverged), findingRows(r.Configs)); err != nil {
+		return err
+	}
+	var err error
+	switch {
+	case f.dryRun:
+	case len(r.Diverged) > 0:
+		err = confirmTruncation(cmd, f.yes, r.Diverged, "this cluster")
+	case len(r.Gaps)+len(r.Configs) > 0:
+		err = cli.ConfirmOnCluster(ctx, cmd, c, "Accept these changes to "+f.selected.subject(m.Name))
+	}
+	if err != nil {
+		return err
+	}
+	err = output.ReportEach(cmd, f.dryRun, "resume", "resumed", f.selected.names(m.Name), f.execute(ctx, c, m.Name, &r))
+	output.RecordDetails(cmd, r)
+	return errors.Join(err, table.PrintTables(cmd, nil, loweredRows(r.Lowered)), checkLowered(r.Lowered))
+}
+
+// plan returns what the flags accept, and warns of flags that have no effect and of partitions that need a flag.
+func (f *resumeFlags) plan(cmd *cobra.Command, m *mirrors.Mirror, topics []mirrors.Topic) (r resumed) {
+	r.Gaps, r.Diverged = cutover.Gaps(topics), cutover.Diverged(topics)
+	if m.Sync != nil {
+		r.Configs = slices.DeleteFunc(slices.Clone(m.Sync.Findings), func(found mirror.Finding) bool {
+			return found.Kind != mirror.ConfigPending || len(f.selected) > 0 && !slices.Contains(f.selected, found.Topic)
+		})
+	}
+	r.Gaps = accepted(cmd, f.acceptGap, "--accept-gap", "partition with a gap", r.Gaps)
+	r.Diverged = accepted(cmd, f.truncate, "--truncate", "diverged partition", r.Diverged)
+	r.Configs = accepted(cmd, f.acceptConfigs, "--accept-configs", "pending config", r.Configs)
+	return r
+}
+
+func accepted[T any](cmd *cobra.Command, given bool, flag, noun string, found []T) []T {
+	switch {
+	case given && len(found) == 0:
+		warnf(cmd, "%s has no effect, because the status shows no %s", flag, noun)
+	case !given && len(found) > 0:
+		warnf(cmd, "the status shows a %s, which may need %s", noun, flag)
+		return nil
+	}
+	return found
+}
+
+func (f *resumeFlags) execute(ctx context.Context, c *admin.Cluster, name string, r *resumed) (err error) {
+	if r.Lowered, err = cutover.Truncate(ctx, c, name, r.Diverged, f.dryRun); err != nil {
+		return err
+	}
+	if err := cutover.AcceptGaps(ctx, c, name, r.Gaps, f.dryRun); err != nil {
+		return err
+	}
+	if err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Resume, Mirror: name, Topics: f.selected, ValidateOnly: f.dryRun}); err != nil {
+		return err
+	}
+	if len(r.Configs) == 0 || f.dryRun {
+		return nil
+	}
+	req := mirror.SyncRequest{Mirror: name, AcceptConfigs: true}
+	for _, found := range r.Configs {
+		req.Topics = append(req.Topics, found.Topic)
+	}
+	req.Topics = slices.Compact(slices.Sorted(slices.Values(req.Topics)))
+	result, err := mirrors.Sync(ctx, c, req)
+	if err == nil && result.Status.Error != "" {
+		return fmt.Errorf("apply the pending configs: %s", result.Status.Error)
+	}
+	return err
+}
+
+// confirmTruncation asks even without a terminal, because a script cannot know in advance how many records have diverged.
+func confirmTruncation(cmd *cobra.Command, yes bool, diverged []cutover.Range, cluster string) error {
+	if yes {
+		return nil
+	}
+	var total int
+	for _, r := range diverged {
+		total += int(r.EndOffset - r.StartOffset)
+	}
+	return cli.Confirm(cmd, fmt.Sprintf("Set aside and remove %s in %s of %s?", output.Count(total, "offset"), output.PartitionCount(len(diverged)), cluster))
+}
+
+func rangeRows(title string, ranges []cutover.Range) [][]string {
+	rows := [][]string{{"PARTITION", title, "COUNT"}}
+	for _, r := range ranges {
+		rows = append(rows, []string{
+			output.PartitionName(r.Topic, int32(r.Partition)), fmt.Sprintf("%d-%d", r.StartOffset, r.EndOffset-1), output.Offset(r.EndOffset - r.StartOffset),
+		})
+	}
+	return rowsOrNone(rows)
+}
+
+func loweredRows(lowered []cutover.LoweredOffset) [][]string {
+	rows := [][]string{{"GROUP", "PARTITION", "OLD OFFSET", "NEW OFFSET", "ERROR"}}
+	for _, o := range lowered {
+		rows = append(rows, []string{
+			o.Group, output.PartitionName(o.Topic, int32(o.Partition)), output.Offset(o.Old), output.Offset(o.New), output.OrDash(o.Error),
+		})
+	}
+	return rowsOrNone(rows)
+}
+
+func checkLowered(lowered []cutover.LoweredOffset) error {
+	if i := slices.IndexFunc(lowered, func(o cutover.LoweredOffset) bool { return o.Error != "" }); i >= 0 {
+		return exit.UnhealthyError(fmt.Sprintf("group %s has an offset beyond the truncation and would skip records: %s", lowered[i].Group, lowered[i].Error))
+	}
+	return nil
+}

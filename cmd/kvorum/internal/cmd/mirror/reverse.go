@@ -1,0 +1,153 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/admin/mirrors"
+	"kvorum/admin/mirrors/cutover"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+type reverseFlags struct {
+	source                        sourceFlags
+	timeout                       waitFlag
+	reversal                      cutover.Reversal
+	file                          string
+	keepPlaceholders, yes, dryRun bool
+	out                           output.Printer
+}
+
+// reversed is the output of `kvorum mirror reverse`.
+type reversed struct {
+	DryRun bool `json:"dry_run"`
+	*cutover.ReversePlan
+	cutover.Reversed
+}
+
+func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var f reverseFlags
+	cmd := &cobra.Command{
+		Use: "reverse MIRROR", Short: "Make the source of a mirror a mirror of this cluster", Args: oneName,
+		Long: "Reverse a mirror between two kvorum clusters. Run the command against the cluster that has MIRROR.\n" +
+			"It creates a mirror with the same settings on the old source, whose topics become read-only.\n\n" +
+			"After a failover, the old source can have records that this cluster never received. The command shows\n" +
+			"their offsets. After confirmation, the brokers remove them and retain them for `kvorum partitions\n" +
+			"set-aside`. Without a terminal, that step requires --yes.\n\n" +
+			"Before a promotion, the command is a planned swap: it makes the old source read-only, promotes\n" +
+			"MIRROR, and starts the reverse mirror. Stop the applications first.\n\n" +
+			"--source-config needs ALTER on the old source. --reverse-config has the credentials with which the\n" +
+			"old source's brokers read this cluster. If the command is interrupted, run it again.",
+		Example: "  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties --dry-run\n" +
+			"  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if err := cmp.Or(f.timeout.check(), rejectEmpty(cmd, "reverse-config", "reverse-source", "reverse-name")); err != nil {
+				return err
+			}
+			r := &f.reversal
+			if r.Credentials, err = readCredentials(cmd, f.file, f.keepPlaceholders); err != nil {
+				return err
+			}
+			return topicsFlag(nil).withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, _ []mirrors.Topic) error {
+				if r.Standby, err = f.source.connect(ctx, cmd, flags, m); err != nil {
+					return err
+				}
+				defer r.Standby.Close()
+				r.Primary, r.Mirror, r.Name, r.Timeout = c, m.Name, cmp.Or(r.Name, m.Name), time.Duration(f.timeout)
+				return f.run(ctx, cmd, r)
+			})
+		},
+	}
+	f.source.addForClient(cmd)
+	cmd.Flags().StringVar(&f.file, "reverse-config", "", "client properties file with which the old source's brokers connect to this cluster")
+	cmd.Flags().StringSliceVar(&f.reversal.Addresses, "reverse-source", nil,
+		"comma-separated addresses at which the old source reaches this cluster (default: the advertised addresses)")
+	cmd.Flags().StringVar(&f.reversal.Name, "reverse-name", "", "name of the mirror on the old source (default: MIRROR)")
+	addKeepPlaceholders(cmd, &f.keepPlaceholders)
+	addAllowActive(cmd, &f.reversal.AllowActiveGroups)
+	f.timeout.add(cmd, "how long to wait for each step")
+	cli.AddYes(cmd, &f.yes)
+	cli.AddDryRun(cmd, &f.dryRun)
+	f.out.Add(cmd)
+	return cmd
+}
+
+func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.Reversal) error {
+	plan, err := r.Plan(ctx)
+	if err != nil {
+		return err
+	}
+	result := reversed{DryRun: f.dryRun, ReversePlan: plan, Reversed: cutover.Reversed{Lowered: []cutover.LoweredOffset{}}}
+	if f.dryRun || len(plan.Blockers) > 0 {
+		err := f.out.PrintTables(cmd, result, append(readinessRows(plan.Readiness), stepRows(plan), rangeRows("DIVERGED OFFSETS", plan.Diverged))...)
+		if err == nil && len(plan.Blockers) > 0 {
+			return unhealthyIfNotReady(&cutover.NotReadyError{Mirror: r.Mirror, Blockers: plan.Blockers})
+		}
+		return err
+	}
+	if err := cli.ConfirmPlan(ctx, cmd, r.Primary, stepRows(plan), "Reverse mirror "+r.Mirror); err != nil {
+		return err
+	}
+	progress := output.NewProgress(cmd)
+	r.Progress = func(text string) { progress.Update("%s", text) }
+	result.Reversed, err = r.Run(ctx, plan, func(diverged []cutover.Range) error {
+		if f.yes {
+			return nil
+		}
+		_ = output.WriteTable(progress.Clearing(cmd.ErrOrStderr()), rangeRows("DIVERGED OFFSETS", diverged)) // The question repeats the totals.
+		if confirmTruncation(cmd, false, diverged, "the old source") != nil {
+			return errors.New("the truncation was not confirmed; the old source is read-only, and its diverged partitions stay stopped until you repeat " +
+				"the command, with --yes if there is no terminal")
+		}
+		return nil
+	})
+	progress.End()
+	if err != nil {
+		return errors.Join(unhealthyIfNotReady(err), f.out.PrintTables(cmd, result, append(readinessRows(plan.Readiness), loweredRows(result.Lowered))...))
+	}
+	return f.report(cmd, result)
+}
+
+func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
+	if err := f.out.PrintTables(cmd, r, stepRows(r.ReversePlan), rangeRows("DIVERGED OFFSETS", r.Diverged), loweredRows(r.Lowered)); err != nil {
+		return err
+	}
+	if !r.Complete {
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source is in state %s: run `kvorum mirror status %[1]s` against that cluster, and "+
+			"repeat this command", r.ReverseMirror, r.Status.State))
+	}
+	if f.out.IsTable() {
+		output.Fprintf(cmd.OutOrStdout(), "\n%s: reversed; the old source mirrors this cluster\n", r.Mirror)
+		if len(r.Diverged) > 0 {
+			output.Fprintln(cmd.OutOrStdout(), "To recover the diverged records, run `kvorum partitions set-aside list` against the old source.")
+		}
+	}
+	return checkLowered(r.Lowered)
+}
+
+func stepRows(p *cutover.ReversePlan) [][]string {
+	rows := [][]string{{"CLUSTER", "STEP"}}
+	step := func(needed bool, cluster, text string) {
+		if needed {
+			rows = append(rows, []string{cluster, text})
+		}
+	}
+	const old = "old source"
+	step(p.Replace, old, "delete the finished mirror "+p.ReverseMirror)
+	step(p.Create, old, "create mirror "+p.ReverseMirror)
+	step(len(p.Adopt) > 0, old, "make read-only: "+output.AbbreviateList(p.Adopt))
+	step(len(p.Promote) > 0, "this cluster", "promote: "+output.AbbreviateList(p.Promote))
+	step(len(p.Denied) > 0, old, "delete the ACL that denies User:* WRITE on: "+output.AbbreviateList(p.Denied))
+	step(true, old, "resume mirror "+p.ReverseMirror)
+	step(len(p.Diverged) > 0, old, "set aside the diverged records of "+output.PartitionCount(len(p.Diverged)))
+	return rows
+}

@@ -1,0 +1,66 @@
+package mirror
+
+import (
+	"github.com/spf13/cobra"
+
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/metadatalog/mirrorstate"
+	"kvorum/protocol/mirror"
+)
+
+// bandwidth is a rate that can also be unlimited, which is 0.
+type bandwidth struct{ cli.ByteRate }
+
+// Set implements pflag.Value.
+func (b *bandwidth) Set(text string) error {
+	if text == "unlimited" {
+		b.ByteRate = 0
+		return nil
+	}
+	return b.ByteRate.Set(text)
+}
+
+// settingsFlags are the flags that create and update share.
+type settingsFlags struct {
+	source           sourceFlags
+	values           mirror.Settings
+	bandwidth        bandwidth
+	keepPlaceholders bool
+	force, dryRun    bool
+}
+
+func (f *settingsFlags) add(cmd *cobra.Command, addressDefault, groups string) {
+	f.source.add(cmd, addressDefault)
+	flags := cmd.Flags()
+	flags.StringVar(&f.values.Topics, "topics", "", "regular expression for the topics to mirror; it must match the whole name")
+	flags.StringVar(&f.values.ExcludeTopics, "exclude-topics", "", "regular expression for topics to exclude")
+	flags.StringVar(&f.values.Groups, "groups", groups, "regular expression for the groups whose offsets are copied; '' copies none")
+	flags.StringVar(&f.values.ExcludeGroups, "exclude-groups", "", "regular expression for groups to exclude")
+	flags.BoolVar(&f.values.ACLs, "acls", false, "also copy the ACLs of the mirrored topics and groups")
+	flags.Var(&f.bandwidth, "bandwidth", "limit on what all brokers together fetch per second, such as 50MB, or unlimited")
+	flags.Int16VarP(&f.values.ReplicationFactor, "replicas", "r", 0, "replication factor of new mirror topics (default: default.replication.factor)")
+	addKeepPlaceholders(cmd, &f.keepPlaceholders)
+	cli.AddDryRun(cmd, &f.dryRun)
+}
+
+// apply returns s with the flags that the user has specified, except for the source.
+func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Settings, error) {
+	for name, set := range map[string]func(){
+		"topics":         func() { s.Topics = f.values.Topics },
+		"exclude-topics": func() { s.ExcludeTopics = f.values.ExcludeTopics },
+		"groups":         func() { s.Groups = f.values.Groups },
+		"exclude-groups": func() { s.ExcludeGroups = f.values.ExcludeGroups },
+		"acls":           func() { s.ACLs = f.values.ACLs },
+		"bandwidth":      func() { s.BytesPerSecond = int64(f.bandwidth.ByteRate) },
+		"replicas":       func() { s.ReplicationFactor = f.values.ReplicationFactor },
+	} {
+		if cmd.Flags().Changed(name) {
+			set()
+		}
+	}
+	if err := mirrorstate.CheckSettings(s); err != nil {
+		return s, exit.UsageError(err.Message)
+	}
+	return s, nil
+}

@@ -1,0 +1,104 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/admin/mirrors"
+	"kvorum/admin/mirrors/verify"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// verified is the output of `kvorum mirror verify`.
+type verified struct {
+	Mirror string `json:"mirror"`
+	verify.Counts
+	// Failed is the number of partitions whose comparison is incomplete.
+	Failed     int                `json:"failed"`
+	Partitions []verify.Partition `json:"partitions"`
+}
+
+func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var selected topicsFlag
+	var source sourceFlags
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "verify MIRROR", Short: "Compare mirror topics with the source by offset and checksum", Args: oneName,
+		Long: "Read the topics from both clusters, and compare their record batches by offset and checksum. If the\n" +
+			"checksums differ, as they do after compaction, the command compares the records. A promoted topic is\n" +
+			"compared up to its stop points. The command needs READ on the topics in both clusters, and its own\n" +
+			"credentials for the source.\n\n" +
+			"Three columns count what could not be compared: COMPACTED records are missing on a side that\n" +
+			"compacts, DELETED offsets precede the log start offset of one side, and UNMIRRORED offsets are\n" +
+			"beyond the mirrored log.\n\n" +
+			"The exit status is 2 if the clusters differ, and 1 if a partition could not be read.",
+		Example: "  kvorum mirror verify legacy --source-config old.properties\n  kvorum mirror verify dr --source-profile east --topics orders -o json",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
+				from, err := source.connect(ctx, cmd, flags, m)
+				if err != nil {
+					return err
+				}
+				defer from.Close()
+				progress := output.NewProgress(cmd)
+				partitions, err := verify.Run(ctx, c, from, topics, func(p verify.Progress) {
+					progress.Update("%s compared %d of %d partitions, %s", output.ProgressBar(p.Done, p.Partitions), p.Done, p.Partitions, output.Bytes(p.Bytes))
+				})
+				if progress.End(); err != nil {
+					return err
+				}
+				return printVerified(cmd, &out, verified{Mirror: m.Name, Partitions: partitions})
+			})
+		},
+	}
+	selected.add(cmd)
+	source.addForClient(cmd)
+	out.Add(cmd)
+	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+func printVerified(cmd *cobra.Command, out *output.Printer, v verified) error {
+	rows := [][]string{{"PARTITION", "OFFSETS", "IDENTICAL", "DIFFERENT", "COMPACTED", "DELETED", "UNMIRRORED"}}
+	problems := [][]string{{"PARTITION", "PROBLEM"}}
+	for _, p := range v.Partitions {
+		v.Add(p.Counts)
+		name, offsets := output.PartitionName(p.Topic, int32(p.Partition)), "-"
+		if p.StartOffset < p.EndOffset {
+			offsets = fmt.Sprintf("%d-%d", p.StartOffset, p.EndOffset-1)
+		}
+		if d := p.FirstDifference; d != nil {
+			problems = append(problems, []string{name, fmt.Sprintf("first difference at offset %d: %s", d.Offset, d.Reason)})
+		}
+		if p.Error != "" {
+			v.Failed, offsets = v.Failed+1, "incomplete"
+			problems = append(problems, []string{name, p.Error})
+		}
+		rows = append(rows, []string{
+			name, offsets, output.Decimal(p.Identical), output.Decimal(p.Different), output.Decimal(p.Compacted), output.Decimal(p.Deleted),
+			output.Decimal(p.Unmirrored),
+		})
+	}
+	switch err := out.PrintTables(cmd, v, rowsOrNone(rows), rowsOrNone(problems)); {
+	case err != nil:
+		return err
+	case v.Different > 0:
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s differs from its source at %s", v.Mirror, output.Count(int(v.Different), "offset")))
+	case v.Failed > 0:
+		return fmt.Errorf("the comparison of mirror %s is incomplete: %s could not be compared", v.Mirror, output.PartitionCount(v.Failed))
+	case !out.IsTable():
+		return nil
+	}
+	output.Fprintf(cmd.OutOrStdout(), "\nNo differences: %s identical in %s.\n", output.CountWithVerb(int(v.Identical), "record"),
+		output.PartitionCount(len(v.Partitions)))
+	if v.Compacted+v.Deleted+v.Unmirrored > 0 {
+		output.Fprintf(cmd.OutOrStdout(), "Not compared, because only one side has them: %d compacted, %d deleted, %d unmirrored.\n",
+			v.Compacted, v.Deleted, v.Unmirrored)
+	}
+	return nil
+}
