@@ -38,6 +38,9 @@ func (c *Cluster) Certificates(ctx context.Context) ([]Certificate, error) {
 // OfGroups is the Finding.Of value for findings about group coordinators.
 const OfGroups = health.OfGroups
 
+// OfMirrors is the Finding.Of value for findings about mirrors. They make the cluster unhealthy, but it is still safe to restart a broker.
+const OfMirrors = health.OfMirrors
+
 // OfTransactions is the Finding.Of value for findings about transactions.
 const OfTransactions = health.OfTransactions
 

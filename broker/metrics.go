@@ -317,6 +317,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.logs(out)
 	c.setAside(out)
 	c.tiering(out)
+	c.mirrors(out)
 	c.b.cluster(out, c.b.visible.Load())
 	c.groups(out)
 	c.shares(out)

@@ -3,8 +3,12 @@ package broker
 import (
 	"maps"
 	"slices"
+	"time"
 
+	"kvorum/broker/mirroring/health"
 	"kvorum/internal/problem"
+	"kvorum/metadatalog/mirrorstate"
+	"kvorum/protocol/mirror"
 )
 
 // Problems collects what this node reports to `kvorum cluster health`. Every source must be safe for concurrent use and
@@ -22,5 +26,10 @@ func (b *Broker) Problems() []problem.Problem {
 	if b.fetcher != nil {
 		all = append(all, b.fetcher.Problems()...)
 	}
-	return all
+	return append(all, b.mirrorProblems()...) // They come last, so that they are omitted first from a report that is too long.
+}
+
+func (b *Broker) mirrorProblems() []problem.Problem {
+	state, _ := mirrorstate.Read(b.visible.Load(), mirrorstate.State{})
+	return health.Problems(b.describeMirrors(mirror.Query{}), state.Invalid, time.Now().UnixMilli())
 }

@@ -5,6 +5,8 @@
 //kvorum:pure
 package problem
 
+import "strings"
+
 // Kind identifies a condition. The values are sent between releases and must not change.
 type Kind string
 
@@ -86,7 +88,41 @@ const (
 	BackupStale Kind = "backup-stale"
 	// BucketPrefixShared is a cluster whose prefix in the bucket another running cluster also writes to.
 	BucketPrefixShared Kind = "bucket-prefix-shared"
+	// MirrorDiverged is a mirrored partition with records that the source no longer has.
+	MirrorDiverged Kind = "mirror-diverged"
+	// MirrorGap is a mirrored partition whose next records the source has deleted.
+	MirrorGap Kind = "mirror-gap"
+	// MirrorSourceRecreated is a mirror topic whose source topic was deleted and created again.
+	MirrorSourceRecreated Kind = "mirror-source-recreated"
+	// MirrorInvalidBatch is a mirrored partition whose next batch cannot be appended.
+	MirrorInvalidBatch Kind = "mirror-invalid-batch"
+	// MirrorFetchFailing is a mirrored partition whose leader repeatedly fails to fetch or append.
+	MirrorFetchFailing Kind = "mirror-fetch-failing"
+	// MirrorSyncFailing is a mirror whose coordinator repeatedly fails to copy topics, configs, group offsets or ACLs.
+	MirrorSyncFailing Kind = "mirror-sync-failing"
+	// MirrorPermissionMissing is a mirror whose principal lacks a permission at the source.
+	MirrorPermissionMissing Kind = "mirror-permission-missing"
+	// MirrorTopicExists is a source topic that is not mirrored because the destination has another topic with its name.
+	MirrorTopicExists Kind = "mirror-topic-exists"
+	// MirrorTopicRejected is a mirror topic, or a change to one, that the controller has rejected.
+	MirrorTopicRejected Kind = "mirror-topic-rejected"
+	// MirrorIncomplete is a mirror that omits ACLs, or omits what exceeds one of its limits.
+	MirrorIncomplete Kind = "mirror-incomplete"
+	// MirrorSourceDeleted is a mirror topic whose source topic was deleted.
+	MirrorSourceDeleted Kind = "mirror-source-deleted"
+	// MirrorConfigPending is a changed config of a source topic that waits for confirmation.
+	MirrorConfigPending Kind = "mirror-config-pending"
+	// MirrorSealingStuck is a mirror topic whose promotion or failover does not complete.
+	MirrorSealingStuck Kind = "mirror-sealing-stuck"
+	// MirrorPaused is a mirror, or a mirror topic, that an operator has paused.
+	MirrorPaused Kind = "mirror-paused"
+	// MirrorStateInvalid is an entry of a mirror in the metadata that cannot be decoded.
+	MirrorStateInvalid Kind = "mirror-state-invalid"
 )
+
+// ConcernsMirror reports whether the condition affects only a mirror, and not the cluster's own availability or durability. It uses the prefix, so that
+// it also classifies the kinds of later releases.
+func (k Kind) ConcernsMirror() bool { return strings.HasPrefix(string(k), "mirror-") }
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a
 // Kind that it does not know.

@@ -62,6 +62,7 @@ const (
 	OfControllers = "controllers"
 	OfBroker      = "broker"
 	OfPartitions  = "partitions"
+	OfMirrors     = "mirrors"
 )
 
 // offlineProblem is the condition of partitions without a leader.

@@ -89,6 +89,8 @@ func (h *Report) addReports(reports []nodeReport) {
 		}
 		if concernsControllers(p.Kind, fromBroker) {
 			f.Of = OfControllers
+		} else if p.Kind.ConcernsMirror() {
+			f.Of = OfMirrors
 		}
 		slices.Sort(f.ReportedBy)
 		if f.ReportedBy = slices.Compact(f.ReportedBy); p.Warning {

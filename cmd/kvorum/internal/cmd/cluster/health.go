@@ -22,7 +22,8 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  - that a controller is active, and how far the other controllers lag\n" +
 			"  - that each broker responds, and its disk usage\n" +
 			"  - for offline, under-min-ISR, at-min-ISR and under-replicated partitions\n" +
-			"  - for problems that only a kvorum node itself can detect, such as a lost log\n\n" +
+			"  - for problems that only a kvorum node itself can detect, such as a lost log\n" +
+			"  - for mirrors that have stopped or cannot reach their source\n\n" +
 			"For offline partitions, it lists the replicas that the leader election is waiting for. Partitions\n" +
 			"that are not led by their preferred replica are counted, but are not a problem.\n\n" +
 			"It warns about overdue transactions, which block read_committed consumers, and about consumer groups\n" +

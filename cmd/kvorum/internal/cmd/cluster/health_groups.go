@@ -11,8 +11,8 @@ import (
 	"kvorum/internal/problem"
 )
 
-// bucketKinds lists the problems that every broker reports separately during an outage of the bucket.
-var bucketKinds = []problem.Kind{problem.RemoteStorageUnavailable, problem.RemoteStorageDenied, problem.BackupFailed}
+// outageKinds lists the problems that every broker reports separately during an outage of the bucket or of a mirror's source.
+var outageKinds = []problem.Kind{problem.RemoteStorageUnavailable, problem.RemoteStorageDenied, problem.BackupFailed, problem.MirrorFetchFailing}
 
 var numbers = regexp.MustCompile(`[0-9]+`)
 
@@ -22,13 +22,15 @@ type findingGroup struct {
 	repeats []admin.Finding
 }
 
-// groupFindings groups the problems of the bucket that differ only in numbers, such as the broker's ID and the source port of its connection.
+// groupFindings groups the problems of an outage that differ only in numbers, such as the broker's ID and the source port of its connection.
 func groupFindings(findings []admin.Finding) (groups []findingGroup) {
 	indexes := map[[3]string]int{}
 	for _, f := range findings {
 		key := [3]string{f.Kind, numbers.ReplaceAllString(f.Problem, "0"), f.Remedy}
-		if i, ok := indexes[key]; ok && slices.Contains(bucketKinds, problem.Kind(f.Kind)) {
+		if i, ok := indexes[key]; ok && slices.Contains(outageKinds, problem.Kind(f.Kind)) {
 			groups[i].repeats = append(groups[i].repeats, f)
+			groups[i].Partitions = slices.Concat(groups[i].Partitions, f.Partitions)
+			groups[i].OmittedPartitions += f.OmittedPartitions
 			continue
 		}
 		indexes[key], groups = len(groups), append(groups, findingGroup{Finding: f})

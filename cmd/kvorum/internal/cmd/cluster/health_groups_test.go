@@ -39,3 +39,16 @@ broker 3: no such host`
 		t.Errorf("got:\n%s\nwant four findings that start with:%s", &out, want)
 	}
 }
+
+func TestSourceOutageListsThePartitionsOfAllBrokers(t *testing.T) {
+	finding := func(id int32) admin.Finding {
+		return admin.Finding{
+			Kind: string(problem.MirrorFetchFailing), Problem: fmt.Sprintf("mirror dr cannot copy records: dial 10.0.0.%d: refused", id), Remedy: "fix it",
+			ReportedBy: []int32{id}, Partitions: []string{fmt.Sprint("orders-", id)},
+		}
+	}
+	groups := groupFindings([]admin.Finding{finding(1), finding(2)})
+	if len(groups) != 1 || strings.Join(groups[0].Partitions, " ") != "orders-1 orders-2" {
+		t.Errorf("got %+v, want one finding with both partitions", groups)
+	}
+}

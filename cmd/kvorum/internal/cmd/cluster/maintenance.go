@@ -96,7 +96,8 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 			"`kvorum partitions elect` moves leadership later.\n\n" +
 			"With --when-healthy, the command first runs the checks of `kvorum cluster health`. If they find a\n" +
 			"problem, it changes nothing and exits with status 2. In a rolling restart, repeat the command until\n" +
-			"it succeeds before you restart the next broker."
+			"it succeeds before you restart the next broker. Problems of mirrors are ignored, because they do not\n" +
+			"make a restart unsafe."
 		cmd.Example = "  kvorum cluster maintenance stop --broker 3 --dry-run\n  kvorum cluster maintenance stop --broker 3\n" +
 			"  kvorum cluster maintenance stop --broker 3 --when-healthy"
 		cmd.Flags().BoolVar(&whenHealthy, "when-healthy", false, "change nothing unless the cluster is healthy")
@@ -131,15 +132,21 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 	return cmd
 }
 
-// healthy returns an error that lists the cluster's problems, or nil if the cluster is healthy.
+// healthy returns an error that lists the cluster's problems, or nil if there are none. It ignores the problems of mirrors, so that an outage of another
+// cluster cannot stall a rolling restart or keep a restarted pod unready.
 func healthy(ctx context.Context, c *admin.Cluster) error {
 	h, err := c.Health(ctx)
-	if err != nil || h.Healthy {
+	if err != nil {
 		return err
 	}
 	var wrong []string
 	for i := range h.Findings {
-		wrong = append(wrong, headline(&h.Findings[i]))
+		if f := &h.Findings[i]; f.Of != admin.OfMirrors {
+			wrong = append(wrong, headline(f))
+		}
+	}
+	if len(wrong) == 0 {
+		return nil
 	}
 	return exit.UnhealthyError("no changes made because the cluster is not healthy: " + strings.Join(wrong, "; ") + " (run `kvorum cluster health` for details)")
 }

@@ -1,0 +1,127 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"kvorum/internal/problem"
+	"kvorum/protocol/mirror"
+)
+
+// condition describes a problem of single topics. In its texts, MIRROR and TOPIC stand for the names.
+type condition struct {
+	kind                    problem.Kind
+	warning                 bool
+	summary, impact, remedy string
+}
+
+// occurrence is a condition of one topic.
+type occurrence struct {
+	topic, detail string
+	partitions    []string
+}
+
+// problems returns a problem with the exact command for each of the first occurrences, and one problem for all others.
+func (c condition) problems(name string, affected []occurrence) (all []problem.Problem) {
+	named := min(len(affected), maxTopicsNamed)
+	for _, o := range affected[:named] {
+		fill := strings.NewReplacer("MIRROR", name, "TOPIC", o.topic).Replace
+		p := problem.Problem{Kind: c.kind, Warning: c.warning, Summary: fill(c.summary), Impact: c.impact, Remedy: fill(c.remedy), Partitions: o.partitions}
+		if o.detail != "" {
+			p.Summary += ": " + o.detail
+		}
+		all = append(all, p)
+	}
+	if rest := affected[named:]; len(rest) > 0 {
+		p := problem.Problem{
+			Kind: c.kind, Warning: c.warning, Summary: fmt.Sprintf("mirror %s has further problems of kind %s", name, c.kind), Impact: c.impact,
+			Remedy: fmt.Sprintf("run `kvorum mirror status %s` to list them", name),
+		}
+		for _, o := range rest {
+			p.Partitions = append(p.Partitions, o.partitions...)
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+const stoppedImpact = "no further records are mirrored until an operator intervenes"
+
+// stops has the condition for each state in which a partition has stopped.
+var stops = map[mirror.State]condition{
+	mirror.StateDiverged: {
+		kind: problem.MirrorDiverged, summary: "topic TOPIC of mirror MIRROR has records that the source no longer has",
+		impact: stoppedImpact + ", and this cluster may hold the only copy of those records",
+		remedy: "run `kvorum mirror resume MIRROR --topics TOPIC --truncate` to set the records aside and follow the source again, or " +
+			"`kvorum mirror failover MIRROR --topics TOPIC` to retain them and stop mirroring the topic",
+	},
+	mirror.StateGap: {
+		kind: problem.MirrorGap, summary: "the source of mirror MIRROR has deleted records of topic TOPIC before they were mirrored", impact: stoppedImpact,
+		remedy: "run `kvorum mirror resume MIRROR --topics TOPIC --accept-gap` to continue without those records",
+	},
+	mirror.StateSourceRecreated: {
+		kind: problem.MirrorSourceRecreated, summary: "topic TOPIC of mirror MIRROR was deleted and created again at the source",
+		impact: "the new topic is not mirrored, and this cluster may hold the only copy of the old records",
+		remedy: "run `kvorum mirror failover MIRROR --topics TOPIC` to end the mirroring of the old records. To mirror the new topic instead, then " +
+			"run `kvorum topic delete TOPIC`",
+	},
+	mirror.StateInvalidBatch: {
+		kind: problem.MirrorInvalidBatch, summary: "mirror MIRROR has received a corrupt, oversized or unsupported batch of topic TOPIC", impact: stoppedImpact,
+		remedy: "find the batch with `kvorum mirror status MIRROR --topics TOPIC --partitions`. Repair it at the source, or delete the records up to it " +
+			"there, and run `kvorum mirror resume MIRROR --topics TOPIC`",
+	},
+}
+
+// findings lists the findings of a synchronization that need an operator. The other kinds are informational.
+var findings = []struct {
+	finding mirror.FindingKind
+	condition
+}{
+	{mirror.SourceRecreated, stops[mirror.StateSourceRecreated]},
+	{mirror.MissingPermission, condition{
+		kind: problem.MirrorPermissionMissing, summary: "mirror MIRROR lacks a permission at the source", impact: "what the permission protects is not copied",
+		remedy: "grant the permission at the source, or change the principal with `kvorum mirror update MIRROR --source-config FILE`",
+	}},
+	{mirror.TopicExists, condition{
+		kind: problem.MirrorTopicExists, summary: "mirror MIRROR cannot create topic TOPIC", impact: "the source topic is not mirrored",
+		remedy: "if this cluster's topic is not needed, run `kvorum topic delete TOPIC`. Otherwise, add the name to the excluded topics with " +
+			"`kvorum mirror update MIRROR --exclude-topics PATTERN`",
+	}},
+	{mirror.TopicRejected, condition{
+		kind: problem.MirrorTopicRejected, summary: "the controller has rejected topic TOPIC of mirror MIRROR",
+		impact: "the topic, or its new partitions and configs, are not mirrored",
+		remedy: "remove the cause, such as a guardrail or too few brokers, and the coordinator retries automatically. To skip a new topic, run " +
+			"`kvorum mirror update MIRROR --exclude-topics PATTERN`",
+	}},
+	{mirror.ACLNotCopied, condition{
+		kind: problem.MirrorIncomplete, summary: "mirror MIRROR has not copied all ACLs", impact: "clients would have other permissions after a failover",
+		remedy: "remove the cause, and the coordinator retries automatically; `kvorum acl list` shows this cluster's ACLs",
+	}},
+	{mirror.LimitExceeded, condition{
+		kind: problem.MirrorIncomplete, summary: "mirror MIRROR has exceeded a limit", impact: "what exceeds the limit is not copied or not reported",
+		remedy: "narrow the patterns with `kvorum mirror update MIRROR --topics PATTERN --groups PATTERN`",
+	}},
+	{mirror.SourceDeleted, condition{
+		kind: problem.MirrorSourceDeleted, warning: true, summary: "topic TOPIC of mirror MIRROR was deleted at the source",
+		impact: "the topic remains here and is read-only, and this cluster may hold the only copy of its records",
+		remedy: "run `kvorum mirror failover MIRROR --topics TOPIC` to retain the topic and make it writable. You can then also delete it",
+	}},
+	{mirror.ConfigPending, condition{
+		kind: problem.MirrorConfigPending, warning: true, summary: "a config of topic TOPIC of mirror MIRROR waits for confirmation",
+		impact: "this cluster retains records that the source deletes, and needs more disk space",
+		remedy: "if the change at the source is intended, run `kvorum mirror resume MIRROR --topics TOPIC --accept-configs`",
+	}},
+}
+
+var sealingStuck = condition{
+	kind: problem.MirrorSealingStuck, summary: "the promotion or failover of topic TOPIC of mirror MIRROR has not completed",
+	impact: "the topic is no longer mirrored, but still rejects writes",
+	remedy: "it completes automatically once a controller is active and each listed partition has a leader and enough in-sync replicas, so start the nodes " +
+		"that are down. `kvorum mirror status MIRROR --topics TOPIC --partitions` shows each partition",
+}
+
+var topicPaused = condition{
+	kind: problem.MirrorPaused, warning: true, summary: "topic TOPIC of mirror MIRROR is paused",
+	impact: "the lag grows, and the source's retention may delete records before they are mirrored",
+	remedy: "run `kvorum mirror resume MIRROR --topics TOPIC` when the pause is no longer needed",
+}
