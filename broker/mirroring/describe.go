@@ -19,7 +19,11 @@ func (s *Service) Describe(q mirror.Query) mirror.Description {
 	topics := map[string][]mirror.TopicStatus{}
 	for id, t := range latest.Topics {
 		if topic := latest.image.Topic(id); topic != nil && (q.Mirror == "" || q.Mirror == t.Mirror) {
-			topics[t.Mirror] = append(topics[t.Mirror], s.describeTopic(latest, led, topic, now))
+			status := mirror.TopicStatus{Name: topic.Name, Topic: t, PartitionCount: topic.PartitionCount()}
+			if !q.OmitPartitions {
+				s.describePartitions(&status, latest, led, topic, now)
+			}
+			topics[t.Mirror] = append(topics[t.Mirror], status)
 		}
 	}
 	d := mirror.Description{Broker: s.cfg.Self, MetadataOffset: latest.image.At().Offset, Mirrors: []mirror.MirrorStatus{}}
@@ -37,8 +41,7 @@ func (s *Service) Describe(q mirror.Query) mirror.Description {
 	return d
 }
 
-func (s *Service) describeTopic(latest *snapshot, led *ledPartitions, topic *image.Topic, now time.Time) mirror.TopicStatus {
-	t := mirror.TopicStatus{Name: topic.Name, Topic: latest.Topics[topic.ID], PartitionCount: topic.PartitionCount()}
+func (s *Service) describePartitions(t *mirror.TopicStatus, latest *snapshot, led *ledPartitions, topic *image.Topic, now time.Time) {
 	for id := range kafka.PartitionID(t.PartitionCount) {
 		key := statetable.Partition{Topic: topic.ID, Partition: id}
 		if stop := latest.partitions[key].Stop; stop != nil {
@@ -53,5 +56,4 @@ func (s *Service) describeTopic(latest *snapshot, led *ledPartitions, topic *ima
 			t.Partitions = append(t.Partitions, p.progress.load().status(p.assignment, s.cfg.OpenLog(p.name), now))
 		}
 	}
-	return t
 }

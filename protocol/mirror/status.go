@@ -6,6 +6,8 @@ import "kvorum/internal/kafka"
 type Query struct {
 	// Mirror selects one mirror. If it is empty, all mirrors are described.
 	Mirror string `json:"mirror,omitempty"`
+	// OmitPartitions leaves out the partitions and the stop points, which make up most of a large response.
+	OmitPartitions bool `json:"omit_partitions,omitempty"`
 }
 
 // Description is the document of a DescribeMirrors response. It has the metadata as the responding broker knows it, and the status of that broker's work.

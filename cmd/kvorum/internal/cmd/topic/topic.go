@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/mirrors"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -120,10 +121,11 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Long: "Show the leader, replicas and ISR of each partition, its log start offset (START) and end offset\n" +
 			"(END), and the topic's config overrides. `kvorum topic config describe` also shows inherited configs.\n\n" +
 			"For a tiered topic, also show each leader's local size, remote size and upload lag, which is the size\n" +
-			"and age of the closed segments that are not uploaded yet. Apache Kafka leaders report only offsets.\n\n" + patternHelp,
+			"and age of the closed segments that are not uploaded yet. Apache Kafka leaders report only offsets.\n\n" +
+			"For a read-only mirror topic, also show its mirror. This needs DESCRIBE on the cluster.\n\n" + patternHelp,
 		Example: "  kvorum topic describe orders\n  kvorum topic describe orders payments -o json\n  kvorum topic describe 'orders-*'",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
+			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
 				names, _, missing := expandExisting(ctx, cmd, t, args, regex, ifExists)
 				if len(names) == 0 && missing == nil {
 					return out.PrintTables(cmd, []admin.Topic{})
@@ -137,7 +139,8 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				t.Offsets(ctx, topics)
 				t.Tiers(ctx, topics)
 				tiers, tierErrors := tieringTables(topics)
-				return errors.Join(out.PrintTables(cmd, topics, partitionTable(topics), tiers, tierErrors, configTable(topics)), missing, failed)
+				described, mirrored := withMirrors(topics, mirrors.ReadOnlyTopics(ctx, c))
+				return errors.Join(out.PrintTables(cmd, described, partitionTable(topics), mirrored, tiers, tierErrors, configTable(topics)), missing, failed)
 			})
 		},
 	}
