@@ -146,7 +146,8 @@ func (c *Conn) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request)
 			return nil, err
 		}
 	}
-	if c.versions != nil {
+	// ApiVersions does not list kvorum's own requests, which have a single version.
+	if c.versions != nil && protocol.Key(req.Key()) < protocol.FirstOwnKey {
 		version, ok := c.HighestVersion(req)
 		if !ok {
 			return nil, c.failed(req, ErrNoVersion)
