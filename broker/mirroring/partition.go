@@ -40,7 +40,6 @@ func (a assignment) fetches() bool { return a.phase == mirror.Mirroring && !a.pa
 type partition struct {
 	assignment
 	cfg         *Config
-	truncation  *mirror.Truncation
 	mirrorBytes *atomic.Int64
 	// progress has its own lock, so that a status request never waits for the disk.
 	progress progress
@@ -52,6 +51,8 @@ type partition struct {
 	// route is the only route whose responses count. It is nil if the source's leader is unknown.
 	route *route
 	core  *core.Partition
+	// truncation is nil once the log is known not to need it.
+	truncation *mirror.Truncation
 	// logStart is the log start offset to adopt when it is committed, or 0.
 	logStart kafka.Offset
 	// checkpoint is an earlier log end offset, and sinceCheckpoint counts the bytes that were appended after it.
@@ -94,7 +95,10 @@ func (p *partition) open() (*replica.Partition, LocalLog, error) {
 		return nil, LocalLog{}, errcode.New(errcode.NotLeaderOrFollower, "broker %d is not the leader of %s in epoch %d", p.cfg.Self, p.name, p.epoch)
 	}
 	l := LocalLog{r.Log()}
-	if !core.MustTruncate(l, p.truncation) {
+	if due, err := core.MustTruncate(l, p.truncation); err != nil {
+		return nil, l, err
+	} else if !due {
+		p.truncation = nil
 		return r, l, nil
 	}
 	to, end := p.truncation.Offset, l.LogEnd()

@@ -43,8 +43,10 @@ func (p *Partition) follow(r Response) []byte {
 		case accepted == 0 && v.EndOffset() <= p.end:
 			records = rest
 			continue
+		case accepted == 0 && v.BaseOffset() < p.end: // The log ends at the end of a batch, so that batch is from another history.
+			p.diverge(v.BaseOffset(), false)
 		case v.BaseOffset() < p.end:
-			p.RejectBatch(fmt.Errorf("offsets %d to %d overlap the mirrored log, which ends at %d", v.BaseOffset(), v.LastOffset(), p.end))
+			p.RejectBatch(fmt.Errorf("offsets %d to %d overlap the previous batch, which ends at %d", v.BaseOffset(), v.LastOffset(), p.end))
 		case v.BaseOffset() > p.end && v.EndOffset() > r.HighWatermark: // The checksum does not cover the base offset.
 			p.RejectBatch(fmt.Errorf("base offset %d is beyond the source's high watermark %d", v.BaseOffset(), r.HighWatermark))
 		default:
@@ -67,9 +69,6 @@ func (p *Partition) skip(l Log, r Response) Append {
 	switch {
 	case err != nil:
 		p.RejectBatch(err)
-		return Append{}
-	case first != nil && first.BaseOffset() < p.end:
-		p.diverge(first.BaseOffset(), false)
 		return Append{}
 	case first != nil: // The log start offset can be inside a batch, and the whole batch is then still available.
 		resumeAt = min(resumeAt, first.BaseOffset())

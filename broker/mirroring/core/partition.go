@@ -19,8 +19,6 @@ type Log interface {
 	// LocalStart is the first offset that is not only in remote storage.
 	LocalStart() kafka.Offset
 	LogEnd() kafka.Offset
-	// EpochAt returns the leader epoch in which an offset was appended.
-	EpochAt(kafka.Offset) kafka.LeaderEpoch
 	// Batch returns the first batch that ends after an offset, or nil if there is none.
 	Batch(from kafka.Offset) (batch.View, error)
 	OpenTransactions() []producer.Entry

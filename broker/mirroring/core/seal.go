@@ -74,11 +74,12 @@ func batchBefore(l Log, end kafka.Offset) (batch.View, error) {
 }
 
 // MustTruncate reports whether the log still has records that an operator has asked to remove. t may be nil. A leader truncates before it appends
-// anything, so the first record from the offset on tells whether some leader has already done so.
-func MustTruncate(l Log, t *mirror.Truncation) bool {
-	if t == nil {
-		return false
+// anything, so the first batch from the offset on tells whether some leader has already done so. The leader epoch cache cannot tell, because a follower
+// counts the offsets in a gap to the previous epoch.
+func MustTruncate(l Log, t *mirror.Truncation) (bool, error) {
+	if t == nil || t.Offset >= l.LogEnd() {
+		return false, nil
 	}
-	first := max(t.Offset, l.LocalStart())
-	return first < l.LogEnd() && (l.EpochAt(first) < t.LeaderEpoch || planted.Is(planted.TruncateMirrorAgain))
+	first, err := l.Batch(max(t.Offset, l.LocalStart()))
+	return first != nil && (first.Epoch() < t.LeaderEpoch || planted.Is(planted.TruncateMirrorAgain)), err
 }
