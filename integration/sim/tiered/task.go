@@ -1,6 +1,10 @@
 package tiered
 
-import "iter"
+import (
+	"iter"
+
+	"kvorum/integration/sim/internal/sched"
+)
 
 // taskKind is a kind of background work. A broker runs at most one task of each kind.
 type taskKind int
@@ -31,7 +35,7 @@ func (b *broker) startTask(kind taskKind, run func(*task)) {
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			if p := recover(); p != nil && p != (taskStopped{}) {
-				panic(violationOf(p)) // The stack is lost outside the coroutine.
+				panic(sched.ViolationOf(p)) // The stack is lost outside the coroutine.
 			}
 		}()
 		t.yield = yield

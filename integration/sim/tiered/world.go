@@ -1,9 +1,6 @@
 package tiered
 
 import (
-	"fmt"
-	"runtime/debug"
-
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
 )
@@ -27,48 +24,27 @@ type world struct {
 	oracle     oracle
 }
 
-// Result is the outcome of a run.
-type Result struct {
-	Steps int
-	// Events counts the events by name.
-	Events map[string]int
-	// Violation has no invariant if all invariants held. Trace lists the last events, oldest first.
-	sched.Violation
-	Trace []string
-}
-
 // Run runs one seed.
-func Run(seed uint64) Result { return run(seed, newPlan) }
+func Run(seed uint64) sched.Result { return run(seed, newPlan) }
 
-func run(seed uint64, planOf func(*sched.Scheduler) plan) (r Result) {
+func run(seed uint64, planOf func(*sched.Scheduler) plan) sched.Result {
 	w := &world{Scheduler: sched.New(seed)}
 	defer func() {
-		r = Result{Steps: w.Step, Events: w.Counts(), Trace: w.Trace()}
-		if p := recover(); p != nil {
-			r.Violation = violationOf(p)
-		}
 		for _, b := range w.brokers {
 			if b != nil {
 				b.stopTasks()
 			}
 		}
 	}()
-	w.plan = planOf(w.Scheduler)
-	w.begin()
-	for w.Step < faultySteps {
-		w.injectFault()
-		w.step()
-	}
-	w.heal()
-	return r
-}
-
-// violationOf converts a recovered panic.
-func violationOf(p any) sched.Violation {
-	if v, ok := p.(sched.Violation); ok {
-		return v
-	}
-	return sched.Violation{Invariant: "Panic", Problem: fmt.Sprintf("%v\n%s", p, debug.Stack())}
+	return w.Outcome(func() {
+		w.plan = planOf(w.Scheduler)
+		w.begin()
+		for w.Step < faultySteps {
+			w.injectFault()
+			w.step()
+		}
+		w.heal()
+	})
 }
 
 func (w *world) begin() {

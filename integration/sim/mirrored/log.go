@@ -1,0 +1,75 @@
+package mirrored
+
+import (
+	"context"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/storage"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+const logDir = "/mirrored-0"
+
+var defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+
+func (w *world) newDisk() vfs.FS {
+	fs := vfs.NewMem()
+	w.must(fs.MkdirAll(logDir, 0o755))
+	return fs
+}
+
+// openLog opens a log as after a crash of the process.
+func (w *world) openLog(fs vfs.FS, start kafka.Offset) *storage.Log {
+	c := defaultConfig
+	c.Compact = true
+	l, err := storage.Open(storage.Options{
+		Partition: kafka.TopicPartition{Topic: "mirrored"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(fs, 1000), Config: c,
+		LogStart: start, ProducerExpirationMs: 1 << 50, NowMs: w.Now,
+	})
+	w.must(err)
+	return l
+}
+
+// compact rolls a log and compacts its stable records.
+func (w *world) compact(l *storage.Log) {
+	if l.ActiveBase() < l.LogEnd() {
+		w.must(l.Roll(w.Now))
+	}
+	if l.LastStable() < l.LogEnd() || l.LogStart() == l.LogEnd() {
+		return
+	}
+	all, options := storage.DirtyRange{First: l.LogStart(), End: l.LogEnd()}, storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 16, IOMemory: 1}
+	_, _, err := l.Compact(context.Background(), all, options, func(context.Context, int) error { return nil }, w.Now)
+	w.must(err)
+}
+
+// read returns complete batches, and at least one if there is any.
+func (w *world) read(l *storage.Log, from kafka.Offset, maxBytes int) []byte {
+	slice, err := l.Read(from, maxBytes, l.LogEnd(), true)
+	w.must(err)
+	defer slice.Release()
+	data, err := slice.AppendTo(nil)
+	w.must(err)
+	n := 0
+	for v, err := range batch.All(data) {
+		if err == nil {
+			n += v.Size()
+		}
+	}
+	return data[:n]
+}
+
+// diverging returns the diverging epoch for a fetch request, or kafka.NoEpoch. It returns false if the log does not know the reader's last epoch.
+func diverging(l *storage.Log, offset kafka.Offset, lastEpoch kafka.LeaderEpoch) (kafka.EpochOffset, bool) {
+	if lastEpoch == kafka.NoEpoch {
+		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, true
+	}
+	epoch, end := l.EpochEnd(lastEpoch)
+	if epoch == kafka.NoEpoch || epoch == lastEpoch && end >= offset {
+		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, epoch != kafka.NoEpoch
+	}
+	return kafka.EpochOffset{Epoch: epoch, Offset: end}, true
+}

@@ -1,0 +1,219 @@
+package mirrored
+
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/mirroring"
+	"kvorum/broker/mirroring/core"
+	replicacore "kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+	"kvorum/protocol/mirror"
+)
+
+// replica is one replica of the destination's partition.
+type replica struct {
+	w      *world
+	id     int
+	disk   vfs.FS
+	log    *storage.Log
+	inSync bool
+
+	follower *replicacore.Follower
+	// fetched is the offset from which the follower last fetched in this leader epoch.
+	fetched kafka.Offset
+
+	mirror *core.Partition
+	// verifiedIn is the source's leader epoch as the leader knows it.
+	verifiedIn kafka.LeaderEpoch
+	logStart   kafka.Offset
+}
+
+func newReplica(w *world, id int) *replica {
+	r := &replica{w: w, id: id, disk: w.newDisk()}
+	r.log = w.openLog(r.disk, 0)
+	return r
+}
+
+// open recovers the log, which rebuilds the producer state.
+func (r *replica) open() { r.log = r.w.openLog(r.disk, r.log.LogStart()) }
+
+func (r *replica) assumeRole() {
+	r.follower, r.fetched = replicacore.NewFollower(r.w.epoch), 0
+	if r == r.w.leader {
+		r.log.AssignEpochStart(r.w.epoch, r.log.LogEnd())
+		r.startMirroring()
+	}
+}
+
+func (r *replica) startMirroring() {
+	r.mirror, r.verifiedIn, r.logStart = core.NewPartition(r.w.epoch, r.w.stored), kafka.NoEpoch, 0
+}
+
+func (r *replica) step() {
+	switch w := r.w; {
+	case w.Chance(3):
+	case r != w.leader:
+		r.follow()
+	default:
+		r.lead()
+	}
+}
+
+// lead performs the steps of package mirroring in the same order.
+func (r *replica) lead() {
+	w, l := r.w, mirroring.LocalLog{Log: r.log}
+	due, err := core.MustTruncate(l, w.stored.Truncate)
+	if w.must(err); due && w.phase != mirror.Promoted {
+		if r.log.EpochAt(r.log.LogEnd()-1) >= w.stored.Truncate.LeaderEpoch {
+			w.Failf("TruncatesOnce", "the leader truncates to offset %d again", w.stored.Truncate.Offset)
+		}
+		w.must(r.log.TruncateTo(w.stored.Truncate.Offset))
+		for _, other := range w.replicas {
+			other.assumeRole()
+		}
+	}
+	committed := r.log.LogEnd()
+	for _, other := range w.replicas {
+		if other != r && other.inSync {
+			committed = min(committed, other.fetched)
+		}
+	}
+	r.log.SetHighWatermark(max(committed, r.log.HighWatermark()))
+	switch w.phase {
+	case mirror.Mirroring:
+		r.fetchFromSource(l)
+	case mirror.Sealing:
+		r.seal(l)
+	case mirror.Promoted:
+		r.produce()
+	}
+}
+
+func (r *replica) fetchFromSource(l core.Log) {
+	w, s := r.w, r.w.source
+	if r.logStart > 0 && r.log.HighWatermark() >= r.logStart {
+		_, err := r.log.DeleteRecordsTo(r.logStart)
+		w.must(err)
+		r.logStart = 0
+	}
+	switch request := r.mirror.Next(l); {
+	case w.Step < s.downUntil:
+		r.mirror.Interrupt()
+	case r.verifiedIn != s.epoch:
+		r.verifiedIn = s.epoch
+		r.mirror.SourceLeaderChanged()
+	case request.Kind == core.ListOffsets:
+		r.mirror.HandleOffsets(l, s.log.LogStart(), s.log.HighWatermark())
+	case request.Kind == core.Fetch:
+		response, inRange := s.fetch(request)
+		if !inRange {
+			r.mirror.OutOfRange()
+			return
+		}
+		a, err := r.mirror.HandleFetch(l, request, response)
+		w.must(err)
+		if r.logStart = max(r.logStart, a.LogStart); len(a.Records) > 0 {
+			w.checkGap(r)
+			r.append(a.Records)
+			w.Event("batches mirrored")
+			w.Tracef("replica %d mirrors up to offset %d", r.id, r.log.LogEnd())
+			w.checkCopy(r)
+		}
+	}
+}
+
+func (r *replica) append(records []byte) {
+	_, err := r.log.AppendFollower(records, r.w.Now)
+	r.w.must(err)
+}
+
+func (r *replica) seal(l core.Log) {
+	w := r.w
+	records, err := core.Seal(l, w.epoch, sealingMs)
+	w.must(err)
+	if r.append(records); r.log.HighWatermark() < r.log.LogEnd() {
+		return
+	}
+	stop, err := core.StopPointOf(l, sealingMs)
+	w.must(err)
+	w.checkStop(r, stop)
+	w.phase = mirror.Promoted
+}
+
+// produce appends a batch from a producer of the destination. The producers start one after the other, so that some meet a compacted or rebuilt log.
+func (r *replica) produce() {
+	w := r.w
+	if len(r.log.OpenTransactions()) > 0 {
+		w.Failf("NoOpenTransaction", "replica %d has a mirrored transaction open after the promotion", r.id)
+	}
+	id := w.Rand.IntN(producerCount)
+	if w.Healing || id > 0 && w.sequences[id] == 0 && !w.Chance(12) || w.Chance(2) {
+		return
+	}
+	// A batch that an election has lost would make the next one out of order, so each producer continues from what the log has of its own.
+	if w.sequences[id] > 0 {
+		w.sequences[id] = 0
+		for _, e := range r.log.Producers() {
+			if e.ID == kafka.ProducerID(id) && e.TimestampMs > sealingMs {
+				w.sequences[id] = e.LastSequence() + 1
+			}
+		}
+	}
+	b := batch.NewBuilder(batch.None.Default())
+	b.SetProducer(kafka.ProducerID(id), 0, w.sequences[id], false)
+	b.Add(sealingMs+w.Now, []byte("new"), []byte("value"))
+	done, err := r.log.AppendLeader(b.AppendTo(nil, 0, kafka.NoEpoch), w.epoch, storage.AppendOptions{Origin: producer.Client, NowMs: sealingMs + w.Now})
+	if err != nil || done.Duplicate {
+		w.Failf("NoProducerCollision", "replica %d did not append sequence number %d of producer %d: %v", r.id, w.sequences[id], id, err)
+	}
+	w.sequences[id]++
+	w.Event("record produced after the promotion")
+}
+
+// follow sends one fetch request to the leader and applies the response.
+func (r *replica) follow() {
+	w, leader := r.w, r.w.leader.log
+	at := replicacore.Position{End: r.log.LogEnd(), HighWatermark: r.log.HighWatermark(), LogStart: r.log.LogStart(), LastEpoch: r.log.LatestEpoch()}
+	request, _ := r.follower.NextFetch(at)
+	response := replicacore.FetchResponse{HighWatermark: leader.HighWatermark(), LogStart: leader.LogStart(), LogEnd: leader.LogEnd()}
+	var known bool
+	response.Diverging, known = diverging(leader, request.Offset, request.LastEpoch)
+	response.OutOfRange = request.Offset < response.LogStart || !known || response.Diverging.Epoch == kafka.NoEpoch && request.Offset > response.LogEnd
+	response.Records = !response.OutOfRange && response.Diverging.Epoch == kafka.NoEpoch
+	change, ok := r.follower.HandleResponse(request, response, at, func(epoch kafka.LeaderEpoch) kafka.EpochOffset {
+		found, end := r.log.EpochEnd(epoch)
+		return kafka.EpochOffset{Epoch: found, Offset: end}
+	})
+	switch {
+	case !ok:
+		return
+	case change.Restart:
+		w.must(r.log.TruncateFullyAndStartAt(change.To))
+	case change.Truncate:
+		w.must(r.log.TruncateTo(change.To))
+	case change.Append:
+		r.fetched, r.inSync = request.Offset, r.inSync || request.Offset == response.LogEnd
+		r.appendFetched(w.read(leader, request.Offset, w.Rand.IntN(900)), change.UpToEpoch)
+	}
+	r.log.SetHighWatermark(max(r.log.HighWatermark(), change.HighWatermark))
+	if change.LogStart > r.log.LogStart() && change.LogStart <= r.log.HighWatermark() {
+		_, err := r.log.DeleteRecordsTo(change.LogStart)
+		w.must(err)
+	}
+}
+
+// appendFetched appends batches as package replica does.
+func (r *replica) appendFetched(records []byte, upTo kafka.LeaderEpoch) {
+	for v, err := range batch.All(records) {
+		if r.w.must(err); v.Epoch() > upTo {
+			return
+		}
+		if v.BaseOffset() < r.log.LogEnd() && r.log.LogStart() == r.log.LogEnd() {
+			r.w.must(r.log.TruncateFullyAndStartAt(v.BaseOffset()))
+		}
+		r.append(v)
+	}
+}
