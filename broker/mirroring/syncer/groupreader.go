@@ -131,14 +131,16 @@ type offsetReader struct {
 	topics map[string]bool
 	// requireStable makes a pending transactional commit an error. Without it, the result is the last offset that was committed before the transaction.
 	requireStable bool
+	// budget is how long read waits for coordinators.
+	budget time.Duration
 
 	offsets, metadataBytes atomic.Int64
 }
 
 // read sets the offsets or the error of each group. It retries while a coordinator is moving or loading.
-func (r *offsetReader) read(ctx context.Context, groups []*group, budget time.Duration) {
+func (r *offsetReader) read(ctx context.Context, groups []*group) {
 	attempts := 0
-	retry(ctx, budget, func() bool {
+	retry(ctx, r.budget, func() bool {
 		attempts++
 		r.findCoordinators(ctx, slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return g.coordinator.Known() }))
 		byCoordinator := map[kafka.Endpoint][]*group{}

@@ -28,9 +28,10 @@ func (p *pass) retryBudget() time.Duration {
 	return time.Second
 }
 
-// groups lists the selected groups of the source, and reads their offsets in the given topics. It includes the groups that the pattern names, to detect a
-// missing permission. If the list is incomplete, it returns the groups that it has found along with the error.
-func (r *remote) groups(ctx context.Context, s mirror.Settings, reader *offsetReader, budget time.Duration, findings *core.Findings) ([]*group, error) {
+// groups lists the selected groups of the source, and reads their offsets in the given topics. It includes the known groups and the groups that the
+// pattern names, because the source silently omits a group if a permission is missing or its coordinator is offline. If the list is incomplete, it returns
+// the groups that it has found along with the error.
+func (r *remote) groups(ctx context.Context, s mirror.Settings, known []string, reader *offsetReader, findings *core.Findings) ([]*group, error) {
 	selects := mirrorstate.Selector(s.Groups, s.ExcludeGroups)
 	groups, err := r.listGroups(ctx, r.brokers, selects)
 	named := core.Named(s.Groups, selects)
@@ -46,13 +47,14 @@ func (r *remote) groups(ctx context.Context, s mirror.Settings, reader *offsetRe
 		err = fmt.Errorf("list the groups of the source: %w", r.cluster.Redact(err))
 	}
 	listed := indexGroups(groups)
-	for _, name := range named {
-		if listed[name] == nil {
-			groups = append(groups, &group{name: name})
+	for _, name := range slices.Concat(named, known) {
+		if listed[name] == nil && selects(name) && len(groups) < maxGroups {
+			listed[name] = &group{name: name}
+			groups = append(groups, listed[name])
 		}
 	}
 	reader.client, reader.brokers = r.client, r.brokers
-	reader.read(ctx, groups, budget)
+	reader.read(ctx, groups)
 	var denied []string
 	for _, g := range groups {
 		if isDenied(g) {
@@ -92,12 +94,13 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 		return nil
 	}
 	// A periodic pass accepts the previous offset while a transaction is pending, because a busy application almost always has one.
-	reader := &offsetReader{topics: setOf(topics), requireStable: p.request != nil}
-	groups, listErr := p.remote.groups(ctx, p.def.Settings, reader, p.retryBudget(), &p.findings)
-	if listErr == nil {
-		listed := indexGroups(groups)
-		maps.DeleteFunc(p.ledger, func(name string, _ core.Commits) bool { return listed[name] == nil })
-	}
+	reader := &offsetReader{topics: setOf(topics), requireStable: p.request != nil, budget: p.retryBudget()}
+	groups, listErr := p.remote.groups(ctx, p.def.Settings, slices.Collect(maps.Keys(p.ledger)), reader, &p.findings)
+	byName := indexGroups(groups)
+	maps.DeleteFunc(p.ledger, func(name string, _ core.Commits) bool {
+		g := byName[name]
+		return g == nil || g.err == nil && len(g.offsets) == 0
+	})
 	confirmed, err := p.confirm(ctx, topicsOf(groups))
 	if err != nil {
 		return err
@@ -183,8 +186,8 @@ func (p *pass) readDestination(ctx context.Context, copies []*groupCopy, topics 
 		groups[i] = c.destination
 	}
 	self, _ := p.localEndpoint(p.syncer.view(), p.cfg.Self)
-	reader := &offsetReader{client: p.local, brokers: []kafka.Endpoint{self}, topics: setOf(topics), requireStable: true}
-	reader.read(ctx, groups, p.retryBudget())
+	reader := &offsetReader{client: p.local, brokers: []kafka.Endpoint{self}, topics: setOf(topics), requireStable: true, budget: p.retryBudget()}
+	reader.read(ctx, groups)
 	byName, coordinators := indexGroups(groups), map[kafka.Endpoint]bool{}
 	for _, g := range groups {
 		if g.coordinator.Known() {

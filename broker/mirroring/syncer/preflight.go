@@ -23,8 +23,6 @@ const (
 	preflightTimeout = 20 * time.Second
 	// logDirsTimeout limits DescribeLogDirs, without which the sizes are estimated.
 	logDirsTimeout = 3 * time.Second
-	// probeGroup is a group that no source has. The error for it shows whether the principal may describe arbitrary groups.
-	probeGroup = "kvorum-mirror-preflight"
 )
 
 var errPreflightTimeout = errors.New("the preflight did not finish within 20 seconds")
@@ -139,8 +137,8 @@ func (c *check) countGroups(ctx context.Context, topics []string) (int, error) {
 	if c.def.Groups == "" {
 		return 0, nil
 	}
-	reader := &offsetReader{topics: setOf(topics)}
-	groups, err := c.groups(ctx, c.def.Settings, reader, time.Second, &c.findings)
+	reader := &offsetReader{topics: setOf(topics), budget: time.Second}
+	groups, err := c.groups(ctx, c.def.Settings, nil, reader, &c.findings)
 	count := 0
 	for _, g := range groups {
 		if len(g.offsets) > 0 {
@@ -151,7 +149,8 @@ func (c *check) countGroups(ctx context.Context, topics []string) (int, error) {
 		}
 	}
 	if err == nil && len(groups) == 0 {
-		probe := &group{name: probeGroup, coordinator: c.brokers[0]} // Every broker authorizes the request before it checks the coordinator.
+		// Every broker authorizes the request before it checks whether it is the coordinator.
+		probe := &group{name: core.ProbeGroup(c.def.Groups), coordinator: c.brokers[0]}
 		if reader.fetch(ctx, []*group{probe}); isDenied(probe) {
 			c.findings.Add(mirror.MissingPermission, "", "The source lists no selected group, and hides the groups on which it does not allow DESCRIBE. "+
 				"Grant DESCRIBE on the groups, or use an empty group pattern to copy no offsets.")

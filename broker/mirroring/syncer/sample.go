@@ -72,7 +72,7 @@ func (c *check) sample(ctx context.Context, leaders byLeader, starts, ends map[k
 				queue = append(queue, cursor{tp, start})
 			}
 		}
-		if _, err := s.fetch(ctx, conn, atEnd, 1); err != nil {
+		if _, _, err := s.fetch(ctx, conn, atEnd, 1); err != nil {
 			return err
 		}
 		// Every topic is sampled before any topic is sampled twice.
@@ -92,11 +92,16 @@ func (s *sampler) read(ctx context.Context, conn *link.Conn, queue []cursor) {
 		if reserved == 0 {
 			return
 		}
-		unfinished, err := s.fetch(ctx, conn, queue[:n], int32(reserved))
+		unfinished, received, err := s.fetch(ctx, conn, queue[:n], int32(reserved))
 		if err != nil {
 			return
 		}
-		queue = append(queue[n:], unfinished...)
+		s.mu.Lock()
+		s.budget, s.bytes, s.finished = s.budget+reserved-received, s.bytes+received, time.Now()
+		s.mu.Unlock()
+		if queue = queue[n:]; received > 0 {
+			queue = append(queue, unfinished...)
+		}
 	}
 }
 
@@ -114,8 +119,8 @@ func (s *sampler) reserve(size int64) int64 {
 	return size
 }
 
-// fetch sends one request for at most maxBytes, which the caller has reserved. It returns the cursors that have more to read.
-func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, maxBytes int32) ([]cursor, error) {
+// fetch sends one request for at most maxBytes. It returns the cursors that have more to read, and the size of the records.
+func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, maxBytes int32) (unfinished []cursor, received int64, err error) {
 	req, offsets := kmsg.NewPtrFetchRequest(), map[kafka.TopicPartition]kafka.Offset{}
 	req.ReplicaID, req.MaxBytes, req.SessionEpoch = -1, maxBytes, -1
 	for _, c := range slices.SortedFunc(slices.Values(cursors), func(a, b cursor) int { return a.Compare(b.TopicPartition) }) {
@@ -128,12 +133,10 @@ func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, 
 	}
 	body, err := send(ctx, conn, source.Limit(req, namedFetch))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var unfinished []cursor
-	var received int64
 	for _, t := range body.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
 			tp := partition(t.Topic, p.Partition)
@@ -148,13 +151,7 @@ func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, 
 			}
 		}
 	}
-	if !s.started.IsZero() && maxBytes > 1 {
-		s.budget, s.bytes, s.finished = s.budget+int64(maxBytes)-received, s.bytes+received, time.Now()
-	}
-	if received == 0 { // The source makes no progress.
-		return nil, nil
-	}
-	return unfinished, nil
+	return unfinished, received, nil
 }
 
 // add adds a fetched partition to its topic's sample, and returns the next offset. ok is false if the partition cannot be read further.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,6 +22,16 @@ func Named(pattern string, selects func(string) bool) []string {
 		}
 	}
 	return names
+}
+
+// ProbeGroup returns the name of a group that does not exist, and that starts like the groups that the pattern selects. The source's error for that
+// name shows whether a wildcard or prefixed ACL covers those groups.
+func ProbeGroup(pattern string) string {
+	var prefix string
+	if compiled, err := regexp.Compile(pattern); err == nil {
+		prefix, _ = compiled.LiteralPrefix()
+	}
+	return prefix + "kvorum-mirror-preflight"
 }
 
 // internalPrefixes start the names of topics that belong to the source's brokers, although Metadata does not mark them as internal.

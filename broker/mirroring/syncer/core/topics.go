@@ -50,11 +50,7 @@ type Deletions map[kafka.TopicID]int
 
 // Discover compares the source's topics with the destination's. source must have an entry for each topic that is being mirrored, if only with an error.
 func (deleted Deletions) Discover(source []SourceTopic, d Destination, findings *Findings) Discovery {
-	attempts := make(map[kafka.TopicID]int, len(d.Topics))
-	for _, local := range d.Topics {
-		attempts[local.ID] = local.Attempt + 1
-	}
-	maps.DeleteFunc(deleted, func(id kafka.TopicID, attempt int) bool { return attempts[id] != attempt+1 })
+	deleted.prune(d.Topics)
 	var found Discovery
 	for _, t := range source {
 		local, mirrored := d.Topics[t.Name]
@@ -67,8 +63,7 @@ func (deleted Deletions) Discover(source []SourceTopic, d Destination, findings 
 			findings.Add(mirror.SourceDeleted, t.Name, "Topic %s no longer exists at the source. Its mirrored records remain. Fail over the topic to keep them.", t.Name)
 		case t.Error != errcode.None || len(t.Leaders) == 0: // The topic is being created or deleted.
 		case mirrored && deleted.Recreated(t, local):
-			findings.Add(mirror.SourceRecreated, t.Name, "Topic %s was deleted and created again at the source, so its configs and group offsets are not copied. "+
-				"Fail over the topic to keep its records, and then delete it to mirror the new topic.", t.Name)
+			reportRecreated(t, local, findings)
 		case mirrored:
 			found.Followed = append(found.Followed, t)
 		case d.Exists(t.Name):
@@ -80,6 +75,26 @@ func (deleted Deletions) Discover(source []SourceTopic, d Destination, findings 
 		}
 	}
 	return found
+}
+
+// prune forgets the topics that were resumed, or deleted at the destination.
+func (deleted Deletions) prune(topics map[string]LocalTopic) {
+	current := map[kafka.TopicID]bool{}
+	for _, local := range topics {
+		if attempt, ok := deleted[local.ID]; ok && attempt == local.Attempt {
+			current[local.ID] = true
+		}
+	}
+	maps.DeleteFunc(deleted, func(id kafka.TopicID, _ int) bool { return !current[id] })
+}
+
+func reportRecreated(t SourceTopic, local LocalTopic, findings *Findings) {
+	var doubt string
+	if !HasIDs(t, local) {
+		doubt = " The source reports no topic IDs, so if the topic was only unavailable, resume it instead."
+	}
+	findings.Add(mirror.SourceRecreated, t.Name, "Topic %s was deleted and created again at the source, so its configs and group offsets are not copied. "+
+		"Fail over the topic to keep its records, and then delete it to mirror the new topic.%s", t.Name, doubt)
 }
 
 // Recreated reports whether a source topic is another topic than the one that local mirrors.

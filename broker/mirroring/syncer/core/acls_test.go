@@ -1,0 +1,44 @@
+package core
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestPlanACLs(t *testing.T) {
+	topic := func(name string) Resource { return Resource{kmsg.ACLResourceTypeTopic, name} }
+	group := func(name string) Resource { return Resource{kmsg.ACLResourceTypeGroup, name} }
+	read := Rule{"User:app", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow}
+	literal := []ACL{{topic("orders"), false, read}}
+	for name, c := range map[string]struct {
+		source, destination, want []ACL
+		findings                  string
+	}{
+		"literal":                  {literal, nil, literal, "[]"},
+		"prefix and wildcard":      {[]ACL{{topic("ord"), true, read}, {topic("*"), false, read}}, nil, literal, "[]"},
+		"other resources":          {[]ACL{{topic("orders2"), true, read}, {topic("ord"), false, read}, {group("orders"), false, read}}, nil, nil, "[]"},
+		"already copied":           {literal, literal, nil, "[]"},
+		"revoked":                  {nil, literal, nil, "[acl-not-at-source]"},
+		"a local prefix":           {nil, []ACL{{topic("ord"), true, read}}, nil, "[]"},
+		"a promotion's DENY":       {[]ACL{{topic("orders"), false, denyWrites}}, nil, nil, "[]"},
+		"a DENY before a reversal": {nil, []ACL{{topic("orders"), false, denyWrites}}, nil, "[]"},
+		"a group named *":          {[]ACL{{group("*"), false, read}}, nil, nil, "[]"},
+	} {
+		findings := &Findings{}
+		equal(t, name, PlanACLs([]Resource{topic("orders"), group("*")}, c.source, c.destination, findings), fmt.Sprint(c.want))
+		equal(t, name, kinds(findings), c.findings)
+	}
+}
+
+func TestPlanACLsCopiesAllOrNoneOfAResource(t *testing.T) {
+	var source []ACL
+	for i := range MaxACLs/2 + 1 {
+		source = append(source, ACL{Resource: Resource{kmsg.ACLResourceTypeTopic, "*"}, Rule: Rule{Principal: fmt.Sprint("User:", i)}})
+	}
+	findings := &Findings{}
+	planned := PlanACLs([]Resource{{kmsg.ACLResourceTypeTopic, "a"}, {kmsg.ACLResourceTypeTopic, "b"}}, source, nil, findings)
+	equal(t, "ACLs", len(planned), fmt.Sprint(len(source)))
+	equal(t, "findings", kinds(findings), "[acl-not-copied]")
+}
