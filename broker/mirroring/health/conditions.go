@@ -28,7 +28,7 @@ func (c condition) problems(name string, affected []occurrence) (all []problem.P
 		fill := strings.NewReplacer("MIRROR", name, "TOPIC", o.topic).Replace
 		p := problem.Problem{Kind: c.kind, Warning: c.warning, Summary: fill(c.summary), Impact: c.impact, Remedy: fill(c.remedy), Partitions: o.partitions}
 		if o.detail != "" {
-			p.Summary += ": " + o.detail
+			p.Summary += ": " + strings.TrimSuffix(o.detail, ".")
 		}
 		all = append(all, p)
 	}
