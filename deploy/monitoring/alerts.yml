@@ -265,3 +265,66 @@ groups:
           description: >-
             A restore from the bucket would lose recent metadata, group offsets and compacted records. Run `kvorum cluster health` to see the cause.
           manual: docs/operate/cluster-restore.md#monitoring
+
+      - alert: KvorumMirrorStopped
+        expr: sum by (cluster, mirror, state) (kvorum_mirror_partitions{state=~"diverged|gap|source-recreated|invalid-batch"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions of mirror {{ $labels.mirror }} that have stopped in state {{ $labels.state }}: {{ $value }}"
+          description: >-
+            No further records are mirrored until an operator intervenes. Run `kvorum cluster health` to see the partitions and the command that
+            resumes them.
+          manual: docs/operate/mirror-monitoring.md#health-findings
+
+      - alert: KvorumMirrorFetchFailing
+        expr: max by (cluster, mirror) (kvorum_mirror_fetch_failing_seconds) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} cannot copy records from its source
+          description: >-
+            The lag grows, and a failover would lose the records that are not mirrored. Run `kvorum mirror status NAME` to see the error, such as an
+            unreachable source or expired credentials.
+          manual: docs/operate/mirror-monitoring.md#health-findings
+
+      - alert: KvorumMirrorSealingStuck
+        expr: max by (cluster, mirror) (kvorum_mirror_topics{phase="sealing"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A promotion or failover of mirror {{ $labels.mirror }} has not completed
+          description: >-
+            The topics still reject writes. Run `kvorum cluster health` to see the partitions that lack a leader or in-sync replicas.
+          manual: docs/operate/mirror-monitoring.md#health-findings
+
+      - alert: KvorumMirrorLagging
+        expr: max by (cluster, mirror) (kvorum_mirror_lag_seconds) > 300
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source
+          description: >-
+            A failover would lose the records of that period. This is expected during the initial copy. Otherwise, run `kvorum mirror status NAME` to
+            see which topics lag, and whether the bandwidth limit or a quota at the source slows them down.
+          manual: docs/operate/mirror-monitoring.md#lag
+
+      - alert: KvorumMirrorSyncFailing
+        expr: max by (cluster, mirror) (kvorum_mirror_sync_failing_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} cannot synchronize with its source
+          description: >-
+            New topics, partitions, configs, group offsets and ACLs are not copied. Run `kvorum mirror status NAME` to see the error.
+          manual: docs/operate/mirror-monitoring.md#health-findings
+
+      - alert: KvorumMirrorNeedsAttention
+        expr: max by (cluster, mirror, kind) (kvorum_mirror_findings{kind!~"unsupported-config|acl-not-at-source"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Mirror {{ $labels.mirror }} has findings of kind {{ $labels.kind }}
+          description: >-
+            A topic, a config or a group does not follow the source until an operator intervenes. Run `kvorum cluster health` to see the remedy.
+          manual: docs/operate/mirror-monitoring.md#health-findings

@@ -104,8 +104,8 @@ func TestAlerts(t *testing.T) {
 	s.resolves(nil)
 	_, rules := alerts(t)
 	for _, r := range rules {
-		// The disks of this test are tmpfs, which cannot be frozen. TestTieredStorageAlerts triggers the alerts of tiered storage.
-		if !s.fired[r.Alert] && r.Alert != "KvorumDiskStalled" && !tieredMetric.MatchString(r.Expr) {
+		// The disks of this test are tmpfs, which cannot be frozen. Tiered storage and mirrors have tests of their own.
+		if !s.fired[r.Alert] && r.Alert != "KvorumDiskStalled" && !(query{expr: r.Expr}).optional() {
 			t.Errorf("%s never fired", r.Alert)
 		}
 	}
@@ -113,7 +113,7 @@ func TestAlerts(t *testing.T) {
 
 // healthy waits until every dashboard query returns data and no alert is firing.
 func (s *testCluster) healthy() {
-	left, user := slices.DeleteFunc(dashboard(s.T), query.tiered), reader(s.T, s.seeds[0])
+	left, user := slices.DeleteFunc(dashboard(s.T), query.optional), reader(s.T, s.seeds[0])
 	defer user.Close() // Leave the group while its coordinator is still running.
 	s.wait("the dashboard has data", func() { produceAndConsume(s.ctx, s.T, user) }, func() (still []string, _ error) {
 		var without []query

@@ -55,6 +55,9 @@ func alerts(t *testing.T) (f ruleFile, all []rule) {
 // query is a PromQL query from the dashboard or from an alerting rule.
 type query struct{ from, expr, legend string }
 
+// optional reports whether the query has data only if a feature is in use.
+func (q query) optional() bool { return q.tiered() || q.mirrored() }
+
 // dashboard returns the queries in dashboard.json, with variables substituted as Grafana does when "All" is selected.
 func dashboard(t *testing.T) (queries []query) {
 	t.Helper()

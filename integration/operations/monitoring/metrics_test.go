@@ -116,7 +116,7 @@ func TestQueriedMetricsAreExported(t *testing.T) {
 	for _, r := range rules {
 		queries = append(queries, query{from: r.Alert, expr: r.Expr})
 	}
-	queries = slices.DeleteFunc(queries, query.tiered) // TestTieredStorageAlerts covers them.
+	queries = slices.DeleteFunc(queries, query.optional) // TestTieredStorageAlerts and TestMirrorMonitoring cover them.
 	address := loopback.Address(t)
 	properties := cluster.RaftTLS(t, t.TempDir(), time.Hour, "127.0.0.1")
 	properties["kvorum.metrics.listener"] = address
