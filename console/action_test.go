@@ -178,7 +178,7 @@ func TestReadOnlyConsoleRejectsActions(t *testing.T) {
 	s := httptest.NewServer(c)
 	defer s.Close()
 	for _, a := range actions {
-		path := strings.NewReplacer("{topic}", "t", "{group}", "g", "{id}", "i", "{broker}", "1", "{acl}", "a", "{user}", "u").Replace(a.Path)
+		path := strings.NewReplacer("{topic}", "t", "{group}", "g", "{id}", "i", "{broker}", "1", "{acl}", "a", "{user}", "u", "{mirror}", "m").Replace(a.Path)
 		if status, text := post(t, s, path, url.Values{"form": {c.tokenSession().formToken()}}, func(r *http.Request) {
 			r.Header.Set("Authorization", "Bearer "+c.Token())
 		}); status != http.StatusForbidden || !strings.Contains(text, "--read-only") {

@@ -23,6 +23,7 @@ var sections = []section{
 	{"Clients", "/clients", "M4 5h16v11H4zM2 20h20"},
 	{"Reassignments", "/reassignments", "M4 8h16M16 4l4 4-4 4M20 16H4M8 12l-4 4 4 4"},
 	{"Balancer", "/balancer", "M12 4v16M7 20h10M5 7h14M5 7l-3 7h6zM19 7l-3 7h6z"},
+	{"Mirrors", "/mirrors", "M12 3v18M8 7l-5 10h5zM16 7l5 10h-5z"},
 	{"Transactions", "/transactions", "M8 4H4v16h4M16 4h4v16h-4M8.5 12l2.5 2.5 4.5-5"},
 	{"Quorum", "/quorum", quorumIcon},
 	{"Security", "/security", "M12 3l8 3v6c0 4.5-3.5 7.5-8 9-4.5-1.5-8-4.5-8-9V6z"},

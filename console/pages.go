@@ -3,6 +3,7 @@ package console
 import (
 	"kvorum/console/balancerpages"
 	"kvorum/console/clientpages"
+	"kvorum/console/mirrorpages"
 	"kvorum/console/securitypages"
 	"kvorum/console/web"
 )
@@ -18,6 +19,7 @@ var pages, actions = joinRoutes(
 	clientpages.Routes,
 	reassignmentRoutes,
 	balancerpages.Routes,
+	mirrorpages.Routes,
 	transactionRoutes,
 	quorumRoutes,
 	securitypages.Routes,

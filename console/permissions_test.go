@@ -112,7 +112,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u := newRestrictedUser(t)
 	for _, p := range pages {
 		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0",
-			"{broker}", "1", "{acl}", "a", "{user}", "boss").Replace(p.Pattern)
+			"{broker}", "1", "{acl}", "a", "{user}", "boss", "{mirror}", "dr").Replace(p.Pattern)
 		if p.Requires == "" {
 			u.sees(path, noAlert, "!/orders", "!/idle")
 		} else {
@@ -126,7 +126,8 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/brokers/1", "log directories requires "+web.DescribeCluster, "configs requires "+web.DescribeClusterConfigs, "!log directory failed", "!0 B")
 	u.sees("/topics/orders", "permission on the topic orders. The cluster")
 	for _, a := range actions {
-		path := strings.NewReplacer("{topic}", "orders", "{group}", "idle", "{broker}", "1", "{acl}", "a", "{user}", "boss", "{id}", "orders").Replace(a.Path)
+		path := strings.NewReplacer("{topic}", "orders", "{group}", "idle", "{broker}", "1", "{acl}", "a", "{user}", "boss", "{id}", "orders",
+			"{mirror}", "dr").Replace(a.Path)
 		fields := url.Values{"name": {"new"}, "user": {"bob"}, "to": {"start"}}
 		status, text := post(t, u.server, "/api/v1"+path, fields, func(r *http.Request) { r.SetBasicAuth("anna", "a") })
 		if a.Requires != "" && (status != http.StatusForbidden || !strings.Contains(text, "this change requires the ")) {
@@ -154,7 +155,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	u.sees("/groups/idle/seek", noAlert, "Preview reset")
 
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Clusters())
-	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", "/balancer", aclsRoute, usersRoute} {
+	for _, path := range []string{"/", "/quorum", "/security", "/migration", "/brokers", "/reassignments", "/balancer", "/mirrors", aclsRoute, usersRoute} {
 		u.sees(path, noAlert, "!"+web.DescribeCluster)
 	}
 	u.sees("/quorum/changes", web.ReadMetadataLog)

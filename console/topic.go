@@ -9,9 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/mirrors"
 	"kvorum/config"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
+	"kvorum/console/mirrorpages"
 	"kvorum/console/web"
 	"kvorum/console/widget"
 )
@@ -20,6 +22,8 @@ import (
 type topicDetails struct {
 	admin.Topic
 	topicFigures
+	// Mirror names the mirror that makes the topic read-only. It is also empty if the user may not describe the cluster.
+	Mirror string `json:"mirror,omitempty"`
 	// Groups lists the groups that consume the topic or have offsets for it.
 	Groups   []topicGroup        `json:"groups"`
 	Replicas []admin.ReplicaSize `json:"replicas"`
@@ -66,6 +70,7 @@ func loadTopicDetails(v *web.Request) (topicDetails, error) {
 	loading.Go(func() { d.Groups, groupsProblem = loadTopicGroups(v, d.Name) })
 	loading.Go(func() { topics.Offsets(v.Ctx, found) })
 	loading.Go(func() { topics.Tiers(v.Ctx, found) })
+	loading.Go(func() { d.Mirror = mirrors.ReadOnlyTopics(v.Ctx, v.Cluster)[d.Name] })
 	d.Replicas = topics.Sizes(v.Ctx, found)
 	loading.Wait()
 	if groupsProblem != "" {
@@ -90,7 +95,7 @@ func showTopic(v *web.Request, d topicDetails) markup.Part {
 		configs = widget.Notice(why)
 	}
 	return markup.Parts{
-		topicViews(v, d.Name), widget.State(stateOf(&d.Topic)),
+		topicViews(v, d.Name), widget.State(stateOf(&d.Topic)), mirrorpages.ReadOnlyNotice(d.Mirror, d.Name),
 		widget.Stats(widget.StatOf("Partitions", widget.Grouped(len(d.Partitions))), widget.StatOf("Records", d.showRecords()),
 			widget.StatOf("Size", d.showSize()), widget.StatOf("Cleanup policy", markup.Text(d.policy())), widget.StatOf("Retention", d.showRetention())),
 		partitionsTable(v, &d), widget.Notice(recordsNote), tieringTable(v, &d.Topic), topicGroupsTable(v, &d), configs,

@@ -202,4 +202,6 @@ func (s *shop) reassignmentsPage(p *tab, host string) {
 	p.shows("No partitions are being reassigned")
 	p.visit(host + "balancer")
 	p.inspect("/balancer", "advise")
+	p.visit(host + "mirrors")
+	p.inspect("/mirrors", "has no mirrors")
 }

@@ -42,7 +42,7 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 		"quorum/diff?node=/topics": "Topic orders created", "security": "Quotas", "migration": "No migration",
 		"brokers": "1 of 1", "brokers/1": "orders", "brokers/1/configs": "Kafka default", "brokers/1/change": "log.retention.ms",
 		"topics/orders/change": "Effective: 7 d", "create-topic": "Effective: 7 d", "reassignments": "No partitions", "transactions": "no transactional IDs",
-		"balancer": "has no balancer", "clients": "do not report their clients",
+		"balancer": "has no balancer", "clients": "do not report their clients", "mirrors": "does not support mirrors",
 		"security/acls": "unsecured", "security/users": "No SCRAM users", "security/quotas": "No quotas",
 	} {
 		p.visit(host + path)
