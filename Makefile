@@ -1,6 +1,6 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
-.PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
+.PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration demo-mirror
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
 .PHONY: bench-datapath bench-datapath-details
@@ -157,6 +157,10 @@ soak:
 # Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
 demo-migration:
 	KVORUM_DEMO=1 KVORUM_PEERS=required go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/zookeeper
+
+# Demonstrates a migration with a mirror between two kvorum processes. Needs only Go, and takes half a minute after the build.
+demo-mirror:
+	KVORUM_DEMO=1 go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/mirrordemo
 
 # Builds archives, Debian packages and images in dist/. To limit the platforms: make package PLATFORMS=linux/amd64,linux/arm64
 package:

@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/integration/kit/peer"
+	"kvorum/integration/kit/screen"
 	"kvorum/internal/testtier"
 	"kvorum/migration"
 	"kvorum/migration/driver"
@@ -31,7 +32,7 @@ type demo struct {
 	c      *Cluster
 	adm    *kadm.Client
 	z      *zk.Client
-	screen *screen
+	screen *screen.Screen
 	before description
 	tools  *peer.Driver // the Apache Kafka 4.3.1 tools
 
@@ -63,12 +64,12 @@ const demoTopic = "orders"
 func TestDemo(t *testing.T) {
 	testtier.Manual(t, "KVORUM_DEMO")
 	d := &demo{commands: commands{ctx: t.Context(), t: t}, idleStatus: "not started", modes: slices.Repeat([]string{modeZooKeeper}, 3)}
-	d.screen = newScreen(os.Stdout, d.live)
+	d.screen = screen.New(os.Stdout, d.live)
 	for _, part := range []func(){d.zooKeeper, d.plan, d.firstMigration, d.kill, d.rollBack, d.secondMigration, d.kraft, d.kill, d.directToKvorum,
 		d.end, d.takeOver, d.report} {
 		part()
 	}
-	d.screen.close()
+	d.screen.Close()
 }
 
 // live returns the status rows at the bottom of the screen: the migration, the brokers and the clients.
@@ -112,13 +113,13 @@ func (d *demo) phase(name, what string) {
 	if d.load != nil {
 		d.load.gap()
 	}
-	d.screen.phase(name, what)
+	d.screen.Phase(name, what)
 }
 
 // done prints a completed step with its duration and the longest producer gap.
 func (d *demo) done(start time.Time, format string, args ...any) {
 	took := time.Since(start).Seconds()
-	d.screen.step("%s (%.1f s; longest producer gap %.2f s)", fmt.Sprintf(format, args...), took, d.load.gap().Seconds())
+	d.screen.Step("%s (%.1f s; longest producer gap %.2f s)", fmt.Sprintf(format, args...), took, d.load.gap().Seconds())
 }
 
 func (d *demo) mode(i int, name string) {
@@ -131,7 +132,7 @@ func (d *demo) mode(i int, name string) {
 func (d *demo) topic(name string) {
 	took := createTopic(d.ctx, d.t, d.adm, name)
 	d.topics++
-	d.screen.step("created topic %s through a broker in %.2f s", name, took.Seconds())
+	d.screen.Step("created topic %s through a broker in %.2f s", name, took.Seconds())
 }
 
 func (d *demo) zooKeeper() {
@@ -163,7 +164,7 @@ func (d *demo) zooKeeper() {
 	d.mu.Lock()
 	d.group, d.load = group, load
 	d.mu.Unlock()
-	d.screen.step("%d topics with %d partitions, %d ACLs, %d users, %d quotas", filled.Topics, filled.Partitions, filled.ACLs, filled.Users,
+	d.screen.Step("%d topics with %d partitions, %d ACLs, %d users, %d quotas", filled.Topics, filled.Partitions, filled.ACLs, filled.Users,
 		filled.Quotas)
 }
 
@@ -176,10 +177,10 @@ func (d *demo) plan() {
 	}
 	kvorum(d.ctx, d.t, 0, &plan, "migrate", "plan", "--zookeeper", d.c.Connect, "--password-encoder-secret-file", secret, "-o", "json")
 	n := plan.Counts
-	d.screen.step("%d topics, %d partitions, %d ACLs, %d SCRAM credentials, %d quotas and %d configs will become %d metadata records", n.Topics,
+	d.screen.Step("%d topics, %d partitions, %d ACLs, %d SCRAM credentials, %d quotas and %d configs will become %d metadata records", n.Topics,
 		n.Partitions, n.ACLs, n.Users, n.Quotas, n.TopicConfigs+n.BrokerConfigs, n.Records)
 	for _, f := range plan.Findings {
-		d.screen.step("finding: %s", f.Text)
+		d.screen.Step("finding: %s", f.Text)
 	}
 }
 
@@ -216,7 +217,7 @@ func (d *demo) firstMigration() {
 	d.migrateAll()
 	d.topic("made-in-dual-write")
 	inZooKeeper(d.ctx, d.t, d.z, "made-in-dual-write")
-	d.screen.step("the topic is also in ZooKeeper, so rollback is still possible")
+	d.screen.Step("the topic is also in ZooKeeper, so rollback is still possible")
 }
 
 func (d *demo) kill() {
@@ -261,7 +262,7 @@ func (d *demo) rollBack() {
 		_, ok, err := d.z.Get(d.ctx, znode.TopicPath("deleted-in-between"))
 		return err == nil && !ok
 	})
-	d.screen.step("the ZooKeeper-mode controller deleted a topic")
+	d.screen.Step("the ZooKeeper-mode controller deleted a topic")
 }
 
 func (d *demo) secondMigration() {
@@ -273,7 +274,7 @@ func (d *demo) secondMigration() {
 	}
 	verify(d.ctx, d.t, d.c, d.q)
 	d.status("dual write", inState(driver.DualWrite))
-	d.screen.step("kvorum migrate verify found no differences between ZooKeeper and the metadata log")
+	d.screen.Step("kvorum migrate verify found no differences between ZooKeeper and the metadata log")
 }
 
 func (d *demo) kraft() {
@@ -316,7 +317,7 @@ func (d *demo) end() {
 	d.done(start, "restarted the controllers")
 	d.z.Close()
 	d.c.ZooKeeper.Stop(d.t)
-	d.screen.step("stopped ZooKeeper")
+	d.screen.Step("stopped ZooKeeper")
 	d.topic("made-without-zookeeper")
 }
 
@@ -361,7 +362,7 @@ func (d *demo) report() {
 		{"metadata items and tool output lines unchanged", fmt.Sprint(len(d.before))},
 		{"clients restarted", "0"}, {"JVM processes still running", fmt.Sprint(d.java())},
 	} {
-		d.screen.printLine(fmt.Sprintf("       %-50s %s", row[0], row[1]))
+		d.screen.PrintLine(fmt.Sprintf("       %-50s %s", row[0], row[1]))
 	}
 	if v.lost+v.duplicated+len(v.errs) > 0 {
 		d.t.Errorf("%+v", v)

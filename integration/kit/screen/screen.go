@@ -1,4 +1,5 @@
-package zookeeper
+// Package screen is the display of the demos.
+package screen
 
 import (
 	"fmt"
@@ -8,9 +9,9 @@ import (
 	"time"
 )
 
-// screen is the display of the demo. It prints the narration, followed by a live status. On a terminal it redraws the status continuously; otherwise
+// Screen prints the narration of a demo, followed by a live status. On a terminal it redraws the status continuously; otherwise
 // it prints the status periodically.
-type screen struct {
+type Screen struct {
 	live  func() [][2]string // returns the status rows as pairs of label and text
 	began time.Time
 	stop  chan struct{}
@@ -27,15 +28,16 @@ const (
 	redraw, reprint = 300 * time.Millisecond, 10 * time.Second
 )
 
-func newScreen(to *os.File, live func() [][2]string) *screen {
+// New starts a display. It calls live from another goroutine until Close returns.
+func New(to *os.File, live func() [][2]string) *Screen {
 	info, err := to.Stat()
-	s := &screen{live: live, began: time.Now(), stop: make(chan struct{}), done: make(chan struct{}), to: to}
+	s := &Screen{live: live, began: time.Now(), stop: make(chan struct{}), done: make(chan struct{}), to: to}
 	s.tty = err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	go s.run()
 	return s
 }
 
-func (s *screen) run() {
+func (s *Screen) run() {
 	defer close(s.done)
 	every := reprint
 	if s.tty {
@@ -52,40 +54,40 @@ func (s *screen) run() {
 	}
 }
 
-// close stops the updates and leaves the output on the screen.
-func (s *screen) close() {
+// Close stops the updates and leaves the output on the screen.
+func (s *Screen) Close() {
 	close(s.stop)
 	<-s.done
 }
 
-// phase prints the heading and description of a new phase.
-func (s *screen) phase(name, what string) {
-	s.printLine("")
-	s.printLine(s.bold(fmt.Sprintf("%s  %s", s.clock(), name)))
+// Phase prints the heading and description of a new phase.
+func (s *Screen) Phase(name, what string) {
+	s.PrintLine("")
+	s.PrintLine(s.bold(fmt.Sprintf("%s  %s", s.clock(), name)))
 	for line := range strings.Lines(what) {
-		s.printLine("       " + strings.TrimRight(line, "\n"))
+		s.PrintLine("       " + strings.TrimRight(line, "\n"))
 	}
 }
 
-// step prints a completed step.
-func (s *screen) step(format string, args ...any) {
-	s.printLine("     • " + fmt.Sprintf(format, args...))
+// Step prints a completed step.
+func (s *Screen) Step(format string, args ...any) {
+	s.PrintLine("     • " + fmt.Sprintf(format, args...))
 }
 
-func (s *screen) clock() string {
+func (s *Screen) clock() string {
 	d := time.Since(s.began).Round(time.Second)
 	return fmt.Sprintf("%02d:%02d", int(d.Minutes()), int(d.Seconds())%60)
 }
 
-func (s *screen) bold(text string) string {
+func (s *Screen) bold(text string) string {
 	if !s.tty {
 		return text
 	}
 	return "\x1b[1m" + text + "\x1b[0m"
 }
 
-// printLine prints a permanent line above the status.
-func (s *screen) printLine(text string) {
+// PrintLine prints a permanent line above the status.
+func (s *Screen) PrintLine(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clear()
@@ -93,7 +95,7 @@ func (s *screen) printLine(text string) {
 }
 
 // clear erases the status. The caller must hold mu.
-func (s *screen) clear() {
+func (s *Screen) clear() {
 	if s.drawn > 0 {
 		fmt.Fprintf(s.to, "\x1b[%dA\x1b[J", s.drawn)
 		s.drawn = 0
@@ -101,7 +103,7 @@ func (s *screen) clear() {
 }
 
 // draw prints the status.
-func (s *screen) draw() {
+func (s *Screen) draw() {
 	rows := s.live() // sends requests, so it must not hold mu
 	s.mu.Lock()
 	defer s.mu.Unlock()
