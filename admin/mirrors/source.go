@@ -2,6 +2,7 @@ package mirrors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -10,6 +11,9 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/internal/conn"
 )
+
+// ErrWrongCluster is wrapped by the error for an address that does not belong to the source of a mirror.
+var ErrWrongCluster = errors.New("wrong cluster")
 
 // ConnectSource connects this client to the source of a mirror, at the mirror's addresses unless a has its own. It fails if another cluster responds.
 func (m *Mirror) ConnectSource(ctx context.Context, a admin.Access) (*admin.Cluster, error) {
@@ -22,7 +26,7 @@ func (m *Mirror) ConnectSource(ctx context.Context, a admin.Access) (*admin.Clus
 	}
 	resp, err := brokerMetadata(ctx, conn.Of(source))
 	if err == nil && m.SourceClusterID != "" && conn.OrEmpty(resp.ClusterID) != m.SourceClusterID {
-		err = fmt.Errorf("the cluster at %s has the ID %s, but the source of mirror %s is cluster %s",
+		err = fmt.Errorf("%w: the cluster at %s has the ID %s, but the source of mirror %s is cluster %s", ErrWrongCluster,
 			strings.Join(a.Brokers, ","), conn.OrEmpty(resp.ClusterID), m.Name, m.SourceClusterID)
 	}
 	if err != nil {

@@ -41,6 +41,12 @@ func (p *Promotion) pending(m *mirrors.Mirror) ([]mirrors.Topic, error) {
 	return inPhase(topics, mirror.Mirroring), err
 }
 
+// started reports whether nothing is left to check. A whole mirror without pending topics still needs the checks, because the source may have topics
+// that the mirror has not created yet.
+func (p *Promotion) started(m *mirrors.Mirror, pending []mirrors.Topic) bool {
+	return len(pending) == 0 && (len(p.Topics) > 0 || m.Ended)
+}
+
 // Check makes the checks of a promotion once, which takes the quiet period. It copies the group offsets, as the mirror does periodically, and changes
 // nothing else. It requires ALTER on the cluster.
 func Check(ctx context.Context, c *admin.Cluster, p Promotion) (*Readiness, error) {
@@ -67,8 +73,11 @@ func (k *checker) check(ctx context.Context) (*mirrors.Mirror, *Readiness, error
 	if err != nil {
 		return nil, nil, err
 	}
-	if blockers := operatorBlockers(m, topics); len(blockers) > 0 || len(topics) == 0 {
-		return m, &Readiness{Blockers: append([]Blocker{}, blockers...)}, nil
+	if k.p.started(m, topics) {
+		return m, &Readiness{Blockers: []Blocker{}}, nil
+	}
+	if blockers := operatorBlockers(m, topics); len(blockers) > 0 {
+		return m, &Readiness{Blockers: blockers}, nil
 	}
 	req := mirror.SyncRequest{Mirror: m.Name}
 	if len(k.p.Topics) > 0 {
@@ -82,7 +91,7 @@ func (k *checker) check(ctx context.Context) (*mirrors.Mirror, *Readiness, error
 	if !clock.Sleep(ctx, k.quiet) {
 		return nil, nil, ctx.Err()
 	}
-	o := observation{earlier: k.earlier.Ends}
+	o := observation{earlier: k.earlier.Ends, whole: len(k.p.Topics) == 0}
 	if o.sync, err = m.SyncNow(ctx, k.c, req); err != nil {
 		return nil, nil, err
 	}
@@ -108,7 +117,7 @@ func Promote(ctx context.Context, c *admin.Cluster, p Promotion) (*Result, error
 	if err != nil {
 		return result, err
 	}
-	if blockers := operatorBlockers(m, topics); len(blockers) > 0 {
+	if blockers := operatorBlockers(m, topics); len(blockers) > 0 && !p.started(m, topics) {
 		result.Blockers = blockers
 		return result, &NotReadyError{p.Mirror, blockers}
 	}
@@ -152,7 +161,7 @@ func (p *Promotion) start(ctx context.Context, c *admin.Cluster, result *Result)
 	done, err := poll(ctx, p.Timeout, func(ctx context.Context) (bool, error) {
 		m, readiness, err := checker.check(ctx)
 		if err != nil {
-			p.Progress.report("retrying: " + err.Error())
+			p.Progress.retrying(ctx, err)
 			return false, err
 		}
 		if result.Readiness = *readiness; len(readiness.Blockers) > 0 {

@@ -16,7 +16,7 @@ type BlockerKind string
 
 // The kinds of blockers.
 const (
-	// BlockedByOperator means that a topic is paused or stopped. Waiting does not help.
+	// BlockedByOperator means that a topic is paused or stopped, or that a finding must be resolved. Waiting does not help.
 	BlockedByOperator     BlockerKind = "needs-operator"
 	BlockedByError        BlockerKind = "error"
 	BlockedByWrites       BlockerKind = "source-writes"
@@ -40,7 +40,7 @@ func (b Blocker) String() string { return b.Subject + ": " + b.Message }
 type Readiness struct {
 	// Blockers is empty if the promotion can start.
 	Blockers []Blocker `json:"blockers"`
-	// Findings are the mirror's findings, such as source topics that are not mirrored. They do not prevent a promotion.
+	// Findings are the mirror's findings. A finding that prevents the promotion also has a Blocker.
 	Findings []mirror.Finding `json:"findings,omitempty"`
 }
 
@@ -72,7 +72,7 @@ func inPhase(topics []mirrors.Topic, phase mirror.Phase) []mirrors.Topic {
 
 // operatorBlockers returns the blockers that the status shows without a request to the source.
 func operatorBlockers(m *mirrors.Mirror, topics []mirrors.Topic) (blockers []Blocker) {
-	if m.Paused && len(topics) > 0 {
+	if m.Paused {
 		return []Blocker{{BlockedByOperator, "mirror " + m.Name, fmt.Sprintf("is paused; run `kvorum mirror resume %s`", m.Name)}}
 	}
 	for _, t := range topics {
@@ -104,14 +104,16 @@ func indexEnds(ends []mirror.SourceEnd) sourceEnds {
 	return index
 }
 
-// observation is what the checks of a promotion are based on. The fields were read in the order of their declaration, with at least the quiet period
-// between earlier and sync.
+// observation is what the checks of a promotion are based on. earlier, sync and mirror were read in this order, with at least the quiet period between
+// earlier and sync.
 type observation struct {
 	earlier []mirror.SourceEnd
 	sync    *mirror.SyncResult
 	mirror  *mirrors.Mirror
 	// topics are the selected topics that are being mirrored.
 	topics []mirrors.Topic
+	// whole is true if the promotion ends the mirror, which abandons the source topics that it has not created.
+	whole bool
 }
 
 // blockers returns the reasons why the topics cannot be promoted.
@@ -120,9 +122,20 @@ func (o observation) blockers(allowActiveGroups bool) []Blocker {
 	names := mirrors.Names(o.topics)
 	selected := func(topic string) bool { _, found := slices.BinarySearch(names, topic); return found }
 	for _, f := range o.sync.Status.Findings {
-		if (f.Kind == mirror.SourceDeleted || f.Kind == mirror.SourceRecreated) && selected(f.Topic) {
-			message := fmt.Sprintf("the source no longer has this topic; run `kvorum mirror failover %s --topics %s`", o.mirror.Name, f.Topic)
-			blockers = append(blockers, Blocker{BlockedByOperator, f.Topic, message})
+		block := func(subject, format string, args ...any) {
+			blockers = append(blockers, Blocker{BlockedByOperator, subject, fmt.Sprintf(format, args...)})
+		}
+		switch f.Kind {
+		case mirror.SourceDeleted, mirror.SourceRecreated:
+			if selected(f.Topic) {
+				block(f.Topic, "the source no longer has this topic; run `kvorum mirror failover %s --topics %s`", o.mirror.Name, f.Topic)
+			}
+		case mirror.TopicExists, mirror.TopicRejected, mirror.MissingPermission, mirror.LimitExceeded:
+			if f.Topic == "" && !allowActiveGroups {
+				block("mirror "+o.mirror.Name, "group offsets may be missing (%s); resolve the finding, or use --allow-active-groups", f.Kind)
+			} else if f.Topic != "" && o.whole && o.mirror.Topic(f.Topic) == nil {
+				block(f.Topic, "is not mirrored (%s); resolve the finding, or exclude the topic with `kvorum mirror update %s`", f.Kind, o.mirror.Name)
+			}
 		}
 	}
 	if len(blockers) > 0 {

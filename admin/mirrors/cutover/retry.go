@@ -25,6 +25,13 @@ func (p Progress) report(text string) {
 	}
 }
 
+// retrying reports an error that poll retries.
+func (p Progress) retrying(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil && !permanent(err) {
+		p.report("retrying: " + err.Error())
+	}
+}
+
 // permanent reports whether a retry cannot succeed. All other errors may be caused by the loss of a broker or a controller.
 func permanent(err error) bool {
 	if rejection, ok := errors.AsType[*kerr.Error](err); ok {

@@ -54,9 +54,7 @@ func Failover(ctx context.Context, c *admin.Cluster, name string, names []string
 		if err == nil {
 			err = seal(ctx, c, m, mirror.Failover, names)
 		}
-		if err != nil {
-			progress.report("retrying: " + err.Error())
-		}
+		progress.retrying(ctx, err)
 		return true, err
 	})
 	if !done {

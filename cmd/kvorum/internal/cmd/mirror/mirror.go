@@ -3,6 +3,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -37,7 +38,7 @@ func Command() *cobra.Command {
 // oneName accepts exactly one argument, which must not be empty.
 func oneName(cmd *cobra.Command, args []string) error {
 	if slices.Contains(args, "") {
-		return exit.UsageError("the name of a mirror must not be empty")
+		return errors.New("empty name") // cli.AddUsageHints replaces the message.
 	}
 	return cobra.ExactArgs(1)(cmd, args)
 }

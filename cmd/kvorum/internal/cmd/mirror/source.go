@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -76,7 +77,7 @@ func (f *sourceFlags) connect(ctx context.Context, cmd *cobra.Command, flags *co
 	}
 	source, err := m.ConnectSource(ctx, admin.Access{Brokers: brokers, Timeout: flags.Timeout, Security: security})
 	switch {
-	case err != nil && file == "":
+	case err != nil && file == "" && !errors.Is(err, mirrors.ErrWrongCluster):
 		return nil, fmt.Errorf("connect to the source: %w; the command cannot use the mirror's stored credentials, so add --source-config or "+
 			"--source-profile if the source requires TLS or SASL", err)
 	case err != nil:

@@ -41,6 +41,9 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum mirror verify legacy --source-config old.properties\n  kvorum mirror verify dr --source-profile east --topics orders -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
+				if len(topics) == 0 {
+					return fmt.Errorf("mirror %s has no topics to compare: run `kvorum mirror status %[1]s`", m.Name)
+				}
 				from, err := source.connect(ctx, cmd, flags, m)
 				if err != nil {
 					return err

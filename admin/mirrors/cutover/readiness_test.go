@@ -1,0 +1,71 @@
+package cutover
+
+import (
+	"strings"
+	"testing"
+
+	"kvorum/admin/mirrors"
+	"kvorum/protocol/mirror"
+)
+
+// ready returns an observation of one caught-up partition with one inactive group.
+func ready() observation {
+	status := mirror.PartitionStatus{State: mirror.StateMirroring, HighWatermark: 10, EndOffset: 10}
+	topics := []mirrors.Topic{{Name: "orders", Topic: mirror.Topic{Phase: mirror.Mirroring}, Partitions: []mirrors.Partition{{PartitionStatus: status}}}}
+	end := mirror.SourceEnd{Topic: "orders", HighWatermark: 10, LastStableOffset: 10}
+	groups := []mirror.Group{{Name: "billing", Topics: []string{"orders"}}, {Name: "other", Topics: []string{"clicks"}, Active: true}}
+	return observation{
+		earlier: []mirror.SourceEnd{end}, sync: &mirror.SyncResult{Ends: []mirror.SourceEnd{end}, Status: &mirror.SyncStatus{Groups: groups}},
+		mirror: &mirrors.Mirror{Name: "dr", TopicStatuses: topics}, topics: topics,
+	}
+}
+
+func TestEachConditionBlocksAPromotion(t *testing.T) {
+	if blockers := ready().blockers(false); len(blockers) > 0 {
+		t.Fatalf("a caught-up mirror is blocked by %v", blockers)
+	}
+	type o = *observation
+	for _, c := range []struct {
+		change func(o)
+		kind   BlockerKind
+		text   string
+		// waived is true if AllowActiveGroups removes the blocker.
+		waived bool
+	}{
+		{func(o o) { o.mirror.Paused = true }, BlockedByOperator, "mirror dr: is paused", false},
+		{func(o o) { o.topics[0].Paused = true }, BlockedByOperator, "resume dr --topics orders", false},
+		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateGap }, BlockedByOperator, "--accept-gap", false},
+		{func(o o) {
+			o.sync.Status.Findings = []mirror.Finding{{Kind: mirror.SourceDeleted, Topic: "orders"}}
+		}, BlockedByOperator, "failover", false},
+		{func(o o) {
+			o.whole, o.sync.Status.Findings = true, []mirror.Finding{{Kind: mirror.TopicExists, Topic: "clicks"}}
+		}, BlockedByOperator, "clicks: is not mirrored", false},
+		{func(o o) {
+			o.sync.Status.Findings = []mirror.Finding{{Kind: mirror.MissingPermission}, {Kind: mirror.TopicExists, Topic: "clicks"}}
+		}, BlockedByOperator, "group offsets may be missing", true},
+		{func(o o) { o.sync.Status.Error = "timed out" }, BlockedByError, "timed out", false},
+		{func(o o) { o.topics[0].Partitions[0].State = mirrors.StateUnknown }, BlockedByError, "state unknown", false},
+		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateVerifying }, BlockedByError, "state verifying", false},
+		{func(o o) { o.sync.Ends = nil }, BlockedByError, "could not be read", false},
+		{func(o o) { o.earlier = nil }, BlockedByError, "could not be read", false},
+		{func(o o) { o.sync.Ends = append(o.sync.Ends, mirror.SourceEnd{Topic: "orders", Partition: 1}) }, BlockedByError, "more than the 1", false},
+		{func(o o) { o.earlier[0].HighWatermark = 9 }, BlockedByWrites, "still receives writes", false},
+		{func(o o) { o.topics[0].Partitions[0].HighWatermark = 9 }, BlockedByLag, "9 here and 10", false},
+		{func(o o) { o.topics[0].Partitions[0].EndOffset = 11 }, BlockedByLag, "orders-0", false},
+		{func(o o) { o.sync.Ends[0].LastStableOffset = 4 }, BlockedByTransaction, "since offset 4", false},
+		{func(o o) { o.topics[0].Partitions[0].OpenTransactions = 1 }, BlockedByTransaction, "mirrored log", false},
+		{func(o o) { o.sync.Status.Groups[0].Clamped = 2 }, BlockedByGroupOffsets, "2 of its offsets", false},
+		{func(o o) { o.sync.Status.Groups[0].Active = true }, BlockedByGroup, "group billing: has members", true},
+		{func(o o) { o.sync.Status.Groups[0].Skipped = "it has members here" }, BlockedByGroup, "it has members here", true},
+	} {
+		changed := ready()
+		c.change(&changed)
+		if got := changed.blockers(false); len(got) != 1 || got[0].Kind != c.kind || !strings.Contains(got[0].String(), c.text) {
+			t.Errorf("got %+v, want one blocker of kind %s with %q", got, c.kind, c.text)
+		}
+		if got := changed.blockers(true); (len(got) == 0) != c.waived {
+			t.Errorf("%q with active groups allowed: got %v", c.text, got)
+		}
+	}
+}
