@@ -112,7 +112,8 @@ func startSecured(t *testing.T) *secured {
 	check(t, err)
 	defer client.Close()
 	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-		altered, err := kadm.NewClient(client).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "app", Mechanism: m, Iterations: 4096, Password: password}})
+		user := kadm.UpsertSCRAM{User: "app", Mechanism: m, Iterations: 4096, Password: password}
+		altered, err := kadm.NewClient(client).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{user})
 		check(t, err)
 		check(t, altered.Error())
 	}

@@ -21,13 +21,15 @@ func values(text string) map[string]string {
 func TestNewTopicOverridesWhatDiffers(t *testing.T) {
 	const defaults = "cleanup.policy=delete retention.ms=604800000 retention.bytes=-1 "
 	for name, c := range map[string]struct{ source, set, findings string }{
-		"the same values":      {defaults + "min.cleanable.dirty.ratio=0.50", "", "[]"},
-		"local configs":        {defaults + "min.insync.replicas=2 remote.storage.enable=true flush.ms=1 segment.ms=1", "", "[]"},
-		"a longer retention":   {defaults + "retention.ms=2592000000", "retention.ms:2592000000", "[]"},
-		"an unknown config":    {defaults + "confluent.placement.constraints=x", "", "[unsupported-config]"},
-		"no configs":           {"", "retention.ms:-1", "[unsupported-config]"},
-		"no policy":            {"retention.ms=1000 retention.bytes=1000", "retention.ms:-1", "[unsupported-config]"},
-		"an invalid retention": {defaults + "cleanup.policy=compact delete.retention.ms=-1", "cleanup.policy:compact delete.retention.ms:" + centuryMs, "[unsupported-config]"},
+		"the same values":    {defaults + "min.cleanable.dirty.ratio=0.50", "", "[]"},
+		"local configs":      {defaults + "min.insync.replicas=2 remote.storage.enable=true flush.ms=1 segment.ms=1", "", "[]"},
+		"a longer retention": {defaults + "retention.ms=2592000000", "retention.ms:2592000000", "[]"},
+		"an unknown config":  {defaults + "confluent.placement.constraints=x", "", "[unsupported-config]"},
+		"no configs":         {"", "retention.ms:-1", "[unsupported-config]"},
+		"no policy":          {"retention.ms=1000 retention.bytes=1000", "retention.ms:-1", "[unsupported-config]"},
+		"an invalid retention": {
+			defaults + "cleanup.policy=compact delete.retention.ms=-1", "cleanup.policy:compact delete.retention.ms:" + centuryMs, "[unsupported-config]",
+		},
 		"an older timestamp limit": {
 			defaults + timestampDifference + "=5 " + timestampBefore + "=" + unlimited, timestampAfter + ":5 " + timestampBefore + ":5", "[]",
 		},

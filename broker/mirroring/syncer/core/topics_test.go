@@ -97,7 +97,8 @@ func TestFrequentFindingsDoNotHideRareOnes(t *testing.T) {
 	if len(all) > MaxFindings {
 		t.Errorf("got %d findings", len(all))
 	}
-	equal(t, "last findings", all[len(all)-2:], "[{topic-exists t rare} {limit-exceeded  1501 more findings are not listed. Resolve the listed findings to see them.}]")
+	equal(t, "last findings", all[len(all)-2:],
+		"[{topic-exists t rare} {limit-exceeded  1501 more findings are not listed. Resolve the listed findings to see them.}]")
 }
 
 func TestMeasure(t *testing.T) {
