@@ -269,7 +269,8 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 		}
 		entry, found := topicEntry(d.Image, topic.ID)
 		if found && failover && !isValid(entry) {
-			entry = mirror.Topic{Mirror: d.name, Phase: mirror.Mirroring}
+			entry = mirror.Topic{Name: name, Mirror: d.name, Phase: mirror.Mirroring}
+			d.add(forgetPartitions(d.Image, topic)...)
 		}
 		if entry.Mirror != d.name {
 			return d.notMember(name)

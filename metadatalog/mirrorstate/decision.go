@@ -147,12 +147,14 @@ func (d *decision) occupy(more usage) {
 
 // checkNewMember makes the checks that apply to both a created and an adopted topic, and returns the topic's entry.
 func (d *decision) checkNewMember(m mirror.Mirror, source mirror.SourceTopic) (mirror.Topic, *errcode.Error) {
-	entry := mirror.Topic{Mirror: d.name, SourceID: source.ID, Phase: mirror.Mirroring, SinceMs: d.NowMs, Configs: source.Configs}
+	entry := mirror.Topic{Name: source.Name, Mirror: d.name, SourceID: source.ID, Phase: mirror.Mirroring, SinceMs: d.NowMs, Configs: source.Configs}
 	switch {
 	case m.Ended:
 		return entry, invalid("Mirror %s has been promoted or failed over, and accepts no more topics. Create another mirror.", d.name)
 	case d.Controller.IsInternal(source.Name):
 		return entry, errcode.New(errcode.InvalidTopicException, "Topic %s is an internal topic, and cannot be mirrored.", source.Name)
+	case len(source.Name) > kafka.MaxTopicName:
+		return entry, errcode.New(errcode.InvalidTopicException, "The name of topic %.249q is too long.", source.Name)
 	case source.Partitions < 1:
 		return entry, errcode.New(errcode.InvalidPartitions, "Invalid partition count %d for source topic %.249q.", source.Partitions, source.Name)
 	}

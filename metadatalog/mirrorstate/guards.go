@@ -24,14 +24,17 @@ func CheckDeletion(im *image.Image, topic *image.Topic) *errcode.Error {
 
 // CheckNewPartitions rejects a client's request to add partitions to a mirror topic that is not promoted. topic may be nil.
 func CheckNewPartitions(im *image.Image, topic *image.Topic) *errcode.Error {
-	if topic == nil {
-		return nil
-	}
-	if entry, found := topicEntry(im, topic.ID); !found || entry.Phase == mirror.Promoted {
+	if topic == nil || !IsReadOnly(im, topic) {
 		return nil
 	}
 	return errcode.New(errcode.PolicyViolation, "Cannot add partitions to topic %s, because it is a mirror topic and follows the partition count of its "+
 		"source. Add the partitions in the source cluster, or promote the topic first.", topic.Name)
+}
+
+// IsReadOnly reports whether a topic belongs to a mirror and is not promoted. Such a topic is also read-only if its entry is invalid.
+func IsReadOnly(im *image.Image, topic *image.Topic) bool {
+	entry, found := topicEntry(im, topic.ID)
+	return found && entry.Phase != mirror.Promoted
 }
 
 // Forget returns the records that remove the entries of a topic and of its partitions.

@@ -43,7 +43,7 @@ func (d *decision) createTopic(m mirror.Mirror, selects func(string) bool, sourc
 	if err != nil {
 		return err
 	}
-	if len(source.Name) > kafka.MaxTopicName || !selects(source.Name) { // The coordinator may not have seen the latest patterns.
+	if !selects(source.Name) { // The coordinator may not have seen the latest patterns.
 		return invalid("The patterns of mirror %s do not select topic %.249q.", d.name, source.Name)
 	}
 	more := usage{1, source.Partitions}

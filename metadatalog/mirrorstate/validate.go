@@ -20,8 +20,8 @@ import (
 
 // Limits on requests and entries.
 const (
-	// MaxDocumentBytes limits an AlterMirror or ReportMirror document. It is enough for mirror.MaxTopics names of the maximum length.
-	MaxDocumentBytes = 4 << 20
+	// maxDocumentBytes limits an AlterMirror or ReportMirror document. It is enough for mirror.MaxTopics names of the maximum length.
+	maxDocumentBytes = 4 << 20
 	// maxEntryBytes is Apache Kafka's limit on a config value. Every stored entry is such a value.
 	maxEntryBytes = 32767
 	// entryReserve is left free in an entry for the fields that later changes set, so that a pause or a failover never exceeds maxEntryBytes.
@@ -44,8 +44,8 @@ func invalid(format string, args ...any) *errcode.Error {
 
 // decode rejects unknown fields, because ignoring an option of a later release could change the meaning of a request.
 func decode(api string, document []byte, into any) *errcode.Error {
-	if len(document) > MaxDocumentBytes {
-		return invalid("The %s document has %d bytes, but the limit is %d. Specify fewer topics or partitions.", api, len(document), MaxDocumentBytes)
+	if len(document) > maxDocumentBytes {
+		return invalid("The %s document has %d bytes, but the limit is %d. Specify fewer topics or partitions.", api, len(document), maxDocumentBytes)
 	}
 	d := json.NewDecoder(bytes.NewReader(document))
 	d.DisallowUnknownFields()

@@ -67,6 +67,8 @@ const (
 
 // Topic is the state of a mirror topic, which has the same name as its source topic.
 type Topic struct {
+	// Name makes the metadata history readable, because the entry's key is the topic's ID.
+	Name   string `json:"name,omitempty"`
 	Mirror string `json:"mirror"`
 	// SourceID is the topic's ID in the source cluster, or zero if the source does not report IDs.
 	SourceID kafka.TopicID `json:"source_id"`
