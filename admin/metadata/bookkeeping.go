@@ -1,13 +1,16 @@
 package metadata
 
 import (
+	"encoding/json"
 	"strings"
 
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
 	"kvorum/protocol/balancer"
+	"kvorum/protocol/mirror"
 )
 
 // BalancerGoal returns the goal for which the balancer made a change, or "" if the balancer is not its author. a may be nil.
@@ -18,9 +21,9 @@ func BalancerGoal(a *Author) string {
 	return a.ClientID
 }
 
-// IsBookkeeping reports whether a record only tracks another change: the balancer's entry and throttles for a move, or the owner that guardrails
-// record for a topic. Each move writes several such records, which would hide the changes that an operator looks for. The controller's own entries do
-// not count if scope, the path being listed, selects their resource.
+// IsBookkeeping reports whether a record only tracks another change: the balancer's entry and throttles for a move, the owner that guardrails
+// record for a topic, or the progress of a mirror. Such records are frequent, and would hide the changes that an operator looks for. The controller's own
+// entries do not count if scope, the path being listed, selects their resource.
 func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 	config, ok := r.message.Record.(*record.ConfigRecord)
 	switch {
@@ -33,5 +36,22 @@ func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 	case strings.HasPrefix(config.ResourceName, "guardrails.owners."):
 		return c.Author == nil || c.Author.Request != requestName(int16(protocol.KeyAlterGuardrails))
 	}
-	return config.ResourceName == balancerstate.Moves.Resource().Name
+	return config.ResourceName == balancerstate.Moves.Resource().Name || isMirrorBookkeeping(c, config)
+}
+
+// isMirrorBookkeeping is true for stop points, for the source's configs that a mirror remembers, for the later parts of a long credential, and for the
+// entries that are removed together with a topic or a mirror.
+func isMirrorBookkeeping(c *Change, r *record.ConfigRecord) bool {
+	switch mirrorstate.ResourceOf(r) {
+	case mirrorstate.Partitions.Resource():
+		var p mirror.Partition
+		return r.Value == nil || json.Unmarshal([]byte(*r.Value), &p) == nil && p.Stop != nil
+	case mirrorstate.Topics.Resource():
+		var t mirror.Topic
+		reported := c.Author != nil && c.Author.Request == requestName(int16(protocol.KeyReportMirror))
+		return r.Value == nil || reported && json.Unmarshal([]byte(*r.Value), &t) == nil && t.SinceMs != c.TimeMs // The phase has not changed.
+	case mirrorstate.CredentialsResource:
+		return strings.Count(r.Name, "/") > 1
+	}
+	return false
 }

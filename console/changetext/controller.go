@@ -9,7 +9,7 @@ import (
 	"kvorum/metadatalog/balancerstate"
 )
 
-// controllerChange describes a change to an entry that the balancer or the guardrails store. It returns "" for a resource that it does not know.
+// controllerChange describes a change to an entry that the balancer, guardrails or mirrors store. It returns "" for a resource that it does not know.
 func controllerChange(resource, key string, before, after *string) string {
 	switch resource {
 	case balancerstate.Pauses.Resource().Name:
@@ -24,7 +24,7 @@ func controllerChange(resource, key string, before, after *string) string {
 		return guardrailChange(key, before, after)
 	}
 	if !strings.HasPrefix(resource, "guardrails.owners.") {
-		return ""
+		return mirrorStateChange(resource, key, before, after)
 	}
 	if after == nil {
 		return "Owner of the topic with ID " + key + " removed"
@@ -69,13 +69,17 @@ func moveChange(key string, before, after *string) string {
 	return "Balancer's move of " + key + " ended"
 }
 
-// guardrailChange lists the fields of a rule that differ, with their values in JSON.
 func guardrailChange(name string, before, after *string) string {
 	text := "Guardrail " + name + " " + verb(before, after, "created", "changed", "deleted")
 	if after == nil {
 		return text
 	}
-	was, now := map[string]json.RawMessage{}, decode(*after, map[string]json.RawMessage{})
+	return text + fieldChanges(before, *after)
+}
+
+// fieldChanges lists the fields of two JSON objects that differ, with their values in JSON. The list starts with a colon, unless it is empty.
+func fieldChanges(before *string, after string) string {
+	was, now := map[string]json.RawMessage{}, decode(after, map[string]json.RawMessage{})
 	if before != nil {
 		was = decode(*before, was)
 	}
@@ -94,7 +98,7 @@ func guardrailChange(name string, before, after *string) string {
 		}
 	}
 	if len(changes) == 0 {
-		return text
+		return ""
 	}
-	return text + ": " + strings.Join(changes, "; ")
+	return ": " + strings.Join(changes, "; ")
 }

@@ -57,7 +57,7 @@ type Filter struct {
 	Until kafka.Offset
 	// Author must occur in the principal or client address, and Text must occur in the path or JSON of the record.
 	Author, Text string
-	// Routine includes elections, ISR changes and the bookkeeping of the balancer and guardrails.
+	// Routine includes elections, ISR changes and the bookkeeping of the balancer, guardrails and mirrors.
 	Routine bool
 }
 

@@ -241,7 +241,7 @@ func blameCommand() *cobra.Command {
 	}
 	from.add(cmd)
 	cmd.Flags().StringSliceVar(&audits, "audit", nil, "comma-separated audit files to look up principals that the metadata log does not record")
-	cmd.Flags().BoolVar(&all, "all", false, "include automatic leader and ISR changes, and the bookkeeping of the balancer and guardrails")
+	cmd.Flags().BoolVar(&all, "all", false, "include automatic leader and ISR changes, and the bookkeeping of the balancer, guardrails and mirrors")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }
