@@ -112,7 +112,7 @@ func (c *comparison) topics() {
 	for _, t := range c.want.Topics {
 		named[t.Name] = true
 		state, exists := c.have.Topics[t.Name]
-		if ownedTopic(c.want.Owns.Topics, t.Name) && !state.Internal {
+		if ownedTopic(c.want.Owns.Topics, t.Name) && state.prunable() {
 			t.Configs = withDefaults(t.Configs, state.Configs)
 		}
 		if change, ok := compareTopic(t, state, exists, &c.errs); ok {
@@ -121,7 +121,7 @@ func (c *comparison) topics() {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.have.Topics)) {
-		if !named[name] && !c.want.Unmanaged.Topics[name] && !c.have.Topics[name].Internal && ownedTopic(c.want.Owns.Topics, name) {
+		if !named[name] && !c.want.Unmanaged.Topics[name] && c.have.Topics[name].prunable() && ownedTopic(c.want.Owns.Topics, name) {
 			c.plan.Topics = append(c.plan.Topics, TopicChange{Action: Delete, Name: name, DataLoss: []string{topicDeleted}})
 		}
 	}

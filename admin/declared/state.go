@@ -24,11 +24,15 @@ type State struct {
 // TopicState is the current state of a topic.
 type TopicState struct {
 	Internal bool
+	// Mirrored is true for a mirror topic that is not promoted. Neither the topic nor its configs are pruned.
+	Mirrored bool
 	// Replicas lists the brokers of each partition, preferred leader first.
 	Replicas [][]int32
 	// Configs are the topic's config overrides.
 	Configs map[string]string
 }
+
+func (t TopicState) prunable() bool { return !t.Internal && !t.Mirrored }
 
 // Credential describes a SCRAM credential of a user.
 type Credential struct {

@@ -31,6 +31,11 @@ func Plan(ctx context.Context, c *conn.Cluster, want *declared.Desired, prune bo
 	if len(want.Owns.Guardrails) > 0 && errors.Is(have.GuardrailsErr, guardrails.ErrNotListed) { // The plan would omit the guardrails to prune.
 		return nil, have.GuardrailsErr
 	}
+	if len(want.Owns.Topics) > 0 {
+		if err := markMirrorTopics(ctx, c, have.Topics); err != nil {
+			return nil, err
+		}
+	}
 	if have.TopicDefaults, err = retentionDefaults(ctx, c, have.Topics); err != nil {
 		return nil, err
 	}
