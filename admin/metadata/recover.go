@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -72,6 +73,8 @@ type RecoveryPlan struct {
 	Unverified []kafka.BrokerID `json:"brokers_unverified,omitempty"`
 	// WithoutSecrets is true if the copy is a backup that has no users, delegation tokens or sensitive configs.
 	WithoutSecrets bool `json:"without_secrets,omitempty"`
+	// PausedMirrors are the mirrors that the recovery pauses, because the copy lacks changes that brokers have applied.
+	PausedMirrors []string `json:"paused_mirrors,omitempty"`
 	// Problem explains why the recovery cannot be written yet. It is empty if the recovery can proceed.
 	Problem string   `json:"problem,omitempty"`
 	Written []string `json:"written,omitempty"`
@@ -208,7 +211,10 @@ func (p *RecoveryPlan) evaluate(r *Recovery) {
 			}
 		}
 	}
-	p.refusal, p.Problem = nil, ""
+	p.refusal, p.Problem, p.PausedMirrors = nil, "", nil
+	if p.brokerStates.PausesMirrors() {
+		p.PausedMirrors = mirrorstate.Running(p.image)
+	}
 	switch {
 	case len(denied) > 0: // without the promises and log ends of these brokers, a recovery could split the cluster or lose records
 		p.refusal = errRecoveryDenied(denied)

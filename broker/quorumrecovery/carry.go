@@ -4,11 +4,16 @@ import (
 	"slices"
 
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 )
 
 // producerBlock is the number of producer IDs that one record allocates.
 const producerBlock = 1000
+
+// PausesMirrors reports whether the new quorum starts with its mirrors paused. It does if the copy is known to lack changes, because one of them may have
+// been a promotion.
+func (b Brokers) PausesMirrors() bool { return len(b.Ahead) > 0 }
 
 // Carry converts a record of the recovered metadata copy into the record with which the new quorum starts. It returns nil to drop the record.
 // partition converts partition records (see Brokers.Partition). A partition whose replicas are all reachable is unchanged, so its leader is not
@@ -33,6 +38,10 @@ func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) 
 		}
 	case *record.PartitionRecord:
 		return partition(r)
+	case *record.ConfigRecord:
+		if b.PausesMirrors() {
+			return mirrorstate.Paused(r)
+		}
 	}
 	return r
 }

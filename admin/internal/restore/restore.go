@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol"
 )
 
@@ -224,6 +226,9 @@ func (r *restoration) configs(ctx context.Context) error {
 	return nil
 }
 
+// errMirrorTopic is why a mirror topic is not restored. An ordinary topic in its place would accept writes, and would keep a mirror from creating it.
+var errMirrorTopic = errors.New("the topic was being mirrored: create the mirror again, which creates the topic")
+
 func (r *restoration) topics(ctx context.Context) error {
 	client := topics.NewClient(r.cluster)
 	defer client.Close()
@@ -257,6 +262,9 @@ func (r *restoration) topics(ctx context.Context) error {
 		}
 		now, exists := current[t.Name]
 		r.note(Topics, t.Name, exists, compareTopic(now, t, wanted.Configs), func() error {
+			if mirrorstate.IsReadOnly(r.from, t) {
+				return errMirrorTopic
+			}
 			return client.Create(ctx, []topics.NewTopic{wanted}, r.dryRun)
 		})
 	}

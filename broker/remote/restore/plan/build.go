@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 )
 
 // jump is the distance by which the new cluster's leader epochs start above the highest known epoch, and the number of blocks by which its producer IDs
@@ -47,7 +48,7 @@ type Survey struct {
 func Build(s *Survey, target Target) (*Plan, error) {
 	p := &Plan{
 		Source: s.Source, Target: target, Metadata: s.MetadataName, MetadataAtMs: s.Metadata.AtMs, LastBackupMs: s.Metadata.AtMs, WithSecrets: s.WithSecrets,
-		Prefixes: s.Prefixes, UnknownTopics: s.UnknownTopics, Skipped: s.Skipped,
+		Prefixes: s.Prefixes, UnknownTopics: s.UnknownTopics, Skipped: s.Skipped, PausedMirrors: mirrorstate.Running(s.Image),
 	}
 	if !s.WithSecrets {
 		p.Missing, p.Decryptable = s.Metadata.SecretNames, len(s.Metadata.Secrets) > 0

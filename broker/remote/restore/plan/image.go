@@ -13,6 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 )
 
@@ -113,7 +114,7 @@ func (p *Plan) matches(im *image.Image) error {
 	return nil
 }
 
-// retained yields the records that the new cluster takes over unchanged.
+// retained yields the records that the new cluster takes over. They are unchanged, except that mirrors are paused.
 func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.Seq[record.Record] {
 	return func(yield func(record.Record) bool) {
 		for m := range old.Records(0) {
@@ -127,7 +128,8 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 				// The confirmations referred to an earlier source or catalog, and the throttles to reassignments that the restore does not continue.
 				obsolete := r.Name == DeleteInherited || r.Name == acceptIncomplete || strings.HasSuffix(r.Name, ".replication.throttled.replicas")
 				isConfig := image.ResourceType(r.ResourceType) != image.ResourceController // Otherwise the name can be that of a guardrail.
-				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r)
+				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r) && !mirrorstate.RefersToLostLog(old, r)
+				m.Record = mirrorstate.Paused(r)
 			}
 			if keep && !yield(m.Record) {
 				return

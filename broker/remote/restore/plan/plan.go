@@ -38,6 +38,8 @@ type Plan struct {
 	UnknownTopics []string `json:"unknown_topics"`
 	// Skipped describes the objects that are corrupt or incomplete.
 	Skipped []string `json:"skipped"`
+	// PausedMirrors were running in the source cluster, and are restored paused.
+	PausedMirrors []string `json:"paused_mirrors,omitempty"`
 }
 
 // Cluster identifies a cluster and its objects.

@@ -72,6 +72,7 @@ func (p *Plan) Summary() Summary {
 			s.Warnings = append(s.Warnings, "Each partition has its own recovery point, so a transaction may be restored in only some of its partitions.")
 		}
 	}
+	s.warn("These mirrors are restored paused, and their topics stay read-only until you promote or fail over the mirrors", p.PausedMirrors)
 	s.warnOfSecrets(p)
 	s.warn("These objects are corrupt or incomplete, and were skipped", p.Skipped)
 	return s

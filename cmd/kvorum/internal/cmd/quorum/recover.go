@@ -281,6 +281,9 @@ func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 	if p.WithoutSecrets {
 		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})
 	}
+	if len(p.PausedMirrors) > 0 {
+		rows = append(rows, []string{"paused mirrors", someOf(p.PausedMirrors) + ": the copy may lack a promotion; resume or fail over each mirror"})
+	}
 	if len(p.Doubtful) > 0 {
 		rows = append(rows, []string{"in doubt", someOf(p.Doubtful) + ": an unresponsive broker may have accepted records that no other replica has"})
 	}

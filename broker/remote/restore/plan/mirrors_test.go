@@ -1,0 +1,38 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/statetable"
+	"kvorum/protocol/mirror"
+)
+
+func TestMirrorsAreRestoredPaused(t *testing.T) {
+	for _, phase := range []mirror.Phase{mirror.Mirroring, mirror.Sealing, mirror.Promoted} {
+		s, key := survey(t), statetable.Partition{Topic: eventsID}
+		s.Metadata.Records = slices.Concat(s.Metadata.Records, encode(t,
+			mirrorstate.Mirrors.Put("old", mirror.Mirror{}).Record, mirrorstate.Topics.Put(eventsID, mirror.Topic{Mirror: "old", Phase: phase}).Record,
+			mirrorstate.Partitions.Put(key, mirror.Partition{AcceptGapAt: new(kafka.Offset(20)), Stop: &mirror.StopPoint{EndOffset: 25}}).Record))
+		var err error
+		s.Image, err = Fold(s.Metadata.Records)
+		check(t, err)
+		p, err := Build(s, Target{Cluster{"new", "new/"}, []kafka.BrokerID{4}})
+		check(t, err)
+		if text := strings.Join(p.Summary().Warnings, "\n"); !strings.Contains(text, "promote or fail over the mirrors: old.") {
+			t.Errorf("%s: got the warnings:\n%s", phase, text)
+		}
+		im, err := p.Image(s.Metadata, encode(t, statetable.ConfigRecord(mirrorstate.CredentialsResource, "old/security.protocol", "SSL").Record), nil)
+		check(t, err)
+		state, _ := mirrorstate.Read(im, mirrorstate.State{})
+		if !state.Mirrors["old"].Paused || state.Topics[eventsID].Phase != phase || mirrorstate.Credentials(im, "old")["security.protocol"] != "SSL" {
+			t.Errorf("%s: got %+v", phase, state)
+		}
+		if got := mirrorstate.Partitions.Has(im, key); got != (phase == mirror.Promoted) {
+			t.Errorf("%s: the partition's entry is retained = %t", phase, got)
+		}
+	}
+}
