@@ -80,8 +80,9 @@ func TestMirrorMetadata(t *testing.T) {
 	}
 	run("topic create orders returns unused -c retention.ms=-1 -b BROKER", exit.OK)
 	create := mirror.Change{Action: mirror.Create, Paused: true, Settings: &mirror.Settings{Source: []string{freeAddress(t)}, Topics: ".*"},
-		Credentials: mirror.Credentials{ // The certificates are stored in two parts.
-			"sasl.jaas.config": `PlainLoginModule required username="u" password="` + mirrorSecret + `";`, "ssl.truststore.certificates": strings.Repeat(mirrorSecret, 5000),
+		Credentials: mirror.Credentials{
+			"sasl.jaas.config":            `PlainLoginModule required username="u" password="` + mirrorSecret + `";`,
+			"ssl.truststore.certificates": strings.Repeat(mirrorSecret, 5000), // This value is stored in two parts.
 		}}
 	for _, create.ValidateOnly = range []bool{true, false} {
 		alter(create)

@@ -47,7 +47,9 @@ func TestStoredForm(t *testing.T) {
 	}
 	partition := mirror.Partition{
 		AcceptGapAt: new(kafka.Offset(40)), Truncate: &mirror.Truncation{Offset: 30, LeaderEpoch: 4},
-		Stop: &mirror.StopPoint{EndOffset: 90, TimestampMs: 1500, SourceEndOffset: 95, AbortedCount: 1, Aborted: []mirror.Transaction{{ProducerID: 8, FirstOffset: 85}}},
+		Stop: &mirror.StopPoint{
+			EndOffset: 90, TimestampMs: 1500, SourceEndOffset: 95, AbortedCount: 1, Aborted: []mirror.Transaction{{ProducerID: 8, FirstOffset: 85}},
+		},
 	}
 	key := statetable.Partition{Topic: topicID, Partition: 2}
 	d := &decision{Input: Input{Image: image.Empty()}, name: "old"}

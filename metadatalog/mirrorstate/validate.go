@@ -25,9 +25,10 @@ const (
 	// maxEntryBytes is Apache Kafka's limit on a config value. Every stored entry is such a value.
 	maxEntryBytes = 32767
 	// entryReserve is left free in an entry for the fields that later changes set, so that a pause or a failover never exceeds maxEntryBytes.
-	entryReserve      = 256
-	maxNameBytes      = 64
-	maxAddresses      = 100
+	entryReserve = 256
+	maxNameBytes = 64
+	maxAddresses = 100
+	// maxClusterIDBytes allows for the IDs of other implementations.
 	maxClusterIDBytes = 255
 	// maxPatternSize limits a pattern after its counted repetitions are expanded, which determines the memory and the time that it needs.
 	maxPatternSize = 50_000
