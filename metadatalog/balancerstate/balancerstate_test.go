@@ -37,8 +37,9 @@ func TestStoredForm(t *testing.T) {
 		{Maintenances.Put(3, Maintenance{SinceMs: 5, Inferred: true}), `balancer.maintenance 3 {"since_ms":5,"inferred":true}`, true},
 		{Decommissions.Put(3, Decommission{"User:a", 5, 6, 7, kafka.UUID{}, []kafka.DirectoryID{{15: 1}}}), `balancer.decommissions 3 {"principal":"User:a",` +
 			`"started_ms":5,"finished_ms":6,"replicas":7,"incarnation":"AAAAAAAAAAAAAAAAAAAAAA","directories":["AAAAAAAAAAAAAAAAAAAAAQ"]}`, true},
-		{Moves.Put(statetable.Partition{Topic: kafka.TopicID{15: 1}, Partition: 7}, move), `balancer.moves AAAAAAAAAAAAAAAAAAAAAQ:7 {"topic":"t","from":[1,2],"to":[1,3],"goal":"drain",` +
-			`"reason":"why","bytes":-1,"started_ms":5}`, true},
+		{Moves.Put(statetable.Partition{Topic: kafka.TopicID{15: 1}, Partition: 7}, move),
+			`balancer.moves AAAAAAAAAAAAAAAAAAAAAQ:7 {"topic":"t","from":[1,2],"to":[1,3],"goal":"drain",` +
+				`"reason":"why","bytes":-1,"started_ms":5}`, true},
 		{statetable.ConfigRecord(rate, LeaderRate, Rate(9)), "1 leader.replication.throttled.rate +09", true},
 		{statetable.ConfigRecord(rate, LeaderRate, "9"), "1 leader.replication.throttled.rate 9", false},
 	} {
