@@ -13,6 +13,8 @@ type condition struct {
 	kind                    problem.Kind
 	warning                 bool
 	summary, impact, remedy string
+	// quoted is true if the summary needs the message of the finding. Other messages only repeat the summary and the remedy.
+	quoted bool
 }
 
 // occurrence is a condition of one topic.
@@ -27,7 +29,7 @@ func (c condition) problems(name string, affected []occurrence) (all []problem.P
 	for _, o := range affected[:named] {
 		fill := strings.NewReplacer("MIRROR", name, "TOPIC", o.topic).Replace
 		p := problem.Problem{Kind: c.kind, Warning: c.warning, Summary: fill(c.summary), Impact: c.impact, Remedy: fill(c.remedy), Partitions: o.partitions}
-		if o.detail != "" {
+		if c.quoted {
 			p.Summary += ": " + strings.TrimSuffix(o.detail, ".")
 		}
 		all = append(all, p)
@@ -79,26 +81,29 @@ var findings = []struct {
 }{
 	{mirror.SourceRecreated, stops[mirror.StateSourceRecreated]},
 	{mirror.MissingPermission, condition{
-		kind: problem.MirrorPermissionMissing, summary: "mirror MIRROR lacks a permission at the source", impact: "what the permission protects is not copied",
+		kind: problem.MirrorPermissionMissing, quoted: true, summary: "mirror MIRROR lacks a permission at the source",
+		impact: "what the permission protects is not copied",
 		remedy: "grant the permission at the source, or change the principal with `kvorum mirror update MIRROR --source-config FILE`",
 	}},
 	{mirror.TopicExists, condition{
-		kind: problem.MirrorTopicExists, summary: "mirror MIRROR cannot create topic TOPIC", impact: "the source topic is not mirrored",
+		kind: problem.MirrorTopicExists, summary: "mirror MIRROR cannot create topic TOPIC, because this cluster has another topic with that name",
+		impact: "the source topic is not mirrored",
 		remedy: "if this cluster's topic is not needed, run `kvorum topic delete TOPIC`. Otherwise, add the name to the excluded topics with " +
 			"`kvorum mirror update MIRROR --exclude-topics PATTERN`",
 	}},
 	{mirror.TopicRejected, condition{
-		kind: problem.MirrorTopicRejected, summary: "the controller has rejected topic TOPIC of mirror MIRROR",
+		kind: problem.MirrorTopicRejected, quoted: true, summary: "mirror MIRROR cannot create or change topic TOPIC",
 		impact: "the topic, or its new partitions and configs, are not mirrored",
 		remedy: "remove the cause, such as a guardrail or too few brokers, and the coordinator retries automatically. To skip a new topic, run " +
 			"`kvorum mirror update MIRROR --exclude-topics PATTERN`",
 	}},
 	{mirror.ACLNotCopied, condition{
-		kind: problem.MirrorIncomplete, summary: "mirror MIRROR has not copied all ACLs", impact: "clients would have other permissions after a failover",
+		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR has not copied all ACLs",
+		impact: "clients would have other permissions after a failover",
 		remedy: "remove the cause, and the coordinator retries automatically; `kvorum acl list` shows this cluster's ACLs",
 	}},
 	{mirror.LimitExceeded, condition{
-		kind: problem.MirrorIncomplete, summary: "mirror MIRROR has exceeded a limit", impact: "what exceeds the limit is not copied or not reported",
+		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR has exceeded a limit", impact: "what exceeds the limit is not copied or not reported",
 		remedy: "narrow the patterns with `kvorum mirror update MIRROR --topics PATTERN --groups PATTERN`",
 	}},
 	{mirror.SourceDeleted, condition{
@@ -109,7 +114,7 @@ var findings = []struct {
 	{mirror.ConfigPending, condition{
 		kind: problem.MirrorConfigPending, warning: true, summary: "a config of topic TOPIC of mirror MIRROR waits for confirmation",
 		impact: "this cluster retains records that the source deletes, and needs more disk space",
-		remedy: "if the change at the source is intended, run `kvorum mirror resume MIRROR --topics TOPIC --accept-configs`",
+		remedy: "`kvorum mirror status MIRROR` shows the change. If it is intended, run `kvorum mirror resume MIRROR --topics TOPIC --accept-configs`",
 	}},
 }
 

@@ -115,11 +115,6 @@ func synchronization(m *mirror.MirrorStatus) (all []problem.Problem) {
 				affected = append(affected, occurrence{topic: found.Topic, detail: found.Message})
 			}
 		}
-		if f.finding == mirror.SourceRecreated { // Without the details, the problem merges with the reports of the stopped partitions.
-			for i := range affected {
-				affected[i].detail = ""
-			}
-		}
 		all = append(all, f.problems(m.Name, affected)...)
 	}
 	return all
