@@ -79,8 +79,8 @@ func TestMirrorPagesFollowAMirrorToItsEnd(t *testing.T) {
 	containsAll(t, w.page("/topics/orders"), "!until it is promoted")
 
 	source.brokers.Stop(1)
-	if plan := api.do("/mirrors/dr/failover", url.Values{}); len(plan.Steps) != 2 || plan.Steps[1].What != "topic payments" {
-		t.Errorf("the failover must end the mirror and the remaining topic: %+v", plan)
+	if plan := api.do("/mirrors/dr/failover", url.Values{}); len(plan.Steps) != 2 || !strings.Contains(plan.Note, "missing: 2.") {
+		t.Errorf("the failover must end the mirror and the remaining topic, which lacks two records: %+v", plan)
 	}
 	awaitTopic("payments", inState(mirrors.StatePromoted))
 	containsAll(t, w.page("/mirrors/dr"), "Mirroring has ended", ">failover<", "!>Pause<", noAlert)
@@ -99,12 +99,12 @@ func TestMirrorActionsNeedAlterOnTheCluster(t *testing.T) {
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Clusters())
 	u.sees("/mirrors/dr", noAlert, ">paused<", "!hunter2", "!copier")
 	u.sees("/api/v1/mirrors/dr", `"paused":true`, "!hunter2", "!copier")
-	actions := []string{"resume", "pause", "promote", "failover"}
-	for _, action := range actions {
+	for _, action := range []string{"resume", "pause", "promote", "failover"} {
 		u.submits("/mirrors/dr/"+action, "", http.StatusForbidden)
 	}
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
-	for _, action := range actions {
+	u.submits("/mirrors/dr/promote", "", http.StatusBadRequest) // The mirror is paused.
+	for _, action := range []string{"resume", "pause", "failover"} {
 		u.submits("/mirrors/dr/"+action, "", http.StatusOK)
 	}
 }

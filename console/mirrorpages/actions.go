@@ -231,14 +231,17 @@ func expectedLoss(topics []mirrors.Topic) string {
 	var records, ms, unknown int64
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			if records, ms = records+max(p.LagRecords, 0), max(ms, p.LagMs); p.LagRecords < 0 || p.LagMs < 0 {
+			if ms = max(ms, p.LagMs); p.LagRecords < 0 || p.LagMs < 0 {
 				unknown++
+			}
+			if p.LagRecords >= 0 { // Unlike the lag, this includes the records that the source has already deleted.
+				records += int64(max(0, p.SourceEndOffset-p.EndOffset))
 			}
 		}
 	}
-	text := fmt.Sprintf("Records that are known to be missing: %s. The source may have accepted more since the last fetch.", widget.Grouped(records))
+	text := fmt.Sprintf("Offsets that are known to be missing: %s. The source may have accepted more records since the last fetch.", widget.Grouped(records))
 	if unknown > 0 {
 		return fmt.Sprintf("%s Partitions whose lag is unknown: %d.", text, unknown)
 	}
-	return fmt.Sprintf("%s Lag in time: %s.", text, widget.Duration(ms))
+	return fmt.Sprintf("%s Lag in time: %s.", text, age(ms))
 }

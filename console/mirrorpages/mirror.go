@@ -41,9 +41,9 @@ func showMirror(v *web.Request, d mirrorDetails) markup.Part {
 
 func offsetsAge(sync *mirror.SyncStatus, nowMs int64) widget.Quantity {
 	if sync == nil || sync.OffsetsMs == 0 {
-		return widget.Duration(-1)
+		return age(-1)
 	}
-	return widget.Duration(max(0, nowMs-sync.OffsetsMs) / 1000 * 1000)
+	return age(max(0, nowMs-sync.OffsetsMs))
 }
 
 // syncProblems renders the error and the findings of the latest synchronization. They no longer matter once the mirror has ended.

@@ -27,7 +27,7 @@ var Routes = web.Routes{
 	Pages: []*web.Page{
 		web.PageOf(page(listPath, web.Named(section)), loadList, showList),
 		web.PageOf(page(mirrorPath, web.ValueOf("mirror")), loadMirror, showMirror),
-		web.PageOf(page(topicPath, web.ValueOf("topic")), loadTopic, showTopic),
+		web.PageOf(page(topicPath, topicTitle), loadTopic, showTopic),
 	},
 	Actions: []*web.Action{action("pause", planPause), action("resume", planResume), action("promote", planPromote), action("failover", planFailover)},
 }
@@ -72,7 +72,15 @@ func showList(v *web.Request, r *mirrors.Report) markup.Part {
 var summaryColumns = widget.NumberColumns("Partitions", "Lag in records", "Lag in time")
 
 func summaryCells(s mirrors.Summary) []markup.Part {
-	return []markup.Part{widget.Grouped(s.Partitions), widget.NumberOrDash(s.LagRecords), widget.Duration(s.LagMs)}
+	return []markup.Part{widget.Grouped(s.Partitions), widget.NumberOrDash(s.LagRecords), age(s.LagMs)}
+}
+
+// age formats milliseconds, in whole seconds from one second on. A negative age is unknown.
+func age(ms int64) widget.Quantity {
+	if ms > 1000 {
+		ms -= ms % 1000
+	}
+	return widget.Duration(ms)
 }
 
 func summaryStats(s mirrors.Summary) (stats []widget.Stat) {

@@ -18,6 +18,8 @@ type topicDetails struct {
 	parent *mirrors.Mirror
 }
 
+func topicTitle(v *web.Request) string { return v.PathValue("mirror") + " / " + v.PathValue("topic") }
+
 func loadTopic(v *web.Request) (topicDetails, error) {
 	d, err := loadMirror(v)
 	if err != nil {
@@ -56,7 +58,7 @@ func partitionsTable(v *web.Request, t *mirrors.Topic) markup.Part {
 			note = "throttled by a quota at the source"
 		}
 		lines = append(lines, []markup.Part{markup.Number(p.Partition), badge(p.State), leader, offset(p.HighWatermark), offset(p.SourceEndOffset),
-			widget.NumberOrDash(p.LagRecords), widget.Duration(p.LagMs), widget.OrDash(note)})
+			widget.NumberOrDash(p.LagRecords), age(p.LagMs), widget.OrDash(note)})
 	}
 	columns := slices.Concat(widget.TextColumns("Partition", "State", "Leader"),
 		widget.NumberColumns("End offset", "Source end offset", "Lag in records", "Lag in time"), widget.TextColumns("Details"))
