@@ -158,7 +158,7 @@ soak:
 demo-migration:
 	KVORUM_DEMO=1 KVORUM_PEERS=required go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/zookeeper
 
-# Demonstrates a migration with a mirror between two kvorum processes. Needs only Go, and takes half a minute after the build.
+# Demonstrates a migration with a mirror between two kvorum processes. Needs only Go, and takes about 20 seconds after the build.
 demo-mirror:
 	KVORUM_DEMO=1 go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/mirrordemo
 

@@ -83,8 +83,8 @@ func (d *demo) await(what string, done func(context.Context) bool) {
 	}))
 }
 
-// kvorum runs a command against the destination, and shows it with its output.
-func (d *demo) kvorum(format string, args ...any) {
+// kvorum runs a command against the destination, and shows it with its output, which it also returns.
+func (d *demo) kvorum(format string, args ...any) string {
 	d.Helper()
 	line := fmt.Sprintf(format, args...) + " -b " + d.destination
 	d.screen.PrintLine("\n     $ kvorum " + line)
@@ -93,6 +93,7 @@ func (d *demo) kvorum(format string, args ...any) {
 		d.screen.PrintLine("       " + strings.TrimRight(text, "\n"))
 	}
 	d.must(err)
+	return string(out)
 }
 
 func (d *demo) startClusters() {
@@ -138,6 +139,9 @@ func (d *demo) createMirror() {
 		return copied
 	})
 	d.kvorum("mirror status %s", mirrorName)
+	if !strings.Contains(d.kvorum("topic describe %s", topic), "read-only until promoted") {
+		d.Fatal("the topic is not described as a mirror topic")
+	}
 
 	err = connect(d.T, d.destination).ProduceSync(d.ctx, &kgo.Record{Topic: topic, Value: []byte("too early")}).FirstErr()
 	if err == nil {
@@ -153,7 +157,8 @@ func (d *demo) verify() {
 }
 
 func (d *demo) promote() {
-	d.screen.Phase("Stop the applications and promote", "Promotion waits until every record is mirrored, copies the group's offsets, and makes the topic writable.")
+	d.screen.Phase("Stop the applications and promote",
+		"Promotion waits until every record is mirrored, copies the group's offsets, and makes the topic writable.")
 	d.stopConsumer()
 	d.stoppedAt = d.ledger.totals().next
 	d.screen.Step("the consumer has committed its offsets at the source and has stopped")
