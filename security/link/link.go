@@ -47,7 +47,8 @@ type Options struct {
 	// Reuse lets the connection reuse its buffers. The byte slices in a response are then valid only until the next request.
 	Reuse bool
 	// Foreign is for a peer that may be Apache Kafka 2.0 or another implementation, and requires Negotiate. The connection uses version 0 of ApiVersions,
-	// and negotiates before it authenticates, because the versions of SaslAuthenticate differ too.
+	// and negotiates before it authenticates, because the versions of SaslAuthenticate differ too. It validates each response before it decodes it, and
+	// therefore carries only the APIs that protocol.Untrusted supports.
 	Foreign bool
 }
 
@@ -163,6 +164,7 @@ func (c *Conn) HighestVersion(req kmsg.Request) (version int16, ok bool) {
 	version = min(served.max, req.MaxVersion())
 	if api, known := protocol.Lookup(protocol.Key(req.Key())); known {
 		version = min(version, api.Max)
+		ok = ok && (!c.options.Foreign || version >= api.Min)
 	}
 	return version, ok && version >= served.min
 }
@@ -236,14 +238,22 @@ func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req km
 		return nil, err
 	}
 	c.correlation++
-	_, err = protocol.ReadResponseFrame(socket, c.options.MaxResponse, nil, c.correlation, next.ResponseKind())
+	_, err = protocol.ReadResponseFrame(socket, c.options.MaxResponse, nil, c.correlation, c.decoder(next.ResponseKind()))
 	return resp, err
+}
+
+// decoder returns what decodes a frame into resp.
+func (c *Conn) decoder(resp kmsg.Response) kmsg.Response {
+	if c.options.Foreign {
+		return protocol.Untrusted(resp)
+	}
+	return resp
 }
 
 // receive reads the response to the latest request.
 func (c *Conn) receive(socket io.Reader, req kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind()
-	frame, err := protocol.ReadResponseFrame(socket, c.options.MaxResponse, c.frame, c.correlation, resp)
+	frame, err := protocol.ReadResponseFrame(socket, c.options.MaxResponse, c.frame, c.correlation, c.decoder(resp))
 	if c.options.Reuse {
 		c.frame = frame
 	}

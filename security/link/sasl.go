@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -82,11 +84,30 @@ func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err er
 			return 0, authError(resp)
 		}
 		lifetime, token = time.Duration(resp.SessionLifetimeMillis)*time.Millisecond, nil
+		if err = c.checkIterations(resp.SASLAuthBytes); err != nil {
+			break
+		}
 		if !done { // otherwise this was the client's final token, which gets no challenge
 			done, token, err = session.Challenge(bytes.Clone(resp.SASLAuthBytes))
 		}
 	}
 	return lifetime, err
+}
+
+// maxScramIterations is far above Apache Kafka's limit of 16,384, and takes less than a second.
+const maxScramIterations = 1 << 20
+
+// checkIterations keeps a foreign peer from demanding hours of hashing, which could not be interrupted. The iteration count is the third attribute of
+// the server's first SCRAM message (RFC 5802).
+func (c *Conn) checkIterations(challenge []byte) error {
+	attributes := bytes.SplitN(challenge, []byte(","), 4)
+	if !c.options.Foreign || !strings.HasPrefix(c.securedConn.mechanism.Name(), "SCRAM") || len(attributes) < 3 {
+		return nil
+	}
+	if n, _ := strconv.Atoi(string(bytes.TrimPrefix(attributes[2], []byte("i=")))); n > maxScramIterations {
+		return fmt.Errorf("the peer requires more than %d SCRAM iterations; create the user with fewer", maxScramIterations)
+	}
+	return nil
 }
 
 // authError returns the error of a failed SaslAuthenticate response, with the peer's message if it has one.
