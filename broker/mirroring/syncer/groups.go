@@ -157,7 +157,8 @@ func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []co
 	p.readDestination(ctx, copies, topicNames(topics))
 	ends := p.localEnds(ctx, p.localPartitions(copies))
 	err := p.dropShorterSources(ctx, topics, ends, copies)
-	refreshBefore := p.started.Add(-p.cfg.OffsetsRetention / 2)
+	// An offset always has most of its retention left, in case the source is lost or the mirror is paused.
+	refreshBefore := p.started.Add(-p.cfg.OffsetsRetention / 10)
 	var ledgerMu sync.Mutex
 	_ = forEach(slices.Values(copies), func(c *groupCopy) error { // Each group holds its own error.
 		if c.destination.err != nil {

@@ -123,13 +123,12 @@ func (r *remote) configs(ctx context.Context, topics []core.SourceTopic, finding
 		if err != nil {
 			return fmt.Errorf("read the topic configs of the source: %w", r.cluster.Redact(err))
 		}
-		resp := body.(*kmsg.DescribeConfigsResponse)
-		for _, resource := range resp.Resources {
+		for _, resource := range body.(*kmsg.DescribeConfigsResponse).Resources {
 			name, code := resource.ResourceName, errcode.Code(resource.ErrorCode)
 			switch {
 			case !requested[name], code == errcode.UnknownTopicOrPartition: // This broker has not seen the topic yet, or has seen its deletion.
 			case code == errcode.None:
-				found(name, sourceConfigs(resource.Configs, resp.Version))
+				found(name, sourceConfigs(resource.Configs))
 			case code == errcode.TopicAuthorizationFailed:
 				findings.Add(mirror.MissingPermission, name, "The source does not allow DESCRIBE_CONFIGS on topic %s. Until you grant it, the mirror neither "+
 					"creates the topic nor follows its configs, because this cluster's defaults could delete records.", name)
@@ -145,11 +144,11 @@ func (r *remote) configs(ctx context.Context, topics []core.SourceTopic, finding
 	return failure
 }
 
-func sourceConfigs(entries []kmsg.DescribeConfigsResponseResourceConfig, version int16) core.SourceConfigs {
+func sourceConfigs(entries []kmsg.DescribeConfigsResponseResourceConfig) core.SourceConfigs {
 	configs := make(core.SourceConfigs, len(entries))
 	for _, e := range entries {
 		if e.Value != nil {
-			configs[e.Name] = core.SourceConfig{Value: *e.Value, Override: e.Source == kmsg.ConfigSourceDynamicTopicConfig || version == 0 && !e.IsDefault}
+			configs[e.Name] = core.SourceConfig{Value: *e.Value, Override: e.Source == kmsg.ConfigSourceDynamicTopicConfig}
 		}
 	}
 	return configs
