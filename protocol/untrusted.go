@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -22,14 +21,15 @@ type responseLayout struct {
 	structSize int
 }
 
-// responseLayouts is built on first use, because most processes never read an untrusted response.
-var responseLayouts = sync.OnceValue(func() map[Key]responseLayout {
+var responseLayouts = parseResponseLayouts()
+
+func parseResponseLayouts() map[Key]responseLayout {
 	layouts := map[Key]responseLayout{}
 	for key, shapes := range parseShapes(responseShapesText) {
 		layouts[key] = responseLayout{shapes, largestStruct(reflect.TypeOf(kmsg.ResponseForKey(int16(key))).Elem())}
 	}
 	return layouts
-})
+}
 
 // Untrusted returns a response that decodes into resp, but first validates the body against its shape, as Check does for a request. Decoding then takes
 // bounded time and memory. It fails for the APIs and versions that responseshapes.txt does not list.
@@ -39,7 +39,7 @@ type untrusted struct{ kmsg.Response }
 
 // ReadFrom implements kmsg.Response.
 func (u untrusted) ReadFrom(body []byte) error {
-	layout := responseLayouts()[Key(u.Key())]
+	layout := responseLayouts[Key(u.Key())]
 	s, known := layout.shapes[u.GetVersion()]
 	if !known {
 		return errors.New("this response cannot be validated")

@@ -14,7 +14,7 @@ import (
 // TestResponseShapesMatchTheDecoder checks every version that a connection can negotiate.
 func TestResponseShapesMatchTheDecoder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for key, layout := range responseLayouts() {
+	for key, layout := range responseLayouts {
 		api, _ := Lookup(key)
 		for v := api.Min; v <= api.Max && (key != KeyAPIVersions || v == 0); v++ {
 			for range 10 {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Limits on the Credentials of one mirror. They leave room for a truststore with all public CAs.
+// Limits on the Credentials of one mirror. They are enough for a truststore with all public CAs.
 const (
 	MaxCredentialsBytes = 512 << 10
 	// maxPropertyBytes applies to the properties that hold no PEM text.

@@ -26,7 +26,7 @@ const (
 // identity holds the credentials with their placeholders resolved, and the client settings that were built from them.
 type identity struct {
 	resolved mirror.Credentials
-	// options are those of the JAAS entry.
+	// options holds the JAAS entry's options.
 	options  map[string]string
 	resolver *config.Resolver // hides the resolved values
 	settings *login.Settings

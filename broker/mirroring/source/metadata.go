@@ -128,7 +128,7 @@ func (c *Cluster) addresses(seen []kafka.Endpoint) ([]kafka.Endpoint, error) {
 func (c *Cluster) requestMetadata(ctx context.Context, conn *link.Conn, topics []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if version, _ := conn.HighestVersion(req); version < minMetadataVersion {
-		return nil, fmt.Errorf("source broker %s does not support version %d of Metadata; the address must be that of a broker, with Apache Kafka 2.0 or later",
+		return nil, fmt.Errorf("source broker %s does not support version %d of Metadata; the address must belong to a broker with Apache Kafka 2.0 or later",
 			conn.To(), minMetadataVersion)
 	}
 	if topics != nil {

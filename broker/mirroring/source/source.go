@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxFetchResponseBytes leaves room for the largest batch, and for the headers of the other partitions in a Fetch response.
+	// maxFetchResponseBytes is enough for the largest batch, and for the headers of the other partitions in a Fetch response.
 	maxFetchResponseBytes = mirror.MaxBatchBytes + 16<<20
 	// maxMetadataBytes is enough for about 500,000 partitions.
 	maxMetadataBytes = 32 << 20

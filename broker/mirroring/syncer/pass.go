@@ -119,10 +119,10 @@ func (v view) mirroring(name, topic string) (core.LocalTopic, bool) {
 
 // syncTopics creates the new topics, and updates the partition counts and configs of the followed topics.
 func (p *pass) syncTopics(ctx context.Context, found core.Discovery, d core.Destination) error {
-	if room := max(0, mirror.MaxTopics-len(d.Topics)); len(found.New) > room {
+	if capacity := max(0, mirror.MaxTopics-len(d.Topics)); len(found.New) > capacity {
 		p.findings.Add(mirror.LimitExceeded, "", "%d selected topics are not mirrored, because a cluster mirrors at most %d topics. Narrow the topic pattern.",
-			len(found.New)-room, mirror.MaxTopics)
-		found.New = found.New[:room]
+			len(found.New)-capacity, mirror.MaxTopics)
+		found.New = found.New[:capacity]
 	}
 	values := map[string]map[string]string{}
 	readErr := p.remote.configs(ctx, slices.Concat(found.Followed, found.New), &p.findings, func(topic string, c core.SourceConfigs) {

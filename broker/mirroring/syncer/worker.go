@@ -63,7 +63,7 @@ type worker struct {
 	ledger      core.Ledger
 }
 
-// request is a SyncMirror request. reply has room for the result.
+// request is a SyncMirror request. reply is buffered.
 type request struct {
 	mirror.SyncRequest
 	reply chan mirror.SyncResult
@@ -155,7 +155,7 @@ func (w *worker) requestedPass(ctx context.Context, r request) {
 	if !finished {
 		result.Ends = w.runPass(ctx, def, &r.SyncRequest)
 	}
-	if result.Status = w.status(); ctx.Err() == nil { // Otherwise the status is that of an earlier pass.
+	if result.Status = w.status(); ctx.Err() == nil { // Otherwise the status describes an earlier pass.
 		r.reply <- result
 	}
 }

@@ -21,7 +21,7 @@ func (f *Findings) Add(kind mirror.FindingKind, topic, format string, args ...an
 	f.all = append(f.all, mirror.Finding{Kind: kind, Topic: topic, Message: fmt.Sprintf(format, args...)})
 }
 
-// List returns at most MaxFindings findings, sorted by kind and topic. If there are more, it omits those of the most frequent kinds, and says so.
+// List returns at most MaxFindings findings, sorted by kind and topic. If there are more, it omits findings of the most frequent kinds, and says so.
 func (f *Findings) List() []mirror.Finding {
 	all := slices.Clone(f.all)
 	slices.SortFunc(all, func(a, b mirror.Finding) int {

@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/mirror"
 )
 
-// Extents holds what the source has reported about its partitions. Sizes are those of the leaders' local logs.
+// Extents holds what the source has reported about its partitions. Sizes has the sizes of the leaders' local logs.
 type Extents struct {
 	Starts, Ends map[kafka.TopicPartition]kafka.Offset
 	Sizes        map[kafka.TopicPartition]int64

@@ -40,7 +40,7 @@ type Destination struct {
 
 // Discovery divides the source's topics by what the mirror does with them.
 type Discovery struct {
-	// New topics are to be created. Followed topics are being mirrored. Conflicting topics are selected, but their names are in use.
+	// New topics must be created. Followed topics are being mirrored. Conflicting topics are selected, but their names are in use.
 	New, Followed, Conflicting []SourceTopic
 }
 
