@@ -38,7 +38,7 @@ func Describe(ctx context.Context, c *admin.Cluster, name string) (*Report, erro
 	}
 	report, err := merge(responses)
 	if err == nil && name != "" && len(report.Mirrors) == 0 {
-		return nil, fmt.Errorf("mirror %s %w: list the mirrors with `kvorum mirror list`", name, ErrNotFound)
+		return nil, fmt.Errorf("mirror %s %w", name, ErrNotFound)
 	}
 	return report, err
 }

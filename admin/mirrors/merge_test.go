@@ -70,10 +70,10 @@ func TestMergeWithoutUsableResponse(t *testing.T) {
 	}
 }
 
-func TestEveryUnhealthyStateHasARemedy(t *testing.T) {
+func TestStoppedStatesAreUnhealthyAndHaveTheirOwnRemedy(t *testing.T) {
 	for _, state := range byUrgency {
-		if (Remedy("dr", "orders", state) == "") != Healthy(state) || state.Stopped() && Healthy(state) {
-			t.Errorf("%s: healthy is %t, and the remedy is %q", state, Healthy(state), Remedy("dr", "orders", state))
+		if remedy := state.Remedy("dr", "orders"); state.Stopped() && (Healthy(state) || !strings.Contains(remedy, "dr --topics orders")) {
+			t.Errorf("%s: healthy is %t, and the remedy is %q", state, Healthy(state), remedy)
 		}
 	}
 }

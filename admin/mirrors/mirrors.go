@@ -93,7 +93,7 @@ func (m *Mirror) Select(names []string) ([]Topic, error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		t := m.Topic(name)
 		if t == nil {
-			return nil, fmt.Errorf("topic %q %w in mirror %s: list its topics with `kvorum mirror status %[3]s`", name, ErrNotFound, m.Name)
+			return nil, fmt.Errorf("topic %q %w in mirror %s", name, ErrNotFound, m.Name)
 		}
 		selected = append(selected, *t)
 	}

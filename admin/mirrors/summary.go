@@ -1,7 +1,6 @@
 package mirrors
 
 import (
-	"fmt"
 	"slices"
 
 	"kvorum/protocol/mirror"
@@ -92,26 +91,4 @@ func (m *Mirror) summarize() {
 	default:
 		m.Summary.raise(mirror.StateMirroring)
 	}
-}
-
-// Remedy returns what an operator can do about a partition of a topic in the given state, as a sentence without a final period. It is empty for a
-// healthy state.
-func Remedy(name, topic string, state mirror.State) string {
-	resume := fmt.Sprintf("kvorum mirror resume %s --topics %s", name, topic)
-	switch state {
-	case mirror.StateDiverged:
-		return fmt.Sprintf("run `%s --truncate` to set aside the records that the source does not have, or fail the topic over to retain them", resume)
-	case mirror.StateGap:
-		return fmt.Sprintf("run `%s --accept-gap` to continue without the records that the source has deleted", resume)
-	case mirror.StateSourceRecreated:
-		return fmt.Sprintf("run `kvorum mirror failover %s --topics %s` to retain the old records, and delete the topic here to mirror the new topic", name, topic)
-	case mirror.StateInvalidBatch:
-		return fmt.Sprintf("repair the batch or delete the records up to it at the source, and then run `%s`", resume)
-	case mirror.StateRetrying:
-		return fmt.Sprintf("the leader retries automatically; check the source, or replace the credentials with `kvorum mirror update %s`", name)
-	}
-	if Healthy(state) {
-		return ""
-	}
-	return "check with `kvorum cluster health` that the partition has a leader that responds"
 }

@@ -123,7 +123,7 @@ func TestMirrorMigration(t *testing.T) {
 	// The source's retention overtakes a paused topic.
 	next.expect(exit.OK, "mirror pause legacy --topics clicks", "clicks: paused")
 	next.await(exit.OK, "mirror status legacy", "clicks paused", "8.0 MiB/s")
-	next.expect(exit.Unhealthy, "mirror promote legacy", "clicks: is paused")
+	next.expect(exit.Unhealthy, "mirror promote legacy", "clicks: is paused; run `kvorum mirror resume legacy`")
 	old.mustProduce("clicks", "123")
 	old.mustProduce("clicks", "4")
 	old.expect(exit.OK, "topic trim clicks --offset 5 --yes")

@@ -75,7 +75,7 @@ func problemsTable(v *web.Request, name string, topics []mirrors.Topic) markup.P
 			}
 			seen[p.State] = true
 			lines = append(lines, []markup.Part{topicLink(name, t.Name), badge(p.State), widget.Grouped(t.Summary.States[p.State]), widget.OrDash(p.Error),
-				widget.Prose(mirrors.Remedy(name, t.Name, p.State))})
+				widget.Prose(p.State.Remedy(name, t.Name))})
 		}
 	}
 	if len(lines) == 0 {

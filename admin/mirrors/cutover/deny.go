@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
@@ -49,7 +50,10 @@ func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []str
 			"prevents the mirror and consumers from reading, unless an ACL allows them", topics[i]))
 	}
 	for some := range slices.Chunk(d.created, aclsPerRequest) {
-		if err := source.CreateACLs(ctx, denyWrites(some...)); err != nil {
+		switch err := source.CreateACLs(ctx, denyWrites(some...)); {
+		case errors.Is(err, kerr.ClusterAuthorizationFailed): // The response repeats a long message for each ACL.
+			return errors.New("deny writes at the source: the command's principal at the source needs ALTER on the cluster")
+		case err != nil:
 			return fmt.Errorf("deny writes at the source: %w", err)
 		}
 	}

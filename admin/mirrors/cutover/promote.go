@@ -176,7 +176,9 @@ func (p *Promotion) start(ctx context.Context, c *admin.Cluster, result *Result)
 		return true, err
 	})
 	switch {
-	case ctx.Err() == nil && !permanent(err) && len(result.Blockers) > 0:
+	case !done && ctx.Err() != nil:
+		return checked, errors.New("interrupted before the promotion was confirmed")
+	case !permanent(err) && len(result.Blockers) > 0:
 		return checked, &NotReadyError{p.Mirror, result.Blockers}
 	case !done:
 		return checked, fmt.Errorf("promote mirror %s: %w", p.Mirror, err)

@@ -14,10 +14,19 @@ import (
 // BlockerKind is the condition of a promotion that a Blocker violates.
 type BlockerKind string
 
-// The kinds of blockers.
+// The kinds of blockers that only an operator can resolve.
 const (
-	// BlockedByOperator means that a topic is paused or stopped, or that a finding must be resolved. Waiting does not help.
-	BlockedByOperator     BlockerKind = "needs-operator"
+	BlockedByPause    BlockerKind = "paused"
+	BlockedByStop     BlockerKind = "stopped"
+	BlockedByDeletion BlockerKind = "source-deleted"
+	// BlockedByMissingTopic means that a source topic matches the pattern and is not mirrored.
+	BlockedByMissingTopic BlockerKind = "missing-topic"
+	// BlockedByMissingGroups means that a missing permission or a limit may hide groups from the mirror.
+	BlockedByMissingGroups BlockerKind = "missing-groups"
+)
+
+// The kinds of blockers for which a promotion waits.
+const (
 	BlockedByError        BlockerKind = "error"
 	BlockedByWrites       BlockerKind = "source-writes"
 	BlockedByLag          BlockerKind = "lag"
@@ -34,6 +43,7 @@ type Blocker struct {
 	Message string `json:"message"`
 }
 
+// String returns the subject and the message.
 func (b Blocker) String() string { return b.Subject + ": " + b.Message }
 
 // Readiness is the result of the checks before a promotion.
@@ -62,7 +72,8 @@ func firstOf(blockers []Blocker) string {
 }
 
 func needsOperator(blockers []Blocker) bool {
-	return slices.ContainsFunc(blockers, func(b Blocker) bool { return b.Kind == BlockedByOperator })
+	kinds := []BlockerKind{BlockedByPause, BlockedByStop, BlockedByDeletion, BlockedByMissingTopic, BlockedByMissingGroups}
+	return slices.ContainsFunc(blockers, func(b Blocker) bool { return slices.Contains(kinds, b.Kind) })
 }
 
 // inPhase returns the topics that are in a phase.
@@ -73,17 +84,16 @@ func inPhase(topics []mirrors.Topic, phase mirror.Phase) []mirrors.Topic {
 // operatorBlockers returns the blockers that the status shows without a request to the source.
 func operatorBlockers(m *mirrors.Mirror, topics []mirrors.Topic) (blockers []Blocker) {
 	if m.Paused {
-		return []Blocker{{BlockedByOperator, "mirror " + m.Name, fmt.Sprintf("is paused; run `kvorum mirror resume %s`", m.Name)}}
+		return []Blocker{{BlockedByPause, "mirror " + m.Name, "is paused"}}
 	}
 	for _, t := range topics {
 		if t.Paused {
-			blockers = append(blockers, Blocker{BlockedByOperator, t.Name, fmt.Sprintf("is paused; run `kvorum mirror resume %s --topics %s`", m.Name, t.Name)})
+			blockers = append(blockers, Blocker{BlockedByPause, t.Name, "is paused"})
 			continue
 		}
 		for _, p := range t.Partitions {
 			if p.State.Stopped() {
-				message := fmt.Sprintf("has stopped in state %s; %s", p.State, mirrors.Remedy(m.Name, t.Name, p.State))
-				blockers = append(blockers, Blocker{BlockedByOperator, topicpart.Name(t.Name, int32(p.Partition)), message})
+				blockers = append(blockers, Blocker{BlockedByStop, topicpart.Name(t.Name, int32(p.Partition)), "has stopped in state " + string(p.State)})
 			}
 		}
 	}
@@ -122,19 +132,16 @@ func (o observation) blockers(allowActiveGroups bool) []Blocker {
 	names := mirrors.Names(o.topics)
 	selected := func(topic string) bool { _, found := slices.BinarySearch(names, topic); return found }
 	for _, f := range o.sync.Status.Findings {
-		block := func(subject, format string, args ...any) {
-			blockers = append(blockers, Blocker{BlockedByOperator, subject, fmt.Sprintf(format, args...)})
-		}
 		switch f.Kind {
 		case mirror.SourceDeleted, mirror.SourceRecreated:
 			if selected(f.Topic) {
-				block(f.Topic, "the source no longer has this topic; run `kvorum mirror failover %s --topics %s`", o.mirror.Name, f.Topic)
+				blockers = append(blockers, Blocker{BlockedByDeletion, f.Topic, "the source no longer has this topic"})
 			}
 		case mirror.TopicExists, mirror.TopicRejected, mirror.MissingPermission, mirror.LimitExceeded:
 			if f.Topic == "" && !allowActiveGroups {
-				block("mirror "+o.mirror.Name, "group offsets may be missing (%s); resolve the finding, or use --allow-active-groups", f.Kind)
+				blockers = append(blockers, Blocker{BlockedByMissingGroups, "mirror " + o.mirror.Name, fmt.Sprintf("group offsets may be missing (%s)", f.Kind)})
 			} else if f.Topic != "" && o.whole && o.mirror.Topic(f.Topic) == nil {
-				block(f.Topic, "is not mirrored (%s); resolve the finding, or exclude the topic with `kvorum mirror update %s`", f.Kind, o.mirror.Name)
+				blockers = append(blockers, Blocker{BlockedByMissingTopic, f.Topic, fmt.Sprintf("is not mirrored (%s)", f.Kind)})
 			}
 		}
 	}
@@ -190,9 +197,9 @@ func groupBlocker(g mirror.Group, allowActive bool) (BlockerKind, string) {
 	switch {
 	case allowActive && (g.Active || g.Skipped != ""):
 	case g.Active:
-		return BlockedByGroup, "has members at the source; stop its consumers, or use --allow-active-groups"
+		return BlockedByGroup, "has members at the source"
 	case g.Skipped != "":
-		return BlockedByGroup, fmt.Sprintf("its offsets were not copied (%s); --allow-active-groups promotes without them", g.Skipped)
+		return BlockedByGroup, "its offsets were not copied: " + g.Skipped
 	case g.Clamped > 0:
 		return BlockedByGroupOffsets, fmt.Sprintf("%d of its offsets at the source are beyond the mirrored log", g.Clamped)
 	}

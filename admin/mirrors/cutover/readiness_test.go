@@ -32,18 +32,18 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		// waived is true if AllowActiveGroups removes the blocker.
 		waived bool
 	}{
-		{func(o o) { o.mirror.Paused = true }, BlockedByOperator, "mirror dr: is paused", false},
-		{func(o o) { o.topics[0].Paused = true }, BlockedByOperator, "resume dr --topics orders", false},
-		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateGap }, BlockedByOperator, "--accept-gap", false},
+		{func(o o) { o.mirror.Paused = true }, BlockedByPause, "mirror dr: is paused", false},
+		{func(o o) { o.topics[0].Paused = true }, BlockedByPause, "orders: is paused", false},
+		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateGap }, BlockedByStop, "orders-0: has stopped in state gap", false},
 		{func(o o) {
 			o.sync.Status.Findings = []mirror.Finding{{Kind: mirror.SourceDeleted, Topic: "orders"}}
-		}, BlockedByOperator, "failover", false},
+		}, BlockedByDeletion, "no longer has", false},
 		{func(o o) {
 			o.whole, o.sync.Status.Findings = true, []mirror.Finding{{Kind: mirror.TopicExists, Topic: "clicks"}}
-		}, BlockedByOperator, "clicks: is not mirrored", false},
+		}, BlockedByMissingTopic, "clicks: is not mirrored", false},
 		{func(o o) {
 			o.sync.Status.Findings = []mirror.Finding{{Kind: mirror.MissingPermission}, {Kind: mirror.TopicExists, Topic: "clicks"}}
-		}, BlockedByOperator, "group offsets may be missing", true},
+		}, BlockedByMissingGroups, "group offsets may be missing", true},
 		{func(o o) { o.sync.Status.Error = "timed out" }, BlockedByError, "timed out", false},
 		{func(o o) { o.topics[0].Partitions[0].State = mirrors.StateUnknown }, BlockedByError, "state unknown", false},
 		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateVerifying }, BlockedByError, "state verifying", false},

@@ -38,8 +38,7 @@ func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Ra
 		err = fmt.Errorf("some partitions of mirror %s are not sealed yet", r.Mirror)
 	}
 	if err != nil {
-		return result, fmt.Errorf("%w; the topics are read-only on the old source: repeat the command, or run `kvorum mirror failover %s` against the "+
-			"old source to make them writable there again", err, r.Name)
+		return result, fmt.Errorf("%w; %w", err, ErrStandbyReadOnly)
 	}
 	if err := allowWrites(ctx, r.Standby, plan.Denied); err != nil {
 		return result, fmt.Errorf("the old source: %w", err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -16,6 +17,14 @@ import (
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
+)
+
+// The errors of a reversal that an operator resolves in a specific way.
+var (
+	ErrNameInUse         = errors.New("the name is in use")
+	ErrPrimaryUnreadable = errors.New("the old source's brokers cannot read this cluster")
+	// ErrStandbyReadOnly means that a reversal has failed between the adoption and the end of the promotion.
+	ErrStandbyReadOnly = errors.New("the topics are read-only on the old source")
 )
 
 // Reversal specifies how the source of a mirror becomes a mirror of the destination.
@@ -123,12 +132,15 @@ func planReversal(name string, m, reverse *mirrors.Mirror, primary, standby kadm
 		promoted := len(inPhase(reverse.TopicStatuses, mirror.Promoted))
 		switch finished := promoted == len(reverse.TopicStatuses) && (promoted > 0 || reverse.Ended); {
 		case reverse.SourceClusterID != primary.Cluster:
-			return nil, fmt.Errorf("the old source already has a mirror %s of another cluster: choose another name with --reverse-name", name)
+			return nil, fmt.Errorf("%w: the old source has a mirror %s of another cluster", ErrNameInUse, name)
 		case finished && len(plan.Promote) == 0 && reverse.CreatedMs > m.CreatedMs:
 			return nil, fmt.Errorf("the old source has since promoted its own mirror %s of this cluster, so it has the later records: run the command "+
 				"against that cluster, or delete its mirror first", name)
 		case finished:
 			plan.Replace, plan.Create, reverse = true, true, nil
+		case m.Paused && !reverse.Paused && len(plan.Promote) > 0:
+			return nil, fmt.Errorf("a swap in the other direction was interrupted: repeat it against the other cluster, or undo it with a "+
+				"failover of mirror %s on this cluster", m.Name)
 		case len(inPhase(reverse.TopicStatuses, mirror.Mirroring)) < len(reverse.TopicStatuses):
 			return nil, fmt.Errorf("mirror %s on the old source is partly promoted: complete its promotion or failover first", name)
 		}
@@ -154,14 +166,14 @@ func planReversal(name string, m, reverse *mirrors.Mirror, primary, standby kadm
 func (r *Reversal) preflight(ctx context.Context, plan *ReversePlan) error {
 	found, err := mirrors.Preflight(ctx, r.Standby, r.Name, plan.settings, r.Credentials)
 	if err != nil {
-		return fmt.Errorf("the old source cannot connect to this cluster (see --reverse-config and --reverse-source): %w", err)
+		return fmt.Errorf("%w: %w", ErrPrimaryUnreadable, err)
 	}
 	if found.SourceClusterID != plan.primaryID {
-		return fmt.Errorf("the old source reaches cluster %s instead of this cluster, %s: check --reverse-source", found.SourceClusterID, plan.primaryID)
+		return fmt.Errorf("%w: it reaches cluster %s instead of %s", ErrPrimaryUnreadable, found.SourceClusterID, plan.primaryID)
 	}
 	for _, f := range found.Findings {
 		if f.Kind == mirror.MissingPermission {
-			return fmt.Errorf("the principal in --reverse-config lacks a permission on this cluster: %s", f.Message)
+			return fmt.Errorf("%w: %s", ErrPrimaryUnreadable, strings.TrimSuffix(f.Message, "."))
 		}
 	}
 	return nil

@@ -29,6 +29,8 @@ func clusterWith(id string, partitions int32) kadm.Metadata {
 
 func TestReversalContinuesFromAnyState(t *testing.T) {
 	const mirroring, promoted = mirror.Mirroring, mirror.Promoted
+	paused := mirrorOf("east", 5, mirroring)
+	paused.Paused = true
 	for _, c := range []struct {
 		name              string
 		forward, reverse  *mirrors.Mirror
@@ -43,7 +45,8 @@ func TestReversalContinuesFromAnyState(t *testing.T) {
 		{"a swap back", mirrorOf("east", 5, mirroring), mirrorOf("west", 4, promoted), 2, "replace=true create=true adopt=[t0] promote=[t0]"},
 		{"after a second failover", mirrorOf("east", 5, promoted), mirrorOf("west", 4, promoted), 2, "replace=true create=true adopt=[t0] promote=[]"},
 		{"the wrong direction", mirrorOf("east", 5, promoted), mirrorOf("west", 6, promoted), 2, "it has the later records"},
-		{"another mirror with the name", mirrorOf("east", 5, promoted), mirrorOf("north", 6), 2, "--reverse-name"},
+		{"the wrong side of an interrupted swap", paused, mirrorOf("west", 4, mirroring), 2, "in the other direction"},
+		{"another mirror with the name", mirrorOf("east", 5, promoted), mirrorOf("north", 6), 2, "name is in use"},
 		{"a partly promoted reverse mirror", mirrorOf("east", 5, promoted), mirrorOf("west", 6, promoted, mirroring), 2, "partly promoted"},
 		{"more partitions on the standby", mirrorOf("east", 5, promoted), nil, 3, "add the missing partitions"},
 	} {

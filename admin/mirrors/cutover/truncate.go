@@ -140,7 +140,7 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 		if len(lowered) > 0 && !dryRun {
 			err := c.Admin.CommitAllOffsets(ctx, group, commit)
 			if errors.Is(err, kerr.UnknownMemberID) {
-				err = errors.New("the group has members; stop them, and then run `kvorum group reset-offsets`")
+				err = errors.New("the group has members; stop them, and then reset its offsets")
 			}
 			for i := 0; err != nil && i < len(lowered); i++ {
 				lowered[i].Error = err.Error()

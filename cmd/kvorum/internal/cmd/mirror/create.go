@@ -104,7 +104,7 @@ func updateCommand(flags *connect.BrokerFlags) *cobra.Command {
 func (f *settingsFlags) update(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, change mirror.Change) error {
 	m, err := mirrors.Get(ctx, c, change.Mirror)
 	if err != nil {
-		return err
+		return explain(change.Mirror, err)
 	}
 	settings := m.Settings
 	if len(f.source.brokers) > 0 {

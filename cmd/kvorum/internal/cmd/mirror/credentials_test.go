@@ -30,7 +30,8 @@ func read(t *testing.T, keepPlaceholders bool, lines ...string) (_ mirror.Creden
 func TestStoresAreSentAsPEM(t *testing.T) {
 	files := map[string]string{
 		"security.protocol": "SSL", "ssl.truststore.location": testStores + "trust.jks", "ssl.truststore.password": "secret", "ssl.truststore.type": "JKS",
-		"ssl.keystore.location": testStores + "keys-keytool.p12", "ssl.keystore.password": "secret", "ssl.provider": "SunJSSE", "schema.registry.url": "http://registry",
+		"ssl.keystore.location": testStores + "keys-keytool.p12", "ssl.keystore.password": "secret",
+		"ssl.provider": "SunJSSE", "schema.registry.url": "http://registry",
 	}
 	var lines []string
 	for name, value := range files {

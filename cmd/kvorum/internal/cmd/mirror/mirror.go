@@ -65,7 +65,7 @@ func (f topicsFlag) withMirror(cmd *cobra.Command, flags *connect.BrokerFlags, n
 	if err := f.check(cmd); err != nil {
 		return err
 	}
-	return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+	return explain(name, flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 		m, err := mirrors.Get(ctx, c, name)
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (f topicsFlag) withMirror(cmd *cobra.Command, flags *connect.BrokerFlags, n
 			return err
 		}
 		return do(ctx, c, m, topics)
-	})
+	}))
 }
 
 // subject names the selection for a question or a result.

@@ -30,7 +30,10 @@ type preflight struct {
 
 func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, change mirror.Change) (*preflight, error) {
 	found, err := mirrors.Preflight(ctx, c, change.Mirror, *change.Settings, change.Credentials)
-	if err != nil {
+	switch {
+	case err != nil && change.Action == mirror.Create && len(change.Credentials) == 0:
+		return nil, fmt.Errorf("preflight of mirror %s without TLS or SASL (see --source-config): %w", change.Mirror, err)
+	case err != nil:
 		return nil, fmt.Errorf("preflight of mirror %s: %w", change.Mirror, err)
 	}
 	p := totalOf(*found, change.Settings.BytesPerSecond)

@@ -93,14 +93,14 @@ func (f *promoteFlags) preview(ctx context.Context, cmd *cobra.Command, c *admin
 		return err
 	}
 	names := mirrors.Names(slices.DeleteFunc(topics, func(t mirrors.Topic) bool { return t.Phase != mirror.Mirroring }))
-	if err := f.out.PrintTables(cmd, promotionPreview{p.Mirror, true, names, *readiness}, readinessRows(*readiness)...); err != nil {
+	if err := f.out.PrintTables(cmd, promotionPreview{p.Mirror, true, names, *readiness}, readinessRows(p.Mirror, *readiness)...); err != nil {
 		return err
 	}
 	if f.denyWrites && f.out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "%s: would deny writes to %s at the source\n", p.Mirror, output.Count(len(names), "topic"))
 	}
 	if len(readiness.Blockers) > 0 {
-		return unhealthyIfNotReady(&cutover.NotReadyError{Mirror: p.Mirror, Blockers: readiness.Blockers})
+		return &cutover.NotReadyError{Mirror: p.Mirror, Blockers: readiness.Blockers}
 	}
 	if f.out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "%s: would promote %s\n", p.Mirror, output.Count(len(names), "topic"))
@@ -127,8 +127,9 @@ func (f *promoteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		output.Fprintf(cmd.ErrOrStderr(), "An ACL denies writes at the source, except for its super users. To undo that, run against the source:\n"+
 			"  kvorum acl delete --deny 'User:*' --operation write topic:%s\n", strings.Join(result.Denied, " topic:"))
 	}
-	if failed := f.out.PrintTables(cmd, result, append(readinessRows(result.Readiness), sealedRows(result, "STOP POINT")...)...); failed != nil || err != nil {
-		return errors.Join(unhealthyIfNotReady(err), failed)
+	tables := append(readinessRows(p.Mirror, result.Readiness), sealedRows(result, "STOP POINT")...)
+	if err := errors.Join(err, f.out.PrintTables(cmd, result, tables...)); err != nil {
+		return err
 	}
 	if err := reportWritable(cmd, &f.out, result, "promoted"); err != nil {
 		return err
@@ -144,21 +145,13 @@ func (f *promoteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	return nil
 }
 
-// unhealthyIfNotReady selects the exit status for a promotion whose checks did not pass.
-func unhealthyIfNotReady(err error) error {
-	if errors.As(err, new(*cutover.NotReadyError)) {
-		return exit.UnhealthyError(err.Error())
-	}
-	return err
-}
-
 // maxBlockerRows limits the table of blockers, which can have a row for each partition. JSON output has all of them.
 const maxBlockerRows = 20
 
-func readinessRows(r cutover.Readiness) [][][]string {
+func readinessRows(name string, r cutover.Readiness) [][][]string {
 	rows := [][]string{{"NOT READY", "REASON"}}
 	for _, b := range r.Blockers[:min(len(r.Blockers), maxBlockerRows)] {
-		rows = append(rows, []string{b.Subject, b.Message})
+		rows = append(rows, []string{b.Subject, strings.TrimSuffix(b.Message+"; "+blockerHint(name, b), "; ")})
 	}
 	if omitted := len(r.Blockers) - maxBlockerRows; omitted > 0 {
 		rows = append(rows, []string{fmt.Sprintf("and %d more", omitted), "-o json lists all"})

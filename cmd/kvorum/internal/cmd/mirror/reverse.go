@@ -88,9 +88,9 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 	}
 	result := reversed{DryRun: f.dryRun, ReversePlan: plan, Reversed: cutover.Reversed{Lowered: []cutover.LoweredOffset{}}}
 	if f.dryRun || len(plan.Blockers) > 0 {
-		err := f.out.PrintTables(cmd, result, append(readinessRows(plan.Readiness), stepRows(plan), rangeRows("DIVERGED OFFSETS", plan.Diverged))...)
+		err := f.out.PrintTables(cmd, result, append(readinessRows(r.Mirror, plan.Readiness), stepRows(plan), rangeRows("DIVERGED OFFSETS", plan.Diverged))...)
 		if err == nil && len(plan.Blockers) > 0 {
-			return unhealthyIfNotReady(&cutover.NotReadyError{Mirror: r.Mirror, Blockers: plan.Blockers})
+			return &cutover.NotReadyError{Mirror: r.Mirror, Blockers: plan.Blockers}
 		}
 		return err
 	}
@@ -111,8 +111,11 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 		return nil
 	})
 	progress.End()
+	if errors.Is(err, cutover.ErrStandbyReadOnly) {
+		err = fmt.Errorf("%w; repeat the command, or run `kvorum mirror failover %s` against the old source to make them writable again", err, r.Name)
+	}
 	if err != nil {
-		return errors.Join(unhealthyIfNotReady(err), f.out.PrintTables(cmd, result, append(readinessRows(plan.Readiness), loweredRows(result.Lowered))...))
+		return errors.Join(err, f.out.PrintTables(cmd, result, append(readinessRows(r.Mirror, plan.Readiness), loweredRows(result.Lowered))...))
 	}
 	return f.report(cmd, result)
 }

@@ -66,7 +66,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 func describe(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, name string) (*mirrors.Report, error) {
 	report, err := mirrors.Describe(ctx, c, name)
 	if err != nil {
-		return nil, err
+		return nil, explain(name, err)
 	}
 	for _, gap := range report.Gaps {
 		warnf(cmd, "%s", gap.Message)
@@ -126,7 +126,7 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				s := status{Mirror: report.Mirrors[0], Gaps: report.Gaps}
 				if err := s.Restrict(selected); err != nil {
-					return err
+					return explain(s.Name, err)
 				}
 				s.Problems = problemsOf(&s.Mirror)
 				return s.print(cmd, &out, partitions)
@@ -150,7 +150,7 @@ func problemsOf(m *mirrors.Mirror) []problem {
 			i := slices.IndexFunc(problems[first:], func(known problem) bool { return known.State == p.State })
 			if i < 0 {
 				i = len(problems) - first
-				problems = append(problems, problem{Topic: t.Name, State: p.State, Error: p.Error, Remedy: mirrors.Remedy(m.Name, t.Name, p.State)})
+				problems = append(problems, problem{Topic: t.Name, State: p.State, Error: p.Error, Remedy: p.State.Remedy(m.Name, t.Name)})
 			}
 			problems[first+i].Partitions = append(problems[first+i].Partitions, int32(p.Partition))
 		}

@@ -1,0 +1,23 @@
+package mirror
+
+import "fmt"
+
+// Remedy returns what an operator can do about a partition that is stopped, failing, or in a state that this release does not know. The result is a
+// sentence without a final period. The commands and the console both show it.
+func (s State) Remedy(mirror, topic string) string {
+	selection := fmt.Sprintf("%s --topics %s", mirror, topic)
+	switch s {
+	case StateDiverged:
+		return "run `kvorum mirror resume " + selection + " --truncate` to set aside the records that the source does not have, or fail the topic over to " +
+			"retain them"
+	case StateGap:
+		return "run `kvorum mirror resume " + selection + " --accept-gap` to continue without the records that the source has deleted"
+	case StateSourceRecreated:
+		return "run `kvorum mirror failover " + selection + "` to retain the old records, and delete the topic here to mirror the new topic"
+	case StateInvalidBatch:
+		return "repair the batch or delete the records up to it at the source, and then run `kvorum mirror resume " + selection + "`"
+	case StateRetrying:
+		return "the leader retries automatically; check the source, or replace the credentials with `kvorum mirror update " + mirror + "`"
+	}
+	return "check with `kvorum cluster health` that the partition has a leader that responds"
+}
