@@ -27,7 +27,7 @@ type client struct {
 	dial func(context.Context, kafka.Endpoint) (*link.Conn, error)
 
 	mu sync.Mutex
-	// used holds the idle connections that this pass has used, and spare holds those of the previous pass.
+	// used holds the idle connections that this pass has used, and spare holds the previous pass's connections.
 	used, spare map[kafka.Endpoint][]*link.Conn
 	// failed holds the brokers that have failed in this pass, so that the pass waits for each of them only once.
 	failed map[kafka.Endpoint]error

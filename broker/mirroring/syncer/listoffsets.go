@@ -40,7 +40,7 @@ func sourceLeaders(topics []core.SourceTopic) byLeader {
 	return leaders
 }
 
-// listOffsets sends one request to each leader. The result omits the partitions that failed, and the error is that of a leader that did not respond.
+// listOffsets sends one request to each leader. The result omits the partitions that failed, and the error comes from a leader that did not respond.
 func (c *client) listOffsets(ctx context.Context, leaders byLeader, at position) (map[kafka.TopicPartition]kafka.Offset, error) {
 	var mu sync.Mutex
 	found := map[kafka.TopicPartition]kafka.Offset{}
