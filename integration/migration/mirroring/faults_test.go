@@ -1,0 +1,185 @@
+package mirroring
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin/mirrors"
+	"kvorum/protocol/mirror"
+)
+
+// faults lists what can happen to a mirror. Each fault starts and ends with an idle source and with all nodes running.
+var faults = []struct {
+	name   string
+	inject func(*round)
+}{
+	{"the source is down", (*round).killSource},
+	{"the source hangs", (*round).suspendSource},
+	{"the source throttles the mirror", (*round).throttle},
+	{"a leader of the source is killed", func(r *round) { r.killLeader(r.source) }},
+	{"a leader of the destination is killed", func(r *round) { r.killLeader(r.destination) }},
+	{"the source elects an unclean leader", (*round).electUncleanly},
+	{"the source topic is recreated", (*round).recreateTopic},
+	{"the source's retention overtakes the mirror", (*round).expireRecords},
+	{"the credentials expire", (*round).expireCredentials},
+}
+
+func (r *round) killSource() {
+	r.underLoad(func() {
+		kill(r.source.brokers...)
+		r.awaitState(r.topic, roundPartitions, mirror.StateRetrying)
+		r.source.recover()
+	})
+}
+
+// suspendSource leaves the connections open, so the only sign of the fault is a growing lag.
+func (r *round) suspendSource() {
+	lagMs := 500 + r.random.Int64N(500)
+	r.underLoad(func() {
+		for _, b := range r.source.brokers {
+			b.Pause()
+			defer b.Resume()
+		}
+		r.awaitStatus(r.topic, "a growing lag", func(partitions []mirrors.Partition) bool { return partitions[0].LagMs > lagMs })
+	})
+	r.source.awaitReplicas()
+}
+
+func (r *round) throttle() {
+	user := mirrorUser
+	alter := func(op kadm.AlterClientQuotaOp) {
+		op.Key = "consumer_byte_rate"
+		r.source.await("the quota of "+user, func(ctx context.Context) error {
+			entry := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &user}}, Ops: []kadm.AlterClientQuotaOp{op}}
+			results, err := r.source.admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+			if err != nil {
+				return err
+			}
+			return results[0].Err
+		})
+	}
+	r.underLoad(func() {
+		alter(kadm.AlterClientQuotaOp{Value: 50_000})
+		r.awaitStatus(r.topic, "throttling", func(partitions []mirrors.Partition) bool {
+			r.source.write(r.topic, 200, kgo.ProducerBatchCompression(kgo.NoCompression()))
+			return slices.ContainsFunc(partitions, func(p mirrors.Partition) bool { return p.Throttled })
+		})
+		r.destination.awaitBeyond(r.topic, r.destination.ends(r.topic))
+		alter(kadm.AlterClientQuotaOp{Remove: true})
+	})
+}
+
+func (r *round) killLeader(s *site) {
+	r.underLoad(func() {
+		s.leader(r.topic, 0).Kill()
+		r.awaitProgress()
+		s.recover()
+	})
+}
+
+// electUncleanly makes the source lose mirrored records of partition 0. It then writes fewer, as many or more records at their offsets.
+func (r *round) electUncleanly() {
+	const lost = 2
+	s := r.source
+	stale := r.random.IntN(len(s.ids))
+	current := (stale + 1) % len(s.ids)
+	s.setConfigs(r.topic, map[string]string{"min.insync.replicas": "1"})
+	s.await("the reassignment of partition 0", func(ctx context.Context) error {
+		responses, err := s.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{r.topic: {0: {s.ids[current], s.ids[stale]}}})
+		d, describeErr := s.describe(ctx, r.topic)
+		if replicas := d.Partitions[0].Replicas; len(replicas) != 2 {
+			err = errors.Join(err, fmt.Errorf("the replicas are %v", replicas))
+		}
+		return errors.Join(err, describeErr, responses.Error())
+	})
+	write := func(n int) {
+		producer := s.open()
+		for range n {
+			s.produce(producer, newRecords(r.topic, 1)[0])
+		}
+	}
+	divergence := s.ends(r.topic)[0].Offset
+	s.brokers[stale].Kill()
+	write(lost)
+	mirrored := r.awaitCaughtUp()
+	paused := r.random.IntN(2) == 0 // A paused mirror sees only the rewritten log, and never the shorter one.
+	if paused {
+		r.pause()
+	}
+	s.brokers[current].Kill()
+	s.start(s.brokers[stale])
+	s.await("an unclean election", func(ctx context.Context) error {
+		_, err := s.admin.ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{r.topic: {0: {}}})
+		d, describeErr := s.describe(ctx, r.topic)
+		if leader := d.Partitions[0].Leader; leader != s.ids[stale] {
+			return errors.Join(fmt.Errorf("the leader is %d", leader), err, describeErr)
+		}
+		return nil
+	})
+	write(lost - 1 + r.random.IntN(3))
+	s.recover()
+	if paused {
+		r.expect(0, "resume")
+	}
+	r.checkStopped(1, mirror.StateDiverged, mirrored)
+	if at := r.awaitState(r.topic, 1, mirror.StateDiverged)[0].DivergedAt; at == nil || int64(*at) != divergence {
+		r.t.Fatalf("the status does not report the divergence at offset %d", divergence)
+	}
+	r.expect(0, "resume", "--truncate", "--yes")
+	r.awaitCaughtUp()
+}
+
+// recreateTopic gives the new topic longer logs than the old one had, so that the mirror's offsets are valid in it.
+func (r *round) recreateTopic() {
+	r.retained, r.sourceLost = r.awaitCaughtUp(), true
+	r.group.awaitOffsets(r.destination)
+	r.source.deleteTopic(r.topic)
+	r.source.createTopic(r.topic, roundPartitions, nil)
+	r.source.write(r.topic, 50)
+	r.checkStopped(roundPartitions, mirror.StateSourceRecreated, r.retained)
+}
+
+func (r *round) pause() {
+	r.expect(0, "pause")
+	r.awaitState(r.topic, roundPartitions, mirror.StatePaused)
+}
+
+// expireRecords lets the source delete records while the mirror is paused.
+func (r *round) expireRecords() {
+	mirrored, before := r.awaitCaughtUp(), r.destination.ends(r.topic)
+	r.pause()
+	r.source.write(r.topic, 1+r.random.IntN(10))
+	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "1"})
+	r.source.awaitLogs(r.topic, make([]partitionLog, roundPartitions), checkIdentical)
+	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "-1"})
+	r.source.awaitConfig(r.topic, "retention.ms", "-1")
+	r.source.write(r.topic, 5)
+	r.expect(0, "resume")
+	r.checkStopped(loadedPartitions, mirror.StateGap, mirrored)
+	r.expect(0, "resume", "--accept-gap", "--yes")
+	r.destination.awaitBeyond(r.topic, before)
+	r.retained = mirrored
+	source, skipped := r.source.logs(r.topic), r.destination.logs(r.topic)
+	for p := range loadedPartitions { // An empty batch takes the last offset of the gap.
+		filler := skipped[p][len(mirrored[p])]
+		if filler.NumRecords != 0 || filler.endOffset() != source[p][0].FirstOffset {
+			r.t.Fatalf("partition %d continues with %s after the gap, and the source starts with %s", p, filler, source[p][0])
+		}
+		r.retained[p] = append(r.retained[p], filler)
+	}
+	r.awaitCaughtUp()
+}
+
+// expireCredentials changes the password at the source, which makes the mirror's next reauthentication fail.
+func (r *round) expireCredentials() {
+	r.underLoad(func() {
+		r.source.credentials = r.source.issuePassword("the-next-password", r.source.trustedCA())
+		r.awaitState(r.topic, loadedPartitions, mirror.StateRetrying)
+		r.expect(0, "update", r.credentials())
+	})
+}

@@ -1,0 +1,247 @@
+package mirroring
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/peer"
+)
+
+// timeout limits each wait. It is reached only if a test fails.
+const timeout = 2 * time.Minute
+
+// site is a running cluster of either implementation, as seen by one test.
+type site struct {
+	t *testing.T
+	// owner is the test that started the cluster. Restarted nodes belong to it, so that they outlive a subtest.
+	owner   *testing.T
+	name    string
+	brokers []cluster.Server
+	ids     []int32 // of brokers
+	// bootstrap and security connect a super user.
+	bootstrap []string
+	security  []kgo.Opt
+	// endpoints and credentials connect a mirror. credentials is the path of a properties file, or empty for an unsecured cluster.
+	endpoints   []string
+	credentials string
+	// adminFile is the super user's properties file, or empty if the super user needs none.
+	adminFile string
+	// shell has a profile for the cluster. It is nil for Apache Kafka.
+	shell *cluster.Shell
+
+	client *kgo.Client
+	admin  *kadm.Client
+}
+
+// deploy adds configs to a formatted kvorum cluster and starts it.
+func deploy(t *testing.T, name string, d *cluster.Deployment, properties map[string]string) *site {
+	t.Helper()
+	s := &site{owner: t, name: name, bootstrap: d.Bootstrap(), endpoints: d.Bootstrap(), security: d.Security, shell: d.Shell}
+	for _, n := range d.Nodes {
+		n.AddProperties(t, properties)
+	}
+	for _, b := range d.Brokers {
+		s.brokers, s.ids = append(s.brokers, b), append(s.ids, b.ID)
+	}
+	if len(d.Security) > 0 {
+		s.adminFile = filepath.Join(d.Dir, "admin.properties")
+		s.credentials = s.adminFile
+	}
+	d.Start(t.Context())
+	return s.in(t)
+}
+
+// startReference starts the README's secured cluster of three combined nodes.
+func startReference(t *testing.T, name string, properties map[string]string) *site {
+	t.Helper()
+	return deploy(t, name, cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil), properties)
+}
+
+// in returns the same cluster with clients that belong to another test.
+func (s *site) in(t *testing.T) *site {
+	other := *s
+	other.t = t
+	other.client = other.open()
+	other.admin = kadm.NewClient(other.client)
+	return &other
+}
+
+// options returns the options of a super user's client, which notices a leader change quickly.
+func (s *site) options(more ...kgo.Opt) []kgo.Opt {
+	return slices.Concat([]kgo.Opt{
+		kgo.SeedBrokers(s.bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.FetchMaxWait(100 * time.Millisecond), kgo.UnknownTopicRetries(-1),
+	}, s.security, more)
+}
+
+// open returns a client that is closed when the test ends.
+func (s *site) open(more ...kgo.Opt) *kgo.Client {
+	s.t.Helper()
+	client, err := kgo.NewClient(s.options(more...)...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(client.Close)
+	return client
+}
+
+// context returns a context that expires after timeout.
+func (s *site) context() context.Context {
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	s.t.Cleanup(cancel)
+	return ctx
+}
+
+// await repeats check until it succeeds. A failure reports the last error that the timeout did not cause.
+func (s *site) await(what string, check func(context.Context) error) {
+	s.t.Helper()
+	var last error
+	err := cluster.Until(s.t.Context(), timeout, func(ctx context.Context) error {
+		err := check(ctx)
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		return err
+	})
+	if err != nil {
+		s.t.Fatalf("%s: timed out waiting for %s: %v", s.name, what, last)
+	}
+}
+
+// createTopic creates a topic with a replica on every broker.
+func (s *site) createTopic(topic string, partitions int32, configs map[string]string) {
+	s.t.Helper()
+	values := map[string]*string{}
+	for name, value := range configs {
+		values[name] = &value
+	}
+	s.await("the creation of "+topic, func(ctx context.Context) error {
+		_, err := s.admin.CreateTopic(ctx, partitions, int16(len(s.brokers)), values, topic)
+		if errors.Is(err, kerr.TopicAlreadyExists) { // The response to an earlier attempt was lost.
+			return nil
+		}
+		return err
+	})
+	s.awaitReplicas(topic)
+}
+
+func (s *site) deleteTopic(topic string) {
+	s.t.Helper()
+	s.await("the deletion of "+topic, func(ctx context.Context) error {
+		_, err := s.admin.DeleteTopic(ctx, topic)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil
+		}
+		return err
+	})
+}
+
+func (s *site) setConfigs(topic string, configs map[string]string) {
+	s.t.Helper()
+	var changes []kadm.AlterConfig
+	for name, value := range configs {
+		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	s.await("the configs of "+topic, func(ctx context.Context) error {
+		responses, err := s.admin.AlterTopicConfigs(ctx, changes, topic)
+		if err != nil {
+			return err
+		}
+		return responses[0].Err
+	})
+}
+
+// awaitConfig waits until every broker has a value for a topic config.
+func (s *site) awaitConfig(topic, name, want string) {
+	s.t.Helper()
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{name}}}
+	for _, id := range s.ids {
+		s.await(fmt.Sprintf("%s=%s on broker %d", name, want, id), func(ctx context.Context) error {
+			response, err := request.RequestWith(ctx, s.client.Broker(int(id)))
+			if err != nil {
+				return err
+			}
+			if configs := response.Resources[0].Configs; len(configs) != 1 || configs[0].Value == nil || *configs[0].Value != want {
+				return errors.Join(errors.New("the broker has another value"), kerr.ErrorForCode(response.Resources[0].ErrorCode))
+			}
+			return nil
+		})
+	}
+}
+
+// describe returns the metadata of a topic.
+func (s *site) describe(ctx context.Context, topic string) (kadm.TopicDetail, error) {
+	topics, err := s.admin.ListTopics(ctx, topic)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	if d := topics[topic]; d.Err != nil || len(d.Partitions) == 0 {
+		return d, errors.Join(fmt.Errorf("%s does not have the topic %s", s.name, topic), d.Err)
+	}
+	return topics[topic], nil
+}
+
+// awaitReplicas waits until all replicas of the topics are in sync. Without topics, it waits for all topics, including the internal ones.
+func (s *site) awaitReplicas(topics ...string) {
+	s.t.Helper()
+	s.await("all replicas to be in sync", func(ctx context.Context) error {
+		details, err := s.admin.ListTopicsWithInternal(ctx, topics...)
+		details.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+				err = fmt.Errorf("%s-%d has leader %d and ISR %v", p.Topic, p.Partition, p.Leader, p.ISR)
+			}
+		})
+		return errors.Join(err, details.Error())
+	})
+}
+
+// leader returns the broker that leads a partition.
+func (s *site) leader(topic string, partition int32) (leader cluster.Server) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("a leader of %s-%d", topic, partition), func(ctx context.Context) error {
+		d, err := s.describe(ctx, topic)
+		i := slices.Index(s.ids, d.Partitions[partition].Leader)
+		if err != nil || i < 0 || !s.brokers[i].Running() {
+			return errors.Join(errors.New("no running broker leads the partition"), err)
+		}
+		leader = s.brokers[i]
+		return nil
+	})
+	return leader
+}
+
+// start starts the given brokers, and waits until they serve requests.
+func (s *site) start(brokers ...cluster.Server) {
+	s.t.Helper()
+	for _, b := range brokers {
+		b.Start(s.owner)
+	}
+	for _, b := range brokers {
+		b.WaitReady(peer.WithClientOptions(s.t.Context(), s.security...), s.t)
+	}
+}
+
+// recover starts the brokers that are down, and waits until all replicas are in sync.
+func (s *site) recover() {
+	s.t.Helper()
+	s.start(slices.DeleteFunc(slices.Clone(s.brokers), cluster.Server.Running)...)
+	s.awaitReplicas()
+}
+
+func kill(brokers ...cluster.Server) {
+	for _, b := range brokers {
+		b.Kill()
+	}
+}
