@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,14 +32,18 @@ type site struct {
 	admin *admin.Cluster
 }
 
+// startSite creates the topic unless it is to have no partitions.
 func startSite(t *testing.T, brokers, partitions int) *site {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	s := &site{Cluster: kvorumtest.StartCluster(t, brokers), t: t, ctx: ctx}
 	var err error
 	s.admin, err = admin.Connect(ctx, admin.Access{Brokers: []string{s.Bootstrap}, Timeout: 30 * time.Second})
 	s.must(err)
 	t.Cleanup(func() { s.admin.Close() })
+	if partitions == 0 {
+		return s
+	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: int32(partitions), ReplicationFactor: int16(brokers)}}
 	resp, err := req.RequestWith(ctx, s.client())
@@ -211,4 +216,36 @@ func TestMarkersForMirrorTopics(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A mirror starts wherever the source's log starts when the topic is created. Records that are deleted later are a gap, even in an empty partition.
+func TestGapStopsThePartition(t *testing.T) {
+	t.Parallel()
+	source, s := startSite(t, 1, 2), startSite(t, 1, 0)
+	producer := source.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	produceAndDelete := func(partition int32) {
+		for range 3 {
+			source.must(producer.ProduceSync(source.ctx, &kgo.Record{Partition: partition, Value: []byte("deleted")}).FirstErr())
+		}
+		var upTo kadm.Offsets
+		upTo.AddOffset(topic, partition, 3, -1)
+		_, err := kadm.NewClient(producer).DeleteRecords(source.ctx, upTo)
+		source.must(err)
+	}
+	produceAndDelete(0)
+	s.alter(mirror.Change{Action: mirror.Create, Settings: &mirror.Settings{Source: []string{source.Bootstrap}, Topics: topic}})
+	s.await(0, mirror.StateMirroring, 3)
+	s.await(1, mirror.StateMirroring, 0)
+
+	s.alter(mirror.Change{Action: mirror.Pause})
+	s.await(1, mirror.StatePaused, 0)
+	produceAndDelete(1)
+	s.alter(mirror.Change{Action: mirror.Resume})
+	if p := s.await(1, mirror.StateGap, 0); !strings.Contains(p.Error, "offsets 0 to 2") {
+		t.Errorf("the partition stopped with %q, want the deleted offsets", p.Error)
+	}
+	s.alter(mirror.Change{Action: mirror.Resume, AcceptGaps: []mirror.PartitionOffset{{Topic: topic, Partition: 1}}})
+	s.await(1, mirror.StateMirroring, 3)
+	source.must(producer.ProduceSync(source.ctx, &kgo.Record{Partition: 1, Value: []byte("a")}).FirstErr())
+	s.expect("3=a")
 }

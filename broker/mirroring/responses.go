@@ -133,7 +133,9 @@ func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
 	return nil
 }
 
-func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timestamp int64) (map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition, error) {
+type listedOffsets map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition
+
+func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timestamp int64) (listedOffsets, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	topics := map[string]int{}
@@ -152,7 +154,7 @@ func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timesta
 	if err != nil {
 		return nil, err
 	}
-	found := map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition{}
+	found := listedOffsets{}
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for i := range t.Partitions {
 			found[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(t.Partitions[i].Partition)}] = &t.Partitions[i]

@@ -76,6 +76,8 @@ func mirrorPartitionChange(after *string) string {
 	switch p := decode(*after, mirror.Partition{}); {
 	case p.Stop != nil:
 		return fmt.Sprintf("sealed at offset %d, with %s", p.Stop.EndOffset, count(p.Stop.AbortedCount, "aborted transaction", "aborted transactions"))
+	case p.AcceptGapAt != nil && *p.AcceptGapAt == 0:
+		return "starts at the source's log start offset"
 	case p.AcceptGapAt != nil: // A later truncation would have removed this field.
 		return fmt.Sprint("gap accepted at offset ", *p.AcceptGapAt)
 	case p.Truncate != nil:

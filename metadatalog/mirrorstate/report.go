@@ -3,6 +3,7 @@ package mirrorstate
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -56,6 +57,11 @@ func (d *decision) createTopic(m mirror.Mirror, selects func(string) bool, sourc
 	}
 	d.occupy(more)
 	d.add(Topics.Put(id, entry))
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(source.Trimmed))) {
+		if 0 <= p && int(p) < source.Partitions {
+			d.add(Partitions.Put(statetable.Partition{Topic: id, Partition: p}, mirror.Partition{AcceptGapAt: new(kafka.Offset(0))}))
+		}
+	}
 	d.add(records...)
 	return nil
 }

@@ -67,6 +67,8 @@ type SourceTopic struct {
 	Partitions int           `json:"partitions"`
 	// Configs becomes Topic.Configs. Nil retains the stored values.
 	Configs map[string]string `json:"configs,omitempty"`
+	// Trimmed lists the partitions of a new topic that are not known to start at offset 0. Their logs may begin at the source's log start offset.
+	Trimmed []kafka.PartitionID `json:"trimmed,omitempty"`
 	// Set lists the topic configs to write at the destination.
 	Set map[string]string `json:"set,omitempty"`
 }

@@ -87,7 +87,8 @@ type Topic struct {
 
 // Partition is the state of a partition of a mirror topic. Most partitions have none until they are sealed.
 type Partition struct {
-	// AcceptGapAt is the log end offset from which the leader may skip to the source's log start offset.
+	// AcceptGapAt is the log end offset from which the leader may skip to the source's log start offset. It is 0 in a new partition whose
+	// first records had already been deleted at the source.
 	AcceptGapAt *kafka.Offset `json:"accept_gap_at,omitempty"`
 	Truncate    *Truncation   `json:"truncate,omitempty"`
 	Stop        *StopPoint    `json:"stop,omitempty"`

@@ -61,8 +61,8 @@ func (p *Partition) follow(r Response) []byte {
 	}
 }
 
-// skip handles a response from the source's log start offset, which is beyond the log end offset. A new log starts there. Any other log continues there
-// only if the operator has accepted the gap.
+// skip handles a response from the source's log start offset, which is beyond the log end offset. The log continues there only if the metadata
+// accepts the gap.
 func (p *Partition) skip(l Log, r Response) Append {
 	first, _, err := nextBatch(r.Records)
 	resumeAt := p.sourceStart
@@ -75,15 +75,15 @@ func (p *Partition) skip(l Log, r Response) Append {
 	case r.HighWatermark > p.sourceStart:
 		return Append{} // The response had no room for this partition.
 	}
-	var a Append
-	if p.end == 0 {
-		a.LogStart = p.sourceStart
-	} else if resumeAt > p.end && p.acceptGapAt != p.end && !planted.Is(planted.SkipSourceGap) {
+	if resumeAt > p.end && p.acceptGapAt != p.end && !planted.Is(planted.SkipSourceGap) {
 		p.step = stopped
 		p.stop = Stop{State: mirror.StateGap, Reason: fmt.Sprintf("the source deleted offsets %d to %d before they were mirrored", p.end, resumeAt-1)}
 		return Append{}
 	}
-	p.step = following
+	var a Append
+	if p.step = following; p.end == 0 {
+		a.LogStart = p.sourceStart
+	}
 	if resumeAt > p.end {
 		a.Records = p.fillGap(l.OpenTransactions(), resumeAt)
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/config"
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol"
@@ -136,17 +138,30 @@ func (p *pass) syncTopics(ctx context.Context, found core.Discovery, d core.Dest
 			reports = append(reports, report)
 		}
 	}
-	for _, t := range found.New {
-		if values[t.Name] != nil {
-			reports = append(reports, core.NewTopic(t, values[t.Name], defaults))
-		}
-	}
+	reports = append(reports, p.newTopics(ctx, found.New, values, defaults)...)
 	for chunk := range slices.Chunk(reports, mirror.MaxReported) {
 		if err := p.report(ctx, chunk); err != nil {
 			return fmt.Errorf("report the source's topics to the controller: %w", err)
 		}
 	}
 	return readErr
+}
+
+// newTopics returns the reports that create the topics whose configs are known.
+func (p *pass) newTopics(ctx context.Context, topics []core.SourceTopic, values map[string]map[string]string, defaults config.Layers) []mirror.SourceTopic {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t core.SourceTopic) bool { return values[t.Name] == nil })
+	starts, _ := p.remote.listOffsets(ctx, sourceLeaders(topics), logStart) // A leader that is down must not keep the other partitions from being mirrored.
+	var reports []mirror.SourceTopic
+	for _, t := range topics {
+		report := core.NewTopic(t, values[t.Name], defaults)
+		for id := range kafka.PartitionID(report.Partitions) {
+			if start, known := starts[kafka.TopicPartition{Topic: t.Name, Partition: id}]; !known || start > 0 {
+				report.Trimmed = append(report.Trimmed, id)
+			}
+		}
+		reports = append(reports, report)
+	}
+	return reports
 }
 
 // report sends topics to the active controller, and waits until this broker's image has the accepted changes.

@@ -53,7 +53,7 @@ func (w *world) checkCopy(r *replica) {
 // checkGap requires that an operator has accepted the gap, if the next append skips records that the source has deleted.
 func (w *world) checkGap(r *replica) {
 	end, start := r.log.LogEnd(), w.source.log.LogStart()
-	if end == 0 || start <= end || w.stored.AcceptGapAt != nil && *w.stored.AcceptGapAt == end {
+	if start <= end || w.stored.AcceptGapAt != nil && *w.stored.AcceptGapAt == end {
 		return
 	}
 	if first, _, err := batch.Next(w.read(w.source.log, start, 1)); err != nil || first.BaseOffset() > end {

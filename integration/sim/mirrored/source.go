@@ -32,6 +32,7 @@ func newSource(w *world) *source {
 			s.produce()
 		}
 		s.deleteRecords()
+		w.stored.AcceptGapAt = new(kafka.Offset(0))
 	}
 	return s
 }
