@@ -1,7 +1,9 @@
 package records
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -43,6 +45,10 @@ const readAhead = 1000
 // produceMemory limits the bytes of unacknowledged records. The limit is raised if one record needs more.
 const produceMemory = 64 << 20
 
+// usualBatchBytes limits a batch until a record needs more. The client fills batches up to its limit, so the limit must be below the default of
+// max.message.bytes.
+const usualBatchBytes = 1_000_000
+
 var acks = map[string]kgo.Acks{"none": kgo.NoAck(), "leader": kgo.LeaderAck(), "all": kgo.AllISRAcks()}
 
 var compressions = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
@@ -63,7 +69,7 @@ func (p *Produce) options(access conn.Access, rejections *produceErrors) ([]kgo.
 	}
 	options := access.Options(
 		kgo.RequiredAcks(required), kgo.ProducerBatchCompression(codec),
-		kgo.ProducerBatchMaxBytes(int32(p.MaxBytes)+BatchOverhead), kgo.BrokerMaxWriteBytes(int32(max(100<<20, p.MaxBytes+2*BatchOverhead))),
+		kgo.ProducerBatchMaxBytes(int32(min(p.MaxBytes+BatchOverhead, usualBatchBytes))), kgo.BrokerMaxWriteBytes(int32(max(100<<20, p.MaxBytes+2*BatchOverhead))),
 		kgo.MaxBufferedBytes(max(produceMemory, 2*int(p.MaxBytes))),
 		// The client's delivery timeout is not used, because it counts from the record's timestamp, which can be arbitrary. See producer.watch.
 		kgo.ProducerLinger(0),
@@ -102,10 +108,13 @@ func Write(ctx context.Context, c *conn.Cluster, p *Produce, next func() (*kgo.R
 	if err != nil {
 		return err
 	}
-	defer client.Close() // abandons failed records
 	producing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	w := &producer{Produce: p, client: client, written: written, rejections: &rejections, failed: make(chan struct{}), cancel: cancel}
+	defer func() { w.client.Close() }() // abandons failed records
+	if p.MaxBytes+BatchOverhead > usualBatchBytes {
+		w.largeOptions = append(options, kgo.ProducerBatchMaxBytes(int32(p.MaxBytes)+BatchOverhead))
+	}
 	var watch sync.WaitGroup
 	watch.Go(func() { w.watch(producing, c.Access.Timeout) })
 	defer watch.Wait()
@@ -147,6 +156,8 @@ type producer struct {
 	*Produce
 	client  *kgo.Client
 	written func(*kgo.Record) error
+	// largeOptions are the options of a client for records that exceed usualBatchBytes. They are nil if client is such a client or none is allowed.
+	largeOptions []kgo.Opt
 	// rejections holds the last error that caused a retry.
 	rejections *produceErrors
 	once       sync.Once
@@ -243,6 +254,10 @@ func (w *producer) write(ctx context.Context, r *kgo.Record) {
 		w.fail(w.explain(r, kerr.MessageTooLarge))
 		return
 	}
+	if err := w.makeRoomFor(ctx, r); err != nil {
+		w.fail(err)
+		return
+	}
 	w.count(1)
 	w.client.Produce(ctx, r, func(r *kgo.Record, err error) { // callbacks run serially
 		w.count(-1)
@@ -260,6 +275,26 @@ func (w *producer) write(ctx context.Context, r *kgo.Record) {
 			w.fail(err)
 		}
 	})
+}
+
+// makeRoomFor replaces the client if a record may not fit in its batches. The earlier records are acknowledged first, which preserves their order.
+func (w *producer) makeRoomFor(ctx context.Context, r *kgo.Record) error {
+	size := BatchOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + 2*binary.MaxVarintLen32
+	}
+	if w.largeOptions == nil || size <= usualBatchBytes {
+		return nil
+	}
+	if err := cmp.Or(w.client.Flush(ctx), ctx.Err()); err != nil { // A failed record cancels ctx.
+		return err
+	}
+	large, err := kgo.NewClient(w.largeOptions...)
+	if err == nil {
+		w.client.Close()
+		w.client, w.largeOptions = large, nil
+	}
+	return err
 }
 
 // explain returns an actionable error for a record that was not acknowledged.
