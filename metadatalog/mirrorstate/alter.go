@@ -66,6 +66,7 @@ func (d *decision) create(c mirror.Change) *errcode.Error {
 		return err
 	}
 	m := mirror.Mirror{Settings: *c.Settings, SourceClusterID: c.SourceClusterID, Paused: c.Paused, Principal: d.Principal, CreatedMs: d.NowMs}
+	m.ReversalOf = c.ReversalOf
 	if err := d.storeSettings(m); err != nil {
 		return err
 	}

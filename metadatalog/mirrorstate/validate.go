@@ -77,7 +77,7 @@ func ReadChange(subject string, document []byte) (mirror.Change, *errcode.Error)
 
 // actionFields lists the optional fields that each action accepts.
 var actionFields = map[mirror.Action][]string{
-	mirror.Create:   {"settings", "credentials", "source_cluster_id", "paused"},
+	mirror.Create:   {"settings", "credentials", "source_cluster_id", "reversal_of", "paused"},
 	mirror.Update:   {"settings", "credentials", "source_cluster_id"},
 	mirror.Adopt:    {"sources"},
 	mirror.Pause:    {"topics"},
@@ -96,6 +96,7 @@ func checkFields(c mirror.Change) *errcode.Error {
 	present := map[string]bool{
 		"topics": len(c.Topics) > 0, "settings": c.Settings != nil, "credentials": c.Credentials != nil, "source_cluster_id": c.SourceClusterID != "",
 		"paused": c.Paused, "sources": len(c.Sources) > 0, "accept_gaps": len(c.AcceptGaps) > 0, "truncate": len(c.Truncate) > 0,
+		"reversal_of": c.ReversalOf != 0,
 	}
 	for _, field := range slices.Sorted(maps.Keys(present)) {
 		if present[field] && !slices.Contains(accepted, field) {

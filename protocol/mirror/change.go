@@ -7,7 +7,7 @@ type Action string
 
 // The actions.
 const (
-	// Create stores a new mirror from Settings, Credentials and SourceClusterID. It starts paused if Paused is set.
+	// Create stores a new mirror from Settings, Credentials, SourceClusterID and ReversalOf. It starts paused if Paused is set.
 	Create Action = "create"
 	// Update replaces Settings, Credentials or both.
 	Update Action = "update"
@@ -34,6 +34,7 @@ type Change struct {
 	// Credentials is nil if an update retains the stored credentials.
 	Credentials     Credentials       `json:"credentials"`
 	SourceClusterID string            `json:"source_cluster_id,omitempty"`
+	ReversalOf      int64             `json:"reversal_of,omitempty"`
 	Paused          bool              `json:"paused,omitempty"`
 	Sources         []SourceTopic     `json:"sources,omitempty"`
 	AcceptGaps      []PartitionOffset `json:"accept_gaps,omitempty"`

@@ -50,6 +50,9 @@ type Mirror struct {
 	Ended     bool   `json:"ended,omitempty"`
 	Principal string `json:"principal"`
 	CreatedMs int64  `json:"created_ms"`
+	// ReversalOf is the CreatedMs of the source cluster's mirror that this mirror reverses, or 0. It orders the mirrors of two clusters without comparing
+	// their clocks.
+	ReversalOf int64 `json:"reversal_of,omitempty"`
 }
 
 // Phase is the stage of a mirror topic's life. A topic passes through the phases in order, and only Promoted accepts writes.
