@@ -22,7 +22,7 @@ var (
 	mirrorPhases       = []mirror.Phase{mirror.Mirroring, mirror.Sealing, mirror.Promoted}
 	mirrorFindingKinds = []mirror.FindingKind{
 		mirror.MissingPermission, mirror.UnsupportedConfig, mirror.TopicExists, mirror.TopicRejected, mirror.SourceDeleted, mirror.SourceRecreated,
-		mirror.ConfigPending, mirror.ACLNotCopied, mirror.ACLNotAtSource, mirror.LimitExceeded,
+		mirror.ConfigPending, mirror.ACLNotCopied, mirror.ACLNotAtSource, mirror.OffsetsNotCopied, mirror.LimitExceeded,
 	}
 )
 

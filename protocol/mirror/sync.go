@@ -92,6 +92,8 @@ type Group struct {
 	Clamped int `json:"clamped,omitempty"`
 	// Skipped is why offsets of the group were not copied, or empty.
 	Skipped string `json:"skipped,omitempty"`
+	// Unread is true if the source did not return all offsets of the group. The group may then have offsets in more than Topics.
+	Unread bool `json:"unread,omitempty"`
 }
 
 // FindingKind classifies a Finding.
@@ -115,9 +117,20 @@ const (
 	ACLNotCopied FindingKind = "acl-not-copied"
 	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have. A mirror never deletes an ACL.
 	ACLNotAtSource FindingKind = "acl-not-at-source"
+	// OffsetsNotCopied means that the copying of some groups' offsets has been failing for a while.
+	OffsetsNotCopied FindingKind = "offsets-not-copied"
 	// LimitExceeded means that the mirror or its list of findings is incomplete because of a limit.
 	LimitExceeded FindingKind = "limit-exceeded"
 )
+
+// Incomplete reports whether a finding of this kind means that the destination lacks something that the mirror is meant to copy.
+func (k FindingKind) Incomplete() bool {
+	switch k {
+	case MissingPermission, TopicExists, TopicRejected, SourceRecreated, ACLNotCopied, OffsetsNotCopied, LimitExceeded:
+		return true
+	}
+	return false
+}
 
 // Finding is something about a mirror that an operator should know.
 type Finding struct {

@@ -102,6 +102,11 @@ var findings = []struct {
 		impact: "clients would have other permissions after a failover",
 		remedy: "remove the cause, and the coordinator retries automatically; `kvorum acl list` shows this cluster's ACLs",
 	}},
+	{mirror.OffsetsNotCopied, condition{
+		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR cannot copy all group offsets",
+		impact: "after a failover, these groups would process records again or reset their offsets",
+		remedy: "remove the cause, and the coordinator retries automatically; `kvorum mirror status MIRROR` shows each group",
+	}},
 	{mirror.LimitExceeded, condition{
 		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR has exceeded a limit", impact: "what exceeds the limit is not copied or not reported",
 		remedy: "narrow the patterns with `kvorum mirror update MIRROR --topics PATTERN --groups PATTERN`",

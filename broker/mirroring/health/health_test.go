@@ -74,6 +74,7 @@ func TestProblems(t *testing.T) {
 		{"source deleted", finding(mirror.SourceDeleted), "warning mirror-source-deleted []", "`kvorum mirror failover dr --topics orders`"},
 		{"config pending", finding(mirror.ConfigPending), "warning mirror-config-pending []", "--topics orders --accept-configs`"},
 		{"ACL not copied", finding(mirror.ACLNotCopied), "failure mirror-incomplete []", "the details"},
+		{"offsets not copied", finding(mirror.OffsetsNotCopied), "failure mirror-incomplete []", "the details"},
 		{"limit exceeded", finding(mirror.LimitExceeded), "failure mirror-incomplete []", "the details"},
 		{"unsupported config", finding(mirror.UnsupportedConfig), "", ""},
 		{"recreated, seen by the leader and the coordinator", func(m *mirror.MirrorStatus, t *mirror.TopicStatus) {
@@ -115,5 +116,13 @@ func TestInvalidEntriesAreReportedWithoutAMirror(t *testing.T) {
 	all := Problems(mirror.Description{}, slices.Repeat([]statetable.Invalid{{Name: "dr", Err: errors.New("unknown version")}}, 3), nowMs)
 	if len(all) != 1 || all[0].Kind != problem.MirrorStateInvalid || all[0].Warning || !strings.HasSuffix(all[0].Summary, "unknown version (and 2 more)") {
 		t.Errorf("got %+v", all)
+	}
+}
+
+func TestHealthAgreesWithTheStatusOnFindings(t *testing.T) {
+	for _, f := range findings {
+		if f.warning == f.finding.Incomplete() {
+			t.Errorf("%s: a finding must fail the health check if and only if it makes the mirror incomplete", f.finding)
+		}
 	}
 }

@@ -108,9 +108,14 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	copies := p.selectCopies(groups, confirmed)
 	err = p.copyOffsets(ctx, slices.DeleteFunc(slices.Clone(copies), func(c *groupCopy) bool { return len(c.source.offsets) == 0 }), confirmed)
 	p.groups, p.copiedOffsets = make([]mirror.Group, len(copies)), listErr == nil
+	failed := map[string]string{}
 	for i, c := range copies {
 		p.groups[i], p.copiedOffsets = c.status, p.copiedOffsets && !c.incomplete
+		if c.incomplete && !isDenied(c.source) { // A denied group has its own finding.
+			failed[c.status.Name] = c.status.Skipped
+		}
 	}
+	p.failures.Report(failed, p.started, &p.findings)
 	slices.SortFunc(p.groups, func(a, b mirror.Group) int { return cmp.Compare(a.Name, b.Name) })
 	return cmp.Or(listErr, err, context.Cause(ctx))
 }
@@ -135,7 +140,7 @@ func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) []*gr
 	for _, g := range groups {
 		maps.DeleteFunc(g.offsets, func(tp kafka.TopicPartition, _ core.Offset) bool { return int(tp.Partition) >= partitions[tp.Topic] })
 		c := &groupCopy{source: g, destination: &group{name: g.name}}
-		c.status = mirror.Group{Name: g.name, Topics: append([]string{}, g.offsets.Topics()...), Active: g.hasMembers}
+		c.status = mirror.Group{Name: g.name, Topics: append([]string{}, g.offsets.Topics()...), Active: g.hasMembers, Unread: g.err != nil}
 		switch {
 		case errcode.CodeOf(g.err) == errcode.UnstableOffsetCommit:
 			c.failed("an open transaction at the source has offsets of the group")

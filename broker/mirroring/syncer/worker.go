@@ -61,6 +61,7 @@ type worker struct {
 	local       *client
 	deletions   core.Deletions
 	ledger      core.Ledger
+	failures    core.GroupFailures
 }
 
 // request is a SyncMirror request. reply is buffered.
