@@ -18,6 +18,8 @@ import (
 const (
 	// maxResponseBytes limits one fetch. A connection carries one request at a time, so only large responses fill a link with a long round trip.
 	maxResponseBytes = 48 << 20
+	// reducedResponseBytes applies after a response was too large. Apache Kafka returns up to twice the limit if a fetch reads both local and remote storage.
+	reducedResponseBytes = maxResponseBytes / 2
 	// responseBudget is divided among the fetchers of a broker, each of which retains a buffer for its largest response.
 	responseBudget = 256 << 20
 	// maxWait is how long the source may hold a fetch. A new partition waits for that fetch to end.
@@ -26,6 +28,8 @@ const (
 	heldWait = 5 * time.Millisecond
 	// sweepInterval is how often a fetcher visits the partitions that have had no response.
 	sweepInterval = time.Second
+	// maxUnpacedResponses is the number of consecutive empty responses after which a fetcher no longer relies on the source to wait for records.
+	maxUnpacedResponses = 3
 	// maxThrottle limits the delay that a source can demand with one response.
 	maxThrottle = time.Minute
 )
@@ -49,6 +53,12 @@ type fetcher struct {
 	// alone is the suspect that the current request is for, if any. It is cleared of suspicion if the request is from its log end offset and succeeds.
 	alone      *fetchState
 	aloneAtEnd bool
+	// reduced is true if reducedResponseBytes applies.
+	reduced bool
+	// emptyResponses counts the consecutive responses without records.
+	emptyResponses int
+	// limitedAt is when a quota, the bandwidth limit or a full response last kept partitions waiting.
+	limitedAt time.Time
 	// respondedAt is when the source last responded to a fetch without a delay by its quota, and throttledAt when it last demanded one.
 	respondedAt, throttledAt, throttledUntil, sweptAt time.Time
 }
@@ -80,20 +90,25 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// sleep waits for a duration or for new routes.
+// sleep waits for a duration or for different routes. Each failure makes the router send the same routes again, which must not end the backoff.
 func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
-	select {
-	case routes := <-f.routes:
-		f.assign(routes)
-	case <-timer.C:
-	case <-ctx.Done():
+	for {
+		select {
+		case routes := <-f.routes:
+			if !f.assign(routes) {
+				continue
+			}
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		return
 	}
 }
 
-// assign replaces the routes. Any change starts a new session, in which the source responds for every partition.
-func (f *fetcher) assign(routes []*route) {
+// assign replaces the routes, and reports whether they have changed. Any change starts a new session, in which the source responds for every partition.
+func (f *fetcher) assign(routes []*route) bool {
 	states, changed := make(map[kafka.TopicPartition]*fetchState, len(routes)), len(routes) != len(f.states)
 	f.names, f.byName = map[kafka.TopicID]string{}, false
 	for _, r := range routes {
@@ -106,6 +121,7 @@ func (f *fetcher) assign(routes []*route) {
 	if f.states = states; changed {
 		f.resetSession()
 	}
+	return changed
 }
 
 // resetSession makes the next request a full one, which replaces the session. The order of the partitions varies, so that a source without sessions
@@ -136,8 +152,13 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 	if now.Sub(f.sweptAt) >= sweepInterval {
 		f.sweep(now)
 	}
-	limited, maxBytes := f.router.bandwidth.allow(int32(min(responseBudget/f.router.fetcherCount.Load(), maxResponseBytes)), now)
+	wanted := min(responseBudget/f.router.fetcherCount.Load(), maxResponseBytes)
+	if f.reduced {
+		wanted = min(wanted, reducedResponseBytes)
+	}
+	limited, maxBytes := f.router.bandwidth.allow(int32(wanted), now)
 	if delay := max(limited, f.throttledUntil.Sub(now)); delay > 0 {
+		f.limitedAt = now
 		return min(delay, sweepInterval), nil
 	}
 	locate, wait := f.plan(now)
@@ -152,6 +173,7 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 			return 0, err
 		}
 	}
+	pace := min(wait, minBackoff)
 	if len(locate) > 0 {
 		if err := f.locate(ctx, locate); err != nil || f.session.size == 0 {
 			return 0, err
@@ -159,18 +181,24 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 		wait = 0
 	}
 	resp, err := f.send(ctx, f.session.request(wait, maxBytes, f.byName))
-	if err != nil {
+	if _, tooLarge := errors.AsType[*protocol.FrameSizeError](err); tooLarge {
+		return f.handleOversized(err), nil
+	} else if err != nil {
 		return 0, err
 	}
-	return 0, f.handleFetch(resp.(*kmsg.FetchResponse))
+	if err := f.handleFetch(resp.(*kmsg.FetchResponse), int(maxBytes)); err != nil || f.emptyResponses <= maxUnpacedResponses {
+		return 0, err
+	}
+	return pace - time.Since(now), nil
 }
 
 // sweep confirms the partitions that the source has left out of its responses because they have not changed, and plans them again in case their logs have.
 func (f *fetcher) sweep(now time.Time) {
 	f.sweptAt = now
 	for _, s := range f.states {
+		s.partition.progress.delayed(f.throttledAt, f.limitedAt)
 		if s.sent.Kind == core.Fetch {
-			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt, f.throttledAt)
+			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt)
 		}
 		f.enqueue(s)
 	}
@@ -228,23 +256,32 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 
 // recover handles an error that affects the whole connection, and returns how long to wait.
 func (f *fetcher) recover(cause error) time.Duration {
-	// The size of a response does not tell which partition has the oversized batch, so each partition is fetched alone until that one is found.
-	_, tooLarge := errors.AsType[*protocol.FrameSizeError](cause)
-	if tooLarge && f.alone != nil {
+	for _, s := range f.states {
+		s.partition.fail(s.route, cause)
+	}
+	f.router.refresh()
+	return f.reconnect()
+}
+
+// handleOversized handles a Fetch response that is too large to read, and returns how long to wait. If a lower limit does not help, some partition has an
+// oversized batch. The size does not tell which, so each partition is fetched alone until that one is found.
+func (f *fetcher) handleOversized(cause error) time.Duration {
+	if f.alone != nil {
 		f.alone.suspect = false
 		f.alone.partition.apply(f.alone.route, func(c *core.Partition, _ core.Log) { c.RejectBatch(cause) })
 	}
 	for _, s := range f.states {
-		if tooLarge {
-			s.suspect = s.suspect || f.alone == nil && s.sent.Kind == core.Fetch
-			s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.Interrupt() })
-		} else {
-			s.partition.fail(s.route, cause)
-		}
+		s.suspect = s.suspect || f.reduced && f.alone == nil && s.sent.Kind == core.Fetch
+		s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.Interrupt() })
 	}
+	f.reduced = true
+	return f.reconnect()
+}
+
+// reconnect makes the next request use a new connection and a new session, and returns how long to wait before it.
+func (f *fetcher) reconnect() time.Duration {
 	f.disconnect()
 	f.resetSession()
-	f.router.refresh()
 	return f.retry.next()
 }
 

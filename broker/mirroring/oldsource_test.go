@@ -23,7 +23,11 @@ type oldSource struct {
 	mu sync.Mutex
 	// logs holds the batches of each partition. Each batch has one offset. A nil batch stands for one that is larger than any response may be.
 	logs [][][]byte
+	// overrides replaces the logs of some partitions. Each function completes the response for a fetch offset.
+	overrides map[int32]override
 }
+
+type override func(offset int64, p *kmsg.FetchResponseTopicPartition)
 
 func startOldSource(t *testing.T, topic string, logs ...[][]byte) *oldSource {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -58,6 +62,25 @@ func (s *oldSource) replace(partition int, log [][]byte) {
 	s.logs[partition] = log
 }
 
+func (s *oldSource) override(overrides map[int32]override) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.overrides = overrides
+}
+
+// listOffsets reports the offsets of an overridden partition.
+func (s *oldSource) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: s.topic}}
+	for _, requested := range req.Topics[0].Partitions {
+		var p kmsg.FetchResponseTopicPartition
+		s.overrides[requested.Partition](0, &p)
+		offset := map[int64]int64{-2: p.LogStartOffset, -1: p.HighWatermark}[requested.Timestamp]
+		resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: requested.Partition, Offset: offset})
+	}
+}
+
 func (s *oldSource) serve(conn net.Conn) {
 	defer conn.Close()
 	for {
@@ -72,7 +95,11 @@ func (s *oldSource) serve(conn net.Conn) {
 		resp := req.Response()
 		switch resp := resp.(type) {
 		case *kmsg.ApiVersionsResponse:
-			resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: kmsg.Fetch.Int16(), MaxVersion: 11}, {ApiKey: kmsg.Metadata.Int16(), MaxVersion: 8}}
+			resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{
+				{ApiKey: kmsg.Fetch.Int16(), MaxVersion: 11}, {ApiKey: kmsg.ListOffsets.Int16(), MaxVersion: 5}, {ApiKey: kmsg.Metadata.Int16(), MaxVersion: 8},
+			}
+		case *kmsg.ListOffsetsResponse:
+			s.listOffsets(req.Body.(*kmsg.ListOffsetsRequest), resp)
 		case *kmsg.MetadataResponse:
 			s.describe(resp)
 		case *kmsg.FetchResponse:
@@ -103,6 +130,11 @@ func (s *oldSource) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) bool
 	for _, requested := range req.Topics[0].Partitions {
 		log, p := s.logs[requested.Partition], kmsg.NewFetchResponseTopicPartition()
 		p.Partition, p.HighWatermark, p.LogStartOffset = requested.Partition, int64(len(log)), 0
+		if complete := s.overrides[requested.Partition]; complete != nil {
+			complete(requested.FetchOffset, &p)
+			resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, p)
+			continue
+		}
 		for _, b := range log[requested.FetchOffset:] {
 			if b == nil && empty {
 				return false

@@ -1,6 +1,7 @@
 package mirroring
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 
 	"kvorum/broker/mirroring/core"
 	"kvorum/broker/replica"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
@@ -55,6 +57,10 @@ type partition struct {
 	truncation *mirror.Truncation
 	// logStart is the log start offset to adopt when it is committed, or 0.
 	logStart kafka.Offset
+	// leadingGap is true if the log may begin with a gap that an earlier leader has not removed.
+	leadingGap bool
+	// rejected is true if the last append has failed.
+	rejected bool
 	// checkpoint is an earlier log end offset, and sinceCheckpoint counts the bytes that were appended after it.
 	checkpoint      kafka.Offset
 	sinceCheckpoint int
@@ -63,10 +69,14 @@ type partition struct {
 // newPartition returns a partition that takes over from previous, which may be nil.
 func newPartition(cfg *Config, a assignment, stored mirror.Partition, mirrorBytes *atomic.Int64, previous *partition) *partition {
 	p := &partition{assignment: a, cfg: cfg, truncation: stored.Truncate, mirrorBytes: mirrorBytes, core: core.NewPartition(a.epoch, stored)}
-	p.progress.observed = observed{sourceStart: kafka.NoOffset, sourceEnd: kafka.NoOffset}
+	p.leadingGap = stored.AcceptGapAt != nil && *stored.AcceptGapAt == 0
+	p.progress.observed, p.progress.activeAt = observed{sourceStart: kafka.NoOffset, sourceEnd: kafka.NoOffset}, time.Now()
 	if previous != nil {
 		previous.close()
-		p.progress.observed, p.logStart = previous.progress.load().observed, previous.logStart
+		p.progress.observed = previous.progress.load().observed
+		if previous.epoch == a.epoch { // A new truncation comes with a new epoch.
+			p.truncation, p.logStart = previous.truncation, previous.logStart
+		}
 	}
 	return p
 }
@@ -95,31 +105,63 @@ func (p *partition) open() (*replica.Partition, LocalLog, error) {
 		return nil, LocalLog{}, errcode.New(errcode.NotLeaderOrFollower, "broker %d is not the leader of %s in epoch %d", p.cfg.Self, p.name, p.epoch)
 	}
 	l := LocalLog{r.Log()}
-	if due, err := core.MustTruncate(l, p.truncation); err != nil {
+	if err := p.truncate(r, l); err != nil {
 		return nil, l, err
-	} else if !due {
-		p.truncation = nil
-		return r, l, nil
 	}
-	to, end := p.truncation.Offset, l.LogEnd()
-	if l.LogStart() < l.LocalStart() && to < l.LocalStart() {
-		return nil, l, fmt.Errorf("cannot truncate to offset %d, because the records below offset %d are only in remote storage and cannot be set aside",
-			to, l.LocalStart())
-	}
-	if err := r.TruncateMirrored(to, p.epoch); err != nil {
-		return nil, l, fmt.Errorf("truncate to offset %d: %w", to, err)
-	}
-	p.logger().Warn("truncated a diverged mirror partition as requested", "from", end, "to", l.LogEnd())
+	p.truncation = nil
 	return r, l, nil
 }
 
-// reroute makes a route the only valid one. It may be nil.
-func (p *partition) reroute(r *route) {
+// truncate carries out the operator's truncation, if the log still needs it.
+func (p *partition) truncate(r *replica.Partition, l LocalLog) error {
+	if due, err := core.MustTruncate(l, p.truncation); err != nil || !due && !core.MustTruncateEmpty(l, p.truncation, p.epoch) {
+		return err
+	}
+	to, end := p.truncation.Offset, l.LogEnd()
+	if l.LogStart() < l.LocalStart() && to < l.LocalStart() {
+		if p.phase == mirror.Sealing { // The instruction cannot be withdrawn, so it must not prevent the failover.
+			p.logger().Warn("sealing a mirror partition without its truncation, because the records are in remote storage", "offset", to)
+			return nil
+		}
+		return fmt.Errorf("cannot truncate to offset %d, because the records below offset %d are only in remote storage and cannot be set aside; "+
+			"fail the topic over, and then delete it to mirror it again", to, l.LocalStart())
+	}
+	if err := r.TruncateMirrored(to, p.epoch); err != nil {
+		return fmt.Errorf("truncate to offset %d: %w", to, err)
+	}
+	p.logger().Warn("truncated a diverged mirror partition as requested", "from", end, "to", l.LogEnd())
+	return nil
+}
+
+// adoptLogStart moves the log start offset to the end of a leading gap, once that is committed.
+func (p *partition) adoptLogStart(r *replica.Partition, l LocalLog) error {
+	if p.leadingGap {
+		end, err := core.LeadingGapEnd(l)
+		if err != nil {
+			return err
+		}
+		p.leadingGap, p.logStart = false, max(p.logStart, end)
+	}
+	if p.logStart > 0 && l.HighWatermark() >= p.logStart {
+		if err := r.AdvanceLogStart(p.epoch, p.logStart); err != nil {
+			return err
+		}
+		p.logStart = 0
+	}
+	return nil
+}
+
+// reroute makes a route the only valid one. If it is nil, cause tells why. ctx belongs to the router, which must not overrule its successor.
+func (p *partition) reroute(ctx context.Context, r *route, cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.closed {
-		p.route = r
-		p.core.SourceLeaderChanged()
+	if p.closed || ctx.Err() != nil {
+		return
+	}
+	p.route = r
+	p.core.SourceLeaderChanged()
+	if r == nil {
+		p.progress.fail(cause)
 	}
 }
 
@@ -155,28 +197,37 @@ type plan struct {
 // next returns the partition's next request. ok is false after an error.
 func (p *partition) next(r *route) (next plan, ok bool) {
 	ok = p.use(r, func(local *replica.Partition, l LocalLog) error {
-		if p.logStart > 0 && l.HighWatermark() >= p.logStart {
-			if err := local.AdvanceLogStart(p.epoch, p.logStart); err != nil {
-				return err
-			}
-			p.logStart = 0
+		if err := p.adoptLogStart(local, l); err != nil {
+			return err
 		}
 		if p.sinceCheckpoint >= maxUncommittedBytes/2 && l.HighWatermark() >= min(p.checkpoint, l.LogEnd()) {
 			p.checkpoint, p.sinceCheckpoint = l.LogEnd(), 0
 		}
-		next = plan{Request: p.core.Next(l), held: p.sinceCheckpoint >= maxUncommittedBytes/2, unsettled: p.logStart > 0}
+		held, unsettled := p.sinceCheckpoint >= maxUncommittedBytes/2, p.logStart > 0
+		// A full disk or a small ISR can last long. The partition then reports it, and downloads no records that it would have to discard.
+		if p.rejected || held || unsettled {
+			if err := local.CheckMirrorAppend(0, p.epoch, producer.Client); err != nil {
+				return err
+			}
+			p.rejected = false
+		}
+		next = plan{Request: p.core.Next(l), held: held, unsettled: unsettled}
 		next.following = p.core.Following()
 		return nil
 	})
 	return next, ok
 }
 
-// fetched applies the source's response, and reports whether that succeeded. It returns the replica if that needs a flush.
+// fetched applies the source's response. It returns the replica if that needs a flush. ok is false after an error, and if the source would immediately
+// repeat a response that has not advanced the partition.
 func (p *partition) fetched(r *route, requested core.Request, response core.Response) (appendedTo *replica.Partition, ok bool) {
+	var useless bool
 	ok = p.use(r, func(local *replica.Partition, l LocalLog) error {
 		a, err := p.core.HandleFetch(l, requested, response)
-		if err == nil && len(a.Records) > 0 {
-			err, appendedTo = local.AppendMirrored(a.Records, p.epoch), local
+		for rest := a.Records; err == nil && len(rest) > 0; {
+			prefix := core.SegmentPrefix(rest)
+			err = local.AppendMirrored(prefix, p.epoch, producer.Client)
+			rest, appendedTo, p.rejected = rest[len(prefix):], local, err != nil
 		}
 		switch errcode.CodeOf(err) {
 		case errcode.None:
@@ -184,6 +235,7 @@ func (p *partition) fetched(r *route, requested core.Request, response core.Resp
 			p.sinceCheckpoint += len(a.Records)
 			p.mirrorBytes.Add(int64(len(a.Records)))
 			p.progress.succeed(a.Records, p.core.Following() && l.LogEnd() >= response.HighWatermark, time.Now())
+			useless = (len(response.Records) > 0 || response.DivergingEnd >= 0) && p.core.Next(l) == requested
 		case errcode.CorruptMessage, errcode.InvalidTxnState:
 			if appendedTo != nil { // Otherwise the local log is corrupt.
 				p.core.RejectBatch(err)
@@ -192,7 +244,7 @@ func (p *partition) fetched(r *route, requested core.Request, response core.Resp
 		}
 		return err
 	})
-	return appendedTo, ok
+	return appendedTo, ok && !useless
 }
 
 // apply passes an event to the core.
@@ -221,7 +273,7 @@ func (p *partition) seal() (*mirror.StopPoint, error) {
 	}
 	records, err := core.Seal(l, p.epoch, p.sinceMs)
 	if err == nil && len(records) > 0 {
-		err = local.AppendMirrored(records, p.epoch)
+		err = local.AppendMirrored(records, p.epoch, producer.Coordinator) // Like markers, these few bytes may use the disk's reserve.
 	}
 	if err == nil {
 		err = local.Flush()
@@ -229,7 +281,12 @@ func (p *partition) seal() (*mirror.StopPoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	if committed, err := local.CommittedUpTo(p.epoch); err != nil || committed < l.LogEnd() {
+	if committed, err := local.CommittedUpTo(p.epoch); err != nil {
+		return nil, err
+	} else if committed < l.LogEnd() {
+		return nil, local.CheckMirrorAppend(0, p.epoch, producer.Coordinator) // If the ISR has become too small, the status must show it.
+	}
+	if err := p.adoptLogStart(local, l); err != nil {
 		return nil, err
 	}
 	stop, err := core.StopPointOf(l, p.sinceMs)

@@ -1,6 +1,7 @@
 package mirroring
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -17,9 +18,15 @@ const (
 	freshFor = 3 * sweepInterval
 	// throttledFor is how long a delay by the source's quota shows in the status.
 	throttledFor = 30 * time.Second
+	// stalledAfter is how long a partition may be behind without progress or an error before its status reports it. An Apache Kafka source reads only one
+	// partition from remote storage for each fetch, so a long wait can be normal.
+	stalledAfter = 2 * time.Minute
 	// maxErrorBytes limits an error text, which can come from the source and is repeated for each partition.
 	maxErrorBytes = 400
 )
+
+var errStalled = fmt.Errorf("the source has returned no new records for over %v, although the partition has not caught up; "+
+	"check the log of the source's leader and its remote storage", stalledAfter)
 
 // observed is what a leader has learned about a partition. It outlasts a pause and a new leader epoch on the same broker.
 type observed struct {
@@ -38,6 +45,8 @@ type condition struct {
 	err         error
 	failingAt   time.Time // when the partition began to fail or stopped
 	throttledAt time.Time
+	// activeAt is when the partition last appended, or had to wait because of a limit.
+	activeAt time.Time
 }
 
 // progress holds the condition of a partition. It is safe for concurrent use, and its lock is never held during I/O.
@@ -73,7 +82,9 @@ func (p *progress) succeed(appended []byte, caughtUp bool, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.err = nil
-	p.bytes += int64(len(appended))
+	if p.bytes += int64(len(appended)); len(appended) > 0 {
+		p.activeAt = now
+	}
 	if lastBatchMs > 0 {
 		p.lastBatchMs = lastBatchMs
 	}
@@ -82,11 +93,19 @@ func (p *progress) succeed(appended []byte, caughtUp bool, now time.Time) {
 	}
 }
 
-// unchanged records that the source has had nothing new for the partition since its last response, and whether the source's quota has delayed a fetch.
-func (p *progress) unchanged(end kafka.Offset, now, throttledAt time.Time) {
+// delayed records when the source's quota last delayed the partition's fetcher, and when any limit last did.
+func (p *progress) delayed(throttledAt, limitedAt time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.throttledAt = throttledAt
+	if p.throttledAt = throttledAt; limitedAt.After(p.activeAt) {
+		p.activeAt = limitedAt
+	}
+}
+
+// unchanged records that the source has had nothing new for the partition since its last response.
+func (p *progress) unchanged(end kafka.Offset, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.following && p.err == nil && p.sourceEnd != kafka.NoOffset && end >= p.sourceEnd && now.After(p.caughtUpAt) {
 		p.caughtUpAt = now
 	}
@@ -121,6 +140,9 @@ func (c condition) status(a assignment, l *storage.Log, now time.Time) mirror.Pa
 		SourceStartOffset: c.sourceStart, SourceEndOffset: c.sourceEnd, LagRecords: -1, LagMs: -1, Bytes: c.bytes,
 		Throttled: now.Sub(c.throttledAt) < throttledFor,
 	}
+	if c.err == nil && c.stop.State == "" && a.fetches() && min(now.Sub(c.activeAt), now.Sub(c.caughtUpAt)) > stalledAfter {
+		c.err, c.failingAt = errStalled, now.Add(-min(now.Sub(c.activeAt), now.Sub(c.caughtUpAt)))
+	}
 	s.State, s.Error = c.state(a)
 	if s.Error != "" {
 		s.Error, s.ErrorMs = strings.ToValidUTF8(s.Error[:min(len(s.Error), maxErrorBytes)], ""), now.Sub(c.failingAt).Milliseconds()
@@ -133,7 +155,7 @@ func (c condition) status(a assignment, l *storage.Log, now time.Time) mirror.Pa
 		if c.sourceEnd != kafka.NoOffset && s.State != mirror.StateDiverged && s.State != mirror.StateSourceRecreated {
 			s.LagRecords = int64(max(0, c.sourceEnd-s.HighWatermark))
 			if s.HighWatermark == 0 && s.State != mirror.StateGap { // The log is about to start where the source's log starts.
-				s.LagRecords = int64(c.sourceEnd - max(0, c.sourceStart))
+				s.LagRecords = int64(max(0, c.sourceEnd-max(0, c.sourceStart)))
 			}
 		}
 	}

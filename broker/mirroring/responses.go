@@ -2,6 +2,7 @@ package mirroring
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,9 +19,10 @@ const (
 	latestTimestamp   = -1
 )
 
-// handleFetch applies a Fetch response to the partitions.
-func (f *fetcher) handleFetch(resp *kmsg.FetchResponse) error {
+// handleFetch applies a Fetch response to the partitions. maxBytes is the limit of the request.
+func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 	now := time.Now()
+	f.emptyResponses++
 	if resp.ThrottleMillis > 0 {
 		f.throttledAt, f.throttledUntil = now, now.Add(min(time.Duration(resp.ThrottleMillis)*time.Millisecond, maxThrottle))
 	}
@@ -56,6 +58,12 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse) error {
 		}
 	}
 	f.router.bandwidth.spend(bytes, now)
+	if bytes > 0 {
+		f.emptyResponses = 0
+	}
+	if bytes >= maxBytes/2 || resp.ThrottleMillis > 0 {
+		f.limitedAt = now
+	}
 	for s, local := range appended { // After all appends, so that the partitions share an fsync.
 		if err := local.Flush(); err != nil {
 			s.partition.fail(s.route, err)
@@ -83,6 +91,11 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 		f.reject(s, code)
 		return nil
 	}
+	if err := checkPartition(p); err != nil {
+		s.partition.fail(s.route, err)
+		f.postpone(s)
+		return nil
+	}
 	local, ok := s.partition.fetched(s.route, s.sent, core.Response{
 		LogStart: kafka.Offset(p.LogStartOffset), HighWatermark: kafka.Offset(p.HighWatermark), DivergingEnd: kafka.Offset(p.DivergingEpoch.EndOffset),
 		Records: p.RecordBatches,
@@ -93,6 +106,18 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 		f.postpone(s)
 	}
 	return local
+}
+
+// checkPartition returns an error for a response that has no error code, but cannot be used.
+func checkPartition(p *kmsg.FetchResponseTopicPartition) error {
+	switch {
+	case p.PreferredReadReplica >= 0 && len(p.RecordBatches) == 0:
+		return fmt.Errorf("the source redirects the mirror to broker %d, but a mirror fetches only from leaders; check replica.selector.class at the source",
+			p.PreferredReadReplica)
+	case p.HighWatermark < 0 && p.DivergingEpoch.EndOffset < 0:
+		return fmt.Errorf("the source returned the invalid high watermark %d", p.HighWatermark)
+	}
+	return nil
 }
 
 // reject handles an error that the source has returned for a partition.

@@ -83,7 +83,9 @@ func (r *router) run(ctx context.Context) {
 	defer r.cluster.Close()
 	defer r.running.Wait()
 	var partitions []*partition
+	// retry spaces the requests while they change no route. A partition that keeps failing would otherwise cause 20 requests per second.
 	var retry backoff
+	var notBefore time.Time
 	timer := time.NewTimer(metadataInterval)
 	defer timer.Stop()
 	for {
@@ -92,15 +94,21 @@ func (r *router) run(ctx context.Context) {
 			return
 		case partitions = <-r.partitions:
 		case <-r.outdated:
+			timer.Reset(time.Until(notBefore))
+			continue
 		case <-timer.C:
 		}
-		if r.update(ctx, partitions) {
+		quiet, before := time.Since(notBefore) > maxBackoff, r.routes
+		complete := r.update(ctx, partitions)
+		if quiet && complete || !maps.Equal(before, r.routes) {
 			retry.reset()
-			timer.Reset(metadataInterval)
-		} else {
-			timer.Reset(retry.next())
 		}
-		clock.Sleep(ctx, minBackoff) // Many fetches can fail in quick succession.
+		delay := retry.next()
+		if notBefore = time.Now().Add(delay); complete {
+			delay = metadataInterval
+		}
+		timer.Reset(delay)
+		clock.Sleep(ctx, minBackoff) // Many images can arrive in quick succession.
 	}
 }
 
@@ -128,12 +136,11 @@ func (r *router) update(ctx context.Context, partitions []*partition) (complete 
 				current = nil
 			} else if current == nil || *current != next {
 				current = &next
-				p.reroute(current)
+				p.reroute(ctx, current, nil)
 			}
 		}
 		if current == nil {
-			p.reroute(nil)
-			p.progress.fail(err)
+			p.reroute(ctx, nil, err)
 			continue
 		}
 		routes[p], byLeader[current.leader] = current, append(byLeader[current.leader], current)

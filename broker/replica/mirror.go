@@ -7,15 +7,21 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// AppendMirrored appends batches that already have their offsets and the given leader epoch, without validating them against the producer state. It
-// fails unless this broker is the leader in that epoch and has enough in-sync replicas. The caller must call Flush. Errors are protocol errors.
-func (p *Partition) AppendMirrored(records []byte, epoch kafka.LeaderEpoch) error {
-	p.role.RLock()
-	defer p.role.RUnlock()
+// CheckMirrorAppend returns a protocol error unless this broker is the leader in the given epoch, and has enough in-sync replicas and disk space. The
+// origin selects the disk space limit.
+func (p *Partition) CheckMirrorAppend(bytes int, epoch kafka.LeaderEpoch, origin producer.Origin) error {
 	if _, _, err := p.mayAppend(AppendOptions{Acks: acksAll, LeaderEpoch: epoch, EvenIfReadOnly: true}); err != nil {
 		return err
 	}
-	if err := p.checkDiskSpace(producer.Client, len(records)); err != nil {
+	return p.checkDiskSpace(origin, bytes)
+}
+
+// AppendMirrored appends batches that already have their offsets and the given leader epoch, without validating them against the producer state. Their
+// offsets must fit in one segment. It fails if CheckMirrorAppend does. The caller must call Flush. Errors are protocol errors.
+func (p *Partition) AppendMirrored(records []byte, epoch kafka.LeaderEpoch, origin producer.Origin) error {
+	p.role.RLock()
+	defer p.role.RUnlock()
+	if err := p.CheckMirrorAppend(len(records), epoch, origin); err != nil {
 		return err
 	}
 	err := appendTo(p.Log(), records, p.owner.clock.Now().UnixMilli())

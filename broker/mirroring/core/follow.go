@@ -3,6 +3,7 @@ package core
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -10,6 +11,9 @@ import (
 	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
 )
+
+// gapTag is the tag of the barriers that stand in for missing offsets.
+const gapTag = -1
 
 // nextBatch returns the first batch of fetched records. It returns nil at the end of the complete batches.
 func nextBatch(records []byte) (v batch.View, rest []byte, err error) {
@@ -102,8 +106,45 @@ func (p *Partition) fillGap(open []producer.Entry, end kafka.Offset) []byte {
 		p.end++
 	}
 	if p.end < end {
-		records = batch.AppendBarrier(records, end-1, p.epoch, -1)
+		records = batch.AppendBarrier(records, end-1, p.epoch, gapTag)
 	}
 	p.end = end
 	return records
+}
+
+// anchorEpoch makes the first batches after a truncation begin at the log end offset. A follower counts a gap to the previous leader epoch. As the next
+// leader, it would let a replica that has missed the truncation retain the diverged records in that gap.
+func (p *Partition) anchorEpoch(end kafka.Offset, records []byte) []byte {
+	if first, _, err := batch.Next(records); end > p.truncatedAt || err != nil || first.BaseOffset() == end {
+		return records
+	}
+	return append(batch.AppendBarrier(nil, end, p.epoch, gapTag), records...)
+}
+
+// LeadingGapEnd returns the end of the accepted gap with which the log begins, or 0. A leader uses it if its predecessor has not adopted Append.LogStart.
+func LeadingGapEnd(l Log) (kafka.Offset, error) {
+	if l.LocalStart() > 0 {
+		return 0, nil
+	}
+	first, err := l.Batch(0)
+	if err != nil || first == nil || !first.Barrier() || first.BaseTimestamp() != gapTag {
+		return 0, err
+	}
+	return first.EndOffset(), nil
+}
+
+// SegmentPrefix returns the first batches whose offsets fit in one segment, whose indexes have 32-bit offsets. The batches must be valid.
+func SegmentPrefix(records []byte) []byte {
+	var base kafka.Offset
+	n := 0
+	for v := range batch.All(records) {
+		if n == 0 {
+			base = v.BaseOffset()
+		}
+		if v.LastOffset()-base > math.MaxInt32 {
+			break
+		}
+		n += v.Size()
+	}
+	return records[:n]
 }

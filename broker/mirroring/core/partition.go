@@ -58,6 +58,8 @@ type Partition struct {
 	epoch kafka.LeaderEpoch
 	// acceptGapAt is the log end offset from which the operator allows a gap, or kafka.NoOffset.
 	acceptGapAt kafka.Offset
+	// truncatedAt is the offset of the operator's latest truncation, or kafka.NoOffset.
+	truncatedAt kafka.Offset
 
 	step step
 	stop Stop
@@ -72,7 +74,12 @@ type Partition struct {
 
 // NewPartition returns the state of a partition that is led in the given local epoch. stored is its entry in the metadata.
 func NewPartition(epoch kafka.LeaderEpoch, stored mirror.Partition) *Partition {
-	p := &Partition{epoch: epoch, acceptGapAt: kafka.NoOffset, sourceStart: kafka.NoOffset, sourceEnd: kafka.NoOffset, lastEpoch: kafka.NoEpoch}
+	p := &Partition{
+		epoch: epoch, acceptGapAt: kafka.NoOffset, truncatedAt: kafka.NoOffset, sourceStart: kafka.NoOffset, sourceEnd: kafka.NoOffset, lastEpoch: kafka.NoEpoch,
+	}
+	if stored.Truncate != nil {
+		p.truncatedAt = stored.Truncate.Offset
+	}
 	if stored.AcceptGapAt != nil {
 		p.acceptGapAt = *stored.AcceptGapAt
 	}
@@ -200,6 +207,13 @@ func (p *Partition) HandleFetch(l Log, requested Request, r Response) (Append, e
 		return Append{}, nil
 	}
 	p.sourceEnd = r.HighWatermark
+	end := p.end
+	a, err := p.handleRecords(l, r)
+	a.Records = p.anchorEpoch(end, a.Records)
+	return a, err
+}
+
+func (p *Partition) handleRecords(l Log, r Response) (Append, error) {
 	if p.step == skipping {
 		return p.skip(l, r), nil
 	}
@@ -208,6 +222,11 @@ func (p *Partition) HandleFetch(l Log, requested Request, r Response) (Append, e
 		if err := p.verify(l, r); err != nil || p.step != following {
 			return Append{}, err
 		}
+	}
+	// A source that responds from its log start offset, and not with OFFSET_OUT_OF_RANGE, must not pass off deleted records as compacted ones.
+	if first, _, err := nextBatch(r.Records); r.LogStart > p.end && err == nil && (first == nil || first.BaseOffset() > p.end) {
+		p.OutOfRange()
+		return Append{}, nil
 	}
 	return Append{Records: p.follow(r)}, nil
 }

@@ -83,3 +83,9 @@ func MustTruncate(l Log, t *mirror.Truncation) (bool, error) {
 	first, err := l.Batch(max(t.Offset, l.LocalStart()))
 	return first != nil && (first.Epoch() < t.LeaderEpoch || planted.Is(planted.TruncateMirrorAgain)), err
 }
+
+// MustTruncateEmpty is like MustTruncate for a log without local records, which cannot show whether it has been truncated. Only the leader of the
+// truncation's own epoch truncates such a log, and it must ask only before its first append.
+func MustTruncateEmpty(l Log, t *mirror.Truncation, epoch kafka.LeaderEpoch) bool {
+	return t != nil && t.LeaderEpoch == epoch && t.Offset < l.LogEnd() && l.LocalStart() == l.LogEnd()
+}
