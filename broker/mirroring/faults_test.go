@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
@@ -76,4 +77,28 @@ func TestEmptyLogIsTruncated(t *testing.T) {
 	source.produce(atSource, "b", "c", "d")
 	s.await(0, mirror.StateMirroring, 4)
 	s.expect("1=b", "2=c", "3=d")
+}
+
+func TestSmallISRAndLostSource(t *testing.T) {
+	t.Parallel()
+	source, s := startSite(t, 1, 1), startSite(t, 2, 1)
+	atSource := source.client()
+	_, err := kadm.NewClient(s.client()).AlterTopicConfigs(s.ctx, []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("2")}}, topic)
+	s.must(err)
+	s.mirrorFrom(source.Bootstrap, 1, false)
+	s.await(0, mirror.StateMirroring, 0)
+
+	s.Stop(2)
+	source.must(atSource.ProduceSync(s.ctx, &kgo.Record{Value: []byte("a"), Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+	s.awaitError(0, mirror.StateRetrying, "min.insync.replicas")
+	s.must(s.Start(s.ctx, 2))
+	s.await(0, mirror.StateMirroring, 1)
+
+	// A leader that has never reached the source reports the age of its last batch.
+	s.must(source.Close())
+	s.Stop(1)
+	s.must(s.Start(s.ctx, 1))
+	for s.await(0, mirror.StateRetrying, 1).LagMs < 0 {
+		time.Sleep(10 * time.Millisecond)
+	}
 }

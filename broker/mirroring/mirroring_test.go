@@ -183,6 +183,8 @@ func TestDivergedPartitionIsTruncatedOnlyOnRequest(t *testing.T) {
 
 	s.alter(mirror.Change{Action: mirror.Delete})
 	s.mirrorFrom(source.Bootstrap, 1, false)
+	s.await(0, mirror.StateDiverged, 5)
+	s.Stop(3) // This replica misses the truncation.
 	p := s.await(0, mirror.StateDiverged, 5)
 	if *p.DivergedAt != 2 {
 		t.Fatalf("diverged at offset %d, want 2", *p.DivergedAt)
@@ -191,8 +193,11 @@ func TestDivergedPartitionIsTruncatedOnlyOnRequest(t *testing.T) {
 	s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Offset: 2, LeaderEpoch: &p.LeaderEpoch}}})
 	s.await(0, mirror.StateMirroring, 6)
 	s.expect("0=a", "1=b", "2=c", "3=d", "4=e", "5=f")
-	if aside, err := s.admin.ListSetAside(s.ctx); err != nil || len(aside.Copies) != 3 {
-		t.Errorf("set aside: %+v, %v; want a copy on each of the 3 replicas", aside, err)
+	s.must(s.Start(s.ctx, 3))
+	for aside, err := s.admin.ListSetAside(s.ctx); err != nil || len(aside.Copies) != 3; aside, err = s.admin.ListSetAside(s.ctx) {
+		if time.Sleep(10 * time.Millisecond); s.ctx.Err() != nil {
+			t.Fatalf("set aside: %+v, %v; want a copy on each of the 3 replicas", aside, err)
+		}
 	}
 }
 

@@ -61,6 +61,8 @@ type partition struct {
 	leadingGap bool
 	// rejected is true if the last append has failed.
 	rejected bool
+	// lastBatchRead is true once the timestamp of the log's last batch has been read.
+	lastBatchRead bool
 	// checkpoint is an earlier log end offset, and sinceCheckpoint counts the bytes that were appended after it.
 	checkpoint      kafka.Offset
 	sinceCheckpoint int
@@ -161,7 +163,20 @@ func (p *partition) reroute(ctx context.Context, r *route, cause error) {
 	p.route = r
 	p.core.SourceLeaderChanged()
 	if r == nil {
-		p.progress.fail(cause)
+		p.recordError(cause)
+	}
+}
+
+// recordError shows an error in the status. A leader that has not reached the source knows its lag only from the log. The caller must hold mu.
+func (p *partition) recordError(cause error) {
+	defer p.progress.fail(cause)
+	if p.lastBatchRead {
+		return
+	}
+	if r, err := p.cfg.Lookup(p.name); err == nil && r.Log() != nil {
+		timestampMs, _ := core.LastTimestamp(LocalLog{r.Log()}) // After an error the lag stays unknown.
+		p.lastBatchRead = true
+		p.progress.foundLastBatch(timestampMs)
 	}
 }
 
@@ -178,7 +193,7 @@ func (p *partition) use(r *route, f func(*replica.Partition, LocalLog) error) bo
 	}
 	if err != nil {
 		p.core.Interrupt()
-		p.progress.fail(err)
+		p.recordError(err)
 	}
 	if stop, isNew := p.progress.follow(p.core); isNew {
 		p.logger().Error("mirroring of a partition has stopped; see `kvorum mirror status`", "state", stop.State, "reason", stop.Reason)

@@ -93,6 +93,15 @@ func (p *progress) succeed(appended []byte, caughtUp bool, now time.Time) {
 	}
 }
 
+// foundLastBatch records the timestamp of a batch that an earlier leader may have appended.
+func (p *progress) foundLastBatch(timestampMs int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lastBatchMs == 0 {
+		p.lastBatchMs = max(0, timestampMs)
+	}
+}
+
 // delayed records when the source's quota last delayed the partition's fetcher, and when any limit last did.
 func (p *progress) delayed(throttledAt, limitedAt time.Time) {
 	p.mu.Lock()

@@ -61,6 +61,15 @@ func isPartOfSeal(v batch.View, sinceMs int64) bool {
 	return v.BaseTimestamp() == sinceMs && (v.Barrier() || isMarker && marker.CoordinatorEpoch == noCoordinator)
 }
 
+// LastTimestamp returns the largest timestamp in the last batch, or -1.
+func LastTimestamp(l Log) (int64, error) {
+	v, err := batchBefore(l, l.LogEnd())
+	if v == nil {
+		return -1, err
+	}
+	return v.MaxTimestamp(), nil
+}
+
 // batchBefore returns the batch that ends at an offset, or nil if the local log has none.
 func batchBefore(l Log, end kafka.Offset) (batch.View, error) {
 	if end <= l.LocalStart() {
