@@ -1,6 +1,7 @@
 package records_test
 
 import (
+	"context"
 	"io"
 	"testing"
 	"time"
@@ -21,12 +22,17 @@ func TestWriteKeepsBatchesWithinTheDefaultLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	// The records accumulate into full batches while the first request is delayed.
-	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Produce}, Times: 1, Delay: 200 * time.Millisecond})
+	// The records accumulate into full batches while requests are delayed. The client fills a batch only once a response has told it the broker's version.
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Produce}, Times: 2, Delay: 200 * time.Millisecond})
+	responded, respond := context.WithCancel(t.Context())
+	defer respond()
 	const small = 20_000
 	sent, acknowledged := 0, 0
 	next := func() (*kgo.Record, error) {
-		switch sent++; {
+		if sent++; sent == 2 {
+			<-responded.Done()
+		}
+		switch {
 		case sent <= small:
 			return &kgo.Record{Value: make([]byte, 300)}, nil
 		case sent == small+1: // the largest record that MaxBytes allows
@@ -35,7 +41,7 @@ func TestWriteKeepsBatchesWithinTheDefaultLimit(t *testing.T) {
 		return nil, io.EOF
 	}
 	options := records.Produce{Topic: "default", Partition: -1, Acks: "all", Compression: "none", MaxBytes: 1 << 20}
-	err = records.Write(t.Context(), c, &options, next, func(*kgo.Record) error { acknowledged++; return nil })
+	err = records.Write(t.Context(), c, &options, next, func(*kgo.Record) error { acknowledged++; respond(); return nil })
 	if err != nil || acknowledged != small+1 {
 		t.Errorf("%d of %d records were acknowledged: %v", acknowledged, small+1, err)
 	}
