@@ -49,7 +49,26 @@ func (c *Cluster) currentIdentity() (*identity, error) {
 	return c.identity, nil
 }
 
-// resolve replaces the placeholders in credentials, with the config providers that the static configs declare.
+// mirrorProviders returns the declarations of the config providers that a mirror may use, which are those named mirror or mirror-*. The creator of a
+// mirror chooses the address that receives the resolved values, and must not be able to send the broker's own secrets there.
+func mirrorProviders(static map[string]string) config.Properties {
+	const key = "config.providers"
+	var names []string
+	for name := range strings.SplitSeq(static[key], ",") {
+		if name = strings.TrimSpace(name); name == "mirror" || strings.HasPrefix(name, "mirror-") {
+			names = append(names, name)
+		}
+	}
+	declared := config.Properties{{Name: key, Value: strings.Join(names, ",")}}
+	for name, value := range static {
+		if strings.HasPrefix(name, key+".") {
+			declared = append(declared, config.Property{Name: name, Value: value})
+		}
+	}
+	return declared
+}
+
+// resolve replaces the placeholders in credentials.
 func resolve(credentials mirror.Credentials, static map[string]string) (*identity, error) {
 	if err := credentials.Validate(); err != nil { // In particular, the credentials must not declare providers.
 		return nil, err
@@ -58,12 +77,7 @@ func resolve(credentials mirror.Credentials, static map[string]string) (*identit
 	for _, name := range slices.Sorted(maps.Keys(credentials)) {
 		written = append(written, config.Property{Name: name, Value: credentials[name]})
 	}
-	for name, value := range static {
-		if strings.HasPrefix(name, "config.providers") {
-			written = append(written, config.Property{Name: name, Value: value})
-		}
-	}
-	properties, resolver, err := written.Resolve(external.NewProvider)
+	properties, resolver, err := append(written, mirrorProviders(static)...).Resolve(external.NewProvider)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +101,8 @@ func (id *identity) load() (err error) {
 	for _, values := range []map[string]string{id.resolved, id.options} {
 		for name, value := range values {
 			if strings.HasPrefix(value, "${") && strings.HasSuffix(value, "}") && config.HasPlaceholder(value) {
-				return fmt.Errorf("%s has a placeholder for an unknown config provider; declare the provider in config.providers on every broker", name)
+				return fmt.Errorf("%s has a placeholder for an unknown config provider; a mirror can use only a provider that is named mirror or "+
+					"mirror-*, and that every broker declares in config.providers", name)
 			}
 		}
 	}

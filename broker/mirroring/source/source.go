@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/mirror"
 	"kvorum/security/link"
 )
@@ -95,10 +96,16 @@ func (c *Cluster) dial(ctx context.Context, to kafka.Endpoint, options link.Opti
 
 var errNoResponse = errors.New("the request timed out")
 
+// tlsAlert is the first two bytes of a TLS alert, with which a TLS listener responds to plaintext. A client reads them as a part of a frame's size.
+const tlsAlert = 0x1503
+
 // explain adds the most likely remedy to the error of a connection attempt.
 func explain(err error) error {
 	var network *net.OpError
+	var frame *protocol.FrameSizeError
 	switch {
+	case errors.As(err, &frame) && frame.Size>>16 == tlsAlert:
+		return errors.New("the source's listener uses TLS; set security.protocol in the credentials to SSL or SASL_SSL")
 	case errors.As(err, &network) && network.Op == "dial":
 		return fmt.Errorf("%w; every broker of this cluster must be able to reach the bootstrap servers and the advertised listeners of the source", err)
 	case errors.Is(err, io.EOF), errors.Is(err, errNoResponse):

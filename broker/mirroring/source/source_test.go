@@ -140,7 +140,8 @@ func (s *secured) with(pairs ...string) mirror.Credentials {
 func TestSecuredSource(t *testing.T) {
 	s, secrets := startSecured(t), t.TempDir()
 	static := map[string]string{
-		"config.providers": "dir", "config.providers.dir.class": config.DirectoryProvider, "config.providers.dir.param.allowed.paths": secrets,
+		"config.providers": "dir, mirror", "config.providers.dir.class": config.DirectoryProvider,
+		"config.providers.mirror.class": config.DirectoryProvider, "config.providers.mirror.param.allowed.paths": secrets,
 	}
 	cluster := func(t *testing.T, mechanism, entry string, more ...string) *source.Cluster {
 		credentials := s.with(append(more, "sasl.mechanism", mechanism, "sasl.jaas.config", entry)...)
@@ -165,8 +166,8 @@ func TestSecuredSource(t *testing.T) {
 		}
 	})
 	t.Run("a new connection uses a rotated secret", func(t *testing.T) {
-		c := cluster(t, config.Plain, passwordEntry("${dir:"+secrets+":password}"))
-		checkFailure(t, connect(t, c), "${dir:")
+		c := cluster(t, config.Plain, passwordEntry("${mirror:"+secrets+":password}"))
+		checkFailure(t, connect(t, c), "${mirror:")
 		write(t, filepath.Join(secrets, "password"), []byte(password+"-expired"))
 		checkFailure(t, connect(t, c), "authenticate")
 		write(t, filepath.Join(secrets, "password"), []byte(password))
@@ -178,11 +179,11 @@ func TestSecuredSource(t *testing.T) {
 		write(t, filepath.Join(secrets, "url"), []byte("file://"+token))
 		write(t, filepath.Join(secrets, "broken"), []byte(`"`+password+` x`))
 		for want, c := range map[string]*source.Cluster{
-			"https or http URL":       cluster(t, config.OAuthBearer, oauthEntry, endpoint, "${dir:"+secrets+":url}"),
+			"https or http URL":       cluster(t, config.OAuthBearer, oauthEntry, endpoint, "${mirror:"+secrets+":url}"),
 			"do not read stores":      cluster(t, config.OAuthBearer, `M required ssl.truststore.location="`+token+`";`, endpoint, s.provider.Tokens),
-			"allowed.paths":           cluster(t, config.Plain, passwordEntry("${dir:"+elsewhere+":token}")),
-			"unknown config provider": cluster(t, config.Plain, passwordEntry("${file:"+token+":key}")),
-			"not a valid JAAS entry":  cluster(t, config.Plain, passwordEntry("${dir:"+secrets+":broken}")),
+			"allowed.paths":           cluster(t, config.Plain, passwordEntry("${mirror:"+elsewhere+":token}")),
+			"unknown config provider": cluster(t, config.Plain, passwordEntry("${dir:"+elsewhere+":token}")),
+			"not a valid JAAS entry":  cluster(t, config.Plain, passwordEntry("${mirror:"+secrets+":broken}")),
 			"set principal and":       cluster(t, config.GSSAPI, ""),
 			"must be a regular file":  cluster(t, config.GSSAPI, `Krb5LoginModule required principal="p" keyTab="`+elsewhere+`";`),
 		} {

@@ -18,8 +18,8 @@ import (
 
 const credentialsHelp = "The command sends only the security properties of --source-config, with the keystore and the\n" +
 	"truststore converted to PEM. The cluster stores them in its metadata and never displays them. With\n" +
-	"--keep-placeholders, it stores placeholders such as ${file:PATH:KEY} instead of their values, and\n" +
-	"each broker resolves them with its own config.providers."
+	"--keep-placeholders, it stores placeholders such as ${mirror:PATH:KEY} instead of their values,\n" +
+	"and each broker resolves them with its own config providers that are named mirror or mirror-*."
 
 // definition is the details of the result of create and update.
 type definition struct {
