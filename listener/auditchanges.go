@@ -177,7 +177,7 @@ func documentDetail(r *protocol.DocumentRequest) string {
 	if key := protocol.Key(r.Key()); key == protocol.KeyAlterGuardrails || key == protocol.KeyAlterBalancer {
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
 	}
-	if protocol.Key(r.Key()) == protocol.KeyAlterMirror {
+	if key := protocol.Key(r.Key()); key == protocol.KeyAlterMirror || key == protocol.KeySyncMirror {
 		return mirrorDetail(r.Document)
 	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size

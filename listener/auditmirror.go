@@ -5,12 +5,13 @@ import (
 	"strings"
 )
 
-// mirrorDetail describes the document of an AlterMirror request. It lists only fields that are known to hold no secrets. They are not decoded, so that a
-// request that was denied needs no more memory than its own size.
+// mirrorDetail describes the document of an AlterMirror or SyncMirror request. It lists only fields that are known to hold no secrets. They are not
+// decoded, so that a request that was denied needs no more memory than its own size.
 func mirrorDetail(document []byte) string {
 	var c struct {
 		Settings, Topics, Sources, Truncate, Paused, Credentials json.RawMessage
 		AcceptGaps                                               json.RawMessage `json:"accept_gaps"`
+		Preflight                                                struct{ Settings json.RawMessage }
 	}
 	if json.Unmarshal(document, &c) != nil {
 		return ""
@@ -25,6 +26,7 @@ func mirrorDetail(document []byte) string {
 		value json.RawMessage
 	}{
 		{"truncate", c.Truncate}, {"accept_gaps", c.AcceptGaps}, {"paused", c.Paused}, {"settings", c.Settings}, {"topics", c.Topics}, {"sources", c.Sources},
+		{"settings", c.Preflight.Settings},
 	} {
 		if len(field.value) > 0 {
 			details = append(details, field.name+" "+string(field.value[:min(len(field.value), maxAuditText)]))

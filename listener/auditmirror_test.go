@@ -17,7 +17,7 @@ func TestAuditOfMirrorRequests(t *testing.T) {
 		{protocol.KeyAlterMirror, "resume m", truncation, `mirror:resume m (truncate [{\"offset\":5}]; topics [\"a\"])`},
 		{protocol.KeyAlterMirror, "create m", `{"settings":{"hidden"`, "mirror:create m"},
 		{protocol.KeyAlterMirror, "", truncation, ""},
-		{protocol.KeySyncMirror, "preflight m", `{"preflight":{"credentials":{"a":"hidden"}}}`, "mirror:preflight m"},
+		{protocol.KeySyncMirror, "preflight m", `{"preflight":{"settings":{"source":["a:1"]},"credentials":{"a":"hidden"}}}`, `{\"source\":[\"a:1\"]}`},
 	} {
 		out, record := audited(false)
 		req := protocol.NewDocumentRequest(c.key, c.subject, []byte(c.document))
