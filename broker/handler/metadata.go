@@ -11,6 +11,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -143,7 +144,7 @@ func (c *call) autoCreate(ctx context.Context, req *kmsg.MetadataRequest) {
 			missing = append(missing, name)
 		}
 	}
-	if len(missing) == 0 {
+	if missing = mirrorstate.WithoutReserved(c.image, missing); len(missing) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, creationWait)

@@ -46,7 +46,23 @@ func (d *decision) alter(c mirror.Change) *errcode.Error {
 	case mirror.Resume:
 		return d.resume(m, c)
 	}
+	if c.Checked != nil && len(c.Topics) == 0 {
+		if err := d.rejectUnchecked(distinct(c.Checked)); err != nil {
+			return err
+		}
+	}
 	return d.seal(m, c.Topics, c.Action == mirror.Failover)
+}
+
+// rejectUnchecked fails if the mirror has gained a topic since the client's checks. Sealing that topic would lose the records that it has not fetched yet.
+func (d *decision) rejectUnchecked(checked []string) *errcode.Error {
+	for _, t := range d.members() {
+		if _, found := slices.BinarySearch(checked, t.Name); !found && t.entry.Phase == mirror.Mirroring {
+			return errcode.New(errcode.InvalidUpdateVersion, "Cannot promote mirror %s, because topic %s was added after the checks. Repeat the promotion.",
+				d.name, t.Name)
+		}
+	}
+	return nil
 }
 
 func (d *decision) create(c mirror.Change) *errcode.Error {
@@ -65,8 +81,10 @@ func (d *decision) create(c mirror.Change) *errcode.Error {
 	if err := checkClusterID(c.SourceClusterID, d.ClusterID); err != nil {
 		return err
 	}
-	m := mirror.Mirror{Settings: *c.Settings, SourceClusterID: c.SourceClusterID, Paused: c.Paused, Principal: d.Principal, CreatedMs: d.NowMs}
-	m.ReversalOf = c.ReversalOf
+	m := mirror.Mirror{
+		Settings: *c.Settings, SourceClusterID: c.SourceClusterID, Paused: c.Paused, Unstarted: c.Paused, Principal: d.Principal, CreatedMs: d.NowMs,
+		ReversalOf: c.ReversalOf,
+	}
 	if err := d.storeSettings(m); err != nil {
 		return err
 	}
@@ -206,7 +224,7 @@ func (d *decision) resume(m mirror.Mirror, c mirror.Change) *errcode.Error {
 		topics = append(topics, t)
 	}
 	if m.Paused {
-		m.Paused = false
+		m.Paused, m.Unstarted = false, false
 		d.add(Mirrors.Put(d.name, m))
 	}
 	resumed := make(map[string]*image.Topic, len(topics))

@@ -1,17 +1,22 @@
 package mirrorstate
 
 import (
+	"slices"
+
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
 
 // CheckDeletion rejects the deletion of a mirror topic that is not promoted, because the mirror would create the topic again. A topic that is being
-// sealed is protected as well, because it may hold the only copy of its records. A topic whose entry is invalid can be deleted.
+// sealed is protected as well, unless a partition has no leader, because the sealing never completes if all its replicas are lost. A topic whose entry
+// is invalid can be deleted.
 func CheckDeletion(im *image.Image, topic *image.Topic) *errcode.Error {
 	switch entry, _ := topicEntry(im, topic.ID); {
-	case !isValid(entry) || entry.Phase == mirror.Promoted:
+	case !isValid(entry) || entry.Phase == mirror.Promoted || entry.Phase == mirror.Sealing && hasOfflinePartition(topic):
 		return nil
 	case entry.Phase == mirror.Sealing:
 		return errcode.New(errcode.PolicyViolation, "Cannot delete topic %s while mirror %s promotes it. Retry when the promotion has completed.",
@@ -20,6 +25,31 @@ func CheckDeletion(im *image.Image, topic *image.Topic) *errcode.Error {
 		return errcode.New(errcode.PolicyViolation, "Cannot delete topic %s, because mirror %s copies it from another cluster. Promote or fail over the "+
 			"topic first, and exclude it from the mirror so that it is not created again.", topic.Name, entry.Mirror)
 	}
+}
+
+func hasOfflinePartition(topic *image.Topic) bool {
+	for _, p := range topic.Partitions() {
+		if p.Leader == kafka.NoLeader {
+			return true
+		}
+	}
+	return false
+}
+
+// WithoutReserved removes the names that a mirror may still create. A broker must not create such a topic automatically, because a client that starts
+// early would then keep the source's topic from being mirrored. It modifies names, as slices.DeleteFunc does.
+func WithoutReserved(im *image.Image, names []string) []string {
+	if len(names) == 0 {
+		return names
+	}
+	stored, _ := Mirrors.Read(im, statetable.Contents[string, mirror.Mirror]{})
+	for _, e := range stored.Entries {
+		if m := e.Value; !m.Ended {
+			selects := Selector(m.Topics, m.ExcludeTopics)
+			names = slices.DeleteFunc(names, func(name string) bool { return !kafka.InternalTopic(name) && selects(name) })
+		}
+	}
+	return names
 }
 
 // CheckNewPartitions rejects a client's request to add partitions to a mirror topic that is not promoted. topic may be nil.

@@ -39,7 +39,7 @@ func TestStoredForm(t *testing.T) {
 			Source: []string{"old.example:9092"}, Topics: "orders.*", ExcludeTopics: ".*-tmp", Groups: ".*", ExcludeGroups: "console-.*", ACLs: true,
 			BytesPerSecond: 50_000_000, ReplicationFactor: 3,
 		},
-		SourceClusterID: "source", Paused: true, Ended: true, Principal: "User:ops", CreatedMs: 1000, ReversalOf: 500,
+		SourceClusterID: "source", Paused: true, Unstarted: true, Ended: true, Principal: "User:ops", CreatedMs: 1000, ReversalOf: 500,
 	}
 	topic := mirror.Topic{
 		Name: "orders", Mirror: "old", SourceID: kafka.TopicID{15: 7}, Phase: mirror.Sealing, SinceMs: 2000, Failover: true, Paused: true, Attempt: 1,

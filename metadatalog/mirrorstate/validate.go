@@ -82,7 +82,7 @@ var actionFields = map[mirror.Action][]string{
 	mirror.Adopt:    {"sources"},
 	mirror.Pause:    {"topics"},
 	mirror.Resume:   {"topics", "accept_gaps", "truncate"},
-	mirror.Promote:  {"topics"},
+	mirror.Promote:  {"topics", "checked"},
 	mirror.Failover: {"topics"},
 	mirror.Delete:   {},
 }
@@ -96,14 +96,14 @@ func checkFields(c mirror.Change) *errcode.Error {
 	present := map[string]bool{
 		"topics": len(c.Topics) > 0, "settings": c.Settings != nil, "credentials": c.Credentials != nil, "source_cluster_id": c.SourceClusterID != "",
 		"paused": c.Paused, "sources": len(c.Sources) > 0, "accept_gaps": len(c.AcceptGaps) > 0, "truncate": len(c.Truncate) > 0,
-		"reversal_of": c.ReversalOf != 0,
+		"reversal_of": c.ReversalOf != 0, "checked": c.Checked != nil,
 	}
 	for _, field := range slices.Sorted(maps.Keys(present)) {
 		if present[field] && !slices.Contains(accepted, field) {
 			return invalid("The AlterMirror action %s does not accept the field %s.", c.Action, field)
 		}
 	}
-	if max(len(c.Topics), len(c.Sources)) > mirror.MaxTopics || max(len(c.AcceptGaps), len(c.Truncate)) > mirror.MaxPartitions {
+	if max(len(c.Topics), len(c.Sources), len(c.Checked)) > mirror.MaxTopics || max(len(c.AcceptGaps), len(c.Truncate)) > mirror.MaxPartitions {
 		return invalid("An AlterMirror request can list at most %d topics and %d partitions.", mirror.MaxTopics, mirror.MaxPartitions)
 	}
 	return checkDistinct(c.Sources)

@@ -39,7 +39,10 @@ type Change struct {
 	Sources         []SourceTopic     `json:"sources,omitempty"`
 	AcceptGaps      []PartitionOffset `json:"accept_gaps,omitempty"`
 	Truncate        []PartitionOffset `json:"truncate,omitempty"`
-	ValidateOnly    bool              `json:"validate_only,omitempty"`
+	// Checked, unless it is nil, lists the topics that the client has checked for the promotion of a whole mirror. The controller responds with
+	// INVALID_UPDATE_VERSION if another topic is being mirrored.
+	Checked      []string `json:"checked,omitzero"`
+	ValidateOnly bool     `json:"validate_only,omitempty"`
 }
 
 // Subject describes the change for the audit log. It is empty for a change that is only validated.

@@ -46,6 +46,8 @@ type Mirror struct {
 	SourceClusterID string `json:"source_cluster_id,omitempty"`
 	// Paused stops all fetching and synchronization.
 	Paused bool `json:"paused,omitempty"`
+	// Unstarted is true if the mirror was created paused and has not been resumed, so that its topics have no mirrored records.
+	Unstarted bool `json:"unstarted,omitempty"`
 	// Ended is true once the mirror was promoted or failed over as a whole. It then adds no topics.
 	Ended     bool   `json:"ended,omitempty"`
 	Principal string `json:"principal"`

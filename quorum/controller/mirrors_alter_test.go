@@ -252,3 +252,23 @@ func TestInvalidMirrorEntriesCanBeRemoved(t *testing.T) {
 	m.accepts(m.change(mirror.Change{Action: mirror.Delete, Mirror: "?"}))
 	m.wantStored()
 }
+
+func TestMirrorIsUnstartedOnlyUntilItFirstRuns(t *testing.T) {
+	m := newMirrored(t)
+	want := func(when string, unstarted bool) {
+		t.Helper()
+		if d := m.definition(); !d.Paused || d.Unstarted != unstarted {
+			t.Errorf("%s: got %+v", when, d)
+		}
+	}
+	m.accepts(m.do(mirror.Pause))
+	want("paused after it ran", false)
+	m.accepts(m.do(mirror.Delete))
+	creation := mirrorCreation("m")
+	creation.Paused = true
+	m.accepts(m.change(creation))
+	want("created paused", true)
+	m.accepts(m.do(mirror.Resume))
+	m.accepts(m.do(mirror.Pause))
+	want("paused again", false)
+}

@@ -231,3 +231,28 @@ func BenchmarkPromoteMirror(b *testing.B) {
 		})
 	}
 }
+
+func TestPromotionOfAMirrorCoversOnlyCheckedTopics(t *testing.T) {
+	m := newMirrored(t)
+	promote := func(checked ...string) guardedOutcome {
+		return m.change(mirror.Change{Action: mirror.Promote, Checked: append([]string{}, checked...)})
+	}
+	m.follow(sourceTopic("a", 1), sourceTopic("b", 1), sourceTopic("c", 1))
+	m.promote("a")
+	m.fails(promote(), errcode.InvalidUpdateVersion, "topic b was added after the checks")
+	m.fails(promote("b"), errcode.InvalidUpdateVersion, "topic c was added after the checks")
+	m.accepts(promote("c", "b"))
+	m.wantPhase("c", mirror.Sealing)
+}
+
+func TestTopicThatCannotBeSealedCanBeDeleted(t *testing.T) {
+	m := newMirrored(t)
+	m.follow(sourceTopic("a", 2))
+	m.removeLeader("a", 1)
+	m.rejects(m.remove(topicNamed("a")), "Promote or fail over the topic first")
+	m.accepts(m.do(mirror.Failover))
+	m.seal(m.sealed("a", 1)[0])
+	m.accepts(m.remove(topicNamed("a")))
+	m.accepts(m.do(mirror.Delete))
+	m.wantStored()
+}
