@@ -46,8 +46,13 @@ type ACL struct {
 	Rule
 }
 
-// denyWrites is the rule that a promotion puts on a source topic to stop its producers. A copy would stop them at the destination too.
+// denyWrites is the rule that a promotion or an operator puts on source topics to stop their producers. A copy would stop them at the destination too.
 var denyWrites = Rule{"User:*", wildcard, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny}
+
+// isPromotionDenial reports whether a is an ACL that a promotion creates.
+func (a ACL) isPromotionDenial() bool {
+	return a.Type == kmsg.ACLResourceTypeTopic && !a.Prefixed && a.Name != wildcard && a.Rule == denyWrites
+}
 
 // aclIndex holds rules by their literal name or their prefix.
 type aclIndex struct{ literal, prefixed map[Resource][]Rule }
@@ -55,10 +60,9 @@ type aclIndex struct{ literal, prefixed map[Resource][]Rule }
 func indexACLs(acls []ACL) aclIndex {
 	x := aclIndex{map[Resource][]Rule{}, map[Resource][]Rule{}}
 	for _, a := range acls {
-		switch {
-		case a.Prefixed:
+		if a.Prefixed {
 			x.prefixed[a.Resource] = append(x.prefixed[a.Resource], a.Rule)
-		case a.Type != kmsg.ACLResourceTypeTopic || a.Name == wildcard || a.Rule != denyWrites:
+		} else {
 			x.literal[a.Resource] = append(x.literal[a.Resource], a.Rule)
 		}
 	}
@@ -83,34 +87,37 @@ func (x aclIndex) applying(r Resource) map[Rule]bool {
 
 // PlanACLs returns the ACLs to create at the destination. Each source ACL that applies to one of the resources becomes a literal ACL on that resource,
 // so that a prefix or a wildcard never grants access to an unrelated topic or group. The caller must create the DENY ACLs of a resource first.
+// A rule that a prefix or a wildcard already applies at the destination is not copied, because the copy would outlast the revocation of that ACL.
 //
 // No ACL is ever deleted, because a copy cannot be distinguished from an ACL that an operator has created. An ACL that the source lacks is a finding.
 func PlanACLs(resources []Resource, source, destination []ACL, findings *Findings) []ACL {
-	from, to := indexACLs(source), indexACLs(destination)
-	existing := make(map[ACL]bool, len(destination))
-	for _, a := range destination {
-		existing[a] = true
-	}
+	from, to := indexACLs(slices.DeleteFunc(slices.Clone(source), ACL.isPromotionDenial)), indexACLs(destination)
 	var create []ACL
+	var fenced []string
 	total := 0
 	for i, r := range resources {
 		if r.Name == wildcard { // A group can have this name, but an ACL for it would apply to all groups.
 			continue
 		}
-		wanted := from.applying(r)
+		wanted, existing := from.applying(r), to.applying(r)
+		if r.Type == kmsg.ACLResourceTypeTopic && wanted[denyWrites] {
+			if delete(wanted, denyWrites); !existing[denyWrites] {
+				fenced = append(fenced, r.Name)
+			}
+		}
 		if total += len(wanted); total > MaxACLs {
 			findings.Add(mirror.ACLNotCopied, "", "The ACLs of %d topics and groups are not copied, because a mirror copies at most %d ACLs. "+
 				"Create prefixed ACLs in this cluster instead.", len(resources)-i, MaxACLs)
 			break
 		}
 		for _, rule := range slices.SortedFunc(maps.Keys(wanted), compareRules) {
-			if a := (ACL{Resource: r, Rule: rule}); !existing[a] {
-				create = append(create, a)
+			if !existing[rule] {
+				create = append(create, ACL{Resource: r, Rule: rule})
 			}
 		}
 		var extra []string
 		for _, rule := range to.literal[r] {
-			if !wanted[rule] {
+			if !wanted[rule] && !(ACL{Resource: r, Rule: rule}).isPromotionDenial() {
 				extra = append(extra, rule.String())
 			}
 		}
@@ -119,6 +126,10 @@ func PlanACLs(resources []Resource, source, destination []ACL, findings *Finding
 			findings.Add(mirror.ACLNotAtSource, r.Topic(), "This cluster has ACLs on %s that the source does not have: %s. If they were revoked at the source, "+
 				"delete them here.", r, enumerate(extra))
 		}
+	}
+	if len(fenced) > 0 {
+		findings.Add(mirror.ACLNotCopied, "", "A wildcard or prefixed ACL at the source denies WRITE to all principals on these topics: %s. It is not copied, "+
+			"because it would block producers after the promotion. If the topics must stay read-only, create the ACL in this cluster.", enumerate(fenced))
 	}
 	return create
 }

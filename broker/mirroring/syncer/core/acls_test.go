@@ -20,9 +20,13 @@ func TestPlanACLs(t *testing.T) {
 		"prefix and wildcard":      {[]ACL{{topic("ord"), true, read}, {topic("*"), false, read}}, nil, literal, "[]"},
 		"other resources":          {[]ACL{{topic("orders2"), true, read}, {topic("ord"), false, read}, {group("orders"), false, read}}, nil, nil, "[]"},
 		"already copied":           {literal, literal, nil, "[]"},
+		"covered by a wildcard":    {literal, []ACL{{topic("*"), false, read}}, nil, "[]"},
 		"revoked":                  {nil, literal, nil, "[acl-not-at-source]"},
 		"a local prefix":           {nil, []ACL{{topic("ord"), true, read}}, nil, "[]"},
 		"a promotion's DENY":       {[]ACL{{topic("orders"), false, denyWrites}}, nil, nil, "[]"},
+		"a prefixed DENY":          {[]ACL{{topic("ord"), true, denyWrites}, literal[0]}, nil, literal, "[acl-not-copied]"},
+		"a wildcard DENY":          {[]ACL{{topic("*"), false, denyWrites}}, nil, nil, "[acl-not-copied]"},
+		"a DENY on both sides":     {[]ACL{{topic("*"), false, denyWrites}}, []ACL{{topic("ord"), true, denyWrites}}, nil, "[]"},
 		"a DENY before a reversal": {nil, []ACL{{topic("orders"), false, denyWrites}}, nil, "[]"},
 		"a group named *":          {[]ACL{{group("*"), false, read}}, nil, nil, "[]"},
 	} {
