@@ -130,8 +130,12 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 		current, _ := defaults.Topic(local.Overrides, name)
 		next, _ := defaults.Topic(map[string]string{name: value}, name)
 		if !accept && deletesRecords(name, current, next, policy.List) {
-			pending = append(pending, name+" from "+strconv.Quote(current.String())+" to "+strconv.Quote(value))
-			continue
+			interim := interimValue(name, current, next)
+			pending = append(pending, name+" from "+strconv.Quote(interim)+" to "+strconv.Quote(value))
+			if value = interim; value == current.String() {
+				continue
+			}
+			next, _ = defaults.Topic(map[string]string{name: value}, name)
 		}
 		report.Configs[name] = value
 		if current.String() != value {
@@ -146,6 +150,15 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 			"you run `kvorum mirror resume %s --topics %s --accept-configs`.", t.Name, strings.Join(pending, ", and "), local.Mirror, t.Name)
 	}
 	return report, report.Partitions > local.Partitions || !maps.Equal(report.Configs, local.Configs)
+}
+
+// interimValue returns the value that applies while a change waits for confirmation. A cleanup policy that the source has dropped ends immediately,
+// because it would delete records that the source retains. The empty policy deletes nothing.
+func interimValue(name string, current, next config.Value) string {
+	if name != cleanupPolicy {
+		return current.String()
+	}
+	return strings.Join(slices.DeleteFunc(slices.Clone(current.List), func(p string) bool { return !slices.Contains(next.List, p) }), ",")
 }
 
 // deletesRecords reports whether a change makes a topic with the given cleanup policy delete records that it would otherwise retain.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -55,7 +56,9 @@ func TestFollowAsksBeforeDeletingRecords(t *testing.T) {
 		"shorter retention":      {"retention.ms=-1", "retention.ms=-1", "retention.ms=5", "", "retention.ms:5"},
 		"shorter than the local": {"retention.ms=5", "retention.ms=9", "retention.ms=7", "", "retention.ms:7"},
 		"a size limit":           {"retention.bytes=-1", "", "retention.bytes=5", "", "retention.bytes:5"},
-		"compaction":             {"cleanup.policy=delete", "", compact, "", "cleanup.policy:compact"},
+		"compaction":             {"cleanup.policy=delete", "", compact, "cleanup.policy:", "cleanup.policy:compact"},
+		"no more compaction":     {compact, compact, "cleanup.policy=delete", "cleanup.policy:", "cleanup.policy:delete"},
+		"a change is reverted":   {"cleanup.policy=", "cleanup.policy=", "cleanup.policy=delete", "", "cleanup.policy:delete"},
 		"deletion":               {compact, compact, "cleanup.policy=compact,delete", "", "cleanup.policy:compact,delete"},
 		"less cleanup":           {"", "cleanup.policy=compact,delete", compact + "retention.ms=5", "cleanup.policy:compact retention.ms:5", ""},
 		"tombstones":             {compact, compact, compact + "delete.retention.ms=5", "", "delete.retention.ms:5"},
@@ -70,6 +73,7 @@ func TestFollowAsksBeforeDeletingRecords(t *testing.T) {
 			t.Errorf("%s: got changed=%t and findings %v", name, changed, findings.List())
 		}
 		local.Configs = report.Configs
+		maps.Copy(local.Overrides, report.Set)
 		report, _ = Follow(sourceTopic("t", 1, 1), values(c.source), local, config.Layers{}, true, findings)
 		equal(t, name+" after the confirmation", report.Set, "map["+c.accepted+"]")
 	}
