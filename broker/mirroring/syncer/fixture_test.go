@@ -71,8 +71,8 @@ func start(t testing.TB, brokers int, client []kgo.Opt, options ...kvorumtest.Op
 	return s
 }
 
-func startDestination(t testing.TB, brokers int) *side {
-	s := start(t, brokers, nil)
+func startDestination(t testing.TB, brokers int, options ...kvorumtest.Option) *side {
+	s := start(t, brokers, nil, options...)
 	s.admin = must(admin.Connect(t.Context(), admin.Access{Brokers: []string{s.Bootstrap}, Timeout: waitLimit}))
 	t.Cleanup(func() { s.admin.Close() })
 	return s

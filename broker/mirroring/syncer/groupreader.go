@@ -66,21 +66,8 @@ func (c *client) listGroups(ctx context.Context, brokers []kafka.Endpoint, selec
 			return err
 		}
 		resp := body.(*kmsg.ListGroupsResponse)
-		var stateless []*group
 		mu.Lock()
-		for _, g := range resp.Groups {
-			if g.ProtocolType == "share" || len(g.Group) > maxGroupIDBytes || found[g.Group] != nil || !selects(g.Group) {
-				continue
-			}
-			if len(found) == maxGroups {
-				err = errTooManyGroups
-				break
-			}
-			found[g.Group] = &group{name: g.Group, coordinator: broker, hasMembers: hasMembers(g.GroupState)}
-			if g.GroupState == "" {
-				stateless = append(stateless, found[g.Group])
-			}
-		}
+		stateless, err := addListed(found, resp.Groups, broker, selects)
 		mu.Unlock()
 		if resp.ErrorCode != 0 {
 			err = fmt.Errorf("broker %s: %w", broker, errcode.Code(resp.ErrorCode).Err())
@@ -88,6 +75,23 @@ func (c *client) listGroups(ctx context.Context, brokers []kafka.Endpoint, selec
 		return cmp.Or(err, c.describeStates(ctx, broker, stateless))
 	})
 	return slices.SortedFunc(maps.Values(found), func(a, b *group) int { return strings.Compare(a.name, b.name) }), err
+}
+
+// addListed adds a broker's selected groups to found, and returns the added groups whose state the broker has not reported.
+func addListed(found map[string]*group, listed []kmsg.ListGroupsResponseGroup, broker kafka.Endpoint, selects func(string) bool) (stateless []*group, _ error) {
+	for _, g := range listed {
+		if g.ProtocolType == "share" || len(g.Group) > maxGroupIDBytes || found[g.Group] != nil || !selects(g.Group) {
+			continue
+		}
+		if len(found) == maxGroups {
+			return stateless, errTooManyGroups
+		}
+		found[g.Group] = &group{name: g.Group, coordinator: broker, hasMembers: hasMembers(g.GroupState)}
+		if g.GroupState == "" {
+			stateless = append(stateless, found[g.Group])
+		}
+	}
+	return stateless, nil
 }
 
 func hasMembers(state string) bool {

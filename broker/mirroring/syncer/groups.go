@@ -162,8 +162,7 @@ func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []co
 	p.readDestination(ctx, copies, topicNames(topics))
 	ends := p.localEnds(ctx, p.localPartitions(copies))
 	err := p.dropShorterSources(ctx, topics, ends, copies)
-	// An offset always has most of its retention left, in case the source is lost or the mirror is paused.
-	refreshBefore := p.started.Add(-p.cfg.OffsetsRetention / 10)
+	refreshBefore := p.started.Add(-p.cfg.refreshAge())
 	var ledgerMu sync.Mutex
 	_ = forEach(slices.Values(copies), func(c *groupCopy) error { // Each group holds its own error.
 		if c.destination.err != nil {
@@ -175,7 +174,12 @@ func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []co
 		plan := p.ledger.Plan(state, ends, refreshBefore)
 		ledgerMu.Unlock()
 		c.status.Clamped, c.status.Skipped, c.incomplete = plan.Clamped, cmp.Or(c.status.Skipped, plan.Skipped), c.incomplete || plan.Incomplete
-		committed := p.commit(ctx, c, plan.Commit)
+		committed, err := p.commit(ctx, c.destination, plan.Commit)
+		if errcode.CodeOf(err) == errcode.UnknownMemberID {
+			c.status.Skipped = core.HasMembers
+		} else if err != nil {
+			c.failed("cannot commit the offsets in this cluster: %v", explainLocal(err))
+		}
 		ledgerMu.Lock()
 		defer ledgerMu.Unlock()
 		for _, tp := range committed {
@@ -248,13 +252,13 @@ func (p *pass) dropShorterSources(ctx context.Context, topics []core.SourceTopic
 }
 
 // commit commits offsets at the destination, and returns the partitions that succeeded.
-func (p *pass) commit(ctx context.Context, c *groupCopy, offsets core.Offsets) (committed []kafka.TopicPartition) {
+func (p *pass) commit(ctx context.Context, g *group, offsets core.Offsets) (committed []kafka.TopicPartition, _ error) {
 	if len(offsets) == 0 {
-		return nil
+		return nil, nil
 	}
 	var rejection error
-	err := p.local.with(ctx, c.destination.coordinator, func(conn *link.Conn) error {
-		req := p.commitRequest(c.status.Name, offsets)
+	err := p.local.with(ctx, g.coordinator, func(conn *link.Conn) error {
+		req := p.commitRequest(g.name, offsets)
 		if len(req.Topics) == 0 {
 			return nil
 		}
@@ -276,13 +280,7 @@ func (p *pass) commit(ctx context.Context, c *groupCopy, offsets core.Offsets) (
 		}
 		return nil
 	})
-	switch err = cmp.Or(err, rejection); {
-	case errcode.CodeOf(err) == errcode.UnknownMemberID:
-		c.status.Skipped = core.HasMembers
-	case err != nil:
-		c.failed("cannot commit the offsets in this cluster: %v", explainLocal(err))
-	}
-	return committed
+	return committed, cmp.Or(err, rejection)
 }
 
 // commitRequest omits the topics that the latest image no longer shows as mirroring, because a promoted topic's offsets belong to its consumers.

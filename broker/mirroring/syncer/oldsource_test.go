@@ -89,7 +89,7 @@ func TestSourceWithOldVersionsAndMissingAPIs(t *testing.T) {
 	m.sync()
 	c.destination.awaitEnd(t, name, 10)
 	m.alter(mirror.Change{Action: mirror.Pause})
-	equal(t, "groups", m.sync().Groups, "[{old [old] false 0 }]")
+	equal(t, "groups", m.sync().Groups, "[{old [old] false 0  false}]")
 	equal(t, "offset", c.destination.committed(t, name, name), "4 -1 note")
 	equal(t, "configs", c.destination.overrides(t, name), "[retention.ms=-1]")
 

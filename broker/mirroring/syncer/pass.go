@@ -50,15 +50,20 @@ func (p *pass) run(ctx context.Context) error {
 		return fmt.Errorf("broker %d has not reached a controller for %s; check the controller quorum", p.cfg.Self, silence.Round(time.Second))
 	}
 	d := p.syncer.view().destination(p.name, p.def.Mirror)
+	p.setWaiting(p.started)
 	topics, err := p.remote.allTopics(ctx, p.def.Topics, d)
 	if err != nil {
 		return err
 	}
+	p.setWaiting(time.Time{})
 	p.discovered = true
 	found := p.deletions.Discover(topics, d, &p.findings)
 	topicsErr := p.syncTopics(ctx, found, d)
 	names := topicNames(slices.Concat(found.Followed, found.New))
 	groupsErr := p.syncGroups(ctx, names)
+	if p.copiedOffsets {
+		p.markRefreshed(names)
+	}
 	var aclsErr, endsErr error
 	if p.def.ACLs {
 		aclsErr = p.syncACLs(ctx, names)
@@ -139,7 +144,7 @@ func (p *pass) syncTopics(ctx context.Context, found core.Discovery, d core.Dest
 		}
 	}
 	reports = append(reports, p.newTopics(ctx, found.New, values, defaults)...)
-	for chunk := range slices.Chunk(reports, mirror.MaxReported) {
+	for _, chunk := range core.SplitReports(reports) {
 		if err := p.report(ctx, chunk); err != nil {
 			return fmt.Errorf("report the source's topics to the controller: %w", err)
 		}

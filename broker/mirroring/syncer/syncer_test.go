@@ -33,6 +33,7 @@ func TestCoordinator(t *testing.T) {
 	c := clusters{startSource(t), startDestination(t, 2)}
 	for name, test := range map[string]func(*testing.T){
 		"follows topics and partitions":           c.followsTopics,
+		"reserves the names of its topics":        c.reservesNames,
 		"follows configs":                         c.followsConfigs,
 		"reports deleted and recreated topics":    c.reportsDeletion,
 		"copies offsets":                          c.copiesOffsets,
@@ -77,6 +78,28 @@ func (c clusters) followsTopics(t *testing.T) {
 	equal(t, "topics after the failover", mirrors.Names(m.describe().TopicStatuses), "[shop-orders shop-payments]")
 }
 
+func (c clusters) reservesNames(t *testing.T) {
+	settings := c.settings("early-.*", "")
+	settings.ExcludeTopics = "early-local"
+	m := c.destination.createMirror(t, "early", settings, as("ops"))
+	use := func(names ...string) bool {
+		req := &kmsg.MetadataRequest{AllowAutoTopicCreation: true}
+		for _, name := range names {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+		return slices.ContainsFunc(must(req.RequestWith(t.Context(), c.destination.client)).Topics, func(t kmsg.MetadataResponseTopic) bool {
+			return t.ErrorCode == 0
+		})
+	}
+	eventually(t, "the creation of the excluded topic", func() bool { return use("early-orders", "early-local") })
+	c.source.createTopic(t, "early-orders", 1)
+	equal(t, "findings", m.sync().Findings, "[]")
+	equal(t, "topics", mirrors.Names(m.describe().TopicStatuses), "[early-orders]")
+
+	m.alter(mirror.Change{Action: mirror.Failover})
+	eventually(t, "the creation of a topic after the failover", func() bool { return use("early-payments") })
+}
+
 func (c clusters) followsConfigs(t *testing.T) {
 	const topic = "configured"
 	c.source.createTopic(t, topic, 1, "compression.type=zstd", "segment.ms=1000", "unclean.leader.election.enable=true")
@@ -92,6 +115,13 @@ func (c clusters) followsConfigs(t *testing.T) {
 
 	equal(t, "findings", m.request(mirror.SyncRequest{AcceptConfigs: true}).Status.Findings, "[]")
 	equal(t, "after the confirmation", c.destination.overrides(t, topic), "[compression.type=lz4 max.message.bytes=5000000 retention.ms=60000]")
+
+	c.source.setConfig(t, topic, "cleanup.policy", "compact")
+	equal(t, "findings", kinds(m.sync().Findings), "[config-pending:configured]")
+	equal(t, "findings of the next pass", kinds(m.sync().Findings), "[config-pending:configured]")
+	equal(t, "the policy before the confirmation", c.destination.overrides(t, topic)[0], "cleanup.policy=")
+	m.request(mirror.SyncRequest{AcceptConfigs: true})
+	equal(t, "the policy after the confirmation", c.destination.overrides(t, topic)[0], "cleanup.policy=compact")
 }
 
 func (c clusters) reportsDeletion(t *testing.T) {
@@ -163,7 +193,7 @@ func (c clusters) skipsActiveGroups(t *testing.T) {
 	c.destination.join(t, name, name)
 	c.source.commit(t, name, name, 4)
 	c.source.join(t, name, name, kgo.SASL(plain.Auth{User: "ops", Pass: "top-secret"}.AsMechanism()))
-	equal(t, "groups", m.sync().Groups, "[{active [active] true 0 the group has members in this cluster}]")
+	equal(t, "groups", m.sync().Groups, "[{active [active] true 0 the group has members in this cluster false}]")
 	equal(t, "offset", c.destination.committed(t, name, name), "none")
 }
 
@@ -186,7 +216,9 @@ func (c clusters) copiesStableOffsets(t *testing.T) {
 		}},
 	}
 	check(t, kerr.ErrorForCode(must(commit.RequestWith(ctx, c.source.client)).Topics[0].Partitions[0].ErrorCode))
-	equal(t, "skipped", m.sync().Groups[0].Skipped, "an open transaction at the source has offsets of the group")
+	g := m.sync().Groups[0]
+	equal(t, "unread", g.Unread, "true")
+	equal(t, "skipped", g.Skipped, "an open transaction at the source has offsets of the group")
 	equal(t, "during the transaction", c.destination.committed(t, name, name), "2 -1 note")
 
 	end := &kmsg.EndTxnRequest{TransactionalID: name, ProducerID: producer.ProducerID, ProducerEpoch: producer.ProducerEpoch, Commit: true}
@@ -261,8 +293,8 @@ func (c clusters) measuresSource(t *testing.T) {
 	if topic := p.Topics[0]; topic.Records != 40 || topic.Bytes/100_000 != 40 || topic.Estimated || topic.Partitions != 2 {
 		t.Errorf("got %+v, want the exact size of 40 records of 100,000 bytes", topic)
 	}
-	if p.SourceClusterID == "" || p.Groups != 1 || len(p.Findings) > 0 {
-		t.Errorf("got %+v, want a cluster ID, one group and no finding", p)
+	if p.SourceClusterID == "" || p.Groups != 1 || p.BytesPerSecond <= 0 || len(p.Findings) > 0 {
+		t.Errorf("got %+v, want a cluster ID, one group, a fetch rate and no finding", p)
 	}
 }
 
@@ -330,4 +362,23 @@ func TestAnotherBrokerTakesOver(t *testing.T) {
 	c.destination.Stop(2)
 	c.source.createTopic(t, m.name, 1)
 	eventually(t, "the new coordinator to create the topic", func() bool { return m.describe().Topic(m.name) != nil })
+}
+
+// The retention is the shortest possible, which makes an offset due for a refresh after 3 seconds.
+func TestOffsetsOfAPausedMirrorAreCommittedAgain(t *testing.T) {
+	t.Parallel()
+	const name = "idle"
+	c := clusters{startSource(t), startDestination(t, 1, kvorumtest.Property("offsets.retention.minutes", "1"))}
+	m := c.mirrorRecords(t, name)
+	c.source.commit(t, name, name, 4)
+	m.alter(mirror.Change{Action: mirror.Pause})
+	m.sync()
+	c.source.Stop(1)
+	commits := func() (total int64) {
+		must(c.destination.adm.ListEndOffsets(t.Context(), "__consumer_offsets")).Each(func(o kadm.ListedOffset) { total += o.Offset })
+		return total
+	}
+	copied := commits()
+	eventually(t, "another commit", func() bool { return commits() > copied })
+	equal(t, "offset", c.destination.committed(t, name, name), "4 -1 note")
 }

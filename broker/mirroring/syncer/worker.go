@@ -20,6 +20,9 @@ const (
 	interval = 5 * time.Second
 	// passTimeout limits one pass.
 	passTimeout = time.Minute
+	// maxWait is how long a pass can wait for the source before the status reports a failure. If the source hangs, the pass itself fails only after it has
+	// tried every address.
+	maxWait = 2 * requestTimeout
 	// maxErrorBytes limits an error in a status.
 	maxErrorBytes = 2000
 )
@@ -54,6 +57,8 @@ type worker struct {
 	interrupt    context.CancelCauseFunc
 	latest       mirror.SyncStatus
 	failingSince time.Time
+	// waitingSince is when the running pass requested the source's topics. It is zero once the source has responded.
+	waitingSince time.Time
 
 	// The remaining fields belong to run. remote is nil while the worker is idle, and is otherwise connected as connectedAs specifies.
 	remote      *remote
@@ -62,6 +67,8 @@ type worker struct {
 	deletions   core.Deletions
 	ledger      core.Ledger
 	failures    core.GroupFailures
+	// refreshed holds the time at which the offsets of each topic were last copied or refreshed, if that was recently.
+	refreshed map[string]time.Time
 }
 
 // request is a SyncMirror request. reply is buffered.
@@ -74,6 +81,7 @@ func newWorker(s *Syncer, name string, v view) *worker {
 	w := &worker{
 		syncer: s, name: name, createdMs: v.state.Mirrors[name].CreatedMs, log: s.cfg.Log.With("mirror", name),
 		wake: make(chan struct{}, 1), requests: make(chan request), local: newClient(s.cfg.Dial), deletions: core.Deletions{}, ledger: core.Ledger{},
+		refreshed: map[string]time.Time{},
 	}
 	w.update(v)
 	return w
@@ -123,16 +131,13 @@ func (w *worker) run(ctx context.Context) {
 		case <-w.wake:
 		case <-timer.C:
 		}
-		if timer.Stop(); w.periodicPass(ctx) {
-			timer.Reset(interval)
-		} else {
-			w.disconnect()
-		}
+		w.periodicPass(ctx)
+		timer.Reset(interval)
 	}
 }
 
-// periodicPass runs a pass and returns true, unless the mirror is paused or finished.
-func (w *worker) periodicPass(ctx context.Context) bool {
+// periodicPass runs a pass, unless the mirror is paused or finished. It then refreshes the offsets that have not been copied for a long time.
+func (w *worker) periodicPass(ctx context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w.mu.Lock()
@@ -142,10 +147,12 @@ func (w *worker) periodicPass(ctx context.Context) bool {
 		w.latest.Error, w.failingSince = "", time.Time{}
 	}
 	w.mu.Unlock()
-	if !idle {
+	if idle {
+		defer w.disconnect()
+	} else {
 		w.runPass(ctx, def, nil)
 	}
-	return !idle
+	w.refreshStaleTopics(ctx, def)
 }
 
 func (w *worker) requestedPass(ctx context.Context, r request) {
@@ -186,6 +193,7 @@ func (w *worker) runPass(ctx context.Context, def *definition, req *mirror.SyncR
 		w.disconnect()
 		w.remote, w.connectedAs = w.syncer.connect(w.name, def), def
 	}
+	defer w.setWaiting(time.Time{})
 	defer w.remote.endPass()
 	defer w.local.endPass()
 	limited, cancel := context.WithTimeoutCause(ctx, passTimeout, errPassTimeout)
@@ -196,6 +204,12 @@ func (w *worker) runPass(ctx context.Context, def *definition, req *mirror.SyncR
 		w.publish(p, err)
 	}
 	return p.ends
+}
+
+func (w *worker) setWaiting(since time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waitingSince = since
 }
 
 // publish stores the outcome of a pass, and logs what has changed. The groups and findings of an earlier pass remain if this one did not get to them.
@@ -254,6 +268,8 @@ func (w *worker) status() *mirror.SyncStatus {
 	s := w.latest
 	if s.Error != "" {
 		s.ErrorMs = time.Since(w.failingSince).Milliseconds()
+	} else if waited := time.Since(w.waitingSince); !w.waitingSince.IsZero() && waited > maxWait {
+		s.Error, s.ErrorMs = "the source does not respond; check that it is running and reachable", waited.Milliseconds()
 	}
 	return &s
 }

@@ -32,6 +32,7 @@ func (f *GroupFailures) Report(failed map[string]string, now time.Time, findings
 		}
 	}
 	if f.since = since; len(names) > 0 {
-		findings.Add(mirror.OffsetsNotCopied, "", "The offsets of these groups are not being copied: %s. The error for %s is: %s.", enumerate(names), names[0], reason)
+		findings.Add(mirror.OffsetsNotCopied, "", "The offsets of these groups are not being copied: %s. The error for %s is: %s.",
+			enumerate(names), names[0], reason)
 	}
 }

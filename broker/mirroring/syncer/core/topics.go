@@ -68,8 +68,8 @@ func (deleted Deletions) Discover(source []SourceTopic, d Destination, findings 
 			found.Followed = append(found.Followed, t)
 		case d.Exists(t.Name):
 			found.Conflicting = append(found.Conflicting, t)
-			findings.Add(mirror.TopicExists, t.Name, "Topic %s already exists in this cluster and is not mirrored. Delete it here, or exclude it from the mirror.",
-				t.Name)
+			findings.Add(mirror.TopicExists, t.Name, "Topic %s already exists in this cluster and is not mirrored. Exclude it from the mirror, or "+
+				"delete it here if its records are not needed. If the source mirrors this cluster, use `kvorum mirror reverse` instead.", t.Name)
 		default:
 			found.New = append(found.New, t)
 		}
@@ -108,3 +108,18 @@ func (deleted Deletions) Recreated(t SourceTopic, local LocalTopic) bool {
 
 // HasIDs reports whether topic IDs can show that the source topic was recreated.
 func HasIDs(t SourceTopic, local LocalTopic) bool { return !t.ID.IsZero() && !local.SourceID.IsZero() }
+
+// maxReportedPartitions is well below the number of partitions that a controller creates in one request, and keeps each decision short.
+const maxReportedPartitions = 2000
+
+// SplitReports divides topics among ReportMirror requests. A very large topic gets its own request, so that its rejection affects no other topic.
+func SplitReports(topics []mirror.SourceTopic) (requests [][]mirror.SourceTopic) {
+	for len(topics) > 0 {
+		n, partitions := 1, topics[0].Partitions
+		for n < min(len(topics), mirror.MaxReported) && partitions+topics[n].Partitions <= maxReportedPartitions {
+			n, partitions = n+1, partitions+topics[n].Partitions
+		}
+		requests, topics = append(requests, topics[:n]), topics[n:]
+	}
+	return requests
+}

@@ -116,3 +116,18 @@ func TestMeasure(t *testing.T) {
 	equal(t, "tiered without a sample", measure(2, true, Sample{}), "[100 -1 false]")
 	equal(t, "an offline partition", measure(3, false, Sample{Bytes: 100, Offsets: 5}), "[100 -1 false]")
 }
+
+func TestSplitReportsLimitsTopicsAndPartitions(t *testing.T) {
+	var topics []mirror.SourceTopic
+	for _, partitions := range []int{1500, 500, 1, 20_000} {
+		topics = append(topics, mirror.SourceTopic{Partitions: partitions})
+	}
+	for range mirror.MaxReported + 3 {
+		topics = append(topics, mirror.SourceTopic{Partitions: 1})
+	}
+	var sizes []int
+	for _, request := range SplitReports(topics) {
+		sizes = append(sizes, len(request))
+	}
+	equal(t, "topics per request", sizes, "[2 1 1 500 3]")
+}
