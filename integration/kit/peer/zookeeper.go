@@ -54,24 +54,30 @@ func (z *ZooKeeper) Start(ctx context.Context, t testing.TB) {
 	WaitReady(ctx, t, z.String(), z.proc, z.checkReady)
 }
 
-// checkReady sends the four-letter command "srvr". ZooKeeper includes its mode in the response only if it is serving requests.
+// checkReady sends the command "srvr". ZooKeeper includes its mode in the response only if it is serving requests.
 func (z *ZooKeeper) checkReady(ctx context.Context) error {
-	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", z.Address)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
-		return err
-	}
-	if _, err := io.WriteString(conn, "srvr"); err != nil {
-		return err
-	}
-	response, err := io.ReadAll(io.LimitReader(conn, 4096))
-	if err == nil && !strings.Contains(string(response), "Mode: ") {
+	response, err := z.Command(ctx, "srvr")
+	if err == nil && !strings.Contains(response, "Mode: ") {
 		err = fmt.Errorf("unexpected srvr response %q", response)
 	}
 	return err
+}
+
+// Command sends a four-letter command and returns the response.
+func (z *ZooKeeper) Command(ctx context.Context, command string) (string, error) {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", z.Address)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
+		return "", err
+	}
+	if _, err := io.WriteString(conn, command); err != nil {
+		return "", err
+	}
+	response, err := io.ReadAll(io.LimitReader(conn, 1<<20))
+	return string(response), err
 }
 
 // Stop stops the server with SIGTERM.

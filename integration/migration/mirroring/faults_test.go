@@ -149,30 +149,31 @@ func (r *round) pause() {
 	r.awaitState(r.topic, roundPartitions, mirror.StatePaused)
 }
 
-// expireRecords lets the source delete records while the mirror is paused.
+// expireRecords lets the source delete records of every partition while the mirror is paused. That includes the partition that is still empty.
 func (r *round) expireRecords() {
-	mirrored, before := r.awaitCaughtUp(), r.destination.ends(r.topic)
+	mirrored := r.awaitCaughtUp()
 	r.pause()
+	r.source.appendSentinels(r.topic, roundPartitions)
 	r.source.write(r.topic, 1+r.random.IntN(10))
 	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "1"})
 	r.source.awaitLogs(r.topic, make([]partitionLog, roundPartitions), checkIdentical)
 	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "-1"})
 	r.source.awaitConfig(r.topic, "retention.ms", "-1")
-	r.source.write(r.topic, 5)
+	r.source.appendSentinels(r.topic, roundPartitions)
 	r.expect(0, "resume")
-	r.checkStopped(loadedPartitions, mirror.StateGap, mirrored)
+	r.checkStopped(roundPartitions, mirror.StateGap, mirrored)
 	r.expect(0, "resume", "--accept-gap", "--yes")
-	r.destination.awaitBeyond(r.topic, before)
-	r.retained = mirrored
-	source, skipped := r.source.logs(r.topic), r.destination.logs(r.topic)
-	for p := range loadedPartitions { // An empty batch takes the last offset of the gap.
-		filler := skipped[p][len(mirrored[p])]
-		if filler.NumRecords != 0 || filler.endOffset() != source[p][0].FirstOffset {
-			r.t.Fatalf("partition %d continues with %s after the gap, and the source starts with %s", p, filler, source[p][0])
+	r.destination.awaitLogs(r.topic, r.source.logs(r.topic), func(source, skipped partitionLog) error {
+		return checkIdentical(source, skipped[max(0, len(skipped)-len(source)):])
+	})
+	for p, skipped := range r.destination.logs(r.topic) {
+		n := mirrored[p].shared(skipped)
+		r.retained[p] = skipped[:len(skipped)-1]
+		// An empty batch may take the last offset of the gap.
+		if added := r.retained[p][n:]; n != len(mirrored[p]) || len(added) > 1 || len(added) == 1 && added[0].NumRecords != 0 {
+			r.t.Fatalf("partition %d has %s after %d of its %d earlier batches", p, skipped.from(n), n, len(mirrored[p]))
 		}
-		r.retained[p] = append(r.retained[p], filler)
 	}
-	r.awaitCaughtUp()
 }
 
 // expireCredentials changes the password at the source, which makes the mirror's next reauthentication fail.

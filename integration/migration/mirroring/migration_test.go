@@ -33,6 +33,9 @@ type migration struct {
 	group   *group
 	streams *wordCount
 	load    *load
+	// compacted holds the batches of profilesTopic as the source's first leaders serve them. Each replica sets a tombstone's delete horizon itself, so
+	// a later leader has other bytes.
+	compacted []partitionLog
 }
 
 // TestMigration is the short form of the other migrations. The source has one broker, and only the destination has a node killed.
@@ -83,7 +86,7 @@ func newMigration(t *testing.T, source, destination *site) *migration {
 	return m
 }
 
-// fillCompacted creates a topic with gaps, rewritten batches and a tombstone. Its keys end up unique, so further compaction changes neither cluster's log.
+// fillCompacted creates a topic with gaps, rewritten batches and a tombstone. Its keys end up unique, so further compaction changes nothing.
 func (m *migration) fillCompacted() {
 	s := m.source
 	s.createTopic(profilesTopic, loadedPartitions, map[string]string{"cleanup.policy": "compact", "segment.ms": "50", "min.cleanable.dirty.ratio": "0"})
@@ -102,6 +105,7 @@ func (m *migration) fillCompacted() {
 		}
 		return nil
 	})
+	m.compacted = s.logs(profilesTopic)
 }
 
 // fillTiered creates a topic whose first segments are only in remote storage.
@@ -142,6 +146,7 @@ func (m *migration) grantWhatThePreflightLists() {
 
 // startLoad starts the producers at the source, and checks that a producer cannot write to the destination.
 func (m *migration) startLoad() {
+	m.destination.awaitLogs(profilesTopic, m.compacted, checkIdentical)
 	m.load = m.source.newLoad().idempotent(eventsTopic).idempotent(sessionsTopic).transactional(paymentsTopic).transactional(paymentsTopic)
 	m.awaitProgress()
 	writer := m.destination.open()
@@ -212,7 +217,8 @@ func (m *migration) finish() {
 	m.group.consume(m.source) // Only the promotion's own synchronization is certain to copy this commit.
 	m.repeat("promote", "--yes")
 
-	topics := []string{eventsTopic, paymentsTopic, profilesTopic, archiveTopic}
+	m.destination.awaitLogs(profilesTopic, m.compacted, checkPromoted)
+	topics := []string{eventsTopic, paymentsTopic, archiveTopic}
 	if m.streams != nil {
 		topics = append(topics, linesTopic, countsTopic, changelogTopic)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,6 +40,8 @@ type site struct {
 	adminFile string
 	// shell has a profile for the cluster. It is nil for Apache Kafka.
 	shell *cluster.Shell
+	// zooKeeper is nil unless the brokers run in ZooKeeper mode.
+	zooKeeper *peer.ZooKeeper
 
 	client *kgo.Client
 	admin  *kadm.Client
@@ -226,11 +229,26 @@ func (s *site) leader(topic string, partition int32) (leader cluster.Server) {
 func (s *site) start(brokers ...cluster.Server) {
 	s.t.Helper()
 	for _, b := range brokers {
+		if s.zooKeeper != nil {
+			s.awaitUnregistered(s.ids[slices.Index(s.brokers, b)])
+		}
 		b.Start(s.owner)
 	}
 	for _, b := range brokers {
 		b.WaitReady(peer.WithClientOptions(s.t.Context(), s.security...), s.t)
 	}
+}
+
+// awaitUnregistered waits until the ZooKeeper session of a killed broker has expired. The broker would fail to start before that.
+func (s *site) awaitUnregistered(id int32) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("the session of broker %d to expire", id), func(ctx context.Context) error {
+		ephemerals, err := s.zooKeeper.Command(ctx, "dump")
+		if strings.Contains(ephemerals, fmt.Sprintf("/brokers/ids/%d\n", id)) {
+			return errors.New("the broker is still registered")
+		}
+		return err
+	})
 }
 
 // recover starts the brokers that are down, and waits until all replicas are in sync.

@@ -70,7 +70,9 @@ func startZooKeeperSource(t *testing.T) *site {
 		n.Configure(t)
 		nodes = append(nodes, n)
 	}
-	return startApache(t, nodes)
+	s := startApache(t, nodes)
+	s.zooKeeper = zooKeeper
+	return s
 }
 
 // startSecuredSource starts Apache Kafka 4.4.0, whose first broker is also its controller. The mirror connects to a listener with TLS and SCRAM as
