@@ -3,7 +3,7 @@
 .PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration demo-mirror
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
-.PHONY: bench-datapath bench-datapath-details
+.PHONY: bench-datapath bench-datapath-details bench-mirror
 .PHONY: bench-brokers bench-brokers-operations bench-brokers-simulated
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
@@ -83,6 +83,10 @@ bench-tiered:
 # The restart of a broker with 1,000,000 remote segments in its catalog.
 bench-catalog:
 	$(BENCH) -run '^TestTieredCatalog$$'
+
+# Logs the throughput, CPU time and lag of a mirror and of MirrorMaker 2, a mirror with a 50 ms round trip, and a promotion.
+bench-mirror:
+	$(BENCH) -run '^TestMirror$$'
 
 # Topic creation and failover on a controller quorum.
 bench-controllers:

@@ -1,6 +1,7 @@
 // Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. The TestNode benchmarks measure a single combined node, and the
 // TestReplication benchmarks measure clusters with replication factor 3. The TestCommits benchmarks compare kvorum with a build of another commit.
-// The TestDataPath benchmarks also compare it with package floor. The remaining benchmarks measure the controllers and the resources to provision.
+// The TestDataPath benchmarks also compare it with package floor, and TestMirror compares a mirror with MirrorMaker 2. The remaining benchmarks measure
+// the controllers and the resources to provision.
 //
 // A comparison warms up both implementations with the measured workload and then alternates between them. Rows that include JVM startup are labeled
 // "Cold start".
