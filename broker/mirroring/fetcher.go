@@ -80,9 +80,10 @@ func (f *fetcher) run(ctx context.Context) {
 			f.assign(routes)
 		default:
 		}
+		start := time.Now()
 		idle, err := f.exchange(ctx)
 		if err != nil && ctx.Err() == nil {
-			idle = f.recover(err)
+			idle = f.recover(err, min(time.Since(start), source.RequestTimeout))
 		}
 		if idle > 0 {
 			f.sleep(ctx, idle)
@@ -254,10 +255,13 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	return resp, nil
 }
 
-// recover handles an error that affects the whole connection, and returns how long to wait.
-func (f *fetcher) recover(cause error) time.Duration {
+// recover handles an error that affects the whole connection, and returns how long to wait. waited is how long the error took to appear, which counts as
+// part of the failure.
+func (f *fetcher) recover(cause error, waited time.Duration) time.Duration {
+	since := time.Now().Add(-waited)
 	for _, s := range f.states {
 		s.partition.fail(s.route, cause)
+		s.partition.progress.backdate(since)
 	}
 	f.router.refresh()
 	return f.reconnect()

@@ -34,6 +34,19 @@ func TestStoppedRouterCannotReroute(t *testing.T) {
 	}
 }
 
+func TestTimeoutCountsAsFailureTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPartition(&Config{Unconfirmed: func() bool { return true }}, assignment{phase: mirror.Mirroring}, mirror.Partition{}, nil, nil)
+		f, r := &fetcher{router: new(router)}, &route{partition: p}
+		p.route, p.lastBatchRead = r, true
+		f.assign([]*route{r})
+		f.recover(context.DeadlineExceeded, 30*time.Second)
+		if s := p.progress.load().status(p.assignment, nil, time.Now()); s.State != mirror.StateRetrying || s.ErrorMs != 30_000 {
+			t.Errorf("status %+v, want a failure since 30 s", s)
+		}
+	})
+}
+
 // Apache Kafka can exceed the limit of a fetch without any oversized batch.
 func TestOversizedResponseFirstLowersTheLimit(t *testing.T) {
 	f, r := new(fetcher), &route{partition: new(partition)}

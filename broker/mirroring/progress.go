@@ -71,6 +71,15 @@ func (p *progress) fail(err error) {
 	p.err = err
 }
 
+// backdate moves the beginning of a failure back to when the source stopped responding.
+func (p *progress) backdate(since time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err != nil && p.stop.State == "" && since.Before(p.failingAt) {
+		p.failingAt = since
+	}
+}
+
 // succeed records a response, and the batches that were appended for it.
 func (p *progress) succeed(appended []byte, caughtUp bool, now time.Time) {
 	var lastBatchMs int64

@@ -119,6 +119,7 @@ func (r *router) update(ctx context.Context, partitions []*partition) (complete 
 	for _, p := range partitions {
 		names[p.name.Topic] = true
 	}
+	start := time.Now()
 	resp, unavailable := r.cluster.Metadata(ctx, slices.Sorted(maps.Keys(names)))
 	if ctx.Err() != nil {
 		return false
@@ -141,6 +142,7 @@ func (r *router) update(ctx context.Context, partitions []*partition) (complete 
 		}
 		if current == nil {
 			p.reroute(ctx, nil, err)
+			p.progress.backdate(start)
 			continue
 		}
 		routes[p], byLeader[current.leader] = current, append(byLeader[current.leader], current)
