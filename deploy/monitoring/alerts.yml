@@ -309,6 +309,16 @@ groups:
             see which topics lag, and whether the bandwidth limit or a quota at the source slows them down.
           manual: docs/operate/mirror-monitoring.md#lag
 
+      - alert: KvorumMirrorPaused
+        expr: sum by (cluster, mirror) (kvorum_mirror_partitions{state="paused"}) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions of mirror {{ $labels.mirror }} that are paused: {{ $value }}"
+          description: >-
+            A paused partition has no lag series, but a failover would lose all records since the pause. Run `kvorum mirror resume NAME`.
+          manual: docs/operate/mirror-monitoring.md#health-findings
+
       - alert: KvorumMirrorSyncFailing
         expr: max by (cluster, mirror) (kvorum_mirror_sync_failing_seconds) > 0
         for: 5m
