@@ -77,3 +77,31 @@ func TestStoppedStatesAreUnhealthyAndHaveTheirOwnRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestFindingsAndSealingAreNotHealthy(t *testing.T) {
+	stateWith := func(partition mirror.State, f mirror.Finding, selected ...string) mirror.State {
+		r := described(1, 5, mirror.Mirroring, led(0, 1, mirror.StateMirroring, 0), led(1, 1, partition, 0))
+		r.Mirrors[0].Sync.Findings = []mirror.Finding{f}
+		report, err := merge([]response{r})
+		if err == nil {
+			err = report.Mirrors[0].Restrict(selected)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return report.Mirrors[0].Summary.State
+	}
+	const mirroring = mirror.StateMirroring
+	conflict, pending := mirror.Finding{Kind: mirror.TopicExists, Topic: "clicks"}, mirror.Finding{Kind: mirror.ConfigPending, Topic: "orders"}
+	for name, c := range map[string]struct{ got, want mirror.State }{
+		"a topic is not mirrored":     {stateWith(mirroring, conflict), StateIncomplete},
+		"that topic is not selected":  {stateWith(mirroring, conflict, "orders"), mirroring},
+		"offsets concern every topic": {stateWith(mirroring, mirror.Finding{Kind: mirror.OffsetsNotCopied}, "orders"), StateIncomplete},
+		"a config waits":              {stateWith(mirroring, pending), mirroring},
+		"a partition is being sealed": {stateWith(mirror.StateSealing, pending), mirror.StateSealing},
+	} {
+		if c.got != c.want || Healthy(c.got) != (c.want == mirroring) {
+			t.Errorf("%s: got %s (healthy: %t), want %s", name, c.got, Healthy(c.got), c.want)
+		}
+	}
+}

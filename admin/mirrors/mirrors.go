@@ -22,6 +22,8 @@ import (
 const (
 	// StateUnknown means that no leader has reported the partition. Its offsets and lags are -1.
 	StateUnknown mirror.State = "unknown"
+	// StateIncomplete, which only a mirror can have, means that its findings show topics, group offsets or ACLs that are not copied.
+	StateIncomplete mirror.State = "incomplete"
 	// StateSealed means that the partition has its stop point, and waits for the other partitions of its topic.
 	StateSealed mirror.State = "sealed"
 	// StatePromoted means that the partition accepts writes.
@@ -100,14 +102,22 @@ func (m *Mirror) Select(names []string) ([]Topic, error) {
 	return selected, nil
 }
 
-// Restrict removes all topics but the named ones from the status and its summary. It does nothing if there are no names.
+// Restrict removes all topics but the named ones from the status, its findings and its summary. It does nothing if there are no names.
 func (m *Mirror) Restrict(names []string) error {
 	topics, err := m.Select(names)
-	if err == nil {
-		m.TopicStatuses = topics
-		m.summarize()
+	if err != nil || len(names) == 0 {
+		return err
 	}
-	return err
+	if m.TopicStatuses = topics; m.Sync != nil {
+		m.Sync.Findings = slices.DeleteFunc(m.Sync.Findings, func(f mirror.Finding) bool { return f.Topic != "" && m.Topic(f.Topic) == nil })
+	}
+	m.summarize()
+	return nil
+}
+
+// Lacks reports whether a finding is about a source topic that the pattern selects and the mirror could not create.
+func (m *Mirror) Lacks(f mirror.Finding) bool {
+	return f.Kind.Incomplete() && f.Topic != "" && m.Topic(f.Topic) == nil
 }
 
 // Names returns the names of topics.

@@ -22,7 +22,7 @@ type Summary struct {
 // byUrgency lists the states from the least urgent to the most urgent.
 var byUrgency = []mirror.State{
 	StatePromoted, mirror.StateMirroring, mirror.StateVerifying, mirror.StatePaused, StateSealed, mirror.StateSealing,
-	StateUnknown, mirror.StateRetrying, mirror.StateGap, mirror.StateInvalidBatch, mirror.StateSourceRecreated, mirror.StateDiverged,
+	StateIncomplete, StateUnknown, mirror.StateRetrying, mirror.StateGap, mirror.StateInvalidBatch, mirror.StateSourceRecreated, mirror.StateDiverged,
 }
 
 // urgency ranks a state. A state of a later release ranks as StateUnknown.
@@ -33,8 +33,9 @@ func urgency(s mirror.State) int {
 	return slices.Index(byUrgency, StateUnknown)
 }
 
-// Healthy reports whether a state is neither stopped, failing nor unknown.
-func Healthy(s mirror.State) bool { return urgency(s) < urgency(StateUnknown) }
+// Healthy reports whether a state is neither stopped, failing, incomplete nor unknown. Sealing is not healthy either. It normally takes milliseconds, and
+// until it ends, the topic is neither mirrored nor writable.
+func Healthy(s mirror.State) bool { return urgency(s) < urgency(mirror.StateSealing) }
 
 func (s *Summary) raise(state mirror.State) {
 	if s.State == "" || urgency(state) > urgency(s.State) {
@@ -88,6 +89,8 @@ func (m *Mirror) summarize() {
 		m.Summary.raise(StateUnknown)
 	case m.Sync.Error != "":
 		m.Summary.raise(mirror.StateRetrying)
+	case slices.ContainsFunc(m.Sync.Findings, func(f mirror.Finding) bool { return f.Kind.Incomplete() }):
+		m.Summary.raise(StateIncomplete)
 	default:
 		m.Summary.raise(mirror.StateMirroring)
 	}

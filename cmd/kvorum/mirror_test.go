@@ -97,6 +97,18 @@ func (s site) openTransaction(topic string) *kgo.Client {
 	return client
 }
 
+// joinGroup adds a member that commits nothing to a group, and returns the function that removes the member.
+func (s site) joinGroup(group, topic string) (leave func()) {
+	s.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.address), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(client.Close)
+	s.await(exit.OK, "group describe "+group, "Stable")
+	return client.Close
+}
+
 func TestMirrorMigration(t *testing.T) {
 	t.Parallel()
 	old, next := startSite(t, kvorumtest.Topic{Name: "orders", Partitions: 2}, kvorumtest.Topic{Name: "clicks"}), startSite(t)
@@ -117,7 +129,16 @@ func TestMirrorMigration(t *testing.T) {
 	next.await(exit.OK, "mirror verify legacy", "5 records are identical in 3 partitions")
 	next.expect(exit.Failure, "mirror verify legacy --source "+next.address, "but the source of mirror legacy is cluster")
 	next.expect(exit.Failure, "mirror delete legacy", "still being mirrored")
-	next.expect(exit.Failure, "mirror failover legacy --topics payments", `topic "payments" does not exist in mirror legacy`)
+	next.expect(exit.Failure, "mirror failover legacy --topics payments", `"payments" does not exist`)
+	next.expect(exit.Failure, "topic delete orders --yes", "Promote or fail over the topic first", "`kvorum mirror list`")
+
+	// A selected topic whose name is in use here makes the mirror incomplete.
+	next.expect(exit.OK, "topic create taken")
+	old.expect(exit.OK, "topic create taken")
+	next.expect(exit.OK, "mirror update legacy --topics orders|clicks|taken")
+	next.await(exit.Unhealthy, "mirror status legacy", "State: incomplete", "topic-exists")
+	next.expect(exit.Unhealthy, "mirror verify legacy", "lacks source topics that its pattern selects: taken")
+	next.expect(exit.OK, "mirror update legacy --exclude-topics taken")
 	next.expect(exit.OK, "mirror update legacy --bandwidth 8MiB", "legacy: updated")
 
 	// The source's retention overtakes a paused topic.
@@ -127,10 +148,12 @@ func TestMirrorMigration(t *testing.T) {
 	old.mustProduce("clicks", "123")
 	old.mustProduce("clicks", "4")
 	old.expect(exit.OK, "topic trim clicks --offset 5 --yes")
+	next.expect(exit.Failure, "mirror verify legacy --topics clicks", "no record of mirror legacy could be compared")
 	next.expect(exit.OK, "mirror resume legacy --topics clicks")
 	next.await(exit.Unhealthy, "mirror status legacy", "clicks gap", "kvorum mirror resume legacy --topics clicks --accept-gap")
 	next.expect(exit.Unhealthy, "mirror list", "gap 2 3")
 	next.expect(exit.OK, "mirror status legacy --topics orders")
+	next.expect(exit.Unhealthy, "mirror verify legacy", "no longer copies, such as in clicks-0 from offset 2")
 	next.expect(exit.OK, "mirror resume legacy --accept-gap", "clicks-0 2-4 3")
 	next.await(exit.OK, "mirror verify legacy --topics clicks", "clicks-0 5-5 1 0 0 5 0")
 
@@ -162,6 +185,9 @@ func TestMirrorMigration(t *testing.T) {
 	old.expect(exit.OK, "acl delete --deny User:* --operation write topic:orders")
 	old.mustProduce("orders", "f")
 	next.expect(exit.Unhealthy, "mirror promote legacy --source "+old.address, "2 topics are writable", "in orders-0 from offset 6")
+	next.expect(exit.Unhealthy, "mirror verify legacy", "in orders-0 from offset 6")
+	old.expect(exit.OK, "topic delete clicks --yes")
+	next.expect(exit.Unhealthy, "mirror promote legacy --source "+old.address, "in orders-0 from offset 6")
 	next.expect(exit.OK, "mirror status legacy --partitions", "State: promoted")
 	next.expect(exit.OK, "mirror delete legacy", "legacy: deleted")
 	next.expect(exit.Failure, "mirror status legacy", "mirror legacy does not exist")
@@ -195,6 +221,9 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	east.expect(exit.Unhealthy, "mirror status dr", "orders diverged", "--truncate")
 	east.expect(exit.OK, "mirror resume dr --truncate --dry-run", "orders-0 4-8 5", "billing orders-0 8 4")
 	east.expect(exit.Failure, "mirror resume dr --truncate", "--yes")
+	stop := east.joinGroup("billing", "orders")
+	west.expect(exit.Failure, "mirror reverse dr --yes", "nothing was truncated, because group billing would skip records")
+	stop()
 	west.expect(exit.OK, "mirror reverse dr --yes", "orders-0 4-8 5", "billing orders-0 8 4", "dr: reversed")
 	east.expect(exit.OK, "partitions set-aside list", "orders-0 4-8")
 	east.expect(exit.OK, "group describe billing", "orders 0 4")
@@ -211,6 +240,11 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	}
 	west.await(exit.OK, "mirror verify dr", "7 records are identical")
 	west.expect(exit.OK, "topic consume orders -o :end --read-committed -f %v", "abcwxy")
+
+	// After a second failover, only the cluster that failed over last can become the primary.
+	west.expect(exit.OK, "mirror failover dr")
+	east.expect(exit.Failure, "mirror reverse dr --reverse-name back --yes", "the old source may have the later records")
+	west.expect(exit.OK, "mirror reverse dr --dry-run", "delete the finished mirror dr")
 }
 
 func TestMirrorPromotionSurvivesFaults(t *testing.T) {
@@ -229,6 +263,9 @@ func TestMirrorPromotionSurvivesFaults(t *testing.T) {
 	}
 	old.expect(exit.OK, "acl list topic:orders", "DENY")
 
+	old.expect(exit.OK, "acl create --allow User:* --operation describe cluster") // The first ACL on the cluster denies everything else.
+	next.await(exit.Failure, "mirror promote legacy --deny-writes --dry-run", "needs ALTER on the cluster")
+
 	cluster.Stop(2)
 	next.await(exit.Unhealthy, "mirror status legacy", "clicks unknown 2 - -")
 	next.await(exit.Unhealthy, "mirror failover legacy --timeout 1s", "NOT SEALED", "has no leader", "only 1 of 2 topics")
@@ -243,6 +280,7 @@ func TestMirrorUsageErrors(t *testing.T) {
 		"create m --topics a":                                 "--source or --source-profile",
 		"create m --source h:1":                               "--topics '.*'",
 		"create m --source h:1 --topics (":                    "missing closing )",
+		"create m --source h:1 --topics a{1,2},b":             "separate names with |",
 		"create m --source h --topics a":                      "HOST:PORT",
 		"create m --source h:1 --topics a --source-config=":   "--source-config must not be empty",
 		"create m --source h:1 --topics a --bandwidth plenty": "--bandwidth",

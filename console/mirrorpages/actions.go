@@ -1,6 +1,7 @@
 package mirrorpages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,11 +180,11 @@ func planPromote(v *web.Request, t target) (*web.Plan, error) {
 	p.Note = "The source receives no writes, every record is mirrored, and the group offsets are copied. These checks are repeated when you confirm."
 	p.Warnings = append(p.Warnings, findingWarnings(readiness.Findings)...)
 	p.Do = func(ctx context.Context) error {
-		_, err := cutover.Promote(ctx, v.Cluster, promotion)
+		result, err := cutover.Promote(ctx, v.Cluster, promotion)
 		if notReady, ok := errors.AsType[*cutover.NotReadyError](err); ok {
 			return t.notReady(notReady)
 		}
-		return err
+		return cmp.Or(err, result.CheckWritable(), result.CheckLossless())
 	}
 	return p, nil
 }

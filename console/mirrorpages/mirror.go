@@ -16,7 +16,8 @@ import (
 // mirrorDetails has the fields of `kvorum mirror status -o json`.
 type mirrorDetails struct {
 	*mirrors.Mirror
-	Gaps []mirrors.Gap `json:"gaps"`
+	Problems []mirrors.Problem `json:"problems"`
+	Gaps     []mirrors.Gap     `json:"gaps"`
 }
 
 func loadMirror(v *web.Request) (mirrorDetails, error) {
@@ -24,7 +25,8 @@ func loadMirror(v *web.Request) (mirrorDetails, error) {
 	if err != nil {
 		return mirrorDetails{}, classify(err)
 	}
-	return mirrorDetails{&report.Mirrors[0], report.Gaps}, nil
+	m := &report.Mirrors[0]
+	return mirrorDetails{m, mirrors.Problems(m.Name, m.TopicStatuses), report.Gaps}, nil
 }
 
 func showMirror(v *web.Request, d mirrorDetails) markup.Part {
@@ -34,7 +36,7 @@ func showMirror(v *web.Request, d mirrorDetails) markup.Part {
 		stats = append(stats, widget.StatOf("Age of group offsets", offsetsAge(m.Sync, time.Now().UnixMilli())))
 	}
 	return markup.Parts{
-		stateLine(m.Summary.State), gapWarnings(d.Gaps), widget.Stats(stats...), buttons(v, m, nil), problemsTable(v, m.Name, m.TopicStatuses),
+		stateLine(m.Summary.State), gapWarnings(d.Gaps), widget.Stats(stats...), buttons(v, m, nil), problemsTable(v, m.Name, d.Problems),
 		syncProblems(v, m), topicsTable(v, m), stopsTable(v, m.TopicStatuses), groupsTable(v, m), settingsTable(m),
 	}
 }
@@ -64,19 +66,12 @@ func syncProblems(v *web.Request, m *mirrors.Mirror) (parts markup.Parts) {
 	return parts
 }
 
-// problemsTable renders a row for each unhealthy state of each topic, with the error of the first partition in that state.
-func problemsTable(v *web.Request, name string, topics []mirrors.Topic) markup.Part {
+func problemsTable(v *web.Request, name string, problems []mirrors.Problem) markup.Part {
 	var lines [][]markup.Part
-	for _, t := range topics {
-		seen := map[mirror.State]bool{}
-		for _, p := range t.Partitions {
-			if mirrors.Healthy(p.State) || seen[p.State] {
-				continue
-			}
-			seen[p.State] = true
-			lines = append(lines, []markup.Part{topicLink(name, t.Name), badge(p.State), widget.Grouped(t.Summary.States[p.State]), widget.OrDash(p.Error),
-				widget.Prose(p.State.Remedy(name, t.Name))})
-		}
+	for _, p := range problems {
+		lines = append(lines, []markup.Part{
+			topicLink(name, p.Topic), badge(p.State), widget.Grouped(len(p.Partitions)), widget.OrDash(p.Error), widget.Prose(p.Remedy),
+		})
 	}
 	if len(lines) == 0 {
 		return nil

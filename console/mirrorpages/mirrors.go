@@ -127,6 +127,8 @@ func stateLine(state mirror.State) markup.Part {
 		text = "Records are copied with their offsets. Mirror topics are read-only until they are promoted."
 	case state == mirror.StatePaused:
 		text = "Paused topics are not copied until they are resumed."
+	case state == mirrors.StateIncomplete:
+		text = "Some topics, group offsets or ACLs are not copied. The findings show why."
 	case state == mirror.StateRetrying:
 		text = "Requests are failing, and are retried automatically."
 	case state == mirror.StateSealing, state == mirrors.StateSealed:

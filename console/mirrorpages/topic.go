@@ -37,8 +37,8 @@ func showTopic(v *web.Request, d topicDetails) markup.Part {
 	stats := append([]widget.Stat{widget.StatOf("Mirror", widget.Link(name, "mirrors", name)), widget.StatOf("Topic", widget.Link(d.Name, "topics", d.Name))},
 		summaryStats(d.Summary)...)
 	return markup.Parts{
-		stateLine(d.Summary.State), gapWarnings(d.Gaps), widget.Stats(stats...), buttons(v, d.parent, &d.Topic), problemsTable(v, name, topics),
-		partitionsTable(v, &d.Topic), stopsTable(v, topics),
+		stateLine(d.Summary.State), gapWarnings(d.Gaps), widget.Stats(stats...), buttons(v, d.parent, &d.Topic),
+		problemsTable(v, name, mirrors.Problems(name, topics)), partitionsTable(v, &d.Topic), stopsTable(v, topics),
 	}
 }
 

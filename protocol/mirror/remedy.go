@@ -2,7 +2,7 @@ package mirror
 
 import "fmt"
 
-// Remedy returns what an operator can do about a partition that is stopped, failing, or in a state that this release does not know. The result is a
+// Remedy returns what an operator can do about a partition that is stopped, failing, sealing, or in a state that this release does not know. The result is a
 // sentence without a final period. The commands and the console both show it.
 func (s State) Remedy(mirror, topic string) string {
 	selection := fmt.Sprintf("%s --topics %s", mirror, topic)
@@ -16,6 +16,9 @@ func (s State) Remedy(mirror, topic string) string {
 		return "run `kvorum mirror failover " + selection + "` to retain the old records, and delete the topic here to mirror the new topic"
 	case StateInvalidBatch:
 		return "repair the batch or delete the records up to it at the source, and then run `kvorum mirror resume " + selection + "`"
+	case StateSealing:
+		return "sealing completes on its own; if it does not, check with `kvorum cluster health` that a controller is active and the partition has " +
+			"enough in-sync replicas"
 	case StateRetrying:
 		return "the leader retries automatically; check the source, or replace the credentials with `kvorum mirror update " + mirror + "`"
 	}

@@ -35,7 +35,21 @@ type denial struct {
 	warnings        []string
 }
 
-func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []string) error {
+var errMayNotDeny = errors.New("deny writes at the source: the command's principal at the source needs ALTER on the cluster")
+
+// CheckDenial checks that writes to the topics can be denied at the source, and returns the warnings that a promotion would. It changes nothing.
+func CheckDenial(ctx context.Context, source *admin.Cluster, topics []string) (warnings []string, _ error) {
+	var d denial
+	if err := d.plan(ctx, source, topics); err != nil || len(d.created) == 0 {
+		return nil, err
+	}
+	if allowed, err := source.May(ctx, kmsg.ACLOperationAlter); err == nil && !allowed { // Older brokers cannot tell.
+		return nil, errMayNotDeny
+	}
+	return d.warnings, nil
+}
+
+func (d *denial) plan(ctx context.Context, source *admin.Cluster, topics []string) error {
 	if len(topics) == 0 {
 		return nil
 	}
@@ -49,10 +63,17 @@ func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []str
 		d.warnings = append(d.warnings, fmt.Sprintf("topic %s had no ACL at the source; if the source sets allow.everyone.if.no.acl.found, the new ACL also "+
 			"prevents the mirror and consumers from reading, unless an ACL allows them", topics[i]))
 	}
+	return nil
+}
+
+func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []string) error {
+	if err := d.plan(ctx, source, topics); err != nil {
+		return err
+	}
 	for some := range slices.Chunk(d.created, aclsPerRequest) {
 		switch err := source.CreateACLs(ctx, denyWrites(some...)); {
 		case errors.Is(err, kerr.ClusterAuthorizationFailed): // The response repeats a long message for each ACL.
-			return errors.New("deny writes at the source: the command's principal at the source needs ALTER on the cluster")
+			return errMayNotDeny
 		case err != nil:
 			return fmt.Errorf("deny writes at the source: %w", err)
 		}

@@ -102,11 +102,12 @@ func (k *checker) check(ctx context.Context) (*mirrors.Mirror, *Readiness, error
 	if o.topics, err = k.p.pending(o.mirror); err != nil {
 		return nil, nil, err
 	}
-	return o.mirror, &Readiness{Blockers: append([]Blocker{}, o.blockers(k.p.AllowActiveGroups)...), Findings: o.sync.Status.Findings}, nil
+	return o.mirror, o.readiness(k.p.AllowActiveGroups), nil
 }
 
 // Promote waits until the topics can be promoted without loss, seals them, and waits until they accept writes. If the checks do not pass in time, the
 // error is a *NotReadyError, and the ACLs that this call has created are deleted. The result is never nil, and shows what remains changed after an error.
+// After a success, the caller must call the result's CheckWritable and CheckLossless.
 func Promote(ctx context.Context, c *admin.Cluster, p Promotion) (*Result, error) {
 	result := newResult(p.Mirror)
 	m, err := current(ctx, c, p.Mirror, p.Timeout)
@@ -143,14 +144,10 @@ func Promote(ctx context.Context, c *admin.Cluster, p Promotion) (*Result, error
 	if err := result.awaitSealing(ctx, c, p.Topics, p.Timeout, p.Progress); err != nil {
 		return result, err
 	}
-	for _, name := range result.Topics {
-		if checked.Topic(name) == nil {
-			result.Warnings = append(result.Warnings, fmt.Sprintf("topic %s was added to the mirror after the checks, and may be incomplete", name))
-		}
-	}
 	if p.Source != nil {
 		result.readSourceEnds(ctx, p.Source)
 	}
+	result.compareWith(checked)
 	return result, nil
 }
 
@@ -169,7 +166,7 @@ func (p *Promotion) start(ctx context.Context, c *admin.Cluster, result *Result)
 			return needsOperator(readiness.Blockers), nil
 		}
 		// A failed request is not simply repeated, because the checks are out of date by then.
-		err = seal(ctx, c, m, mirror.Promote, p.Topics)
+		err = mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Promote, Mirror: p.Mirror, Topics: p.Topics})
 		if !permanent(err) {
 			checked = m
 		}

@@ -50,6 +50,8 @@ func (b Blocker) String() string { return b.Subject + ": " + b.Message }
 type Readiness struct {
 	// Blockers is empty if the promotion can start.
 	Blockers []Blocker `json:"blockers"`
+	// Accepted lists the blockers that Promotion.AllowActiveGroups has waived.
+	Accepted []Blocker `json:"accepted,omitempty"`
 	// Findings are the mirror's findings. A finding that prevents the promotion also has a Blocker.
 	Findings []mirror.Finding `json:"findings,omitempty"`
 }
@@ -126,37 +128,49 @@ type observation struct {
 	whole bool
 }
 
+// readiness decides whether the topics can be promoted.
+func (o observation) readiness(allowActiveGroups bool) *Readiness {
+	r := &Readiness{Blockers: []Blocker{}, Findings: o.sync.Status.Findings}
+	for _, b := range o.blockers() {
+		if allowActiveGroups && (b.Kind == BlockedByGroup || b.Kind == BlockedByMissingGroups) {
+			r.Accepted = append(r.Accepted, b)
+		} else {
+			r.Blockers = append(r.Blockers, b)
+		}
+	}
+	return r
+}
+
 // blockers returns the reasons why the topics cannot be promoted.
-func (o observation) blockers(allowActiveGroups bool) []Blocker {
-	blockers := operatorBlockers(o.mirror, o.topics)
+func (o observation) blockers() []Blocker {
+	blockers, subject := operatorBlockers(o.mirror, o.topics), "mirror "+o.mirror.Name
 	names := mirrors.Names(o.topics)
 	selected := func(topic string) bool { _, found := slices.BinarySearch(names, topic); return found }
+	var hidden []Blocker
 	for _, f := range o.sync.Status.Findings {
-		switch f.Kind {
-		case mirror.SourceDeleted, mirror.SourceRecreated:
-			if selected(f.Topic) {
-				blockers = append(blockers, Blocker{BlockedByDeletion, f.Topic, "the source no longer has this topic"})
-			}
-		case mirror.TopicExists, mirror.TopicRejected, mirror.MissingPermission, mirror.LimitExceeded:
-			if f.Topic == "" && !allowActiveGroups {
-				blockers = append(blockers, Blocker{BlockedByMissingGroups, "mirror " + o.mirror.Name, fmt.Sprintf("group offsets may be missing (%s)", f.Kind)})
-			} else if f.Topic != "" && o.whole && o.mirror.Topic(f.Topic) == nil {
-				blockers = append(blockers, Blocker{BlockedByMissingTopic, f.Topic, fmt.Sprintf("is not mirrored (%s)", f.Kind)})
-			}
+		switch {
+		case (f.Kind == mirror.SourceDeleted || f.Kind == mirror.SourceRecreated) && selected(f.Topic):
+			blockers = append(blockers, Blocker{BlockedByDeletion, f.Topic, "the source no longer has this topic"})
+		case o.whole && o.mirror.Lacks(f):
+			blockers = append(blockers, Blocker{BlockedByMissingTopic, f.Topic, fmt.Sprintf("is not mirrored (%s)", f.Kind)})
+		case (f.Kind == mirror.MissingPermission || f.Kind == mirror.LimitExceeded) && f.Topic == "":
+			hidden = append(hidden, Blocker{BlockedByMissingGroups, subject, fmt.Sprintf("may be incomplete (%s)", f.Kind)})
 		}
 	}
 	if len(blockers) > 0 {
-		return blockers
+		return append(blockers, hidden...)
 	}
 	if failure := o.sync.Status.Error; failure != "" {
-		return []Blocker{{BlockedByError, "mirror " + o.mirror.Name, "the synchronization failed: " + failure}}
+		return append(hidden, Blocker{BlockedByError, subject, "the synchronization failed: " + failure})
 	}
+	blockers = hidden
 	earlier, latest := indexEnds(o.earlier), indexEnds(o.sync.Ends)
 	for _, t := range o.topics {
 		blockers = append(blockers, topicBlockers(t, earlier[t.Name], latest[t.Name])...)
 	}
 	for _, g := range o.sync.Status.Groups {
-		if kind, message := groupBlocker(g, allowActiveGroups); kind != "" && slices.ContainsFunc(g.Topics, selected) {
+		// A group that could not be read may have offsets in any topic.
+		if kind, message := groupBlocker(g); kind != "" && (g.Unread || slices.ContainsFunc(g.Topics, selected)) {
 			blockers = append(blockers, Blocker{kind, "group " + g.Name, message})
 		}
 	}
@@ -193,9 +207,8 @@ func topicBlockers(t mirrors.Topic, earlier, latest map[kafka.PartitionID]mirror
 }
 
 // groupBlocker returns an empty kind if a group does not prevent a promotion.
-func groupBlocker(g mirror.Group, allowActive bool) (BlockerKind, string) {
+func groupBlocker(g mirror.Group) (BlockerKind, string) {
 	switch {
-	case allowActive && (g.Active || g.Skipped != ""):
 	case g.Active:
 		return BlockedByGroup, "has members at the source"
 	case g.Skipped != "":

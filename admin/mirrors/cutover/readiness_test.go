@@ -21,7 +21,7 @@ func ready() observation {
 }
 
 func TestEachConditionBlocksAPromotion(t *testing.T) {
-	if blockers := ready().blockers(false); len(blockers) > 0 {
+	if blockers := ready().blockers(); len(blockers) > 0 {
 		t.Fatalf("a caught-up mirror is blocked by %v", blockers)
 	}
 	type o = *observation
@@ -43,7 +43,7 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		}, BlockedByMissingTopic, "clicks: is not mirrored", false},
 		{func(o o) {
 			o.sync.Status.Findings = []mirror.Finding{{Kind: mirror.MissingPermission}, {Kind: mirror.TopicExists, Topic: "clicks"}}
-		}, BlockedByMissingGroups, "group offsets may be missing", true},
+		}, BlockedByMissingGroups, "may be incomplete", true},
 		{func(o o) { o.sync.Status.Error = "timed out" }, BlockedByError, "timed out", false},
 		{func(o o) { o.topics[0].Partitions[0].State = mirrors.StateUnknown }, BlockedByError, "state unknown", false},
 		{func(o o) { o.topics[0].Partitions[0].State = mirror.StateVerifying }, BlockedByError, "state verifying", false},
@@ -58,13 +58,16 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		{func(o o) { o.sync.Status.Groups[0].Clamped = 2 }, BlockedByGroupOffsets, "2 of its offsets", false},
 		{func(o o) { o.sync.Status.Groups[0].Active = true }, BlockedByGroup, "group billing: has members", true},
 		{func(o o) { o.sync.Status.Groups[0].Skipped = "it has members here" }, BlockedByGroup, "it has members here", true},
+		{func(o o) {
+			o.sync.Status.Groups[0] = mirror.Group{Name: "billing", Skipped: "no coordinator", Unread: true}
+		}, BlockedByGroup, "group billing: its offsets were not copied", true},
 	} {
 		changed := ready()
 		c.change(&changed)
-		if got := changed.blockers(false); len(got) != 1 || got[0].Kind != c.kind || !strings.Contains(got[0].String(), c.text) {
+		if got := changed.readiness(false).Blockers; len(got) != 1 || got[0].Kind != c.kind || !strings.Contains(got[0].String(), c.text) {
 			t.Errorf("got %+v, want one blocker of kind %s with %q", got, c.kind, c.text)
 		}
-		if got := changed.blockers(true); (len(got) == 0) != c.waived {
+		if got := changed.readiness(true); (len(got.Blockers) == 0) != c.waived || len(got.Blockers)+len(got.Accepted) != 1 {
 			t.Errorf("%q with active groups allowed: got %v", c.text, got)
 		}
 	}

@@ -35,6 +35,9 @@ func (p Progress) retrying(ctx context.Context, err error) {
 // permanent reports whether a retry cannot succeed. All other errors may be caused by the loss of a broker or a controller.
 func permanent(err error) bool {
 	if rejection, ok := errors.AsType[*kerr.Error](err); ok {
+		if rejection == kerr.UnknownTopicOrPartition { // The active controller, unlike a broker, knows all topics.
+			return true
+		}
 		return !rejection.Retriable && rejection != kerr.UnknownServerError && rejection != kerr.BrokerNotAvailable
 	}
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, mirrors.ErrNotFound) || errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed

@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,7 @@ type Reversed struct {
 	Lowered []LoweredOffset `json:"lowered_offsets"`
 	// Status summarizes the reverse mirror. It is nil if the reversal did not get that far.
 	Status *mirrors.Summary `json:"status"`
-	// Complete is true if the standby's partitions have all been compared with the primary, and none of them is stopped or failing.
+	// Complete is true if the standby's partitions have all been compared with the primary, and the reverse mirror is healthy.
 	Complete bool `json:"complete"`
 }
 
@@ -34,10 +35,8 @@ func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Ra
 		return result, fmt.Errorf("prepare mirror %s on the old source: %w", r.Name, err)
 	}
 	promoted, err := Promote(ctx, r.Primary, r.promotion())
-	if plan.Blockers = promoted.Blockers; err == nil && len(promoted.Writable) < len(promoted.Topics) {
-		err = fmt.Errorf("some partitions of mirror %s are not sealed yet", r.Mirror)
-	}
-	if err != nil {
+	plan.Blockers, plan.Accepted = promoted.Blockers, promoted.Accepted
+	if err := cmp.Or(err, promoted.CheckWritable()); err != nil {
 		return result, fmt.Errorf("%w; %w", err, ErrStandbyReadOnly)
 	}
 	if err := allowWrites(ctx, r.Standby, plan.Denied); err != nil {
@@ -76,7 +75,8 @@ func (r *Reversal) adopt(ctx context.Context, plan *ReversePlan) error {
 	}
 	if plan.Create {
 		changes = append(changes, mirror.Change{
-			Action: mirror.Create, Settings: &plan.settings, Credentials: r.Credentials, SourceClusterID: plan.primaryID, Paused: true,
+			Action: mirror.Create, Settings: &plan.settings, Credentials: r.Credentials, SourceClusterID: plan.primaryID, ReversalOf: plan.reversalOf,
+			Paused: true,
 		})
 	}
 	for some := range slices.Chunk(plan.sources, mirror.MaxReported) {
@@ -104,7 +104,8 @@ func (r *Reversal) awaitComparison(ctx context.Context, truncated *mirrors.Mirro
 			}
 		}
 		r.Progress.report(fmt.Sprintf("compared %d of %d partitions", m.Summary.Partitions-waiting, m.Summary.Partitions))
-		return waiting == 0 && (m.Sync != nil || m.Ended)
+		// Only a completed synchronization shows whether the mirror has all topics.
+		return waiting == 0 && (m.Ended || m.Sync != nil && (m.Sync.SucceededMs > 0 || m.Sync.Error != ""))
 	})
 }
 

@@ -58,9 +58,10 @@ type ReversePlan struct {
 	// Diverged lists the records that only the standby has. Before the reversal, it is derived from the stop points.
 	Diverged []Range `json:"diverged"`
 
-	settings  mirror.Settings
-	primaryID string
-	sources   []mirror.SourceTopic
+	settings   mirror.Settings
+	primaryID  string
+	reversalOf int64
+	sources    []mirror.SourceTopic
 }
 
 // Plan checks a reversal. It changes neither cluster, except that the check of a planned swap copies the group offsets.
@@ -69,11 +70,11 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	reverse, err := mirrors.Get(ctx, r.Standby, r.Name)
+	atStandby, err := mirrors.Describe(ctx, r.Standby, "")
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		return nil, fmt.Errorf("cannot reverse mirror %s, because its source runs Apache Kafka or an earlier release of kvorum", r.Mirror)
-	case err != nil && !errors.Is(err, mirrors.ErrNotFound):
+	case err != nil:
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
 	primary, err := conn.Of(r.Primary).Metadata(ctx)
@@ -84,7 +85,7 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
-	plan, err := planReversal(r.Name, m, reverse, primary, standby)
+	plan, err := planReversal(r.Name, m, atStandby.Mirrors, primary, standby)
 	if err != nil {
 		return nil, err
 	}
@@ -118,32 +119,28 @@ func (r *Reversal) promotion() Promotion {
 	return Promotion{Mirror: r.Mirror, AllowActiveGroups: r.AllowActiveGroups, Timeout: r.Timeout, Progress: r.Progress}
 }
 
-// planReversal decides the steps. reverse is the standby's mirror with the given name, or nil.
-func planReversal(name string, m, reverse *mirrors.Mirror, primary, standby kadm.Metadata) (*ReversePlan, error) {
+// planReversal decides the steps. atStandby lists the standby's mirrors.
+func planReversal(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, primary, standby kadm.Metadata) (*ReversePlan, error) {
+	reverse, err := findReverse(name, m, atStandby, primary.Cluster)
+	if err != nil {
+		return nil, err
+	}
 	plan := &ReversePlan{
 		Mirror: m.Name, ReverseMirror: name, Create: reverse == nil, Adopt: []string{}, Diverged: []Range{},
-		Promote: mirrors.Names(inPhase(m.TopicStatuses, mirror.Mirroring)), settings: m.Settings, primaryID: primary.Cluster,
+		Promote: mirrors.Names(inPhase(m.TopicStatuses, mirror.Mirroring)), settings: m.Settings, primaryID: primary.Cluster, reversalOf: m.CreatedMs,
 	}
 	plan.settings.Source, plan.settings.ReplicationFactor = nil, 0 // The standby may have fewer brokers.
 	for _, b := range primary.Brokers[:min(len(primary.Brokers), conn.NodeConcurrency)] {
 		plan.settings.Source = append(plan.settings.Source, kafka.HostPort(b.Host, uint16(b.Port)))
 	}
-	if reverse != nil {
-		promoted := len(inPhase(reverse.TopicStatuses, mirror.Promoted))
-		switch finished := promoted == len(reverse.TopicStatuses) && (promoted > 0 || reverse.Ended); {
-		case reverse.SourceClusterID != primary.Cluster:
-			return nil, fmt.Errorf("%w: the old source has a mirror %s of another cluster", ErrNameInUse, name)
-		case finished && len(plan.Promote) == 0 && reverse.CreatedMs > m.CreatedMs:
-			return nil, fmt.Errorf("the old source has since promoted its own mirror %s of this cluster, so it has the later records: run the command "+
-				"against that cluster, or delete its mirror first", name)
-		case finished:
-			plan.Replace, plan.Create, reverse = true, true, nil
-		case m.Paused && !reverse.Paused && len(plan.Promote) > 0:
-			return nil, fmt.Errorf("a swap in the other direction was interrupted: repeat it against the other cluster, or undo it with a "+
-				"failover of mirror %s on this cluster", m.Name)
-		case len(inPhase(reverse.TopicStatuses, mirror.Mirroring)) < len(reverse.TopicStatuses):
-			return nil, fmt.Errorf("mirror %s on the old source is partly promoted: complete its promotion or failover first", name)
-		}
+	switch {
+	case reverse == nil:
+	case finished(reverse):
+		plan.Replace, plan.Create, reverse = true, true, nil
+	case len(inPhase(reverse.TopicStatuses, mirror.Mirroring)) < len(reverse.TopicStatuses):
+		return nil, fmt.Errorf("mirror %s on the old source is partly promoted: complete its promotion or failover first", name)
+	default:
+		plan.Diverged = Diverged(reverse.TopicStatuses)
 	}
 	for _, t := range m.TopicStatuses {
 		here, there := primary.Topics[t.Name], standby.Topics[t.Name]
@@ -181,13 +178,6 @@ func (r *Reversal) preflight(ctx context.Context, plan *ReversePlan) error {
 
 // predictDivergence lists the standby's records beyond the stop points. Topics that an earlier attempt has adopted report their own divergence.
 func (r *Reversal) predictDivergence(ctx context.Context, plan *ReversePlan, m *mirrors.Mirror, standby kadm.TopicDetails) error {
-	if !plan.Create {
-		reverse, err := mirrors.Get(ctx, r.Standby, r.Name)
-		if err != nil {
-			return err
-		}
-		plan.Diverged = Diverged(reverse.TopicStatuses)
-	}
 	if len(plan.Adopt) == 0 {
 		return nil
 	}

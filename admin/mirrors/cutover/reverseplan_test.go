@@ -29,28 +29,49 @@ func clusterWith(id string, partitions int32) kadm.Metadata {
 
 func TestReversalContinuesFromAnyState(t *testing.T) {
 	const mirroring, promoted = mirror.Mirroring, mirror.Promoted
-	paused := mirrorOf("east", 5, mirroring)
-	paused.Paused = true
+	// The creation times of east's mirrors contradict their order, as they do if east's clock is wrong.
+	forward := func(phases ...mirror.Phase) *mirrors.Mirror {
+		m := mirrorOf("east", 5, phases...)
+		m.ReversalOf = 9
+		return m
+	}
+	earlier := func(phases ...mirror.Phase) *mirrors.Mirror { return mirrorOf("west", 9, phases...) }
+	later := func(name string, phases ...mirror.Phase) *mirrors.Mirror {
+		m := mirrorOf("west", 1, phases...)
+		m.Name, m.ReversalOf = name, 5
+		return m
+	}
+	undone := forward(promoted)
+	undone.Paused = true
 	for _, c := range []struct {
 		name              string
 		forward, reverse  *mirrors.Mirror
 		standbyPartitions int32
 		want              string
 	}{
-		{"after a failover", mirrorOf("east", 5, promoted), nil, 2, "replace=false create=true adopt=[t0] promote=[]"},
-		{"a planned swap", mirrorOf("east", 5, mirroring), nil, 1, "replace=false create=true adopt=[t0] promote=[t0]"},
-		{"a topic that the standby lacks", mirrorOf("east", 5, promoted, promoted), nil, 2, "adopt=[t0] "},
-		{"interrupted after the creation", mirrorOf("east", 5, mirroring), mirrorOf("west", 6), 2, "replace=false create=false adopt=[t0] promote=[t0]"},
-		{"interrupted after the adoption", mirrorOf("east", 5, mirroring), mirrorOf("west", 6, mirroring), 2, "create=false adopt=[] promote=[t0]"},
-		{"a swap back", mirrorOf("east", 5, mirroring), mirrorOf("west", 4, promoted), 2, "replace=true create=true adopt=[t0] promote=[t0]"},
-		{"after a second failover", mirrorOf("east", 5, promoted), mirrorOf("west", 4, promoted), 2, "replace=true create=true adopt=[t0] promote=[]"},
-		{"the wrong direction", mirrorOf("east", 5, promoted), mirrorOf("west", 6, promoted), 2, "it has the later records"},
-		{"the wrong side of an interrupted swap", paused, mirrorOf("west", 4, mirroring), 2, "in the other direction"},
-		{"another mirror with the name", mirrorOf("east", 5, promoted), mirrorOf("north", 6), 2, "name is in use"},
-		{"a partly promoted reverse mirror", mirrorOf("east", 5, promoted), mirrorOf("west", 6, promoted, mirroring), 2, "partly promoted"},
-		{"more partitions on the standby", mirrorOf("east", 5, promoted), nil, 3, "add the missing partitions"},
+		{"after a failover", forward(promoted), nil, 2, "replace=false create=true adopt=[t0] promote=[]"},
+		{"a planned swap", forward(mirroring), nil, 1, "replace=false create=true adopt=[t0] promote=[t0]"},
+		{"a topic that the standby lacks", forward(promoted, promoted), nil, 2, "adopt=[t0] "},
+		{"interrupted after the creation", forward(mirroring), later("dr"), 2, "replace=false create=false adopt=[t0] promote=[t0]"},
+		{"interrupted after the adoption", forward(mirroring), later("dr", mirroring), 2, "create=false adopt=[] promote=[t0]"},
+		{"repeated with another name", forward(mirroring), later("back", mirroring), 2, "already has the reverse mirror back"},
+		{"repeated after an undo", forward(mirroring), later("dr", promoted), 2, "replace=true create=true adopt=[t0] promote=[t0]"},
+		{"a swap back", forward(mirroring), earlier(promoted), 2, "replace=true create=true adopt=[t0] promote=[t0]"},
+		{"after a second failover", forward(promoted), earlier(promoted), 2, "replace=true create=true adopt=[t0] promote=[]"},
+		{"the wrong direction", forward(promoted), later("dr", promoted), 2, "may have the later records"},
+		{"the wrong direction with another name", forward(promoted), later("back", promoted), 2, "delete mirror back"},
+		{"a failover that only undid a swap", undone, earlier(promoted), 2, "may have the later records"},
+		{"the wrong side of an interrupted swap", forward(mirroring), earlier(mirroring), 2, "in the other direction"},
+		{"a mirror of another cluster with the name", forward(promoted), mirrorOf("north", 6), 2, "name is in use"},
+		{"an unrelated mirror of the primary with the name", forward(promoted), mirrorOf("west", 6), 2, "name is in use"},
+		{"a partly promoted reverse mirror", forward(mirroring), later("dr", promoted, mirroring), 2, "partly promoted"},
+		{"more partitions on the standby", forward(promoted), nil, 3, "add the missing partitions"},
 	} {
-		plan, err := planReversal("dr", c.forward, c.reverse, clusterWith("west", 2), clusterWith("east", c.standbyPartitions))
+		var atStandby []mirrors.Mirror
+		if c.reverse != nil {
+			atStandby = append(atStandby, *c.reverse)
+		}
+		plan, err := planReversal("dr", c.forward, atStandby, clusterWith("west", 2), clusterWith("east", c.standbyPartitions))
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprintf("replace=%t create=%t adopt=%v promote=%v", plan.Replace, plan.Create, plan.Adopt, plan.Promote)

@@ -5,11 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"kvorum/admin"
-	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -40,6 +36,10 @@ type SealedPartition struct {
 	// Unmirrored is the number of offsets that the source is known to have beyond the stop point, or -1 if the source's end offset is unknown. Unless
 	// Result.SourceChecked is set, it is a lower bound.
 	Unmirrored int64 `json:"unmirrored"`
+	// Failover is true if the partition was failed over.
+	Failover bool `json:"failover,omitempty"`
+	// Unchecked is true if the mirror created the partition after the checks of the promotion.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 func newResult(name string) *Result {
@@ -50,10 +50,8 @@ func newResult(name string) *Result {
 // the timeout, the result shows them, and their leaders continue on their own.
 func Failover(ctx context.Context, c *admin.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
 	done, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
-		m, err := mirrors.Get(ctx, c, name)
-		if err == nil {
-			err = seal(ctx, c, m, mirror.Failover, names)
-		}
+		// Only the controller validates the names. Brokers do not describe an entry that they cannot decode, and a failover is the remedy for it.
+		err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Failover, Mirror: name, Topics: names})
 		progress.retrying(ctx, err)
 		return true, err
 	})
@@ -62,23 +60,6 @@ func Failover(ctx context.Context, c *admin.Cluster, name string, names []string
 	}
 	result := newResult(name)
 	return result, result.awaitSealing(ctx, c, names, timeout, progress)
-}
-
-// seal asks the controller to start the sealing, unless it has already started.
-func seal(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, action mirror.Action, names []string) error {
-	topics, err := m.Select(names)
-	if err != nil {
-		return err
-	}
-	pending := mirrors.Names(inPhase(topics, mirror.Mirroring))
-	switch change := (mirror.Change{Action: action, Mirror: m.Name}); {
-	case len(names) == 0 && (!m.Ended || len(pending) > 0):
-		return mirrors.Alter(ctx, c, change)
-	case len(pending) > 0:
-		change.Topics = pending
-		return mirrors.Alter(ctx, c, change)
-	}
-	return nil
 }
 
 // awaitSealing waits until all brokers that respond have promoted the topics, and records the stop points.
@@ -110,7 +91,7 @@ func (r *Result) record(topics []mirrors.Topic) (sealed int) {
 			r.Writable = append(r.Writable, t.Name)
 		}
 		for _, p := range t.Partitions {
-			outcome := SealedPartition{Topic: t.Name, Partition: p.Partition, Stop: p.Stop, Unmirrored: -1}
+			outcome := SealedPartition{Topic: t.Name, Partition: p.Partition, Stop: p.Stop, Unmirrored: -1, Failover: t.Failover}
 			switch {
 			case p.Stop != nil:
 				if sealed++; p.Stop.SourceEndOffset >= 0 {
@@ -129,25 +110,4 @@ func (r *Result) record(topics []mirrors.Topic) (sealed int) {
 		}
 	}
 	return sealed
-}
-
-// readSourceEnds finds the records that reached the source after the checks. The promotion has happened by now, so a failure is only a warning.
-func (r *Result) readSourceEnds(ctx context.Context, source *admin.Cluster) {
-	var sealed kadm.TopicsSet
-	for _, p := range r.Partitions {
-		if p.Stop != nil {
-			sealed.Add(p.Topic, int32(p.Partition))
-		}
-	}
-	ends, err := offsets.List(ctx, conn.Of(source), sealed, offsets.LatestTimestamp)
-	if err != nil {
-		r.Warnings = append(r.Warnings, "cannot check the source for records beyond the stop points: "+err.Error())
-		return
-	}
-	r.SourceChecked = true
-	for i, p := range r.Partitions {
-		if end, ok := ends[p.Topic][int32(p.Partition)]; ok {
-			r.Partitions[i].Unmirrored = max(0, end-int64(p.Stop.EndOffset))
-		}
-	}
 }

@@ -89,7 +89,8 @@ type LoweredOffset struct {
 }
 
 // Truncate sets aside and removes the ranges that Diverged has returned. It lowers the committed offsets that lie beyond a truncation, because their
-// groups would skip the records that replace the removed records. If dryRun is set, it only validates the change and lists those offsets.
+// groups would skip the records that replace the removed records. It truncates nothing if it cannot lower an offset. If dryRun is set, it only
+// validates the change and lists those offsets.
 func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
 	if len(diverged) == 0 {
 		return nil, nil
@@ -102,8 +103,19 @@ func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Ran
 	if err := truncate(true); err != nil {
 		return nil, err
 	}
-	// A repeated command no longer finds a divergence, so the offsets are lowered first. The second pass finds what was committed in between.
-	lowered, err := lowerOffsets(ctx, conn.Of(c), diverged, dryRun)
+	// A repeated command no longer finds a divergence, so the offsets are lowered first. The last pass finds what was committed in between.
+	lower := func(dryRun bool) ([]LoweredOffset, error) {
+		lowered, err := lowerOffsets(ctx, conn.Of(c), diverged, dryRun)
+		if i := slices.IndexFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }); i >= 0 {
+			return lowered, fmt.Errorf("nothing was truncated, because group %s would skip records, and its offset cannot be lowered: %s",
+				lowered[i].Group, lowered[i].Error)
+		}
+		return lowered, err
+	}
+	lowered, err := lower(true)
+	if err == nil && !dryRun {
+		lowered, err = lower(false)
+	}
 	if err != nil || dryRun {
 		return lowered, err
 	}
@@ -114,8 +126,10 @@ func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Ran
 	if err != nil {
 		return lowered, fmt.Errorf("the partitions are truncated, but their group offsets could not be checked again: %w", err)
 	}
-	return append(slices.DeleteFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }), later...), nil
+	return append(lowered, later...), nil
 }
+
+var errHasMembers = errors.New("the group has members, which must be stopped first")
 
 func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRun bool) (all []LoweredOffset, _ error) {
 	ctx, cancel := c.Within(ctx)
@@ -137,14 +151,16 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 				commit.Add(kadm.Offset{Topic: r.Topic, Partition: o.Partition, At: int64(r.StartOffset), LeaderEpoch: -1, Metadata: o.Metadata})
 			}
 		}
-		if len(lowered) > 0 && !dryRun {
-			err := c.Admin.CommitAllOffsets(ctx, group, commit)
-			if errors.Is(err, kerr.UnknownMemberID) {
-				err = errors.New("the group has members; stop them, and then reset its offsets")
+		var failed error
+		if state := groups[group].State; state != "Empty" && state != "Dead" {
+			failed = errHasMembers
+		} else if len(lowered) > 0 && !dryRun {
+			if failed = c.Admin.CommitAllOffsets(ctx, group, commit); errors.Is(failed, kerr.UnknownMemberID) {
+				failed = errHasMembers
 			}
-			for i := 0; err != nil && i < len(lowered); i++ {
-				lowered[i].Error = err.Error()
-			}
+		}
+		for i := 0; failed != nil && i < len(lowered); i++ {
+			lowered[i].Error = failed.Error()
 		}
 		all = append(all, lowered...)
 	}

@@ -54,6 +54,8 @@ type Partition struct {
 	StartOffset kafka.Offset `json:"start_offset"`
 	EndOffset   kafka.Offset `json:"end_offset"`
 	Counts
+	// Final is true if the partition is sealed or stopped, so that its unmirrored offsets are missing rather than delayed.
+	Final           bool        `json:"final"`
 	FirstDifference *Difference `json:"first_difference,omitempty"`
 	// Error is why the comparison is incomplete, or empty.
 	Error string `json:"error,omitempty"`
@@ -130,8 +132,9 @@ func Run(ctx context.Context, destination, source *admin.Cluster, topics []mirro
 	results, topicOf := []Partition{}, map[string]*mirrors.Topic{}
 	for i, t := range topics {
 		topicOf[t.Name] = &topics[i]
-		for id := range max(len(t.Partitions), len(from.topics[t.Name].Partitions)) {
-			if id >= len(t.Partitions) || t.Phase != mirror.Promoted || t.Partitions[id].Stop != nil { // Others were added after the promotion.
+		atSource := len(from.topics[t.Name].Partitions)
+		for id := range max(len(t.Partitions), atSource) {
+			if id < atSource || t.Phase != mirror.Promoted || t.Partitions[id].Stop != nil { // Others were added here after the promotion.
 				results = append(results, Partition{Topic: t.Name, Partition: kafka.PartitionID(id)})
 			}
 		}
@@ -179,9 +182,13 @@ func (p *Partition) compare(ctx context.Context, from, to *side, t *mirrors.Topi
 	if err != nil {
 		return fmt.Errorf("read the destination's end offset: %w", err)
 	}
-	if stop := t.Partitions[p.Partition].Stop; stop != nil {
-		mirrored = min(mirrored, stop.EndOffset)
-	} else if t.Phase == mirror.Sealing {
+	status := t.Partitions[p.Partition]
+	switch p.Final = t.Phase != mirror.Mirroring || status.State.Stopped(); {
+	case status.Stop != nil:
+		mirrored = min(mirrored, status.Stop.EndOffset)
+	case t.Phase == mirror.Promoted: // Both clusters have added the partition since the promotion.
+		mirrored = 0
+	case t.Phase == mirror.Sealing:
 		return errors.New("the partition is being sealed; repeat the command when it has a stop point")
 	}
 	sourceEnd, err := source.offset(ctx, offsets.LatestTimestamp)

@@ -45,6 +45,7 @@ var remedies = []struct {
 	{kerr.PolicyViolation, "delete records", "a topic can be trimmed only if its cleanup.policy includes delete; for a compacted topic, produce tombstones"},
 	{kerr.PolicyViolation, `guardrail "`, "comply with the guardrail, or ask the cluster's operator to change it with `kvorum guardrail set`"},
 	{kerr.ResourceNotFound, "guardrail", "list the guardrails with `kvorum guardrail list`"},
+	{kerr.PolicyViolation, " mirror ", "`kvorum mirror list` shows the mirrors"},
 	{kerr.PolicyViolation, "", "a policy or limit of the cluster rejects the change: ask the cluster's operator"},
 	{kerr.TopicDeletionDisabled, "", "set delete.topic.enable=true on the controllers and brokers"},
 	{kerr.ReassignmentInProgress, "", "wait with `kvorum partitions wait`, or cancel with `kvorum partitions cancel`"},

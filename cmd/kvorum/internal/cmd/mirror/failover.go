@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,14 +40,14 @@ func failoverCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"The command asks for confirmation on a terminal. --yes skips the prompt.",
 		Example: "  kvorum mirror failover dr --dry-run\n  kvorum mirror failover dr --yes -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.timeout.check(); err != nil {
+			if err := cmp.Or(f.timeout.check(), f.selected.check(cmd)); err != nil {
 				return err
 			}
+			if !f.dryRun {
+				return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c, args[0]) })
+			}
 			return f.selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
-				if f.dryRun {
-					return f.preview(ctx, cmd, c, m.Name, topics)
-				}
-				return f.run(ctx, cmd, c, m.Name)
+				return f.preview(ctx, cmd, c, m.Name, topics)
 			})
 		},
 	}
@@ -139,9 +140,8 @@ func sealedRows(r *cutover.Result, title string) [][][]string {
 
 // reportWritable prints the last line of a promotion or a failover, or fails if a topic is not writable yet.
 func reportWritable(cmd *cobra.Command, out *output.Printer, r *cutover.Result, did string) error {
-	if len(r.Writable) < len(r.Topics) {
-		return exit.UnhealthyError(fmt.Sprintf("only %d of %d topics are writable so far; the brokers continue to seal the others, so repeat the command "+
-			"or run `kvorum mirror status %s`", len(r.Writable), len(r.Topics), r.Mirror))
+	if err := r.CheckWritable(); err != nil {
+		return exit.UnhealthyError(fmt.Sprintf("%v; repeat the command or run `kvorum mirror status %s`", err, r.Mirror))
 	}
 	if out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "\n%s: %s; %s writable\n", r.Mirror, did, output.CountWithVerb(len(r.Topics), "topic"))

@@ -43,6 +43,8 @@ func blockerHint(name string, b cutover.Blocker) string {
 		return fmt.Sprintf("run `kvorum mirror failover %s --topics %s`", name, b.Subject)
 	case cutover.BlockedByMissingTopic:
 		return fmt.Sprintf("resolve the finding, or run `kvorum mirror update %s --exclude-topics PATTERN`", name)
+	case cutover.BlockedByGroupOffsets:
+		return "if this lasts without lag, reset the group's offsets at the source"
 	case cutover.BlockedByGroup, cutover.BlockedByMissingGroups:
 		return "--allow-active-groups accepts this"
 	}

@@ -93,6 +93,15 @@ func (f *promoteFlags) preview(ctx context.Context, cmd *cobra.Command, c *admin
 		return err
 	}
 	names := mirrors.Names(slices.DeleteFunc(topics, func(t mirrors.Topic) bool { return t.Phase != mirror.Mirroring }))
+	if f.denyWrites {
+		warnings, err := cutover.CheckDenial(ctx, p.Source, names)
+		if err != nil {
+			return err
+		}
+		for _, warning := range warnings {
+			warnf(cmd, "%s", warning)
+		}
+	}
 	if err := f.out.PrintTables(cmd, promotionPreview{p.Mirror, true, names, *readiness}, readinessRows(p.Mirror, *readiness)...); err != nil {
 		return err
 	}
@@ -134,10 +143,8 @@ func (f *promoteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if err := reportWritable(cmd, &f.out, result, "promoted"); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(result.Partitions, func(p cutover.SealedPartition) bool { return p.Unmirrored > 0 }); i >= 0 {
-		late := result.Partitions[i]
-		return exit.UnhealthyError(fmt.Sprintf("the topics are promoted, but the source has records that were not mirrored, such as in %s from offset %d: "+
-			"stop its producers, and produce those records here", output.PartitionName(late.Topic, int32(late.Partition)), late.Stop.EndOffset))
+	if err := result.CheckLossless(); err != nil {
+		return exit.UnhealthyError(err.Error())
 	}
 	if !result.SourceChecked && f.out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "To check the source for later writes, run `kvorum mirror verify %s`.\n", p.Mirror)
@@ -149,12 +156,18 @@ func (f *promoteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 const maxBlockerRows = 20
 
 func readinessRows(name string, r cutover.Readiness) [][][]string {
-	rows := [][]string{{"NOT READY", "REASON"}}
-	for _, b := range r.Blockers[:min(len(r.Blockers), maxBlockerRows)] {
-		rows = append(rows, []string{b.Subject, strings.TrimSuffix(b.Message+"; "+blockerHint(name, b), "; ")})
+	withHint := func(b cutover.Blocker) string { return strings.TrimSuffix(b.Message+"; "+blockerHint(name, b), "; ") }
+	plain := func(b cutover.Blocker) string { return b.Message }
+	return [][][]string{findingRows(r.Findings), blockerRows("ACCEPTED", r.Accepted, plain), blockerRows("NOT READY", r.Blockers, withHint)}
+}
+
+func blockerRows(title string, blockers []cutover.Blocker, reason func(cutover.Blocker) string) [][]string {
+	rows := [][]string{{title, "REASON"}}
+	for _, b := range blockers[:min(len(blockers), maxBlockerRows)] {
+		rows = append(rows, []string{b.Subject, reason(b)})
 	}
-	if omitted := len(r.Blockers) - maxBlockerRows; omitted > 0 {
+	if omitted := len(blockers) - maxBlockerRows; omitted > 0 {
 		rows = append(rows, []string{fmt.Sprintf("and %d more", omitted), "-o json lists all"})
 	}
-	return [][][]string{findingRows(r.Findings), rowsOrNone(rows)}
+	return rowsOrNone(rows)
 }

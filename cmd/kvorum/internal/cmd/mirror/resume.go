@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,8 @@ func resumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"--accept-gap skips the records that the source deleted before they were mirrored.\n\n" +
 			"--truncate removes the records that the source no longer has, for example after an unclean leader\n" +
 			"election. Brokers retain them for `kvorum partitions set-aside`. Group offsets on this cluster that\n" +
-			"lie beyond the truncation are lowered to it. Without a terminal, --truncate requires --yes.\n\n" +
+			"lie beyond the truncation are lowered to it, so stop their consumers first. Without a terminal,\n" +
+			"--truncate requires --yes.\n\n" +
 			"--accept-configs applies the source's config changes that delete records, such as shorter retention.",
 		Example: "  kvorum mirror resume legacy\n  kvorum mirror resume legacy --topics clicks --accept-gap\n" +
 			"  kvorum mirror resume legacy --topics orders --truncate --dry-run\n  kvorum mirror resume legacy --accept-configs",
@@ -80,7 +82,7 @@ func (f *resumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	}
 	err = output.ReportEach(cmd, f.dryRun, "resume", "resumed", f.selected.names(m.Name), f.execute(ctx, c, m.Name, &r))
 	output.RecordDetails(cmd, r)
-	return errors.Join(err, table.PrintTables(cmd, nil, loweredRows(r.Lowered)), checkLowered(r.Lowered))
+	return errors.Join(cmp.Or(err, checkLowered(r.Lowered)), table.PrintTables(cmd, nil, loweredRows(r.Lowered)))
 }
 
 // plan returns what the flags accept, and warns of flags that have no effect and of partitions that need a flag.
@@ -167,7 +169,8 @@ func loweredRows(lowered []cutover.LoweredOffset) [][]string {
 
 func checkLowered(lowered []cutover.LoweredOffset) error {
 	if i := slices.IndexFunc(lowered, func(o cutover.LoweredOffset) bool { return o.Error != "" }); i >= 0 {
-		return exit.UnhealthyError(fmt.Sprintf("group %s has an offset beyond the truncation and would skip records: %s", lowered[i].Group, lowered[i].Error))
+		return exit.UnhealthyError(fmt.Sprintf("group %s has an offset beyond the truncation and would skip records, so reset it with "+
+			"`kvorum group reset-offsets`: %s", lowered[i].Group, lowered[i].Error))
 	}
 	return nil
 }

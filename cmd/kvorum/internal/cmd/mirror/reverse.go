@@ -121,7 +121,8 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 }
 
 func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
-	if err := f.out.PrintTables(cmd, r, stepRows(r.ReversePlan), rangeRows("DIVERGED OFFSETS", r.Diverged), loweredRows(r.Lowered)); err != nil {
+	tables := append(readinessRows(r.Mirror, r.Readiness), stepRows(r.ReversePlan), rangeRows("DIVERGED OFFSETS", r.Diverged), loweredRows(r.Lowered))
+	if err := f.out.PrintTables(cmd, r, tables...); err != nil {
 		return err
 	}
 	if !r.Complete {

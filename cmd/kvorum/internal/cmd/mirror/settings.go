@@ -1,6 +1,9 @@
 package mirror
 
 import (
+	"regexp/syntax"
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/cli"
@@ -62,5 +65,15 @@ func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Set
 	if err := mirrorstate.CheckSettings(s); err != nil {
 		return s, exit.UsageError(err.Message)
 	}
+	for flag, pattern := range map[string]string{"topics": s.Topics, "exclude-topics": s.ExcludeTopics} {
+		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil && cmd.Flags().Changed(flag) && hasComma(parsed) {
+			return s, exit.UsageError("--" + flag + " is a regular expression, and no topic name has a comma: separate names with |, as in 'orders|payments'")
+		}
+	}
 	return s, nil
+}
+
+// hasComma reports whether a pattern has a literal comma. The other commands accept a list under the same flag, so this mistake is likely.
+func hasComma(pattern *syntax.Regexp) bool {
+	return pattern.Op == syntax.OpLiteral && slices.Contains(pattern.Rune, ',') || slices.ContainsFunc(pattern.Sub, hasComma)
 }

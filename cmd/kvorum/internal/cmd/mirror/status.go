@@ -31,7 +31,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "list", Short: "List mirrors with their state and lag", Args: cobra.NoArgs,
-		Long:    "List mirrors. The command exits with status 2 if a mirror is stopped, failing or in an unknown state.",
+		Long:    "List mirrors. The command exits with status 2 if a mirror is not healthy.",
 		Example: "  kvorum mirror list\n  kvorum mirror list -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -88,18 +88,8 @@ func seconds(ms int64) string {
 // status is the output of `kvorum mirror status`.
 type status struct {
 	mirrors.Mirror
-	Problems []problem     `json:"problems"`
-	Gaps     []mirrors.Gap `json:"gaps"`
-}
-
-// problem is a set of partitions of one topic that are in the same unhealthy state.
-type problem struct {
-	Topic      string       `json:"topic"`
-	Partitions []int32      `json:"partitions"`
-	State      mirror.State `json:"state"`
-	// Error is the error of the first partition.
-	Error  string `json:"error"`
-	Remedy string `json:"remedy"`
+	Problems []mirrors.Problem `json:"problems"`
+	Gaps     []mirrors.Gap     `json:"gaps"`
 }
 
 func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -112,8 +102,9 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"number of offsets that the source is known to be ahead. LAG TIME is the time since a partition last\n" +
 			"had all records of the source, and also grows while the source is unreachable. --partitions shows\n" +
 			"each partition, with its stop point after a promotion or a failover.\n\n" +
-			"The command exits with status 2 if a partition is stopped, failing or not reported by a leader, or\n" +
-			"if the synchronization of topics and groups fails. It prints the remedy for each problem.",
+			"The command exits with status 2 if a partition is stopped, failing, still being sealed or not\n" +
+			"reported by a leader, if the synchronization of topics and groups fails, or if the findings show that\n" +
+			"topics, group offsets or ACLs are not copied. It prints the remedy for each problem.",
 		Example: "  kvorum mirror status legacy\n  kvorum mirror status legacy --topics orders --partitions\n  kvorum mirror status legacy -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := selected.check(cmd); err != nil {
@@ -128,7 +119,7 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := s.Restrict(selected); err != nil {
 					return explain(s.Name, err)
 				}
-				s.Problems = problemsOf(&s.Mirror)
+				s.Problems = mirrors.Problems(s.Name, s.TopicStatuses)
 				return s.print(cmd, &out, partitions)
 			})
 		},
@@ -137,25 +128,6 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&partitions, "partitions", false, "show each partition")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
-}
-
-func problemsOf(m *mirrors.Mirror) []problem {
-	problems := []problem{}
-	for _, t := range m.TopicStatuses {
-		first := len(problems)
-		for _, p := range t.Partitions {
-			if mirrors.Healthy(p.State) {
-				continue
-			}
-			i := slices.IndexFunc(problems[first:], func(known problem) bool { return known.State == p.State })
-			if i < 0 {
-				i = len(problems) - first
-				problems = append(problems, problem{Topic: t.Name, State: p.State, Error: p.Error, Remedy: p.State.Remedy(m.Name, t.Name)})
-			}
-			problems[first+i].Partitions = append(problems[first+i].Partitions, int32(p.Partition))
-		}
-	}
-	return problems
 }
 
 func (s *status) print(cmd *cobra.Command, out *output.Printer, partitions bool) error {
@@ -171,6 +143,9 @@ func (s *status) print(cmd *cobra.Command, out *output.Printer, partitions bool)
 	}
 	if out.IsTable() {
 		s.printRemedies(cmd)
+	}
+	if s.Summary.State == mirrors.StateIncomplete {
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s is incomplete: resolve its findings", s.Name))
 	}
 	if !mirrors.Healthy(s.Summary.State) {
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s is not healthy: its state is %s", s.Name, s.Summary.State))

@@ -1,8 +1,10 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,8 @@ type verified struct {
 	// Failed is the number of partitions whose comparison is incomplete.
 	Failed     int                `json:"failed"`
 	Partitions []verify.Partition `json:"partitions"`
+	// MissingTopics lists the source topics that the pattern selects and the mirror could not create.
+	MissingTopics []string `json:"missing_topics,omitempty"`
 }
 
 func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -37,7 +41,9 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Three columns count what could not be compared: COMPACTED records are missing on a side that\n" +
 			"compacts, DELETED offsets precede the log start offset of one side, and UNMIRRORED offsets are\n" +
 			"beyond the mirrored log.\n\n" +
-			"The exit status is 2 if the clusters differ, and 1 if a partition could not be read.",
+			"The exit status is 2 if the clusters differ, if a promoted or stopped partition has unmirrored\n" +
+			"offsets, or if a selected source topic is not mirrored. It is 1 if a partition could not be read, or\n" +
+			"if there are records but none could be compared.",
 		Example: "  kvorum mirror verify legacy --source-config old.properties\n  kvorum mirror verify dr --source-profile east --topics orders -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
@@ -56,7 +62,11 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if progress.End(); err != nil {
 					return err
 				}
-				return printVerified(cmd, &out, verified{Mirror: m.Name, Partitions: partitions})
+				v := verified{Mirror: m.Name, Partitions: partitions}
+				if len(selected) == 0 {
+					v.MissingTopics = missingTopics(m)
+				}
+				return printVerified(cmd, &out, v)
 			})
 		},
 	}
@@ -64,6 +74,39 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 	source.addForClient(cmd)
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+func missingTopics(m *mirrors.Mirror) (names []string) {
+	if m.Sync == nil {
+		return nil
+	}
+	for _, f := range m.Sync.Findings {
+		if m.Lacks(f) {
+			names = append(names, f.Topic)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// verdict returns an error unless the comparison shows that the mirror is intact.
+func (v *verified) verdict() error {
+	lost := slices.IndexFunc(v.Partitions, func(p verify.Partition) bool { return p.Final && p.Unmirrored > 0 })
+	switch {
+	case v.Different > 0:
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s differs from its source at %s", v.Mirror, output.Count(int(v.Different), "offset")))
+	case lost >= 0:
+		p := v.Partitions[lost]
+		return exit.UnhealthyError(fmt.Sprintf("the source has records that mirror %s no longer copies, such as in %s from offset %d", v.Mirror,
+			output.PartitionName(p.Topic, int32(p.Partition)), p.EndOffset))
+	case len(v.MissingTopics) > 0:
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s lacks source topics that its pattern selects: %s; `kvorum mirror status %[1]s` shows why",
+			v.Mirror, output.AbbreviateList(v.MissingTopics)))
+	case v.Failed > 0:
+		return fmt.Errorf("the comparison of mirror %s is incomplete: %s could not be compared", v.Mirror, output.PartitionCount(v.Failed))
+	case v.Identical == 0 && v.Compacted+v.Deleted+v.Unmirrored > 0:
+		return fmt.Errorf("no record of mirror %s could be compared, because none exists in both clusters; run `kvorum mirror status %[1]s`", v.Mirror)
+	}
+	return nil
 }
 
 func printVerified(cmd *cobra.Command, out *output.Printer, v verified) error {
@@ -87,15 +130,8 @@ func printVerified(cmd *cobra.Command, out *output.Printer, v verified) error {
 			output.Decimal(p.Unmirrored),
 		})
 	}
-	switch err := out.PrintTables(cmd, v, rowsOrNone(rows), rowsOrNone(problems)); {
-	case err != nil:
+	if err := cmp.Or(out.PrintTables(cmd, v, rowsOrNone(rows), rowsOrNone(problems)), v.verdict()); err != nil || !out.IsTable() {
 		return err
-	case v.Different > 0:
-		return exit.UnhealthyError(fmt.Sprintf("mirror %s differs from its source at %s", v.Mirror, output.Count(int(v.Different), "offset")))
-	case v.Failed > 0:
-		return fmt.Errorf("the comparison of mirror %s is incomplete: %s could not be compared", v.Mirror, output.PartitionCount(v.Failed))
-	case !out.IsTable():
-		return nil
 	}
 	output.Fprintf(cmd.OutOrStdout(), "\nNo differences: %s identical in %s.\n", output.CountWithVerb(int(v.Identical), "record"),
 		output.PartitionCount(len(v.Partitions)))
