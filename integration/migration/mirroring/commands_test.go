@@ -19,6 +19,7 @@ const statusProblem = 2
 type link struct {
 	name                string
 	source, destination *site
+	createFlags         string
 }
 
 // line returns the command line of a subcommand. The shell replaces itself with the command, so that canceling it kills the command.
@@ -67,7 +68,7 @@ func (l *link) credentials() string {
 
 // selecting returns the flags of `mirror create`.
 func (l *link) selecting(pattern string) string {
-	return fmt.Sprintf("--source %s --topics '%s' %s", strings.Join(l.source.endpoints, ","), pattern, l.credentials())
+	return fmt.Sprintf("--source %s --topics '%s' %s %s", strings.Join(l.source.endpoints, ","), pattern, l.credentials(), l.createFlags)
 }
 
 // create creates the mirror. It waits for the preflight first, because the source's brokers learn of new users and ACLs asynchronously.

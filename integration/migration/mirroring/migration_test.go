@@ -60,11 +60,12 @@ func TestMigrationFromSecuredKafka(t *testing.T) {
 	m.runWithKills()
 }
 
-// TestMigrationFromKvorum has a destination with dedicated controllers.
+// TestMigrationFromKvorum has a destination with dedicated controllers, whose default replication factor is 1.
 func TestMigrationFromKvorum(t *testing.T) {
 	testtier.Soak(t)
 	destination := deploy(t, "destination", cluster.FormatSixProcesses(t.Context(), t, cluster.Binary(t)), nil)
 	m := newMigration(t, startKvorumSource(t, sourceProperties(t, 3)), destination)
+	m.createFlags = "--replicas 3"
 	m.grantWhatThePreflightLists()
 	m.runWithKills()
 }
