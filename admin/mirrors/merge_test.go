@@ -105,3 +105,18 @@ func TestFindingsAndSealingAreNotHealthy(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemsRetainEachErrorAndNameTheRightRemedy(t *testing.T) {
+	failing := func(id kafka.PartitionID, reason string) Partition {
+		return Partition{PartitionStatus: mirror.PartitionStatus{Partition: id, State: mirror.StateRetrying, Error: reason}}
+	}
+	m := Mirror{Name: "dr", Sync: &mirror.SyncStatus{Findings: []mirror.Finding{{Kind: mirror.SourceDeleted, Topic: "gone"}}}}
+	got := m.Problems([]Topic{
+		{Name: "gone", Partitions: []Partition{failing(0, "unknown topic")}},
+		{Name: "orders", Partitions: []Partition{failing(0, "refused"), failing(1, "denied"), failing(2, "refused")}},
+	})
+	if len(got) != 3 || !strings.Contains(got[0].Remedy, "failover dr --topics gone") || len(got[1].Partitions) != 2 || got[2].Error != "denied" ||
+		!strings.Contains(got[2].Remedy, "--source-config") {
+		t.Errorf("got %+v", got)
+	}
+}

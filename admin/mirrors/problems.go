@@ -6,32 +6,40 @@ import (
 	"kvorum/protocol/mirror"
 )
 
-// Problem is a set of partitions of one topic that are in the same unhealthy state.
+// Problem is a set of partitions of one topic that are in the same unhealthy state, with the same error.
 type Problem struct {
 	Topic      string       `json:"topic"`
 	Partitions []int32      `json:"partitions"`
 	State      mirror.State `json:"state"`
-	// Error is the error of the first partition.
-	Error  string `json:"error"`
-	Remedy string `json:"remedy"`
+	Error      string       `json:"error"`
+	Remedy     string       `json:"remedy"`
 }
 
-// Problems returns the problems of some topics of the named mirror.
-func Problems(name string, topics []Topic) []Problem {
+// Problems returns the problems of some of the mirror's topics.
+func (m *Mirror) Problems(topics []Topic) []Problem {
 	problems := []Problem{}
 	for _, t := range topics {
-		first := len(problems)
+		indexes := map[[2]string]int{}
 		for _, p := range t.Partitions {
 			if Healthy(p.State) {
 				continue
 			}
-			i := slices.IndexFunc(problems[first:], func(known Problem) bool { return known.State == p.State })
-			if i < 0 {
-				i = len(problems) - first
-				problems = append(problems, Problem{Topic: t.Name, State: p.State, Error: p.Error, Remedy: p.State.Remedy(name, t.Name)})
+			key := [2]string{string(p.State), p.Error}
+			i, known := indexes[key]
+			if !known {
+				i, indexes[key] = len(problems), len(problems)
+				problems = append(problems, Problem{Topic: t.Name, State: p.State, Error: p.Error, Remedy: m.remedy(t.Name, p.State)})
 			}
-			problems[first+i].Partitions = append(problems[first+i].Partitions, int32(p.Partition))
+			problems[i].Partitions = append(problems[i].Partitions, int32(p.Partition))
 		}
 	}
 	return problems
+}
+
+func (m *Mirror) remedy(topic string, state mirror.State) string {
+	deleted := func(f mirror.Finding) bool { return f.Kind == mirror.SourceDeleted && f.Topic == topic }
+	if state == mirror.StateRetrying && m.Sync != nil && slices.ContainsFunc(m.Sync.Findings, deleted) {
+		return mirror.DeletedRemedy(m.Name, topic)
+	}
+	return state.Remedy(m.Name, topic)
 }

@@ -95,3 +95,18 @@ func (m *Mirror) summarize() {
 		m.Summary.raise(mirror.StateMirroring)
 	}
 }
+
+// Stale reports whether LagRecords is only a lower bound, because some leaders do not see the source's current end offset.
+func (s Summary) Stale() bool {
+	for state := range s.States {
+		if Stale(state) {
+			return true
+		}
+	}
+	return false
+}
+
+// Stale reports whether a partition in this state has only the source's end offset as it was last seen.
+func Stale(s mirror.State) bool {
+	return s == mirror.StatePaused || s == mirror.StateRetrying || s.Stopped()
+}

@@ -135,7 +135,7 @@ func TestMirrorMigration(t *testing.T) {
 	// A selected topic whose name is in use here makes the mirror incomplete.
 	next.expect(exit.OK, "topic create taken")
 	old.expect(exit.OK, "topic create taken")
-	next.expect(exit.OK, "mirror update legacy --topics orders|clicks|taken")
+	next.expect(exit.OK, "mirror update legacy --topics orders|clicks|taken", "do not delete them")
 	next.await(exit.Unhealthy, "mirror status legacy", "State: incomplete", "topic-exists")
 	next.expect(exit.Unhealthy, "mirror verify legacy", "lacks source topics that its pattern selects: taken")
 	next.expect(exit.OK, "mirror update legacy --exclude-topics taken")
@@ -143,7 +143,7 @@ func TestMirrorMigration(t *testing.T) {
 
 	// The source's retention overtakes a paused topic.
 	next.expect(exit.OK, "mirror pause legacy --topics clicks", "clicks: paused")
-	next.await(exit.OK, "mirror status legacy", "clicks paused", "8.0 MiB/s")
+	next.await(exit.OK, "mirror status legacy", "clicks paused 1 >=0", "8.0 MiB/s")
 	next.expect(exit.Unhealthy, "mirror promote legacy", "clicks: is paused; run `kvorum mirror resume legacy`")
 	old.mustProduce("clicks", "123")
 	old.mustProduce("clicks", "4")
@@ -218,7 +218,11 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	west.expect(exit.OK, "mirror reverse dr --dry-run", "orders-0 4-8 5", "create mirror dr", "delete the ACL")
 	east.expect(exit.OK, "mirror list", "no mirrors found")
 	west.expect(exit.Failure, "mirror reverse dr", "orders-0 4-8 5", "not confirmed")
-	east.expect(exit.Unhealthy, "mirror status dr", "orders diverged", "--truncate")
+	east.expect(exit.OK, "mirror status dr", "unfinished reversal")
+
+	// If the operator resumes the reverse mirror instead, its leaders find the divergence.
+	east.expect(exit.OK, "mirror resume dr")
+	east.await(exit.Unhealthy, "mirror status dr", "orders diverged", "--truncate")
 	east.expect(exit.OK, "mirror resume dr --truncate --dry-run", "orders-0 4-8 5", "billing orders-0 8 4")
 	east.expect(exit.Failure, "mirror resume dr --truncate", "--yes")
 	stop := east.joinGroup("billing", "orders")
@@ -244,7 +248,28 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	// After a second failover, only the cluster that failed over last can become the primary.
 	west.expect(exit.OK, "mirror failover dr")
 	east.expect(exit.Failure, "mirror reverse dr --reverse-name back --yes", "the old source may have the later records")
-	west.expect(exit.OK, "mirror reverse dr --dry-run", "delete the finished mirror dr")
+	west.expect(exit.OK, "mirror list", "promoted (failover)")
+
+	// The leaders cannot compare the records that the primary has deleted, or a partition that has no stop point.
+	east.mustProduce("orders", "EE")
+	west.mustProduce("orders", "WWW")
+	west.expect(exit.OK, "topic trim orders --offset end --yes")
+	for _, s := range []site{east, west} {
+		s.expect(exit.OK, "topic add-partitions orders --total 3")
+		s.expect(exit.OK, "topic create both")
+	}
+	east.expect(exit.OK, "topic create eastonly")
+	if r := kvorumReads(t, "E\n", words("topic produce orders -p 2 -b "+east.address)...); r.code != exit.OK {
+		t.Fatalf("%+v", r)
+	}
+	shown := []string{"delete the finished mirror dr", "orders-0 10-11 2", "orders-2 0-0 1", "eastonly this cluster does not have", "both both clusters"}
+	west.expect(exit.OK, "mirror reverse dr --dry-run", shown...)
+	west.expect(exit.Unhealthy, "mirror reverse dr --yes", append(shown, "in state gap")...)
+	east.await(exit.OK, "partitions set-aside list", "orders-0 10-11", "orders-2 0")
+	east.expect(exit.OK, "mirror resume dr --accept-gap", "orders-0 10-13")
+	west.mustProduce("orders", "z")
+	east.await(exit.OK, "topic consume orders -o :end --read-committed -f %v", "abcwxyz")
+	west.expect(exit.Unhealthy, "mirror reverse dr", "in state incomplete") // It asks for no confirmation, because nothing has diverged.
 }
 
 func TestMirrorPromotionSurvivesFaults(t *testing.T) {

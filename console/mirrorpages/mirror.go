@@ -26,7 +26,7 @@ func loadMirror(v *web.Request) (mirrorDetails, error) {
 		return mirrorDetails{}, classify(err)
 	}
 	m := &report.Mirrors[0]
-	return mirrorDetails{m, mirrors.Problems(m.Name, m.TopicStatuses), report.Gaps}, nil
+	return mirrorDetails{m, m.Problems(m.TopicStatuses), report.Gaps}, nil
 }
 
 func showMirror(v *web.Request, d mirrorDetails) markup.Part {
@@ -76,7 +76,7 @@ func problemsTable(v *web.Request, name string, problems []mirrors.Problem) mark
 	if len(lines) == 0 {
 		return nil
 	}
-	columns := slices.Concat(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions"), widget.TextColumns("First error", "Remedy"))
+	columns := slices.Concat(widget.TextColumns("Topic", "State"), widget.NumberColumns("Partitions"), widget.TextColumns("Error", "Remedy"))
 	return v.Paging("problems").Table("Problems", "", columns, lines)
 }
 

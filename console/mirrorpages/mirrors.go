@@ -138,5 +138,8 @@ func stateLine(state mirror.State) markup.Part {
 	default:
 		text = "A leader or the coordinator has not reported yet."
 	}
+	if mirrors.Stale(state) {
+		text += " The source may be further ahead than the lag in records shows."
+	}
 	return widget.State(badge(state), markup.Text(text))
 }

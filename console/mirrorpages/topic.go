@@ -38,7 +38,7 @@ func showTopic(v *web.Request, d topicDetails) markup.Part {
 		summaryStats(d.Summary)...)
 	return markup.Parts{
 		stateLine(d.Summary.State), gapWarnings(d.Gaps), widget.Stats(stats...), buttons(v, d.parent, &d.Topic),
-		problemsTable(v, name, mirrors.Problems(name, topics)), partitionsTable(v, &d.Topic), stopsTable(v, topics),
+		problemsTable(v, name, d.parent.Problems(topics)), partitionsTable(v, &d.Topic), stopsTable(v, topics),
 	}
 }
 

@@ -5,5 +5,8 @@ func (s State) Fetching() bool {
 	return s == StateVerifying || s == StateMirroring || s == StateRetrying
 }
 
+// Reversing reports whether a reversal has created the mirror and has not resumed it yet. Only a repeated reversal should resume it.
+func (m *Mirror) Reversing() bool { return m.ReversalOf != 0 && m.Unstarted && !m.Ended }
+
 // Synchronizing reports whether the mirror's coordinator is expected to poll the source. Otherwise Sync is out of date, and its errors do not matter.
 func (m *MirrorStatus) Synchronizing() bool { return !m.Paused && !m.Ended }

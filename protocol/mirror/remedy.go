@@ -20,7 +20,13 @@ func (s State) Remedy(mirror, topic string) string {
 		return "sealing completes on its own; if it does not, check with `kvorum cluster health` that a controller is active and the partition has " +
 			"enough in-sync replicas"
 	case StateRetrying:
-		return "the leader retries automatically; check the source, or replace the credentials with `kvorum mirror update " + mirror + "`"
+		return "the leader retries automatically; check the source, or replace the credentials with `kvorum mirror update " + mirror +
+			" --source-config FILE`; if the source is lost, run `kvorum mirror failover " + mirror + "`"
 	}
 	return "check with `kvorum cluster health` that the partition has a leader that responds"
+}
+
+// DeletedRemedy is like State.Remedy, for a topic that the source has deleted.
+func DeletedRemedy(mirror, topic string) string {
+	return fmt.Sprintf("the source has deleted the topic; run `kvorum mirror failover %s --topics %s`, and then retain or delete it", mirror, topic)
 }

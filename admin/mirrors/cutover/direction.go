@@ -2,7 +2,6 @@ package cutover
 
 import (
 	"fmt"
-	"slices"
 
 	"kvorum/admin/mirrors"
 	"kvorum/protocol/mirror"
@@ -16,7 +15,7 @@ func findReverse(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, pri
 		ofPrimary := other.SourceClusterID == primaryID
 		successor, predecessor := ofPrimary && other.ReversalOf == m.CreatedMs, ofPrimary && m.ReversalOf == other.CreatedMs
 		switch topic := cutOverOnBoth(m, other); {
-		case ofPrimary && topic != "" && (!predecessor || !hasRun(m)):
+		case ofPrimary && topic != "" && (!predecessor || m.Unstarted): // The failover of an unstarted mirror has only undone a reversal.
 			return nil, fmt.Errorf("topic %s was promoted or failed over on both clusters, and the old source may have the later records: if it does, run "+
 				"the command against that cluster; otherwise, delete mirror %s on the old source first", topic, other.Name)
 		case predecessor && !finished(other) && len(inPhase(m.TopicStatuses, mirror.Mirroring)) > 0:
@@ -41,11 +40,6 @@ func cutOverOnBoth(a, b *mirrors.Mirror) string {
 		}
 	}
 	return ""
-}
-
-// hasRun reports whether a reverse mirror, which starts paused, was ever resumed. If it was not, its failover has only undone an interrupted reversal.
-func hasRun(m *mirrors.Mirror) bool {
-	return !m.Paused || slices.ContainsFunc(m.TopicStatuses, func(t mirrors.Topic) bool { return t.Attempt > 0 })
 }
 
 // finished reports whether all topics of a mirror are promoted. A mirror without topics may be waiting for the adoption.

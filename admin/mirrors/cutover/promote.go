@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"kvorum/admin"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/clock"
@@ -18,6 +20,8 @@ const (
 	quietPeriod    = 400 * time.Millisecond
 	maxQuietPeriod = 4 * quietPeriod
 )
+
+var errTopicAdded = errors.New("the mirror has added a topic since the checks")
 
 // Promotion specifies a planned cutover.
 type Promotion struct {
@@ -166,7 +170,13 @@ func (p *Promotion) start(ctx context.Context, c *admin.Cluster, result *Result)
 			return needsOperator(readiness.Blockers), nil
 		}
 		// A failed request is not simply repeated, because the checks are out of date by then.
-		err = mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Promote, Mirror: p.Mirror, Topics: p.Topics})
+		change := mirror.Change{Action: mirror.Promote, Mirror: p.Mirror, Topics: p.Topics}
+		if len(p.Topics) == 0 {
+			change.Checked = mirrors.Names(m.TopicStatuses)
+		}
+		if err = mirrors.Alter(ctx, c, change); errors.Is(err, kerr.InvalidUpdateVersion) {
+			return false, errTopicAdded
+		}
 		if !permanent(err) {
 			checked = m
 		}

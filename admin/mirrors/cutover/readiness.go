@@ -193,10 +193,10 @@ func topicBlockers(t mirrors.Topic, earlier, latest map[kafka.PartitionID]mirror
 			block(BlockedByError, "%s", strings.TrimSuffix(fmt.Sprintf("is in state %s: %s", p.State, p.Error), ": "))
 		case !read || !readBefore:
 			block(BlockedByError, "the end offset at the source could not be read")
+		case end.HighWatermark != before.HighWatermark: // This comes first, because a write between two requests also makes the next two offsets differ.
+			block(BlockedByWrites, "the source still receives writes; stop the producers")
 		case end.LastStableOffset != end.HighWatermark:
 			block(BlockedByTransaction, "a transaction is open at the source since offset %d", end.LastStableOffset)
-		case end.HighWatermark != before.HighWatermark:
-			block(BlockedByWrites, "the source still receives writes; stop the producers")
 		case p.HighWatermark != end.HighWatermark || p.EndOffset != end.HighWatermark:
 			block(BlockedByLag, "the high watermark is %d here and %d at the source", p.HighWatermark, end.HighWatermark)
 		case p.OpenTransactions > 0:

@@ -50,7 +50,7 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		{func(o o) { o.sync.Ends = nil }, BlockedByError, "could not be read", false},
 		{func(o o) { o.earlier = nil }, BlockedByError, "could not be read", false},
 		{func(o o) { o.sync.Ends = append(o.sync.Ends, mirror.SourceEnd{Topic: "orders", Partition: 1}) }, BlockedByError, "more than the 1", false},
-		{func(o o) { o.earlier[0].HighWatermark = 9 }, BlockedByWrites, "still receives writes", false},
+		{func(o o) { o.earlier[0].HighWatermark, o.sync.Ends[0].LastStableOffset = 9, 9 }, BlockedByWrites, "still receives writes", false},
 		{func(o o) { o.topics[0].Partitions[0].HighWatermark = 9 }, BlockedByLag, "9 here and 10", false},
 		{func(o o) { o.topics[0].Partitions[0].EndOffset = 11 }, BlockedByLag, "orders-0", false},
 		{func(o o) { o.sync.Ends[0].LastStableOffset = 4 }, BlockedByTransaction, "since offset 4", false},

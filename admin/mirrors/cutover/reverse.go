@@ -25,7 +25,8 @@ func (r *Reversed) record(m *mirrors.Mirror) {
 	r.Status, r.Complete = &m.Summary, mirrors.Healthy(m.Summary.State) && states[mirror.StateVerifying]+states[mirror.StatePaused] == 0
 }
 
-// Run executes a plan. It replaces plan.Diverged with the ranges that the standby's leaders find, and truncates them if confirm returns nil.
+// Run executes a plan. It truncates the standby's records beyond the stop points, and then any further ranges that its leaders find, each if confirm
+// returns nil. It replaces plan.Diverged with those ranges.
 func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Range) error) (Reversed, error) {
 	result := Reversed{Lowered: []LoweredOffset{}}
 	if len(plan.Blockers) > 0 {
@@ -42,21 +43,22 @@ func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Ra
 	if err := allowWrites(ctx, r.Standby, plan.Denied); err != nil {
 		return result, fmt.Errorf("the old source: %w", err)
 	}
-	if err := mirrors.Alter(ctx, r.Standby, mirror.Change{Action: mirror.Resume, Mirror: r.Name}); err != nil {
-		return result, fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
+	if err := r.resume(ctx, plan, &result, confirm); err != nil {
+		return result, err
 	}
 	m, err := r.awaitComparison(ctx, nil)
 	if err != nil {
 		return result, err
 	}
 	result.record(m)
-	if plan.Diverged = Diverged(m.TopicStatuses); len(plan.Diverged) == 0 {
+	found := Diverged(m.TopicStatuses)
+	if plan.Diverged = append(plan.Diverged, found...); len(found) == 0 {
 		return result, nil
 	}
-	if err := confirm(plan.Diverged); err != nil {
+	if err := confirm(found); err != nil {
 		return result, err
 	}
-	lowered, err := Truncate(ctx, r.Standby, r.Name, plan.Diverged, false)
+	lowered, err := Truncate(ctx, r.Standby, r.Name, found, false)
 	if result.Lowered = append(result.Lowered, lowered...); err != nil {
 		return result, fmt.Errorf("truncate the old source: %w", err)
 	}
@@ -65,6 +67,36 @@ func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Ra
 	}
 	result.record(m)
 	return result, nil
+}
+
+// resume starts the reverse mirror. Its first resume also truncates, because afterward an offset beyond a stop point may hold a record of the primary.
+func (r *Reversal) resume(ctx context.Context, plan *ReversePlan, result *Reversed, confirm func([]Range) error) error {
+	plan.Diverged = []Range{}
+	if plan.unstarted {
+		m, err := current(ctx, r.Primary, r.Mirror, r.Timeout)
+		if err != nil {
+			return err
+		}
+		beyond, err := r.beyondStops(ctx, plan, m)
+		if err != nil {
+			return err
+		}
+		plan.Diverged = append(plan.Diverged, beyond...)
+	}
+	if len(plan.Diverged) == 0 {
+		if err := mirrors.Alter(ctx, r.Standby, mirror.Change{Action: mirror.Resume, Mirror: r.Name}); err != nil {
+			return fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
+		}
+		return nil
+	}
+	if err := confirm(plan.Diverged); err != nil {
+		return err
+	}
+	lowered, err := truncate(ctx, r.Standby, r.Name, plan.Diverged, true, false)
+	if result.Lowered = append(result.Lowered, lowered...); err != nil {
+		return fmt.Errorf("truncate the old source: %w", err)
+	}
+	return nil
 }
 
 // adopt creates the reverse mirror, and makes the standby's topics read-only. The mirror starts paused, because the primary may still be behind.

@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/offsets"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
 
@@ -55,13 +56,20 @@ type ReversePlan struct {
 	Readiness
 	// Denied lists the topics whose ACL from a promotion is deleted on the standby, because it would block the producers after a swap back.
 	Denied []string `json:"denied_topics"`
-	// Diverged lists the records that only the standby has. Before the reversal, it is derived from the stop points.
+	// Diverged lists the records that only the standby has. Until the reverse mirror starts, it is derived from the stop points.
 	Diverged []Range `json:"diverged"`
+	// StandbyOnly and Conflicting list the standby's topics that match the pattern and stay writable, because the mirror does not have them. The primary
+	// has no topic with the name of the former, and an unrelated topic with the name of the latter.
+	StandbyOnly []string `json:"old_source_only_topics"`
+	Conflicting []string `json:"conflicting_topics"`
 
 	settings   mirror.Settings
 	primaryID  string
 	reversalOf int64
 	sources    []mirror.SourceTopic
+	// unstarted is true if the reverse mirror has never run. unfetched holds the standby's topics to which it has appended nothing.
+	unstarted bool
+	unfetched kadm.TopicDetails
 }
 
 // Plan checks a reversal. It changes neither cluster, except that the check of a planned swap copies the group offsets.
@@ -100,9 +108,11 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	if plan.Denied, err = deniedTopics(ctx, r.Standby, mirrors.Names(m.TopicStatuses)); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
-	if err := r.predictDivergence(ctx, plan, m, standby.Topics); err != nil {
+	beyond, err := r.beyondStops(ctx, plan, m)
+	if err != nil {
 		return nil, err
 	}
+	plan.Diverged = append(plan.Diverged, beyond...)
 	readiness, err := Check(ctx, r.Primary, r.promotion())
 	if err != nil {
 		return nil, err
@@ -142,10 +152,16 @@ func planReversal(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, pr
 	default:
 		plan.Diverged = Diverged(reverse.TopicStatuses)
 	}
+	plan.unstarted, plan.unfetched = reverse == nil || reverse.Unstarted, kadm.TopicDetails{}
+	plan.StandbyOnly, plan.Conflicting = leftOut(m, reverse, primary.Topics, standby.Topics)
 	for _, t := range m.TopicStatuses {
 		here, there := primary.Topics[t.Name], standby.Topics[t.Name]
+		adopted := reverse != nil && reverse.Topic(t.Name) != nil
+		if standby.Topics.Has(t.Name) && (plan.unstarted || !adopted) {
+			plan.unfetched[t.Name] = there
+		}
 		switch {
-		case !standby.Topics.Has(t.Name) || reverse != nil && reverse.Topic(t.Name) != nil:
+		case !standby.Topics.Has(t.Name) || adopted:
 			continue // The reverse mirror creates a missing topic.
 		case !primary.Topics.Has(t.Name):
 			return nil, fmt.Errorf("cannot describe topic %s on this cluster: the principal needs DESCRIBE on it", t.Name)
@@ -157,6 +173,22 @@ func planReversal(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, pr
 		plan.sources = append(plan.sources, mirror.SourceTopic{Name: t.Name, ID: kafka.TopicID(here.ID), Partitions: len(here.Partitions)})
 	}
 	return plan, nil
+}
+
+// leftOut returns the standby's topics that the pattern selects and neither mirror has, divided by whether the primary has their names.
+func leftOut(m, reverse *mirrors.Mirror, primary, standby kadm.TopicDetails) (standbyOnly, conflicting []string) {
+	standbyOnly, conflicting = []string{}, []string{}
+	selects := mirrorstate.Selector(m.Topics, m.ExcludeTopics)
+	for _, t := range standby.Sorted() {
+		switch {
+		case t.IsInternal || !selects(t.Topic) || m.Topic(t.Topic) != nil || reverse != nil && reverse.Topic(t.Topic) != nil:
+		case primary.Has(t.Topic):
+			conflicting = append(conflicting, t.Topic)
+		default:
+			standbyOnly = append(standbyOnly, t.Topic)
+		}
+	}
+	return standbyOnly, conflicting
 }
 
 // preflight checks that the standby's brokers can read the primary, before any topic becomes read-only.
@@ -176,30 +208,37 @@ func (r *Reversal) preflight(ctx context.Context, plan *ReversePlan) error {
 	return nil
 }
 
-// predictDivergence lists the standby's records beyond the stop points. Topics that an earlier attempt has adopted report their own divergence.
-func (r *Reversal) predictDivergence(ctx context.Context, plan *ReversePlan, m *mirrors.Mirror, standby kadm.TopicDetails) error {
-	if len(plan.Adopt) == 0 {
-		return nil
+// beyondStops returns the standby's own records beyond the stop points of m. The leaders cannot be relied on to find them, because they can compare only
+// the offsets that the primary has not deleted yet.
+func (r *Reversal) beyondStops(ctx context.Context, plan *ReversePlan, m *mirrors.Mirror) (ranges []Range, _ error) {
+	if len(plan.unfetched) == 0 {
+		return nil, nil
 	}
-	bounds, err := offsets.ListBounds(ctx, conn.Of(r.Standby), false, plan.Adopt...)
+	names := plan.unfetched.Names()
+	bounds, err := offsets.ListBounds(ctx, conn.Of(r.Standby), false, names...)
 	if err != nil {
-		return fmt.Errorf("the old source: %w", err)
+		return nil, fmt.Errorf("the old source: %w", err)
 	}
-	for _, name := range plan.Adopt {
+	for _, name := range names {
 		t := m.Topic(name)
+		if t == nil {
+			return nil, fmt.Errorf("topic %s was deleted on this cluster while the command ran", name)
+		}
 		for _, p := range t.Partitions {
 			end, exists := bounds.End.Lookup(name, int32(p.Partition))
-			if !exists || p.Stop == nil {
+			if !exists || p.Stop == nil && t.Phase != mirror.Promoted {
 				continue
 			}
+			// A partition that was added after the promotion shares no record with the primary, and neither does a recreated topic.
 			start := kafka.Offset(bounds.Start[name][int32(p.Partition)].Offset)
-			if t.SourceID.IsZero() || t.SourceID == kafka.TopicID(standby[name].ID) { // A recreated topic shares no record with the primary.
+			if p.Stop != nil && (t.SourceID.IsZero() || t.SourceID == kafka.TopicID(plan.unfetched[name].ID)) {
 				start = max(start, p.Stop.EndOffset)
 			}
 			if start < kafka.Offset(end.Offset) {
-				plan.Diverged = append(plan.Diverged, Range{Topic: name, Partition: p.Partition, StartOffset: start, EndOffset: kafka.Offset(end.Offset)})
+				// The adoption has removed all earlier truncations, so epoch 0 makes the controller store only the first one.
+				ranges = append(ranges, Range{name, p.Partition, start, kafka.Offset(end.Offset), new(kafka.LeaderEpoch(0))})
 			}
 		}
 	}
-	return nil
+	return ranges, nil
 }

@@ -42,7 +42,7 @@ func TestReversalContinuesFromAnyState(t *testing.T) {
 		return m
 	}
 	undone := forward(promoted)
-	undone.Paused = true
+	undone.Unstarted = true
 	for _, c := range []struct {
 		name              string
 		forward, reverse  *mirrors.Mirror

@@ -92,15 +92,22 @@ type LoweredOffset struct {
 // groups would skip the records that replace the removed records. It truncates nothing if it cannot lower an offset. If dryRun is set, it only
 // validates the change and lists those offsets.
 func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
+	return truncate(ctx, c, name, diverged, false, dryRun)
+}
+
+// truncate implements Truncate. If whole is set, it resumes the whole mirror instead of only the truncated topics.
+func truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, whole, dryRun bool) ([]LoweredOffset, error) {
 	if len(diverged) == 0 {
 		return nil, nil
 	}
-	truncate := func(validate bool) error {
+	send := func(validate bool) error {
 		return instruct(ctx, c, name, diverged, func(change *mirror.Change, at []mirror.PartitionOffset) {
-			change.Truncate, change.ValidateOnly = at, validate
+			if change.Truncate, change.ValidateOnly = at, validate; whole {
+				change.Topics = nil
+			}
 		})
 	}
-	if err := truncate(true); err != nil {
+	if err := send(true); err != nil {
 		return nil, err
 	}
 	// A repeated command no longer finds a divergence, so the offsets are lowered first. The last pass finds what was committed in between.
@@ -119,7 +126,7 @@ func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Ran
 	if err != nil || dryRun {
 		return lowered, err
 	}
-	if err := truncate(false); err != nil {
+	if err := send(false); err != nil {
 		return lowered, err
 	}
 	later, err := lowerOffsets(ctx, conn.Of(c), diverged, false)

@@ -140,6 +140,14 @@ func stuckSealing(m *mirror.MirrorStatus, nowMs int64) []problem.Problem {
 
 // pauses warns about a pause, because a forgotten one ends in a gap.
 func pauses(m *mirror.MirrorStatus) []problem.Problem {
+	if m.Reversing() {
+		return []problem.Problem{{
+			Kind: problem.MirrorPaused, Warning: true, Summary: fmt.Sprintf("mirror %s is paused, because its reversal has not finished", m.Name),
+			Impact: "its topics are read-only and are not mirrored, and they may be read-only in the source cluster too",
+			Remedy: fmt.Sprintf("repeat `kvorum mirror reverse` against the source cluster, or run `kvorum mirror failover %s` to make the topics writable "+
+				"here again", m.Name),
+		}}
+	}
 	if m.Paused && !m.Ended {
 		return []problem.Problem{{
 			Kind: problem.MirrorPaused, Warning: true, Summary: fmt.Sprintf("mirror %s is paused", m.Name), Impact: topicPaused.impact,

@@ -65,6 +65,7 @@ func TestProblems(t *testing.T) {
 		{"brief sync failure", syncFailing(graceMs, mirror.Mirror{}), "", ""},
 		{"long sync failure", syncFailing(graceMs+1, mirror.Mirror{}), "failure mirror-sync-failing []", "authentication failed"},
 		{"paused during a sync failure", syncFailing(graceMs+1, mirror.Mirror{Paused: true}), "warning mirror-paused []", "`kvorum mirror resume dr`"},
+		{"unfinished reversal", syncFailing(0, mirror.Mirror{Paused: true, Unstarted: true, ReversalOf: 1}), "warning mirror-paused []", "mirror reverse`"},
 		{"failed over", syncFailing(graceMs+1, mirror.Mirror{Paused: true, Ended: true}), "", ""},
 		{"topic paused", func(_ *mirror.MirrorStatus, t *mirror.TopicStatus) { t.Paused = true }, "warning mirror-paused []", "resume dr --topics orders`"},
 		{"no sync yet", func(m *mirror.MirrorStatus, _ *mirror.TopicStatus) { m.Sync = nil }, "", ""},

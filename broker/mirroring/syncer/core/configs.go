@@ -146,8 +146,8 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 		}
 	}
 	if len(pending) > 0 {
-		findings.Add(mirror.ConfigPending, t.Name, "Following the source would delete records of topic %s here, by changing %s. The current values apply until "+
-			"you run `kvorum mirror resume %s --topics %s --accept-configs`.", t.Name, strings.Join(pending, ", and "), local.Mirror, t.Name)
+		findings.Add(mirror.ConfigPending, t.Name, "Following the source would delete records of topic %s here, by changing %s. Only "+
+			"`kvorum mirror resume %s --topics %s --accept-configs` applies such a change.", t.Name, strings.Join(pending, ", and "), local.Mirror, t.Name)
 	}
 	return report, report.Partitions > local.Partitions || !maps.Equal(report.Configs, local.Configs)
 }

@@ -83,8 +83,8 @@ func (f *failoverFlags) preview(ctx context.Context, cmd *cobra.Command, c *admi
 				open = "-"
 			}
 			rows = append(rows, []string{
-				output.PartitionName(t.Name, int32(p.Partition)), string(p.State), output.Offset(p.EndOffset), output.NumberOrDash(p.LagRecords),
-				seconds(p.LagMs), open,
+				output.PartitionName(t.Name, int32(p.Partition)), string(p.State), output.Offset(p.EndOffset),
+				atLeast(p.LagRecords, mirrors.Stale(p.State)), seconds(p.LagMs), open,
 			})
 		}
 	}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -40,6 +41,10 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 	if len(p.Topics) == 0 {
 		warnf(cmd, "no topic matches %q: the pattern must match the whole name, and the source lists only the topics that the principal may describe",
 			change.Settings.Topics)
+	}
+	if slices.ContainsFunc(p.Findings, func(f mirror.Finding) bool { return f.Kind == mirror.TopicExists }) {
+		warnf(cmd, "some selected topics already exist here; if the source has mirrored them from this cluster, do not delete them, but run "+
+			"`kvorum mirror reverse` against the source")
 	}
 	if output.Structured(cmd) {
 		return p, nil

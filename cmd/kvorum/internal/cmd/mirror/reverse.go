@@ -88,7 +88,11 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 	}
 	result := reversed{DryRun: f.dryRun, ReversePlan: plan, Reversed: cutover.Reversed{Lowered: []cutover.LoweredOffset{}}}
 	if f.dryRun || len(plan.Blockers) > 0 {
-		err := f.out.PrintTables(cmd, result, append(readinessRows(r.Mirror, plan.Readiness), stepRows(plan), rangeRows("DIVERGED OFFSETS", plan.Diverged))...)
+		tables := readinessRows(r.Mirror, plan.Readiness)
+		if f.dryRun { // Otherwise the steps would seem to have been done.
+			tables = append(tables, planRows(plan)...)
+		}
+		err := f.out.PrintTables(cmd, result, tables...)
 		if err == nil && len(plan.Blockers) > 0 {
 			return &cutover.NotReadyError{Mirror: r.Mirror, Blockers: plan.Blockers}
 		}
@@ -105,7 +109,7 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 		}
 		_ = output.WriteTable(progress.Clearing(cmd.ErrOrStderr()), rangeRows("DIVERGED OFFSETS", diverged)) // The question repeats the totals.
 		if confirmTruncation(cmd, false, diverged, "the old source") != nil {
-			return errors.New("the truncation was not confirmed; the old source is read-only, and its diverged partitions stay stopped until you repeat " +
+			return errors.New("the truncation was not confirmed; the old source is read-only, and does not follow this cluster until you repeat " +
 				"the command, with --yes if there is no terminal")
 		}
 		return nil
@@ -121,9 +125,12 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 }
 
 func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
-	tables := append(readinessRows(r.Mirror, r.Readiness), stepRows(r.ReversePlan), rangeRows("DIVERGED OFFSETS", r.Diverged), loweredRows(r.Lowered))
+	tables := append(readinessRows(r.Mirror, r.Readiness), append(planRows(r.ReversePlan), loweredRows(r.Lowered))...)
 	if err := f.out.PrintTables(cmd, r, tables...); err != nil {
 		return err
+	}
+	if len(r.Diverged) > 0 && f.out.IsTable() {
+		output.Fprintln(cmd.OutOrStdout(), "\nTo recover the diverged records, run `kvorum partitions set-aside list` against the old source.")
 	}
 	if !r.Complete {
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source is in state %s: run `kvorum mirror status %[1]s` against that cluster, and "+
@@ -131,11 +138,20 @@ func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
 	}
 	if f.out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "\n%s: reversed; the old source mirrors this cluster\n", r.Mirror)
-		if len(r.Diverged) > 0 {
-			output.Fprintln(cmd.OutOrStdout(), "To recover the diverged records, run `kvorum partitions set-aside list` against the old source.")
-		}
 	}
 	return checkLowered(r.Lowered)
+}
+
+// planRows returns the tables of the steps, the diverged records and the topics that the reversal leaves out.
+func planRows(p *cutover.ReversePlan) [][][]string {
+	left := [][]string{{"STILL WRITABLE ON THE OLD SOURCE", "REASON"}}
+	for _, topic := range p.StandbyOnly {
+		left = append(left, []string{topic, "this cluster does not have the topic"})
+	}
+	for _, topic := range p.Conflicting {
+		left = append(left, []string{topic, "both clusters have created it separately, so it is not mirrored"})
+	}
+	return [][][]string{stepRows(p), rangeRows("DIVERGED OFFSETS", p.Diverged), rowsOrNone(left)}
 }
 
 func stepRows(p *cutover.ReversePlan) [][]string {
@@ -151,7 +167,7 @@ func stepRows(p *cutover.ReversePlan) [][]string {
 	step(len(p.Adopt) > 0, old, "make read-only: "+output.AbbreviateList(p.Adopt))
 	step(len(p.Promote) > 0, "this cluster", "promote: "+output.AbbreviateList(p.Promote))
 	step(len(p.Denied) > 0, old, "delete the ACL that denies User:* WRITE on: "+output.AbbreviateList(p.Denied))
-	step(true, old, "resume mirror "+p.ReverseMirror)
 	step(len(p.Diverged) > 0, old, "set aside the diverged records of "+output.PartitionCount(len(p.Diverged)))
+	step(true, old, "resume mirror "+p.ReverseMirror)
 	return rows
 }

@@ -44,8 +44,8 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 				for _, m := range report.Mirrors {
 					all = append(all, listed{m.Name, m.Mirror, len(m.TopicStatuses), m.Summary})
 					rows = append(rows, []string{
-						m.Name, strings.Join(m.Source, ","), string(m.Summary.State), strconv.Itoa(len(m.TopicStatuses)), strconv.Itoa(m.Summary.Partitions),
-						output.NumberOrDash(m.Summary.LagRecords), seconds(m.Summary.LagMs),
+						m.Name, strings.Join(m.Source, ","), stateOf(&m), strconv.Itoa(len(m.TopicStatuses)), strconv.Itoa(m.Summary.Partitions),
+						atLeast(m.Summary.LagRecords, m.Summary.Stale()), seconds(m.Summary.LagMs),
 					})
 					if !mirrors.Healthy(m.Summary.State) {
 						unhealthy = append(unhealthy, m.Name)
@@ -72,6 +72,22 @@ func describe(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, name st
 		warnf(cmd, "%s", gap.Message)
 	}
 	return report, nil
+}
+
+// stateOf returns the state of a mirror, and distinguishes a failover from a promotion.
+func stateOf(m *mirrors.Mirror) string {
+	if m.Summary.State == mirrors.StatePromoted && slices.ContainsFunc(m.TopicStatuses, func(t mirrors.Topic) bool { return t.Failover }) {
+		return "promoted (failover)"
+	}
+	return string(m.Summary.State)
+}
+
+// atLeast formats a figure that depends on the source's end offset. If that offset is stale, the figure is a lower bound.
+func atLeast(n int64, stale bool) string {
+	if stale && n >= 0 {
+		return ">=" + output.Decimal(n)
+	}
+	return output.NumberOrDash(n)
 }
 
 // seconds formats a duration in milliseconds, or returns a dash if it is unknown.
@@ -119,7 +135,7 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := s.Restrict(selected); err != nil {
 					return explain(s.Name, err)
 				}
-				s.Problems = mirrors.Problems(s.Name, s.TopicStatuses)
+				s.Problems = s.Mirror.Problems(s.TopicStatuses)
 				return s.print(cmd, &out, partitions)
 			})
 		},
@@ -154,14 +170,7 @@ func (s *status) print(cmd *cobra.Command, out *output.Printer, partitions bool)
 }
 
 func (s *status) printRemedies(cmd *cobra.Command) {
-	for _, p := range s.Problems {
-		noun := "partitions"
-		if len(p.Partitions) == 1 {
-			noun = "partition"
-		}
-		text := strings.TrimSuffix(fmt.Sprintf("%s: %s", p.State, p.Error), ": ")
-		output.Fprintf(cmd.OutOrStdout(), "\n%s, %s %s: %s\n  Remedy: %s.\n", p.Topic, noun, output.IDs(p.Partitions), text, p.Remedy)
-	}
+	printProblems(cmd.OutOrStdout(), s.Problems)
 	if s.Sync != nil && slices.ContainsFunc(s.Sync.Findings, func(f mirror.Finding) bool { return f.Kind == mirror.ConfigPending }) {
 		output.Fprintf(cmd.OutOrStdout(), "\nTo apply the pending configs, run `kvorum mirror resume %s --accept-configs`.\n", s.Name)
 	}
@@ -180,7 +189,7 @@ func (s *status) settingsRows() [][]string {
 	}
 	return [][]string{
 		{"Mirror:", s.Name},
-		{"State:", string(s.Summary.State)},
+		{"State:", stateOf(&s.Mirror)},
 		{"Source:", fmt.Sprintf("%s (cluster %s)", strings.Join(s.Source, ","), output.OrDash(s.SourceClusterID))},
 		{"Topics:", pattern(s.Topics, s.ExcludeTopics)},
 		{"Groups:", pattern(s.Groups, s.ExcludeGroups)},
@@ -194,6 +203,8 @@ func (s *status) synchronization() string {
 	switch {
 	case s.Ended:
 		return "ended"
+	case s.Reversing():
+		return "paused by an unfinished reversal; repeat `kvorum mirror reverse` against the source"
 	case s.Paused:
 		return "paused"
 	case s.Sync == nil:
@@ -221,7 +232,7 @@ func (s *status) topicRows() [][]string {
 			note = "throttled by the source"
 		}
 		rows = append(rows, []string{
-			t.Name, string(t.Summary.State), strconv.Itoa(t.Summary.Partitions), output.NumberOrDash(t.Summary.LagRecords), seconds(t.Summary.LagMs), note,
+			t.Name, string(t.Summary.State), strconv.Itoa(t.Summary.Partitions), atLeast(t.Summary.LagRecords, t.Summary.Stale()), seconds(t.Summary.LagMs), note,
 		})
 	}
 	return rowsOrNone(rows)
@@ -237,7 +248,7 @@ func (s *status) partitionRows() [][]string {
 			}
 			rows = append(rows, []string{
 				output.PartitionName(t.Name, int32(p.Partition)), output.NumberOrDash(int64(p.Leader)), string(p.State), output.Offset(p.HighWatermark),
-				output.Offset(sourceEnd), output.NumberOrDash(p.LagRecords), seconds(p.LagMs), stop,
+				atLeast(int64(sourceEnd), mirrors.Stale(p.State)), atLeast(p.LagRecords, mirrors.Stale(p.State)), seconds(p.LagMs), stop,
 			})
 		}
 	}
