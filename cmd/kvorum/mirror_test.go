@@ -121,7 +121,7 @@ func TestMirrorMigration(t *testing.T) {
 	old.expect(exit.OK, "acl create "+denyConfigs)
 	next.expect(exit.Unhealthy, create, "missing-permission", "--force")
 	old.expect(exit.OK, "acl delete "+denyConfigs)
-	next.expect(exit.OK, create+" --dry-run --bandwidth 1MB", "orders 2 3", "2 topics, 3 partitions, 1 group", "would create")
+	next.expect(exit.OK, create+" --dry-run --bandwidth 1MB", "orders 2 3", "2 topics, 3 partitions, 1 group", "--replicas sets", "would create")
 	next.expect(exit.OK, "mirror list", "no mirrors found")
 	next.expect(exit.OK, create, "legacy: created")
 	next.expect(exit.Failure, create, "already exists")

@@ -50,7 +50,7 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 		return p, nil
 	}
 	table := output.Printer{Format: output.Table}
-	err = table.PrintTables(cmd, nil, p.topicRows(), findingRows(p.Findings), p.summaryRows())
+	err = table.PrintTables(cmd, nil, p.topicRows(), findingRows(p.Findings), p.summaryRows(change.Settings.ReplicationFactor))
 	output.Fprintln(cmd.OutOrStdout())
 	return p, err
 }
@@ -95,7 +95,11 @@ func (p *preflight) topicRows() [][]string {
 	return rowsOrNone(rows)
 }
 
-func (p *preflight) summaryRows() [][]string {
+func (p *preflight) summaryRows(replicationFactor int16) [][]string {
+	replicas := "this cluster's default.replication.factor, whatever the source has; --replicas sets another"
+	if replicationFactor > 0 {
+		replicas = output.Decimal(int64(replicationFactor))
+	}
 	duration := "unknown, because the size is unknown"
 	if p.ExpectedSeconds >= 0 {
 		duration = fmt.Sprintf("about %v at %s", time.Duration(p.ExpectedSeconds)*time.Second, p.basis)
@@ -105,6 +109,7 @@ func (p *preflight) summaryRows() [][]string {
 	return [][]string{
 		{"Source cluster:", output.OrDash(p.SourceClusterID)},
 		{"Selected:", fmt.Sprintf("%s, %s, %s", output.Count(len(p.Topics), "topic"), output.PartitionCount(p.partitions), output.Count(p.Groups, "group"))},
+		{"Replication factor:", replicas},
 		{"Size of one replica:", size(p.Bytes, p.Estimated)},
 		{"Initial copy:", duration},
 	}
