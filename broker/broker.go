@@ -194,7 +194,7 @@ var errSlowStart = errors.New("startup took longer than server.max.startup.time.
 func (b *Broker) awaitRunning(ctx context.Context) error {
 	alone := b.startsWithoutQuorum(ctx)
 	if alone {
-		b.replicas.MarkUnconfirmed()
+		b.markUnconfirmed()
 	} else if err := b.waitConfirmed(ctx); err != nil {
 		return err
 	}
@@ -222,6 +222,17 @@ func (b *Broker) awaitRunning(ctx context.Context) error {
 		return nil
 	}
 	return b.publisher.waitUnfenced(ctx)
+}
+
+// markUnconfirmed marks the images as unconfirmed until the controllers confirm them. They may have done so since the broker decided to start without a
+// quorum. confirm has then found nothing to do, and does not run again.
+func (b *Broker) markUnconfirmed() {
+	b.replicas.MarkUnconfirmed()
+	select {
+	case <-b.confirmed():
+		b.publisher.confirm()
+	default:
+	}
 }
 
 // confirm waits until the controllers have confirmed the image that the broker has been serving from without a quorum, and then notifies the
