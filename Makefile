@@ -26,7 +26,7 @@ lint:
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
 bench: bench-replication bench-latency bench-datapath bench-datapath-details
-bench: bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-catalog bench-controllers bench-scale
+bench: bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-catalog bench-mirror bench-controllers bench-scale
 
 BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
 
@@ -84,7 +84,7 @@ bench-tiered:
 bench-catalog:
 	$(BENCH) -run '^TestTieredCatalog$$'
 
-# Logs the throughput, CPU time and lag of a mirror and of MirrorMaker 2, a mirror with a 50 ms round trip, and a promotion.
+# The throughput, CPU time and lag of a mirror and of MirrorMaker 2, a mirror with a 50 ms round trip, and a promotion.
 bench-mirror:
 	$(BENCH) -run '^TestMirror$$'
 

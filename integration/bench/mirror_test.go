@@ -190,7 +190,7 @@ func (c copyCost) total() float64 { return c.source + c.destination + c.worker }
 // during the copy. Nothing is subtracted, because the processes do nothing else.
 func (m *mirrorSites) compareThroughput(t *testing.T, both []copier) {
 	const row = "Throughput, 1 KiB records"
-	results := compare(t, row, both, warmup{time.Minute, 75 * time.Second}, func(c copier) (copyCost, float64) {
+	results := compare(t, row, both, warmup{30 * time.Second, 4 * time.Minute}, func(c copier) (copyCost, float64) {
 		cost := m.copyBacklog(t, c)
 		return cost, cost.total()
 	})
@@ -206,9 +206,16 @@ func (m *mirrorSites) compareThroughput(t *testing.T, both []copier) {
 	}
 }
 
+// prepareRound keeps the writes and the deleted files of the previous round from affecting a copy of the backlog.
+func (m *mirrorSites) prepareRound(t *testing.T) {
+	syncDisks()
+	touchFreeMemory(t, int(2*m.backlog*mirrorRecordBytes)) // three compressed replicas, and buffers
+}
+
 // copyBacklog measures a mirror from the moment that it is resumed, including the creation of its topic. It measures MirrorMaker 2 only from its first
 // committed records, because the start of a connector takes seconds.
 func (m *mirrorSites) copyBacklog(t *testing.T, c copier) copyCost {
+	m.prepareRound(t)
 	target, remove := c.copyTopic(t, backlogTopic)
 	defer remove()
 	before, start, skipped := m.resumedCPU, m.resumed, int64(0)
@@ -247,7 +254,8 @@ func (m *mirrorSites) compareLag(t *testing.T, both []copier) {
 		defer consumer.Close()
 		rounds[c.implementation()] = func() []time.Duration { return m.lagRoundOf(t, producer, consumer) }
 	}
-	results := compare(t, row, both, warmup{15 * time.Second, 20 * time.Second}, func(c copier) ([]time.Duration, float64) {
+	results := compare(t, row, both, nextWarmup, func(c copier) ([]time.Duration, float64) {
+		syncDisks()
 		lags := rounds[c.implementation()]()
 		return lags, latencyCost(lags)
 	})

@@ -22,6 +22,7 @@ func (m *mirrorSites) measureSlowLink(t *testing.T) {
 	for range m.rounds {
 		var mirrorRate, plainRate float64
 		undisturbed(t, measuredInterference, func() {
+			m.prepareRound(t)
 			remove := m.copyFrom(t, m.link.Addr(), backlogTopic)
 			mirrorRate, connections = linkRate(t, m.link, bytes)
 			m.awaitRecords(t, m.backlog, backlogTopic)

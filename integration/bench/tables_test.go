@@ -37,6 +37,7 @@ var tables = []table{
 	{"requests", "bench-requests", []string{"TestNodeRequests"}},
 	{"tiered", "bench-tiered", []string{"TestTieredStorage", "TestTieredStorageOnMinIO"}},
 	{"catalog", "bench-catalog", []string{"TestTieredCatalog"}},
+	{"mirror", "bench-mirror", []string{"TestMirror"}},
 	{"controllers", "bench-controllers", []string{"TestControllers", "TestOneController"}},
 	{"brokers", "bench-brokers", []string{"TestManyBrokers"}},
 	{"operations", "bench-brokers-operations", []string{"TestManyBrokersOperations"}},
@@ -55,7 +56,7 @@ func tableOf(t testing.TB) string {
 	return ""
 }
 
-var ratioHeaders = map[side]string{apache: "Ratio (kvorum : Apache Kafka)", floorProgram: "Ratio (kvorum : floor)"}
+var ratioHeaders = map[side]string{apache: "Ratio (kvorum : Apache Kafka)", floorProgram: "Ratio (kvorum : floor)", mirrorMaker: "Ratio (kvorum : MirrorMaker 2)"}
 
 // markdown formats the rows of the table, or returns "" if it has none. Each other side that has figures adds a column of values and a column of ratios.
 func (of table) markdown() string {
@@ -63,7 +64,7 @@ func (of table) markdown() string {
 	if len(rows) == 0 {
 		return ""
 	}
-	others := slices.DeleteFunc([]side{apache, floorProgram}, func(s side) bool {
+	others := slices.DeleteFunc([]side{apache, floorProgram, mirrorMaker}, func(s side) bool {
 		return !slices.ContainsFunc(rows, func(f *figure) bool { return f.values[s] != "" })
 	})
 	var b strings.Builder
