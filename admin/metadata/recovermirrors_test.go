@@ -11,7 +11,9 @@ import (
 
 func TestRecoveryPlanListsTheMirrorsThatItPauses(t *testing.T) {
 	running := mirrorstate.Mirrors.Put("old", mirror.Mirror{})
-	dir := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, running, mirrorstate.Mirrors.Put("ended", mirror.Mirror{Ended: true})) })
+	dir := oldController(t, 1, 1, func(l *oldLog) {
+		l.begin().records(1, running, mirrorstate.Mirrors.Put("ended", mirror.Mirror{Ended: true}))
+	})
 	state, err := openMetadata(t, dir).StateAt(EndOfLog)
 	if err != nil {
 		t.Fatal(err)

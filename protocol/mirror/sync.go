@@ -25,7 +25,7 @@ func (r SyncRequest) Subject() string {
 	return "sync " + r.Mirror
 }
 
-// PreflightRequest describes a mirror that is to be created or updated.
+// PreflightRequest describes a mirror before it is created or updated.
 type PreflightRequest struct {
 	Settings Settings `json:"settings"`
 	// Credentials is nil to use the stored credentials of an existing mirror, which requires Settings.Source to be unchanged.

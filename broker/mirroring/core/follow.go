@@ -77,7 +77,7 @@ func (p *Partition) skip(l Log, r Response) Append {
 	case first != nil: // The log start offset can be inside a batch, and the whole batch is then still available.
 		resumeAt = min(resumeAt, first.BaseOffset())
 	case r.HighWatermark > p.sourceStart:
-		return Append{} // The response had no room for this partition.
+		return Append{} // Other partitions have filled the response.
 	}
 	if resumeAt > p.end && p.acceptGapAt != p.end && !planted.Is(planted.SkipSourceGap) {
 		p.step = stopped

@@ -115,7 +115,7 @@ func TestMirrorMonitoring(t *testing.T) {
 	}
 	p.fires(nil, "KvorumMirrorStopped", "KvorumMirrorNeedsAttention")
 	run("cluster maintenance stop --broker 1 --when-healthy") // This is the startup probe of a broker pod.
-	for _, f := range slices.Backward(h.Findings) { // The resume comes last, because it starts a synchronization.
+	for _, f := range slices.Backward(h.Findings) {           // The resume comes last, because it starts a synchronization.
 		run(strings.TrimPrefix(strings.Split(f.Remedy, "`")[1], "kvorum ") + " --yes")
 	}
 	awaitHealth()

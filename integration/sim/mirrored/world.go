@@ -40,7 +40,7 @@ type world struct {
 	epoch  kafka.LeaderEpoch
 	phase  mirror.Phase
 	stored mirror.Partition
-	// sequences holds the next sequence number of each producer of the destination. Their IDs are those of the source's producers.
+	// sequences holds the next sequence number of each producer of the destination. They have the same IDs as the source's producers.
 	sequences [producerCount]int32
 }
 
