@@ -56,7 +56,9 @@ func tableOf(t testing.TB) string {
 	return ""
 }
 
-var ratioHeaders = map[side]string{apache: "Ratio (kvorum : Apache Kafka)", floorProgram: "Ratio (kvorum : floor)", mirrorMaker: "Ratio (kvorum : MirrorMaker 2)"}
+var ratioHeaders = map[side]string{
+	apache: "Ratio (kvorum : Apache Kafka)", floorProgram: "Ratio (kvorum : floor)", mirrorMaker: "Ratio (kvorum : MirrorMaker 2)",
+}
 
 // markdown formats the rows of the table, or returns "" if it has none. Each other side that has figures adds a column of values and a column of ratios.
 func (of table) markdown() string {
