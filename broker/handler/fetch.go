@@ -138,9 +138,11 @@ func (f *fetchOp) read(ctx context.Context) {
 	f.collect(f.plan.parts)
 	o := f.options()
 	if !f.park(ctx, &o) && (len(f.in) > 0 || o.Idle != nil && len(f.rejected) == 0) {
-		start := f.cfg.Clock.Now()
-		f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
-		f.skipBarriers(ctx, o, start)
+		if f.hidesBarriers(o) {
+			f.fetchPastBarriers(ctx, o)
+		} else {
+			f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
+		}
 	}
 	if f.collect(f.plan.changedPartitions()); len(f.in) > len(f.results) {
 		bytes := f.bytes()

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"time"
 
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
@@ -17,14 +16,18 @@ const (
 	maxSkippedBarriers = 8
 )
 
-// skipBarriers fetches again from the next offset while the response has only producer barriers, which end the log of a promoted mirror topic. After
-// such a response, kafka-go continues at offset 1 and delivers the whole partition again. Its requests have one partition and no session. Other clients
-// must receive the barrier, because their applications may wait for the position to reach the end offset.
-func (f *fetchOp) skipBarriers(ctx context.Context, o replica.FetchOptions, start time.Time) {
-	if f.req.Version != kafkaGoFetchVersion || f.req.SessionEpoch != -1 || o.Replica != replica.Consumer || len(f.results) != 1 {
-		return
-	}
-	for requested, deadline := f.in[0].Offset, start.Add(o.MaxWait); ; {
+// hidesBarriers reports whether a request looks like kafka-go's, which has one partition and no session. After a response with only producer barriers,
+// which end the log of a promoted mirror topic, kafka-go continues at offset 1 and delivers the whole partition again. Other clients must receive the
+// barrier, because their applications may wait for the position to reach the end offset.
+func (f *fetchOp) hidesBarriers(o replica.FetchOptions) bool {
+	return f.req.Version == kafkaGoFetchVersion && f.req.SessionEpoch == -1 && o.Replica == replica.Consumer && len(f.in) == 1
+}
+
+// fetchPastBarriers fetches one partition, and again from the next offset while the response has only producer barriers.
+func (f *fetchOp) fetchPastBarriers(ctx context.Context, o replica.FetchOptions) {
+	requested, deadline := f.in[0].Offset, f.cfg.Clock.Now().Add(o.MaxWait)
+	f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
+	for {
 		end, found := endOfBarriers(f.results[0].Records)
 		if !found {
 			return
