@@ -7,7 +7,6 @@ import (
 
 	"kvorum/broker/mirroring/health"
 	"kvorum/internal/problem"
-	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
 
@@ -30,6 +29,5 @@ func (b *Broker) Problems() []problem.Problem {
 }
 
 func (b *Broker) mirrorProblems() []problem.Problem {
-	state, _ := mirrorstate.Read(b.visible.Load(), mirrorstate.State{})
-	return health.Problems(b.describeMirrors(mirror.Query{}), state.Invalid, time.Now().UnixMilli())
+	return health.Problems(b.describeMirrors(mirror.Query{}), b.mirroring.InvalidEntries(), time.Now().UnixMilli())
 }

@@ -41,6 +41,9 @@ func (s *Service) Describe(q mirror.Query) mirror.Description {
 	return d
 }
 
+// InvalidEntries returns the stored mirrors and mirror topics that this broker cannot decode.
+func (s *Service) InvalidEntries() []statetable.Invalid { return s.applied.Load().Invalid }
+
 func (s *Service) describePartitions(t *mirror.TopicStatus, latest *snapshot, led *ledPartitions, topic *image.Topic, now time.Time) {
 	for id := range kafka.PartitionID(t.PartitionCount) {
 		key := statetable.Partition{Topic: topic.ID, Partition: id}

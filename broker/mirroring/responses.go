@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/core"
+	"kvorum/broker/mirroring/source"
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -44,7 +45,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 	appended, bytes := map[*fetchState]*replica.Partition{}, 0
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
-		if resp.Version > lastVersionByName {
+		if resp.Version > source.LastNamedFetch {
 			t.Topic = f.names[t.TopicID]
 		}
 		for j := range t.Partitions {

@@ -168,31 +168,27 @@ func (r *router) distribute(ctx context.Context, byLeader map[kafka.Endpoint][]*
 	}
 }
 
-// leaders is an index of a Metadata response.
+// leaders is an index of a response from source.Cluster.Metadata, which orders the partitions of a topic by their IDs.
 type leaders struct {
-	brokers    map[int32]kafka.Endpoint
-	topics     map[string]*kmsg.MetadataResponseTopic
-	partitions map[kafka.TopicPartition]*kmsg.MetadataResponseTopicPartition
+	brokers map[int32]kafka.Endpoint
+	topics  map[string]*kmsg.MetadataResponseTopic
 }
 
 func leadersOf(resp *kmsg.MetadataResponse) leaders {
-	l := leaders{map[int32]kafka.Endpoint{}, map[string]*kmsg.MetadataResponseTopic{}, map[kafka.TopicPartition]*kmsg.MetadataResponseTopicPartition{}}
+	l := leaders{map[int32]kafka.Endpoint{}, map[string]*kmsg.MetadataResponseTopic{}}
 	for _, b := range resp.Brokers {
 		l.brokers[b.NodeID] = kafka.Endpoint{Host: b.Host, Port: uint16(b.Port)}
 	}
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.Topic != nil {
 			l.topics[*t.Topic] = t
-			for j := range t.Partitions {
-				l.partitions[kafka.TopicPartition{Topic: *t.Topic, Partition: kafka.PartitionID(t.Partitions[j].Partition)}] = &t.Partitions[j]
-			}
 		}
 	}
 	return l
 }
 
 func (l leaders) route(p *partition) (route, error) {
-	topic, state := l.topics[p.name.Topic], l.partitions[p.name]
+	topic := l.topics[p.name.Topic]
 	switch {
 	case topic == nil:
 		return route{}, sourceError(errcode.UnknownTopicOrPartition)
@@ -200,9 +196,10 @@ func (l leaders) route(p *partition) (route, error) {
 		return route{}, sourceError(errcode.Code(topic.ErrorCode))
 	case !p.sourceID.IsZero() && !kafka.TopicID(topic.TopicID).IsZero() && topic.TopicID != p.sourceID:
 		return route{}, recreatedError{p.sourceID, topic.TopicID}
-	case state == nil:
+	case int(p.name.Partition) >= len(topic.Partitions):
 		return route{}, sourceError(errcode.UnknownTopicOrPartition)
 	}
+	state := &topic.Partitions[p.name.Partition]
 	leader, known := l.brokers[state.Leader]
 	if !known {
 		return route{}, sourceError(errcode.LeaderNotAvailable)

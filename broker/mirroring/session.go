@@ -7,17 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/core"
+	"kvorum/broker/mirroring/source"
 	"kvorum/internal/kafka"
 )
-
-// lastVersionByName is the last Fetch version that identifies topics by name.
-const lastVersionByName = 12
-
-// fetchByName is a Fetch request for a source that has no topic IDs.
-type fetchByName struct{ *kmsg.FetchRequest }
-
-// MaxVersion implements kmsg.Request.
-func (fetchByName) MaxVersion() int16 { return lastVersionByName }
 
 // fetchState is a fetcher's state for one route.
 type fetchState struct {
@@ -88,7 +80,7 @@ func (s *session) request(wait time.Duration, maxBytes int32, byName bool) kmsg.
 	}
 	s.changed, s.forgotten = s.changed[:0], s.forgotten[:0]
 	if byName {
-		return fetchByName{req}
+		return source.Limit(req, source.LastNamedFetch)
 	}
 	return req
 }

@@ -114,6 +114,9 @@ func explain(err error) error {
 	return err
 }
 
+// LastNamedFetch is the last version of Fetch that identifies topics by name.
+const LastNamedFetch = 12
+
 // Limit returns a request that is sent at no later version than the given one. Use it to avoid the versions that identify topics by ID.
 func Limit(req kmsg.Request, version int16) kmsg.Request { return limited{req, version} }
 

@@ -29,8 +29,6 @@ const (
 	// Each request reads sampledPartitions partitions, with at most sampledBytes from each.
 	sampledPartitions = 16
 	sampledBytes      = 256 << 10
-	// namedFetch is the last version of Fetch that names topics.
-	namedFetch = 12
 )
 
 // sampler makes the test fetch of a preflight.
@@ -131,7 +129,7 @@ func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, 
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(c.Partition), int64(c.offset), min(maxBytes, sampledBytes)
 		t.Partitions, offsets[c.TopicPartition] = append(t.Partitions, p), c.offset
 	}
-	body, err := send(ctx, conn, source.Limit(req, namedFetch))
+	body, err := send(ctx, conn, source.Limit(req, source.LastNamedFetch))
 	if err != nil {
 		return nil, 0, err
 	}
