@@ -23,6 +23,9 @@ type LogConfig struct {
 	RetentionMs       int64 // -1: no limit
 	FileDeleteDelayMs int64
 
+	// Held is true while retention and compaction are suspended, because the metadata was recovered from an old copy. Explicit requests still delete.
+	Held bool
+
 	Compact, Delete        bool // cleanup.policy
 	DeleteRetentionMs      int64
 	MinCompactionLagMs     int64
