@@ -1,5 +1,3 @@
-//kvorum:forwarders
-
 package admin
 
 import (

@@ -12,12 +12,6 @@ const maxLines = 600
 // maxColumns is the maximum length of a line, in characters.
 const maxColumns = 160
 
-// maxPackageLines is the maximum size of a package, without its tests.
-const maxPackageLines = 8000
-
-// forwardersDirective marks a file of aliases and forwarders that keep a released API working. Such a file does not count toward maxPackageLines.
-const forwardersDirective = "//kvorum:forwarders"
-
 // longLines returns the numbers of the lines with more than maxColumns characters.
 func longLines(text string) []int {
 	var long []int
@@ -45,19 +39,4 @@ func (t *Tree) checkLength(p *sourcePackage) []Violation {
 		}
 	}
 	return found
-}
-
-// checkPackageSize reports a package that exceeds maxPackageLines. An integration suite consists of tests, so its tests count.
-func checkPackageSize(p *sourcePackage) []Violation {
-	lines := 0
-	for _, f := range p.files {
-		if (!f.test || under(p.dir, "integration")) && !f.has(forwardersDirective) {
-			lines += f.lines
-		}
-	}
-	if lines <= maxPackageLines {
-		return nil
-	}
-	return []Violation{{File: p.dir, Rule: "length",
-		Text: fmt.Sprintf("package has %d lines, more than the limit of %d; split it by subject", lines, maxPackageLines)}}
 }

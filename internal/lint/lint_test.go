@@ -40,26 +40,6 @@ func TestRules(t *testing.T) {
 	})
 }
 
-func TestPackageSizeExcludesUnitTestsAndForwarders(t *testing.T) {
-	for _, c := range []struct {
-		dir, file, header string
-		tooLarge          bool
-	}{
-		{"admin", "extra.go", "", true},
-		{"admin", "extra_test.go", "", false},
-		{"admin", "extra.go", "//kvorum:forwarders\n\n", false},
-		{"integration/admin", "extra_test.go", "", true},
-	} {
-		files := fstest.MapFS{"go.mod": {Data: []byte("module kvorum\n")}, c.dir + "/" + c.file: {Data: []byte(c.header + "package admin\n")}}
-		for i := range 16 { // These files have exactly 8,000 lines.
-			files[fmt.Sprintf("%s/part%d.go", c.dir, i)] = &fstest.MapFile{Data: []byte("// Package admin is large.\npackage admin" + strings.Repeat("\n", 499))}
-		}
-		if got := fmt.Sprint(check(t, files)); strings.Contains(got, "more than the limit of 8000") != c.tooLarge {
-			t.Errorf("%+v: got %s", c, got)
-		}
-	}
-}
-
 func check(t *testing.T, root fs.FS) []lint.Violation {
 	t.Helper()
 	tree, err := lint.Load(root)

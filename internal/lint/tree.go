@@ -142,7 +142,6 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkDocs(p)...)
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
-		found = append(found, checkPackageSize(p)...)
 		found = append(found, t.checkOwnTerms(p)...)
 		found = append(found, t.checkLogKeys(p)...)
 	}

@@ -1,5 +1,3 @@
-//kvorum:forwarders
-
 // Package errors forwards to package errcode. Programs written against earlier releases import it to inspect the errors that package admin returns.
 //
 // Deprecated: Use kvorum/protocol/errcode.
