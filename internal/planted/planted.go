@@ -244,7 +244,7 @@ const (
 	CopyUncommitted
 	// ExpireOnIncompleteCatalog lets a leader that has not read the catalog to its end treat the absent records as deleted.
 	ExpireOnIncompleteCatalog
-	// ExpireUnconfirmed lets a deposed leader delete remote segments although no controller has recently confirmed its metadata.
+	// ExpireUnconfirmed lets a deposed leader delete remote segments although no controller has confirmed its metadata.
 	ExpireUnconfirmed
 	// DeleteEarlierEpochs makes an empty replica that becomes the leader delete all remote segments, regardless of retention.
 	DeleteEarlierEpochs
@@ -262,6 +262,18 @@ const (
 	StartAtLocalStart
 	// BootstrapFromOtherHistory lets a follower start after a remote segment that ends outside the leader's history.
 	BootstrapFromOtherHistory
+	// DeleteLocalUnverified deletes a local segment because the catalog lists a copy, without looking for the objects in the bucket.
+	DeleteLocalUnverified
+	// TrustDefectiveCopy counts a remote segment whose objects are missing as a copy, so that the leader never uploads its records again.
+	TrustDefectiveCopy
+	// DeleteBelowUnprovenStart deletes the remote segments below a log start offset that no deletion has proven.
+	DeleteBelowUnprovenStart
+	// ExpireRemoteWhileHeld applies remote retention to a topic whose retention is suspended.
+	ExpireRemoteWhileHeld
+	// DiscardBeforeFollowersCopy deletes the remote segments of a topic that is no longer tiered while an in-sync follower still lacks their records.
+	DiscardBeforeFollowersCopy
+	// SkipOtherReplicasPrefix lets a leader that was elected after tiered storage was disabled delete the records that only other replicas have.
+	SkipOtherReplicasPrefix
 	// OscillateBalance makes the planner accept a move that only swaps the imbalance between two brokers, so a later plan reverses the move.
 	OscillateBalance
 	// DropLastInSyncReplica lets the balancer remove a partition's last in-sync replica before another replica has caught up.
@@ -314,6 +326,7 @@ var names = [Bugs]string{
 	"RenewLeaseWhileBehind", "DeleteLocalWithoutCopy", "DeleteLocalPastHole", "FindByOffset", "CopyUncommitted", "ExpireOnIncompleteCatalog",
 	"ExpireUnconfirmed", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
+	"DeleteLocalUnverified", "TrustDefectiveCopy", "DeleteBelowUnprovenStart", "ExpireRemoteWhileHeld", "DiscardBeforeFollowersCopy", "SkipOtherReplicasPrefix",
 	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
 	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
 	"IgnoreProducerBarrier", "CompactProducerBarrier", "KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
@@ -336,7 +349,8 @@ var ShareBugs = []Bug{DeliverTwice, AnyMemberAcknowledges, IgnoreDeliveryLimit, 
 var TieredBugs = []Bug{
 	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed,
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
-	BootstrapFromOtherHistory,
+	BootstrapFromOtherHistory, DeleteLocalUnverified, TrustDefectiveCopy, DeleteBelowUnprovenStart, ExpireRemoteWhileHeld, DiscardBeforeFollowersCopy,
+	SkipOtherReplicasPrefix,
 }
 
 // WALBugs lists the bugs in group commit, which the simulation of a whole cluster does not run.
