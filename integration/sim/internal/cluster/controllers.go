@@ -69,6 +69,8 @@ type controllerRequest struct {
 	// heartbeat is the arrival time of a heartbeat request. heartbeatInfo is zero if the broker requests fencing or shutdown.
 	heartbeat     int64
 	heartbeatInfo heartbeatInfo
+	// followsDecision is the time of the last decision that the sender is dead, when the controller took the heartbeat from its inbox.
+	followsDecision int64
 }
 
 func (w *World) newController(id kafka.NodeID) *controllerNode {
@@ -304,6 +306,9 @@ func (c *controllerNode) wakeUp() {
 // stepEvent passes an event to the core and carries out its effects.
 func (c *controllerNode) stepEvent(ev quorum.Event) {
 	c.recordEvidence(ev)
+	if r, ok := ev.(quorum.Request); ok {
+		c.noteHandling(c.w.requests[r.ID])
+	}
 	if f, ok := ev.(quorum.Fetched); ok && f.Replica >= firstController {
 		c.raftState.lastContact[f.Replica-firstController] = c.w.Now
 	}
@@ -397,8 +402,8 @@ func (c *controllerNode) reply(r quorum.Reply) {
 	}
 	delete(c.w.requests, r.ID)
 	if hbResp, ok := r.Response.(*kmsg.BrokerHeartbeatResponse); q.heartbeat > 0 && ok && r.Err == nil && hbResp.ErrorCode == 0 {
-		if c.proven[q.from] < q.heartbeat && c.deciding[q.from] < q.heartbeat {
-			c.proven[q.from], c.deciding[q.from] = 0, 0 // the broker has sent a heartbeat since
+		if max(c.proven[q.from], c.deciding[q.from]) <= q.followsDecision {
+			c.proven[q.from], c.deciding[q.from] = 0, 0 // the controller has handled a heartbeat since
 		}
 		if hbResp.IsFenced {
 			q.heartbeatInfo = heartbeatInfo{}

@@ -71,6 +71,14 @@ func (c *controllerNode) checkProof() {
 	c.w.Failf("ProofOfDeath", "controller %d fenced a broker on proof of death, but no broker refused two connections", c.id)
 }
 
+// noteHandling records which decision precedes a heartbeat. The arrival time cannot tell, because a heartbeat can wait in the inbox behind the dial
+// that proves its sender dead. The controller then handles the heartbeat after the decision, and knows that it is not partitioned from that broker.
+func (c *controllerNode) noteHandling(q *controllerRequest) {
+	if q != nil && q.heartbeat > 0 {
+		q.followsDecision = max(c.proven[q.from], c.deciding[q.from])
+	}
+}
+
 // checkSuspicion checks that at most half of the brokers are declared dead within one session timeout. If more appear dead, the controller itself is
 // more likely to be partitioned. A broker that has since returned does not count, because it sent a heartbeat or could have sent one.
 func (c *controllerNode) checkSuspicion(now *quorum.State) {
