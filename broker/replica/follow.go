@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"slices"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
@@ -73,14 +72,10 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 
 // decide asks the follower core what to do with a fetch response.
 func (p *Partition) decide(requested core.FetchRequest, a core.FetchResponse) (core.LogChange, bool) {
-	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.follower == nil || p.gone != nil {
 		return core.LogChange{}, false
-	}
-	if state != nil {
-		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.owner.self))
 	}
 	return p.follower.HandleResponse(requested, a, p.position(), p.epochEnd)
 }

@@ -68,9 +68,6 @@ func (p *Partition) makeFollower(state *image.Partition) {
 	if p.follower == nil {
 		p.follower = core.NewFollower(state.LeaderEpoch)
 	}
-	if p.leader != nil {
-		p.follower.Resigned(p.leader)
-	}
 	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
 	p.follower.Elected(state.LeaderEpoch)
 	p.traffic.Follow(p.owner.nowMs())

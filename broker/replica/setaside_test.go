@@ -85,16 +85,21 @@ func (w *world) diverge(name string, offset kafka.Offset) error {
 	return err
 }
 
-func TestRoutineTruncationSetsNothingAside(t *testing.T) {
+// A later leader that never followed the new leader can still commit the truncated records.
+func TestTruncationAfterACleanElectionSetsRecordsAsideWithoutAnAlarm(t *testing.T) {
 	w := newPair(t)
 	w.leader.mustProduce("orders", 10)
 	w.sync(t)
 	w.publish(elect("orders", 0, third), isr("orders", 0, third, self))
 	for name, w := range map[string]*world{"in-sync follower": w.follower, "former leader": w.leader} {
 		err := w.diverge("orders", 60)
-		if end, copies := w.led("orders").Log().LogEnd(), w.ps.truncationGuard.List(); err != nil || end != 60 || len(copies) > 0 {
-			t.Errorf("%s: the log ends at %d, the copies are %+v, error %v", name, end, copies, err)
+		if end := w.led("orders").Log().LogEnd(); err != nil || end != 60 {
+			t.Fatalf("%s: the log ends at %d, error %v", name, end, err)
 		}
+		if a, _ := w.onlyCopy(); a.Committed || a.StartOffset != 60 || a.EndOffset != 70 {
+			t.Errorf("%s: unexpected copy %+v", name, a)
+		}
+		w.wantProblem()
 	}
 }
 

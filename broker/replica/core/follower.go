@@ -13,13 +13,12 @@ import (
 type Follower struct {
 	epoch kafka.LeaderEpoch
 	// stopped is true if the leader knows a newer epoch. Nothing is fetched until the image also has a newer epoch.
-	stopped  bool
-	handover handover
+	stopped bool
 }
 
 // NewFollower returns a follower for the given leader epoch.
 func NewFollower(epoch kafka.LeaderEpoch) *Follower {
-	return &Follower{epoch: epoch, handover: noHandover}
+	return &Follower{epoch: epoch}
 }
 
 // Epoch returns the leader epoch in which the follower fetches.
@@ -29,7 +28,6 @@ func (f *Follower) Epoch() kafka.LeaderEpoch { return f.epoch }
 func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 	if epoch > f.epoch {
 		f.epoch, f.stopped = epoch, false
-		f.handover.leader, f.handover.inSync = kafka.NoLeader, false
 	}
 }
 
@@ -115,13 +113,12 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// would delete their remote segments when it becomes the leader.
 		return restartAt(a.LogStart), true
 	default:
-		f.handover.source, f.handover.led = f.handover.leader, noHandover.led
 		return LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
 	}
 }
 
 func (f *Follower) truncate(to kafka.Offset, at Position) LogChange {
-	return LogChange{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
+	return LogChange{Truncate: true, To: to, Discards: commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
 }
 
 func restartAt(to kafka.Offset) LogChange {

@@ -114,14 +114,12 @@ func (p *Replica) setAside(d core.LogChange) {
 		copied = p.copyTail(d)
 		w.Event("truncated records set aside")
 	}
-	// A replica outside the ISR cannot know that a later leader than its own has committed the tail without it (docs/reference/guarantees.md).
-	unaware := p.Deposed() && !w.electable(p.Name, p.Broker.ID) && d.To >= p.Log.HighWatermark()
 	committed := false
 	for _, e := range storedBatches(p.Broker.fs, "/"+p.Name.String()) {
 		if e.Base < d.To || !known.EverCommitted(e) {
 			continue
 		}
-		if committed = true; !slices.Contains(copied, e) && !(unaware && known.Has(e)) {
+		if committed = true; !slices.Contains(copied, e) {
 			w.Failf("CommittedRecordsAreSetAside", "broker %d deleted %v of %s, which was committed", p.Broker.ID, e, p.Name)
 		}
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"path"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -115,15 +114,10 @@ func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
 	case leads:
 		p.applyEffects(p.Leader.Step(core.ImageChanged{State: s, NowMs: p.w.Now}))
 	case p.follower == nil:
-		if p.follower = core.NewFollower(state.LeaderEpoch); p.Leader != nil {
-			p.follower.Resigned(p.Leader)
-		}
+		p.follower = core.NewFollower(state.LeaderEpoch)
 		p.resign()
 	default:
 		p.follower.Elected(state.LeaderEpoch)
-	}
-	if p.follower != nil {
-		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.Broker.ID))
 	}
 }
 
