@@ -6,7 +6,6 @@ import (
 	sharecoord "kvorum/broker/coordinator/share"
 	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/coordinator/statelog"
-	"kvorum/broker/replica"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -28,10 +27,17 @@ func (b *Broker) openShareStates() {
 	b.endOffsets = newEndOffsets(b.toBrokers(), b.replicas.Leader, b.cfg.Node.Broker.MarkerTimeout)
 }
 
-// pruneShareState deletes obsolete records from __share_group_state.
-func (b *Broker) pruneShareState(ctx context.Context, p kafka.PartitionID, before kafka.Offset) error {
-	tp := kafka.TopicPartition{Topic: sharecoord.Topic, Partition: p}
-	return b.replicas.DeleteRecords(ctx, b.cfg.Node.Broker.MarkerTimeout, []replica.DeleteRecordsPartition{{TopicPartition: tp, Offset: before}}, nil)[0].Err
+// pruneShareState deletes obsolete records from __share_group_state. The coordinator requests it only after the snapshots that replace them are committed.
+func (b *Broker) pruneShareState(p kafka.PartitionID, epoch kafka.LeaderEpoch, before kafka.Offset) error {
+	partition, err := b.replicas.Lookup(kafka.TopicPartition{Topic: sharecoord.Topic, Partition: p})
+	if err != nil {
+		return err
+	}
+	// A power loss must not remove those snapshots once the records that they replace are gone.
+	if err := partition.Log().Flush(); err != nil {
+		return err
+	}
+	return partition.AdvanceLogStart(epoch, before)
 }
 
 // shareCoordinator returns the broker that stores a part of a share group's state. id is the ID of a sharestate.Part. The state topic is created on

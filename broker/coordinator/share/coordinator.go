@@ -27,8 +27,8 @@ const Topic = kafka.ShareStateTopic
 type Config struct {
 	// World holds the state machine's configs and the initial metadata image.
 	World core.World
-	// Prune deletes the records before an offset from a partition of Topic.
-	Prune func(ctx context.Context, p kafka.PartitionID, before kafka.Offset) error
+	// Prune deletes the records before an offset from a partition of Topic. It must fail unless this broker leads the partition in the epoch.
+	Prune func(p kafka.PartitionID, epoch kafka.LeaderEpoch, before kafka.Offset) error
 	// CommitTimeout is how long a response waits for the high watermark. Zero means 5 s.
 	CommitTimeout time.Duration
 	Compression   batch.Compression
@@ -39,7 +39,7 @@ type Config struct {
 // Coordinator is the share coordinator of a broker. It is safe for concurrent use.
 type Coordinator struct {
 	*statelog.Runtime
-	prune func(context.Context, kafka.PartitionID, kafka.Offset) error
+	prune func(kafka.PartitionID, kafka.LeaderEpoch, kafka.Offset) error
 	world atomic.Pointer[core.World]
 	tasks sync.WaitGroup // tasks started by do
 
@@ -87,9 +87,9 @@ func (c *Coordinator) Follow(changes *image.Changes) {
 }
 
 // do prunes redundant records in the background. If pruning fails, the next prune task covers the same records.
-func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
+func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.LeaderEpoch, task any) {
 	c.tasks.Go(func() {
-		if err := c.prune(ctx, p, task.(core.Prune).Before); err != nil && ctx.Err() == nil {
+		if err := c.prune(p, epoch, task.(core.Prune).Before); err != nil && ctx.Err() == nil {
 			c.Logger.Warn("failed to prune redundant share group state records", "partition", p, "error", err)
 		}
 	})

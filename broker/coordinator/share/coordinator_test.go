@@ -48,7 +48,7 @@ type pruneRecorder struct {
 	before map[kafka.PartitionID]kafka.Offset
 }
 
-func (c *pruneRecorder) prune(_ context.Context, p kafka.PartitionID, before kafka.Offset) error {
+func (c *pruneRecorder) prune(p kafka.PartitionID, _ kafka.LeaderEpoch, before kafka.Offset) error {
 	c.Lock()
 	defer c.Unlock()
 	c.before[p] = before

@@ -197,3 +197,17 @@ func TestLostRecordsAreDeliveredAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestLogWithCorruptRecordsIsNotPruned(t *testing.T) {
+	w := newWorld(t)
+	topic := kafka.TopicID{1}
+	w.topic(topic, 1)
+	w.state.Lose()
+	w.step(logcore.Loaded{})
+	for epoch := range int32(3) {
+		w.put(Op{Type: Initialize, Part: Part{"g", topic, 0}, StateEpoch: epoch})
+	}
+	if w.advance(3 * 300_000); len(w.tasks) > 0 {
+		t.Errorf("got the tasks %v, want none", w.tasks)
+	}
+}

@@ -87,7 +87,8 @@ func (t *step) fired(timer logcore.Timer) {
 	case retentionTimer:
 		t.endRetention(timer)
 	case pruneTimer:
-		if before := t.firstNeededOffset(); before > t.prunedTo {
+		// The corrupt records are the only evidence that an unknown share-partition had state, so a log that has any is not pruned.
+		if before := t.firstNeededOffset(); before > t.prunedTo && !t.lossy {
 			t.prunedTo = before
 			t.out.Tasks = append(t.out.Tasks, Prune{before})
 		}
