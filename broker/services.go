@@ -125,7 +125,7 @@ func (b *Broker) openServices() {
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry, Connections: b.connections,
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
-		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, MirrorSync: b.mirrorSync,
+		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, MirrorSync: b.mirrorSync, RetentionHolds: b.describeRetentionHolds,
 		Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }

@@ -143,6 +143,7 @@ var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
 	protocol.KeyAlterBalancer: "balancer", protocol.KeyAlterMirror: "mirror", protocol.KeySyncMirror: "mirror",
+	protocol.KeyAlterRetentionHolds: "retention-holds",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -165,10 +166,23 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 		if r.Subject != "" {
 			l.add(subjectTypes[protocol.Key(r.Key())], r.Subject, documentDetail(r))
 		}
+		l.addReleasedTopics(r)
 	default:
 		return false
 	}
 	return true
+}
+
+// addReleasedTopics names the topics whose retention an AlterRetentionHolds request resumes.
+func (l *resourceList) addReleasedTopics(r *protocol.DocumentRequest) {
+	var change protocol.RetentionHoldsChange
+	if protocol.Key(r.Key()) != protocol.KeyAlterRetentionHolds || len(r.Document) > protocol.MaxRetentionHoldsDocument ||
+		json.Unmarshal(r.Document, &change) != nil {
+		return
+	}
+	for _, t := range change.Release {
+		l.add("topic", t.Name, "release the retention hold")
+	}
 }
 
 // documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a

@@ -50,7 +50,8 @@ func auditSubjectOf(r *protocol.Request) auditSubject {
 			rule = protocol.AuditDenials
 		}
 	case *protocol.DocumentRequest:
-		validates := r.Key == protocol.KeyAlterGuardrails || r.Key == protocol.KeyAlterBalancer || r.Key == protocol.KeyAlterMirror
+		validates := r.Key == protocol.KeyAlterGuardrails || r.Key == protocol.KeyAlterBalancer || r.Key == protocol.KeyAlterMirror ||
+			r.Key == protocol.KeyAlterRetentionHolds
 		if validates && body.Subject == "" { // The request only validates a change.
 			rule = protocol.AuditDenials
 		}

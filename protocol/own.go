@@ -33,6 +33,8 @@ const (
 	KeyAlterMirror
 	KeySyncMirror
 	KeyReportMirror
+	KeyDescribeRetentionHolds
+	KeyAlterRetentionHolds
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -93,6 +95,8 @@ var own = [...]API{
 	{Key: KeyAlterMirror, Name: "AlterMirror", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeySyncMirror, Name: "SyncMirror", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
 	{Key: KeyReportMirror, Name: "ReportMirror", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
+	{Key: KeyDescribeRetentionHolds, Name: "DescribeRetentionHolds", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
+	{Key: KeyAlterRetentionHolds, Name: "AlterRetentionHolds", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -118,6 +122,8 @@ const ownShapes = `20000 0-0 T
 20019 0-0 cdT
 20020 0-0 cdT
 20021 0-0 cdT
+20022 0-0 cdT
+20023 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -131,7 +137,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(GetReplicaLogInfoRequest)
 	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
 		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients,
-		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror:
+		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

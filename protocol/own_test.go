@@ -38,6 +38,8 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyAlterMirror, "", []byte(`{}`)),
 		NewDocumentRequest(KeySyncMirror, "", []byte(`{}`)),
 		NewDocumentRequest(KeyReportMirror, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeRetentionHolds, "", []byte(`{}`)),
+		NewDocumentRequest(KeyAlterRetentionHolds, "", []byte(`{}`)),
 	}
 }
 

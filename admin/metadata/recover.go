@@ -13,6 +13,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/metadatalog/retentionhold"
 )
 
 // Recovery creates a new quorum from copies of the metadata after a majority of the controllers has been permanently lost. Every broker has such a
@@ -75,6 +76,8 @@ type RecoveryPlan struct {
 	WithoutSecrets bool `json:"without_secrets,omitempty"`
 	// PausedMirrors are the mirrors that the recovery pauses, because the copy lacks changes that brokers have applied.
 	PausedMirrors []string `json:"paused_mirrors,omitempty"`
+	// HeldTopics counts the topics whose retention and compaction are suspended until an operator releases them.
+	HeldTopics int `json:"held_topics"`
 	// Problem explains why the recovery cannot be written yet. It is empty if the recovery can proceed.
 	Problem string   `json:"problem,omitempty"`
 	Written []string `json:"written,omitempty"`
@@ -107,6 +110,7 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	}
 	plan.image = state.Image
 	plan.Topics, plan.Partitions = plan.image.TopicCount(), plan.image.PartitionCount()
+	plan.HeldTopics = len(retentionhold.PlaceAll(plan.image, retentionhold.QuorumRecovery))
 	plan.findStrays()
 	plan.checkBrokers(ctx, a, r)
 	id, err := kafka.RandomUUID(rand.Reader)

@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/retentionhold"
 	"kvorum/snapshot"
 )
 
@@ -189,7 +190,12 @@ func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *recoveryManifest) e
 		header := snapshot.Header{
 			LastContainedLogTimestampMs: p.image.At().TimestampMs, KRaftVersion: &record.KRaftVersion{KRaftVersion: 1}, Voters: &voters,
 		}
-		if err := writeRecords(metadata, id, header, p.image, b.AtMs, p.carry); err != nil {
+		// Even the latest copy can lack a change of retention that only the lost nodes had, so every recovery holds the topics.
+		held, err := retentionhold.WithAllHeld(p.image, retentionhold.QuorumRecovery)
+		if err != nil {
+			return err
+		}
+		if err := writeRecords(metadata, id, header, held, b.AtMs, p.carry); err != nil {
 			return err
 		}
 	}

@@ -81,6 +81,8 @@ type Config struct {
 	Problems func() []problem.Problem
 	// RemoteStatus reports on the tiered partitions that this broker leads. If it is nil, there are none.
 	RemoteStatus func() []remotestatus.Partition
+	// RetentionHolds lists the held topics, and measures the partitions that this broker leads.
+	RetentionHolds func(context.Context, protocol.RetentionHoldsQuery) protocol.RetentionHolds
 	// DescribeMirrors returns the mirrors with the status of this broker's work on them.
 	DescribeMirrors func(mirror.Query) mirror.Description
 	MirrorSync      MirrorSync
@@ -199,6 +201,8 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
 	out.Bind(protocol.KeyDescribeGuardrails, h.guard(kind, h.describeGuardrails))
 	out.Bind(protocol.KeyAlterGuardrails, h.guard(kind, h.forward))
+	out.Bind(protocol.KeyDescribeRetentionHolds, h.guard(kind, reply(h.describeRetentionHolds)))
+	out.Bind(protocol.KeyAlterRetentionHolds, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))

@@ -8,6 +8,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/retentionhold"
 )
 
 // setting is a topic's effective configuration on this broker.
@@ -49,14 +50,20 @@ func (ps *Partitions) newSettings(im *image.Image) *settings {
 // of returns a topic's effective configuration, which it computes only once.
 func (s *settings) of(topic string) *setting {
 	stored := s.image.Config(image.Resource{Type: image.ResourceTopic, Name: topic})
-	if stored == nil {
+	held := retentionhold.IsHeld(s.image, topic)
+	if stored == nil && !held {
 		return s.plain()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.topics[topic]
 	if known == nil {
-		known = newSetting(s.layers, stored.Values())
+		if stored == nil {
+			known = new(*s.plain())
+		} else {
+			known = newSetting(s.layers, stored.Values())
+		}
+		known.log.Held = held
 		s.topics[topic] = known
 	}
 	return known
@@ -71,7 +78,7 @@ func newSetting(layers config.Layers, own map[string]string) *setting {
 	return &setting{log: storage.NewLogConfig(layers, own), minISR: int(min.Int), support: config.CheckTopicSupport(own)}
 }
 
-// reconfigure applies changed topic configs to the partitions, and passes changes in the followers' broker state to the leaders.
+// reconfigure applies changed topic configs and retention holds to the partitions, and passes changes in the followers' broker state to the leaders.
 func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settings) {
 	topics, all := map[string]bool{}, false
 	for r := range c.Configs() {
@@ -80,6 +87,8 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 		case resource.Type == image.ResourceTopic:
 			topics[resource.Name] = true
 		case resource.Type == image.ResourceBroker && (resource.Name == "" || resource.Name == strconv.Itoa(int(ps.self))):
+			all = true
+		case resource == retentionhold.Resource():
 			all = true
 		}
 	}

@@ -46,6 +46,8 @@ const (
 	BalancerStateInvalid Kind = "balancer-state-invalid"
 	// GuardrailNotEnforced is a stored guardrail that cannot be decoded, or a voter whose release does not support guardrails.
 	GuardrailNotEnforced Kind = "guardrail-not-enforced"
+	// RetentionHeld is a topic whose retention and compaction are suspended after a recovery or a restore.
+	RetentionHeld Kind = "retention-held"
 	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
 	ConfigUnresolved Kind = "config-unresolved"
 	// SubscriptionUnsupported is a client metrics subscription with a match pattern that the broker cannot evaluate.

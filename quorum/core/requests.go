@@ -72,6 +72,7 @@ var deciders = map[int16]decider{
 	int16(protocol.KeyRestoreUser):          bindVisible(controller.RestoreUser),
 	int16(protocol.KeyAlterBalancer):        {decideWithCore: (*Core).alterBalancer, visible: true},
 	int16(protocol.KeyAlterGuardrails):      bindVisible(controller.AlterGuardrails),
+	int16(protocol.KeyAlterRetentionHolds):  bindVisible(controller.AlterRetentionHolds),
 	int16(protocol.KeyAlterMirror):          bindVisible(controller.AlterMirror),
 	int16(protocol.KeyReportMirror):         bindVisible(controller.ReportMirror),
 	kmsg.CreatePartitions.Int16():           bindVisible(controller.CreatePartitions),

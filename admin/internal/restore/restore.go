@@ -219,9 +219,18 @@ func (r *restoration) configs(ctx context.Context) error {
 		if now.Sensitive {
 			compared = comparison{RestoredUnknown, "the cluster does not disclose sensitive configs"}
 		}
-		r.note(Configs, key, set, compared, func() error {
+		held := false
+		r.note(Configs, key, set, compared, func() (err error) {
+			if removesRecords(key) {
+				if held, err = r.holdTopics(ctx); err != nil {
+					return err
+				}
+			}
 			return cluster.AlterBrokerConfigs(ctx, r.cluster, -1, map[string]string{key: value}, nil, r.dryRun)
 		})
+		if item := &r.items[len(r.items)-1]; held && item.Why == "" {
+			item.Why = heldNote
+		}
 	}
 	return nil
 }

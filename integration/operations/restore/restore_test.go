@@ -132,6 +132,9 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	}
 	d.Must(ctx, s.commands("Restore procedure", 1)[0])
 	d.AwaitHealthy(ctx)
+	hold := s.commands("Restore procedure", 2)
+	d.Await(ctx, hold[0]+" "+events+" -o json", `"unmeasured_partitions": 0`) // The leader first loads the catalog of remote segments.
+	d.Must(ctx, hold[1]+" --yes")
 	for i, n := range d.Nodes {
 		current := placement(t, n)
 		for replica, dir := range placements[i] {

@@ -15,6 +15,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/retentionhold"
 )
 
 // BrokerEpoch is the epoch with which the new brokers are registered in the restored metadata. Their directories record a clean shutdown in this epoch,
@@ -92,7 +93,8 @@ func (p *Plan) Image(m *format.Metadata, secrets format.Records, users []*record
 			return nil, err
 		}
 	}
-	return d.Apply(image.Position{Offset: kafka.Offset(BrokerEpoch), Epoch: 1, TimestampMs: p.LastBackupMs}), nil
+	im := d.Apply(image.Position{Offset: kafka.Offset(BrokerEpoch), Epoch: 1, TimestampMs: p.LastBackupMs})
+	return retentionhold.WithAllHeld(im, retentionhold.ClusterRestore)
 }
 
 // matches returns an error unless the plan has exactly the topics of the image, and optionally the catalog topic.

@@ -73,6 +73,8 @@ func (p *Plan) Summary() Summary {
 		}
 	}
 	s.warn("These mirrors are restored paused, and their topics stay read-only until you promote or fail over the mirrors", p.PausedMirrors)
+	s.Warnings = append(s.Warnings, "Retention and compaction of the restored topics are suspended, because their configs may be outdated. Review them with "+
+		"`kvorum topic retention-hold list`, and then release them.")
 	s.warnOfSecrets(p)
 	s.warn("These objects are corrupt or incomplete, and were skipped", p.Skipped)
 	return s

@@ -284,6 +284,10 @@ func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 	if len(p.PausedMirrors) > 0 {
 		rows = append(rows, []string{"paused mirrors", someOf(p.PausedMirrors) + ": the copy may lack a promotion; resume or fail over each mirror"})
 	}
+	if p.HeldTopics > 0 {
+		rows = append(rows, []string{"retention hold", "retention and compaction of " + output.Count(p.HeldTopics, "topic") + " are suspended, because the copy " +
+			"may have outdated configs; afterward, review `kvorum topic retention-hold list` and release them"})
+	}
 	if len(p.Doubtful) > 0 {
 		rows = append(rows, []string{"in doubt", someOf(p.Doubtful) + ": an unresponsive broker may have accepted records that no other replica has"})
 	}
