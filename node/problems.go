@@ -25,6 +25,7 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.ctl.GuardrailProblems()...)
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
+	all = append(all, c.divergedProblems()...)
 	all = append(all, c.trustProblems()...)
 	all = append(all, c.disk.Problems(c.cfg.ID)...)
 	return all
@@ -42,6 +43,19 @@ func (c *controllerRole) restoredProblems() []problem.Problem {
 		Impact:  "no controller can become active without a majority of the other voters",
 		Remedy:  raft.RestoredRemedy(filepath.Join(c.cfg.MetadataLogDir, nodedir.MetadataDir)),
 	}}
+}
+
+// divergedProblems reports the voters that have exited because the metadata log has forked.
+func (c *controllerRole) divergedProblems() (all []problem.Problem) {
+	for _, id := range c.log.DivergedVoters() {
+		all = append(all, problem.Problem{
+			Kind:    problem.ControllersDiverged,
+			Summary: fmt.Sprintf("controller %d has exited because the controllers have committed different metadata", id),
+			Impact:  "the quorum may have lost committed metadata, so its ISRs may be outdated, and the stopped node may have the only copy of some records",
+			Remedy:  "keep every disk, do not run an unclean election, and follow docs/operate/repair.md, \"The controllers have diverged\"",
+		})
+	}
+	return all
 }
 
 // describeProblems handles DescribeProblems on a controller.

@@ -26,6 +26,8 @@ const (
 	UnsupportedPartition Kind = "unsupported-partition"
 	// MetadataDiverged is a broker that does not follow the controllers because they have lost committed metadata.
 	MetadataDiverged Kind = "metadata-diverged"
+	// ControllersDiverged is a controller that has exited because the quorum has committed metadata that conflicts with its own.
+	ControllersDiverged Kind = "controllers-diverged"
 	// ControllerStorageLost is a running controller whose log directory was deleted or replaced.
 	ControllerStorageLost Kind = "controller-storage-lost"
 	// ControllerRestored is a controller that runs on a copy of its metadata log, and waits for other voters before it votes.

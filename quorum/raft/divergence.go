@@ -2,15 +2,19 @@ package raft
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // A block device snapshot preserves inodes, so a voter that is restored from one votes normally, and the quorum can lose committed entries.
@@ -109,15 +113,71 @@ func (h *Host) limitCommits(messages []raftpb.Message) {
 }
 
 // noteDivergence persists the detected divergence, because a later leader may send nothing that reveals it. It runs on the watch goroutine.
-func (h *Host) noteDivergence(why string) {
+func (h *Host) noteDivergence(ctx context.Context, why string) {
 	h.file.Diverged = why
 	if err := h.file.Write(h.cfg.Dir); err != nil {
 		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
 	}
+	h.announceDivergence(ctx)
 	select {
 	case h.diverged <- h.divergedError():
 	default:
 	}
+}
+
+// announceDivergence reports the divergence to the other voters, which cannot tell this controller from one that is merely down. A voter that is
+// unreachable now receives the report when this controller is next started.
+func (h *Host) announceDivergence(ctx context.Context) {
+	var reports sync.WaitGroup
+	for _, peer := range h.file.Replicas() {
+		if peer == h.self {
+			continue
+		}
+		reports.Go(func() {
+			if _, err := h.transport.Exchange(ctx, peer.NodeID, membership.Exchange{Self: h.self, Diverged: true}); err != nil {
+				h.cfg.Logger.Warn("raft: failed to report the divergence", "controller", peer.NodeID, "error", err)
+			}
+		})
+	}
+	reports.Wait()
+}
+
+// receiveDivergence accepts a voter's report that it has diverged. It is safe for concurrent use.
+func (h *Host) receiveDivergence(peer Replica) {
+	if !slices.Contains(*h.members.Load(), peer) {
+		return
+	}
+	select {
+	case h.peerDiverged <- peer:
+	default: // The queue has room for a report from every voter.
+	}
+}
+
+// notePeerDivergence persists a voter's report, so that a restart of this controller does not hide the fork. It runs on the watch goroutine.
+func (h *Host) notePeerDivergence(peer Replica) {
+	if slices.Contains(h.file.DivergedPeers, peer.ID()) {
+		return
+	}
+	h.cfg.Logger.Error("raft: a controller has left the quorum because it has committed different metadata", "controller", peer.NodeID)
+	peers := slices.DeleteFunc(slices.Clone(h.file.DivergedPeers), func(id ReplicaID) bool { return h.nodeOf(id) == kafka.NoNode })
+	h.file.DivergedPeers = append(peers, peer.ID())
+	if err := h.file.Write(h.cfg.Dir); err != nil {
+		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
+	}
+	h.divergedPeers.Store(new(h.file.DivergedPeers))
+}
+
+// DivergedVoters returns the other voters that have exited because they have committed different metadata. A voter is listed until it is removed or
+// replaced. It is safe for concurrent use.
+func (h *Host) DivergedVoters() (voters []kafka.NodeID) {
+	if peers := h.divergedPeers.Load(); peers != nil {
+		for _, id := range *peers {
+			if node := h.nodeOf(id); node != kafka.NoNode {
+				voters = append(voters, node)
+			}
+		}
+	}
+	return voters
 }
 
 func (h *Host) divergedError() error {

@@ -45,6 +45,9 @@ func (h *Host) handleExchange(request membership.Exchange) membership.Exchange {
 		return h.boot.Load().LocalView()
 	}
 	e := membership.Exchange{Self: h.self, Settled: true, Members: *h.members.Load(), Origin: h.file.Origin()}
+	if request.Diverged {
+		h.receiveDivergence(request.Self)
+	}
 	if request.Observe {
 		h.addresses.SetAdvertised(request.Self.NodeID, request.Why)
 		if e.Why = h.leaderRedirect(request.Self); e.Why != "" {

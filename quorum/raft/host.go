@@ -66,6 +66,9 @@ type Host struct {
 	divergence   *divergenceCheck
 	contradicted chan string
 	diverged     chan error
+	// peerDiverged passes the reports of diverged peers to watch, which publishes them in divergedPeers.
+	peerDiverged  chan Replica
+	divergedPeers atomic.Pointer[[]ReplicaID]
 	// addresses resolves peer addresses. memberList is the full membership, which only the leader knows.
 	addresses  *transport.Addresses
 	memberList atomic.Pointer[memberList]
@@ -100,7 +103,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
 		membersChanged: make(chan struct{}, 1), removal: make(chan struct{}, 1), removalRecorded: make(chan struct{}), leaderDisconnected: make(chan struct{}, 1),
 		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
-		contradicted: make(chan string, 1), diverged: make(chan error, 1),
+		contradicted: make(chan string, 1), diverged: make(chan error, 1), peerDiverged: make(chan Replica, membership.MaxControllers),
 		addresses: transport.NewAddresses(cfg.addressOf, cfg.TLS != nil), unsupported: unstable.Check(),
 	}
 	h.addresses.SetLogged(cfg.Logged)
@@ -132,9 +135,11 @@ func (h *Host) Start(ctx context.Context) (err error) {
 		return fmt.Errorf("raft: %w, so it can no longer use %s", transport.ErrRemoved, h.cfg.Dir)
 	}
 	if h.file != nil && h.file.Diverged != "" {
+		h.announceDivergence(ctx)
 		return h.divergedError()
 	}
 	if h.file != nil {
+		h.divergedPeers.Store(new(h.file.DivergedPeers))
 		h.publishMembers(h.file.Replicas())
 	}
 	if err := h.listen(); err != nil {

@@ -57,7 +57,10 @@ func (h *Host) watch(ctx context.Context) {
 			h.recordRemoval()
 			continue
 		case why := <-h.contradicted:
-			h.noteDivergence(why)
+			h.noteDivergence(ctx, why)
+			continue
+		case peer := <-h.peerDiverged:
+			h.notePeerDivergence(peer)
 			continue
 		case <-h.membersChanged:
 		}

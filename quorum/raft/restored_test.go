@@ -13,6 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 func needInodes(t *testing.T) {
@@ -154,8 +155,31 @@ func TestDivergedFollowerStops(t *testing.T) {
 	if !bytes.Equal(intact.log(), committed) {
 		t.Error("the intact controller has changed its log")
 	}
+	other, wanted := c.nodes[0], []kafka.NodeID{intact.host.self.NodeID}
+	until(t, "the other controllers receive the report", func() bool {
+		return slices.Equal(other.host.DivergedVoters(), wanted) && slices.Equal(c.nodes[2].host.DivergedVoters(), wanted)
+	})
 	intact.stop()
+	other.stop()
+	other.mustStart()
+	if got := other.host.DivergedVoters(); !slices.Equal(got, wanted) {
+		t.Errorf("after a restart, the diverged voters are %v, want %v", got, wanted)
+	}
+
+	// A controller that has missed the report receives it when the diverged controller tries to start.
+	dir := other.host.cfg.Dir
+	other.stop()
+	file, _, err := membership.Load(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file.DivergedPeers = nil
+	if err := file.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	other.mustStart()
 	intact.refused("committed different metadata", "The controllers have diverged")
+	until(t, "the report is repeated", func() bool { return slices.Equal(other.host.DivergedVoters(), wanted) })
 }
 
 func TestContradiction(t *testing.T) {

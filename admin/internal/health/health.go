@@ -142,6 +142,7 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 	h.addReports(nodes.reports)
 	h.checkOffline(topics, &outage{
 		reported: h.takeElectionReports(), eligible: eligibleReplicas(ctx, c, topics), failedDisks: nodes.failedDisks, noController: !quorum.active,
+		stoppedVoters: quorum.lagging,
 	})
 	h.checkPartitions(topics, needed, adding, nodes.failedDisks)
 	if quorum.active {

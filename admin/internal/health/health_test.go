@@ -12,6 +12,7 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/problem"
 )
 
 // TestReplicaRemedies checks that the remedy matches each broker's state, and never suggests starting a running broker.
@@ -81,6 +82,25 @@ func TestOfflineAdvice(t *testing.T) {
 		if f.Problem != "offline" || !slices.Equal(f.Brokers, c.awaited) || !strings.HasPrefix(f.Remedy, c.remedy) || elect != c.elect {
 			t.Errorf("%s: %+v", c.what, f)
 		}
+	}
+}
+
+func TestNoUncleanElectionIsAdvisedAfterAFork(t *testing.T) {
+	p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: []int32{1, 2, 3}, ISR: []int32{2}}
+	topics := kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}
+	report := Finding{Remedy: "request an unclean election", Brokers: []int32{2}, Partitions: []string{"orders-0"}}
+	for _, kind := range []problem.Kind{problem.ControllersDiverged, problem.MetadataDiverged} {
+		h := &Report{Brokers: []int32{1, 3}, Missing: []int32{2}}
+		h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: kind}}}})
+		h.checkOffline(topics, &outage{reported: []Finding{report}})
+		if f := h.Findings[1]; len(f.Advice) > 0 || !strings.Contains(f.Remedy, "Do not run an unclean election") || strings.Contains(f.Remedy, report.Remedy) {
+			t.Errorf("with %s: %+v", kind, f)
+		}
+	}
+	h := &Report{Brokers: []int32{1, 3}, Missing: []int32{2}}
+	h.checkOffline(topics, &outage{stoppedVoters: []string{"2"}})
+	if f := h.Findings[0]; len(f.Advice) != 1 || !strings.Contains(f.Remedy, "Do not elect if the log of controller 2 contains") {
+		t.Errorf("with a stopped controller that has reported no fork: %+v", f)
 	}
 }
 

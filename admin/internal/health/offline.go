@@ -26,6 +26,8 @@ type outage struct {
 	failedDisks []int32
 	// noController is true if no controller is active, so that no election is possible.
 	noController bool
+	// stoppedVoters are the controllers that are down or behind.
+	stoppedVoters []string
 }
 
 // offlineGroup is a set of partitions that wait for the same brokers for the same reason.
@@ -119,7 +121,15 @@ func (h *Report) checkOffline(topics kadm.TopicDetails, o *outage) {
 	}
 }
 
-// offlineFinding recommends the step that loses nothing first, and an unclean election only if one can succeed.
+// metadataForked reports whether a node has found that the controllers have lost committed metadata. The ISRs, and the controller's choice among the
+// replicas, cannot be trusted then.
+func (h *Report) metadataForked() bool {
+	return slices.ContainsFunc(h.Findings, func(f Finding) bool {
+		return f.Kind == string(problem.ControllersDiverged) || f.Kind == string(problem.MetadataDiverged)
+	})
+}
+
+// offlineFinding recommends the step that loses nothing first, and an unclean election only if one can succeed and the metadata has not forked.
 func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	f := Finding{
 		Of: OfPartitions, Problem: offlineProblem, Partitions: g.partitions, Brokers: g.awaited,
@@ -140,6 +150,9 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 		f.Remedy = "check again in a few seconds, because every replica is running"
 	}
 	switch {
+	case h.metadataForked():
+		f.Remedy = "repair the controllers first, because they have lost committed metadata. Do not run an unclean election or erase a disk: " +
+			"an unavailable replica may have the only copy of some records"
 	case o.noController:
 		f.Remedy += ". No leader can be elected until a controller is active"
 	case !g.electable:
@@ -157,6 +170,10 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 			f.Remedy += ". As a last resort, elect " + elected + ". This loses the acknowledged records that the new leader lacks"
 		}
 		f.Remedy += ". The election applies to every offline partition of these topics, and a dry run lists them"
+		if len(o.stoppedVoters) > 0 { // A diverged controller cannot report the fork if it does not reach the other controllers.
+			f.Remedy += fmt.Sprintf(". Do not elect if the log of controller %s contains \"the controllers have committed different metadata\"",
+				strings.Join(o.stoppedVoters, ", "))
+		}
 		f.Advice = []advice.Advice{{Step: advice.ElectUnclean, Topic: f.topicsArgument(slices.Compact(g.topics))}}
 	}
 	return f

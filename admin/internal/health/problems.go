@@ -105,7 +105,8 @@ func (h *Report) addReports(reports []nodeReport) {
 // are findings about a broker even if a controller reports them.
 func concernsControllers(kind problem.Kind, fromBroker bool) bool {
 	switch kind {
-	case problem.ControllerStorageLost, problem.ControllerRestored, problem.RaftCertificateUntrusted, problem.GuardrailNotEnforced:
+	case problem.ControllerStorageLost, problem.ControllerRestored, problem.ControllersDiverged, problem.RaftCertificateUntrusted,
+		problem.GuardrailNotEnforced:
 		return true
 	case problem.DiskStalled:
 		return !fromBroker

@@ -25,6 +25,8 @@ type quorumView struct {
 	finding *Finding // nil if the quorum is healthy
 	active  bool     // a controller is active, or the state is unknown
 	nodes   []kmsg.DescribeQuorumResponseNode
+	// lagging lists the voters that are down or behind.
+	lagging []string
 	// leader is the active controller, and reportsProblems is true if it serves DescribeProblems.
 	leader          int32
 	reportsProblems bool
@@ -81,7 +83,7 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 	quorum.FillStatus(status, &resp.Topics[0].Partitions[0], nil, time.Now())
 	found, behind := quorumView{active: true, nodes: resp.Nodes}, quorum.LaggingVoters(status, time.Now())
 	found.leader, found.reportsProblems = int32(status.Leader), protocol.ServesOwnRequest(&resp.UnknownTags, protocol.KeyDescribeProblems)
-	if len(behind) == 0 {
+	if found.lagging = behind; len(behind) == 0 {
 		return found
 	}
 	current, margin := len(status.Voters)-len(behind), "one more failure loses the quorum"

@@ -102,6 +102,17 @@ func TestDivergedControllersAreRecovered(t *testing.T) {
 	intact.Start(t)
 	// Either side can win the next election. The other side then detects that its log has diverged.
 	p.awaitExit("The controllers have diverged", p.Nodes...)
+	p.await("health reports the fork", func(ctx context.Context) error {
+		running := slices.DeleteFunc(slices.Clone(p.Nodes), func(n *cluster.Node) bool { return !n.Running() })
+		if len(running) < 2 {
+			return nil // Without a quorum, no election is possible, and the broker may not serve.
+		}
+		out, _ := p.Run(ctx, "kvorum cluster health") // The exit status is 2.
+		if !strings.Contains(out, "has exited because the controllers have committed different metadata") || strings.Contains(out, "--unclean") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	p.recoverWithLogOf(intact)
 	p.Must(p.ctx, "kvorum topic describe before-restore")
 }

@@ -21,8 +21,11 @@ type Exchange struct {
 	// reconfiguration do not respond to such a request. In a response, Observe is true if another node is the leader, and Why holds its address as
 	// node@host:port.
 	Observe bool
-	Members []Replica // sorted by node ID, at most MaxControllers
-	Origin  Origin
+	// Diverged is true in the request with which the sender reports that it has left the quorum, because the leader's log conflicts with its committed
+	// entries. Releases up to 0.9.0 do not respond to such a request.
+	Diverged bool
+	Members  []Replica // sorted by node ID, at most MaxControllers
+	Origin   Origin
 	// In a response, Why is the reason that a replace or observe request was rejected, in at most maxWhy bytes. In an observe request, it is the
 	// sender's Raft address as host:port.
 	Why string
@@ -45,6 +48,7 @@ const (
 	flagSettled = 1 << iota
 	flagReplace
 	flagObserve
+	flagDiverged
 )
 
 // maxWhy limits the length of Exchange.Why, which is encoded in one byte.
@@ -73,6 +77,9 @@ func (e Exchange) Append(dst []byte) []byte {
 	}
 	if e.Observe {
 		flags |= flagObserve
+	}
+	if e.Diverged {
+		flags |= flagDiverged
 	}
 	dst = append(dst, flags)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Origin.End.Offset))
@@ -113,10 +120,11 @@ func DecodeExchange(b []byte) (e Exchange, err error) {
 	e.Origin.Base = kafka.LeaderEpoch(binary.BigEndian.Uint32(b[replicaSize+13:]))
 	b = b[exchangeHead:]
 	if count > MaxControllers || len(b) < count*replicaSize+1 ||
-		len(b) != count*replicaSize+1+int(b[count*replicaSize]) || flags > flagSettled|flagReplace|flagObserve {
+		len(b) != count*replicaSize+1+int(b[count*replicaSize]) || flags > flagSettled|flagReplace|flagObserve|flagDiverged {
 		return e, fmt.Errorf("%w: %d controllers in %d bytes, flags %#x", errNotExchange, count, len(b), flags)
 	}
 	e.Settled, e.Replace, e.Observe = flags&flagSettled != 0, flags&flagReplace != 0, flags&flagObserve != 0
+	e.Diverged = flags&flagDiverged != 0
 	for ; count > 0; count-- {
 		r := decodeReplica(b)
 		if r.NodeID < 0 || r.Instance == 0 || (len(e.Members) > 0 && e.Members[len(e.Members)-1].NodeID >= r.NodeID) {

@@ -44,6 +44,8 @@ type File struct {
 	Others  map[kafka.NodeID]string `json:"others,omitempty"`
 	// Diverged describes how a leader's log conflicted with this replica's committed entries. If it is set, the replica does not start.
 	Diverged string `json:"diverged,omitempty"`
+	// DivergedPeers lists the other replicas that have reported such a conflict.
+	DivergedPeers []ReplicaID `json:"diverged_peers,omitempty"`
 	// Started is set before the first Raft message is sent or received. From then on, the Raft files must exist.
 	Started bool `json:"started"`
 	// The quorum's origin.
