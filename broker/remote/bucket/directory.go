@@ -185,6 +185,9 @@ func (d *Directory) Get(ctx context.Context, key string, position, length int64)
 	}{contextReader{ctx, io.LimitReader(file, length)}, file}, nil
 }
 
+// errStopped ends a walk, including the walks of symbolic links, whose caller has stopped listening.
+var errStopped = errors.New("the listing was stopped")
+
 // List implements Store.
 func (d *Directory) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
@@ -192,7 +195,7 @@ func (d *Directory) List(ctx context.Context, prefix string) iter.Seq2[Object, e
 		err := d.do(ctx, "list", prefix, func(root *os.Root) error {
 			return walk(ctx, root, prefix, func(file Object) error {
 				if stopped = !strings.HasSuffix(file.Key, uploadSuffix) && !yield(file, nil); stopped {
-					return fs.SkipAll
+					return errStopped
 				}
 				return nil
 			})
@@ -203,7 +206,8 @@ func (d *Directory) List(ctx context.Context, prefix string) iter.Seq2[Object, e
 	}
 }
 
-// walk visits the regular files whose paths start with prefix. It skips files and directories that are deleted concurrently.
+// walk visits the regular files whose paths start with prefix. It skips files and directories that are deleted concurrently. It follows symbolic links
+// as Get does, and fails at a link that it cannot follow, because the objects behind that link are not absent.
 func walk(ctx context.Context, root *os.Root, prefix string, visit func(Object) error) error {
 	return fs.WalkDir(root.FS(), path.Dir(prefix), func(name string, entry fs.DirEntry, err error) error {
 		if missing(err) {
@@ -213,6 +217,9 @@ func walk(ctx context.Context, root *os.Root, prefix string, visit func(Object) 
 		}
 		if entry.IsDir() && name != path.Dir(prefix) && !strings.HasPrefix(name, prefix) {
 			return fs.SkipDir
+		}
+		if entry.Type() == fs.ModeSymlink && strings.HasPrefix(name, prefix) {
+			return walkLink(ctx, root, name, visit)
 		}
 		if !entry.Type().IsRegular() || !strings.HasPrefix(name, prefix) {
 			return nil
@@ -225,6 +232,18 @@ func walk(ctx context.Context, root *os.Root, prefix string, visit func(Object) 
 		}
 		return visit(Object{Key: name, Size: info.Size(), Modified: info.ModTime()})
 	})
+}
+
+func walkLink(ctx context.Context, root *os.Root, name string, visit func(Object) error) error {
+	switch info, err := root.Stat(name); {
+	case err != nil:
+		return fmt.Errorf("follow the symbolic link %s: %w", name, err)
+	case info.IsDir():
+		return walk(ctx, root, name+"/", visit)
+	case info.Mode().IsRegular():
+		return visit(Object{Key: name, Size: info.Size(), Modified: info.ModTime()})
+	}
+	return nil
 }
 
 // Delete implements Store.

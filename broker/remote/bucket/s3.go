@@ -82,7 +82,7 @@ func openS3(config S3Config) (*S3, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // The stall timeout replaces it.
-	options.Transport = proxyPageTransport{stallTransport{transport, config.StallTimeout, config.CallTimeout, config.AttemptTimeout}}
+	options.Transport = errorBodyTransport{proxyPageTransport{stallTransport{transport, config.StallTimeout, config.CallTimeout, config.AttemptTimeout}}}
 	if options.Secure {
 		transport.TLSClientConfig.InsecureSkipVerify = config.SkipCertificateCheck
 	}

@@ -22,6 +22,11 @@ var (
 	ErrDenied = errors.New("access denied")
 )
 
+// OwnerError is the error of a write or deletion that was not attempted, because the object belongs to another cluster.
+type OwnerError struct{ Reason, Remedy string }
+
+func (e *OwnerError) Error() string { return e.Reason }
+
 // Object describes a stored object.
 type Object struct {
 	Key      string
@@ -36,7 +41,8 @@ type Store interface {
 	Put(ctx context.Context, key string, body io.Reader, sizeHint int64) error
 	// Get reads length bytes from a position, or up to the end of the object if length is negative. The reader ends early if the object does.
 	Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error)
-	// List yields the objects whose keys start with prefix, in no particular order. It stops after an error.
+	// List yields the objects whose keys start with prefix, in no particular order. It stops after an error. A listing that ends without an error is
+	// complete.
 	List(ctx context.Context, prefix string) iter.Seq2[Object, error]
 	// Delete deletes an object. A missing object is not an error.
 	Delete(ctx context.Context, key string) error

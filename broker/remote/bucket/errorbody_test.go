@@ -1,0 +1,90 @@
+package bucket
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+const (
+	errorDocument = `<?xml version="1.0" encoding="UTF-8"?>` + "\n<Error><Code>InternalError</Code><Message>try again</Message></Error>"
+	firstPage     = "<ListBucketResult><Contents><Key>a</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>" +
+		"</ListBucketResult>"
+	lastPage = "<ListBucketResult><Contents><Key>b</Key></Contents><IsTruncated>false</IsTruncated></ListBucketResult>"
+)
+
+// pagedStore serves a listing of two pages. The first requests for the second page get a faulty body with status 200.
+func pagedStore(t *testing.T, faulty string, failures int32) *S3 {
+	var requests atomic.Int32
+	return newS3(t, testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
+		w.Header().Set("Content-Type", "application/xml")
+		switch {
+		case !r.URL.Query().Has("continuation-token"):
+			io.WriteString(w, firstPage)
+		case requests.Add(1) <= failures:
+			io.WriteString(w, faulty)
+		default:
+			io.WriteString(w, lastPage)
+		}
+	})))
+}
+
+func TestFailedPageIsNotTheEndOfAListing(t *testing.T) {
+	for name, faulty := range map[string]string{
+		"an error document":    errorDocument,
+		"another document":     "<Status>busy</Status>",
+		"no body":              "",
+		"half a page":          lastPage[:40],
+		"an error in the page": "<ListBucketResult><Error><Code>InternalError</Code></Error></ListBucketResult>",
+		"the same token":       firstPage,
+		"no token":             "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+		"only a token":         "<ListBucketResult><NextContinuationToken>b</NextContinuationToken></ListBucketResult>",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			wantKeys(t, pagedStore(t, faulty, 1), "", "a", "b")
+		})
+	}
+	t.Run("every attempt fails", func(t *testing.T) {
+		t.Parallel()
+		var last error
+		for _, last = range pagedStore(t, errorDocument, requestAttempts).List(t.Context(), "") {
+		}
+		if last == nil || !strings.Contains(last.Error(), "InternalError") {
+			t.Errorf("the listing ended with %v", last)
+		}
+	})
+}
+
+func TestErrorDocumentWithStatus200FailsEveryOperation(t *testing.T) {
+	t.Parallel()
+	store := newS3(t, testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
+		w.Header().Set("Content-Type", "application/xml")
+		w.Header().Set("ETag", `"e"`)
+		io.WriteString(w, "<Error><Code>NoSuchBucket</Code></Error>")
+	})))
+	for operation, err := range everyOperation(t.Context(), store, "a") {
+		if err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
+			t.Errorf("%s: got %v", operation, err)
+		}
+	}
+}
+
+func TestListingDoesNotOmitSymbolicLinks(t *testing.T) {
+	store := newDirectory(t)
+	put(t, store, "moved/0/a", nil)
+	put(t, store, "prod/b", nil)
+	check(t, os.Symlink("../moved", filepath.Join(store.root, "prod", "topic")))
+	wantKeys(t, store, "prod/", "prod/b", "prod/topic/0/a")
+	check(t, os.RemoveAll(filepath.Join(store.root, "moved")))
+	var last error
+	for _, last = range store.List(t.Context(), "prod/") {
+	}
+	if last == nil {
+		t.Error("a dangling link was skipped")
+	}
+}
