@@ -50,6 +50,9 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	if b.remote != nil {
 		b.remote.Publish(c, m.Kind != replay.FromSnapshot)
 	}
+	if b.backup != nil {
+		b.backup.Publish(c, m.Kind != replay.FromSnapshot)
+	}
 	b.autoCreate.deleted(c, time.Now())
 	b.transactions.Configure(transactionWorld(b.cfg.Node.Broker.Transactions, im))
 	b.electCoordinators(c, im)

@@ -33,8 +33,8 @@ type logBackup struct {
 	generations []*format.Generation
 	// serial is the highest serial number that has been used.
 	serial int64
-	// currentAtMs is the last time at which the backup had every committed record.
-	currentAtMs int64
+	// currentAt is the last time at which the backup had every committed record. It has a monotonic reading, so a step of the clock does not change its age.
+	currentAt time.Time
 	// prunedAtMs is the time at which the bucket was found to hold the latest generation and no obsolete object. It is 0 after an upload.
 	prunedAtMs int64
 }
@@ -44,7 +44,8 @@ func (w *logWriter) round(ctx context.Context) error {
 	w.backups = map[format.Key]*logBackup{}
 	var first error
 	for _, l := range w.cfg.Led() {
-		p, leads := l.position(time.Now())
+		began := time.Now()
+		p, leads := l.position(began)
 		if !leads || p.End == 0 || !format.HasGenerations(l.Log.Partition().Topic, l.Log.Config().Compact) {
 			continue
 		}
@@ -53,7 +54,9 @@ func (w *logWriter) round(ctx context.Context) error {
 			b = &logBackup{objects: w.objects, throttle: w.cfg.Throttle, epoch: p.Epoch}
 		}
 		w.backups[p.Key] = b
-		if err := b.update(ctx, l, p); err != nil && first == nil {
+		if err := b.update(ctx, l, p); err == nil {
+			b.currentAt = began
+		} else if first == nil {
 			if _, leads := l.position(time.Now()); leads { // Otherwise the next leader is responsible.
 				first = fmt.Errorf("%s: %w", l.Log.Partition(), err)
 			}
@@ -91,7 +94,6 @@ func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error 
 		}
 		b.generations = append([]*format.Generation{g}, b.generations[:min(len(b.generations), format.KeptGenerations-1)]...)
 	}
-	b.currentAtMs = p.AtMs
 	return nil
 }
 
@@ -146,7 +148,7 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decide
 			return nil, err
 		}
 		// Compaction retains a tombstone or a marker for delete.retention.ms. After that, the earlier chunks may hold records that it should have deleted.
-		if extends && gaps && time.Now().UnixMilli()-b.currentAtMs >= l.Log.Config().DeleteRetentionMs {
+		if extends && gaps && time.Since(b.currentAt).Milliseconds() >= l.Log.Config().DeleteRetentionMs {
 			return nil, errCompacted
 		}
 		active, stable := l.Log.ActiveBase(), l.Log.LastStable()

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"kvorum/broker/remote/backup/format"
-	"kvorum/broker/remote/bucket"
 	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -27,10 +27,9 @@ const (
 	keptMetadata = 3
 	// maxUnconfirmed is the time after which an image is too old to be backed up.
 	maxUnconfirmed = time.Minute
-	// sweepInterval is the time between searches for the backups of deleted topics. Only objects that are at least this old are deleted, so an object of
-	// a topic that is newer than the image is safe even if the bucket's clock differs from the broker's.
+	// sweepInterval is the time between searches for the backups of deleted topics. It is also how long such a backup is retained.
 	sweepInterval = 24 * time.Hour
-	// maxOthers limits the number of other clusters that are reported.
+	// maxOthers limits the number of other clusters, and of unknown topics, that are reported.
 	maxOthers = 10
 )
 
@@ -41,6 +40,9 @@ type metadataWriter struct {
 	cfg        *Config
 	objects    Objects
 	sharedWith func(clusters []string)
+	// unknownTopics receives the topics that have a backup, but are neither in the metadata nor known to be deleted.
+	unknownTopics func([]kafka.TopicID)
+	deletions     deletions
 
 	// owner is true once the backup in the bucket is known to belong to this cluster. Nothing is replaced or deleted before that.
 	owner bool
@@ -49,8 +51,10 @@ type metadataWriter struct {
 	// name and digest identify the last metadata backup that this broker wrote.
 	name   string
 	digest [sha256.Size]byte
-	// firstHeartbeat is the bucket's time of the first heartbeat that this broker wrote.
+	// firstHeartbeat and sweptAt are the bucket's times of this broker's first heartbeat and latest sweep.
 	firstHeartbeat, sweptAt time.Time
+	// sweepAgain is true while unknown topics are reported, so that the report ends soon after the operator has acted.
+	sweepAgain bool
 }
 
 func (w *metadataWriter) round(ctx context.Context) (err error) {
@@ -70,18 +74,24 @@ func (w *metadataWriter) round(ctx context.Context) (err error) {
 	}
 	if !chosen {
 		w.sharedWith(nil)
+		w.unknownTopics(nil)
+		w.deletions.recent(2 * w.cfg.staleAfter()) // This broker records them if it replaces the chosen one before then.
 		return nil
 	}
 	if time.Since(confirmedAt) > maxUnconfirmed {
 		return errUnconfirmed
 	}
-	if err := w.heartbeat(ctx); err != nil {
+	now, err := w.heartbeat(ctx)
+	if err != nil {
 		return err
 	}
 	if err := w.upload(ctx, im); err != nil {
 		return err
 	}
-	return w.sweep(ctx, im)
+	if err := w.recordDeletions(ctx); err != nil {
+		return err
+	}
+	return w.sweep(ctx, now)
 }
 
 // report uploads the offsets of the led partitions. It retains the last position of a partition that the broker no longer leads, because the new leader
@@ -138,15 +148,15 @@ func modified(ctx context.Context, objects Objects, dir string) (map[string]time
 }
 
 // heartbeat announces that this cluster writes to the prefix, and looks for other clusters that do. A heartbeat from before this broker's first one does
-// not count, because it may come from a cluster that this one has replaced.
-func (w *metadataWriter) heartbeat(ctx context.Context) error {
+// not count, because it may come from a cluster that this one has replaced. It returns the bucket's time.
+func (w *metadataWriter) heartbeat(ctx context.Context) (time.Time, error) {
 	clusters, own := Objects{Store: w.cfg.Store, Root: format.ClustersRoot(w.cfg.Prefix)}, format.EscapeID(w.cfg.ClusterID)
 	if err := clusters.Put(ctx, own, nil, 0); err != nil {
-		return err
+		return time.Time{}, err
 	}
 	times, err := modified(ctx, clusters, "")
 	if err != nil {
-		return err
+		return time.Time{}, err
 	}
 	if w.firstHeartbeat.IsZero() {
 		w.firstHeartbeat = times[own]
@@ -159,7 +169,7 @@ func (w *metadataWriter) heartbeat(ctx context.Context) error {
 	}
 	slices.Sort(others)
 	w.sharedWith(others[:min(len(others), maxOthers)])
-	return nil
+	return times[own], nil
 }
 
 // upload writes a metadata backup unless the latest one in the bucket has the same content, and deletes the oldest ones.
@@ -261,35 +271,4 @@ func brokerDefaults(c storage.LogConfig) map[string]string {
 		"log.retention.ms":    strconv.FormatInt(c.RetentionMs, 10),
 		"log.retention.bytes": strconv.FormatInt(c.RetentionBytes, 10),
 	}
-}
-
-// sweep deletes the backups of topics that were deleted or are no longer compacted, and the remains of interrupted uploads.
-func (w *metadataWriter) sweep(ctx context.Context, im *image.Image) error {
-	now := time.Now()
-	if now.Sub(w.sweptAt) < sweepInterval {
-		return nil
-	}
-	listed, err := w.objects.List(ctx, format.LogDir)
-	if err != nil {
-		return err
-	}
-	unused := func(o bucket.Object) bool {
-		parsed, ok := format.ParseLogObject(o.Key)
-		topic := im.Topic(parsed.TopicID)
-		return ok && now.Sub(o.Modified) > sweepInterval && (topic == nil || !format.HasGenerations(topic.Name, w.cfg.TopicConfig(topic.Name).Compact))
-	}
-	for _, o := range listed {
-		if !unused(o) {
-			continue
-		}
-		if err := w.objects.Delete(ctx, o.Key); err != nil {
-			return err
-		}
-	}
-	// The credentials may lack this permission, and the backup is complete without it.
-	if err := w.cfg.Store.AbortUploads(ctx, w.objects.Root, now.Add(-sweepInterval)); err != nil {
-		w.cfg.Logger.Warn("cannot remove interrupted backup uploads", "error", err)
-	}
-	w.sweptAt = now
-	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"kvorum/broker/remote/backup/format"
@@ -104,4 +105,37 @@ func (o Objects) Delete(ctx context.Context, name string) error {
 // Unusable reports whether err means that an object is missing or corrupt, so that trying again cannot help.
 func Unusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, bucket.ErrNotFound)
+}
+
+// Clusters returns the IDs of the clusters that have written backups to a prefix, sorted.
+func Clusters(ctx context.Context, store bucket.Store, prefix string) ([]string, error) {
+	listed, err := Objects{Store: store, Root: format.ClustersRoot(prefix)}.List(ctx, "")
+	var ids []string
+	for _, o := range listed {
+		if id, ok := format.UnescapeID(o.Key); ok {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids, err
+}
+
+// LatestGeneration returns the latest complete generation among the listed objects of one partition, or nil if there is none. skipped lists the later
+// generations, which are corrupt or incomplete.
+func LatestGeneration(ctx context.Context, objects Objects, listed []format.LogObject) (_ *format.Generation, skipped []format.LogObject, _ error) {
+	for _, o := range slices.Backward(slices.SortedFunc(slices.Values(listed), format.LogObject.Compare)) {
+		if o.Kind != format.GenerationObject {
+			continue
+		}
+		g := new(format.Generation)
+		err := objects.GetDocument(ctx, o.Name(), g)
+		if err != nil && !Unusable(err) {
+			return nil, nil, err
+		}
+		if err == nil && g.Object() == o && g.CompleteIn(listed) {
+			return g, skipped, nil
+		}
+		skipped = append(skipped, o)
+	}
+	return nil, skipped, nil
 }

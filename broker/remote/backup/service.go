@@ -78,7 +78,9 @@ type Service struct {
 	// rounds holds the outcome of each loop.
 	rounds [2]outcome
 	// others lists the other live clusters that write to the prefix.
-	others   []string
+	others []string
+	// unknown lists the topics that have a backup, but are neither in the metadata nor known to be deleted.
+	unknown  []kafka.TopicID
 	failures int64
 }
 
@@ -97,7 +99,8 @@ func New(cfg Config) *Service {
 	}
 	now := time.Now()
 	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil}, {"compacted partitions", now, nil}}}
-	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers}
+	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers, unknownTopics: s.setUnknown}
+	s.metadata.deletions.topics = map[kafka.TopicID]time.Time{}
 	s.logs = logWriter{cfg: &s.cfg, objects: objects}
 	return s
 }
@@ -153,6 +156,12 @@ func (s *Service) setOthers(clusters []string) {
 	s.others = clusters
 }
 
+func (s *Service) setUnknown(topics []kafka.TopicID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unknown = topics
+}
+
 // Stats describes a broker's backups.
 type Stats struct {
 	// Age is the time since the start of the last successful round of the loop that is further behind. Before the first round, it counts from New.
@@ -171,7 +180,7 @@ func (s *Service) Stats() Stats {
 // staleAfter is the age at which a backup is reported as stale, and a broker or cluster no longer counts as a live writer.
 func (c *Config) staleAfter() time.Duration { return 3*c.Interval + time.Minute }
 
-// Problems reports failed and stale backups, and other clusters that write to the prefix.
+// Problems reports failed and stale backups, other clusters that write to the prefix, and the backups of unknown topics.
 func (s *Service) Problems() (found []problem.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,6 +210,14 @@ func (s *Service) Problems() (found []problem.Problem) {
 			Summary: fmt.Sprintf("another running cluster writes to the bucket prefix %q: %s", s.cfg.Prefix, strings.Join(s.others, ", ")),
 			Impact:  "The segments of each cluster appear as orphans to the other, and deleting those orphans destroys records.",
 			Remedy:  "Give each cluster its own prefix or bucket.",
+		})
+	}
+	for _, id := range s.unknown[:min(len(s.unknown), maxOthers)] {
+		found = append(found, problem.Problem{
+			Kind: problem.RemoteTopicUnknown, Warning: true,
+			Summary: fmt.Sprintf("the bucket has a backup of the compacted topic with ID %s, which is not in the metadata, and no broker saw its deletion", id),
+			Impact:  "The backup is retained, because the controllers may have lost the topic.",
+			Remedy:  fmt.Sprintf("If the topic was deleted on purpose, delete the objects under %s%s%s/.", s.metadata.objects.Root, format.LogDir, id),
 		})
 	}
 	return found

@@ -10,16 +10,16 @@ import (
 	"strings"
 
 	"kvorum/broker/remote/backup"
+	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/internal/kafka"
 )
 
 // The directories below the new cluster's root.
 const (
-	// planDir holds plans, named by their digest.
-	planDir = "restore/plans/"
-	// planVotes records which plan each node uses, and metadataVotes records which metadata each controller starts with.
-	planVotes     = "restore/nodes/"
+	planDir   = format.PlanDir
+	planVotes = format.PlanVoteDir
+	// metadataVotes records which metadata each controller starts with.
 	metadataVotes = "restore/controllers/"
 )
 

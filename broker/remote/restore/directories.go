@@ -11,14 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"kvorum/broker/remote/backup/format"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
-
-// doneFile marks a metadata log directory whose restore is complete. It holds the digest of the plan.
-const doneFile = "kvorum-restored"
 
 // progress is the content of nodedir.RestoringFile. While that file exists, the node does not start, and the directories hold only what formatting and
 // the restore have written.
@@ -72,7 +70,7 @@ func inspect(node *config.Node) (*directories, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if digest, err := os.ReadFile(d.path(doneFile)); !errors.Is(err, fs.ErrNotExist) {
+	if digest, err := os.ReadFile(d.path(format.RestoredFile)); !errors.Is(err, fs.ErrNotExist) {
 		d.Plan, d.done = string(digest), true
 		return d, err
 	}
@@ -135,7 +133,7 @@ func (d *directories) begin(digest string) error {
 
 // finish allows the node to start.
 func (d *directories) finish() error {
-	if err := nodedir.WriteFile(d.path(doneFile), []byte(d.Plan)); err != nil {
+	if err := nodedir.WriteFile(d.path(format.RestoredFile), []byte(d.Plan)); err != nil {
 		return err
 	}
 	if err := os.Remove(d.path(nodedir.RestoringFile)); err != nil {

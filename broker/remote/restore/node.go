@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
@@ -132,7 +133,12 @@ func (n *Node) checkPrefix(ctx context.Context, d *directories) error {
 	if n.Prefix == n.Source.Prefix {
 		return fmt.Errorf("the new cluster has the source's prefix %q: configure a new prefix in the same bucket, so that the source's objects stay intact", n.Prefix)
 	}
-	clusters, err := n.Source.clusters(ctx, n.Prefix)
+	// Only a source without a prefix leaves no choice.
+	if strings.HasSuffix(n.Source.Prefix, "/") && strings.HasPrefix(n.Prefix, n.Source.Prefix) && d.Plan == "" {
+		return fmt.Errorf("the new prefix %q is inside the source's prefix %q: configure a new prefix outside it, so that the source's prefix can be "+
+			"write-protected and removed", n.Prefix, n.Source.Prefix)
+	}
+	clusters, err := backup.Clusters(ctx, n.Source.Store, n.Prefix)
 	if i := slices.IndexFunc(clusters, func(id string) bool { return id != d.clusterID }); i >= 0 && !d.done {
 		return fmt.Errorf("cluster %s has already written to the prefix %q: configure an unused prefix", clusters[i], n.Prefix)
 	}

@@ -122,14 +122,17 @@ func (v *survey) readManifest(ctx context.Context, listed *listedSegment) error 
 	if err != nil && !unusableSegment(err) {
 		return err
 	}
-	if err == nil && listed.indexes && listed.logBytes == m.StoredSize() {
+	if err == nil {
 		id, s := m.Describe()
 		s.Custom = object.CustomPrefix(v.Source.Prefix)
 		// Decoding applies the rules that a broker applies to the catalog.
 		_, invalid := core.DecodeRecord(plan.CatalogRecords(id, s)[0].Append(nil))
 		if invalid == nil && format.ValidateRange(s.Start, s.Last+1) == nil && listed.name == (object.Name{Partition: id, Start: s.Start, ID: s.ID}) {
-			v.add(keyOf(id), s)
-			return nil
+			if listed.indexes && listed.logBytes == m.StoredSize() {
+				v.add(keyOf(id), s)
+				return nil
+			}
+			v.observe(keyOf(id), plan.LastEpoch(s), s.Last+1)
 		}
 	}
 	v.skip(location.Key(object.ManifestObject))
@@ -169,13 +172,18 @@ func (v *survey) readTip(ctx context.Context, k format.Key) error {
 		t, err := v.source.readTip(ctx, id, s)
 		if unusableSegment(err) {
 			v.skip(t.location.Key(object.IndexesObject))
+			v.observe(k, plan.LastEpoch(s), s.Last+1)
 			continue
 		}
 		if err != nil {
 			return err
 		}
 		h.Tip, h.Epochs = s, t.epochs
-		h.OpenTransactions = slices.ContainsFunc(t.producers, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset })
+		for _, e := range t.producers {
+			if e.TransactionFirst != kafka.NoOffset && (!h.OpenTransactions || e.TransactionFirst < h.FirstUnstable) {
+				h.OpenTransactions, h.FirstUnstable = true, e.TransactionFirst
+			}
+		}
 		break
 	}
 	v.mu.Lock()

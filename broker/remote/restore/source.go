@@ -40,25 +40,12 @@ func (s *Source) objects(c plan.Cluster) backup.Objects {
 	return backup.Objects{Store: s.Store, Root: format.Root(c.Prefix, c.ID), DecryptWith: keys}
 }
 
-// clusters returns the IDs of the clusters that have written backups to a prefix, sorted.
-func (s *Source) clusters(ctx context.Context, prefix string) ([]string, error) {
-	listed, err := backup.Objects{Store: s.Store, Root: format.ClustersRoot(prefix)}.List(ctx, "")
-	var ids []string
-	for _, o := range listed {
-		if id, ok := format.UnescapeID(o.Key); ok {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids, err
-}
-
 // cluster identifies the source cluster.
 func (s *Source) cluster(ctx context.Context) (plan.Cluster, error) {
 	if s.ClusterID != "" {
 		return plan.Cluster{ID: s.ClusterID, Prefix: s.Prefix}, nil
 	}
-	ids, err := s.clusters(ctx, s.Prefix)
+	ids, err := backup.Clusters(ctx, s.Store, s.Prefix)
 	switch {
 	case err != nil:
 		return plan.Cluster{}, err

@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/restore/plan"
+	"kvorum/internal/kafka"
 )
 
 const (
@@ -51,7 +52,11 @@ func (s *Source) Plan(ctx context.Context, target plan.Target) (*plan.Plan, erro
 	if len(target.Brokers) == 0 {
 		target.Brokers = v.Metadata.Brokers
 	}
-	return plan.Build(&v.Survey, target)
+	p, err := plan.Build(&v.Survey, target)
+	if err != nil {
+		return nil, err
+	}
+	return p, v.countAborted(ctx, p)
 }
 
 func (v *survey) skip(key string) {
@@ -126,7 +131,7 @@ func (v *survey) readReports(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		} else {
-			v.Positions = append(v.Positions, slices.DeleteFunc(r.Positions, func(p format.Position) bool { return v.origin(p.Key) == "" })...)
+			v.Positions = append(v.Positions, r.Positions...)
 		}
 	}
 	return nil
@@ -140,7 +145,7 @@ func (v *survey) origin(k format.Key) plan.Origin {
 	return plan.OriginOf(v.Image, v.Metadata, v.Image.Topic(k.TopicID).Name)
 }
 
-// readGenerations finds the latest complete generation of each compacted partition.
+// readGenerations finds the latest complete generation of each partition that has one. The partition's topic may no longer be compacted.
 func (v *survey) readGenerations(ctx context.Context) error {
 	listing, err := v.objects.List(ctx, format.LogDir)
 	if err != nil {
@@ -148,7 +153,7 @@ func (v *survey) readGenerations(ctx context.Context) error {
 	}
 	byPartition := map[format.Key][]format.LogObject{}
 	for _, o := range listing {
-		if parsed, ok := format.ParseLogObject(o.Key); ok && v.origin(parsed.Key) == plan.FromBackup {
+		if parsed, ok := format.ParseLogObject(o.Key); ok && v.origin(parsed.Key) != "" {
 			byPartition[parsed.Key] = append(byPartition[parsed.Key], parsed)
 		}
 	}
@@ -156,24 +161,25 @@ func (v *survey) readGenerations(ctx context.Context) error {
 }
 
 func (v *survey) readGeneration(ctx context.Context, listed []format.LogObject) error {
-	slices.SortFunc(listed, format.LogObject.Compare)
-	for _, o := range slices.Backward(listed) {
-		if o.Kind != format.GenerationObject {
-			continue
+	g, skipped, err := backup.LatestGeneration(ctx, v.objects, listed)
+	for _, o := range skipped {
+		v.skip(v.objects.Root + o.Name())
+		// A generation that lacks a chunk still shows how far the partition went.
+		if incomplete := new(format.Generation); v.objects.GetDocument(ctx, o.Name(), incomplete) == nil && incomplete.Object() == o {
+			v.observe(o.Key, incomplete.Epoch, incomplete.End)
 		}
-		g := new(format.Generation)
-		err := v.objects.GetDocument(ctx, o.Name(), g)
-		if err != nil && !backup.Unusable(err) {
-			return err
-		}
-		if err != nil || g.Object() != o || !g.CompleteIn(listed) {
-			v.skip(v.objects.Root + o.Name())
-			continue
-		}
+	}
+	if g != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.Generations[o.Key] = g
-		return nil
+		v.Generations[g.Key] = g
 	}
-	return nil
+	return err
+}
+
+// observe records that a partition had the offsets up to end, in an object that the restore cannot use.
+func (v *survey) observe(k format.Key, epoch kafka.LeaderEpoch, end kafka.Offset) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.Unusable = append(v.Unusable, format.Position{Key: k, Epoch: epoch, End: end})
 }

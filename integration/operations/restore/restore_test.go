@@ -102,6 +102,9 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	if !topic(printed, events).Partitions[0].OpenTransactions || !printed.MissingSecrets.Empty() || topic(printed, cluster.Topic).Origin != plan.FromNothing {
 		t.Errorf("the plan is %+v, want an open transaction, no missing secrets and an empty topic", printed)
 	}
+	if e := topic(printed, events).Partitions[0]; e.AbortedRecords != int64(len(between(s.undecided, 0, int64(e.End)))) || e.LostOffsets <= e.AbortedRecords {
+		t.Errorf("the plan does not count the aborted records of %s: %+v", events, e)
+	}
 
 	// The bucket changes between the runs, and the second node's first run fails after it has begun to write.
 	check(t, os.RemoveAll(filepath.Join(s.bucket, "prod", "kvorum", printed.Source.ID, "brokers")))

@@ -1,6 +1,7 @@
 package format
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -112,6 +113,17 @@ type Position struct {
 	Start kafka.Offset      `json:"start"`
 	End   kafka.Offset      `json:"end"`
 	AtMs  int64             `json:"at_ms"`
+}
+
+// LatestPositions returns the position of each partition from its latest leader. An unclean election can lower the offsets, so the epoch decides.
+func LatestPositions(all []Position) map[Key]Position {
+	latest := map[Key]Position{}
+	for _, p := range all {
+		if old, ok := latest[p.Key]; !ok || cmp.Or(cmp.Compare(p.Epoch, old.Epoch), cmp.Compare(p.AtMs, old.AtMs)) > 0 {
+			latest[p.Key] = p
+		}
+	}
+	return latest
 }
 
 // Limit implements Document.

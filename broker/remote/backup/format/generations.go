@@ -52,7 +52,8 @@ const KeptGenerations = 2
 // written in its epoch.
 //
 // A leader never deletes an object of a later epoch, and a generation uses only chunks of its own epoch. A deposed leader therefore cannot damage the
-// backup of its successor. Until the leader has enough generations of its own, it also retains the latest generation of a predecessor.
+// backup of its successor. Until the leader has enough generations of its own, it also retains the latest generation of a predecessor. While it has
+// none, it retains every generation, because the latest one may be incomplete or corrupt.
 func Obsolete(listed []LogObject, leader Position, own []*Generation) []LogObject {
 	candidates := slices.DeleteFunc(slices.Clone(listed), func(o LogObject) bool { return o.Epoch > leader.Epoch })
 	for _, g := range own {
@@ -71,6 +72,10 @@ func Obsolete(listed []LogObject, leader Position, own []*Generation) []LogObjec
 	if len(own) >= KeptGenerations || len(generations) == 0 {
 		return obsolete
 	}
-	latest := slices.MaxFunc(generations, LogObject.Compare)
-	return slices.DeleteFunc(obsolete, func(o LogObject) bool { return o.Epoch == latest.Epoch && o.Serial <= latest.Serial })
+	if len(own) > 0 {
+		generations = []LogObject{slices.MaxFunc(generations, LogObject.Compare)}
+	}
+	return slices.DeleteFunc(obsolete, func(o LogObject) bool {
+		return slices.ContainsFunc(generations, func(g LogObject) bool { return o.Epoch == g.Epoch && o.Serial <= g.Serial })
+	})
 }

@@ -19,6 +19,7 @@ const (
 	MetadataDir = "metadata/"
 	ReportDir   = "brokers/"
 	LogDir      = "logs/"
+	DeletionDir = "deleted/"
 )
 
 // Root returns the common prefix of the keys of a cluster's backup.
@@ -61,6 +62,9 @@ func IsMetadataName(name string) bool {
 
 // ReportName returns the name of a broker's report.
 func ReportName(broker kafka.BrokerID) string { return fmt.Sprintf("%s%d", ReportDir, broker) }
+
+// DeletionName returns the name of the empty object that records the deletion of a topic with a backup.
+func DeletionName(id kafka.TopicID) string { return DeletionDir + id.String() }
 
 // Key identifies a partition.
 type Key struct {

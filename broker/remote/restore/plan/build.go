@@ -36,7 +36,9 @@ type Survey struct {
 	WithSecrets  bool
 	// Positions holds the entries of all reports.
 	Positions []format.Position
-	// Generations holds the latest complete backup of each compacted partition.
+	// Unusable holds the leader epoch and the end offset of each segment and generation that is incomplete or corrupt, as far as they are known.
+	Unusable []format.Position
+	// Generations holds the latest complete backup of each partition that is or was compacted.
 	Generations map[format.Key]*format.Generation
 	// Histories holds the remote segments of each tiered partition.
 	Histories map[format.Key]History
@@ -61,18 +63,29 @@ func Build(s *Survey, target Target) (*Plan, error) {
 		return nil, fmt.Errorf("leader epoch %d in the backup is too close to the maximum epoch", highest)
 	}
 	p.LeaderEpoch = highest + jump
-	positions := latestPositions(s.Positions)
+	positions, unusable := format.LatestPositions(s.Positions), map[format.Key][]format.Position{}
 	for _, at := range positions {
-		p.LastBackupMs = max(p.LastBackupMs, at.AtMs)
+		if s.Image.Partition(at.TopicID, at.Partition) != nil {
+			p.LastBackupMs = max(p.LastBackupMs, at.AtMs)
+		} else if at.AtMs >= s.Metadata.AtMs { // An earlier report is of a topic that has been deleted.
+			p.UnknownOffsets += int64(at.End - at.Start)
+		}
+	}
+	for _, at := range s.Unusable {
+		unusable[at.Key] = append(unusable[at.Key], at)
 	}
 	placer := placer{brokers: target.Brokers, load: map[kafka.BrokerID]int{}}
 	for old := range s.Image.TopicsByName("") {
 		t := Topic{Name: old.Name, ID: old.ID, Origin: OriginOf(s.Image, s.Metadata, old.Name)}
 		for id, state := range old.Partitions() {
 			key := format.Key{TopicID: old.ID, Partition: id}
-			part := s.partition(t.Origin, t.Partition(int(id)), positions[key])
+			part := s.partition(t.Origin, t.Partition(int(id)), positions[key], unusable[key])
 			part.Replicas = placer.place(slices.DeleteFunc(slices.Clone(state.Replicas), func(b kafka.BrokerID) bool { return slices.Contains(state.Removing, b) }))
 			t.Partitions = append(t.Partitions, part)
+		}
+		if slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Generation != nil }) &&
+			!slices.ContainsFunc(t.Partitions, func(p Partition) bool { return p.Tip != nil }) {
+			t.Origin = FromBackup
 		}
 		p.Topics = append(p.Topics, t)
 	}
@@ -82,7 +95,7 @@ func Build(s *Survey, target Target) (*Plan, error) {
 	return p, p.Validate()
 }
 
-// OriginOf returns the source of a topic's records.
+// OriginOf returns the source of a topic's records according to its config.
 func OriginOf(im *image.Image, m *format.Metadata, topic string) Origin {
 	resource := image.Resource{Type: image.ResourceTopic, Name: topic}
 	policy, overridden := im.ConfigValue(resource, "cleanup.policy")
@@ -121,38 +134,54 @@ func (s *Survey) highestEpoch() (highest kafka.LeaderEpoch) {
 	return highest
 }
 
-// latestPositions returns the position of each partition from its latest leader. An unclean election can lower the offsets, so the epoch decides.
-func latestPositions(all []format.Position) map[format.Key]format.Position {
-	latest := map[format.Key]format.Position{}
-	for _, p := range all {
-		if old, ok := latest[p.Key]; !ok || cmp.Or(cmp.Compare(p.Epoch, old.Epoch), cmp.Compare(p.AtMs, old.AtMs)) > 0 {
-			latest[p.Key] = p
-		}
-	}
-	return latest
-}
-
-// partition returns the plan for one partition, without its replicas. reported is the zero value if no leader has reported the partition.
-func (s *Survey) partition(origin Origin, id core.Partition, reported format.Position) Partition {
+// partition returns the plan for one partition, without its replicas. reported is the zero value if no leader has reported the partition. unusable
+// holds the ends of its objects that cannot be restored.
+func (s *Survey) partition(origin Origin, id core.Partition, reported format.Position, unusable []format.Position) Partition {
 	key := format.Key{TopicID: id.TopicID, Partition: id.Partition}
-	p := Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}}
-	switch g := s.Generations[key]; {
-	case origin == FromManifests || id.Topic == kafka.TransactionsTopic:
+	p, history := Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}}, s.Histories[key]
+	if origin == FromManifests || id.Topic == kafka.TransactionsTopic {
 		return p
-	case origin == FromSegments:
-		p = s.Histories[key].restore(id, reported.Start)
-	case origin == FromBackup && g != nil:
-		// The share coordinator deletes a snapshot after it has written a later one, which the generation may lack.
-		if p.Generation = g; id.Topic != kafka.ShareStateTopic {
-			p.Generation = from(g, reported)
-		}
-		p.RecoveryPoint = RecoveryPoint{Start: p.Generation.Start, End: p.Generation.End, TimeMs: g.AtMs, OpenTransactions: g.OpenTransactions}
 	}
-	p.LostOffsets += int64(max(0, reported.End-max(p.End, reported.Start)))
-	if reported.AtMs > 0 && reported.End <= p.End && origin != FromNothing {
+	epoch := reported.Epoch
+	if origin == FromSegments {
+		p, epoch = history.restore(id, reported.Start), max(epoch, LastEpoch(history.Tip))
+	}
+	// A topic that is no longer compacted keeps its backup until the remote segments have the same records.
+	if g := s.Generations[key]; g != nil {
+		rest := g
+		// The share coordinator deletes a snapshot after it has written a later one, which the generation may lack.
+		if id.Topic != kafka.ShareStateTopic {
+			rest = from(g, reported)
+		}
+		better := rest.End > p.End || rest.End == p.End && rest.End-rest.Start > p.offsets()
+		if origin == FromBackup || better && len(rest.Chunks) > 0 && !history.replaces(g) {
+			point := RecoveryPoint{Start: rest.Start, End: rest.End, TimeMs: g.AtMs, OpenTransactions: g.OpenTransactions}
+			p, epoch = Partition{RecoveryPoint: point, Generation: rest}, max(epoch, g.Epoch)
+		}
+	}
+	end := reported.End
+	for _, u := range unusable {
+		if u.Epoch >= epoch { // An unclean election may have truncated the records of an earlier leader.
+			end = max(end, u.End)
+		}
+	}
+	p.LostOffsets += int64(max(0, end-max(p.End, reported.Start)))
+	if reported.AtMs > 0 && p.Tip != nil { // The first segments are missing, unless retention deleted them after the report.
+		p.LostOffsets += int64(p.Start - reported.Start)
+	}
+	if reported.AtMs > 0 && end <= p.End && (origin != FromNothing || p.Generation != nil) {
 		p.TimeMs = max(p.TimeMs, reported.AtMs) // The partition had no later record at the time of the report.
 	}
 	return p
+}
+
+// offsets returns the number of restored offsets.
+func (r RecoveryPoint) offsets() kafka.Offset {
+	n := r.End - r.Start
+	for _, h := range r.Holes {
+		n -= h.End - h.Start
+	}
+	return n
 }
 
 // from returns a generation without the records that were deleted after it was written.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
 )
@@ -16,12 +17,13 @@ type History struct {
 	// Tip is the first segment whose indexes are intact. Epochs is its leader epoch index, which identifies the history that is restored.
 	Tip    core.Segment
 	Epochs []kafka.EpochStart
-	// OpenTransactions is true if the tip's producer snapshot has an open transaction.
+	// OpenTransactions is true if the tip's producer snapshot has an open transaction. FirstUnstable is then the first offset of the earliest one.
 	OpenTransactions bool
+	FirstUnstable    kafka.Offset
 }
 
-// lastEpoch returns the leader epoch of the segment's last record.
-func lastEpoch(s core.Segment) kafka.LeaderEpoch {
+// LastEpoch returns the leader epoch of the segment's last record.
+func LastEpoch(s core.Segment) kafka.LeaderEpoch {
 	for _, e := range slices.Backward(s.Epochs) {
 		if e.Start <= s.Last {
 			return e.Epoch
@@ -34,14 +36,29 @@ func lastEpoch(s core.Segment) kafka.LeaderEpoch {
 // election that compares logs.
 func SortSegments(segments []core.Segment) {
 	slices.SortFunc(segments, func(a, b core.Segment) int {
-		return cmp.Or(cmp.Compare(lastEpoch(b), lastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]))
+		return cmp.Or(cmp.Compare(LastEpoch(b), LastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]))
 	})
 }
 
 // EndsLineage reports whether a leader epoch index agrees with the last record of a segment.
 func EndsLineage(s core.Segment, epochs []kafka.EpochStart) bool {
-	epoch := lastEpoch(core.Segment{Epochs: epochs, Last: s.Last})
-	return epoch != kafka.NoEpoch && epoch == lastEpoch(s)
+	epoch := LastEpoch(core.Segment{Epochs: epochs, Last: s.Last})
+	return epoch != kafka.NoEpoch && epoch == LastEpoch(s)
+}
+
+// EndOf returns the offset up to which a segment belongs to the restored history. Its later records were truncated after an unclean election.
+func (h History) EndOf(s core.Segment) kafka.Offset {
+	for _, e := range h.Epochs {
+		if e.Start > s.Start && e.Start <= s.Last && !slices.Contains(s.Epochs, e) {
+			return e.Start
+		}
+	}
+	return min(s.Last, h.Tip.Last) + 1
+}
+
+// replaces reports whether the history has a later leader that wrote offsets of a generation again, after an unclean election.
+func (h History) replaces(g *format.Generation) bool {
+	return slices.ContainsFunc(h.Epochs, func(e kafka.EpochStart) bool { return e.Epoch > g.Epoch && e.Start < g.End })
 }
 
 // CatalogRecords returns the two records that add a finished segment to the catalog.

@@ -36,6 +36,8 @@ type Plan struct {
 	Topics []Topic `json:"topics"`
 	// UnknownTopics have segments in the bucket that belong to no partition in the metadata backup.
 	UnknownTopics []string `json:"unknown_topics"`
+	// UnknownOffsets is the number of offsets that the leaders have reported for partitions that the metadata backup lacks.
+	UnknownOffsets int64 `json:"unknown_offsets,omitempty"`
 	// Skipped describes the objects that are corrupt or incomplete.
 	Skipped []string `json:"skipped"`
 	// PausedMirrors were running in the source cluster, and are restored paused.
@@ -43,10 +45,7 @@ type Plan struct {
 }
 
 // Cluster identifies a cluster and its objects.
-type Cluster struct {
-	ID     string `json:"cluster_id"`
-	Prefix string `json:"prefix"`
-}
+type Cluster = format.Cluster
 
 // Target is the new cluster.
 type Target struct {
@@ -62,7 +61,7 @@ type Origin string
 const (
 	// FromSegments is a tiered topic, whose records stay in the bucket.
 	FromSegments Origin = "remote-segments"
-	// FromBackup is a compacted topic, whose records are downloaded.
+	// FromBackup is a topic that is or was compacted, whose records are downloaded.
 	FromBackup Origin = "backup"
 	// FromNothing is a topic that is restored empty.
 	FromNothing Origin = "none"
@@ -98,8 +97,11 @@ type RecoveryPoint struct {
 	End   kafka.Offset `json:"end_offset"`
 	// TimeMs is the time up to which the partition is restored, in Unix milliseconds, or -1 if it is unknown or nothing is restored.
 	TimeMs int64 `json:"time_ms"`
-	// LostOffsets is the number of offsets that are known to be lost, including holes. Records that were written after the last backup are not counted.
+	// LostOffsets is the number of offsets that are known to be lost: before Start, in holes, from End on, and AbortedRecords. The bucket has no trace
+	// of records that were written after the last backup, so they are not counted.
 	LostOffsets int64 `json:"lost_offsets"`
+	// AbortedRecords is the number of records in the transactions that the restore aborts.
+	AbortedRecords int64 `json:"aborted_records,omitempty"`
 	// Holes lists the ranges between Start and End that no remote segment holds.
 	Holes []Range `json:"holes,omitempty"`
 	// OpenTransactions is true if the restore aborts transactions that are open at End.

@@ -19,6 +19,8 @@ type Summary struct {
 	LastBackupMs   int64              `json:"last_backup_ms"`
 	Topics         []TopicSummary     `json:"topics"`
 	MissingSecrets format.SecretNames `json:"missing_secrets"`
+	// UnknownOffsets is the number of offsets that are lost with partitions that were created after the metadata backup.
+	UnknownOffsets int64 `json:"unknown_offsets,omitempty"`
 	// Warnings describes what the restore loses.
 	Warnings []string `json:"warnings"`
 }
@@ -28,9 +30,10 @@ type TopicSummary struct {
 	Name   string        `json:"name"`
 	ID     kafka.TopicID `json:"id"`
 	Origin Origin        `json:"restored_from"`
-	// TimeMs is the earliest time of any partition, and LostOffsets is the sum over the partitions.
-	TimeMs      int64 `json:"time_ms"`
-	LostOffsets int64 `json:"lost_offsets"`
+	// TimeMs is the earliest time of any partition, and LostOffsets and AbortedRecords are the sums over the partitions.
+	TimeMs         int64 `json:"time_ms"`
+	LostOffsets    int64 `json:"lost_offsets"`
+	AbortedRecords int64 `json:"aborted_records,omitempty"`
 	// Partitions is indexed by partition ID.
 	Partitions []RecoveryPoint `json:"partitions"`
 }
@@ -38,13 +41,13 @@ type TopicSummary struct {
 // Summary returns the recovery points and the losses of the plan.
 func (p *Plan) Summary() Summary {
 	s := Summary{Source: p.Source, Target: p.Target, MetadataAtMs: p.MetadataAtMs, LastBackupMs: p.LastBackupMs, MissingSecrets: p.Missing}
-	s.Topics = make([]TopicSummary, 0, len(p.Topics))
+	s.Topics, s.UnknownOffsets = make([]TopicSummary, 0, len(p.Topics)), p.UnknownOffsets
 	var empty, unsaved, holes, open []string
 	for _, t := range p.Topics {
 		sum := TopicSummary{Name: t.Name, ID: t.ID, Origin: t.Origin, TimeMs: t.Partitions[0].TimeMs}
 		for id, part := range t.Partitions {
 			sum.TimeMs, sum.LostOffsets = min(sum.TimeMs, part.TimeMs), sum.LostOffsets+part.LostOffsets
-			sum.Partitions = append(sum.Partitions, part.RecoveryPoint)
+			sum.Partitions, sum.AbortedRecords = append(sum.Partitions, part.RecoveryPoint), sum.AbortedRecords+part.AbortedRecords
 			for _, h := range part.Holes {
 				holes = append(holes, fmt.Sprintf("%s-%d (offsets %d to %d)", t.Name, id, h.Start, h.End-1))
 			}
@@ -52,7 +55,7 @@ func (p *Plan) Summary() Summary {
 				unsaved = append(unsaved, fmt.Sprintf("%s-%d", t.Name, id))
 			}
 			if part.OpenTransactions {
-				open = append(open, fmt.Sprintf("%s-%d", t.Name, id))
+				open = append(open, fmt.Sprintf("%s-%d (%d records)", t.Name, id, part.AbortedRecords))
 			}
 		}
 		if t.Origin == FromNothing && t.Name != kafka.TransactionsTopic {
@@ -65,6 +68,9 @@ func (p *Plan) Summary() Summary {
 	s.warn("These compacted partitions have no backup, and are restored empty", unsaved)
 	s.warn("The bucket has segments of these topics that belong to no partition in the metadata backup. They were deleted, or created after the backup, "+
 		"and are not restored", p.UnknownTopics)
+	if p.UnknownOffsets > 0 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("Partitions that were created after the metadata backup are not restored, and had %d offsets.", p.UnknownOffsets))
+	}
 	s.warn("These ranges are missing from the bucket. A consumer stops at each one until you reset its offset or delete the records up to there", holes)
 	s.warn("Transactions that are open at the recovery point are aborted in these partitions, even if the source committed them later", open)
 	for _, t := range p.Topics {

@@ -1,0 +1,247 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// maxDeletions limits the deleted topics that a broker remembers. The backup of any further topic is retained and reported.
+const maxDeletions = 100_000
+
+// deletions holds the topics whose deletion the broker has read in the metadata log, and the time at which it did. It is safe for concurrent use.
+type deletions struct {
+	mu     sync.Mutex
+	topics map[kafka.TopicID]time.Time
+}
+
+// Publish is called for each image. fromLog is false for a snapshot, which does not show why a topic is missing.
+func (s *Service) Publish(c *image.Changes, fromLog bool) {
+	d := &s.metadata.deletions
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for t := range c.Topics() {
+		if t.New == nil && fromLog && len(d.topics) < maxDeletions {
+			d.topics[t.Old.ID] = time.Now()
+		}
+	}
+}
+
+// recent returns the deletions up to an age, and forgets the older ones.
+func (d *deletions) recent(age time.Duration) map[kafka.TopicID]time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.topics, func(_ kafka.TopicID, at time.Time) bool { return time.Since(at) > age })
+	return maps.Clone(d.topics)
+}
+
+func (d *deletions) forget(recorded map[kafka.TopicID]time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.topics, func(id kafka.TopicID, at time.Time) bool { return recorded[id].Equal(at) })
+}
+
+// recordDeletions writes a deletion marker for each deleted topic that has a backup. The marker is the evidence on which a later sweep, by any broker,
+// deletes that backup.
+func (w *metadataWriter) recordDeletions(ctx context.Context) error {
+	pending := w.deletions.recent(sweepInterval)
+	if len(pending) == 0 {
+		return nil
+	}
+	backups, err := w.listBackups(ctx)
+	if err != nil {
+		return err
+	}
+	for id := range pending {
+		if backups[id] == nil {
+			continue
+		}
+		if err := w.objects.Put(ctx, format.DeletionName(id), nil, 0); err != nil {
+			return err
+		}
+	}
+	w.deletions.forget(pending)
+	return nil
+}
+
+// topicBackup is what the bucket holds of one topic's backup.
+type topicBackup struct {
+	partitions map[format.Key][]format.LogObject
+	// modified is the bucket's time of the latest object.
+	modified time.Time
+}
+
+func (w *metadataWriter) listBackups(ctx context.Context) (map[kafka.TopicID]*topicBackup, error) {
+	listed, err := w.objects.List(ctx, format.LogDir)
+	backups := map[kafka.TopicID]*topicBackup{}
+	for _, o := range listed {
+		parsed, ok := format.ParseLogObject(o.Key)
+		if !ok {
+			continue
+		}
+		b := backups[parsed.TopicID]
+		if b == nil {
+			b = &topicBackup{partitions: map[format.Key][]format.LogObject{}}
+			backups[parsed.TopicID] = b
+		}
+		if b.partitions[parsed.Key] = append(b.partitions[parsed.Key], parsed); o.Modified.After(b.modified) {
+			b.modified = o.Modified
+		}
+	}
+	return backups, err
+}
+
+// sweep deletes the backups that are no longer needed, and the remains of interrupted uploads. now is the bucket's time, so every age is measured by
+// one clock that is not the broker's.
+func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
+	if now.Sub(w.sweptAt) < sweepInterval && !w.sweepAgain {
+		return nil
+	}
+	backups, err := w.listBackups(ctx)
+	if err != nil {
+		return err
+	}
+	markers, err := modified(ctx, w.objects, format.DeletionDir)
+	if err != nil {
+		return err
+	}
+	starts := sync.OnceValues(func() (map[format.Key]format.Position, error) { return w.latestPositions(ctx) })
+	var unknown []kafka.TopicID
+	for id, b := range backups {
+		// The sweep can take long, so each topic is judged by an image that is current at that time.
+		if time.Since(w.cfg.ConfirmedAt()) > maxUnconfirmed {
+			return errUnconfirmed
+		}
+		deletedAt, deleted := markers[format.DeletionName(id)]
+		switch topic := w.cfg.Image().Topic(id); {
+		case topic == nil && deleted:
+			if now.Sub(deletedAt) <= sweepInterval {
+				delete(markers, format.DeletionName(id))
+				continue
+			}
+			err = w.deleteObjects(ctx, slices.Concat(slices.Collect(maps.Values(b.partitions))...))
+		case now.Sub(b.modified) <= sweepInterval:
+		case topic == nil: // The controllers may have lost the topic.
+			unknown = append(unknown, id)
+		case !format.HasGenerations(topic.Name, w.cfg.TopicConfig(topic.Name).Compact):
+			err = w.sweepUncompacted(ctx, topic, b, starts)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for name := range markers { // The backup is gone, or the topic has been restored.
+		if err := w.objects.Delete(ctx, name); err != nil {
+			return err
+		}
+	}
+	// The credentials may lack this permission, and the backup is complete without it.
+	if err := w.cfg.Store.AbortUploads(ctx, w.objects.Root, now.Add(-sweepInterval)); err != nil {
+		w.cfg.Logger.Warn("cannot remove interrupted backup uploads", "error", err)
+	}
+	slices.SortFunc(unknown, kafka.TopicID.Compare)
+	w.unknownTopics(unknown)
+	w.sweptAt, w.sweepAgain = now, len(unknown) > 0
+	return nil
+}
+
+// deleteObjects deletes generations before chunks, so that an interruption leaves no generation without its chunks.
+func (w *metadataWriter) deleteObjects(ctx context.Context, objects []format.LogObject) error {
+	for _, kind := range []format.LogKind{format.GenerationObject, format.ChunkObject} {
+		for _, o := range objects {
+			if o.Kind != kind {
+				continue
+			}
+			if err := w.objects.Delete(ctx, o.Name()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// latestPositions returns the position of each partition from the report of its latest leader.
+func (w *metadataWriter) latestPositions(ctx context.Context) (map[format.Key]format.Position, error) {
+	reports, err := w.objects.List(ctx, format.ReportDir)
+	var all []format.Position
+	for _, o := range reports {
+		var r format.Report
+		if err := w.objects.GetDocument(ctx, o.Key, &r); err == nil {
+			all = append(all, r.Positions...)
+		} else if !Unusable(err) && !errors.Is(err, ErrKey) {
+			return nil, err
+		}
+	}
+	return format.LatestPositions(all), err
+}
+
+// sweepUncompacted deletes the backups of the partitions of a topic that is no longer compacted, unless a backup is the only copy of a record in the bucket.
+func (w *metadataWriter) sweepUncompacted(
+	ctx context.Context, topic *image.Topic, b *topicBackup, positions func() (map[format.Key]format.Position, error),
+) error {
+	reported, err := positions()
+	if err != nil {
+		return err
+	}
+	for key, objects := range b.partitions {
+		var g *format.Generation
+		if g, _, err = LatestGeneration(ctx, w.objects, objects); errors.Is(err, ErrKey) {
+			continue
+		}
+		obsolete := g == nil // A restore could use none of the objects.
+		if err == nil && g != nil {
+			p := core.Partition{TopicPartition: kafka.TopicPartition{Topic: topic.Name, Partition: key.Partition}, TopicID: key.TopicID}
+			obsolete, err = w.tiered(ctx, p, max(g.Start, reported[key].Start), g.End)
+		}
+		if err == nil && obsolete {
+			err = w.deleteObjects(ctx, objects)
+		}
+		if err != nil {
+			return fmt.Errorf("remove the backup of %s-%d: %w", topic.Name, key.Partition, err)
+		}
+	}
+	return nil
+}
+
+// tiered reports whether the bucket has complete remote segments for the offsets from start up to end.
+func (w *metadataWriter) tiered(ctx context.Context, p core.Partition, start, end kafka.Offset) (bool, error) {
+	if start >= end {
+		return true, nil
+	}
+	listed, err := Objects{Store: w.cfg.Store}.List(ctx, object.PartitionPrefix(w.cfg.Prefix, p))
+	if err != nil {
+		return false, err
+	}
+	sizes := make(map[string]int64, len(listed))
+	for _, o := range listed {
+		sizes[o.Key] = o.Size
+	}
+	for _, key := range slices.Sorted(maps.Keys(sizes)) { // Keys sort like start offsets.
+		name, kind, ok := object.ParseKey(w.cfg.Prefix, key)
+		if !ok || kind != object.ManifestObject || name.Start > start || start >= end {
+			continue
+		}
+		at := name.Location(w.cfg.Prefix)
+		m, err := object.LoadManifest(ctx, w.cfg.Store, at)
+		if errors.Is(err, object.ErrCorrupt) || errors.Is(err, bucket.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return false, err
+		}
+		if _, s := m.Describe(); sizes[at.Key(object.LogObject)] == m.StoredSize() && sizes[at.Key(object.IndexesObject)] == m.StoredIndexesSize() {
+			start = max(start, s.Last+1)
+		}
+	}
+	return start >= end, nil
+}
