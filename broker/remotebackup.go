@@ -1,12 +1,20 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
 	"kvorum/broker/remote/backup"
+	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/ownership"
 	"kvorum/broker/storage"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
@@ -16,6 +24,23 @@ var backupMetrics = []metric[backup.Stats]{
 	gauge("kvorum_remote_backup_age_seconds", "Time since the start of the broker's last successful backup to the bucket.",
 		func(s backup.Stats) float64 { return s.Age.Seconds() }),
 	counter("kvorum_remote_backup_failures_total", "Backups to the bucket that failed.", func(s backup.Stats) int64 { return s.Failures }),
+}
+
+// openBucket returns the bucket behind the gate that keeps this cluster from changing another cluster's objects.
+func (b *Broker) openBucket(location config.RemoteStore) (*ownership.Gate, error) {
+	_, err := os.Stat(filepath.Join(b.cfg.Node.MetadataLogDir, format.RestoredFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	restored := err == nil
+	store, err := bucket.Open(location)
+	if err != nil {
+		return nil, err
+	}
+	return ownership.New(ownership.Config{
+		Store: store, Cluster: format.Cluster{ID: b.cfg.ClusterID, Prefix: location.Prefix}, Image: b.visible.Load, RestoredNode: restored,
+		Finalized: func() bool { return config.RemoteTuningOf(b.layers.Load().Running()).DeleteInherited }, Logger: b.logger.With("component", "remote"),
+	}), nil
 }
 
 // newBackup returns the service that backs up the cluster to the bucket, or nil if backups are disabled. segments are the options of remote segments.

@@ -10,9 +10,9 @@ import (
 
 	"kvorum/broker/remote"
 	"kvorum/broker/remote/backup"
-	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/ownership"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
@@ -25,7 +25,8 @@ import (
 
 // tiering holds the components of tiered storage. They are all nil if it is disabled.
 type tiering struct {
-	bucket       bucket.Store
+	// bucket passes every write and deletion through the ownership checks.
+	bucket       *ownership.Gate
 	catalogs     *catalog.Catalogs
 	remoteReader *reader.Reader
 	remote       *remote.Service
@@ -41,7 +42,7 @@ func (b *Broker) openTiering() error {
 	}
 	objects, err := object.OptionsOf(own)
 	if err == nil {
-		b.bucket, err = bucket.Open(own.Store)
+		b.bucket, err = b.openBucket(own.Store)
 	}
 	if err != nil {
 		return fmt.Errorf("configure tiered storage: %w", err)
@@ -57,7 +58,7 @@ func (b *Broker) openTiering() error {
 		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Disks: b.Disks,
 		Interval: own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota),
-		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger,
+		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
 	}, config.RemoteTuningOf(b.layers.Load().Running()))
 	b.backup, err = b.newBackup(objects)
 	return err
@@ -97,7 +98,7 @@ func (b *Broker) runTiering(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { b.catalogs.Run(ctx) })
-	loops := []func(context.Context){b.remoteReader.Run, b.remote.Run}
+	loops := []func(context.Context){b.remoteReader.Run, b.remote.Run, b.bucket.Run}
 	if b.backup != nil {
 		loops = append(loops, b.backup.Run)
 	}
@@ -135,7 +136,7 @@ func (b *Broker) tieringProblems() []problem.Problem {
 	if b.remote == nil {
 		return nil
 	}
-	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems(), b.backupProblems())
+	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems(), b.backupProblems(), b.bucket.Problems())
 }
 
 // retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage.

@@ -132,7 +132,7 @@ func (p *prober) check(ctx context.Context, write bool, misplaced error, confirm
 		switch locationErr := confirmLocation(ctx); {
 		case locationErr == nil, errors.Is(locationErr, errNotShared):
 			misplaced = locationErr // A failed write takes precedence, because it may explain why the other brokers' probe objects are missing.
-		case errors.Is(locationErr, errNoHistory):
+		case errors.Is(locationErr, errNoHistory), foreign(locationErr):
 			misplaced, err = locationErr, locationErr
 		case errors.Is(locationErr, errUnconfirmed):
 			// Only some objects are unreadable, so the previous result holds. The auditor reports them, and uploads confirm the location themselves.

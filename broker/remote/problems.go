@@ -56,7 +56,9 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	if s.prober.misplaced() {
 		p.Impact = "this broker uploads no segments, writes no backup, and suspends both local and remote retention; " + filling
 	}
-	switch {
+	switch owner, rejected := errors.AsType[*bucket.OwnerError](err); {
+	case rejected:
+		p.Kind, p.Remedy = problem.BucketPrefixShared, owner.Remedy
 	case errors.Is(err, errNotShared):
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):

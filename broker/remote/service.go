@@ -56,6 +56,8 @@ type Config struct {
 	Reader   Reader
 	// StoreName identifies the bucket in logs and health checks.
 	StoreName string
+	// ConfirmOwner returns a *bucket.OwnerError if the location belongs to another cluster. It may be nil.
+	ConfirmOwner func(context.Context) error
 	// Hosted returns the replicas of this broker, and Image the metadata that they have applied.
 	Hosted func() []Replica
 	Image  func() *image.Image

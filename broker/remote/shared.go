@@ -45,11 +45,23 @@ func (s *sharers) add(id kafka.BrokerID) {
 	s.found[id] = true
 }
 
-// confirmShared checks that this broker uses the same location as the rest of the cluster.
+// foreign reports whether an error means that the location belongs to another cluster.
+func foreign(err error) bool {
+	_, is := errors.AsType[*bucket.OwnerError](err)
+	return is
+}
+
+// confirmShared checks that this broker uses the same location as the rest of the cluster, and that the cluster owns it. The probe objects do not show
+// the owner, because two clusters can have the same broker IDs.
 //
 // The location must have the probe objects of a majority, because several brokers can have the same mistake. A misconfigured minority does not stop
 // the other brokers. A success is not final, because the first tiered partition may be on the misconfigured brokers alone.
 func (p *prober) confirmShared(ctx context.Context) error {
+	if p.cfg.ConfirmOwner != nil {
+		if err := p.cfg.ConfirmOwner(ctx); err != nil {
+			return err
+		}
+	}
 	im := p.cfg.Image()
 	for _, id := range p.sharers.unconfirmed(im, p.cfg.Self) {
 		if err := p.read(ctx, id); err == nil {

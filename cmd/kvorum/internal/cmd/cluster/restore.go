@@ -218,7 +218,8 @@ func finalizeRestoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "finalize", Short: "Confirm that the source of a restored cluster is gone", Args: cobra.NoArgs,
 		Long: "Confirm that the source of a restored cluster is permanently gone, and that no other cluster was\n" +
 			"restored from it. Until then, the restored cluster deletes no segment under the source's prefix.\n" +
-			"Afterward, retention and topic deletion also delete those segments.\n\n" +
+			"Afterward, retention and topic deletion also delete those segments. The brokers first record the\n" +
+			"takeover under the source's prefix. A source that still runs then stops writing and deleting there.\n\n" +
 			"The command sets the cluster-wide config " + plan.DeleteInherited + ".",
 		Example: "  kvorum cluster restore finalize\n  kvorum cluster restore finalize --yes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
