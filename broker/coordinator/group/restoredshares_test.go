@@ -95,6 +95,12 @@ func TestShareGroupPositionAfterTopicRestore(t *testing.T) {
 			r.t.Errorf("failed to delete the group: %v", errcode.Code(a.Groups[0].ErrorCode))
 		}
 	}
+	outage := func(r *restoreFixture) { r.RequireConfirmation(); time.Sleep(2 * restoreWindow) }
+	recovered := func(r *restoreFixture) {
+		outage(r)
+		r.Confirm(time.Now().UnixMilli(), time.Hour)
+		time.Sleep(time.Minute)
+	}
 	const byConfig = -1 // the group starts according to share.auto.offset.reset
 	for name, c := range map[string]struct {
 		shareWindow   time.Duration
@@ -102,13 +108,15 @@ func TestShareGroupPositionAfterTopicRestore(t *testing.T) {
 		as            string
 		want          kafka.Offset
 	}{
-		"restored":                    {restoreWindow, func(*restoreFixture) {}, "orders", 5},
-		"under another name":          {restoreWindow, func(*restoreFixture) {}, "old", 5},
-		"after a failover":            {restoreWindow, failOver, "orders", 5},
-		"after the window":            {restoreWindow, func(r *restoreFixture) { failOver(r); time.Sleep(2 * restoreWindow) }, "orders", byConfig},
-		"group deleted":               {restoreWindow, deleteGroup, "orders", byConfig},
-		"state not retained":          {0, failOver, "orders", byConfig},
-		"group deleted without state": {0, deleteGroup, "orders", byConfig},
+		"restored":                     {restoreWindow, func(*restoreFixture) {}, "orders", 5},
+		"under another name":           {restoreWindow, func(*restoreFixture) {}, "old", 5},
+		"after a failover":             {restoreWindow, failOver, "orders", 5},
+		"after the window":             {restoreWindow, func(r *restoreFixture) { failOver(r); time.Sleep(2 * restoreWindow) }, "orders", byConfig},
+		"unconfirmed after the window": {restoreWindow, outage, "orders", 5},
+		"confirmed after the window":   {restoreWindow, recovered, "orders", byConfig},
+		"group deleted":                {restoreWindow, deleteGroup, "orders", byConfig},
+		"state not retained":           {0, failOver, "orders", byConfig},
+		"group deleted without state":  {0, deleteGroup, "orders", byConfig},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -48,6 +48,7 @@ type Runtime struct {
 	metrics Metrics
 
 	partitions atomic.Int32
+	confirmed  atomic.Pointer[confirmation] // nil unless confirmations are required
 
 	mu     sync.RWMutex
 	shards map[kafka.PartitionID]*shard

@@ -93,8 +93,7 @@ func (s *shard) signal() {
 
 // env returns the inputs for the decisions of one turn.
 func (s *shard) env() core.Env {
-	now := s.owner.Clock.Now()
-	e := core.Env{NowMs: s.owner.steady.Ms(now), WallMs: now.UnixMilli()}
+	e := s.owner.env()
 	if s.owner.World != nil {
 		e.World = s.owner.World()
 	}

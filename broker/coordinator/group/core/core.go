@@ -35,7 +35,10 @@ func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done} }
 
 // Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored and the events of package core.
 func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
-	env := Env{NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch}
+	env := Env{
+		NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, UnconfirmedMs: coreEnv.UnconfirmedMs, StaleMetadata: coreEnv.StaleMetadata,
+		Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch,
+	}
 	switch e := e.(type) {
 	case ClientRequest:
 		env.Random = e.Random

@@ -77,9 +77,9 @@ func (g *group) unsubscribed(topic string) (sinceMs int64, unsubscribed bool) {
 
 func (t *step) expired(c *Committed, sinceMs int64) bool {
 	if c.ExpireMs != -1 {
-		return t.env.WallMs >= c.ExpireMs
+		return t.env.confirmedMs() >= c.ExpireMs
 	}
-	return t.env.WallMs-sinceMs >= t.env.Config.OffsetsRetentionMs
+	return t.env.confirmedMs()-sinceMs >= t.env.Config.OffsetsRetentionMs
 }
 
 // topicsDeleted writes tombstones for the offsets of deleted topics, including offsets in open transactions (OffsetMetadataManager.onTopicsDeleted).

@@ -160,7 +160,7 @@ func (t *step) turn(o *modernGroup, r Request, do func(*kind.Turn)) {
 	turn := kind.Turn{
 		World: kind.World{
 			NowMs: t.env.NowMs, WallMs: t.env.WallMs, Random: t.env.Random, Topics: t.env.Config.Topics, Rules: o.groupType.rules(t.env.Config),
-			Ranges: t.env.Config.Ranges, TotalMembers: t.env.Config.TotalMembers,
+			Ranges: t.env.Config.Ranges, TotalMembers: t.env.Config.TotalMembers, StaleMetadata: t.env.StaleMetadata,
 		},
 		Group: o.id, Token: r.Token, Client: r.Client, Effects: &t.out.Effects, Write: t.put,
 	}

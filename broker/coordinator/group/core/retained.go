@@ -127,7 +127,7 @@ func (t *step) topicsRestored(topics map[kafka.TopicID]string) {
 func (t *step) expireRetained(limit int) {
 	var expired []string
 	t.retained.Scan(func(key string, k *retainedOffset) bool {
-		if t.env.WallMs >= k.untilMs {
+		if t.env.confirmedMs() >= k.untilMs {
 			expired = append(expired, key)
 		}
 		return len(expired) < limit

@@ -46,6 +46,11 @@ func TestOffsetsOfRestoredTopics(t *testing.T) {
 	}
 
 	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"restored": old}, RetentionMs: 1000})
+	const yearMs = 365 * 24 * 3_600_000
+	jumped := w.env()
+	jumped.WallMs, jumped.UnconfirmedMs = jumped.WallMs+yearMs, yearMs
+	w.state.Step(jumped, Expire{Limit: 100})
+	expect("after a clock jump", committed("restored", old), 42)
 	w.advance(2000)
 	w.step(Expire{Limit: 100})
 	expect("after the restore window", committed("restored", old), -1)

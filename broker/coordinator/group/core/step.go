@@ -48,12 +48,18 @@ var Defaults = Config{
 type Env struct {
 	// NowMs is the time that timers use. It is monotonic and starts at the wall clock time.
 	NowMs  int64
-	WallMs int64    // wall clock time, used in records and for retention
+	WallMs int64    // wall clock time, used in records
 	Random [16]byte // fresh for each Step; used to generate member IDs
 	Config *Config
 	// MaxBatch is max.message.bytes of __consumer_offsets.
 	MaxBatch int
+	// UnconfirmedMs and StaleMetadata are as in logcore.Env.
+	UnconfirmedMs int64
+	StaleMetadata bool
 }
+
+// confirmedMs returns the time by which offsets and groups expire (logcore.Env.ConfirmedMs).
+func (e *Env) confirmedMs() int64 { return e.WallMs - e.UnconfirmedMs }
 
 // Client identifies the sender of a request.
 type Client = kind.Client

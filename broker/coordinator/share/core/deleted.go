@@ -40,6 +40,10 @@ func (t *step) retain(deleted func(kafka.TopicID) bool) {
 
 // endRetention deletes the state of a topic that was not restored within its window.
 func (t *step) endRetention(timer logcore.Timer) {
+	if t.env.StaleMetadata {
+		t.out.Timers = append(t.out.Timers, logcore.TimerChange{Timer: timer, AtMs: t.env.NowMs + logcore.StaleRetryMs})
+		return
+	}
 	if expired := kafka.TopicID([]byte(timer.Of)); t.world.Image.Topic(expired) == nil {
 		t.deleteTopics(func(id kafka.TopicID) bool { return id == expired })
 	}

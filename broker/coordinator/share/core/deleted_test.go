@@ -15,9 +15,16 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 		duringWindow func(*world)
 		retained     bool
 	}{
-		"not restored":  {func(*world) {}, false},
-		"restored":      {func(w *world) { w.topic(topic, 1) }, true},
-		"deleted again": {func(w *world) { w.step(TopicsDeleted{topic: true}) }, true},
+		"not restored":   {func(*world) {}, false},
+		"restored":       {func(w *world) { w.topic(topic, 1) }, true},
+		"deleted again":  {func(w *world) { w.step(TopicsDeleted{topic: true}) }, true},
+		"stale metadata": {func(w *world) { w.stale = true }, true},
+		"metadata confirmed later": {func(w *world) {
+			w.stale = true
+			w.advance(1)
+			w.stale = false
+			w.advance(logcore.StaleRetryMs)
+		}, false},
 		"failover": {func(w *world) {
 			w.state = w.replayed(0)
 			clear(w.timers)

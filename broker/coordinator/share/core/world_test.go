@@ -20,6 +20,7 @@ type world struct {
 	state  *state
 	config World
 	nowMs  int64
+	stale  bool // Env.StaleMetadata
 	log    []logcore.Record
 	timers map[logcore.Timer]int64
 	tasks  []any
@@ -51,7 +52,7 @@ func (w *world) topic(id kafka.TopicID, partitions int) {
 func (w *world) step(e logcore.Event) any {
 	w.t.Helper()
 	at := w.state.End()
-	out := w.state.Step(logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs, World: &w.config, MaxBatch: 1 << 20}, 1, e)
+	out := w.state.Step(logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs, StaleMetadata: w.stale, World: &w.config, MaxBatch: 1 << 20}, 1, e)
 	w.log = append(w.log, out.Records...)
 	if w.state.End() != at+kafka.Offset(len(out.Records)) {
 		w.t.Fatalf("state ends at offset %d after %d records starting at offset %d", w.state.End(), len(out.Records), at)

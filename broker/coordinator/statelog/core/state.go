@@ -71,13 +71,24 @@ type Failed struct {
 type Env struct {
 	// NowMs is the time used for timers. It starts at the wall clock time and is monotonic.
 	NowMs  int64
-	WallMs int64 // wall clock time, used for record timestamps and age-based expiration
+	WallMs int64 // wall clock time, used for record timestamps
+	// UnconfirmedMs is how far WallMs is ahead of the latest time that another node has vouched for. See ConfirmedMs.
+	UnconfirmedMs int64
+	// StaleMetadata is true if no controller has recently confirmed the metadata image. A timer must then not remove the state of a topic that the image
+	// lacks, and fires again after StaleRetryMs.
+	StaleMetadata bool
 	// World holds the other current inputs, such as configs and the metadata image. All decisions of a turn share the value, and it must not be
 	// modified.
 	World any
 	// MaxBatch is the Log's maximum batch size, which every record must fit in. The core sets it.
 	MaxBatch int
 }
+
+// StaleRetryMs is the delay before a timer fires again if it had to wait because of Env.StaleMetadata.
+const StaleRetryMs = 10_000
+
+// ConfirmedMs returns the time by which state expires. Unlike WallMs, it has passed even if this node's clock is wrong.
+func (e Env) ConfirmedMs() int64 { return e.WallMs - e.UnconfirmedMs }
 
 // Token identifies a request that is waiting for its response. 0 means no request.
 type Token uint64

@@ -23,7 +23,7 @@ func (t *step) expire(from string) {
 			return false
 		}
 		scanned++
-		if e.idle() && !t.inDoubt(e) && e.updateMs <= t.env.WallMs-t.world.ExpirationMs {
+		if e.idle() && !t.inDoubt(e) && e.updateMs <= t.env.ConfirmedMs()-t.world.ExpirationMs {
 			expired = append(expired, id)
 		}
 		return true

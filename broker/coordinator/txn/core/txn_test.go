@@ -441,6 +441,19 @@ func TestExpiry(t *testing.T) {
 	w.check()
 }
 
+func TestClockJumpExpiresNoTransactionalID(t *testing.T) {
+	w := newWorld(t, 2)
+	w.at(kmsg.TransactionStateCompleteCommit, 2)
+	w.fail()
+	w.aheadMs = 365 * 24 * 3_600_000
+	if w.advance(w.config.ExpirationMs / 2); w.state.entries.Len() != 1 {
+		t.Fatal("the transactional ID expired early")
+	}
+	if w.advance(w.config.ExpirationMs); w.state.entries.Len() != 0 {
+		t.Error("the transactional ID did not expire by the confirmed time")
+	}
+}
+
 func TestVerify(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)

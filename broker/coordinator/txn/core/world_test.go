@@ -17,6 +17,7 @@ type world struct {
 	state     *state
 	config    World
 	nowMs     int64
+	aheadMs   int64 // how far the wall clock is ahead of the confirmed time
 	log       []logcore.Record
 	timers    map[logcore.Timer]int64
 	tasks     []any // tasks that have not been run yet
@@ -34,7 +35,7 @@ func newWorld(t testing.TB, version int16) *world {
 }
 
 func (w *world) env() logcore.Env {
-	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs, World: &w.config, MaxBatch: 1 << 20}
+	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, UnconfirmedMs: w.aheadMs, World: &w.config, MaxBatch: 1 << 20}
 }
 
 // step handles an event and applies its effects, but only queues its tasks.

@@ -35,6 +35,8 @@ type World struct {
 	WallMs int64    // wall clock time, used in records and to compute their age
 	Random [16]byte // fresh for each request
 	Topics *Topics
+	// StaleMetadata is true if Topics may be outdated (logcore.Env.StaleMetadata).
+	StaleMetadata bool
 	// Rules holds the configs for this group type.
 	Rules any
 	// Ranges holds the minimum and maximum of each group-level config, by config name.

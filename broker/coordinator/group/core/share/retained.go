@@ -76,6 +76,10 @@ func (g *Group) topicsRestored(t *kind.Turn, topics TopicsRestored) progress {
 
 // endRetention removes a topic that was not restored within its window.
 func (g *Group) endRetention(t *kind.Turn, timer logcore.Timer) {
+	if t.StaleMetadata {
+		t.Effects.Timers = append(t.Effects.Timers, logcore.TimerChange{Timer: timer, AtMs: t.NowMs + logcore.StaleRetryMs})
+		return
+	}
 	id := kafka.TopicID([]byte(timer.Part))
 	expired := func(other kafka.TopicID) bool { return other == id }
 	g.retained = g.retained.drop(expired)
