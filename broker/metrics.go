@@ -316,6 +316,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	c.logs(out)
 	c.setAside(out)
+	collect(out, retentionHoldMetrics, c.b.visible.Load())
 	c.tiering(out)
 	c.mirrors(out)
 	c.b.cluster(out, c.b.visible.Load())

@@ -1,15 +1,18 @@
 package changetext
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/retentionhold"
 )
 
-// controllerChange describes a change to an entry that the balancer, guardrails or mirrors store. It returns "" for a resource that it does not know.
+// controllerChange describes a change to an entry that the balancer, guardrails, mirrors or retention holds store. It returns "" for a resource that it does
+// not know.
 func controllerChange(resource, key string, before, after *string) string {
 	switch resource {
 	case balancerstate.Pauses.Resource().Name:
@@ -20,6 +23,8 @@ func controllerChange(resource, key string, before, after *string) string {
 		return "Decommission of broker " + key + " " + decommissionChange(before, after)
 	case balancerstate.Moves.Resource().Name:
 		return moveChange(key, before, after)
+	case retentionhold.Resource().Name:
+		return retentionHoldChange(key, before, after)
 	case "guardrails":
 		return guardrailChange(key, before, after)
 	}
@@ -30,6 +35,14 @@ func controllerChange(resource, key string, before, after *string) string {
 		return "Owner of the topic with ID " + key + " removed"
 	}
 	return "Owner of the topic with ID " + key + " set to " + decode(*after, struct{ Principal string }{}).Principal
+}
+
+func retentionHoldChange(id string, before, after *string) string {
+	topic := "the topic with ID " + id
+	if entry := cmp.Or(after, before); entry != nil {
+		topic = "topic " + decode(*entry, retentionhold.Hold{Topic: id}).Topic
+	}
+	return "Retention and compaction of " + topic + either(after == nil, " resumed", " suspended")
 }
 
 func pauseChange(after *string) string {

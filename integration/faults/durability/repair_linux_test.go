@@ -145,6 +145,16 @@ func (p *procedure) repeat(n *cluster.Node) {
 	}
 }
 
+// releaseHolds runs the block that lists and releases the topics which a recovery has held.
+func (p *procedure) releaseHolds() {
+	p.t.Helper()
+	commands := p.next()
+	list, release := commands[0].Line, commands[1].Line
+	p.Await(p.ctx, list, cluster.Topic)
+	p.Await(p.ctx, "echo yes | "+release, "Released")
+	p.Await(p.ctx, list, "No held topics")
+}
+
 // awaitProblem waits until `kvorum cluster health` exits with status 2, which is what leads an operator to the page.
 func (p *procedure) awaitProblem() {
 	p.t.Helper()
@@ -288,6 +298,7 @@ func (p *procedure) mostDisksAreLost() {
 	p.once()
 	p.once(p.Nodes...)
 	p.repeat(nil)
+	p.releaseHolds()
 }
 
 func (p *procedure) allMetadataIsLost() {
@@ -302,6 +313,7 @@ func (p *procedure) allMetadataIsLost() {
 	p.once()
 	p.once(p.Nodes...)
 	p.repeat(nil)
+	p.releaseHolds()
 }
 
 func (p *procedure) recoverFromBrokers() {
@@ -312,4 +324,5 @@ func (p *procedure) recoverFromBrokers() {
 	p.check(os.CopyFS(filepath.Join(p.Controllers[0].Dir, "..", "new"), os.DirFS(filepath.Join(p.Dir, "new"))))
 	p.once(p.Controllers...)
 	p.repeat(nil)
+	p.releaseHolds()
 }
