@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -55,8 +56,9 @@ func (b *Broker) openTiering() error {
 	})
 	b.remote = remote.New(remote.Config{
 		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Reader: b.remoteReader,
-		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Disks: b.Disks,
-		Interval: own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
+		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Confirm: b.confirmForTiering, Disks: b.Disks,
+		DeleteLocal: b.dirs.DeleteVerified,
+		Interval:    own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota),
 		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
 	}, config.RemoteTuningOf(b.layers.Load().Running()))
@@ -79,6 +81,14 @@ func (b *Broker) recentlyConfirmed() bool {
 	return !b.replicas.Unconfirmed() && time.Since(b.replicas.ConfirmedAt()) < b.cfg.Node.Broker.SessionTimeout/2
 }
 
+// confirmForTiering permits one deletion, and returns the time by which to judge it.
+func (b *Broker) confirmForTiering(context.Context) (nowMs int64, err error) {
+	if !b.recentlyConfirmed() {
+		return 0, errors.New("no controller has responded recently")
+	}
+	return time.Now().UnixMilli(), nil
+}
+
 // tuneTiering applies the dynamic broker configs of tiered storage.
 func (b *Broker) tuneTiering(running config.Running) {
 	if b.remote == nil {
@@ -92,11 +102,18 @@ func (b *Broker) tuneTiering(running config.Running) {
 
 // runTiering runs tiered storage until ctx is done.
 func (b *Broker) runTiering(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	// A broker without a bucket can also host a topic that was tiered.
+	running.Go(func() {
+		b.replicas.RunUntiering(ctx, func(ctx context.Context) error {
+			_, err := b.confirmForTiering(ctx)
+			return err
+		})
+	})
 	if b.remote == nil {
 		return
 	}
-	var running sync.WaitGroup
-	defer running.Wait()
 	running.Go(func() { b.catalogs.Run(ctx) })
 	loops := []func(context.Context){b.remoteReader.Run, b.remote.Run, b.bucket.Run}
 	if b.backup != nil {

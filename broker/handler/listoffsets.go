@@ -21,7 +21,7 @@ const debuggingReplica int32 = -2
 // LEADER_NOT_AVAILABLE in earlier versions. A partition that is listed more than once gets a single INVALID_REQUEST.
 //
 // A follower also sends this request, to find the leader's log start offset when its own log ends before it. Apache Kafka requires DESCRIBE on the
-// topic for that, but kvorum also accepts the permission to replicate.
+// topic for that, but kvorum also accepts the permission to replicate. So it does for a leader that compares the replicas before it deletes records.
 func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
@@ -31,7 +31,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 		requested := &req.Topics[i]
 		out := kmsg.ListOffsetsResponseTopic{Topic: requested.Topic}
 		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(requested.Partitions))
-		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) || req.ReplicaID >= 0 && c.mayReplicate()
+		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) || (req.ReplicaID >= 0 || req.ReplicaID == debuggingReplica) && c.mayReplicate()
 		for _, p := range requested.Partitions {
 			if reported[partitionOf(requested.Topic, p.Partition)] {
 				continue

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// auditInterval is the time between two steps of the auditor. A step checks at most two segments, with three requests each.
+// auditInterval is the time between two steps of the auditor. A step checks two offsets, which normally means two segments with three requests each.
 const auditInterval = 5 * time.Second
 
 // auditor is the loop that looks for unreadable segments before a consumer needs them. Its rate does not depend on the number of partitions or segments.
@@ -71,24 +71,26 @@ func following(sorted []PartitionStatus, previous core.Partition) PartitionStatu
 	return sorted[max(0, slices.IndexFunc(sorted, func(p PartitionStatus) bool { return compareNames(p.Partition, previous) > 0 }))]
 }
 
-// check checks the segment from which a consumer would read an offset, and returns the next offset that needs another segment.
+// check checks the segments from which a consumer can read an offset, and returns the next offset that needs another segment.
 func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Offset) (next kafka.Offset, found bool) {
-	var e core.Extent
+	var copies []core.Extent
 	layout := p.log.Layout()
-	if a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { e, found = c.Find(layout, offset) }); found {
-		a.cfg.Reader.Check(ctx, p.Partition, e.Segment, func() bool { return a.confirm(ctx, p.Partition, e.Segment.ID) })
+	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
+	for _, e := range copies {
+		_ = a.verify(ctx, p.Partition, []core.Segment{e.Segment}) // The reader reports a defect.
+		next, found = max(next, e.End), true
 	}
-	return e.End, found
+	return next, found
 }
 
-// confirm reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable, or if another broker is
-// deleting the segment. That broker records the deletion first, so a catalog that is read to its end after the failure shows it.
-func (a *auditor) confirm(ctx context.Context, p core.Partition, id core.SegmentID) bool {
+// confirmDefect reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable, or if another broker
+// is deleting the segment. That broker records the deletion first, so a catalog that is read to its end after the failure shows it.
+func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
-	if a.prober.read(ctx, a.cfg.Self) != nil || a.cfg.Catalogs.Sync(ctx, p) != nil {
+	if s.prober.read(ctx, s.cfg.Self) != nil || s.cfg.Catalogs.Sync(ctx, p) != nil {
 		return false
 	}
-	finished, _ := a.isFinished(p, id)
+	finished, _ := s.isFinished(p, id)
 	return finished
 }

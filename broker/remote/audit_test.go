@@ -27,6 +27,7 @@ func TestDamagedObjectIsReportedWithoutARead(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
+		f.expectLocalStart(2) // The leader would otherwise upload the segment again.
 		for _, kind := range []object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject} {
 			key := f.service.ownLocation(orders, f.segment(1)).Key(kind)
 			body, err := f.store.Get(f.Context(), key, 0, -1)

@@ -34,7 +34,7 @@ func (s *Service) copyNext(ctx context.Context, t *tracked) error {
 		return errNoWork
 	}
 	// The latest probe may be older than the metadata that made this broker a leader.
-	if err := s.ConfirmLocation(ctx); err != nil {
+	if err := s.confirmLocation(ctx); err != nil {
 		return err
 	}
 	sealed, err := r.log.LendSegment(segment.Start)

@@ -19,6 +19,9 @@ const catalogTimeout = 30 * time.Second
 // errNoWork is the result of a task whose work disappeared while it waited.
 var errNoWork = errors.New("nothing to do")
 
+// errPostponed is the result of a deletion that waits for a controller or for another replica.
+var errPostponed = errors.New("the deletion is postponed")
+
 // inFlight describes the segment that is being uploaded.
 type inFlight struct {
 	id atomic.Pointer[core.SegmentID]
@@ -42,28 +45,21 @@ type decision struct {
 	nowMs   int64
 }
 
-// decide treats the catalog as current. A caller that acts on the result must have synchronized it.
+// decide treats the catalog as current and the log as replicated. A caller that acts on the result must have established both.
 func (s *Service) decide(t *tracked, c *core.Catalog, r replicaState) decision {
 	return decision{service: s, name: t.name, leads: r.leads, nowMs: time.Now().UnixMilli(), leader: core.Leader{
-		Log: r.layout, Epoch: r.epoch, Catalog: c, Policy: r.config.RemotePolicy(), Mode: modeOf(r.config), CatalogCurrent: r.leads,
-		Broker: s.cfg.Self, Confirmed: r.confirmed, Copying: t.copying.load(),
+		Log: r.layout, Epoch: r.epoch, Catalog: c, Policy: r.config.RemotePolicy(), Mode: r.config.RemoteMode(), CatalogCurrent: r.leads,
+		Broker: s.cfg.Self, Confirmed: r.confirmed, Copying: t.copying.load(), Leads: r.leads, KvorumReplicas: r.kvorumReplicas, Replicated: true,
 	}}
 }
 
 func (d decision) nextCopy() (core.Segment, bool) { return d.leader.NextCopy(d.nowMs) }
 
-func (d decision) nextStart() kafka.Offset { return d.leader.NextStart(d.nowMs) }
-
-// deletable returns the segments that the leader deletes, followed by the copies that this broker has abandoned.
-func (d decision) deletable() []core.Segment {
-	l := d.leader
-	all := d.service.withoutSpared(d.name, l.Deletable(d.nowMs))
-	for _, abandoned := range l.Catalog.Abandoned(l.Log, core.Uploader{Broker: d.service.cfg.Self, Leads: d.leads, Copying: l.Copying}, d.nowMs) {
-		if !slices.ContainsFunc(all, func(s core.Segment) bool { return s.ID == abandoned.ID }) {
-			all = append(all, abandoned)
-		}
-	}
-	return all
+// selectExpiry returns what is due for deletion by this broker's own metadata and clock.
+func (d decision) selectExpiry() core.Expiry {
+	e := d.leader.Select(d.nowMs)
+	e.Expired, e.Superseded = d.service.withoutSpared(d.name, e.Expired), d.service.withoutSpared(d.name, e.Superseded)
+	return e
 }
 
 // minSettleTime is the shortest time between the two deletions of an unfinished copy (see core.Segment.Settling).
@@ -85,6 +81,7 @@ type replicaState struct {
 	config           storage.LogConfig
 	epoch            kafka.LeaderEpoch
 	leads, confirmed bool
+	kvorumReplicas   []kafka.BrokerID
 }
 
 // stateOf returns false if the replica has no usable log.
@@ -95,6 +92,7 @@ func (s *Service) stateOf(t *tracked) (replicaState, bool) {
 	}
 	r.epoch, r.leads = t.replica.LeaderEpoch()
 	r.config, r.layout = r.log.Config(), r.log.Layout()
+	r.layout.Defective, r.kvorumReplicas = s.cfg.Reader.Defective(t.name), t.replica.KvorumReplicas()
 	return r, true
 }
 
@@ -112,6 +110,16 @@ func (s *Service) synchronize(ctx context.Context, t *tracked) (replicaState, er
 		return r, errNoWork
 	}
 	return r, nil
+}
+
+// confirm returns once a controller has confirmed the broker's metadata, with a time that another node's clock vouches for.
+func (s *Service) confirm(ctx context.Context) (nowMs int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	if nowMs, err = s.cfg.Confirm(ctx); err != nil {
+		return 0, fmt.Errorf("%w until a controller confirms the metadata: %w", errPostponed, err)
+	}
+	return nowMs, nil
 }
 
 // record appends a record for each segment, in the given state, and waits until the catalog has applied them.

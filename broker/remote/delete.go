@@ -9,38 +9,87 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
 )
 
 // deleteBatch is the number of segments that one task deletes. The permission to delete is checked again before each batch.
 const deleteBatch = 100
 
-// expire applies retention to a partition and deletes one batch of the segments that it no longer needs.
+// expire applies retention to a partition and deletes one batch of the segments that it no longer needs (see core.Expiry).
 func (s *Service) expire(ctx context.Context, t *tracked) error {
-	r, err := s.synchronize(ctx, t)
+	before, err := s.synchronize(ctx, t)
 	if err != nil {
 		return err
 	}
-	before := r.layout.Start
-	if r.leads {
-		start := before
-		s.cfg.Catalogs.View(t.name, func(c *core.Catalog) { start = s.decide(t, c, r).nextStart() })
-		// The offset must be durable before a segment below it is deleted, also if DeleteRecords has raised it.
-		if err := t.replica.AdvanceLogStart(r.epoch, start); err != nil {
-			return fmt.Errorf("raise the log start offset to %d: %w", start, err)
-		}
-		if r.layout.Start = start; start > before {
-			s.cfg.Logger.Info("remote retention raised the log start offset", "partition", t.name.TopicPartition.String(), "from", before, "to", start)
-		}
-	}
-	var segments []core.Segment
-	s.cfg.Catalogs.View(t.name, func(c *core.Catalog) { segments = s.decide(t, c, r).deletable() })
-	if len(segments) == 0 {
+	var e core.Expiry
+	if s.cfg.Catalogs.View(t.name, func(c *core.Catalog) { e = s.decide(t, c, before).selectExpiry() }); !e.Pending(before.layout) {
 		return errNoWork
 	}
-	segments = t.deletions.pending(segments)
-	err = s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
-	t.deletions.advance(err)
+	// At a wrong location, a deletion would succeed without deleting the objects.
+	if err := s.confirmLocation(ctx); err != nil {
+		return err
+	}
+	var dependent []kafka.BrokerID
+	if before.leads && before.config.RemoteMode() == core.Discarding {
+		dependent = core.DependsOnRemote(before.layout.Start, t.replica.Peers(ctx))
+	}
+	nowMs, err := s.confirm(ctx)
+	if err != nil {
+		return err
+	}
+	r, ok := s.stateOf(t)
+	if !ok || r.epoch != before.epoch || r.config.RemoteMode() != before.config.RemoteMode() {
+		return errNoWork
+	}
+	replacements := map[core.SegmentID][]core.Segment{}
+	s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
+		l := s.decide(t, c, r).leader
+		l.Replicated = len(dependent) == 0
+		e = l.Recheck(e, nowMs)
+		l.Log.ProvenStart = e.Start
+		for _, segment := range e.Superseded {
+			replacements[segment.ID], _ = l.Replacements(segment)
+		}
+	})
+	if err := s.advanceStart(t, r, e.Start); err != nil {
+		return err
+	}
+	segments := e.Expired
+	for _, segment := range e.Superseded {
+		if len(segments) >= deleteBatch {
+			break
+		}
+		if unverified := s.verify(ctx, t.name, replacements[segment.ID]); unverified != nil {
+			err = unverified
+			continue
+		}
+		segments = append(segments, segment)
+	}
+	switch {
+	case len(segments) > 0:
+		segments = t.deletions.pending(segments)
+		err = s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
+		t.deletions.advance(err)
+	case len(dependent) > 0:
+		err = fmt.Errorf("%w until brokers %v are online and have all records on their disks", errPostponed, dependent)
+	case err == nil && e.Start <= r.layout.Start:
+		err = fmt.Errorf("%w, because the segments are not due by the controllers' metadata and clock", errPostponed)
+	}
 	return err
+}
+
+// advanceStart makes a leader's log start offset durable before a segment below it is deleted, also if DeleteRecords has raised it.
+func (s *Service) advanceStart(t *tracked, r replicaState, start kafka.Offset) error {
+	if !r.leads {
+		return nil
+	}
+	if err := t.replica.AdvanceLogStart(r.epoch, start); err != nil {
+		return fmt.Errorf("raise the log start offset to %d: %w", start, err)
+	}
+	if from := r.layout.Start; start > from {
+		s.cfg.Logger.Info("remote retention raised the log start offset", "partition", t.name.TopicPartition.String(), "from", from, "to", start)
+	}
+	return nil
 }
 
 // deletionCursor keeps undeletable segments from blocking the later segments of a partition. Each failed batch makes the next attempt skip more

@@ -49,6 +49,8 @@ type fixture struct {
 	// unconfirmed simulates the loss of the controllers, and free is the free space of the log directory.
 	unconfirmed atomic.Bool
 	free        atomic.Int64
+	// confirm replaces the response of the controller.
+	confirm atomic.Pointer[func() (nowMs int64, err error)]
 }
 
 func withService(t *testing.T, test func(*fixture)) {
@@ -91,6 +93,17 @@ func (f *fixture) start() {
 	f.service = New(Config{
 		Self: 1, Store: f.store, StoreName: "test", Objects: f.objects, Catalogs: f.catalog, Reader: f.reader,
 		Image: f.image.Load, Confirmed: func() bool { return !f.unconfirmed.Load() },
+		Confirm: func(context.Context) (int64, error) {
+			if confirm := f.confirm.Load(); confirm != nil {
+				return (*confirm)()
+			}
+			return time.Now().UnixMilli(), nil
+		},
+		DeleteLocal: func(_ kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
+			if _, err := l.DeleteVerified(verified, time.Now().UnixMilli(), true); err != nil {
+				f.Error(err)
+			}
+		},
 		Hosted: func() []Replica {
 			if f.image.Load().Topic(orders.TopicID) == nil {
 				return nil
@@ -171,6 +184,16 @@ func (f *fixture) expectProblem(kind problem.Kind) (found problem.Problem) {
 type testReplica struct {
 	log   *storage.Log
 	leads atomic.Bool
+	peer  atomic.Pointer[core.Peer]
+}
+
+func (r *testReplica) KvorumReplicas() []kafka.BrokerID { return []kafka.BrokerID{1} }
+
+func (r *testReplica) Peers(context.Context) []core.Peer {
+	if peer := r.peer.Load(); peer != nil {
+		return []core.Peer{*peer}
+	}
+	return nil
 }
 
 func (r *testReplica) Name() kafka.TopicPartition             { return orders.TopicPartition }

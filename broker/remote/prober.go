@@ -68,11 +68,8 @@ func (p *prober) err() error {
 	return s.err
 }
 
-// checkedSince reports whether a check that started after t has ended.
-func (p *prober) checkedSince(t time.Time) bool { return p.state.Load().startedAt.After(t) }
-
 // up reports whether the bucket accepts uploads.
-func (p *prober) up() bool { return p.checkedSince(time.Time{}) && p.err() == nil }
+func (p *prober) up() bool { return !p.state.Load().startedAt.IsZero() && p.err() == nil }
 
 // reachable reports whether deletions may be attempted. They must not depend on writes, because only a deletion makes space in a full bucket.
 func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() != errProbeTimeout }

@@ -12,13 +12,16 @@ import (
 // reportAfterFailures is the number of consecutive failures from which a task is a problem. A single failure is common during an election.
 const reportAfterFailures = 3
 
+// reportAfterPostponements applies instead to a deletion that waits for other nodes. It is reached after about half a minute.
+const reportAfterPostponements = 12
+
 // followerGrace is how long a follower may lack offsets before that is a problem. It learns of copies and of retention later than the leader does.
 const followerGrace = time.Minute
 
 // Problems reports what keeps tiered storage from working. It does not block.
 func (s *Service) Problems() []problem.Problem {
 	s.report.mu.Lock()
-	filling := "local retention cannot delete segments that are not uploaded; " + s.report.fullIn.String()
+	filling := "local retention deletes only segments that it finds in the bucket; " + s.report.fullIn.String()
 	s.report.mu.Unlock()
 	var all []problem.Problem
 	bucketErr := s.prober.err()
@@ -62,11 +65,10 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	case errors.Is(err, errNotShared):
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):
-		// This problem ends before the lost segments have left the catalog. Until they have, local retention would take them for copies of local segments.
 		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; " +
 			"if they are permanently lost, list them with `kvorum storage remote verify`, " +
 			"disable tiering for their topics with remote.log.delete.on.disable=true, which retains the local records but deletes all remote ones, even if intact, " +
-			"and enable it again only when `kvorum storage remote verify` reports no missing objects for those topics"
+			"and enable it again when `kvorum storage remote verify` reports no missing objects for those topics"
 	case errors.Is(err, bucket.ErrDenied):
 		p.Kind = problem.RemoteStorageDenied
 		p.Summary = fmt.Sprintf("remote storage %s rejects the credentials of broker %d: %v", s.cfg.StoreName, s.cfg.Self, err)
@@ -114,7 +116,13 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 			Summary: fmt.Sprintf("broker %d cannot determine which segments of partition %s are uploaded: %v", s.cfg.Self, name, f.err),
 		})
 	}
-	if f := p.failures[expireTask]; f.count >= reportAfterFailures {
+	if f := p.failures[releaseTask]; f.count >= reportAfterFailures {
+		all = append(all, problem.Problem{
+			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
+			Summary: fmt.Sprintf("broker %d retains the local segments of partition %s: %v", s.cfg.Self, name, f.err),
+		})
+	}
+	if f := p.failures[expireTask]; f.count >= reportAfterPostponements || f.count >= reportAfterFailures && !errors.Is(f.err, errPostponed) {
 		all = append(all, s.deletionProblem([]string{name}, f.err))
 	}
 	return all
@@ -122,8 +130,9 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 
 func (s *Service) deletionProblem(partitions []string, err error) problem.Problem {
 	return problem.Problem{
-		Kind: problem.RemoteDeletionFailing, Partitions: partitions, Summary: fmt.Sprintf("broker %d cannot delete remote segments: %v", s.cfg.Self, err),
-		Impact: "expired or deleted records remain in the bucket", Remedy: "fix the cause; the broker keeps retrying",
+		Kind: problem.RemoteDeletionFailing, Warning: errors.Is(err, errPostponed), Partitions: partitions,
+		Summary: fmt.Sprintf("broker %d cannot delete remote segments: %v", s.cfg.Self, err),
+		Impact:  "expired or deleted records remain in the bucket", Remedy: "fix the cause; the broker keeps retrying",
 	}
 }
 

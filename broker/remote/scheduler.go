@@ -18,6 +18,10 @@ const (
 	// A failed task is retried after minBackoff, which doubles up to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
+	// maxWaitBackoff replaces maxBackoff for a task that waits for other nodes.
+	maxWaitBackoff = 4 * time.Second
+	// releaseThreads limits the partitions whose remote copies are verified concurrently.
+	releaseThreads = 16
 )
 
 // taskKind is a kind of work on a partition. A partition runs at most one task of each kind.
@@ -27,6 +31,7 @@ const (
 	copyTask taskKind = iota
 	expireTask
 	alignTask
+	releaseTask
 	taskKinds
 )
 
@@ -52,8 +57,6 @@ type tracked struct {
 	evaluatedAt time.Time
 	work        [taskKinds]taskState
 	dropped     bool
-	// loadedAt is the time at which the partition's catalog was first seen to be loaded, or zero.
-	loadedAt time.Time
 	// missingSince is the time of the first of the latest evaluations that all found an offset in neither tier, or zero.
 	missingSince time.Time
 	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
@@ -85,7 +88,8 @@ type fingerprint struct {
 	log                                     *storage.Log
 	start, localStart, activeBase, copyable kafka.Offset
 	epoch, latestEpoch                      kafka.LeaderEpoch
-	leads, confirmed, mayDelete             bool
+	leads, confirmed                        bool
+	selected                                kafka.Offset
 	catalog                                 uint64
 	mode                                    core.Mode
 	policy                                  core.Policy
@@ -126,7 +130,7 @@ func (s *scheduler) scan(now time.Time) {
 	for _, r := range s.cfg.Hosted() {
 		name := core.Partition{TopicPartition: r.Name(), TopicID: r.TopicID()}
 		// A log that is not open yet is tracked until the next scan, because its config is unknown.
-		if l := r.Log(); l != nil && modeOf(l.Config()) == core.Untiered && !s.hasSegments(name) {
+		if l := r.Log(); l != nil && l.Config().RemoteMode() == core.Untiered && !s.hasSegments(name) {
 			continue
 		}
 		if next[r] = s.partitions[r]; next[r] == nil {
@@ -144,16 +148,6 @@ func (s *scheduler) scan(now time.Time) {
 	s.report.forgetTopics(s.cfg.Image())
 }
 
-func modeOf(c storage.LogConfig) core.Mode {
-	switch {
-	case c.Tiered:
-		return core.Tiered
-	case c.DeleteOnDisable:
-		return core.Discarding
-	}
-	return core.Untiered
-}
-
 // poll evaluates a partition if it has changed or retention is due, and queues its work.
 func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	l := t.replica.Log()
@@ -169,7 +163,7 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	config := l.Config()
 	f := fingerprint{
 		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.LatestEpoch(), confirmed: confirmed,
-		catalog: s.cfg.Catalogs.Version(t.name), mode: modeOf(config), policy: config.RemotePolicy(), mayDelete: s.mayDelete(t, now),
+		catalog: s.cfg.Catalogs.Version(t.name), mode: config.RemoteMode(), policy: config.RemotePolicy(), selected: l.SelectedEnd(),
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()
@@ -186,17 +180,6 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 			w.queued, s.queues[kind] = true, append(s.queues[kind], t)
 		}
 	}
-}
-
-// mayDelete reports whether the location check permits the deletion of a partition's local and remote segments. A check that ran before the catalog was
-// loaded had no segments to look for. A later check that fails because of an outage suffices, so that a broker can still free a full disk.
-func (s *scheduler) mayDelete(t *tracked, now time.Time) bool {
-	if t.loadedAt.IsZero() && s.cfg.Catalogs.View(t.name, func(*core.Catalog) {}) {
-		t.loadedAt = now
-	}
-	// The result is read last, so that it cannot belong to an earlier check.
-	checked := s.foundObject.Load() != nil || !t.loadedAt.IsZero() && s.prober.checkedSince(t.loadedAt)
-	return checked && !s.prober.misplaced()
 }
 
 // evaluate tells the log how much of it is remote, and looks for work. The catalog may be behind here, so each task decides again after it has
@@ -217,7 +200,7 @@ func (s *scheduler) evaluate(t *tracked) {
 	status.Loaded = s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
 		d := s.decide(t, c, r)
 		_, copies = d.nextCopy()
-		expires = d.nextStart() > layout.Start || len(d.deletable()) > 0
+		expires = d.selectExpiry().Pending(layout)
 		_, aligns = d.alignmentSource(t)
 		copied, status.Usage = c.LastCopied(layout), c.Usage(layout)
 		status.missingFrom, missing = c.FirstMissing(layout)
@@ -230,12 +213,10 @@ func (s *scheduler) evaluate(t *tracked) {
 	status.missingSince = t.missingSince
 	if status.Loaded && status.tiered {
 		status.CopiedEnd = copied.Offset
-		if !t.seen.mayDelete {
-			copied = kafka.EpochOffset{Epoch: kafka.NoEpoch} // The local segments may be the only copies.
-		}
 		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
 	}
-	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires && t.seen.mayDelete, alignTask: aligns} {
+	releases := status.Loaded && status.tiered && r.log.SelectedEnd() > layout.LocalStart()
+	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires, alignTask: aligns, releaseTask: releases} {
 		w := &t.work[kind]
 		if w.wanted = wanted; !wanted {
 			w.err, w.failures = nil, 0
@@ -246,11 +227,11 @@ func (s *scheduler) evaluate(t *tracked) {
 }
 
 // startTasks starts queued tasks in the free slots. No copy starts while the bucket rejects writes, because each failed copy adds three records to
-// __remote_log_metadata. Remote retention waits only while the bucket is unreachable.
+// __remote_log_metadata. The other tasks wait only while the bucket is unreachable.
 func (s *scheduler) startTasks(ctx context.Context) {
 	tuning := s.tuning.Load()
-	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable(), alignTask: s.prober.reachable()}
-	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads, alignTask: 1} {
+	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable(), alignTask: s.prober.reachable(), releaseTask: s.prober.reachable()}
+	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads, alignTask: 1, releaseTask: releaseThreads} {
 		for len(s.queues[kind]) > 0 && s.running[kind] < limit && possible[kind] {
 			t := s.queues[kind][0]
 			s.queues[kind], t.work[kind].queued = s.queues[kind][1:], false
@@ -263,7 +244,7 @@ func (s *scheduler) startTasks(ctx context.Context) {
 }
 
 func (s *scheduler) start(ctx context.Context, t *tracked, kind taskKind) {
-	run := [taskKinds]func(context.Context, *tracked) error{copyTask: s.copyNext, expireTask: s.expire, alignTask: s.align}[kind]
+	run := [taskKinds]func(context.Context, *tracked) error{copyTask: s.copyNext, expireTask: s.expire, alignTask: s.align, releaseTask: s.release}[kind]
 	taskCtx, cancel := context.WithCancel(ctx)
 	t.work[kind].cancel = cancel
 	s.running[kind]++
@@ -284,8 +265,11 @@ func (s *scheduler) finish(r taskResult) {
 	switch {
 	case r.err == nil:
 		w.err, w.failures = nil, 0
-	case errors.Is(r.err, context.Canceled), errors.Is(r.err, errNoWork):
+	case errors.Is(r.err, context.Canceled), errors.Is(r.err, errNoWork), errors.Is(r.err, errCatalogLoading):
 		w.retryAt = now.Add(minBackoff)
+	case errors.Is(r.err, errPostponed):
+		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), maxWaitBackoff))
+		w.err, w.failures = r.err, w.failures+1
 	default:
 		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), maxBackoff))
 		w.err, w.failures = r.err, w.failures+1

@@ -29,6 +29,9 @@ type Replica interface {
 	LeaderEpoch() (epoch kafka.LeaderEpoch, leads bool)
 	// AdvanceLogStart durably raises the log start offset. It fails unless this broker leads in the given epoch.
 	AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset) error
+	// KvorumReplicas returns the replicas that are not Apache Kafka brokers. Peers requests the state of the other replicas' logs.
+	KvorumReplicas() []kafka.BrokerID
+	Peers(ctx context.Context) []core.Peer
 }
 
 // Catalogs holds the remote segments of all partitions. It is implemented by catalog.Catalogs.
@@ -42,7 +45,8 @@ type Catalogs interface {
 
 // Reader reads and checks remote segments. It is implemented by reader.Reader, which reports the defects that it finds.
 type Reader interface {
-	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool)
+	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) error
+	Defective(p core.Partition) map[core.SegmentID]bool
 	Dismiss(logStarts map[core.Partition]kafka.Offset)
 	LeaderEpochs(ctx context.Context, p core.Partition, s core.Segment) ([]byte, error)
 }
@@ -61,8 +65,13 @@ type Config struct {
 	// Hosted returns the replicas of this broker, and Image the metadata that they have applied.
 	Hosted func() []Replica
 	Image  func() *image.Image
-	// Confirmed reports whether a controller has recently confirmed that metadata. Nothing is deleted without it.
+	// Confirmed reports whether a controller has recently confirmed that metadata. Nothing is selected for deletion without it.
 	Confirmed func() bool
+	// Confirm returns once the replicas and Image reflect everything that the controllers had committed before the call. Another node's clock vouches
+	// for the time that it returns. Every deletion of remote segments is checked again after a call.
+	Confirm func(context.Context) (nowMs int64, err error)
+	// DeleteLocal deletes the selected segments of a log, up to the end of the verified copies (logdirs.Dirs.DeleteVerified).
+	DeleteLocal func(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset)
 	// Disks returns the usage of the log directories.
 	Disks func() []diskspace.Status
 	// Interval is how often retention is applied (remote.log.manager.task.interval.ms).
@@ -112,7 +121,7 @@ func (s *Service) Tune(t config.RemoteTuning) {
 // Run returns when ctx is done and all tasks have ended.
 func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
-	running.Go(func() { s.prober.run(ctx, s.ConfirmLocation) })
+	running.Go(func() { s.prober.run(ctx, s.confirmLocation) })
 	running.Go(func() { s.sweep(ctx) })
 	running.Go(func() { (&auditor{Service: s}).run(ctx) })
 	newScheduler(s).run(ctx)

@@ -288,8 +288,7 @@ func TestHoleInTheCatalogIsReported(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
-		_, err := f.replica.log.DeleteOldSegments(time.Now().UnixMilli())
-		f.must(err)
+		f.expectLocalStart(2)
 		f.catalog.View(orders, func(c *core.Catalog) { *c = core.Catalog{} })
 		time.Sleep(time.Minute)
 		if f.expectProblem(problem.RemoteRecordsMissing); f.replica.log.LogStart() != 0 {

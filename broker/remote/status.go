@@ -120,7 +120,7 @@ func (s *Service) Status() []PartitionStatus {
 	for i := range all {
 		p := &all[i]
 		p.LocalBytes = p.log.Size()
-		if err := cmp.Or(p.failures[copyTask].err, p.failures[expireTask].err); err != nil {
+		if err := cmp.Or(p.failures[copyTask].err, p.failures[expireTask].err, p.failures[releaseTask].err); err != nil {
 			p.Err = err.Error()
 		}
 	}

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -76,8 +77,15 @@ func (s *Service) sweepPartition(ctx context.Context, l leftover, cursor *deleti
 	var segments []core.Segment
 	s.cfg.Catalogs.View(l.Partition, func(c *core.Catalog) { segments = c.Sorted() })
 	for batch := range slices.Chunk(cursor.pending(s.withoutSpared(l.Partition, segments)), deleteBatch) {
-		if !due() {
+		// The latest probe may have run before the catalog was loaded, when it had no segments to look for.
+		if err := s.confirmLocation(ctx); errors.Is(err, errCatalogLoading) {
 			break
+		} else if err != nil {
+			return err
+		}
+		// The topic may have been restored while this broker was paused or cut off.
+		if _, err := s.confirm(ctx); err != nil || !due() {
+			return err
 		}
 		if err := s.deleteSegments(ctx, l.Partition, batch); err != nil {
 			return err

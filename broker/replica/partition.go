@@ -24,6 +24,8 @@ type Partition struct {
 	cold   atomic.Pointer[pendingState]
 	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. openMu guards it.
 	wasRefused bool
+	// ledTiered is the latest leader epoch in which this process has led the partition while its topic was tiered, or nil.
+	ledTiered atomic.Pointer[kafka.LeaderEpoch]
 
 	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
 	// completes before the next epoch begins.

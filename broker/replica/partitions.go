@@ -95,6 +95,7 @@ type Partitions struct {
 	remote         *reader.Reader
 	remoteTuning   atomic.Pointer[config.RemoteTuning]
 	bootstrapSlots chan struct{} // holds one element for each running bootstrap
+	untiering      untiering
 
 	incarnations Incarnations
 	losses       losses
@@ -146,6 +147,7 @@ func New(c Config) *Partitions {
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.lease.update(func() { ps.lease.core.DurationMs = c.Lease.Milliseconds() })
 	ps.remote, ps.bootstrapSlots = c.Remote, make(chan struct{}, maxBootstraps)
+	ps.untiering.wake, ps.untiering.pending = make(chan struct{}, 1), map[*Partition]string{}
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)

@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -111,14 +112,21 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 		must(t, w.catalog.Apply(remote.Record{Type: remote.SegmentUpdated, Segment: segment}))
 	}
 	w.localStart, w.copiedEnd = segments[2].Base, segments[3].Base
-	p.Log().SetCopiedEnd(w.localStart, p.Log().EpochAt(w.localStart-1))
-	_, err = p.Log().DeleteOldSegments(time.Now().UnixMilli())
-	if err != nil || p.Log().LocalStart() != w.localStart {
-		t.Fatalf("local start %d, want %d: %v", p.Log().LocalStart(), w.localStart, err)
-	}
+	evictTo(t, p.Log(), w.localStart)
 	r.Tune(2, 0)
 	background(t, func(ctx context.Context) { r.Run(ctx) })
 	return w
+}
+
+// evictTo deletes the local segments below an offset.
+func evictTo(t *testing.T, l *storage.Log, end kafka.Offset) {
+	t.Helper()
+	copied := kafka.EpochOffset{Epoch: l.EpochAt(end - 1), Offset: end}
+	l.SetCopiedEnd(copied.Offset, copied.Epoch)
+	l.Evict(end)
+	if _, err := l.DeleteVerified(copied, time.Now().UnixMilli(), true); err != nil || l.LocalStart() != end {
+		t.Fatalf("local start %d, want %d: %v", l.LocalStart(), end, err)
+	}
 }
 
 func TestConsumersReadBothTiers(t *testing.T) {

@@ -34,9 +34,7 @@ func TestFetchDuringLocalRetention(t *testing.T) {
 			}
 		})
 	}
-	l.SetCopiedEnd(w.copiedEnd, 0)
-	_, err := l.DeleteOldSegments(time.Now().UnixMilli())
-	must(t, err)
+	evictTo(t, l, w.copiedEnd)
 }
 
 func TestRemoteOffsetOfAnUntieredTopicIsRetriable(t *testing.T) {

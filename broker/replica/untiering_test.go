@@ -28,8 +28,11 @@ func newShortFollower(t *testing.T) (*tieredPair, *disk) {
 	w.restart(t, false)
 	w.publish(topicConfig("orders", "remote.log.delete.on.disable", "true"), topicConfig("orders", "remote.storage.enable", "false"))
 	w.leader.led("orders").skipRemotePrefix()
+	w.leader.ps.untier(t.Context(), confirmed)
 	return w, d
 }
+
+func confirmed(context.Context) error { return nil }
 
 func TestCopyOfTheLeadersLogNeedsSpaceForAllOfIt(t *testing.T) {
 	w, d := newShortFollower(t)

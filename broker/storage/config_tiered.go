@@ -4,6 +4,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 )
 
 // sameAsRetention is the value of local.retention.ms and local.retention.bytes that refers to the limit of the whole log.
@@ -48,13 +49,24 @@ func (c *LogConfig) usesRemote() bool { return c.Tiered || c.TieringUnavailable 
 // DisablesTiering reports whether the topic's configs explicitly disable tiered storage, which deletes the remote records.
 func (c LogConfig) DisablesTiering() bool { return c.DeleteOnDisable || c.tieringOff }
 
-// RemotePolicy returns the configs by which the leader copies and expires remote segments.
+// RemotePolicy returns the configs by which the leader copies and expires remote segments. Nothing expires while the log is held.
 func (c LogConfig) RemotePolicy() core.Policy {
 	p := core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagMs: c.CopyLagMs, CopyLagBytes: c.CopyLagBytes, CopyDisabled: c.CopyDisabled}
-	if c.Delete {
+	if c.Delete && (!c.Held || planted.Is(planted.ExpireRemoteWhileHeld)) {
 		p.RetentionMs, p.RetentionBytes = c.RetentionMs, c.RetentionBytes
 	}
 	return p
+}
+
+// RemoteMode returns what happens to the remote segments. A held log postpones their deletion, because the config that disables tiering may be outdated.
+func (c LogConfig) RemoteMode() core.Mode {
+	switch {
+	case c.Tiered:
+		return core.Tiered
+	case c.DeleteOnDisable && !c.Held:
+		return core.Discarding
+	}
+	return core.Untiered
 }
 
 // localLimits returns the retention limits of the local segments of a tiered log. A negative value means no limit.

@@ -35,7 +35,7 @@
 //
 //	Life cycle   Open, NewEmpty, CreateDir, ConfirmTopic, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
 //	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
-//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, OldestCopied, DeleteOldestCopied
+//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, SelectedEnd, Evict, DeleteVerified
 //	Compaction   DirtyRange, Compact, InactiveSegments
 //	Failures     FaultOf, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
 //

@@ -28,6 +28,7 @@ func (l *Log) Layout() core.Log {
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	layout := core.Log{Start: l.LogStart(), LastStable: l.LastStable(), End: l.LogEnd(), Segments: make([]core.LocalSegment, len(all))}
+	layout.ProvenStart = layout.Start
 	for i, s := range all {
 		t, err := l.timeOf(s)
 		if err != nil || s.unread != nil {

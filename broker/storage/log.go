@@ -109,6 +109,8 @@ type Log struct {
 	// startFile is the offset in the name of the start file, or NoOffset. copied is the offset below which the local records are also remote, or 0.
 	// Both change only with appending held.
 	startFile, copied atomic.Int64
+	// expired and evicted are the offsets below which local retention and a full disk have selected the segments of a tiered log. See SelectedEnd.
+	expired, evicted atomic.Int64
 	// presumedTiered is true while the files suggest that the log is tiered and the metadata has neither confirmed nor refuted that.
 	presumedTiered atomic.Bool
 	// topicConfirmed is true once ConfirmTopic has been called.

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// SetCopiedEnd records that the local records below end are in remote storage, so that local retention may delete them. lastEpoch is the leader epoch
+// SetCopiedEnd records that the local records below end are in remote storage, according to the catalog. lastEpoch is the leader epoch
 // of the record before end. If the log has another epoch there, it was truncated after the caller examined it, and the call has no effect. An end at
 // or below LocalStart means that no local record is remote.
 func (l *Log) SetCopiedEnd(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
@@ -20,9 +20,14 @@ func (l *Log) SetCopiedEnd(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
 	switch {
 	case end <= l.LocalStart() || !l.config.Load().Tiered:
 		l.copied.Store(0)
-	case end <= l.LogEnd() && lastEpoch != kafka.NoEpoch && l.EpochAt(end-1) == lastEpoch:
+	case l.endsEpoch(end, lastEpoch):
 		l.copied.Store(int64(end))
 	}
+}
+
+// endsEpoch reports whether the log has a record of the given leader epoch before an offset. l.appending must be held.
+func (l *Log) endsEpoch(end kafka.Offset, epoch kafka.LeaderEpoch) bool {
+	return end <= l.LogEnd() && epoch != kafka.NoEpoch && l.EpochAt(end-1) == epoch
 }
 
 // CopiedEnd returns the first local offset that is not known to be in remote storage. It is at least LocalStart.
@@ -42,22 +47,19 @@ func (l *Log) flushCopied() {
 	}
 }
 
-// countCopied returns the number of leading segments that a tiered log can do without. l.appending must be held.
-func (l *Log) countCopied(all []*segment) int {
-	end := max(l.LogStart(), min(kafka.Offset(l.copied.Load()), l.RecoveryPoint(), l.HighWatermark()))
-	if planted.Is(planted.DeleteLocalWithoutCopy) {
-		end = min(l.RecoveryPoint(), l.HighWatermark())
-	}
-	return max(floor(all, end), 0)
-}
-
-// applyLocalRetention is DeleteOldSegments for a log that may be tiered. It never changes the log start offset. l.appending must be held.
+// applyLocalRetention is DeleteOldSegments for a log that may be tiered. It deletes the segments below the log start offset, and selects the segments
+// that exceed the local limits (see DeleteVerified). It never changes the log start offset. l.appending must be held.
 func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
-	n, err := l.countOldLocal(nowMs)
+	expired, err := l.expiredLocalEnd(nowMs)
 	if err != nil {
 		return nil, l.searchFailed(err)
 	}
-	paths, err := l.deleteLocal(n) // This comes first, because a roll fails on a full disk.
+	l.expired.Store(int64(expired))
+	below := l.LogStart()
+	if planted.Is(planted.DeleteLocalWithoutCopy) {
+		below = max(below, min(expired, l.RecoveryPoint(), l.HighWatermark()))
+	}
+	paths, err := l.deleteLocal(max(floor(*l.segments.Load(), below), 0)) // This comes first, because a roll fails on a full disk.
 	if err != nil {
 		return paths, err
 	}
@@ -73,11 +75,14 @@ func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
 	return paths, nil
 }
 
-// countOldLocal is like countOld, but applies the local limits and counts only segments that are remote or below the log start offset.
-func (l *Log) countOldLocal(nowMs int64) (int, error) {
-	all := *l.segments.Load()
-	maximum, n := l.countCopied(all), max(floor(all, l.LogStart()), 0)
-	limitMs, limitBytes := l.Config().localLimits()
+// expiredLocalEnd returns the end of the sealed segments that exceed the local limits, whether or not they are copied. l.appending must be held.
+func (l *Log) expiredLocalEnd(nowMs int64) (kafka.Offset, error) {
+	all, c := *l.segments.Load(), l.Config()
+	if !c.Tiered || c.Held {
+		return 0, nil
+	}
+	maximum, n := len(all)-1, max(floor(all, l.LogStart()), 0)
+	limitMs, limitBytes := c.localLimits()
 	if limitBytes >= 0 {
 		for excess := sizeOf(all[n:]) - limitBytes; n < maximum && excess >= all[n].size.Load(); n++ {
 			excess -= all[n].size.Load()
@@ -85,10 +90,10 @@ func (l *Log) countOldLocal(nowMs int64) (int, error) {
 	}
 	for ; limitMs >= 0 && n < maximum; n++ {
 		if age, err := l.localAge(all[n], nowMs); err != nil || age <= limitMs {
-			return n, err
+			return all[n].base, err
 		}
 	}
-	return n, nil
+	return all[n].base, nil
 }
 
 // localAge returns the time since a segment's last record. A timestamp in the future would keep all later segments on disk, so the file's modification
@@ -167,29 +172,4 @@ func (l *Log) persistSnapshot(all []*segment, base kafka.Offset) error {
 		l.snapshots = slices.Insert(l.snapshots, i, base)
 	}
 	return err
-}
-
-// OldestCopied returns the time of the last write to the first segment, and the segment's size. ok is false unless DeleteOldestCopied would delete that
-// segment.
-func (l *Log) OldestCopied() (writtenMs, size int64, ok bool) {
-	l.flushCopied()
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	all := *l.segments.Load()
-	return all[0].modified, all[0].size.Load(), l.canDeleteCopied(all)
-}
-
-func (l *Log) canDeleteCopied(all []*segment) bool {
-	return l.check() == nil && l.config.Load().Tiered && l.countCopied(all) > 0
-}
-
-// DeleteOldestCopied removes the first segment if it is in remote storage, regardless of local retention. Like DeleteOldSegments, it returns the paths of
-// the files to delete.
-func (l *Log) DeleteOldestCopied() ([]string, error) {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if !l.canDeleteCopied(*l.segments.Load()) {
-		return nil, nil
-	}
-	return l.deleteLocal(1)
 }

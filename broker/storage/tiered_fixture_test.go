@@ -104,14 +104,17 @@ func (x *tiered) produce(id kafka.ProducerID, transactional bool, epoch kafka.Le
 	return a
 }
 
-// retain runs a retention check one second after the records were written.
+// retain runs a retention check one second after the records were written. The copies of the selected segments pass their verification.
 func (x *tiered) retain() { x.t.Helper(); x.retainAt(testNow + 1000) }
 
 func (x *tiered) retainAt(nowMs int64) {
 	x.t.Helper()
 	paths, err := x.DeleteOldSegments(nowMs)
 	x.must(err)
-	for _, path := range paths {
+	end := x.SelectedEnd()
+	released, err := x.DeleteVerified(kafka.EpochOffset{Epoch: x.EpochAt(end - 1), Offset: end}, nowMs, false)
+	x.must(err)
+	for _, path := range append(paths, released...) {
 		x.must(x.fs().Remove(path))
 	}
 }

@@ -108,7 +108,7 @@ func (l *Log) HasUnreadablePrefix() bool {
 // expire together, once the local segments alone prove that retention no longer covers them. l.appending must be held.
 func (l *Log) expireUnreadablePrefix(nowMs int64) error {
 	c, all := l.Config(), *l.segments.Load()
-	if c.usesRemote() || !c.Delete || !l.HasUnreadablePrefix() {
+	if c.usesRemote() || !c.Delete || c.Held || !l.HasUnreadablePrefix() {
 		return nil
 	}
 	expired := c.RetentionBytes >= 0 && sizeOf(all) >= c.RetentionBytes

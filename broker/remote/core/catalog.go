@@ -29,7 +29,7 @@ type epochIndex struct {
 	spans []span
 	// longest is at least the length of every span. It bounds the backward search for the spans that contain an offset.
 	longest kafka.Offset
-	// deletedEnd is the offset after the last record of this epoch in any finished segment whose deletion has started.
+	// deletedEnd is the offset after the last record of this epoch that has lost its last finished segment to a deletion.
 	deletedEnd kafka.Offset
 }
 
@@ -151,11 +151,26 @@ func (c *Catalog) unindex(e *entry) {
 		// Retention removes the oldest segments, so shifting the front of the list is cheaper than shifting the rest.
 		copy(x.spans[1:], x.spans[:i])
 		x.spans[0] = span{}
-		x.spans, x.deletedEnd = x.spans[1:], max(x.deletedEnd, in.end)
+		x.spans = x.spans[1:]
+		// The deletion of a segment that others replace is no evidence that records were deleted.
+		if end := x.heldFrom(in); end > in.first {
+			x.deletedEnd = max(x.deletedEnd, end)
+		}
 		if len(x.spans) == 0 {
 			x.spans = nil // The index outlives its spans and must not retain their array.
 		}
 	}
+}
+
+// heldFrom returns the offset from which the index holds all offsets up to the end of a span. The result is exact only within that span.
+func (x *epochIndex) heldFrom(in span) kafka.Offset {
+	from := in.end
+	for i := x.after(from-1) - 1; i >= 0 && from > in.first && from-x.spans[i].first <= x.longest; i-- {
+		if x.spans[i].end >= from {
+			from = min(from, x.spans[i].first)
+		}
+	}
+	return from
 }
 
 // after returns the position of the first span that begins after an offset.

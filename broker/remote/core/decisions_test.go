@@ -51,7 +51,7 @@ func advance(t testing.TB, c *Catalog, id SegmentID, states ...State) {
 func leaderWith(t testing.TB, finished ...Segment) Leader {
 	l := Leader{
 		Log:     Log{LastStable: 400, End: 400, Epochs: epochs(0, 0), Segments: local(200, 300, 400)},
-		Catalog: new(Catalog), CatalogCurrent: true, Confirmed: true,
+		Catalog: new(Catalog), CatalogCurrent: true, Confirmed: true, Leads: true,
 		Policy: Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagBytes: -1},
 	}
 	for _, s := range finished {
@@ -199,6 +199,10 @@ func TestNextStart(t *testing.T) {
 			advance(t, l.Catalog, first.ID, DeleteStarted)
 			advance(t, l.Catalog, third.ID, DeleteStarted)
 		}, 100},
+		{"the deletion of a replaced segment is no evidence", func(l *Leader) {
+			l.Catalog = leaderWith(t, second, remote(8, 100, 149, 0, 100), remote(9, 150, 249, 0, 150)).Catalog
+			advance(t, l.Catalog, second.ID, DeleteStarted)
+		}, 0},
 		{"a diverged segment does not hide a deletion", func(l *Leader) { diverge(t, l, DeleteStarted) }, 100},
 		{"a diverged segment is not skipped without a deletion", func(l *Leader) { diverge(t, l) }, 0},
 	} {
@@ -211,6 +215,9 @@ func TestNextStart(t *testing.T) {
 }
 
 func TestDeletable(t *testing.T) {
+	discard := func(l *Leader, localStart kafka.Offset, replicated bool) {
+		l.Mode, l.Log.Segments, l.Replicated = Discarding, local(localStart, 400), replicated
+	}
 	startedBy := func(broker kafka.BrokerID, atMs int64) Segment {
 		s := remote(9, 0, 49, 0, 0)
 		s.Broker, s.EventMs = broker, atMs
@@ -223,7 +230,14 @@ func TestDeletable(t *testing.T) {
 	}{
 		{"nothing within the log", func(*Leader) {}, nil},
 		{"below the log start offset", func(l *Leader) { l.Log.Start = 199 }, []byte{1}},
-		{"tiering disabled with deletion", func(l *Leader) { l.Mode = Discarding }, []byte{1, 2}},
+		{"below an unproven log start offset", func(l *Leader) { l.Log.Start, l.Log.ProvenStart = 200, 100 }, []byte{1}},
+		{"tiering disabled with deletion", func(l *Leader) { discard(l, 0, true) }, []byte{1, 2}},
+		{"tiering disabled, and a follower lacks records", func(l *Leader) { discard(l, 0, false) }, nil},
+		{"tiering disabled, and the leader lacks records", func(l *Leader) { discard(l, 100, true) }, nil},
+		{"old unfinished copy of a replica", func(l *Leader) {
+			l.Log.Start, l.KvorumReplicas = 50, []kafka.BrokerID{7}
+			add(t, l.Catalog, startedBy(7, 0))
+		}, nil},
 		{"tiering disabled on an unconfirmed leader", func(l *Leader) { l.Mode, l.Confirmed = Discarding, false }, nil},
 		{"tiering disabled without deletion", func(l *Leader) { l.Mode, l.Log.Start = Untiered, 100 }, []byte{1}},
 		{"incomplete catalog", func(l *Leader) { l.Log.Start, l.CatalogCurrent = 199, false }, nil},
@@ -243,7 +257,9 @@ func TestDeletable(t *testing.T) {
 		{"expired part of another history", func(l *Leader) { l.Log.Epochs, l.Epoch, l.Policy.RetentionMs = epochs(1, 0), 1, abandonedAfterMs-150 }, []byte{1}},
 	} {
 		l := leaderWith(t, first, second)
-		c.change(&l)
+		if c.change(&l); l.Log.ProvenStart == 0 {
+			l.Log.ProvenStart = l.Log.Start
+		}
 		var got []byte
 		for _, s := range l.Deletable(abandonedAfterMs) {
 			got = append(got, s.ID[0])
@@ -267,25 +283,78 @@ func TestUntieredLogIsNeitherCopiedNorExpired(t *testing.T) {
 func TestUnfinishedCopyIsDeletedOnlyAfterItWasReplaced(t *testing.T) {
 	unfinished := remote(9, 200, 299, 0, 200)
 	unfinished.Broker = 1
+	type uploader struct {
+		Broker  kafka.BrokerID
+		Leads   bool
+		Copying SegmentID
+	}
 	for _, c := range []struct {
 		name     string
 		finished []Segment
-		by       Uploader
+		by       uploader
 		nowMs    int64
 		want     bool
 	}{
-		{"own copy that was replaced", []Segment{third}, Uploader{Broker: 1}, 0, true},
-		{"own copy that was replaced in part", []Segment{remote(3, 200, 298, 0, 200)}, Uploader{Broker: 1}, 0, false},
-		{"the only copy", nil, Uploader{Broker: 1, Leads: true}, abandonedAfterMs, false},
-		{"running upload", []Segment{third}, Uploader{Broker: 1, Copying: unfinished.ID}, 0, false},
-		{"recent copy of another broker", []Segment{third}, Uploader{Broker: 2, Leads: true}, abandonedAfterMs - 1, false},
-		{"old copy of another broker", []Segment{third}, Uploader{Broker: 2, Leads: true}, abandonedAfterMs, true},
-		{"old copy of another broker, on a follower", []Segment{third}, Uploader{Broker: 2}, abandonedAfterMs, false},
+		{"own copy that was replaced", []Segment{third}, uploader{Broker: 1}, 0, true},
+		{"own copy that was replaced in part", []Segment{remote(3, 200, 298, 0, 200)}, uploader{Broker: 1}, 0, false},
+		{"the only copy", nil, uploader{Broker: 1, Leads: true}, abandonedAfterMs, false},
+		{"running upload", []Segment{third}, uploader{Broker: 1, Copying: unfinished.ID}, 0, false},
+		{"recent copy of another broker", []Segment{third}, uploader{Broker: 2, Leads: true}, abandonedAfterMs - 1, false},
+		{"old copy of another broker", []Segment{third}, uploader{Broker: 2, Leads: true}, abandonedAfterMs, true},
+		{"old copy of another broker, on a follower", []Segment{third}, uploader{Broker: 2}, abandonedAfterMs, false},
 	} {
 		l := leaderWith(t, c.finished...)
 		add(t, l.Catalog, unfinished)
-		if got := l.Catalog.Abandoned(l.Log, c.by, c.nowMs); (len(got) == 1 && got[0].ID == unfinished.ID) != c.want || len(got) > 1 {
+		l.Broker, l.Leads, l.Copying = c.by.Broker, c.by.Leads, c.by.Copying
+		if got := l.Superseded(c.nowMs); (len(got) == 1 && got[0].ID == unfinished.ID) != c.want || len(got) > 1 {
 			t.Errorf("%s: abandoned segments are %v", c.name, got)
+		}
+	}
+}
+
+func TestDivergedSegmentReplacesAnUnfinishedCopy(t *testing.T) {
+	l := leaderWith(t, first)
+	l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1
+	add(t, l.Catalog, remote(9, 0, 49, 0, 0))
+	if got := l.Superseded(0); len(got) != 1 || got[0].ID != (SegmentID{9}) {
+		t.Errorf("the superseded segments are %v", got)
+	}
+}
+
+func TestDefectiveSegmentIsCopiedAgainAndThenDeleted(t *testing.T) {
+	l := leaderWith(t, first, second, third, remote(4, 300, 399, 0, 300))
+	l.Log.Defective = map[SegmentID]bool{second.ID: true, third.ID: true}
+	again, found := l.NextCopy(400)
+	if !found || again.Start != 200 || len(l.Superseded(0)) > 0 || len(l.Catalog.Releases(l.Log, 400, 10)) > 0 {
+		t.Fatalf("the next copy is %+v (%t), and the superseded segments are %v", again, found, l.Superseded(0))
+	}
+	again.ID = SegmentID{9}
+	add(t, l.Catalog, again, CopyFinished)
+	releases := l.Catalog.Releases(l.Log, 400, 10)
+	if got := l.Superseded(0); len(got) != 1 || got[0].ID != third.ID || len(releases) != 2 || releases[0].Copies[0].ID != again.ID {
+		t.Errorf("the superseded segments are %v, and the releases %v", got, releases)
+	}
+}
+
+func TestRecheckOnlyNarrowsASelection(t *testing.T) {
+	for _, c := range []struct {
+		selectedAtMs, vouchedMs int64
+		start                   kafka.Offset
+	}{{1000, 1000, 300}, {1000, 150, 100}, {150, 1000, 100}, {1000, 0, 0}} {
+		l := leaderWith(t, first, second, third)
+		l.Policy.RetentionMs = 0
+		if e := l.Recheck(l.Select(c.selectedAtMs), c.vouchedMs); e.Start != c.start || len(e.Expired) != int(c.start/100) {
+			t.Errorf("%+v: got %+v", c, e)
+		}
+	}
+}
+
+func TestUntieredStart(t *testing.T) {
+	for want, peer := range map[kafka.Offset]Peer{
+		kafka.NoOffset: {}, 20: {Responded: true, LocalStart: 20, End: 50}, 50: {Responded: true, LocalStart: 20, End: 49},
+	} {
+		if got, _ := UntieredStart(50, []Peer{{Responded: true, LocalStart: 70, End: 90}, peer}); got != want {
+			t.Errorf("%+v: got %d, want %d", peer, got, want)
 		}
 	}
 }

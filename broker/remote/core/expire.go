@@ -89,10 +89,10 @@ func (l Leader) skipDeleted() kafka.Offset {
 	return start
 }
 
-// skipDiverged returns the first offset from the given one that either has a usable remote copy or is not in remote storage at all.
+// skipDiverged returns the first offset from the given one that either is in a segment that ends within the lineage, or is not in remote storage at all.
 func (l Leader) skipDiverged(from kafka.Offset) kafka.Offset {
 	for e := range l.Catalog.Extents(l.Log, from) {
-		if l.Catalog.coveredEnd(l.Log, from, from+1) > from {
+		if _, ok := l.Catalog.longest(l.Log, from, Extent.complete); ok {
 			break
 		}
 		from = e.End
@@ -134,10 +134,16 @@ func (l Leader) deletedEnd(from kafka.Offset) kafka.Offset {
 // Deletable returns the remote segments to delete, by ascending start offset. It includes the segments whose deletion has already started, so that a
 // deletion is retried until it is done.
 func (l Leader) Deletable(nowMs int64) []Segment {
-	if !l.mayDelete() {
+	if l.mayDelete() {
+		return l.Catalog.selected(func(s Segment) bool { return l.deletable(s, nowMs) })
+	}
+	if l.Mode != Discarding {
 		return nil
 	}
-	return l.Catalog.selected(func(s Segment) bool { return l.deletable(s, nowMs) })
+	// No later copy replaces the unfinished copies of a former leader, and the current leader leaves them to their uploader.
+	return l.Catalog.selected(func(s Segment) bool {
+		return s.State == CopyStarted && s.Broker == l.Broker && s.ID != l.Copying && l.Log.selfContained()
+	})
 }
 
 // selected returns the accepted segments by ascending start offset.
@@ -161,19 +167,24 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 		return false
 	case s.State == DeleteStarted:
 		return true
-	case s.State == CopyStarted && s.Broker != l.Broker && !s.overdue(nowMs) && !planted.Is(planted.DeleteRunningUpload):
+	case s.State == CopyStarted && !l.uploadEnded(s, nowMs):
 		return false // A deposed leader may still be uploading, and the objects that it writes after the deletion would be orphans.
 	case last > l.Epoch:
 		return false // A later leader wrote the segment, so this broker has been deposed.
 	case planted.Is(planted.DeleteStraddlingSegment) && s.Start < l.Log.Start:
 		return true
-	case l.Mode == Discarding || s.Last < l.Log.Start:
+	case s.Last < l.Log.ProvenStart, s.Last < l.Log.Start && planted.Is(planted.DeleteBelowUnprovenStart):
 		return true
+	case l.Mode == Discarding:
+		return l.Replicated && l.Log.selfContained()
 	default:
 		// An earlier epoch alone proves nothing, because an empty replica that was elected has only later epochs.
 		return last < l.Log.Epochs[0].Epoch && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || planted.Is(planted.DeleteEarlierEpochs))
 	}
 }
+
+// selfContained reports whether the replica's disk has every record of the log that is not known to be deleted.
+func (l Log) selfContained() bool { return l.Segments[0].Base <= l.ProvenStart }
 
 // Sorted returns all segments by ascending start offset. Deleting them in that order leaves no hole in a topic that is restored in the meantime.
 func (c *Catalog) Sorted() []Segment { return c.selected(func(Segment) bool { return true }) }

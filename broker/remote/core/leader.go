@@ -21,13 +21,13 @@ type Mode int8
 const (
 	// Tiered means that the topic uses tiered storage.
 	Tiered Mode = iota
-	// Discarding means that tiered storage was disabled with remote.log.delete.on.disable, so all remote segments are deleted.
+	// Discarding means that tiered storage was disabled with remote.log.delete.on.disable, so all remote segments are deleted once no replica needs them.
 	Discarding
 	// Untiered means that the topic has neither config. Its remaining remote segments are deleted only when the log start offset passes them.
 	Untiered
 )
 
-// Leader holds the inputs of the decisions that only a partition's leader makes.
+// Leader holds the inputs of the decisions to copy and to delete segments. A follower only deletes its own unfinished copies.
 type Leader struct {
 	Broker  kafka.BrokerID
 	Log     Log
@@ -35,10 +35,16 @@ type Leader struct {
 	Catalog *Catalog
 	Policy  Policy
 	Mode    Mode
+	// Leads is true if the broker is the partition's leader.
+	Leads bool
+	// KvorumReplicas lists the partition's replicas, except for Apache Kafka brokers.
+	KvorumReplicas []kafka.BrokerID
+	// Replicated is true if no other replica needs a remote segment (see DependsOnRemote). It matters only in mode Discarding.
+	Replicated bool
 	// CatalogCurrent is true if the catalog was read to the end of its metadata partition after this broker became the leader. An incomplete catalog
 	// would cause duplicate copies and a wrong size for retention (KAFKA-20732).
 	CatalogCurrent bool
-	// Confirmed is true if a controller has recently confirmed this broker's metadata image. The records in __remote_log_metadata are not fenced, so
+	// Confirmed is true if a controller has confirmed this broker's metadata image. The records in __remote_log_metadata are not fenced, so
 	// nothing else stops a deposed leader. Its copies are harmless, but its deletions are not.
 	Confirmed bool
 	// Copying is the segment that this leader is uploading, if any. Deleting it now would leave behind the objects that the upload writes later.

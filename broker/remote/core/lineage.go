@@ -2,6 +2,7 @@ package core
 
 import (
 	"iter"
+	"slices"
 	"sort"
 
 	"kvorum/internal/kafka"
@@ -12,10 +13,14 @@ import (
 type Log struct {
 	// Start is the log start offset, which may be below the first local segment. End is the log end offset.
 	Start, LastStable, End kafka.Offset
+	// ProvenStart is the offset below which the deletion of the records is known to be legitimate. It is at most Start.
+	ProvenStart kafka.Offset
 	// Epochs lists the leader epochs from Start on, in ascending order.
 	Epochs []kafka.EpochStart
 	// Segments lists the local segments in ascending order. The last one is the active segment, so the list is never empty.
 	Segments []LocalSegment
+	// Defective holds the remote segments whose objects the replica has found to be missing or corrupt. They do not count as copies of local records.
+	Defective map[SegmentID]bool
 }
 
 // LocalSegment describes a segment on a replica's disk.
@@ -85,6 +90,23 @@ func (c *Catalog) Outermost(l Log, accept func(Segment) bool) (segments []Segmen
 	return segments
 }
 
+// OutermostFinished is like Outermost for a partition whose log is unknown. It examines every segment.
+func (c *Catalog) OutermostFinished(accept func(Segment) bool) []Segment {
+	var outer []Segment
+	for s := range c.All() {
+		switch {
+		case s.State != CopyFinished, outer != nil && outer[0].Start <= s.Start && s.Start <= outer[1].Start, !accept(s):
+		case outer == nil:
+			outer = []Segment{s, s}
+		case s.Start < outer[0].Start:
+			outer[0] = s
+		default:
+			outer[1] = s
+		}
+	}
+	return slices.CompactFunc(outer, func(a, b Segment) bool { return a.ID == b.ID })
+}
+
 // FirstMissing returns the first offset of the log that is in neither tier, or in a segment without a leader epoch. Remote retention stops there until
 // an operator restores the catalog or deletes the records, so the caller must report it.
 func (c *Catalog) FirstMissing(l Log) (kafka.Offset, bool) {
@@ -121,17 +143,37 @@ func (c *Catalog) CopiedEnd(l Log) kafka.Offset {
 	return c.coveredEnd(l, from, l.End)
 }
 
-// coveredEnd returns the first offset from the given one that has no usable remote copy, or stops at or after limit. A segment is usable only if it ends
-// within the log's lineage, because a new follower starts from the producer snapshot at the end of a remote segment.
+// complete reports whether a segment ends within the log's lineage.
+func (e Extent) complete() bool { return e.End == e.Segment.Last+1 }
+
+// usable reports whether an extent can stand in for local records. It must be complete, because a new follower starts from the producer snapshot at the
+// end of a remote segment.
+func (l Log) usable(e Extent) bool {
+	return e.complete() && (!l.Defective[e.Segment.ID] || planted.Is(planted.TrustDefectiveCopy))
+}
+
+// coveredEnd returns the first offset from the given one that has no usable remote copy, or stops at or after limit.
 func (c *Catalog) coveredEnd(l Log, from, limit kafka.Offset) kafka.Offset {
 	for from < limit {
-		e, ok := c.longest(l, from, func(e Extent) bool { return e.End == e.Segment.Last+1 })
+		e, ok := c.longest(l, from, l.usable)
 		if !ok {
 			break
 		}
 		from = e.End
 	}
 	return from
+}
+
+// covering returns the accepted segments that hold the offsets in the range [from, end). ok is false if they do not hold all of them.
+func (c *Catalog) covering(l Log, from, end kafka.Offset, accept func(Extent) bool) (segments []Segment, ok bool) {
+	for from < end {
+		e, ok := c.longest(l, from, accept)
+		if !ok {
+			return nil, false
+		}
+		segments, from = append(segments, e.Segment), e.End
+	}
+	return segments, true
 }
 
 // longest returns the longest accepted extent that begins at an offset.

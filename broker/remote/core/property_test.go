@@ -19,7 +19,7 @@ type modelReplica struct {
 func (r *modelReplica) end() kafka.Offset { return kafka.Offset(len(r.records)) }
 
 func (r *modelReplica) log() Log {
-	l := Log{Start: r.start, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)}
+	l := Log{Start: r.start, ProvenStart: r.start, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)}
 	l.Segments[len(r.bases)-1].Size = int64(r.end() - r.bases[len(r.bases)-1])
 	for o := r.start; o < r.end(); o++ {
 		if o == r.start || r.records[o] != r.records[o-1] {
@@ -45,7 +45,7 @@ const modelRetentionBytes = 25
 
 func (m *model) decisions() Leader {
 	policy := Policy{RetentionMs: -1, RetentionBytes: modelRetentionBytes}
-	return Leader{Log: m.leader.log(), Epoch: m.epoch, Catalog: &m.catalog, Policy: policy, CatalogCurrent: true, Confirmed: true}
+	return Leader{Log: m.leader.log(), Epoch: m.epoch, Catalog: &m.catalog, Policy: policy, CatalogCurrent: true, Confirmed: true, Leads: true}
 }
 
 // update applies a state change, which the catalog may drop because another leader has changed the segment first.

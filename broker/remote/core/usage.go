@@ -45,10 +45,12 @@ func (c *Catalog) Usage(l Log) Usage {
 
 // LastCopied returns CopiedEnd together with the leader epoch of the record before it. The epoch lets the log reject the offset if it has been truncated
 // since it was described.
-func (c *Catalog) LastCopied(l Log) kafka.EpochOffset {
-	end := kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: c.CopiedEnd(l)}
-	if i := epochAt(l.Epochs, end.Offset-1); i >= 0 {
-		end.Epoch = l.Epochs[i].Epoch
+func (c *Catalog) LastCopied(l Log) kafka.EpochOffset { return l.withLastEpoch(c.CopiedEnd(l)) }
+
+// withLastEpoch returns an end offset with the leader epoch of the record before it.
+func (l Log) withLastEpoch(end kafka.Offset) kafka.EpochOffset {
+	if i := epochAt(l.Epochs, end-1); i >= 0 {
+		return kafka.EpochOffset{Epoch: l.Epochs[i].Epoch, Offset: end}
 	}
-	return end
+	return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: end}
 }

@@ -12,12 +12,12 @@ import (
 
 // Check tests whether this broker can decrypt a segment, and whether the segment's objects exist and are not truncated. It sends at most three requests
 // and bypasses the cache. If it finds a defect and confirm returns true, Problems reports the defect until it is repaired.
-func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) {
+func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) error {
 	it := item{key: key{partition: p, id: s.ID, part: objectsPart}, segment: s}
 	err := r.inspect(ctx, it)
 	if err == nil {
 		r.cache.forgetFailure(it.key)
-		return
+		return nil
 	}
 	defect := needsOperator(err) && confirm()
 	r.cache.mu.Lock()
@@ -31,6 +31,22 @@ func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, co
 	if defect && known == nil {
 		r.cache.logFailure(it, err)
 	}
+	return err
+}
+
+// Defective returns the segments of a partition whose objects a check or a read has found to be missing or corrupt, or nil if there are none.
+func (r *Reader) Defective(p core.Partition) (ids map[core.SegmentID]bool) {
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	for k, f := range r.cache.failures {
+		if k.partition == p && permanent(f.err) {
+			if ids == nil {
+				ids = map[core.SegmentID]bool{}
+			}
+			ids[k.id] = true
+		}
+	}
+	return ids
 }
 
 // inspect opens the manifest of a segment, and reads the last byte of its other two objects.

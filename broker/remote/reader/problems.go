@@ -20,10 +20,10 @@ const (
 	maxRechecks = 8
 )
 
-const restoreRemedy = "restore the objects from a backup or from an earlier version in the bucket; `kvorum storage remote verify --checksums` lists " +
-	"all affected segments. If the objects are lost, first check whether the leader's disk still has the records (LOCAL-START in `kvorum topic describe`), " +
-	"and if so, see \"Lost bucket\" in the tiered storage manual. Otherwise, delete the records up to the end of the segment, or reset the consumers' " +
-	"offsets past it"
+const restoreRemedy = "the leader uploads the records again if its disk has them (LOCAL-START in `kvorum topic describe`); if only a follower has " +
+	"them, move the leadership to that follower. Otherwise, restore the objects from a backup or from an earlier version in the bucket; " +
+	"`kvorum storage remote verify --checksums` lists all affected segments. If the objects are lost, delete the records up to the end of the segment, " +
+	"or reset the consumers' offsets past it"
 
 // condition is a failure that needs an operator. Other failures are temporary, or are reported as a problem of the whole bucket.
 type condition struct {
@@ -34,7 +34,7 @@ type condition struct {
 
 var conditions = []condition{
 	{bucket.ErrNotFound, problem.RemoteObjectMissing, "objects of remote segments are missing",
-		"check that no lifecycle rule deletes objects, and copy the objects here if a broker has uploaded them to another location; otherwise " + restoreRemedy},
+		"check that no lifecycle rule deletes objects, and copy the objects here if a broker has uploaded them to another location; " + restoreRemedy},
 	{object.ErrCorrupt, problem.RemoteObjectCorrupt, "objects of remote segments are corrupt", restoreRemedy},
 	{object.ErrKey, problem.RemoteKeyMissing, "remote segments cannot be decrypted",
 		"add the original key pair to rsm.config.encryption.key.pairs and restart the broker"},
@@ -68,7 +68,8 @@ func (r *Reader) Problems() []problem.Problem {
 		}
 		problems = append(problems, problem.Problem{
 			Kind: c.kind, Summary: c.summary + ": " + strings.Join(messages, "; "), Remedy: c.remedy, Partitions: slices.Compact(partitions),
-			Impact: "consumers and new replicas that need these objects retry without progress, unless another segment holds the same records",
+			Impact: "consumers and new replicas that need these objects retry without progress, unless another segment holds the same records; " +
+				"replicas that have the records on disk retain them and all later segments",
 		})
 	}
 	return problems
@@ -95,7 +96,7 @@ func (r *Reader) recheck(ctx context.Context) {
 	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
 	for _, f := range failures[:min(len(failures), maxRechecks)] {
 		if f.part == objectsPart {
-			r.Check(ctx, f.partition, f.segment, func() bool { return true })
+			_ = r.Check(ctx, f.partition, f.segment, func() bool { return true }) // The cache records the outcome.
 			continue
 		}
 		// The cache records and logs the outcome.

@@ -77,10 +77,11 @@ func notTieredProblem(p kafka.TopicPartition) problem.Problem {
 func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) problem.Problem {
 	return problem.Problem{
 		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{p.String()},
-		Summary: fmt.Sprintf("tiered storage is disabled for topic %s, and a follower of %s has not yet copied the records before offset %d", p.Topic, p, localStart),
-		Impact:  "if that follower becomes the leader, all replicas delete those records",
-		Remedy: "do not stop the leader or move the leadership until this warning ends; " +
-			"if it persists, check the broker's log, its free disk space, and that its principal may READ the topic",
+		Summary: fmt.Sprintf("tiered storage is disabled for topic %s, and a replica of %s lacks the records before offset %d", p.Topic, p, localStart),
+		Impact:  "while that replica is the leader, consumers of those records wait",
+		Remedy: "a follower copies the records; if that does not end, check its log, its free disk space, and that its principal may READ the topic; " +
+			"if the replica is the leader, start all other replicas and move the leadership to the broker that its log names, " +
+			"or delete the records with `kvorum topic trim`",
 	}
 }
 
@@ -88,53 +89,69 @@ func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) p
 // is ahead of them.
 func copiedShortfall(s diskspace.Status) int64 { return 2*s.NeedFree - s.Free }
 
-// evictCopied frees space on the disks that are nearly full. It deletes local segments that are in remote storage, regardless of local retention and
-// file.delete.delay.ms.
+// needsEviction reports whether a directory's disk is nearly full.
+func (dir *directory) needsEviction() bool {
+	return dir.disk != nil && copiedShortfall(dir.disk.Status()) > 0
+}
+
+// evictCopied selects local segments that are in remote storage for deletion, regardless of local retention, on the disks that are nearly full.
 func (d *Dirs) evictCopied() {
+	seen := map[*diskspace.Disk]bool{}
 	for _, dir := range d.dirs {
-		if dir.disk != nil && dir.offline() == nil && copiedShortfall(dir.disk.Status()) > 0 {
+		if dir.offline() == nil && dir.needsEviction() && !seen[dir.disk] {
+			seen[dir.disk] = true
 			d.evictCopiedFrom(dir.disk)
 		}
 	}
 }
 
-// copiedSegment is the first segment of a log, which is also in remote storage.
-type copiedSegment struct {
-	parent          *directory
-	log             *storage.Log
-	writtenMs, size int64
-}
-
-// evictCopiedFrom deletes the copied segments of all logs on a disk, oldest first, until the disk has enough free space.
+// evictCopiedFrom selects the copied segments of all logs on a disk, oldest first, until they would free enough space.
 func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
-	var queue []copiedSegment // sorted by writtenMs
-	enqueue := func(parent *directory, l *storage.Log) {
-		if writtenMs, size, ok := l.OldestCopied(); ok {
-			i, _ := slices.BinarySearchFunc(queue, writtenMs, func(s copiedSegment, ms int64) int { return cmp.Compare(s.writtenMs, ms) })
-			queue = slices.Insert(queue, i, copiedSegment{parent, l, writtenMs, size})
-		}
+	type candidate struct {
+		storage.CopiedSegment
+		log *storage.Log
 	}
+	var all []candidate
 	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return e.parent.disk == disk && l != nil && l.MayBeTiered() }) {
 		if l := e.log.Load(); l != nil {
-			enqueue(e.parent, l)
+			var writtenMs int64
+			for _, s := range l.Evictable() {
+				writtenMs = max(writtenMs, s.WrittenMs) // The segments of one log must remain in order.
+				s.WrittenMs = writtenMs
+				all = append(all, candidate{s, l})
+			}
 		}
 	}
-	if len(queue) == 0 {
+	if len(all) == 0 {
 		return
 	}
-	var segments, freed int64
-	for missing := copiedShortfall(disk.Refresh()); freed < missing && len(queue) > 0; {
-		s := queue[0]
-		queue = queue[1:]
-		paths, err := s.log.DeleteOldestCopied()
-		d.scheduleFileDeletes(s.parent, paths, 0)
-		if err == nil && len(paths) > 0 { // logFailed handles an error.
-			segments, freed = segments+1, freed+s.size
-			enqueue(s.parent, s.log)
-		}
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(a.WrittenMs, b.WrittenMs) })
+	for missing := copiedShortfall(disk.Refresh()); missing > 0 && len(all) > 0; all = all[1:] {
+		all[0].log.Evict(all[0].End)
+		missing -= all[0].Size
 	}
-	if segments > 0 {
-		d.runPendingDeletes()
-		d.o.Logger.Info("deleted local copies of remote segments to free disk space", "path", disk.Refresh().Directory, "segments", segments, "bytes", freed)
+}
+
+// DeleteVerified deletes the selected segments of a log whose remote copies the caller has just verified (see storage.Log.DeleteVerified). On a disk that
+// is nearly full, it ignores file.delete.delay.ms.
+func (d *Dirs) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
+	d.mu.Lock()
+	e := d.partitions[p]
+	d.mu.Unlock()
+	if e == nil || e.log.Load() != l {
+		return // The log has been moved or removed.
 	}
+	full := e.parent.needsEviction()
+	paths, err := l.DeleteVerified(verified, d.wallMs(), full)
+	if len(paths) == 0 || err != nil && l.Err() != nil {
+		return // logFailed handles an error.
+	}
+	d.o.Logger.Info("deleted local copies of remote segments", "partition", p.String(), "local_start", int64(l.LocalStart()), "disk_full", full)
+	if !full {
+		d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
+		return
+	}
+	d.scheduleFileDeletes(e.parent, paths, 0)
+	d.runPendingDeletes()
+	e.parent.disk.Refresh()
 }

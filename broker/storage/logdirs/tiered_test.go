@@ -53,7 +53,8 @@ func createCopied(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 func createTail(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 	t.Helper()
 	l := createCopied(t, d, p)
-	_, err := l.DeleteOldestCopied()
+	l.Evict(4)
+	_, err := l.DeleteVerified(kafka.EpochOffset{Epoch: 0, Offset: 4}, testNow, true)
 	mustSucceed(t, err)
 	return l
 }
@@ -211,7 +212,11 @@ func TestFullDiskEvictsCopiedSegments(t *testing.T) {
 	}{{1 << 30, 0}, {2*disk.Status().NeedFree - 1, 4}, {1 << 20, 8}} {
 		space.free.Store(c.free)
 		disk.Refresh()
-		d.evictCopied()
+		before := l.LocalStart()
+		if d.evictCopied(); l.LocalStart() != before {
+			t.Fatal("a segment was deleted before its copy was verified")
+		}
+		d.DeleteVerified(part("t", 0), l, kafka.EpochOffset{Epoch: 1, Offset: 8})
 		wantTail(t, l)
 		if files := storagetest.CountSuffix(storagetest.ListAll(t, mem, l.Dir()), ".log.deleted"); l.LocalStart() != c.localStart || files > 0 {
 			t.Fatalf("%d bytes free: got local start %d and %d undeleted files, want %d and none", c.free, l.LocalStart(), files, c.localStart)

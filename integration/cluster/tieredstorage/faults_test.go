@@ -66,7 +66,7 @@ func TestLostBucket(t *testing.T) {
 		}
 		f.hide(directories[0])
 	}
-	f.awaitUnhealthy(shell, "only when `kvorum storage remote verify` reports no missing objects")
+	f.awaitUnhealthy(shell, "again when `kvorum storage remote verify` reports no missing objects")
 
 	// The other topic still blocks all deletions, so the catalog lists the lost segments of a topic that is not tiered.
 	f.SetConfigs(topic.Topic, disable)

@@ -39,6 +39,12 @@ type broker struct {
 	// image survives a restart. confirmedMs is when this process last knew it to be the controller's latest image, or 0.
 	image       image
 	confirmedMs int64
+	// confirmedStep is the step of that confirmation. skewMs is the error of the broker's wall clock.
+	confirmedStep int
+	skewMs        int64
+	// ledTiered is the latest epoch in which this process has led while the topic was tiered.
+	ledTiered kafka.LeaderEpoch
+	defective map[core.SegmentID]bool
 
 	down, noController, noPeers, noCatalog outage
 
@@ -53,6 +59,17 @@ type broker struct {
 
 func (b *broker) up() bool    { return b.log != nil }
 func (b *broker) leads() bool { return b.up() && b.image.leader == b.id }
+
+// clock returns the broker's wall-clock time.
+func (b *broker) clock() int64 { return b.w.Now + b.skewMs }
+
+// confirm waits until the broker has applied an image that the controller had after the call. The controller's clock then vouches for the true time.
+func (b *broker) confirm(t *task) bool {
+	since := b.w.Step
+	confirmed := t.await(func() bool { return b.confirmedStep > since })
+	t.pause()
+	return confirmed
+}
 
 // start opens the log with the stored image, which may be outdated.
 func (b *broker) start() {
@@ -73,7 +90,7 @@ func (b *broker) start() {
 		},
 	})
 	w.must(err)
-	b.log = log
+	b.log, b.ledTiered, b.defective = log, kafka.NoEpoch, map[core.SegmentID]bool{}
 	log.ConfirmTopic()
 	w.Tracef("broker %d starts with %s", b.id, b.describe())
 	w.oracle.checkLocal(b)
@@ -128,6 +145,9 @@ func (b *broker) step() {
 	if w.Chance(8) {
 		b.applyLocalRetention()
 	}
+	if w.Chance(16) {
+		b.audit()
+	}
 	if w.Chance(40) {
 		w.must(b.log.Flush())
 		b.disk.recoveryPoint = b.log.RecoveryPoint()
@@ -136,10 +156,7 @@ func (b *broker) step() {
 
 func (b *broker) applyImage(next image) {
 	old := b.image
-	b.image, b.confirmedMs = next, b.w.Now
-	if !next.config.Tiered && b.log.MayBeTiered() {
-		b.w.oracle.release(next.epoch, b.log.LocalStart())
-	}
+	b.image, b.confirmedMs, b.confirmedStep = next, b.w.Now, b.w.Step
 	if next.config != old.config {
 		b.log.SetConfig(next.config)
 	}
@@ -161,25 +178,31 @@ func (b *broker) assumeRole() {
 	b.leadership().start = b.log.LogEnd()
 }
 
-// applyLocalRetention deletes local segments, as package logdirs does periodically and when the disk is nearly full.
+// applyLocalRetention selects local segments, as package logdirs does periodically and when the disk is nearly full.
 func (b *broker) applyLocalRetention() {
-	w, before := b.w, b.log.FirstSegmentBase()
-	history, start, tiered := w.oracle.historyOf(b), b.log.LocalStart(), b.image.config.Tiered
-	paths, err := b.log.DeleteOldSegments(w.Now)
-	w.must(err)
-	if w.Chance(4) {
-		more, err := b.log.DeleteOldestCopied()
-		w.must(err)
-		paths = append(paths, more...)
+	if evictable := b.log.Evictable(); len(evictable) > 0 && b.w.Chance(4) {
+		b.log.Evict(evictable[0].End)
 	}
+	if !b.image.config.Held {
+		b.deleteLocal(func() ([]string, error) { return b.log.DeleteOldSegments(b.w.Now) })
+	}
+}
+
+// deleteLocal runs an operation that can delete local segments, and checks its result.
+func (b *broker) deleteLocal(operation func() (paths []string, err error)) {
+	w, before := b.w, b.log.FirstSegmentBase()
+	history, start, local := w.oracle.historyOf(b), b.log.LogStart(), b.log.LocalStart()
+	paths, err := operation()
+	w.must(err)
 	for _, path := range paths {
 		_ = b.disk.fs.Remove(path) // A segment does not have every kind of file.
 	}
-	if !tiered {
+	if !b.image.config.Tiered && b.log.LogStart() > start {
 		w.oracle.expired(b, history, start, b.log.LogStart())
 	}
 	if b.log.FirstSegmentBase() > before {
 		w.Tracef("broker %d deletes its segments below offset %d", b.id, b.log.FirstSegmentBase())
 		w.Event("local segments deleted")
+		w.oracle.checkReleased(b, history[local:b.log.LocalStart()])
 	}
 }

@@ -22,12 +22,12 @@ type bucket struct {
 	outage outage
 	// segments has an entry for each segment with at least one object.
 	segments map[core.SegmentID]*remoteSegment
-	// overdue holds the copies that took more than an hour. Only they may leave orphans, because a leader can delete them during the upload.
-	overdue map[core.SegmentID]bool
+	// lost holds the segments of which a fault has removed an object.
+	lost map[core.SegmentID]bool
 }
 
 func newBucket(w *world) bucket {
-	return bucket{w: w, segments: map[core.SegmentID]*remoteSegment{}, overdue: map[core.SegmentID]bool{}}
+	return bucket{w: w, segments: map[core.SegmentID]*remoteSegment{}, lost: map[core.SegmentID]bool{}}
 }
 
 // request reports whether a request succeeded. A request that fails may still have taken effect.
@@ -46,7 +46,7 @@ func (k *bucket) request(t *task, apply func()) bool {
 func (k *bucket) put(t *task, id core.SegmentID, s *remoteSegment, object int) bool {
 	return k.request(t, func() {
 		// If the broker crashed now, nothing would delete the object.
-		if listed, ok := k.w.metadata.catalog.Segment(id); (!ok || listed.State != core.CopyStarted) && !k.overdue[id] {
+		if listed, ok := k.w.metadata.catalog.Segment(id); !ok || listed.State != core.CopyStarted {
 			k.w.Failf("NoOrphans", "an object of segment %x is written after the deletion of the segment has started", id[2:4])
 		}
 		k.segments[id], s.exists[object] = s, true

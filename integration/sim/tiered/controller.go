@@ -76,13 +76,15 @@ func (c *controller) elect(leader kafka.BrokerID, isr [brokerCount]bool) {
 	now := c.w.Now
 	c.image.epoch, c.image.leader = c.image.epoch+1, leader
 	c.leaderships = append(c.leaderships, &leadership{isr: isr, caughtUpMs: [brokerCount]int64{now, now, now}})
-	c.w.oracle.epochs = append(c.w.oracle.epochs, epochFacts{})
+	c.w.oracle.epochs = append(c.w.oracle.epochs, epochFacts{tiered: c.image.config.Tiered})
 	c.w.Tracef("epoch %d has leader %d and ISR %v", c.image.epoch, leader, isr)
 }
 
 func (c *controller) configure(config storage.LogConfig) {
-	c.image.config = config
-	c.w.Tracef("config: tiered %t, %+v", config.Tiered, config.RemotePolicy())
+	if c.image.config = config; config.Tiered && c.image.epoch >= 0 {
+		c.w.oracle.epochs[c.image.epoch].tiered = true
+	}
+	c.w.Tracef("config: tiered %t, held %t, %+v", config.Tiered, config.Held, config.RemotePolicy())
 }
 
 // unregister removes a broker that is about to lose data from the ISR. It returns false if that would require an election that the plan forbids.

@@ -26,6 +26,7 @@ func newPlan(s *sched.Scheduler) plan {
 	for _, f := range []func(*world){
 		(*world).kill, (*world).losePower, (*world).replaceReplica, (*world).isolate, (*world).strandLeader, (*world).delayCatalog, (*world).stopBucket,
 		(*world).stopMetadataLog, (*world).stopControllers, (*world).deleteRecords, (*world).reconfigure, (*world).toggleTiering, (*world).skipHour,
+		(*world).loseObject, (*world).toggleHold, (*world).skewClock,
 	} {
 		if s.Chance(2) {
 			p.faults = append(p.faults, f)
@@ -122,7 +123,24 @@ func (w *world) stopBucket()      { w.interrupt(&w.bucket.outage, "bucket outage
 func (w *world) stopMetadataLog() { w.interrupt(&w.metadata.outage, "metadata partition offline") }
 func (w *world) stopControllers() { w.interrupt(&w.controller.outage, "controllers lost") }
 
-// skipHour advances the clock far enough that a leader deletes the unfinished copies of other brokers.
+// skewClock sets the wall clock of one broker ahead, or corrects it.
+func (w *world) skewClock() {
+	w.Event("clock changed")
+	w.victim().skewMs = pick[int64](w, 0, 1000, 7_200_000)
+}
+
+// toggleHold suspends or resumes retention, as after a quorum recovery.
+func (w *world) toggleHold() {
+	if c := &w.controller; !c.outage.active() {
+		next := c.image.config
+		if next.Held = !next.Held; next.Held {
+			w.Event("retention held")
+		}
+		c.configure(next)
+	}
+}
+
+// skipHour lets a long time pass, also during uploads.
 func (w *world) skipHour() {
 	const hourMs = 3_600_000
 	w.Tracef("an hour passes")
@@ -131,7 +149,6 @@ func (w *world) skipHour() {
 		if b.confirmedMs != 0 {
 			b.confirmedMs += hourMs
 		}
-		w.bucket.overdue[b.copying] = true
 	}
 }
 
@@ -165,6 +182,8 @@ func (w *world) toggleTiering() {
 		next := c.image.config
 		if next.Tiered = !next.Tiered; !next.Tiered {
 			w.Event("tiering disabled")
+		} else {
+			w.Event("tiering enabled")
 		}
 		next.DeleteOnDisable = !next.Tiered
 		c.configure(next)

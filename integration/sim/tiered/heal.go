@@ -17,13 +17,11 @@ func (w *world) heal() {
 	w.Tracef("the faults end")
 	w.RunAll()
 	config := w.controller.image.config
-	config.CopyDisabled = false
+	config.CopyDisabled, config.Held = false, false
 	w.controller.configure(config)
 	w.runUntil(w.unreplicated)
-	if w.passAllCopies(); !config.Tiered { // Nothing replaces the unfinished copies of former leaders.
-		w.skipHour()
-	}
-	w.runUntil(w.unreplicated, w.skipHole, w.untiered, w.leftovers)
+	w.passAllCopies()
+	w.runUntil(w.unreplicated, w.skipHole, w.untiered, w.restoreObjects, w.leftovers)
 	for _, b := range w.brokers {
 		w.oracle.checkLocal(b)
 	}
@@ -35,7 +33,8 @@ func (w *world) heal() {
 // runUntil runs until no condition reports a problem.
 func (w *world) runUntil(conditions ...func() (problem string)) {
 	for deadline := w.Step + maxSettleSteps; ; {
-		problem := ""
+		w.restoreObjects()
+		problem := w.electLongest()
 		for i := 0; i < len(conditions) && problem == ""; i++ {
 			problem = conditions[i]()
 		}
@@ -84,13 +83,12 @@ func (w *world) unreplicated() string {
 	return ""
 }
 
-// skipHole acts as the operator whom the leader warns of missing offsets. An earlier leader may have deleted a segment rightfully, yet an unclean election or
-// re-enabled tiered storage has left earlier records readable. Retention does not delete those records, so the operator must.
+// skipHole acts as the operator whom the leader warns of missing offsets. Only the loss that oracle.deletionStarted excuses may leave such a hole.
 func (w *world) skipHole() string {
 	b := w.leader()
 	layout := b.log.Layout()
 	hole, missing := w.metadata.catalog.FirstMissing(layout)
-	if !missing || hole == layout.Start || w.Count("unclean election")+w.Count("tiering disabled") == 0 || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
+	if !missing || hole == layout.Start || w.Count("tiering enabled during a deletion") == 0 || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
 		return ""
 	}
 	w.Event("hole skipped by the operator")
@@ -119,13 +117,13 @@ func (w *world) untiered() string {
 // leftovers reports unfinished copies and deletions, segments that should have been deleted, and objects that the catalog does not list.
 func (w *world) leftovers() string {
 	for _, s := range w.metadata.catalog.Sorted() {
-		if s.State != core.CopyFinished && !w.irreplaceable(s) || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
+		if s.State != core.CopyFinished || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
 			return "the catalog still has " + describeSegment(s)
 		}
 	}
 	orphans := 0
 	for id := range w.bucket.segments {
-		if _, listed := w.metadata.catalog.Segment(id); !listed && !w.bucket.overdue[id] {
+		if _, listed := w.metadata.catalog.Segment(id); !listed {
 			orphans++
 		}
 	}
@@ -133,17 +131,6 @@ func (w *world) leftovers() string {
 		return fmt.Sprintf("the bucket has objects of %d segments that the catalog does not list", orphans)
 	}
 	return ""
-}
-
-// irreplaceable reports whether a diverged segment holds offsets of an unfinished copy. Such a copy can remain until retention has passed it.
-func (w *world) irreplaceable(s core.Segment) bool {
-	layout := w.leader().log.Layout()
-	for e := range w.metadata.catalog.Extents(layout, max(s.Start, layout.Start)) {
-		if s.State == core.CopyStarted && e.From <= s.Last && e.End <= e.Segment.Last {
-			return true
-		}
-	}
-	return false
 }
 
 func (w *world) unexpired() string {

@@ -28,7 +28,7 @@ type write struct {
 // send starts a write. A late write may also be lost, or be overtaken by its own retry.
 func (m *metadataLog) send(records []core.Record) *write {
 	w, sent := m.w, &write{records: records}
-	if w.plan.lateRecords && !w.Healing && w.Chance(6) && !m.adding(records[0].Segment.ID) {
+	if w.plan.lateRecords && !w.Healing && w.Chance(6) {
 		late := sent
 		switch w.Rand.IntN(6) {
 		case 0:
@@ -43,14 +43,6 @@ func (m *metadataLog) send(records []core.Record) *write {
 	return sent
 }
 
-// adding reports whether a late duplicate of the record that adds a segment is in flight. The segment's other records are then not late. If both records
-// of a copy were repeated after its deletion, the catalog would list a finished segment without objects, which only an idempotent producer can prevent.
-func (m *metadataLog) adding(id core.SegmentID) bool {
-	return slices.ContainsFunc(m.inFlight, func(sent *write) bool {
-		return sent.records[0].Type == core.SegmentAdded && sent.records[0].Segment.ID == id
-	})
-}
-
 // step commits the writes that are due.
 func (m *metadataLog) step() {
 	if m.outage.active() {
@@ -63,6 +55,9 @@ func (m *metadataLog) step() {
 		for _, r := range sent.records {
 			err := m.catalog.Apply(r)
 			m.w.Tracef("committed: %s (dropped: %t)", describeSegment(r.Segment), err != nil)
+			if r.Segment.State == core.DeleteStarted {
+				m.w.oracle.deletionStarted(r.Segment)
+			}
 			if err != nil {
 				m.w.Event("record dropped by the catalog")
 			} else if sent.abandoned && r.Segment.State == core.CopyFinished {

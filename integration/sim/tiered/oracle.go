@@ -31,6 +31,8 @@ type epochFacts struct {
 	// Retention, DeleteRecords, disabling tiered storage and unclean elections raise these limits.
 	releasedOffset kafka.Offset
 	releasedMs     int64
+	// tiered is true if the topic was tiered at some time during the epoch.
+	tiered bool
 }
 
 // oracle knows every record and which records may be deleted. It checks the safety invariants.
@@ -40,6 +42,41 @@ type oracle struct {
 	// committedEnd is the highest high watermark since uncleanEpoch, the epoch of the last unclean election.
 	committedEnd kafka.Offset
 	uncleanEpoch kafka.LeaderEpoch
+	// discards holds the segments that a broker has decided to delete because tiered storage was disabled.
+	discards map[core.SegmentID]discard
+}
+
+// discard is the leader epoch of such a decision, and the number of times that tiered storage had been enabled again by then.
+type discard struct {
+	epoch     kafka.LeaderEpoch
+	enablings int
+}
+
+// deletionStarted excuses the one loss that the design cannot prevent. The records in __remote_log_metadata are not fenced, so a deletion that was
+// confirmed while tiered storage was disabled can be committed after it was enabled again, and after the replicas have relied on the segment.
+func (o *oracle) deletionStarted(s core.Segment) {
+	if d, ok := o.discards[s.ID]; ok && o.w.Count("tiering enabled") > d.enablings {
+		o.w.Event("tiering enabled during a deletion")
+		o.release(d.epoch, s.Last+1)
+	}
+}
+
+// policyOf returns the retention that applies to a broker's log.
+func policyOf(b *broker) core.Policy {
+	if c := b.log.Config(); !c.Held {
+		return c.RemotePolicy()
+	}
+	return core.Policy{RetentionMs: -1, RetentionBytes: -1}
+}
+
+// confirmedExpiry checks the retention of a leader whose metadata is confirmed, and releases the records.
+func (o *oracle) confirmedExpiry(b *broker, from, to kafka.Offset) {
+	if to > from {
+		o.expired(b, o.historyOf(b), from, to)
+	}
+	if ms := policyOf(b).RetentionMs; ms >= 0 {
+		o.releaseOlder(b.image.epoch, o.w.Now-ms)
+	}
 }
 
 // historyOf returns the history that a replica's last record belongs to.
@@ -107,7 +144,7 @@ func (o *oracle) released(r *record) bool {
 
 // expired checks a broker's decision to raise its log start offset against its retention configs, and releases the records.
 func (o *oracle) expired(b *broker, h history, from, to kafka.Offset) {
-	policy, newerBytes := b.log.Config().RemotePolicy(), int64(0)
+	policy, newerBytes := policyOf(b), int64(0)
 	for _, r := range slices.Backward(h[from:]) {
 		if r == nil {
 			break
@@ -190,18 +227,21 @@ func (o *oracle) checkReplicas() {
 func (o *oracle) checkRemote(b *broker, h history) {
 	layout := b.log.Layout()
 	for at := layout.Start; at < layout.LocalStart(); {
-		e, found := o.w.metadata.catalog.Find(layout, at)
-		if !found && o.released(h[at]) {
+		copies := o.w.metadata.catalog.Copies(layout, at)
+		if first, found := o.w.metadata.catalog.Find(layout, at); found {
+			copies = slices.Insert(copies, 0, first)
+		}
+		// A reader tries each copy. No replica can make up for an object that was lost after the replica had verified it.
+		i := slices.IndexFunc(copies, func(e core.Extent) bool { return o.w.bucket.segments[e.Segment.ID].complete() })
+		if i < 0 && (o.released(h[at]) || slices.ContainsFunc(copies, func(e core.Extent) bool { return o.w.bucket.lost[e.Segment.ID] })) {
 			at++
 			continue
 		}
-		if !found {
+		if i < 0 {
 			o.w.Failf("RecordsAreReadable", "offset %d is in neither tier of broker %d, which has %s", at, b.id, b.describe())
 		}
+		e := copies[i]
 		stored := o.w.bucket.segments[e.Segment.ID]
-		if !stored.complete() {
-			o.w.Failf("RecordsAreReadable", "the bucket lacks objects of %s", describeSegment(e.Segment))
-		}
 		if !slices.EqualFunc(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End], same) {
 			o.w.Failf("RecordsAreReadable", "broker %d reads records of another history from %s, and has %s", b.id, describeSegment(e.Segment), b.describe())
 		}

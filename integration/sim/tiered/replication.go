@@ -16,8 +16,10 @@ func (b *broker) leadership() *leadership { return b.w.controller.leaderships[b.
 // lead appends records, shrinks the ISR and advances the high watermark.
 func (b *broker) lead() {
 	w, l := b.w, b.leadership()
-	if b.log.LacksPrefix() && b.log.Config().DisablesTiering() {
-		w.must(b.log.AdvanceStartDurably(b.log.LocalStart()))
+	if b.image.config.Tiered {
+		b.ledTiered = b.image.epoch
+	} else if b.tasks[untierTask] == nil && b.untieringDue() && w.Chance(4) {
+		b.startTask(untierTask, b.untier)
 	}
 	if !w.Healing && w.Chance(3) {
 		b.produce()
@@ -123,6 +125,9 @@ func (b *broker) fetch() {
 	if change.LogStart > b.log.LogStart() && change.LogStart <= b.log.HighWatermark() {
 		_, err := b.log.DeleteRecordsTo(change.LogStart)
 		w.must(err)
+	}
+	if !change.Truncate && !change.Restart {
+		b.copyPrefix(leader)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
 )
 
 // This file follows scheduler.go, decision.go, copy.go and delete.go in broker/remote. A change to their order of steps must be repeated here.
@@ -14,37 +15,21 @@ import (
 // deleteBatch is the number of segments that one task deletes. It is small, so that a deletion often takes several tasks.
 const deleteBatch = 3
 
-// decision holds the inputs of the core. Its catalog is the broker's live catalog, and the other inputs are a snapshot.
-type decision struct {
-	core.Leader
-	leads bool
-}
-
-func (b *broker) decide() decision {
-	config := b.log.Config()
-	mode := core.Tiered
-	if !config.Tiered {
-		mode = core.Discarding
+// decide returns the inputs of the core. The catalog is the broker's live catalog, and the other inputs are a snapshot.
+func (b *broker) decide() core.Leader {
+	config, layout := b.log.Config(), b.log.Layout()
+	layout.Defective = b.defective
+	return core.Leader{
+		Log: layout, Epoch: b.image.epoch, Catalog: &b.catalog.Catalog, Policy: config.RemotePolicy(), Mode: config.RemoteMode(), Broker: b.id, Leads: b.leads(),
+		CatalogCurrent: b.leads() && b.catalog.loaded, Confirmed: b.w.Now-b.confirmedMs < sessionMs/2, Copying: b.copying,
+		KvorumReplicas: []kafka.BrokerID{0, 1, 2}, Replicated: true,
 	}
-	return decision{leads: b.leads(), Leader: core.Leader{
-		Log: b.log.Layout(), Epoch: b.image.epoch, Catalog: &b.catalog.Catalog, Policy: config.RemotePolicy(), Mode: mode, Broker: b.id,
-		CatalogCurrent: b.leads() && b.catalog.loaded, Confirmed: b.w.Now-b.confirmedMs < sessionMs/2,
-	}}
-}
-
-// deletable returns the segments that the leader deletes, or else the copies that this broker has abandoned.
-func (b *broker) deletable(d decision) (segments []core.Segment, abandoned bool) {
-	d.Copying = b.copying
-	if all := d.Deletable(b.w.Now); len(all) > 0 {
-		return all, false
-	}
-	return d.Catalog.Abandoned(d.Log, core.Uploader{Broker: b.id, Leads: d.leads, Copying: d.Copying}, b.w.Now), true
 }
 
 // poll tells the log how much of it is remote, and starts the tasks that have work. The catalog may be behind.
 func (b *broker) poll() {
-	d, now := b.decide(), b.w.Now
-	if t := b.tasks[copyTask]; t != nil && (!d.leads || d.Mode != core.Tiered || d.Policy.CopyDisabled) {
+	d, now := b.decide(), b.clock()
+	if t := b.tasks[copyTask]; t != nil && (!d.Leads || d.Mode != core.Tiered || d.Policy.CopyDisabled) {
 		t.canceled = true
 	}
 	if copied := d.Catalog.LastCopied(d.Log); b.catalog.loaded && d.Mode == core.Tiered {
@@ -55,15 +40,16 @@ func (b *broker) poll() {
 			b.startTask(copyTask, b.copyNext)
 		}
 	}
-	if b.tasks[expireTask] == nil {
-		if segments, _ := b.deletable(d); len(segments) > 0 || d.NextStart(now) > d.Log.Start {
-			b.startTask(expireTask, b.expire)
-		}
+	if b.tasks[expireTask] == nil && d.Select(now).Pending(d.Log) {
+		b.startTask(expireTask, b.expire)
+	}
+	if b.tasks[releaseTask] == nil && d.Mode == core.Tiered && b.log.SelectedEnd() > d.Log.LocalStart() {
+		b.startTask(releaseTask, b.release)
 	}
 }
 
 // synchronize reads the catalog to its end. It fails if the leader epoch changed in the meantime.
-func (b *broker) synchronize(t *task) (decision, bool) {
+func (b *broker) synchronize(t *task) (core.Leader, bool) {
 	epoch := b.image.epoch
 	synced := b.syncCatalog(t)
 	t.pause()
@@ -140,51 +126,75 @@ func (b *broker) discard(t *task, segment core.Segment) {
 	b.deleteSegments(&cleanup, []core.Segment{segment})
 }
 
-// expire applies retention and deletes one batch of segments. Unlike package remote, it consults the core even if the catalog is not current, because
-// the core must then refuse to act.
+// expire applies retention and deletes one batch of segments. Unlike package remote, it consults the core even if the catalog is not current or the
+// metadata is not confirmed, because the core must then refuse to act.
 func (b *broker) expire(t *task) {
 	w := b.w
-	d, synced := b.synchronize(t)
-	start := d.NextStart(w.Now)
-	if d.leads && d.Confirmed {
-		w.oracle.expired(b, w.oracle.historyOf(b), d.Log.Start, start)
-	}
+	before, synced := b.synchronize(t)
+	e := before.Select(b.clock())
 	if !synced {
+		if start := before.NextStart(w.Now); start > before.Log.Start {
+			w.oracle.expired(b, w.oracle.historyOf(b), before.Log.Start, start)
+		}
 		return
 	}
-	if d.leads {
-		t.pause()
-		if !b.leads() || b.image.epoch != d.Epoch {
-			return
-		}
-		w.must(b.log.AdvanceStartDurably(start))
-		if start > d.Log.Start {
-			w.Tracef("broker %d raises the log start offset from %d to %d", b.id, d.Log.Start, start)
-			w.Event("log start raised")
-		}
-		d.Log.Start = start
-		t.pause()
+	enablings := w.Count("tiering enabled")
+	replicated := before.Mode != core.Discarding || len(core.DependsOnRemote(before.Log.Start, b.peers())) == 0
+	confirmed := b.confirm(t)
+	d := b.decide()
+	if d.Epoch != before.Epoch || d.Mode != before.Mode || !confirmed && !d.Leads {
+		return
 	}
-	if d.leads && d.Confirmed && d.Policy.RetentionMs >= 0 {
-		w.oracle.releaseOlder(d.Epoch, w.Now-d.Policy.RetentionMs)
+	d.Confirmed, d.Replicated = confirmed, replicated
+	if e = d.Recheck(e, w.Now); !confirmed {
+		e.Superseded = nil
 	}
-	segments, abandoned := b.deletable(d)
+	if d.Leads && confirmed {
+		w.oracle.confirmedExpiry(b, d.Log.Start, e.Start)
+	}
+	d.Log.ProvenStart = e.Start
+	replacements := make([][]core.Segment, len(e.Superseded))
+	for i, s := range e.Superseded {
+		replacements[i], _ = d.Replacements(s)
+	}
+	if d.Leads && !b.advanceStart(t, d.Epoch, e.Start) {
+		return
+	}
+	segments := e.Expired
+	for i, s := range e.Superseded {
+		if len(segments) < deleteBatch && b.verify(t, replacements[i]) {
+			w.Event(map[core.State]string{core.CopyStarted: "abandoned copy deleted", core.CopyFinished: "defective copy deleted"}[s.State])
+			segments = append(segments, s)
+		}
+	}
 	if segments = segments[:min(len(segments), deleteBatch)]; len(segments) == 0 {
 		return
 	}
-	w.Tracef("broker %d of epoch %d will delete %d segments (abandoned: %t), first %s", b.id, d.Epoch, len(segments), abandoned, describeSegment(segments[0]))
-	switch {
-	case abandoned:
-		w.Event("abandoned copy deleted")
-	case d.Mode == core.Discarding && d.Confirmed:
+	w.Tracef("broker %d of epoch %d will delete %d segments, first %s", b.id, d.Epoch, len(segments), describeSegment(segments[0]))
+	if d.Mode == core.Discarding {
 		w.Event("segments discarded")
 		for _, s := range segments {
-			w.oracle.release(d.Epoch, s.Last+1)
+			w.oracle.discards[s.ID] = discard{d.Epoch, enablings}
 		}
-	case d.Epoch < w.controller.image.epoch && w.controller.image.leader != b.id:
+	} else if d.Leads && d.Epoch < w.controller.image.epoch && w.controller.image.leader != b.id {
 		w.Event("deposed leader expired segments")
 	}
 	b.deleteSegments(t, segments)
+}
+
+// advanceStart durably raises the log start offset, and reports whether the broker still leads in the given epoch.
+func (b *broker) advanceStart(t *task, epoch kafka.LeaderEpoch, start kafka.Offset) bool {
+	t.pause()
+	if !b.leads() || b.image.epoch != epoch {
+		return false
+	}
+	if from := b.log.LogStart(); start > from {
+		b.w.Tracef("broker %d raises the log start offset from %d to %d", b.id, from, start)
+		b.w.Event("log start raised")
+	}
+	b.w.must(b.log.AdvanceStartDurably(start))
+	t.pause()
+	return true
 }
 
 func (b *broker) deleteSegments(t *task, segments []core.Segment) {

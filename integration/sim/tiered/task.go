@@ -13,6 +13,8 @@ const (
 	copyTask taskKind = iota
 	expireTask
 	bootstrapTask
+	releaseTask
+	untierTask
 	taskKinds
 )
 

@@ -15,6 +15,7 @@ var events = []string{
 	"records deleted", "copying disabled", "tiering disabled", "segments discarded", "local segments deleted", "log start raised", "upload failed",
 	"copy finished after its writer timed out", "record dropped by the catalog", "abandoned copy deleted",
 	"deposed leader uploaded", "deposed leader expired segments", "required bootstrap", "optional bootstrap",
+	"object lost", "local segment retained", "defective copy deleted", "retention held", "clock changed", "prefix copied", "leader waits for a longer replica",
 }
 
 // TestTieredSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"kvorum/broker/remote/core"
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
 )
@@ -48,7 +49,7 @@ func run(seed uint64, planOf func(*sched.Scheduler) plan) sched.Result {
 }
 
 func (w *world) begin() {
-	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w}
+	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w, discards: map[core.SegmentID]discard{}}
 	w.controller = controller{w: w, image: image{epoch: kafka.NoEpoch}}
 	w.controller.configure(w.randomConfig())
 	w.controller.elect(0, [brokerCount]bool{true, true, true})

@@ -1,0 +1,102 @@
+package tiered
+
+import (
+	"slices"
+
+	"kvorum/broker/remote/core"
+	"kvorum/internal/kafka"
+)
+
+// This file follows release.go and audit.go in broker/remote.
+
+// releaseBatch is the number of local segments that one task verifies.
+const releaseBatch = 3
+
+// release verifies the remote copies of the selected local segments, and then deletes those segments.
+func (b *broker) release(t *task) {
+	d, synced := b.synchronize(t)
+	if !synced {
+		return
+	}
+	verified := kafka.EpochOffset{Epoch: kafka.NoEpoch}
+	for _, step := range d.Catalog.Releases(d.Log, b.log.SelectedEnd(), releaseBatch) {
+		if !b.verify(t, step.Copies) {
+			break
+		}
+		verified = step.End
+	}
+	t.pause()
+	b.deleteLocal(func() ([]string, error) { return b.log.DeleteVerified(verified, b.clock(), b.w.Chance(2)) })
+}
+
+// verify reports whether the objects of segments exist, and records the defects that it finds.
+func (b *broker) verify(t *task, segments []core.Segment) bool {
+	for _, s := range segments {
+		var exists bool
+		if !b.w.bucket.request(t, func() { exists = b.w.bucket.segments[s.ID].complete() }) {
+			return false
+		}
+		if b.defective[s.ID] = !exists; !exists {
+			b.w.Event("local segment retained")
+			return false
+		}
+	}
+	return true
+}
+
+// audit checks a random segment.
+func (b *broker) audit() {
+	if all := b.catalog.Sorted(); len(all) > 0 && !b.w.bucket.outage.active() {
+		if s := pick(b.w, all...); s.State == core.CopyFinished {
+			b.defective[s.ID] = !b.w.bucket.segments[s.ID].complete()
+		}
+	}
+}
+
+// loseObject removes an object of a finished segment. No rule can protect a segment that is lost after its verification, so none may be in progress.
+func (w *world) loseObject() {
+	all := w.metadata.catalog.Sorted()
+	if len(all) == 0 || slices.ContainsFunc(w.brokers[:], func(b *broker) bool { return b.tasks[releaseTask] != nil }) {
+		return
+	}
+	if s := pick(w, all[max(len(all)-3, 0):]...); s.State == core.CopyFinished && w.bucket.segments[s.ID].complete() {
+		w.Event("object lost")
+		w.Tracef("the bucket loses an object of %s", describeSegment(s))
+		w.bucket.segments[s.ID].exists[0], w.bucket.lost[s.ID] = false, true
+	}
+}
+
+// restoreObjects acts as the operator, who restores the lost objects whose records are not on the leader's disk. It reports the other segments without
+// objects, which the leader must replace.
+func (w *world) restoreObjects() (problem string) {
+	if w.controller.image.leader == kafka.NoLeader || !w.leader().up() {
+		return ""
+	}
+	layout := w.leader().log.Layout()
+	for _, s := range w.metadata.catalog.Sorted() {
+		stored := w.bucket.segments[s.ID]
+		if s.State != core.CopyFinished || stored.complete() {
+			continue
+		}
+		local := s.Start >= layout.LocalStart() && s.Last < w.leader().log.ActiveBase() && w.leader().log.EpochAt(s.Last) == s.Epochs[len(s.Epochs)-1].Epoch
+		if local {
+			problem = "the bucket lacks objects of " + describeSegment(s)
+		} else if w.bucket.lost[s.ID] && stored != nil {
+			stored.exists[0] = true
+		}
+	}
+	return problem
+}
+
+// checkReleased checks that the bucket has the records that a replica has just deleted from its disk.
+func (o *oracle) checkReleased(b *broker, deleted history) {
+	for _, r := range deleted {
+		found := o.released(r)
+		for _, s := range o.w.bucket.segments {
+			found = found || s.complete() && slices.Contains(s.records, r)
+		}
+		if !found {
+			o.w.Failf("LocalCopyIsRetained", "broker %d deletes offset %d from its disk, but no intact segment in the bucket has it", b.id, r.offset)
+		}
+	}
+}
