@@ -302,6 +302,18 @@ const (
 	SkipSourceGap
 	// TruncateMirrorAgain applies an operator's truncation to records that were mirrored after it.
 	TruncateMirrorAgain
+	// DeleteUnconfirmed applies retention and compaction although no controller has confirmed the config.
+	DeleteUnconfirmed
+	// TrustOwnClock expires records by the clock of one node.
+	TrustOwnClock
+	// AdoptUnprovenStart makes a follower adopt any log start offset of its leader.
+	AdoptUnprovenStart
+	// IgnoreProofEpoch applies the proof of a deletion to the records that a later leader wrote at the same offsets.
+	IgnoreProofEpoch
+	// ForgetDeleteRecords makes a leader ignore a DeleteRecords request that only its followers know of.
+	ForgetDeleteRecords
+	// IgnorePurge lets a follower continue its log although the leader has removed tombstones or transaction markers that it never fetched.
+	IgnorePurge
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -331,6 +343,7 @@ var names = [Bugs]string{
 	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
 	"IgnoreProducerBarrier", "CompactProducerBarrier", "KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
 	"TruncateMirrorAgain",
+	"DeleteUnconfirmed", "TrustOwnClock", "AdoptUnprovenStart", "IgnoreProofEpoch", "ForgetDeleteRecords", "IgnorePurge",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -360,6 +373,9 @@ var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALComm
 var MirrorBugs = []Bug{
 	IgnoreProducerBarrier, CompactProducerBarrier, KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,
 }
+
+// DeletionBugs lists the bugs in retention, compaction and the movement of log start offsets (broker/deletion).
+var DeletionBugs = []Bug{DeleteUnconfirmed, TrustOwnClock, AdoptUnprovenStart, IgnoreProofEpoch, ForgetDeleteRecords, IgnorePurge}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

@@ -1,0 +1,68 @@
+package deletion
+
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
+
+// Confirmation states that a broker has applied all metadata that was committed when it requested the confirmation. Records that had expired before the
+// request, under a config that is unchanged afterward, were therefore expired under the cluster's current config. A pause after the confirmation does not
+// change that.
+type Confirmation struct {
+	// NowMs is a wall-clock time that had passed when the request was made.
+	NowMs int64
+}
+
+// Clock is a reading of one node's wall clock.
+type Clock struct {
+	Node  kafka.NodeID
+	NowMs int64
+}
+
+// Confirm returns the confirmation for a broker's own clock and the clocks that the active controller reported. All must have been read before the
+// controller confirmed the metadata. The result is the latest time that two nodes have reached, so one fast clock expires nothing, and one slow clock among
+// three delays nothing. A node that has no other clock to compare with trusts its own.
+func Confirm(own Clock, reported []Clock) Confirmation {
+	times := []int64{own.NowMs}
+	for _, c := range reported {
+		if c.Node != own.Node && !planted.Is(planted.TrustOwnClock) {
+			times = append(times, c.NowMs)
+		}
+	}
+	slices.Sort(times)
+	return Confirmation{NowMs: times[max(len(times)-2, 0)]}
+}
+
+// Permit allows the deletion of selected records that have expired by NowMs.
+type Permit struct {
+	NowMs int64
+	// Confirmed is false if the deletion rests on the last known config. It then proves nothing to other replicas.
+	Confirmed bool
+}
+
+// Permits issues the permits of one broker. The zero value is ready to use. It is not safe for concurrent use.
+type Permits struct {
+	// aheadMs is the time of the last confirmation minus the monotonic time at which it arrived. It is valid if known is true.
+	aheadMs int64
+	known   bool
+}
+
+// Confirmed returns the permit for a confirmation that arrived at the monotonic time steadyMs.
+func (p *Permits) Confirmed(c Confirmation, steadyMs int64) Permit {
+	p.aheadMs, p.known = c.NowMs-steadyMs, true
+	return Permit{NowMs: c.NowMs, Confirmed: true}
+}
+
+// Unconfirmed returns the permit of a broker that could not obtain a confirmation. It returns false unless the disk is nearly full, in which case waiting
+// would stop all writes. A clock that has jumped forward since the last confirmation does not count.
+func (p *Permits) Unconfirmed(lowOnSpace bool, wallMs, steadyMs int64) (Permit, bool) {
+	if planted.Is(planted.DeleteUnconfirmed) {
+		return Permit{NowMs: wallMs, Confirmed: true}, true
+	}
+	if p.known {
+		wallMs = min(wallMs, steadyMs+p.aheadMs)
+	}
+	return Permit{NowMs: wallMs}, lowOnSpace
+}

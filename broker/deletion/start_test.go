@@ -1,0 +1,107 @@
+package deletion
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"kvorum/internal/kafka"
+)
+
+var (
+	week  = Defaults{Ms: 7 * 86_400_000, Bytes: Unlimited, Delete: true}
+	month = Defaults{Ms: 30 * 86_400_000, Bytes: Unlimited, Delete: true}
+)
+
+func requested(at kafka.Offset, epoch kafka.LeaderEpoch) State {
+	return State{}.Request(Proof{at, epoch})
+}
+
+func expired(at kafka.Offset, basis Defaults) State {
+	return State{}.Expire(Proof{at, 2}, Policy{Basis: basis}, Permit{Confirmed: true})
+}
+
+func TestLearn(t *testing.T) {
+	const leader, follower = true, false
+	ownLimits := Defaults{Ms: Unlimited, Bytes: Unlimited}
+	for name, c := range map[string]struct {
+		leads                bool
+		own, peer            Note
+		start, proven, claim kafka.Offset
+		gap                  Gap
+	}{
+		"a follower follows a request":       {follower, Note{}, Note{State: requested(50, 2)}, 50, 50, 0, NoGap},
+		"a leader follows a request":         {leader, Note{}, Note{State: requested(50, 2)}, 50, 50, 0, NoGap},
+		"a request stops at the limit":       {follower, Note{}, Note{State: requested(500, 2)}, 100, 100, 0, NoGap},
+		"a proof spares later epochs":        {leader, Note{}, Note{State: requested(90, 1)}, 60, 60, 90, NoGap},
+		"an unproven start is a claim":       {follower, Note{}, Note{State: requested(10, 2).StartingAt(90)}, 10, 10, 90, NoGap},
+		"a follower follows retention":       {follower, Note{Defaults: week}, Note{State: expired(50, week)}, 50, 50, 0, NoGap},
+		"a leader waits for its retention":   {leader, Note{Defaults: week}, Note{State: expired(50, week)}, 0, 0, 0, NoGap},
+		"retention proves a leader's start":  {leader, Note{State: State{Start: 40}, Defaults: week}, Note{State: expired(50, week)}, 40, 40, 0, NoGap},
+		"longer defaults are not overridden": {follower, Note{Defaults: month}, Note{State: expired(50, week)}, 0, 0, 50, NoGap},
+		"shorter defaults follow":            {follower, Note{Defaults: week}, Note{State: expired(50, month)}, 50, 50, 0, NoGap},
+		"the topic's retention is shared":    {follower, Note{Defaults: month}, Note{State: expired(50, ownLimits)}, 50, 50, 0, NoGap},
+		"one inherited start is a claim":     {follower, Note{}, Note{State: State{Start: 50, Inherited: 50}}, 0, 0, 50, NoGap},
+		"two inherited starts agree": {
+			leader, Note{State: State{Start: 90, Inherited: 90}}, Note{State: State{Start: 10, Inherited: 10}}, 90, 10, 0, NoGap,
+		},
+		"a refuted start is a gap":        {leader, Note{State: State{Start: 90}}, Note{Retains: 90}, 90, 0, 0, MissingPrefix},
+		"a lower refutation applies":      {follower, Note{State: State{Start: 90}}, Note{Retains: 70}, 90, 0, 0, MissingPrefix},
+		"but not to a later request":      {leader, Note{State: requested(95, 2)}, Note{Retains: 90}, 95, 95, 0, NoGap},
+		"shorter defaults are no gap":     {leader, Note{State: expired(50, week), Defaults: week}, Note{Defaults: month, Retains: 50}, 50, 50, 0, ShorterDefaults},
+		"until the defaults are the same": {leader, Note{State: expired(50, week), Defaults: month}, Note{Defaults: month, Retains: 50}, 50, 50, 0, MissingPrefix},
+	} {
+		// Epoch 2 starts at offset 60.
+		got := Replica{Note: c.own, Leads: c.leads, Limit: 100, LatestEpoch: 2, EpochEnd: func(epoch kafka.LeaderEpoch) kafka.Offset {
+			if epoch < 2 {
+				return 60
+			}
+			return kafka.NoOffset
+		}}.Learn(c.peer)
+		if got.State.Start != c.start || got.State.Proven() != c.proven || got.Claim != c.claim || got.Gap != c.gap {
+			t.Errorf("%s: got %+v, want start %d, proven %d, claim %d and gap %d", name, got, c.start, c.proven, c.claim, c.gap)
+		}
+	}
+}
+
+func TestUnconfirmedRetentionProvesNothing(t *testing.T) {
+	if s := requested(10, 0).Expire(Proof{50, 0}, Policy{}, Permit{}); s.Start != 50 || s.Proven() != 10 {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestSettledReplicasExchangeNoNotes(t *testing.T) {
+	leader, ahead := Note{State: expired(50, week)}, Note{State: expired(70, week)}
+	if view := ViewOf(leader.Start, nil); leader.FollowerSends(view) || ahead.FollowerSends(view) || leader.LeaderSends(100, 70, false) {
+		t.Error("a note is sent in the steady state")
+	}
+	if !leader.LeaderSends(100, 40, false) || !ahead.FollowerSends(LeaderView{}) || !(Note{State: requested(70, 0)}).FollowerSends(ViewOf(50, nil)) {
+		t.Error("a replica withholds a proof that the other may need")
+	}
+}
+
+func TestNoteEncoding(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		offset := func() kafka.Offset { return kafka.Offset(rapid.Int64Min(0).Draw(t, "offset")) }
+		proof := func() Proof { return Proof{offset(), kafka.LeaderEpoch(rapid.Int32().Draw(t, "epoch"))} }
+		defaults := rapid.Make[Defaults]()
+		s := State{Requested: proof(), Expired: proof(), Basis: defaults.Draw(t, "basis"), Inherited: offset(), Purge: Purge{offset(), rapid.Uint64().Draw(t, "id")}}
+		want := Note{State: s.StartingAt(offset()), Defaults: defaults.Draw(t, "defaults"), Retains: offset()}
+		data := want.Append(nil)
+		if got, err := ParseNote(append(data, 1, 2, 3)); got != want || err != nil {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		if got, err := ParseNote(data[:rapid.IntRange(0, len(data)-1).Draw(t, "length")]); got != (Note{}) || err == nil {
+			t.Fatalf("a truncated note gave %+v, %v", got, err)
+		}
+	})
+}
+
+func FuzzParseNote(f *testing.F) {
+	f.Add(Note{State: expired(50, week), Defaults: week, Retains: 70}.Append(nil))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if n, _ := ParseNote(data); n.Start < 0 || n.Proven() > n.Start {
+			t.Errorf("accepted %+v", n)
+		}
+	})
+}

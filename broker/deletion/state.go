@@ -1,0 +1,62 @@
+package deletion
+
+import "kvorum/internal/kafka"
+
+// Proof states that the records below Offset were rightly deleted. It covers only leader epochs up to Epoch, because an unclean election lets a later
+// leader write other records at the same offsets.
+type Proof struct {
+	Offset kafka.Offset
+	Epoch  kafka.LeaderEpoch
+}
+
+// State is what has been deleted from one log, and why. The log stores it with a checksum. No offset but Purge.End exceeds Start.
+type State struct {
+	// Start is the log start offset. It exceeds both proofs if the log lost records, deleted them without a confirmation, or was written by a program that
+	// stores no proofs.
+	Start kafka.Offset
+	// Requested proves a decision for the whole partition, such as a DeleteRecords request. Every replica follows it.
+	Requested Proof
+	// Expired proves that one replica applied retention with a Confirmation, and Basis is the basis of its policy.
+	Expired Proof
+	Basis   Defaults
+	// Inherited is the log start offset with which Apache Kafka or an earlier release left the log.
+	Inherited kafka.Offset
+	Purge     Purge
+}
+
+// Proven returns the offset below which the records are known to have been rightly deleted.
+func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset) }
+
+// InDoubt reports whether the log may lack records that the partition still has.
+func (s State) InDoubt() bool { return s.Proven() < s.Start }
+
+// Request returns the state after an explicit request to delete the records below p.Offset.
+func (s State) Request(p Proof) State {
+	if p.Offset > s.Requested.Offset {
+		s.Start, s.Requested = max(s.Start, p.Offset), p
+	}
+	return s
+}
+
+// Expire returns the state after a policy has expired the records below p.Offset.
+func (s State) Expire(p Proof, policy Policy, permit Permit) State {
+	if s.Start = max(s.Start, p.Offset); permit.Confirmed && p.Offset > s.Expired.Offset {
+		s.Expired, s.Basis = p, policy.Basis
+	}
+	return s
+}
+
+// StartingAt returns the state with the given log start offset, and without anything that it said about later offsets.
+func (s State) StartingAt(start kafka.Offset) State {
+	s.Start, s.Inherited = start, min(s.Inherited, start)
+	s.Requested.Offset, s.Expired.Offset = min(s.Requested.Offset, start), min(s.Expired.Offset, start)
+	return s
+}
+
+// Truncate returns the state of a log that no longer has the offsets from end on. Other records will be written at those offsets.
+func (s State) Truncate(end kafka.Offset) State {
+	if s.Purge.End > end {
+		s.Purge = s.Purge.derive(end, 0)
+	}
+	return s.StartingAt(min(s.Start, end))
+}
