@@ -10,7 +10,7 @@ import (
 
 // AppendFetch appends a Fetch response to body, encoded at resp's version (4 to 18). records holds one source per partition of resp, in order. If a
 // source is nil, the partition's RecordBatches field is sent instead. As in Apache Kafka, missing records are encoded as empty, never as null.
-// Unknown tags are not sent.
+// The unknown tags of topics are not sent.
 //
 // The encoding is the same as kmsg's but cheaper: kmsg copies every record and compares each partition by reflection, which takes 2 µs and 6
 // allocations per partition.
@@ -153,7 +153,7 @@ func (e *fetchEncoder) tags(p *kmsg.FetchResponseTopicPartition) {
 	diverging := d.Epoch != -1 || d.EndOffset != -1
 	leader := l.LeaderID != -1 || l.LeaderEpoch != -1
 	snapshot := s.EndOffset != -1 || s.Epoch != -1
-	e.uvarint(bit(diverging) + bit(leader) + bit(snapshot))
+	e.uvarint(bit(diverging) + bit(leader) + bit(snapshot) + p.UnknownTags.Len())
 	if diverging {
 		e.body.Bytes = append(e.body.Bytes, 0, 4+8+1)
 		e.i32(d.Epoch)
@@ -171,6 +171,9 @@ func (e *fetchEncoder) tags(p *kmsg.FetchResponseTopicPartition) {
 		e.i64(s.EndOffset)
 		e.i32(s.Epoch)
 		e.uvarint(0)
+	}
+	if p.UnknownTags.Len() > 0 {
+		e.body.Bytes = p.UnknownTags.AppendEach(e.body.Bytes)
 	}
 }
 

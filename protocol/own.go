@@ -35,6 +35,7 @@ const (
 	KeyReportMirror
 	KeyDescribeRetentionHolds
 	KeyAlterRetentionHolds
+	KeyConfirmMetadata
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -97,6 +98,7 @@ var own = [...]API{
 	{Key: KeyReportMirror, Name: "ReportMirror", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
 	{Key: KeyDescribeRetentionHolds, Name: "DescribeRetentionHolds", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
 	{Key: KeyAlterRetentionHolds, Name: "AlterRetentionHolds", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyConfirmMetadata, Name: "ConfirmMetadata", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -124,6 +126,7 @@ const ownShapes = `20000 0-0 T
 20021 0-0 cdT
 20022 0-0 cdT
 20023 0-0 cdT
+20024 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -137,7 +140,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(GetReplicaLogInfoRequest)
 	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
 		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients,
-		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds:
+		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds, KeyConfirmMetadata:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

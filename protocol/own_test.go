@@ -40,6 +40,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyReportMirror, "", []byte(`{}`)),
 		NewDocumentRequest(KeyDescribeRetentionHolds, "", []byte(`{}`)),
 		NewDocumentRequest(KeyAlterRetentionHolds, "", []byte(`{}`)),
+		ConfirmationQuery{Node: 1}.Request(),
 	}
 }
 

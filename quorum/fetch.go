@@ -31,6 +31,7 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 	if req.Version >= 15 {
 		replica = kafka.NodeID(req.ReplicaState.ID)
 	}
+	c.clocks.record(replica, req, time.Now())
 	deadline := time.Now().Add(min(maxFetchWait, time.Duration(req.MaxWaitMillis)*time.Millisecond))
 	result := kmsg.NewFetchResponseTopicPartition()
 	for noted := false; ; {

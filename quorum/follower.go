@@ -207,6 +207,7 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.cfg.Core.Self), -1
 	req.MaxBytes = 1
 	req.UnknownTags.Set(kafka.TagRegularFetch, nil) // a broker in this process does not fetch separately
+	protocol.SetWallClock(req, time.Now().UnixMilli())
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.CurrentLeaderEpoch = int32(state.Epoch)
 	part.FetchOffset = int64(c.log.Store().EndOffset())

@@ -104,6 +104,9 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	if r.Key == protocol.KeyReadMetadataLog {
 		return c.readMetadataLog(ctx, r)
 	}
+	if r.Key == protocol.KeyConfirmMetadata {
+		return c.confirmMetadata(ctx, from, r)
+	}
 	if r.Key == protocol.KeyDescribeBalancer {
 		return c.describeBalancer(r)
 	}

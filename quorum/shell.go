@@ -72,6 +72,7 @@ type Controller struct {
 
 	steady  clock.Steady
 	contact ContactObserver
+	clocks  clockReports
 
 	guardrails guardrailState
 

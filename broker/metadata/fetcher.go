@@ -199,6 +199,7 @@ func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bo
 		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
 	}
 	sent := time.Now()
+	protocol.SetWallClock(req, sent.UnixMilli())
 	body, err := f.exchange(ctx, address, peer, req)
 	if err != nil {
 		return core.Fetched{Address: address, Err: err}

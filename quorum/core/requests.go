@@ -75,6 +75,7 @@ var deciders = map[int16]decider{
 	int16(protocol.KeyAlterRetentionHolds):  bindVisible(controller.AlterRetentionHolds),
 	int16(protocol.KeyAlterMirror):          bindVisible(controller.AlterMirror),
 	int16(protocol.KeyReportMirror):         bindVisible(controller.ReportMirror),
+	int16(protocol.KeyConfirmMetadata):      bind(controller.ConfirmMetadata),
 	kmsg.CreatePartitions.Int16():           bindVisible(controller.CreatePartitions),
 	kmsg.AlterConfigs.Int16():               bindVisible(controller.AlterConfigs),
 	kmsg.IncrementalAlterConfigs.Int16():    bindVisible(controller.IncrementalAlterConfigs),

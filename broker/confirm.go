@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/clock"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+	"kvorum/security/link"
+)
+
+// confirmRetry is the pause before another request to a controller that cannot confirm the metadata yet.
+const confirmRetry = 100 * time.Millisecond
+
+// confirmMetadata returns once this broker has applied all metadata that was committed before the call, or when ctx is done. The caller selects what to
+// delete before the call, and checks afterward that the selection still holds at the time in the result.
+//
+// Apache Kafka's controllers and those of earlier releases cannot confirm anything. The broker then trusts its image and its clock, as they expect.
+func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, error) {
+	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli()}
+	if onlyForeignControllers(b.visible.Load()) {
+		return deletion.Confirm(own, nil), nil
+	}
+	confirmation, err := b.requestConfirmation(ctx)
+	for errcode.CodeOf(err) == errcode.RequestTimedOut && clock.Sleep(ctx, confirmRetry) {
+		confirmation, err = b.requestConfirmation(ctx)
+	}
+	switch {
+	case errors.Is(err, errCannotConfirm):
+		return deletion.Confirm(own, nil), nil
+	case err != nil:
+		return deletion.Confirmation{}, err
+	}
+	if err := b.visible.Wait(ctx, func(im *image.Image) bool { return im.At().Offset >= confirmation.Offset }); err != nil {
+		return deletion.Confirmation{}, fmt.Errorf("wait until this broker has applied the metadata log: %w", err)
+	}
+	var reported []deletion.Clock
+	for _, c := range confirmation.Clocks {
+		reported = append(reported, deletion.Clock(c))
+	}
+	return deletion.Confirm(own, reported), nil
+}
+
+// errCannotConfirm means that the active controller does not serve ConfirmMetadata.
+var errCannotConfirm = errors.New("the active controller does not support ConfirmMetadata")
+
+// requestConfirmation checks first that the active controller knows the request, because any other would close the connection.
+func (b *Broker) requestConfirmation(ctx context.Context) (protocol.MetadataConfirmation, error) {
+	versions := link.NewAPIVersionsRequest()
+	protocol.QueryOwnRequests(&versions.UnknownTags)
+	resp, err := b.requests.Do(ctx, versions)
+	if err != nil {
+		return protocol.MetadataConfirmation{}, err
+	}
+	switch served := resp.(*kmsg.ApiVersionsResponse); {
+	case served.ErrorCode != 0:
+		return protocol.MetadataConfirmation{}, fmt.Errorf("request the active controller's API versions: %w", errcode.Code(served.ErrorCode).Err())
+	case !protocol.ServesOwnRequest(&served.UnknownTags, protocol.KeyConfirmMetadata):
+		return protocol.MetadataConfirmation{}, errCannotConfirm
+	}
+	if resp, err = b.requests.Do(ctx, protocol.ConfirmationQuery{Node: b.cfg.Node.ID}.Request()); err != nil {
+		return protocol.MetadataConfirmation{}, err
+	}
+	return protocol.ReadMetadataConfirmation(resp.(*protocol.DocumentResponse))
+}
+
+// onlyForeignControllers reports whether all registered controllers run Apache Kafka or a release before 0.9.0. Retention then continues while they are down.
+func onlyForeignControllers(im *image.Image) (foreign bool) {
+	for c := range im.Controllers() {
+		if image.HasFeature(c.Features, image.FeatureControllerState) {
+			return false
+		}
+		foreign = true
+	}
+	return foreign
+}

@@ -1,0 +1,82 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// A broker sends ConfirmMetadata to the active controller before it deletes records (docs/internals/design/0024-deletion.md).
+
+const (
+	// TagDeletionNote is a tagged field of a partition in the Fetch requests and responses between replicas. It holds a deletion.Note. Apache Kafka and
+	// earlier releases ignore it.
+	TagDeletionNote = 20007
+	// tagWallClock is a tagged field of a Fetch request for the metadata log. It holds the sender's wall-clock time in milliseconds, as 8 bytes.
+	tagWallClock = 20008
+)
+
+// SetWallClock adds the sender's wall-clock time to a Fetch request for the metadata log.
+func SetWallClock(req *kmsg.FetchRequest, nowMs int64) {
+	req.UnknownTags.Set(tagWallClock, binary.BigEndian.AppendUint64(nil, uint64(nowMs)))
+}
+
+// WallClock returns the time that SetWallClock has added, and whether the request has one.
+func WallClock(req *kmsg.FetchRequest) (nowMs int64, ok bool) {
+	value, _ := Tagged(&req.UnknownTags, tagWallClock)
+	if len(value) < 8 {
+		return 0, false
+	}
+	return int64(binary.BigEndian.Uint64(value)), true
+}
+
+// ConfirmationQuery is the document of a ConfirmMetadata request.
+type ConfirmationQuery struct {
+	Node kafka.NodeID `json:"node"`
+}
+
+// Request returns the ConfirmMetadata request that carries the query.
+func (q ConfirmationQuery) Request() *DocumentRequest {
+	document, _ := json.Marshal(q) // a number always encodes
+	return NewDocumentRequest(KeyConfirmMetadata, "", document)
+}
+
+// MetadataConfirmation is the document of a ConfirmMetadata response.
+type MetadataConfirmation struct {
+	// Offset is the offset of a record that the controller has committed after it received the request. An image that includes the record includes every
+	// change that was committed before the request.
+	Offset kafka.Offset `json:"offset"`
+	// Clocks has the two latest wall-clock times among the nodes other than the sender, as of the arrival of the request.
+	Clocks []NodeClock `json:"clocks,omitempty"`
+}
+
+// NodeClock is the wall-clock time of one node.
+type NodeClock struct {
+	Node  kafka.NodeID `json:"node"`
+	NowMs int64        `json:"now_ms"`
+}
+
+// Document returns the encoding of c.
+func (c MetadataConfirmation) Document() []byte {
+	document, _ := json.Marshal(c) // numbers always encode
+	return document
+}
+
+// ReadMetadataConfirmation returns the document of a ConfirmMetadata response, or its error.
+func ReadMetadataConfirmation(resp *DocumentResponse) (c MetadataConfirmation, err error) {
+	if code := errcode.Code(resp.ErrorCode); code != errcode.None {
+		if resp.ErrorMessage == nil {
+			return c, code.Err()
+		}
+		return c, errcode.New(code, "%s", *resp.ErrorMessage)
+	}
+	if err := json.Unmarshal(resp.Document, &c); err != nil {
+		return c, fmt.Errorf("invalid ConfirmMetadata response: %w", err)
+	}
+	return c, nil
+}

@@ -1,0 +1,88 @@
+package quorum
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+const (
+	// clockReportTimeout is how long the clock in a node's Fetch counts. A running node fetches at least once per maxFetchWait.
+	clockReportTimeout = 2 * maxFetchWait
+	// maxClockReports limits the number of nodes whose clocks are remembered. Two suffice.
+	maxClockReports = 1000
+)
+
+// clockReports holds the wall clocks of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
+type clockReports struct {
+	mu     sync.Mutex
+	byNode map[kafka.NodeID]clockReport
+}
+
+type clockReport struct {
+	received time.Time
+	// nowMs is valid if hasClock is true. Apache Kafka and earlier releases report no clock.
+	nowMs    int64
+	hasClock bool
+}
+
+// record remembers the clock in a Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
+func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now time.Time) {
+	report := clockReport{received: now}
+	report.nowMs, report.hasClock = protocol.WallClock(req)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byNode == nil {
+		r.byNode = map[kafka.NodeID]clockReport{}
+	}
+	if _, known := r.byNode[node]; node >= 0 && (known || len(r.byNode) < maxClockReports) {
+		r.byNode[node] = report
+	}
+}
+
+// read returns the current times of the other nodes, and whether any node has fetched recently.
+func (r *clockReports) read(now time.Time) (clocks []protocol.NodeClock, fetched bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.byNode, func(_ kafka.NodeID, c clockReport) bool { return now.Sub(c.received) > clockReportTimeout })
+	for node, c := range r.byNode {
+		if c.hasClock {
+			clocks = append(clocks, protocol.NodeClock{Node: node, NowMs: c.nowMs + now.Sub(c.received).Milliseconds()})
+		}
+	}
+	return clocks, len(r.byNode) > 0
+}
+
+// confirmMetadata handles ConfirmMetadata. It reads the clocks before the decision, because records that expire during a pause are not covered by it.
+func (c *Controller) confirmMetadata(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
+	var q protocol.ConfirmationQuery
+	if err := json.Unmarshal(r.Body.(*protocol.DocumentRequest).Document, &q); err != nil {
+		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid ConfirmMetadata document: %v", err))
+	}
+	self, now, state := c.cfg.Core.Self, time.Now(), c.State()
+	clocks, fetched := c.clocks.read(now)
+	if q.Node == self && !fetched && state.Active && state.Voters != nil && len(state.Voters.Voters) > 1 {
+		return protocol.Failure(r, errcode.New(errcode.RequestTimedOut, "no other node has reported its clock to controller %d yet", self))
+	}
+	clocks = slices.DeleteFunc(clocks, func(c protocol.NodeClock) bool { return c.Node == q.Node || c.Node == self })
+	if q.Node != self {
+		clocks = append(clocks, protocol.NodeClock{Node: self, NowMs: now.UnixMilli()})
+	}
+	slices.SortFunc(clocks, func(a, b protocol.NodeClock) int { return cmp.Compare(b.NowMs, a.NowMs) })
+	resp := c.submit(ctx, from, r, 0).(*protocol.DocumentResponse)
+	if confirmation, err := protocol.ReadMetadataConfirmation(resp); err == nil {
+		confirmation.Clocks = clocks[:min(len(clocks), 2)]
+		resp.Document = confirmation.Document()
+	}
+	return resp
+}
