@@ -199,6 +199,7 @@ func (b *Broker) openDirs(owner *logOwner) error {
 		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
 		ConfigCurrent:   func() bool { return !owner.replicas.ConfirmedAt().IsZero() },
+		Confirm:         b.confirmMetadata,
 		RecoveryThreads: first.RecoveryThreads, ProducerExpirationMs: first.ProducerExpirationMs, Times: times, Cleaner: first.Cleaner,
 		RetainedFreePercent: node.Broker.RestoreFreePercent,
 		Clock:               clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),

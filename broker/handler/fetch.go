@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -30,9 +31,10 @@ import (
 //   - v16 reports the current leader and its endpoint (KIP-951).
 func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.FetchRequest)
-	c.ReleaseFrame() // the decoded Fetch does not reference the frame, and it may wait a long time
-	replicates := follower(req) >= 0 && c.mayReplicate()
+	replicates := (follower(req) >= 0 || isRepairCopy(req)) && c.mayReplicate()
 	plan, code := h.sessions.begin(req, replicates, h.steady.Ms(h.cfg.Clock.Now()))
+	offer, parks := protocol.OfferedParking(req)
+	c.ReleaseFrame() // Only the values of tagged fields reference the frame, and the request may wait a long time.
 	if code != errcode.None {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
 		res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
@@ -41,6 +43,9 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 	f := fetchOp{
 		call: c, req: req, replicates: replicates, plan: plan, res: req.ResponseKind().(*kmsg.FetchResponse),
 		fetchLists: fetchListPool.Get().(*fetchLists),
+	}
+	if parks && replicates {
+		f.offer = &offer
 	}
 	f.read(ctx)
 	if f.throttled() {
@@ -62,12 +67,18 @@ func follower(req *kmsg.FetchRequest) int32 {
 	return req.ReplicaID
 }
 
+// isRepairCopy reports whether a request comes from a broker that copies one partition with the view of a consumer.
+func isRepairCopy(req *kmsg.FetchRequest) bool {
+	return len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && replica.NoteIn(&req.Topics[0].Partitions[0].UnknownTags) != nil
+}
+
 // fetchOp is the state of one Fetch in progress.
 type fetchOp struct {
 	*call
 	req        *kmsg.FetchRequest
-	replicates bool // the sender is an authorized follower
+	replicates bool // the sender is an authorized follower or repair copy
 	plan       fetchContext
+	offer      *protocol.ParkingOffer // nil unless a follower lets the request be parked
 	res        *kmsg.FetchResponse
 	*fetchLists
 	rejected []rejection
@@ -200,10 +211,10 @@ func (f *fetchOp) buildResponse() {
 			s.markIdle(f.of[i], kafka.BrokerID(follower(f.req)), &f.results[i])
 			continue
 		}
-		f.put(f.of[i], f.partition(&f.in[i], &f.results[i]), &f.results[i].Records)
+		f.put(f.of[i], f.partition(&f.in[i], &f.results[i]), &f.results[i].Records, f.results[i].Note)
 	}
 	for _, r := range f.rejected {
-		f.put(r.of, emptyPartition(r.of.key.partition, r.code), nil)
+		f.put(r.of, emptyPartition(r.of.key.partition, r.code), nil, nil)
 	}
 }
 
@@ -225,13 +236,16 @@ func (f *fetchOp) count(in *replica.FetchPartition, r *replica.FetchResult) {
 }
 
 // put adds a partition to the response, unless the fetch is incremental and the partition is unchanged.
-func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, records *storage.Slice) {
+func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, records *storage.Slice, note *deletion.Note) {
 	bytes := 0
 	if records != nil {
 		bytes = records.Len()
 	}
-	if s := f.plan.session; s != nil && !s.recordResponse(of, &p, bytes) && f.plan.incremental {
+	if s := f.plan.session; s != nil && !s.recordResponse(of, &p, bytes, note) && f.plan.incremental {
 		return
+	}
+	if note != nil {
+		replica.SetNote(&p.UnknownTags, *note)
 	}
 	var source protocol.Source
 	if bytes > 0 {

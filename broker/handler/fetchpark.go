@@ -22,12 +22,11 @@ func (f *fetchOp) allowParking() {
 // park holds a fetch with a parking offer while all partitions of its session are idle, and reports whether it did. Otherwise it prepares o for an
 // ordinary wait, which the follower can interrupt too.
 func (f *fetchOp) park(ctx context.Context, o *replica.FetchOptions) bool {
-	offer, ok := protocol.OfferedParking(f.req)
-	if !ok || !f.replicates {
+	if f.offer == nil {
 		return false
 	}
 	o.Interrupted = f.Interrupted()
-	if !f.plan.incremental || offer.MaxWait <= o.MaxWait || len(f.rejected) > 0 {
+	if !f.plan.incremental || f.offer.MaxWait <= o.MaxWait || len(f.rejected) > 0 {
 		return false
 	}
 	peek := *o
@@ -35,7 +34,7 @@ func (f *fetchOp) park(ctx context.Context, o *replica.FetchOptions) bool {
 	f.results = f.cfg.Replicas.Fetch(ctx, peek, f.in, f.results)
 	f.retireIdle(o.Replica)
 	o.Idle = f.plan.idleSet
-	return len(f.in) == 0 && o.Idle != nil && f.cfg.Replicas.Park(ctx, o, offer)
+	return len(f.in) == 0 && o.Idle != nil && f.cfg.Replicas.Park(ctx, o, *f.offer)
 }
 
 // retireIdle removes the partitions whose results show that they are idle from the read list, and discards all results.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -43,6 +44,7 @@ type cachedPartition struct {
 	want replica.FetchPartition // has no topic name if key uses the topic ID
 
 	highWatermark, logStart kafka.Offset
+	note                    *deletion.Note   // nil if none was sent, or if the follower has sent a note since
 	prev, next              *cachedPartition // links in the session's active ring or idle ring
 	idle                    bool
 }
@@ -103,7 +105,7 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 		if req.SessionID != 0 {
 			s.remove(req.SessionID)
 		}
-		ctx := fetchContext{parts: requestedPartitions(req)}
+		ctx := fetchContext{parts: requestedPartitions(req, privileged)}
 		if req.SessionEpoch == initialEpoch && req.Version >= 7 {
 			ctx.session = s.create(ctx.parts, privileged, byID, nowMs)
 		}
@@ -121,7 +123,7 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 	case found.byID != byID:
 		return fetchContext{}, errcode.FetchSessionTopicIDError
 	}
-	found.update(req)
+	found.update(req, privileged)
 	return s.proceed(found, nowMs), errcode.None
 }
 
@@ -150,13 +152,13 @@ func nextEpoch(epoch int32) int32 {
 }
 
 // requestedPartitions returns the partitions of a request without duplicates. The last entry for a partition wins.
-func requestedPartitions(req *kmsg.FetchRequest) []*cachedPartition {
+func requestedPartitions(req *kmsg.FetchRequest, privileged bool) []*cachedPartition {
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
 	}
 	list, seen := make([]*cachedPartition, 0, n), make(map[partitionKey]*cachedPartition, n)
-	eachRequested(req, func(key partitionKey, want replica.FetchPartition) {
+	eachRequested(req, privileged, func(key partitionKey, want replica.FetchPartition) {
 		if f := seen[key]; f != nil {
 			f.want = want
 			return
@@ -168,7 +170,8 @@ func requestedPartitions(req *kmsg.FetchRequest) []*cachedPartition {
 	return list
 }
 
-func eachRequested(req *kmsg.FetchRequest, take func(partitionKey, replica.FetchPartition)) {
+// eachRequested calls take for each partition of a request. It ignores the notes of a sender that is not privileged.
+func eachRequested(req *kmsg.FetchRequest, privileged bool, take func(partitionKey, replica.FetchPartition)) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -187,16 +190,21 @@ func eachRequested(req *kmsg.FetchRequest, take func(partitionKey, replica.Fetch
 			if req.Version >= 12 {
 				w.LastEpoch = kafka.LeaderEpoch(p.LastFetchedEpoch)
 			}
+			if privileged {
+				w.Note = replica.NoteIn(&p.UnknownTags)
+			}
 			take(partitionKey{t.Topic, t.TopicID, w.Partition}, w)
 		}
 	}
 }
 
 // update adds or updates the partitions in the request and removes its forgotten partitions. The caller must hold s.mu.
-func (s *session) update(req *kmsg.FetchRequest) {
-	eachRequested(req, func(key partitionKey, want replica.FetchPartition) {
+func (s *session) update(req *kmsg.FetchRequest, privileged bool) {
+	eachRequested(req, privileged, func(key partitionKey, want replica.FetchPartition) {
 		if f := s.parts[key]; f != nil {
-			f.want = want
+			if f.want = want; want.Note != nil {
+				f.note = nil // The follower waits for the reply to its note.
+			}
 			s.activate(f)
 			return
 		}
@@ -243,10 +251,10 @@ func (s *session) active() (list []*cachedPartition) {
 
 // recordResponse stores the offsets that are sent for a partition and reports whether an incremental response must include it. A partition that
 // returned records moves to the end of the read order, so that no partition starves (CachedPartition.maybeUpdateResponseData).
-func (s *session) recordResponse(f *cachedPartition, p *kmsg.FetchResponseTopicPartition, bytes int) bool {
+func (s *session) recordResponse(f *cachedPartition, p *kmsg.FetchResponseTopicPartition, bytes int, note *deletion.Note) bool {
 	mark, start := kafka.Offset(p.HighWatermark), kafka.Offset(p.LogStartOffset)
-	changed := bytes > 0 || mark != f.highWatermark || start != f.logStart || p.PreferredReadReplica >= 0
-	f.highWatermark, f.logStart = mark, start
+	changed := bytes > 0 || mark != f.highWatermark || start != f.logStart || p.PreferredReadReplica >= 0 || !sameNote(note, f.note)
+	f.highWatermark, f.logStart, f.note = mark, start, note
 	if p.ErrorCode != 0 || p.DivergingEpoch.Epoch >= 0 {
 		f.highWatermark, changed = kafka.NoOffset, true // report the partition again once the condition clears
 	}
@@ -260,8 +268,10 @@ func (s *session) recordResponse(f *cachedPartition, p *kmsg.FetchResponseTopicP
 // upToDate reports whether the client already has all information in r.
 func (s *session) upToDate(f *cachedPartition, r *replica.FetchResult) bool {
 	return r.Err == nil && r.Records.Len() == 0 && r.Diverging.Epoch == kafka.NoEpoch && r.Preferred == kafka.NoLeader &&
-		r.HighWatermark == f.highWatermark && r.LogStart == f.logStart
+		r.HighWatermark == f.highWatermark && r.LogStart == f.logStart && sameNote(r.Note, f.note)
 }
+
+func sameNote(a, b *deletion.Note) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // create creates a session. It returns nil if the cache is full.
 func (s *sessions) create(parts []*cachedPartition, privileged, byID bool, nowMs int64) *session {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -70,6 +71,8 @@ type FetchPartition struct {
 	// LeaderEpoch is the current leader epoch as known to the reader, and LastEpoch is the epoch of the reader's last record. Each is kafka.NoEpoch if
 	// the request omits it.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
+	// Note is the note of a follower or a repair copy, or nil. The caller must have authorized the reader as a replica.
+	Note *deletion.Note
 }
 
 // FetchResult is the result of reading one partition. The caller must release Records.
@@ -90,6 +93,8 @@ type FetchResult struct {
 	Leader CurrentLeader
 	// Remote is true if the offset is only in remote storage. Records is empty while the download is in progress.
 	Remote bool
+	// Note is the leader's note for a follower or a repair copy, or nil. It is also set with OFFSET_OUT_OF_RANGE.
+	Note *deletion.Note
 
 	partition *Partition
 	changes   uint64
@@ -228,6 +233,7 @@ func (ps *Partitions) readPartition(o *FetchOptions, in *FetchPartition, maxByte
 	if err != nil {
 		r.Records.Release()
 		failed := failedFetch(ps.failed(p, err))
+		failed.Note = r.Note
 		if r.Remote && !o.isFollower() {
 			failed.Remote, failed.partition, failed.changes = true, p, r.changes
 		}
@@ -253,6 +259,14 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 	// Holding role prevents a truncation between the epoch check and the read.
 	p.role.RLock()
 	defer p.role.RUnlock()
+	if l := p.Log(); l != nil && (o.isFollower() || in.Note != nil) {
+		return p.readForReplica(l, o, in, maxBytes, minOne)
+	}
+	return p.readLog(o, in, maxBytes, minOne)
+}
+
+// readLog implements read. The caller must hold role.
+func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, minOne bool) (FetchResult, error) {
 	r, upTo, err := p.open(o, in)
 	if err != nil || r.Preferred != kafka.NoLeader {
 		return r, err

@@ -110,6 +110,15 @@ func (fs *fetchers) assign(p *Partition, state *image.Partition) {
 	}
 }
 
+// wake makes the fetcher of a partition check its position, because its log has been replaced.
+func (fs *fetchers) wake(p *Partition) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if f := fs.byPartition[p]; f != nil {
+		f.post(p, fetchSoon)
+	}
+}
+
 // remove stops fetching a partition.
 func (fs *fetchers) remove(p *Partition) {
 	fs.mu.Lock()

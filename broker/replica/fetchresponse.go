@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -16,12 +17,18 @@ import (
 // minFetchVersion is the first Fetch version that identifies topics by ID. Every release that can share a cluster with this one supports it.
 const minFetchVersion = 13
 
+// outOfRange is a partition whose fetch has failed with OFFSET_OUT_OF_RANGE, with the leader's note from that response.
+type outOfRange struct {
+	state *fetchState
+	note  *deletion.Note
+}
+
 // processResponse passes each partition of a response to its replica. An error applies to the whole connection.
 func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchResponse) error {
 	if response.Version < minFetchVersion {
 		return fmt.Errorf("the leader supports Fetch only up to version %d, but version %d is required", response.Version, minFetchVersion)
 	}
-	var outside []*fetchState
+	var outside []outOfRange
 	var unflushed []*Partition
 	records := false
 	for i := range response.Topics {
@@ -33,7 +40,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			switch {
 			case l == nil || !l.inSession: // not requested, or removed from the session since
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
-				outside = append(outside, l)
+				outside = append(outside, outOfRange{l, NoteIn(&p.UnknownTags)})
 			default:
 				f.processPartition(ctx, l, p)
 				if l.partition.Log().FlushDue() {
@@ -48,8 +55,8 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 	if len(unflushed) > 0 {
 		flushAll(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
 	}
-	for _, l := range outside { // handled last, because another request reuses the response buffer
-		if err := f.handleOutOfRange(ctx, l); err != nil {
+	for _, o := range outside { // handled last, because another request reuses the response buffer
+		if err := f.handleOutOfRange(ctx, o.state, o.note); err != nil {
 			return err
 		}
 	}
@@ -92,6 +99,7 @@ func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
 	return core.FetchResponse{
 		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
 		Diverging: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.DivergingEpoch.Epoch), Offset: kafka.Offset(p.DivergingEpoch.EndOffset)},
+		Note:      NoteIn(&p.UnknownTags),
 	}
 }
 
@@ -120,12 +128,12 @@ func (f *fetcher) applyToReplica(l *fetchState, a core.FetchResponse, records []
 }
 
 // handleOutOfRange handles OFFSET_OUT_OF_RANGE for a replica whose log end offset is outside the leader's log.
-func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState) error {
+func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState, note *deletion.Note) error {
 	a, err := f.leaderOffsets(ctx, l)
 	if err != nil {
 		return err
 	}
-	if !a.OutOfRange || !f.applyToReplica(l, a, nil) {
+	if a.Note = note; !a.OutOfRange || !f.applyToReplica(l, a, nil) {
 		f.backOff(l)
 	}
 	return nil

@@ -155,7 +155,10 @@ func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 	if q.full {
 		p.PartitionMaxBytes = 0
 	}
-	p.FetchOffset, p.LogStartOffset = int64(q.Offset), int64(q.logStart)
+	p.FetchOffset, p.LogStartOffset = int64(q.Offset), int64(q.LogStart)
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(q.LeaderEpoch), int32(q.LastEpoch)
+	if q.Noted {
+		SetNote(&p.UnknownTags, q.Note)
+	}
 	req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
 }

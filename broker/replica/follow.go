@@ -13,7 +13,6 @@ import (
 // fetchPosition is what a fetcher requests for one partition.
 type fetchPosition struct {
 	core.FetchRequest
-	logStart kafka.Offset
 	full     bool  // the disk has no space for records
 	maxBytes int32 // set by the fetcher
 }
@@ -22,8 +21,8 @@ type fetchPosition struct {
 func (p *Partition) position() core.Position { return positionOf(p.Log()) }
 
 func positionOf(l *storage.Log) core.Position {
-	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), LogStart: l.LogStart()}
-	at.Tiered = l.Config().Tiered
+	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), Note: l.DeletionNote()}
+	at.LogStart, at.Tiered, at.Empty = at.Note.Start, l.Config().Tiered, l.LocalStart() == l.LogEnd()
 	return at
 }
 
@@ -36,7 +35,7 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 		return fetchPosition{}, false
 	}
 	ask, ok := p.follower.NextFetch(p.position())
-	return fetchPosition{FetchRequest: ask, logStart: p.Log().LogStart(), full: !p.Log().HasSpaceFor(storage.Followers, 0)}, ok
+	return fetchPosition{FetchRequest: ask, full: !p.Log().HasSpaceFor(storage.Followers, 0)}, ok
 }
 
 // applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in
@@ -95,45 +94,45 @@ func epochEndsOf(l *storage.Log) core.EpochEnd {
 func (p *Partition) do(d core.LogChange, records []byte) error {
 	l := p.Log()
 	before := l.LogEnd()
-	if err := changeLog(l, d, records, p.owner.clock.Now().UnixMilli()); err != nil {
-		return err
+	err := applyChange(l, d, records, p.owner.clock.Now().UnixMilli(), func() {
+		if d.Restart || d.Truncate {
+			p.owner.moves.markTruncated(p)
+			p.owner.logger.Info("follower truncated its log to match the leader", "partition", p.name, "from", before, "to", l.LogEnd())
+		}
+		p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)
+	})
+	if d.Rebuild {
+		p.owner.logger.Warn("follower may have missed tombstones or transaction markers, rebuilding it", "partition", p.name, "log_end", before,
+			"purged_to", d.Note.Purge.End)
+		p.owner.dirs.MarkRepairNeeded()
 	}
-	if d.Restart || d.Truncate {
-		p.owner.moves.markTruncated(p)
-		p.owner.logger.Info("follower truncated its log to match the leader", "partition", p.name, "from", before, "to", l.LogEnd())
-	}
-	p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)
-	if d.LogStart > l.LogStart() && d.LogStart <= l.HighWatermark() {
-		_, err := l.DeleteRecordsTo(d.LogStart)
-		return err
-	}
-	return nil
-}
-
-// changeLog truncates the log or appends to it, as d specifies.
-func changeLog(l *storage.Log, d core.LogChange, records []byte, nowMs int64) error {
-	switch {
-	case d.Restart:
-		return l.TruncateFullyAndStartAt(d.To)
-	case d.Truncate:
-		return l.TruncateTo(d.To)
-	case d.Append:
-		return appendTo(l, appendablePrefix(records, d.UpToEpoch), nowMs)
-	default:
-		return nil
-	}
+	return err
 }
 
 // appendTo appends batches fetched from a leader. The first batch may start before the start of an empty log, if the leader's log start offset is
-// inside that batch. The log is then restarted at the batch's base offset, and the leader's log start offset is applied afterward
+// inside that batch. The log is then restarted at the batch's base offset, and its deletions are applied again afterward
 // (Partition.doAppendRecordsToFollowerOrFutureReplica in Apache Kafka).
 func appendTo(l *storage.Log, records []byte, nowMs int64) error {
-	if v, _, err := batch.Next(records); err == nil && v.BaseOffset() < l.LogEnd() && v.EndOffset() > l.LogEnd() &&
-		l.LogStart() == l.LogEnd() {
-		if err := l.TruncateFullyAndStartAt(v.BaseOffset()); err != nil {
-			return err
-		}
+	v, _, err := batch.Next(records)
+	if err != nil || v.BaseOffset() >= l.LogEnd() || v.EndOffset() <= l.LogEnd() || l.LogStart() != l.LogEnd() {
+		return appendBatches(l, records, nowMs)
 	}
+	own := l.DeletionNote()
+	err = l.TruncateFullyAndStartAt(v.BaseOffset())
+	if err == nil {
+		err = l.InheritPurge(own.Purge)
+	}
+	if err == nil {
+		err = appendBatches(l, records, nowMs)
+	}
+	if err == nil {
+		l.SetHighWatermark(own.Start)
+		_, err = l.LearnDeletions(own, false)
+	}
+	return err
+}
+
+func appendBatches(l *storage.Log, records []byte, nowMs int64) error {
 	for len(records) > 0 {
 		n := fittingPrefix(records, int(l.Config().SegmentBytes))
 		if _, err := l.AppendFollower(records[:n], nowMs); err != nil {

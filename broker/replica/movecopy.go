@@ -37,7 +37,6 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	if err := p.align(m, l, future); err != nil {
 		return 0, err
 	}
-	start := l.LogStart()
 	if future.LogEnd() < l.LocalStart() { // retention has overtaken the copy
 		if err := future.RestartAtStartOf(l); err != nil {
 			return 0, err
@@ -54,10 +53,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 		return 0, err
 	}
 	future.SetHighWatermark(l.HighWatermark())
-	if start > future.LogStart() && start <= future.HighWatermark() {
-		_, err = future.DeleteRecordsTo(start)
-	}
-	return len(records), err
+	return len(records), future.CopyDeletions(l)
 }
 
 // readChunk reads complete batches starting at from, whether or not they are committed.

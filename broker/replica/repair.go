@@ -64,7 +64,7 @@ func (r *repairs) repairAll(ctx context.Context) {
 	}
 	for _, p := range hosted {
 		if ctx.Err() == nil {
-			r.ps.restoreDirAssignment(p)
+			r.ps.restoreDirAssignment(p, r.backoffs[p] != nil && r.backoffs[p].backoffMs > 0)
 			r.maybeRepair(ctx, p)
 		}
 	}
@@ -75,10 +75,11 @@ func (r *repairs) repairAll(ctx context.Context) {
 func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	a := r.ps.repairState(p)
 	remedy := a.Method()
-	if remedy == core.NoRepair {
-		if a.CopyExists && a.Leader == a.Self && !a.Closed {
-			r.ps.dropCopy(p) // the log is not compacted while a copy exists
-		}
+	if a.CopyExists && a.Leader == a.Self && !a.Closed {
+		r.ps.dropCopy(p) // the log is not compacted while a copy exists
+	}
+	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
+	if remedy == core.NoRepair && !resigns {
 		return
 	}
 	rest := r.backoffs[p]
@@ -91,10 +92,19 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	}
 	subject := "a replica" // Only its copy shows that it needed a repair.
 	var err error
-	if a.OnlyLacksPrefix() {
+	switch {
+	case resigns:
+		if subject, err = "a leader that lacks its earliest records", p.resignForPrefix(ctx); err == nil {
+			return
+		}
+	case a.Stale:
+		subject = "a replica that may have missed tombstones"
+	case a.OnlyLacksPrefix():
 		subject, err = "a replica that lacks its earliest records", p.checkLeaderHasPrefix(ctx, a.Leader)
-	} else if a.Corrupt || a.Closed {
+	case a.Corrupt || a.Closed:
 		subject = "a corrupt replica"
+	case a.MissesPrefix:
+		subject = "a replica that lacks its earliest records"
 	}
 	if err == nil {
 		if !rest.started {
@@ -128,11 +138,14 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Repairing(p.name)
 	l := p.Log()
 	lacksPrefix := l != nil && l.LacksPrefix()
-	if _, future := ps.dirs.FutureIn(p.name); !begun && (corruption == nil && !lacksPrefix || future) || p.cold.Load() != nil || state == nil ||
+	missesPrefix, stale := p.missesPrefix(), p.stale()
+	defective := corruption != nil || lacksPrefix || missesPrefix || stale
+	if _, future := ps.dirs.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || state == nil ||
 		!hosts(state, ps.self) {
 		return none
 	}
 	a := core.RepairState{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, CopyExists: begun, LacksPrefix: lacksPrefix}
+	a.MissesPrefix, a.Stale = missesPrefix, stale
 	switch {
 	case l == nil && corruption == nil, l != nil && p.fault() != nil:
 		return none // the log is being opened, or its directory has failed

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
@@ -62,7 +63,7 @@ func (ps *Partitions) copyOf(ctx context.Context, p *Partition, leader kafka.Bro
 		ps.dropCopy(p)
 	}
 	var leaderBytes int64
-	if l := p.Log(); l != nil && l.LacksPrefix() { // The copy is then larger than the local log.
+	if l := p.Log(); l != nil && (l.LacksPrefix() || p.missesPrefix() || p.stale()) { // The copy may be much larger than the local log.
 		var err error
 		if leaderBytes, err = p.leaderLogSize(ctx, leader); err != nil {
 			return nil, fmt.Errorf("request the log size from leader %d: %w", leader, err)
@@ -113,6 +114,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	if !ok {
 		return 0, errLeaderChanged
 	}
+	requested.Note, requested.Noted = c.log.DeletionNote(), true // A note identifies the copy as a replica, although it may fetch as a consumer.
 	req, err := c.request(requested)
 	if err != nil {
 		return 0, err
@@ -137,6 +139,12 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	}
 	if err := c.do(d, records); err != nil {
 		return 0, err
+	}
+	if d.Rebuild {
+		c.ps.logger.Info("leader has purged tombstones that the repair copy lacks, restarting the copy", "partition", c.p.name)
+		c.committed = false
+		c.follower.Rebuilt()
+		return 0, c.log.TruncateFullyAndStartAt(0)
 	}
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
 		c.committed = false // the copy was truncated, and may need to be truncated further
@@ -180,6 +188,9 @@ func (p *Partition) fetchRequest(requested core.FetchRequest, replicaLog *storag
 	if replicaLog != nil {
 		q.LogStartOffset = int64(replicaLog.LogStart())
 	}
+	if requested.Noted {
+		SetNote(&q.UnknownTags, requested.Note)
+	}
 	t.Partitions = append(t.Partitions, q)
 	req.Topics = append(req.Topics, t)
 	return req, nil
@@ -207,10 +218,12 @@ func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchRe
 	case errcode.None:
 		return toCoreResponse(p), p.RecordBatches, nil
 	case errcode.OffsetOutOfRange:
+		note := NoteIn(&p.UnknownTags) // The next request reuses the response buffer.
 		a, err := c.ps.leaderOffsets(c.p.name, c.follower.Epoch(), func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
 		if err == nil && !a.OutOfRange {
 			err = fmt.Errorf("leader %d did not report its log start offset", c.source)
 		}
+		a.Note = note
 		return a, nil, err
 	case errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.NotLeaderOrFollower:
 		return core.FetchResponse{}, nil, errLeaderChanged
@@ -221,18 +234,10 @@ func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchRe
 
 // do applies the core's decision to the copy.
 func (c *repairCopy) do(d core.LogChange, records []byte) error {
-	if err := c.ps.truncationGuard.preserve(c.log, d.To, d.Discards); err != nil {
+	if err := c.ps.truncationGuard.preserve(c.log, d.DiscardsFrom, d.Discards); err != nil {
 		return err
 	}
-	if err := changeLog(c.log, d, records, c.ps.clock.Now().UnixMilli()); err != nil {
-		return err
-	}
-	c.log.SetHighWatermark(d.HighWatermark)
-	if d.LogStart > c.log.LogStart() && d.LogStart <= c.log.HighWatermark() {
-		_, err := c.log.DeleteRecordsTo(d.LogStart)
-		return err
-	}
-	return nil
+	return applyChange(c.log, d, records, c.ps.clock.Now().UnixMilli(), func() { c.log.SetHighWatermark(d.HighWatermark) })
 }
 
 // updateTarget determines the offset that the copy must reach, if it is fetched in place of a log that cannot be opened.
@@ -269,6 +274,9 @@ func (c *repairCopy) swap() (bool, error) {
 		return c.swapUnopenable()
 	}
 	p, dirs := c.p, c.ps.dirs
+	if err := c.reconcileStarts(p.Log()); err != nil {
+		return false, err
+	}
 	p.role.Lock()
 	defer p.role.Unlock()
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != c.follower.Epoch() || p.fault() != nil || !dirs.Repairing(p.name) {
@@ -281,9 +289,25 @@ func (c *repairCopy) swap() (bool, error) {
 	if l != nil {
 		p.mu.Lock()
 		p.switchLog(l)
+		if p.follower != nil {
+			p.follower.Rebuilt()
+		}
 		p.mu.Unlock()
+		c.ps.fetchers.wake(p)
 	}
 	return err == nil, err
+}
+
+// reconcileStarts makes sure that the swap neither brings back records that l has rightly deleted, nor drops records that only the leader wrongly lacks.
+func (c *repairCopy) reconcileStarts(l *storage.Log) error {
+	_, err := c.log.LearnDeletions(l.DeletionNote(), false)
+	if err == nil {
+		_, err = l.LearnDeletions(deletion.Note{State: c.log.DeletionNote().State}, false)
+	}
+	if err != nil || l.LocalStart() >= min(c.log.LogStart(), l.HighWatermark()) {
+		return err
+	}
+	return c.ps.truncationGuard.preserve(l, l.LocalStart(), core.Committed)
 }
 
 // swapUnopenable implements swap for a partition whose log could not be opened.
@@ -315,8 +339,9 @@ const maxTail = 8 * moveChunk
 
 // addTail appends the records that l has beyond the end of the copy, and reports whether the copy then reaches the end of l.
 func (c *repairCopy) addTail(l *storage.Log) (bool, error) {
-	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside.
-	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && end <= c.log.LogEnd() &&
+	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside. The leader has already confirmed that a stale
+	// log has not diverged, and compaction may have removed every record of its last epoch from the copy.
+	if end := l.LogEnd(); !c.p.stale() && end > max(l.LogStart(), c.log.LogStart()) && end <= c.log.LogEnd() &&
 		!core.TailFits(core.Position{LastEpoch: c.log.EpochAt(end - 1)}, l.EpochAt(end-1)) {
 		return false, nil
 	}

@@ -43,12 +43,13 @@ func (ps *Partitions) watchLag(ctx context.Context) {
 	}
 }
 
-// tick sends the current time to every leader core.
+// tick sends the current time to every leader core, and lets each leader settle its log start offset.
 func (ps *Partitions) tick() {
 	now := ps.nowMs()
 	for _, p := range ps.Hosted() {
 		p.mu.Lock()
 		p.step(core.Tick{NowMs: now})
 		p.mu.Unlock()
+		p.settleStart()
 	}
 }

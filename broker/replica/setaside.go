@@ -88,7 +88,7 @@ func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) err
 // preserveFollower is preserve for a follower's own log. A failure is reported until an attempt succeeds or the leader epoch changes.
 func (g *TruncationGuard) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
 	l := p.Log()
-	err := g.preserve(l, d.To, d.Discards)
+	err := g.preserve(l, d.DiscardsFrom, d.Discards)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err == nil || l.Err() != nil { // An offline log is reported as such.

@@ -66,14 +66,16 @@ func (ps *Partitions) resignLeadership(ctx context.Context, p *Partition, im *im
 	return fmt.Errorf("no other broker became the leader of %s within %v", p.name, yieldTimeout)
 }
 
-// restoreDirAssignment reports the real directory of a replica that was given up, once the replica is repaired or the partition has no leader.
-func (ps *Partitions) restoreDirAssignment(p *Partition) {
+// restoreDirAssignment reports the real directory of a replica that was given up, once the replica is repaired or the partition has no leader. A
+// replica that only misses its prefix is also restored if its repair has failed, because it can serve all later records.
+func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.refused() {
 		return
 	}
 	dir, ok := ps.dirs.DirectoryOf(p.name)
-	if ok && (state.Leader == kafka.NoLeader || ps.dirs.CorruptionIn(p.name) == nil && !ps.dirs.Repairing(p.name)) {
+	repaired := !ps.dirs.Repairing(p.name) && !p.missesPrefix()
+	if ok && (state.Leader == kafka.NoLeader || ps.dirs.CorruptionIn(p.name) == nil && (repaired || repairFailed && p.missesPrefix())) {
 		ps.dirAssignments.assign(p, dir)
 	}
 }

@@ -306,6 +306,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 	if err != nil {
 		return nil, err
 	}
+	f.PurgeLimit, f.PurgedEnd = l.purgeLimit(), 0
 	f.Transactions.Ended = func(a AbortedTransaction) error { return cleaned.aborted.Add(a) }
 	for i, s := range group {
 		if err = c.cleanSegment(ctx, f, s, c.upper(group, i), cleaned); err != nil {
@@ -319,7 +320,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 		return nil, errors.Join(err, cleaned.remove())
 	}
 	cleaned.modified, cleaned.createdMs = group[len(group)-1].modified, group[len(group)-1].createdMs
-	return c.swap(cleaned, group)
+	return c.swap(cleaned, group, f.PurgedEnd)
 }
 
 // upper returns the exclusive end offset of the i-th segment of a group.
@@ -389,12 +390,18 @@ func (c *cleaning) finish(s *segment) error {
 // swap replaces a group of segments with the compacted segment (UnifiedLog.replaceSegments) and returns the .deleted files. It first renames the new
 // files to .swap and makes those names durable. Only then does it rename the old files to .deleted and remove the .swap suffix. Open discards
 // .cleaned files and lets .swap files replace the segments in their offset range, so a crash leaves either all of the old data or all of the new
-// data.
-func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
+// data. purgedEnd is above every tombstone and marker that the new segment lacks, or 0 if it lacks none.
+func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offset) (paths []string, err error) {
 	l := c.l
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	if err := l.releaseWAL(); err != nil {
+		return nil, errors.Join(err, cleaned.remove())
+	}
+	if purgedEnd > 0 {
+		defer func() { err = errors.Join(err, c.completePurge()) }()
+	}
+	if err := c.beginPurge(purgedEnd); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}
 	replaced := group
@@ -427,17 +434,61 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 	}
 	next := slices.Concat(all[:at], []*segment{cleaned}, all[at+len(group):])
 	l.segments.Store(&next)
-	paths, err := markDeleted(group)
+	paths, err = markDeleted(group)
 	if err == nil {
 		err = cleaned.renameFrom(logfile.Swap, "")
 	}
 	if err == nil {
 		err = vfs.SyncDir(l.fs(), l.dir)
 	}
+	if err == nil {
+		err = l.dropSnapshotsBetween(cleaned.base, next[at+1].base)
+	}
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))
 	}
 	return paths, nil
+}
+
+// beginPurge durably records a purge before the swap can take effect. Without a purge it only stores the current state, because a log that has none is
+// taken to have purged everything that it has compacted. l.flushing must be held.
+func (c *cleaning) beginPurge(end kafka.Offset) error {
+	l := c.l
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.check() != nil || l.truncations.Load() != c.truncations {
+		return ErrRewriteAborted
+	}
+	purge := l.deletionState().Purge
+	switch {
+	case end > 0:
+		purge = purge.Begin(end)
+	case c.r.End == 0: // A shortening must work on a full disk.
+		return nil
+	case purge.ID == 0:
+		purge = purge.Complete(0, l.purgeSalt(c.nowMs))
+	}
+	err := l.setPurge(purge)
+	if vfs.SyncFailed(err) {
+		return l.fail(err)
+	}
+	return err
+}
+
+// completePurge ends the purge that beginPurge has recorded, whether or not the swap took place. l.flushing must be held.
+func (c *cleaning) completePurge() error {
+	l := c.l
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	s := l.deletionState()
+	if l.check() != nil || s.Purge.ID != 0 {
+		return nil
+	}
+	s.Purge = s.Purge.Complete(0, l.purgeSalt(c.nowMs))
+	if err := l.changeDeletions(s); err != nil {
+		return l.fail(err)
+	}
+	return nil
 }
 
 // markDeleted renames the files of segments that were removed from the log to .deleted, closes them, and returns the new paths. A reader that holds a

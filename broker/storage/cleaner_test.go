@@ -444,7 +444,8 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		}
 		names := storagetest.ListAll(t, image, "/log")
 		if slices.ContainsFunc(names, func(n string) bool {
-			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted)
+			_, isState := parseDeletionsName(n)
+			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted) && !isState
 		}) {
 			t.Fatalf("%s: temporary files remain in %v", disk.At[i], names)
 		}

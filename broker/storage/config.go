@@ -2,7 +2,9 @@ package storage
 
 import (
 	"math"
+	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/config"
 )
 
@@ -25,6 +27,8 @@ type LogConfig struct {
 
 	// Held is true while retention and compaction are suspended, because the metadata was recovered from an old copy. Explicit requests still delete.
 	Held bool
+	// Defaults holds the broker's own retention defaults, and basis holds the ones that apply to the topic.
+	Defaults, basis deletion.Defaults
 
 	Compact, Delete        bool // cleanup.policy
 	DeleteRetentionMs      int64
@@ -98,6 +102,7 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 		c.Compact = c.Compact || policy == "compact"
 		c.Delete = c.Delete || policy == "delete"
 	}
+	c.resolveDefaults(layers, topic)
 	support := config.CheckTopicSupport(topic)
 	c.resolveTiering(layers, topic, support.Tiered)
 	if c.TieringUnavailable || len(support.InvalidCleanup) > 0 {
@@ -114,6 +119,40 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 	}
 	return c
 }
+
+// resolveDefaults finds the retention configs that come from this broker alone.
+func (c *LogConfig) resolveDefaults(layers config.Layers, topic map[string]string) {
+	own := layers
+	own.Cluster = nil
+	resolve := func(name string) (v config.Value, applies bool) {
+		v, _ = own.Topic(nil, name)
+		_, source := layers.Topic(topic, name)
+		return v, source != config.FromTopic && source != config.FromCluster
+	}
+	c.basis = deletion.Defaults{Ms: deletion.Unlimited, Bytes: deletion.Unlimited}
+	ms, applies := resolve("retention.ms")
+	if c.Defaults.Ms = ms.Int; applies {
+		c.basis.Ms = ms.Int
+	}
+	bytes, applies := resolve("retention.bytes")
+	if c.Defaults.Bytes = bytes.Int; applies {
+		c.basis.Bytes = bytes.Int
+	}
+	policy, applies := resolve("cleanup.policy")
+	c.Defaults.Delete = slices.Contains(policy.List, "delete")
+	c.basis.Delete = c.Defaults.Delete && applies
+}
+
+// Retention returns the retention policy of the whole log.
+func (c LogConfig) Retention() deletion.Policy {
+	if !c.Delete || c.Held {
+		return deletion.Policy{Ms: deletion.Unlimited, Bytes: deletion.Unlimited}
+	}
+	return deletion.Policy{Ms: c.RetentionMs, Bytes: c.RetentionBytes, Basis: c.basis}
+}
+
+// Compacts reports whether the cleaner may compact the log.
+func (c LogConfig) Compacts() bool { return c.Compact && !c.Held }
 
 // FlushesByTime reports whether flush.ms is set.
 func (c LogConfig) FlushesByTime() bool { return c.FlushMs < math.MaxInt64 }

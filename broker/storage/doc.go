@@ -11,6 +11,7 @@
 //	00000000000000000042.snapshot   producer state at offset 42
 //	00000000000000000042.batches    the last five batches of those producers (kvorum only)
 //	00000000000000000007.logstart.deleted  an empty file that records the log start offset of a tiered log (kvorum only)
+//	00000000000000000007.<hex>.deletions.deleted  an empty file that records what was deleted, and why (kvorum only)
 //	00000000000000000042.rolled.deleted    an empty file that records the end of a rolled segment until it is flushed (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
@@ -35,8 +36,8 @@
 //
 //	Life cycle   Open, NewEmpty, CreateDir, ConfirmTopic, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
 //	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
-//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten, SelectedEnd, Evict, DeleteVerified
-//	Compaction   DirtyRange, Compact, InactiveSegments
+//	Retention    DeleteOldSegments, SelectExpired, Expire, ExpireProducers, FindExcess, PrepareShorten, Shorten, SelectedEnd, Evict, DeleteVerified
+//	Compaction   DirtyRange, ExpireLaggingFetches, Compact, InactiveSegments
 //	Failures     FaultOf, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
 //
 // The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file

@@ -43,6 +43,9 @@ type Options struct {
 	// ConfirmUntiered reports whether up-to-date metadata confirms that the topic is not tiered. Until then, a log that has been tiered retains its log start
 	// offset, because its config may come from an old metadata image. It may be called with the log's locks held. If it is nil, the config is trusted.
 	ConfirmUntiered func() bool
+	// Cleaned is the log's entry in cleaner-offset-checkpoint, or 0. Directory is the ID of the log directory. Both serve only to describe purges.
+	Cleaned   kafka.Offset
+	Directory kafka.DirectoryID
 	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.
 	Clean bool
 
@@ -70,10 +73,11 @@ type Options struct {
 	WantsFlush func(*Log)
 	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
 	FlushedByTime func()
-	// NeedsRepair is called the first time that corruption is found in a segment, and when LacksPrefix may have become true. It may be nil. It is called
-	// with the log's locks held and must not call the log.
-	NeedsRepair func()
-	Failed      func(*Log, error)
+	// NeedsRepair is called the first time that corruption is found in a segment, and when the log may lack its prefix. NeedsRetention is called when
+	// another replica makes a new claim, which SelectExpired picks up. Both may be nil. They are called with the log's locks held and must not call the log.
+	NeedsRepair, NeedsRetention func()
+
+	Failed func(*Log, error)
 	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when
 	// it returns, or recovery after a crash would trust data that was never fsynced. It may be nil.
 	LowerRecoveryPoint func(*Log, kafka.Offset) error
@@ -115,6 +119,8 @@ type Log struct {
 	presumedTiered atomic.Bool
 	// topicConfirmed is true once ConfirmTopic has been called.
 	topicConfirmed atomic.Bool
+
+	deletions deletions
 
 	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment

@@ -9,6 +9,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/config"
 	"kvorum/internal/kafka"
@@ -63,9 +64,25 @@ func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.Lead
 	return all
 }
 
-// removeOld removes the segments below the log start offset and deletes their files, as the background tasks of package logdirs do.
+// applyRetention runs one retention check in which a controller confirms the config, and returns the files to delete.
+func applyRetention(l *Log, nowMs int64) ([]string, error) {
+	paths, err := l.DeleteOldSegments(nowMs)
+	if err != nil {
+		return paths, err
+	}
+	x, ok, err := l.SelectExpired(nowMs)
+	if !ok {
+		return paths, err
+	}
+	expired, err := l.Expire(x, confirmedAt(nowMs))
+	return append(paths, expired...), err
+}
+
+func confirmedAt(nowMs int64) deletion.Permit { return deletion.Permit{NowMs: nowMs, Confirmed: true} }
+
+// removeOld applies retention and deletes the files, as the background tasks of package logdirs do.
 func removeOld(l *Log) error {
-	paths, err := l.DeleteOldSegments(testNow)
+	paths, err := applyRetention(l, testNow)
 	for _, path := range paths {
 		err = errors.Join(err, l.fs().Remove(path))
 	}

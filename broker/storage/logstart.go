@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -12,9 +11,8 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// The leader of a tiered partition deletes the remote segments below its log start offset, and followers adopt that offset. One replica that wrongly
-// raises it can therefore delete records for the whole cluster. A tiered log never derives the offset from its first segment. It records the offset in
-// the name of an empty file, the start file (docs/internals/formats/partition-directory.md), which also marks the log as tiered if the config is out of date.
+// A tiered log never derives its log start offset from its first segment, because that would hide its remote records. It records the offset in the name
+// of an empty file, the start file (docs/internals/formats/partition-directory.md), which also marks the log as tiered if the config is out of date.
 //
 // The start file is durable before the first segment moves past the log start offset, and before leader epochs are removed.
 
@@ -39,31 +37,29 @@ func (l *Log) looksTiered() bool { return l.savedStart() != kafka.NoOffset || l.
 // savedStart returns the offset in the name of the start file, or NoOffset if the log has none.
 func (l *Log) savedStart() kafka.Offset { return kafka.Offset(l.startFile.Load()) }
 
-// AdvanceStartDurably is like DeleteRecordsTo, but the log start offset survives a crash once it returns, even if it did not change. It does no I/O if
-// that offset is already durable.
+// AdvanceStartDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log also gets its start file, even if the log start
+// offset does not change. It does no I/O if all that is already durable.
 func (l *Log) AdvanceStartDurably(to kafka.Offset) error {
 	if l.RecoveryPoint() < to { // A log that ends before its start offset counts as lost.
 		if err := l.Flush(); err != nil {
 			return err
 		}
 	}
-	_, err := l.deleteRecords(to, true)
+	_, err := l.deleteRecords(to, l.MayBeTiered())
 	return err
 }
 
 // saveStart makes the start file durably record an offset. Only the first call needs disk space. l.appending must be held.
 func (l *Log) saveStart(start kafka.Offset) error {
-	old, path := l.savedStart(), l.at(logfile.Name(start, startSuffix))
-	if old == start {
+	var from string
+	switch old := l.savedStart(); old {
+	case start:
 		return nil
+	case kafka.NoOffset:
+	default:
+		from = logfile.Name(old, startSuffix)
 	}
-	err := errNotExist
-	if old != kafka.NoOffset {
-		err = l.fs().Rename(l.at(logfile.Name(old, startSuffix)), path)
-	}
-	if errors.Is(err, errNotExist) {
-		err = logfile.Write(l.fs(), path, nil)
-	}
+	err := l.renameOrCreate(from, logfile.Name(start, startSuffix))
 	if err == nil {
 		err = vfs.SyncDir(l.fs(), l.dir)
 	}

@@ -173,7 +173,8 @@ func TestTieredLogIsNotShortened(t *testing.T) {
 		t.Fatal("an ordinary log has no excess")
 	}
 	x.SetConfig(tieredConfig("retention.bytes", "20000"))
-	if _, ok := x.FindExcess(testNow); ok || x.PrepareShorten(excess, testNow) == nil {
+	_, err := x.PrepareShorten(excess, confirmedAt(testNow))
+	if _, ok := x.FindExcess(testNow); ok || err == nil {
 		t.Error("a tiered log can be shortened")
 	}
 	x.wantStarts(0, 0)

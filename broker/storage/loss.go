@@ -62,7 +62,7 @@ func (l *Log) verify() error {
 
 // reportLoss tells the owner about the first evidence of a loss. An empty reason does nothing.
 func (l *Log) reportLoss(reason string) {
-	if reason != "" && l.loss == nil && !planted.Is(planted.TrustLostLog) {
+	if reason != "" && l.loss == nil && l.options.Lost != nil && !planted.Is(planted.TrustLostLog) {
 		l.loss = &Loss{Reason: reason}
 		l.options.Lost(*l.loss)
 	}

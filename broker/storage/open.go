@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sort"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
@@ -22,6 +23,7 @@ func Open(o Options) (*Log, error) {
 		err = l.load()
 	}
 	if err == nil {
+		l.adoptDeletions()
 		err = l.verify()
 	}
 	if err == nil {
@@ -53,6 +55,7 @@ func newLog(o Options) *Log {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
 	l.startFile.Store(int64(kafka.NoOffset))
+	l.deletions.state.Store(new(deletion.State))
 	l.due.from.Store(noneDue)
 	l.storeConfig(o.Config)
 	l.producers = producer.New(o.LogStart, o.ProducerExpirationMs)
@@ -99,6 +102,9 @@ func (l *Log) load() error {
 	if err := l.readList(names); err != nil {
 		return err
 	}
+	if err := l.loadDeletions(names, all); err != nil {
+		return err
+	}
 	if err := l.loadStart(names, all); err != nil {
 		return err
 	}
@@ -123,7 +129,7 @@ func (l *Log) load() error {
 		l.list.lowerGap(l.options.LogStart)
 		l.list.gapUnsaved = true
 	}
-	if l.options.LogStart > end && l.options.Lost != nil {
+	if l.options.LogStart > end && (l.options.Lost != nil || l.storesStart(l.options.LogStart)) {
 		return l.restartAfterLoss(end)
 	}
 	return l.initOffsets(end)

@@ -48,8 +48,9 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 	unfinished := kafka.Offset(math.MaxInt64)
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
+		_, holdsDeletions := parseDeletionsName(name)
 		switch {
-		case name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix):
+		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix):
 			continue
 		case strings.HasSuffix(name, logfile.Temporary):
 		case ok && strings.HasSuffix(suffix, logfile.Deleted):

@@ -1,6 +1,9 @@
 package storage
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+)
 
 // RemoteSegment is a segment that holds records below a log's local start offset.
 type RemoteSegment struct {
@@ -24,13 +27,10 @@ type CleanupPreview struct {
 // log start offset and the local start offset, in order.
 func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPreview, error) {
 	c, start, hw := l.Config(), l.LogStart(), l.HighWatermark()
-	limits := retentionLimits{maxBytes: -1}
-	if c.Delete {
-		limits = retentionLimits{maxBytes: c.RetentionBytes, byTime: c.RetentionMs >= 0, oldestMs: nowMs - c.RetentionMs}
-	}
-	firstRecent := start
-	if limits.byTime {
-		found, err := l.OffsetForTimestamp(limits.oldestMs)
+	c.Held = false
+	policy, firstRecent := c.Retention(), start
+	if policy.Ms >= 0 {
+		found, err := l.OffsetForTimestamp(nowMs - policy.Ms)
 		if err != nil {
 			return CleanupPreview{}, err
 		}
@@ -53,11 +53,11 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 		p.Total.Bytes, left = p.Total.Bytes+s.Bytes, left+s.Bytes
 	}
 	end := start
-	for len(remote) > 0 && (c.DeleteOnDisable || limits.exceeded(left-remote[0].Bytes, remote[0].MaxTimestampMs)) {
+	for len(remote) > 0 && (c.DeleteOnDisable || policy.ExceededBy(left-remote[0].Bytes) || policy.TooOld(remote[0].MaxTimestampMs, nowMs)) {
 		end, left, p.Expired.Bytes, remote = remote[0].End, left-remote[0].Bytes, p.Expired.Bytes+remote[0].Bytes, remote[1:]
 	}
 	if len(remote) == 0 {
-		local, err := l.expiredEnd(all, limits)
+		local, err := l.expiredEnd(all, policy, nowMs)
 		if err != nil {
 			return CleanupPreview{}, err
 		}
@@ -75,39 +75,22 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 	return p, nil
 }
 
-// retentionLimits are retention.bytes and retention.ms at one point in time.
-type retentionLimits struct {
-	maxBytes int64 // -1: no limit
-	byTime   bool
-	oldestMs int64 // the oldest timestamp that is retained, if byTime is set
-}
-
-// exceeded reports whether a segment has expired. later is the size of the segments that follow it.
-func (r retentionLimits) exceeded(later, maxTimestampMs int64) bool {
-	return r.maxBytes >= 0 && later >= r.maxBytes || r.byTime && maxTimestampMs < r.oldestMs
-}
-
 // expiredEnd returns the end of the expired local segments, extended by the batches of the next segment that exceed the size limit. It returns NoOffset if
 // nothing has expired. l.appending must be held.
-func (l *Log) expiredEnd(all []*segment, limits retentionLimits) (kafka.Offset, error) {
-	end, left := kafka.NoOffset, sizeOf(all)
-	for i, s := range all {
-		written, err := l.lastWritten(s)
-		if err != nil {
-			return 0, err
-		}
-		if !limits.exceeded(left-s.size.Load(), written) {
-			if limits.maxBytes < 0 || left <= limits.maxBytes {
-				break
-			}
-			e, err := s.offsets.Before(left - limits.maxBytes)
-			return max(end, e.Last), err
-		}
-		if end, left = l.LogEnd(), left-s.size.Load(); i+1 < len(all) {
-			end = all[i+1].base
-		}
+func (l *Log) expiredEnd(all []*segment, policy deletion.Policy, nowMs int64) (kafka.Offset, error) {
+	n, err := policy.CountExpired(segmentAges{l, all}, len(all), nowMs)
+	if err != nil || n == len(all) {
+		return l.LogEnd(), err
 	}
-	return end, nil
+	end, left := kafka.NoOffset, sizeOf(all[n:])
+	if n > 0 {
+		end = all[n].base
+	}
+	if policy.Bytes < 0 || left <= policy.Bytes {
+		return end, nil
+	}
+	e, err := all[n].offsets.Before(left - policy.Bytes)
+	return max(end, e.Last), err
 }
 
 // bytesBefore returns the size of the local batches that end before an offset. l.appending must be held.

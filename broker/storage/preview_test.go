@@ -64,7 +64,7 @@ func TestPreviewCleanupCountsExpiredRecordsOfActiveSegment(t *testing.T) {
 
 func TestPreviewCleanupCountsRemoteSegments(t *testing.T) {
 	l := segmented(t, pebblevfs.NewMem())
-	if _, err := l.deleteFirst(2, false); err != nil {
+	if _, err := l.deleteFirst(2); err != nil {
 		t.Fatal(err)
 	}
 	segment := l.Size() / 2

@@ -3,18 +3,21 @@ package storage
 import (
 	"fmt"
 	"slices"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
 )
 
-// DeleteOldSegments removes the segments that retention no longer covers (UnifiedLog.deleteOldSegments). It always removes segments below the log start
-// offset, and applies the time and size limits if cleanup.policy includes delete. It never removes records at or above the high watermark. The log
-// start offset advances first, so that no reader is directed to a segment that is being removed. DeleteOldSegments renames the files to .deleted and returns
-// their paths. The caller deletes them later.
+// Retention takes three steps. SelectExpired finds what has expired, the owner obtains a deletion.Permit, and Expire deletes what the permit still covers.
+// DeleteOldSegments removes only what needs no permit.
 //
-// A crash may bring segments back, and the next retention check removes them again. The oldest segments are removed first, so that the log never has
-// a gap.
+// These functions rename the files to .deleted and return their paths. The caller deletes them later. A crash may bring segments back, and the next
+// retention check removes them again. The oldest segments are removed first, so that the log never has a gap.
+
+// DeleteOldSegments removes the segments below the proven log start offset.
 //
-// A tiered log applies the local limits instead, removes only segments below its copied end or its log start offset, and retains its log start offset.
-// If its topic is no longer tiered, ordinary retention resumes with the check after the one that expires the remote records.
+// A tiered log also applies the local limits to the segments that are in remote storage, and retains its log start offset. If its topic is no longer
+// tiered, ordinary retention resumes with the check after the one that expires the remote records.
 func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	l.flushCopied()
 	l.appending.Lock()
@@ -25,14 +28,114 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	if err := l.leaveTiering(); err != nil {
 		return nil, l.fail(err)
 	}
-	if err := l.expireUnreadablePrefix(nowMs); err != nil {
-		return nil, err
-	}
-	c := l.Config() // SetConfig may enable tiered storage concurrently, and its limits must not apply to the local segments.
-	if c.usesRemote() || l.MayBeTiered() {
+	if l.MayBeTiered() {
 		return l.applyLocalRetention(nowMs)
 	}
-	n, err := l.countOld(c, nowMs)
+	return l.deleteLocalSegments(l.countProven(*l.segments.Load()))
+}
+
+// countProven returns the number of segments that lie entirely below the proven log start offset.
+func (l *Log) countProven(all []*segment) int { return max(floor(all, l.ProvenStart()), 0) }
+
+// selection identifies the conditions under which records were selected for deletion.
+type selection struct {
+	policy      deletion.Policy
+	atMs        int64
+	truncations int64
+}
+
+func (l *Log) newSelection(nowMs int64) selection {
+	return selection{l.Config().Retention(), nowMs, l.truncations.Load()}
+}
+
+// Policy returns the policy under which the records were selected.
+func (s selection) Policy() deletion.Policy { return s.policy }
+
+// stands reports whether a selection still applies. A permit confirms only the config that the log has when the permit arrives.
+func (l *Log) stands(s selection) bool { return l.check() == nil && s == l.newSelection(s.atMs) }
+
+// Expiry is a selection of expired records.
+type Expiry struct {
+	selection
+	end kafka.Offset // end of the expired segments, or 0
+	// claim is the unproven log start offset of another replica, or 0.
+	claim kafka.Offset
+	// remotePrefix is true if the log has remote records that only its retention can remove.
+	remotePrefix bool
+}
+
+// SelectExpired selects the segments that retention no longer covers, and the pending claim of another replica. It never selects records at or above the
+// high watermark. ok is false if there is nothing to obtain a permit for.
+func (l *Log) SelectExpired(nowMs int64) (x Expiry, ok bool, err error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.check() != nil {
+		return Expiry{}, false, nil
+	}
+	x.selection = l.newSelection(nowMs)
+	x.remotePrefix = (x.policy.Ms >= 0 || x.policy.Bytes >= 0) && l.HasUnreadablePrefix()
+	// A replica that still disagrees repeats its claim with the next fetch.
+	if x.claim, l.deletions.claim = l.deletions.claim, 0; x.claim <= l.LogStart() {
+		x.claim = 0
+		l.deletions.retains.Store(0)
+	}
+	if _, x.end, err = l.findExpired(x.policy, l.LogEnd(), nowMs); err != nil {
+		return Expiry{}, false, l.searchFailed(err)
+	}
+	return x, x.end > 0 || x.claim > 0 || x.remotePrefix, nil
+}
+
+// findExpired returns the number of leading segments that have expired and end at or before upTo, and the offset at which they end. It returns 0 for both
+// if none has, or if the log may be tiered. l.appending must be held.
+func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64) (n int, end kafka.Offset, err error) {
+	all := *l.segments.Load()
+	proven, limit := l.countProven(all), l.countCommitted(all)
+	if upTo < l.LogEnd() {
+		limit = min(limit, floor(all, upTo))
+	}
+	if l.MayBeTiered() || limit <= proven {
+		return 0, 0, nil
+	}
+	if n, err = policy.CountExpired(segmentAges{l, all[proven:]}, limit-proven, nowMs); n == 0 || err != nil {
+		return 0, 0, err
+	}
+	if n += proven; n == len(all) {
+		return n, l.LogEnd(), nil
+	}
+	return n, all[n].base, nil
+}
+
+// segmentAges implements deletion.Segments.
+type segmentAges struct {
+	l   *Log
+	all []*segment
+}
+
+func (s segmentAges) Len() int                       { return len(s.all) }
+func (s segmentAges) Bytes(i int) int64              { return s.all[i].size.Load() }
+func (s segmentAges) WrittenMs(i int) (int64, error) { return s.l.lastWritten(s.all[i]) }
+
+// Expire deletes the selected records that have also expired at the time of the permit (UnifiedLog.deleteOldSegments). It does nothing if the log's config
+// has changed since the selection. The log start offset advances first, so that no reader is directed to a segment that is being removed.
+func (l *Log) Expire(x Expiry, permit deletion.Permit) ([]string, error) {
+	permit.NowMs = min(permit.NowMs, x.atMs)
+	paths, err := l.expireSegments(x, permit)
+	if err == nil && x.claim > 0 && permit.Confirmed {
+		err = l.decideClaim(x, permit)
+	}
+	return paths, err
+}
+
+func (l *Log) expireSegments(x Expiry, permit deletion.Permit) ([]string, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.stands(x.selection) {
+		return nil, nil
+	}
+	if x.remotePrefix && permit.Confirmed {
+		return nil, l.expireUnreadablePrefix(permit.NowMs)
+	}
+	n, end, err := l.findExpired(x.policy, x.end, permit.NowMs)
 	if err != nil {
 		return nil, l.searchFailed(err)
 	}
@@ -40,41 +143,91 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 		return nil, nil
 	}
 	if n == len(*l.segments.Load()) {
-		if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
+		if _, err := l.roll(end, x.atMs); err != nil {
 			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
 		}
 	}
-	paths, err := l.deleteFirst(n, true)
+	if err := l.expireBelow(end, x.policy, permit); err != nil {
+		return nil, err
+	}
+	return l.deleteLocalSegments(n)
+}
+
+// expireBelow advances the log start offset over records that a policy has expired. l.appending must be held.
+func (l *Log) expireBelow(end kafka.Offset, policy deletion.Policy, permit deletion.Permit) error {
+	if err := l.changeDeletions(l.deletionState().Expire(deletion.Proof{Offset: end, Epoch: l.LatestEpoch()}, policy, permit)); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// decideClaim advances the log start offset to a claim if all records below it have expired, and otherwise records that the log retains them. The claim is
+// usually inside the first segment, because the segments of replicas end at different offsets.
+func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
+	young := noRecord
+	if x.policy.Ms >= 0 && !l.MayBeTiered() {
+		var err error
+		if young, err = l.OffsetForTimestamp(permit.NowMs - x.policy.Ms); err != nil {
+			return err
+		}
+	}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.stands(x.selection) || x.claim <= l.LogStart() {
+		return nil
+	}
+	expired, err := l.expiredBelow(x.claim, x.policy, young.Offset, permit.NowMs)
+	switch {
+	case err != nil:
+		return l.searchFailed(err)
+	case expired:
+		return l.expireBelow(x.claim, x.policy, permit)
+	}
+	l.deletions.retains.Store(int64(x.claim))
+	return nil
+}
+
+// expiredBelow reports whether all records below an offset have expired. young is the first record that the time limit retains, or NoOffset. l.appending
+// must be held.
+func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.Offset, nowMs int64) (bool, error) {
+	if l.MayBeTiered() { // Only the leader's remote retention knows the remote records.
+		return false, nil
+	}
+	all := *l.segments.Load()
+	last := floor(all, at)
+	h, found, err := all[last].find(at)
+	if err != nil {
+		return false, err
+	}
+	later := sizeOf(all[last+1:])
+	if found {
+		later += all[last].size.Load() - h.Position
+	}
+	if policy.ExceededBy(later) {
+		return true, nil
+	}
+	if policy.Ms < 0 || young != kafka.NoOffset && young < at {
+		return false, nil
+	}
+	for _, s := range all[:floor(all, at-1)+1] { // The search for young has skipped the records whose age is unknown.
+		t, err := l.timeOf(s)
+		if err != nil || (t.Timestamp < 0 || s.unread != nil) && !policy.TooOld(s.modified, nowMs) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// deleteLocalSegments removes the first n segments of a log that is not tiered. l.appending must be held.
+func (l *Log) deleteLocalSegments(n int) ([]string, error) {
+	if n == 0 {
+		return nil, nil
+	}
+	paths, err := l.deleteFirst(n)
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("delete segments of %s: %w", l.options.Partition, err))
 	}
 	return paths, nil
-}
-
-// countOld returns the number of segments to delete from the start of the log. It applies the log start offset, then the size limit, then the time
-// limit. Each rule considers only the segments that the earlier rules leave.
-func (l *Log) countOld(c LogConfig, nowMs int64) (int, error) {
-	all := *l.segments.Load()
-	maximum, n := l.countCommitted(all), 0
-	for start := l.LogStart(); n < min(maximum, len(all)-1) && all[n+1].base <= start; {
-		n++
-	}
-	if c.Delete && c.RetentionBytes >= 0 {
-		excess := sizeOf(all[n:]) - c.RetentionBytes
-		for n < maximum && excess >= all[n].size.Load() {
-			excess -= all[n].size.Load()
-			n++
-		}
-	}
-	if c.Delete && c.RetentionMs >= 0 {
-		for ; n < maximum; n++ {
-			t, err := l.lastWritten(all[n])
-			if err != nil || nowMs-t <= c.RetentionMs {
-				return n, err
-			}
-		}
-	}
-	return n, nil
 }
 
 // countCommitted returns the number of segments that retention may delete. These are the segments that lie entirely below the high watermark, except
@@ -101,9 +254,9 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 	return max(t.Timestamp, s.modified), nil
 }
 
-// deleteFirst removes the first n segments from the log. At least one segment must remain. If advance is false, only the local start
-// offset changes. l.appending must be held.
-func (l *Log) deleteFirst(n int, advance bool) ([]string, error) {
+// deleteFirst removes the first n segments from the log. At least one segment must remain. The log start offset does not change.
+// l.appending must be held.
+func (l *Log) deleteFirst(n int) ([]string, error) {
 	all := *l.segments.Load()
 	// If a crash brought back a segment without its last records, recovery would truncate the log there.
 	if err := l.releaseWAL(); err != nil {
@@ -113,9 +266,6 @@ func (l *Log) deleteFirst(n int, advance bool) ([]string, error) {
 		return nil, err
 	}
 	kept := slices.Clone(all[n:])
-	if advance {
-		l.moveStart(kept[0].base)
-	}
 	l.segments.Store(&kept)
 	paths, err := markDeleted(all[:n])
 	if err != nil {

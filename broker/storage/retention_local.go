@@ -141,7 +141,7 @@ func (l *Log) deleteLocal(n int) (paths []string, err error) {
 		err = l.persistSnapshot(all, all[n].base)
 	}
 	if err == nil && n > 0 {
-		paths, err = l.deleteFirst(n, false)
+		paths, err = l.deleteFirst(n)
 	}
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("delete local segments of %s: %w", l.options.Partition, err))

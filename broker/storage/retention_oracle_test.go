@@ -89,7 +89,7 @@ func TestRetentionAgainstOracle(t *testing.T) {
 		l.SetConfig(c)
 
 		want = retained(want, c, hw, start, now)
-		if _, err := l.DeleteOldSegments(now); err != nil {
+		if _, err := applyRetention(l, now); err != nil {
 			rt.Fatal(err)
 		}
 		bases := func(n int, base func(int) kafka.Offset) (all []kafka.Offset) {

@@ -72,7 +72,7 @@ func TestRetention(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			paths, err := l.DeleteOldSegments(c.now)
+			paths, err := applyRetention(l, c.now)
 			if err != nil || l.LogStart() != c.start || l.SegmentCount() != c.segments || l.LogEnd() != 8 {
 				t.Fatalf("start %d, %d segments, end %d, %v; want start %d, %d segments", l.LogStart(), l.SegmentCount(), l.LogEnd(), err, c.start,
 					c.segments)
@@ -82,7 +82,7 @@ func TestRetention(t *testing.T) {
 				t.Errorf("open reader got %d of %d bytes, %v", len(data), reading.Len(), err)
 			}
 			reading.Release()
-			if again, err := l.DeleteOldSegments(c.now); err != nil || len(again) > 0 {
+			if again, err := applyRetention(l, c.now); err != nil || len(again) > 0 {
 				t.Errorf("second check deleted %v, %v; want nothing", again, err)
 			}
 			config.Compact = false // A compacted log would require keys.
@@ -121,7 +121,7 @@ func TestRetentionBySizeExcludesDeletedSegments(t *testing.T) {
 			c.RetentionBytes = l.Size() - 5000
 			change(t, l, &c)
 			l.SetConfig(c)
-			if _, err := l.DeleteOldSegments(testNow + 2000); err != nil || l.LogStart() != 1 || l.SegmentCount() != 3 {
+			if _, err := applyRetention(l, testNow+2000); err != nil || l.LogStart() != 1 || l.SegmentCount() != 3 {
 				t.Errorf("the log starts at %d with %d segments, %v; want 1 and 3", l.LogStart(), l.SegmentCount(), err)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
@@ -21,20 +22,20 @@ const minFreed = 64 << 10
 
 // Excess describes the prefix of a log's first segment that can be deleted.
 type Excess struct {
-	segment     *segment
-	start       kafka.Offset // log start offset after the deletion
-	Bytes       int64        // length of the prefix
-	aged        int64        // position from which only retention.ms justifies the deletion
-	Rest        int64        // number of bytes that must be copied
-	truncations int64        // Log.truncations when the excess was computed
+	selection
+	segment *segment
+	start   kafka.Offset // offset after the prefix
+	Bytes   int64        // length of the prefix
+	aged    int64        // position from which only retention.ms justifies the deletion
+	Rest    int64        // number of bytes that must be copied
 }
 
 // worthwhile reports whether shortening frees at least minFreed bytes, and at least as many as it writes.
 func (x Excess) worthwhile() bool { return x.Bytes >= max(minFreed, x.Rest) }
 
 // FindExcess returns the prefix of the first segment that retention no longer covers. ok is false if the prefix is too small to be worth deleting, or
-// cannot be determined now. To delete the prefix, call PrepareShorten and then Shorten, or DeleteOldSegments if x.Rest is 0. A tiered log has no
-// excess, because only the leader's remote retention may advance its log start offset.
+// cannot be determined now. To delete the prefix, obtain a permit, and call PrepareShorten and then Shorten. A tiered log has no excess,
+// because only the leader's remote retention may advance its log start offset.
 func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
 	if l.MayBeTiered() {
 		return Excess{}, false
@@ -50,13 +51,14 @@ func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
 	return x, err == nil && x.worthwhile()
 }
 
-// measureExcess applies the rules of countOld to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
+// measureExcess applies the rules of retention to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
 // than retention.bytes.
 func (l *Log) measureExcess(nowMs int64) (Excess, error) {
-	c, start, firstUnexpired := l.Config(), l.LogStart(), noRecord
-	if c.Delete && c.RetentionMs >= 0 {
+	selected, start, firstUnexpired := l.newSelection(nowMs), l.ProvenStart(), noRecord
+	policy := selected.policy
+	if policy.Ms >= 0 && start == l.LogStart() { // The search skips the records that an unproven log start offset hides.
 		// If corruption hides the age of the records, only the other rules apply.
-		if found, err := l.OffsetForTimestamp(nowMs - c.RetentionMs); err == nil {
+		if found, err := l.OffsetForTimestamp(nowMs - policy.Ms); err == nil {
 			firstUnexpired = found
 		}
 	}
@@ -67,7 +69,7 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	if l.check() != nil || s.size.Load() < minFreed {
 		return Excess{}, nil
 	}
-	if beyond := sizeOf(all) - c.RetentionBytes; c.Delete && c.RetentionBytes >= 0 && beyond > 0 {
+	if beyond := sizeOf(all) - policy.Bytes; policy.Bytes >= 0 && beyond > 0 {
 		e, err := s.offsets.Before(beyond)
 		if err != nil {
 			return Excess{segment: s}, err
@@ -85,7 +87,7 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 		return Excess{segment: s}, err
 	}
 	position, end, err := s.truncationPoint(f, min(max(start, firstUnexpired.Offset), hw))
-	x := Excess{segment: s, start: max(l.LogStart(), end), Bytes: position, aged: aged, Rest: s.size.Load() - position, truncations: l.truncations.Load()}
+	x := Excess{selection: selected, segment: s, start: end, Bytes: position, aged: aged, Rest: s.size.Load() - position}
 	if d := s.corruption.Load(); d != nil && d.Position >= position {
 		return Excess{}, err // The remainder is corrupt and cannot be copied.
 	}
@@ -111,7 +113,7 @@ func (l *Log) keepUntimed(x Excess) (Excess, error) {
 			return Excess{}, err
 		}
 		if h.MaxTimestamp < 0 {
-			x.start, x.Rest, x.Bytes = max(l.LogStart(), h.Base), x.Rest+x.Bytes-position, position
+			x.start, x.Rest, x.Bytes = h.Base, x.Rest+x.Bytes-position, position
 			break
 		}
 		position = h.End()
@@ -119,20 +121,30 @@ func (l *Log) keepUntimed(x Excess) (Excess, error) {
 	return x, nil
 }
 
-// PrepareShorten rolls the log if the segment to shorten is active, and advances the log start offset.
-func (l *Log) PrepareShorten(x Excess, nowMs int64) error {
-	if l.active() == x.segment {
-		if err := l.Roll(nowMs); err != nil {
-			return err
+// PrepareShorten advances the log start offset over the part of an excess that has also expired at the time of the permit, and returns that part. It rolls
+// the log if the segment to shorten is active.
+func (l *Log) PrepareShorten(x Excess, permit deletion.Permit) (Excess, error) {
+	if permit.NowMs < x.atMs {
+		earlier, ok := l.FindExcess(permit.NowMs)
+		if !ok || earlier.segment != x.segment {
+			return x, ErrRewriteAborted
+		}
+		if earlier.start < x.start {
+			earlier.selection = x.selection
+			x = earlier
+		}
+	}
+	if l.active() == x.segment && l.stands(x.selection) {
+		if err := l.Roll(x.atMs); err != nil {
+			return x, err
 		}
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if l.truncations.Load() != x.truncations || l.MayBeTiered() {
-		return ErrRewriteAborted
+	if !l.stands(x.selection) || l.MayBeTiered() {
+		return x, ErrRewriteAborted
 	}
-	l.moveStart(x.start)
-	return nil
+	return x, l.expireBelow(x.start, x.policy, permit)
 }
 
 // Shorten copies the remainder of a segment to a new segment and swaps it in. It returns the replaced files, which the caller deletes later. Between
@@ -147,6 +159,9 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	all := *l.segments.Load()
 	if len(all) < 2 || all[0] != s {
 		return nil, ErrRewriteAborted
+	}
+	if x.Rest == 0 {
+		return l.dropShortened(x)
 	}
 	aborted, err := l.AbortedTransactions(x.start, all[1].base)
 	if err != nil {
@@ -174,7 +189,17 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 		return nil, errors.Join(err, short.remove())
 	}
 	short.modified, short.createdMs = s.modified, s.createdMs
-	return c.swap(short, all[:1])
+	return c.swap(short, all[:1], 0)
+}
+
+// dropShortened removes a first segment of which nothing remains.
+func (l *Log) dropShortened(x Excess) ([]string, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if all := *l.segments.Load(); l.check() != nil || len(all) < 2 || all[0] != x.segment || all[1].base > l.LogStart() {
+		return nil, ErrRewriteAborted
+	}
+	return l.deleteLocalSegments(1)
 }
 
 // copyFrom appends the batches of segment s, starting at position, to segment to.

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"errors"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -22,7 +23,7 @@ func (x *crashSim) shorten(to kafka.Offset) {
 	}
 	found, err := x.l.measureExcess(testNow)
 	if err == nil {
-		err = x.l.PrepareShorten(found, testNow)
+		found, err = x.l.PrepareShorten(found, confirmedAt(testNow))
 	}
 	if err != nil || !found.worthwhile() || found.start != to {
 		x.t.Fatalf("%+v, %v", found, err)
@@ -124,7 +125,7 @@ func TestTruncationAbortsSegmentRewrite(t *testing.T) {
 				}
 				return nil
 			}}
-			if err := rewrite(c); err != ErrRewriteAborted {
+			if err := rewrite(c); !errors.Is(err, ErrRewriteAborted) {
 				t.Errorf("got %v, want ErrRewriteAborted", err)
 			}
 			if !bytes.Equal(storagetest.ReadAll(t, l, 1<<20), want) {

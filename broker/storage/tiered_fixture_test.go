@@ -109,7 +109,7 @@ func (x *tiered) retain() { x.t.Helper(); x.retainAt(testNow + 1000) }
 
 func (x *tiered) retainAt(nowMs int64) {
 	x.t.Helper()
-	paths, err := x.DeleteOldSegments(nowMs)
+	paths, err := applyRetention(x.Log, nowMs)
 	x.must(err)
 	end := x.SelectedEnd()
 	released, err := x.DeleteVerified(kafka.EpochOffset{Epoch: x.EpochAt(end - 1), Offset: end}, nowMs, false)

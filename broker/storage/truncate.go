@@ -7,7 +7,6 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errcode"
 )
 
 // TruncateTo removes every batch that has records at or after offset to. The log then ends at to, or earlier if to is inside a batch or a gap. If to
@@ -78,6 +77,11 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 	if err == nil {
 		err = replace()
 	}
+	if err == nil {
+		if err = l.saveDeletions(l.deletionState()); vfs.Exhausted(err) {
+			err = nil // The segment's name has the log start offset.
+		}
+	}
 	if err != nil {
 		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
 	}
@@ -85,8 +89,11 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 	return nil
 }
 
-// beginTruncation makes sure that neither a replay of the write-ahead log nor recovery relies on the records from an offset on.
+// beginTruncation makes sure that neither the deletion state, a replay of the write-ahead log nor recovery relies on the records from an offset on.
 func (l *Log) beginTruncation(to kafka.Offset) error {
+	if err := l.lowerDeletions(to); err != nil {
+		return err
+	}
 	if err := l.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
 		return err
 	}
@@ -231,47 +238,6 @@ func (l *Log) createOnlySegment(start, end kafka.Offset) error {
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
 	return nil
-}
-
-// DeleteRecordsTo advances the log start offset and returns the resulting value. Earlier records can no longer be read, and retention removes the
-// segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE, and an offset below the log start
-// offset has no effect. Unless the log is tiered, the change survives a crash only after the log start offset checkpoint has been written.
-func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
-	return l.deleteRecords(to, false)
-}
-
-// deleteRecords implements DeleteRecordsTo. If durable is true, it writes the start file even if the log is not tiered or its start does not change.
-func (l *Log) deleteRecords(to kafka.Offset, durable bool) (kafka.Offset, error) {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil {
-		return 0, err
-	}
-	if hw := l.HighWatermark(); to > hw {
-		return 0, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
-	}
-	if durable && !l.fresh() || to > l.LogStart() && l.MayBeTiered() {
-		if err := l.saveStart(max(to, l.LogStart())); err != nil {
-			return 0, l.fail(err)
-		}
-	}
-	l.moveStart(to)
-	return l.LogStart(), nil
-}
-
-// moveStart advances the log start offset. l.appending must be held.
-func (l *Log) moveStart(to kafka.Offset) {
-	if to <= l.LogStart() {
-		return
-	}
-	l.start.Store(int64(to))
-	l.epochLock.Lock()
-	l.newEpochs = l.epochs.TruncateStart(to) || l.newEpochs
-	l.epochLock.Unlock()
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.LogStart(to)
-	l.publishUnstable()
 }
 
 // EverTruncated reports whether the log has been truncated since it was opened.

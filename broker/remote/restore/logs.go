@@ -120,7 +120,10 @@ func (w *logWriter) writeLog(ctx context.Context, r replica) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(w.fill(ctx, l, r), l.Close()); err != nil {
+	if err = w.fill(ctx, l, r); err == nil { // The log's own record of its start offset takes precedence over the checkpoint.
+		_, err = l.DeleteRecordsTo(min(r.topic.Partitions[r.id].Start, l.SetHighWatermark(l.LogEnd())))
+	}
+	if err := errors.Join(err, l.Close()); err != nil {
 		return err
 	}
 	w.mu.Lock()

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -14,6 +15,9 @@ type Follower struct {
 	epoch kafka.LeaderEpoch
 	// stopped is true if the leader knows a newer epoch. Nothing is fetched until the image also has a newer epoch.
 	stopped bool
+	// stale is true if the log may have missed a purge of this epoch's leader. Nothing is fetched until the log has been replaced.
+	stale  bool
+	leader deletion.LeaderView
 }
 
 // NewFollower returns a follower for the given leader epoch.
@@ -27,9 +31,15 @@ func (f *Follower) Epoch() kafka.LeaderEpoch { return f.epoch }
 // Elected records a new leader epoch from the image. An epoch that is not newer is ignored.
 func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 	if epoch > f.epoch {
-		f.epoch, f.stopped = epoch, false
+		*f = Follower{epoch: epoch}
 	}
 }
+
+// Stale reports whether the log must be replaced with a copy of the leader's. It does not diverge from the leader's log.
+func (f *Follower) Stale() bool { return f.stale }
+
+// Rebuilt records that the log has been replaced.
+func (f *Follower) Rebuilt() { f.stale, f.leader = false, deletion.LeaderView{} }
 
 // Position describes the end of a follower's log.
 type Position struct {
@@ -40,18 +50,28 @@ type Position struct {
 	LastEpoch kafka.LeaderEpoch
 	// Tiered is true if the log uses tiered storage.
 	Tiered bool
+	// Empty is true if the log has no local records.
+	Empty bool
+	Note  deletion.Note
 }
 
 // FetchRequest is a follower's fetch request for one partition.
 type FetchRequest struct {
-	Offset kafka.Offset
+	Offset, LogStart kafka.Offset
+	// Note is sent only if Noted is true.
+	Note  deletion.Note
+	Noted bool
 	// LeaderEpoch is the current leader epoch as known to the follower, and LastEpoch is the epoch of its last record.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
 }
 
-// NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
+// NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch or the log has been rebuilt.
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
-	return FetchRequest{Offset: at.End, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}, !f.stopped
+	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
+	if at.Note.FollowerSends(f.leader) {
+		q.Note, q.Noted = at.Note, true
+	}
+	return q, !f.stopped && !f.stale
 }
 
 // FetchResponse is the leader's response to a fetch request.
@@ -65,6 +85,8 @@ type FetchResponse struct {
 	HighWatermark, LogStart, LogEnd kafka.Offset
 	// Records is true if the response contains records.
 	Records bool
+	// Note is nil if the response has none.
+	Note *deletion.Note
 }
 
 // LogChange is the change that a follower makes to its log for a fetch response.
@@ -72,16 +94,20 @@ type LogChange struct {
 	// Truncate truncates the log and its leader epoch cache to To. Restart discards the whole log and restarts it at To.
 	Truncate, Restart bool
 	To                kafka.Offset
-	// Discards classifies the records that Truncate removes. Unless they are Uncommitted, a durable copy must be
-	// made first. Restart removes only records below the leader's log start offset, which retention or
-	// DeleteRecords has already deleted from the partition, so it needs no copy.
-	Discards Commitment
+	// Discards classifies the records that the change removes from DiscardsFrom on. Unless they are Uncommitted, a durable copy must be made first. Restart
+	// needs no copy of the records whose deletion the leader has proven.
+	Discards     Commitment
+	DiscardsFrom kafka.Offset
+	// InheritPurge durably takes over the purge in Note before anything is appended. Rebuild reports that the follower has become Stale.
+	InheritPurge, Rebuild bool
 	// Append appends the response's batches whose leader epoch is at most UpToEpoch. A batch with a later epoch comes from a leader that deposed the
 	// sender, and may still be truncated there.
 	Append    bool
 	UpToEpoch kafka.LeaderEpoch
-	// HighWatermark and LogStart are the values to adopt, limited to the range of the local log.
-	HighWatermark, LogStart kafka.Offset
+	// HighWatermark is the value to adopt, limited to the range of the local log.
+	HighWatermark kafka.Offset
+	// Note is applied to the log last, and is the only way in which the leader advances its log start offset. It may be nil.
+	Note *deletion.Note
 }
 
 // EpochEnd returns the largest leader epoch in the follower's own log that is not greater than the given one, and its end offset. It returns
@@ -91,14 +117,17 @@ type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 // HandleResponse decides how to apply the response to a fetch request. ok is false if there is
 // nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
+	if a.Note == nil && a.LogStart > requested.LogStart {
+		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
+	}
 	switch {
-	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:
+	case requested.LeaderEpoch != f.epoch || f.stopped || f.stale || requested.Offset != at.End:
 		return LogChange{}, false
 	case a.Fenced:
 		f.stopped = true
 		return LogChange{}, false
 	case a.OutOfRange:
-		return f.outOfRange(a, at)
+		return f.outOfRange(a, at, ends)
 	case a.Diverging.Epoch != kafka.NoEpoch:
 		// Truncate even if no record is removed, so that a broker that led an epoch without writing a record drops that epoch from its cache.
 		to := truncation(a.Diverging, at, ends)
@@ -113,22 +142,53 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// would delete their remote segments when it becomes the leader.
 		return restartAt(a.LogStart), true
 	default:
-		return LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
+		return f.follow(a, at), true
 	}
 }
 
+// follow handles a response at an offset where the two logs match.
+func (f *Follower) follow(a FetchResponse, at Position) LogChange {
+	f.leader = deletion.ViewOf(a.LogStart, a.Note)
+	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
+	if a.Note == nil {
+		return d
+	}
+	switch at.Note.Purge.Follow(a.Note.Purge, at.End, at.Empty) {
+	case deletion.Inherit:
+		d.InheritPurge = true
+	case deletion.Refetch:
+		d.Append = false
+	case deletion.Rebuild:
+		d.Append, d.Rebuild, f.stale = false, true, true
+	}
+	return d
+}
+
+// skipTo restarts a log that ends before the leader's log start offset.
+func skipTo(a FetchResponse, at Position, ends EpochEnd) LogChange {
+	d := restartAt(a.LogStart)
+	own := deletion.Replica{Note: at.Note, Limit: at.End, LatestEpoch: at.LastEpoch, EpochEnd: func(e kafka.LeaderEpoch) kafka.Offset { return ends(e).Offset }}
+	if d.Note = a.Note; d.Note != nil {
+		d.DiscardsFrom = own.Learn(*d.Note).State.Start
+	}
+	if d.DiscardsFrom < at.End { // The leader has moved past these records, so they were committed.
+		d.Discards = CommitmentFrom(d.DiscardsFrom, at.End)
+	}
+	return d
+}
+
 func (f *Follower) truncate(to kafka.Offset, at Position) LogChange {
-	return LogChange{Truncate: true, To: to, Discards: commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
+	return LogChange{Truncate: true, To: to, DiscardsFrom: to, Discards: commitment(to, at), HighWatermark: min(at.HighWatermark, to)}
 }
 
 func restartAt(to kafka.Offset) LogChange {
-	return LogChange{Restart: true, To: to, HighWatermark: to, LogStart: kafka.NoOffset}
+	return LogChange{Restart: true, To: to, HighWatermark: to}
 }
 
 // outOfRange handles a log end offset that is outside the leader's log (AbstractFetcherThread.fetchOffsetAndTruncate in Apache Kafka). After an
 // unclean election the leader's log may be shorter, and the follower truncates to the leader's log end offset. If the leader has already deleted the
 // next records, the follower restarts its log at the leader's log start offset.
-func (f *Follower) outOfRange(a FetchResponse, at Position) (LogChange, bool) {
+func (f *Follower) outOfRange(a FetchResponse, at Position, ends EpochEnd) (LogChange, bool) {
 	switch {
 	case at.Tiered && a.LogEnd <= at.LogStart && a.LogEnd < at.End:
 		// No record remains, and the log must not start above the leader's (see HandleResponse).
@@ -136,7 +196,7 @@ func (f *Follower) outOfRange(a FetchResponse, at Position) (LogChange, bool) {
 	case a.LogEnd < at.End:
 		return f.truncate(a.LogEnd, at), true
 	case a.LogStart > at.End:
-		return restartAt(a.LogStart), true
+		return skipTo(a, at, ends), true
 	default:
 		return LogChange{}, false // the offset is back in range
 	}

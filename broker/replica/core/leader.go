@@ -235,3 +235,22 @@ func (l *Leader) LowWatermark(logStart kafka.Offset) kafka.Offset {
 	}
 	return logStart
 }
+
+// LowestStart is like LowWatermark, but includes the followers whose brokers are down.
+func (l *Leader) LowestStart(logStart kafka.Offset) kafka.Offset {
+	for i := range l.followers {
+		logStart = min(logStart, l.followers[i].logStart)
+	}
+	return logStart
+}
+
+// PrefixHolder returns an in-sync follower that has records below the leader's log start offset. It returns kafka.NoLeader if there is none, or if the
+// partition would reject writes without the leader.
+func (l *Leader) PrefixHolder(logStart kafka.Offset) kafka.BrokerID {
+	for i := range l.followers {
+		if f := &l.followers[i]; len(l.isr) > l.minISR && l.inISR(f.id) && 0 <= f.logStart && f.logStart < logStart {
+			return f.id
+		}
+	}
+	return kafka.NoLeader
+}

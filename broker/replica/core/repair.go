@@ -17,6 +17,8 @@ const (
 	//
 	// The copy then ends no earlier than the log. If it took its tail from the log, it is the same log. Otherwise it is a longer prefix of the committed
 	// records. Anything that relied on the log can therefore rely on the copy, whether the replica is in the ISR, in the ELR or in neither.
+	//
+	// A stale log does not follow, so it stays out of sync until the copy has replaced it.
 	CopyAsConsumer
 	// CopyAsReplica means that the log cannot be opened, so it cannot follow. The copy fetches as the replica (see RepairProgress).
 	CopyAsReplica
@@ -39,6 +41,8 @@ type RepairState struct {
 	CopyExists bool
 	// LacksPrefix is true if the earliest records were only in remote storage when the topic stopped being tiered.
 	LacksPrefix bool
+	// MissesPrefix is true if another replica retains records below the log start offset. Stale is true if the log may have missed a purge.
+	MissesPrefix, Stale bool
 }
 
 // OnlyLacksPrefix reports whether the missing prefix is the only defect of the replica.
@@ -51,7 +55,7 @@ func (a RepairState) Method() RepairMethod {
 		return NoRepair
 	case a.Closed:
 		return CopyAsReplica
-	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark, a.LacksPrefix:
+	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark, a.LacksPrefix, a.MissesPrefix, a.Stale:
 		return CopyAsConsumer
 	default:
 		return NoRepair

@@ -1,11 +1,14 @@
 package logdirs
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -89,24 +92,57 @@ func (d *Dirs) runCleaner(ctx, one context.Context) {
 			return
 		case <-timer.C():
 		}
-		for one.Err() == nil && d.cleanDirtiest(ctx) {
+		for one.Err() == nil && d.cleanDirtiest(ctx, one) {
 		}
 		timer.Reset(d.tuning.Load().Cleaner.Backoff)
 	}
 }
 
-// cleanDirtiest compacts the dirtiest log and reports whether the caller should look for another one. It returns false if no log is due.
-func (d *Dirs) cleanDirtiest(all context.Context) bool {
+// cleanDirtiest compacts the logs that are due, dirtiest first, and reports whether the caller should look for more. One confirmation covers all of them,
+// so that the metadata log does not grow with the number of rounds. It stops early once the next scan is due, or one is canceled.
+func (d *Dirs) cleanDirtiest(ctx, one context.Context) (more bool) {
+	due := d.dueLogs()
+	if len(due) == 0 {
+		return false
+	}
+	permits, _ := d.confirm(ctx)
+	untilMs := d.nowMs() + d.tuning.Load().Cleaner.Backoff.Milliseconds()
+	for _, s := range due {
+		permit, ok := permits(s.entry.parent)
+		if !ok || !permit.Confirmed || one.Err() != nil || more && d.nowMs() > untilMs {
+			break
+		}
+		more = d.clean(ctx, s, permit) || more
+	}
+	return more
+}
+
+// clean compacts the part of a selected range that is still due under a permit, and reports whether another scan may find more to do.
+func (d *Dirs) clean(all context.Context, s selected[storage.DirtyRange], permit deletion.Permit) bool {
 	ctx, stop := context.WithCancel(all)
 	defer stop()
-	e, l, r := d.dirtiest(stop)
-	if e == nil {
+	e, l := s.entry, s.log
+	d.mu.Lock()
+	claimed := d.claim(l, stop)
+	d.mu.Unlock()
+	if !claimed {
 		return false
 	}
 	defer d.doneCleaning(l)
+	r, err := l.DirtyRange(d.cleaned(e), permit.NowMs)
+	if r.End = min(r.End, s.selection.End); err != nil || r.End <= r.First || !l.Config().Compacts() || !r.Due(l.Config()) {
+		return false // The next scan handles an error.
+	}
+	throttle := func(ctx context.Context, n int) error {
+		if !l.Config().Compacts() {
+			stop()
+		}
+		return d.throttle(ctx, n)
+	}
+	l.ExpireLaggingFetches(d.nowMs())
 	from := d.o.Clock.Now()
 	before := l.Size()
-	end, replaced, err := l.Compact(ctx, r, d.tuning.Load().Cleaner, d.throttle, d.wallMs())
+	end, replaced, err := l.Compact(ctx, r, d.tuning.Load().Cleaner, throttle, permit.NowMs)
 	d.scheduleFileDeletes(e.parent, replaced, l.Config().FileDeleteDelayMs)
 	switch {
 	case errors.Is(err, storage.ErrRewriteAborted) || l.Err() != nil:
@@ -132,15 +168,13 @@ func (d *Dirs) cleanDirtiest(all context.Context) bool {
 	return true
 }
 
-// dirtiest returns the log with the highest dirty ratio among the logs that are due, and marks it as busy. stop aborts its compaction.
-func (d *Dirs) dirtiest(stop context.CancelFunc) (*logEntry, *storage.Log, storage.DirtyRange) {
-	var (
-		best  *logEntry
-		log   *storage.Log
-		worst storage.DirtyRange
-		dirty float64
-	)
-	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().Compact && l.Err() == nil }) {
+// dueLogs selects the logs that are due for compaction, dirtiest first.
+func (d *Dirs) dueLogs() (due []selected[storage.DirtyRange]) {
+	var dirty float64
+	for _, e := range d.list(func(e *logEntry) bool {
+		l := e.log.Load()
+		return l != nil && l.Config().Compacts() && l.Err() == nil && d.governed(l)
+	}) {
 		l := e.log.Load()
 		if d.notCleanable(l) {
 			continue
@@ -158,19 +192,18 @@ func (d *Dirs) dirtiest(stop context.CancelFunc) (*logEntry, *storage.Log, stora
 			continue
 		}
 		dirty = max(dirty, r.Ratio())
-		if r.Due(l.Config()) && e.parent.canClean(min(r.CleanBytes+r.DirtyBytes,
-			l.Config().SegmentBytes)) && (best == nil || r.Ratio() > worst.Ratio()) {
-			best, log, worst = e, l, r
+		if r.Due(l.Config()) && e.parent.canClean(min(r.CleanBytes+r.DirtyBytes, l.Config().SegmentBytes)) {
+			due = append(due, selected[storage.DirtyRange]{e, l, r})
 		}
 	}
+	slices.SortStableFunc(due, func(a, b selected[storage.DirtyRange]) int {
+		return cmp.Compare(b.selection.Ratio(), a.selection.Ratio())
+	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cleaner.scannedAt, d.cleaner.dirty = d.o.Clock.Now(), dirty
 	d.countUncleanable()
-	if best == nil || !d.claim(log, stop) {
-		return nil, nil, worst // The next scan picks another log.
-	}
-	return best, log, worst
+	return due
 }
 
 // claim marks a log as busy until doneCleaning is called, and registers stop to abort the work. It returns false if the log is already busy or has a

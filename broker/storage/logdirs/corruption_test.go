@@ -201,7 +201,7 @@ func (f *flipped) use(t *rapid.T, l *storage.Log) {
 	c := l.Config()
 	c.RetentionMs, c.RetentionBytes = math.MaxInt64/2, math.MaxInt64/2
 	l.SetConfig(c)
-	if _, err := l.DeleteOldSegments(testNow); err != nil || l.LogStart() != 0 {
+	if _, expired, err := l.SelectExpired(testNow); err != nil || expired {
 		t.Fatalf("retention: got log start offset %d, %v; want 0", l.LogStart(), err)
 	}
 	end := l.LogEnd()

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/wal"
@@ -44,6 +45,8 @@ type Options struct {
 	// ConfigCurrent reports whether Config is known not to come from an old metadata image. If it is nil, Config is always trusted. Both functions may be
 	// called with the locks of a log held.
 	ConfigCurrent func() bool
+	// Confirm returns once the logs have the configs that were current when it was called. If it is nil, the configs and Clock are trusted.
+	Confirm func(context.Context) (deletion.Confirmation, error)
 	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
 	//
 	// Tune can change RecoveryThreads, ProducerExpirationMs and Cleaner at run time.
@@ -132,7 +135,9 @@ type Dirs struct {
 	tuning atomic.Pointer[Tuning]
 	tuned  chan struct{} // signaled when tuning changes, which may change the number of cleaners
 
-	lowSpace chan struct{} // signaled to run retention early because a disk is low on space
+	permits        permits
+	retentionDue   atomic.Bool   // a confirmation has failed, or a claim is waiting
+	earlyRetention chan struct{} // signaled to run retention before its interval has elapsed
 
 	mayNeedRepair atomic.Bool // a log may need, or has needed, a repair
 	openFailed    atomic.Bool // a log may have failed to open
@@ -202,7 +207,7 @@ func Open(o Options) (*Dirs, error) {
 		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{},
 		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{}},
 		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
-		tuned: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1),
+		tuned: make(chan struct{}, 1), earlyRetention: make(chan struct{}, 1),
 	}
 	d.tuning.Store(&Tuning{o.RecoveryThreads, o.ProducerExpirationMs, o.Cleaner})
 	if d.o.Logger == nil {
@@ -393,7 +398,9 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	if !ok {
 		d.o.Logger.Warn("log has no topic ID and becomes a stray unless it is assigned one", "path", path, "error", err)
 	}
-	l, err := storage.Open(d.logOptions(e, id, d.o.Config(e.partition.Topic)))
+	options := d.logOptions(e, id, d.o.Config(e.partition.Topic))
+	options.Cleaned = d.cleaned(e)
+	l, err := storage.Open(options)
 	if err != nil {
 		d.checkFsync(e.parent, err)
 		return nil, err
@@ -417,11 +424,12 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfirmUntiered: d.untieredCheck(e.partition.Topic),
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, NeedsRepair: d.markRepairNeeded,
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, NeedsRepair: d.MarkRepairNeeded,
 		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },
 		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
-		Disk:               e.parent.disk,
+		NeedsRetention:     func() { d.retentionDue.Store(true) },
+		Disk:               e.parent.disk, Directory: e.parent.ID,
 	}
 	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
 		o.WAL = e.parent.wal

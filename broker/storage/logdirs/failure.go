@@ -26,7 +26,7 @@ func (d *Dirs) logFailed(e *logEntry, l *storage.Log, cause error) {
 		d.fail(e.parent, cause)
 		return
 	case storage.CorruptionFault, storage.LimitFault:
-		d.markRepairNeeded()
+		d.MarkRepairNeeded()
 		return // Only this log is offline, and it has logged the error.
 	}
 	d.mu.Lock()
@@ -196,7 +196,7 @@ const firstRetryMs, lastRetryMs = 1_000, 60_000
 func (d *Dirs) recordOpenFailure(e *logEntry, err error) {
 	e.err = err
 	d.openFailed.Store(true)
-	d.markRepairNeeded()
+	d.MarkRepairNeeded()
 	e.backoffMs = min(max(2*e.backoffMs, firstRetryMs), lastRetryMs)
 	e.retryMs = d.nowMs() + e.backoffMs
 	d.o.Logger.Error("cannot open log, will retry", "partition", e.partition.String(), "after_ms", e.backoffMs, "error", err)

@@ -35,7 +35,10 @@ var modelSteps = []modelStep{
 	{"drain the write-ahead log", 1, (*crashModel).drainWAL},
 	{"flush in the background", 3, (*crashModel).flushInBackground},
 	{"checkpoint the offsets", 2, (*crashModel).checkpointOffsets},
-	{"compact", 2, func(m *crashModel, _ *modelPartition) error { m.dirs.cleanDirtiest(m.t.Context()); return nil }},
+	{"compact", 2, func(m *crashModel, _ *modelPartition) error {
+		m.dirs.cleanDirtiest(m.t.Context(), m.t.Context())
+		return nil
+	}},
 	{"delete files", 1, func(m *crashModel, _ *modelPartition) error { m.dirs.runPendingDeletes(); return nil }},
 	{"restart cleanly", 1, (*crashModel).restart},
 }

@@ -33,13 +33,13 @@ func (d *Dirs) checkCopies(dir *directory) {
 	for _, f := range d.futures {
 		if f.parent == dir && d.isRepairCopy(f) {
 			f.recovery, f.start, f.hasStart, f.high = 0, 0, false, kafka.NoOffset
-			d.markRepairNeeded()
+			d.MarkRepairNeeded()
 		}
 	}
 }
 
-// markRepairNeeded records that a log may need a repair.
-func (d *Dirs) markRepairNeeded() { d.mayNeedRepair.Store(true) }
+// MarkRepairNeeded records that a log may need a repair.
+func (d *Dirs) MarkRepairNeeded() { d.mayNeedRepair.Store(true) }
 
 // MayNeedRepair reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
 func (d *Dirs) MayNeedRepair() bool { return d.mayNeedRepair.Load() }
@@ -68,23 +68,35 @@ func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
 // FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns the same errors as BeginMove, and an error if there is
 // not enough disk space for a copy as large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
 func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID, leaderBytes int64) error {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
-	if e == nil {
-		return fmt.Errorf("repair %s: %w", p, ErrNoLog)
-	}
-	if err := CanMove(p); err != nil {
-		return err
-	}
-	parent, err := d.target(p, e.parent.ID)
-	if err == nil {
-		err = d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
-	}
+	parent, err := d.repairTarget(p, leaderBytes)
 	if err != nil {
 		return err
 	}
 	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), nil)
+}
+
+// CanRepair returns the error that BeginRepair would return now.
+func (d *Dirs) CanRepair(p kafka.TopicPartition, leaderBytes int64) error {
+	_, err := d.repairTarget(p, leaderBytes)
+	return err
+}
+
+// repairTarget returns the directory for the repair copy of a partition.
+func (d *Dirs) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*directory, error) {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return nil, fmt.Errorf("repair %s: %w", p, ErrNoLog)
+	}
+	if err := CanMove(p); err != nil {
+		return nil, err
+	}
+	parent, err := d.target(p, e.parent.ID)
+	if err != nil {
+		return nil, err
+	}
+	return parent, d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
 }
 
 // checkRepairSpace returns an error if a copy of the given size alongside e would leave so little disk space that produce requests are rejected.

@@ -3,15 +3,17 @@ package logdirs
 import (
 	"context"
 	"errors"
+	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
-// lowSpaceRetentionMs is the interval of the additional retention checks while a disk is low on space.
-const lowSpaceRetentionMs = 10_000
+// earlyRetentionMs is the interval of the additional retention checks while a disk is low on space, a confirmation has failed, or a claim is waiting.
+const earlyRetentionMs = 10_000
 
 // runRetention applies retention periodically until ctx is done.
 func (d *Dirs) runRetention(ctx context.Context) {
@@ -22,7 +24,7 @@ func (d *Dirs) runRetention(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
-		case <-d.lowSpace:
+		case <-d.earlyRetention:
 		}
 		d.applyRetention(ctx)
 		d.lastRetentionMs.Store(d.nowMs())
@@ -30,21 +32,27 @@ func (d *Dirs) runRetention(ctx context.Context) {
 	}
 }
 
-// expediteRetention triggers an early retention check if a disk is low on space.
+// expediteRetention triggers an early retention check if one is needed.
 func (d *Dirs) expediteRetention() {
-	if d.nowMs()-d.lastRetentionMs.Load() < lowSpaceRetentionMs {
+	if d.nowMs()-d.lastRetentionMs.Load() < earlyRetentionMs {
 		return
 	}
-	for _, dir := range d.dirs {
-		if dir.low() && dir.offline() == nil {
-			signal(d.lowSpace)
-			return
-		}
+	if d.retentionDue.Load() || slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.low() && dir.offline() == nil }) {
+		signal(d.earlyRetention)
 	}
 }
 
-// applyRetention applies retention to each log in turn.
+// selected is a log with a selection of records that waits for a permit.
+type selected[T any] struct {
+	entry     *logEntry
+	log       *storage.Log
+	selection T
+}
+
+// applyRetention selects the expired records of all logs, obtains one confirmation, and deletes them.
 func (d *Dirs) applyRetention(ctx context.Context) {
+	d.retentionDue.Store(false)
+	var expired []selected[storage.Expiry]
 	for _, e := range d.list(nil) {
 		if ctx.Err() != nil {
 			return
@@ -54,17 +62,45 @@ func (d *Dirs) applyRetention(ctx context.Context) {
 			continue // The error was logged when it first occurred.
 		}
 		d.deleteOld(e, l)
-		if e.parent.low() {
-			d.shorten(ctx, e, l)
+		if !d.governed(l) {
+			continue
+		}
+		if x, ok, _ := l.SelectExpired(d.wallMs()); ok { // logFailed handles an error.
+			expired = append(expired, selected[storage.Expiry]{e, l, x})
 		}
 	}
+	var unconfirmed permitFunc
+	if len(expired) > 0 || d.confirmationFailed() { // Only a confirmation ends the warning.
+		permits, confirmed := d.confirm(ctx)
+		for _, s := range expired {
+			if permit, ok := permits(s.entry.parent); ok && ctx.Err() == nil {
+				d.expire(s, permit)
+			}
+		}
+		if !confirmed {
+			unconfirmed = permits
+		}
+	}
+	d.shortenAll(ctx, unconfirmed)
 }
 
-// deleteOld applies retention to a log.
+// deleteOld removes the segments of a log that need no permit.
 func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
-	paths, err := l.DeleteOldSegments(d.wallMs())
-	if len(paths) == 0 || err != nil && l.Err() != nil {
-		return // logFailed handles an error.
+	paths, _ := l.DeleteOldSegments(d.wallMs())
+	d.segmentsDeleted(e, l, paths)
+}
+
+func (d *Dirs) expire(s selected[storage.Expiry], permit deletion.Permit) {
+	from := s.log.LogStart()
+	paths, _ := s.log.Expire(s.selection, permit)
+	d.recordDeletion(s.log, from, s.selection.Policy(), permit)
+	d.segmentsDeleted(s.entry, s.log, paths)
+}
+
+// segmentsDeleted schedules the deletion of the files of removed segments. If the log has failed, logFailed has handled that, and Open deletes the files.
+func (d *Dirs) segmentsDeleted(e *logEntry, l *storage.Log, paths []string) {
+	if len(paths) == 0 || l.Err() != nil {
+		return
 	}
 	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"local_start", int64(l.LocalStart()), "files", len(paths))
@@ -103,11 +139,30 @@ func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Off
 	return start, d.saveStart(p)
 }
 
-// shorten deletes the excess of the first segment of a log whose disk is low on space. If that is not possible now, the next retention check tries
-// again.
-func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *storage.Log) {
-	x, ok := l.FindExcess(d.wallMs())
-	if !ok || !e.parent.disk.Borrow(x.Rest) {
+// shortenAll deletes the excess of the first segments on the disks that are low on space. permits is the result of a confirmation that has just failed, or
+// nil.
+func (d *Dirs) shortenAll(ctx context.Context, permits permitFunc) {
+	var excesses []selected[storage.Excess]
+	for _, e := range d.list(func(e *logEntry) bool { return e.parent.low() }) {
+		if l := e.log.Load(); l != nil && d.governed(l) && ctx.Err() == nil {
+			if x, ok := l.FindExcess(d.wallMs()); ok {
+				excesses = append(excesses, selected[storage.Excess]{e, l, x})
+			}
+		}
+	}
+	if len(excesses) > 0 && permits == nil {
+		permits, _ = d.confirm(ctx)
+	}
+	for _, s := range excesses {
+		if permit, ok := permits(s.entry.parent); ok && s.entry.parent.low() && ctx.Err() == nil {
+			d.shorten(ctx, s.entry, s.log, s.selection, permit)
+		}
+	}
+}
+
+// shorten deletes the excess of the first segment of a log. If that is not possible now, the next retention check tries again.
+func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) {
+	if !e.parent.disk.Borrow(x.Rest) {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -119,7 +174,7 @@ func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *storage.Log) {
 		return
 	}
 	defer d.doneCleaning(l)
-	switch err := d.replaceFirst(ctx, e, l, x); {
+	switch err := d.replaceFirst(ctx, e, l, x, permit); {
 	case vfs.NoSpace(err):
 		d.reportExhaustion(e.parent, "retention is paused", err)
 	case err != nil && !errors.Is(err, storage.ErrRewriteAborted) && l.Err() == nil:
@@ -128,17 +183,32 @@ func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *storage.Log) {
 }
 
 // replaceFirst replaces the first segment of a log with the part of it that must be kept.
-func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess) error {
-	nowMs := d.wallMs()
-	if err := l.PrepareShorten(x, nowMs); err != nil {
+func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) error {
+	from := l.LogStart()
+	x, err := l.PrepareShorten(x, permit)
+	if err != nil {
 		return err
 	}
-	if x.Rest == 0 {
-		d.deleteOld(e, l)
-		return nil
+	d.recordDeletion(l, from, x.Policy(), permit)
+	if x.Rest > 0 {
+		if err := d.persistShortenedStart(e, l); err != nil {
+			return err
+		}
 	}
-	// Persist the log start offset and the recovery point first. After a crash, the log then keeps its new start offset and recovery starts after this
-	// segment, from a snapshot that still contains the producers of the deleted records.
+	paths, err := l.Shorten(ctx, x, d.wallMs())
+	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
+	if err != nil {
+		return err
+	}
+	d.runPendingDeletes() // The next log may need the space.
+	d.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
+		"bytes", x.Bytes)
+	return nil
+}
+
+// persistShortenedStart persists the log start offset and the recovery point before a segment is shortened. After a crash, the log then keeps its new start
+// offset, and recovery starts after this segment, from a snapshot that still contains the producers of the deleted records.
+func (d *Dirs) persistShortenedStart(e *logEntry, l *storage.Log) error {
 	if err := l.Flush(); err != nil {
 		return err
 	}
@@ -148,13 +218,5 @@ func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x 
 			return err
 		}
 	}
-	paths, err := l.Shorten(ctx, x, nowMs)
-	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
-	if err != nil {
-		return err
-	}
-	d.runPendingDeletes() // The next log may need the space.
-	d.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
-		"bytes", x.Bytes)
 	return nil
 }

@@ -49,7 +49,7 @@ func TestDirsApplyRetention(t *testing.T) {
 			t.Errorf("read of a deleted offset: got %v, want OFFSET_OUT_OF_RANGE", err)
 		}
 		deleted := func() bool {
-			return slices.ContainsFunc(storagetest.ListAll(t, mem, "/a/t-0"), func(n string) bool { return strings.HasSuffix(n, ".deleted") })
+			return slices.ContainsFunc(storagetest.ListAll(t, mem, "/a/t-0"), func(n string) bool { return strings.HasSuffix(n, ".log.deleted") })
 		}
 		if !deleted() {
 			t.Error("files were removed before file.delete.delay.ms")

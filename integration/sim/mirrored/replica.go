@@ -199,8 +199,8 @@ func (r *replica) follow() {
 		r.appendFetched(w.read(leader, request.Offset, w.Rand.IntN(900)), change.UpToEpoch)
 	}
 	r.log.SetHighWatermark(max(r.log.HighWatermark(), change.HighWatermark))
-	if change.LogStart > r.log.LogStart() && change.LogStart <= r.log.HighWatermark() {
-		_, err := r.log.DeleteRecordsTo(change.LogStart)
+	if change.Note != nil {
+		_, err := r.log.LearnDeletions(*change.Note, false)
 		w.must(err)
 	}
 }

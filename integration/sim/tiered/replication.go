@@ -122,8 +122,8 @@ func (b *broker) fetch() {
 		b.maybeRoll()
 	}
 	b.log.SetHighWatermark(max(b.log.HighWatermark(), change.HighWatermark))
-	if change.LogStart > b.log.LogStart() && change.LogStart <= b.log.HighWatermark() {
-		_, err := b.log.DeleteRecordsTo(change.LogStart)
+	if change.Note != nil {
+		_, err := b.log.LearnDeletions(*change.Note, false)
 		w.must(err)
 	}
 	if !change.Truncate && !change.Restart {

@@ -43,6 +43,8 @@ type Filter struct {
 	End kafka.Offset
 	// Active contains the producers in the log's producer state. The last batch of each is retained to preserve the producer's sequence number.
 	Active map[kafka.ProducerID]producer.Entry
+	// PurgeLimit is the offset below which expired tombstones and markers may be removed. Append raises PurgedEnd above each one that it removes.
+	PurgeLimit, PurgedEnd kafka.Offset
 
 	inflater
 	records, packed []byte // reused across batches
@@ -61,7 +63,7 @@ func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 		return dst, err
 	}
 	horizon, has := deleteHorizon(v)
-	discard := discardable && (!v.Control() || has && horizon <= f.NowMs)
+	discard := discardable && (!v.Control() || has && f.purge(v.LastOffset(), horizon))
 	keepEmpty := f.isLastOfProducer(v) || v.EndOffset() == f.End
 	if discard && !keepEmpty {
 		return dst, nil
@@ -156,7 +158,16 @@ func (f *Filter) keep(v batch.View, r batch.Record, at kafka.Offset, k *survivor
 	if r.Key == nil || at < f.Offsets.get(r.Key) {
 		return false
 	}
-	return r.Value != nil || !k.hasHorizon || f.NowMs < k.horizon
+	return r.Value != nil || !k.hasHorizon || !f.purge(at, k.horizon)
+}
+
+// purge reports whether a tombstone or a marker with the given delete horizon is removed, and records that.
+func (f *Filter) purge(at kafka.Offset, horizon int64) bool {
+	if f.NowMs < horizon || at >= f.PurgeLimit {
+		return false
+	}
+	f.PurgedEnd = max(f.PurgedEnd, at+1)
+	return true
 }
 
 // rewrite appends a batch that contains the surviving records. It preserves the offsets, sequence numbers, epochs and codec of v.

@@ -1,0 +1,108 @@
+package replica
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// Replicas exchange their deletion.Note in fetches. This file has the leader's side and the encoding. The follower's side is in core.Follower.
+
+// SetNote adds a note to the tagged fields of a partition in a Fetch request or response.
+func SetNote(tags *kmsg.Tags, n deletion.Note) { tags.Set(protocol.TagDeletionNote, n.Append(nil)) }
+
+// NoteIn returns the note in the tagged fields of a partition, or nil if there is none. A malformed note is returned as one that proves nothing, because
+// its absence would mean that the sender's log start offset needs no proof.
+func NoteIn(tags *kmsg.Tags) *deletion.Note {
+	if tags.Len() == 0 {
+		return nil
+	}
+	value, ok := protocol.Tagged(tags, protocol.TagDeletionNote)
+	if !ok {
+		return nil
+	}
+	n, _ := deletion.ParseNote(value)
+	return &n
+}
+
+// readForReplica is readLog for a follower or a repair copy, which also exchange notes with the leader. The caller must hold role.
+func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPartition, maxBytes int, minOne bool) (FetchResult, error) {
+	before := l.DeletionNote().Purge
+	r, err := p.readLog(o, in, maxBytes, minOne)
+	if err != nil && errcode.CodeOf(err) != errcode.OffsetOutOfRange || r.Diverging.Epoch != kafka.NoEpoch {
+		return r, err
+	}
+	var lesson deletion.Lesson
+	if err == nil && in.Offset < r.HighWatermark {
+		l.RecordLaggingFetch(in.Offset, p.owner.nowMs())
+	}
+	if err == nil && in.Note != nil && o.isFollower() {
+		if lesson, err = p.learnAsLeader(l, *in.Note); err != nil {
+			return r, err
+		}
+	}
+	if note := l.DeletionNote().Reply(before, lesson); note.LeaderSends(in.Offset, in.LogStart, in.Note != nil) {
+		r.Note = new(note)
+	}
+	return r, err
+}
+
+// learnAsLeader applies a follower's note. The caller must hold role.
+func (p *Partition) learnAsLeader(l *storage.Log, note deletion.Note) (deletion.Lesson, error) {
+	before := l.ProvenStart()
+	lesson, err := l.LearnDeletions(note, true)
+	if l.ProvenStart() != before {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.changed() // The other followers need the proof too.
+	}
+	return lesson, err
+}
+
+// settleStart ends the doubt about a leader's log start offset if no replica has earlier records.
+func (p *Partition) settleStart() {
+	if l := p.Log(); l == nil || !l.DeletionNote().InDoubt() {
+		return
+	}
+	p.role.RLock()
+	defer p.role.RUnlock()
+	p.mu.Lock()
+	l, lowest := p.Log(), kafka.NoOffset
+	if p.leader != nil && p.gone == nil {
+		lowest = p.leader.LowestStart(l.LogStart())
+	}
+	p.mu.Unlock()
+	if lowest > l.ProvenStart() {
+		_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
+	}
+}
+
+// applyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
+// start offset advances.
+func applyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
+	var err error
+	if d.InheritPurge {
+		err = l.InheritPurge(d.Note.Purge)
+	}
+	switch {
+	case err != nil:
+	case d.Restart:
+		err = l.TruncateFullyAndStartAt(d.To)
+	case d.Truncate:
+		err = l.TruncateTo(d.To)
+	case d.Append:
+		err = appendTo(l, appendablePrefix(records, d.UpToEpoch), nowMs)
+	}
+	if err != nil {
+		return err
+	}
+	if setHighWatermark(); d.Note != nil {
+		_, err = l.LearnDeletions(*d.Note, false)
+	}
+	return err
+}

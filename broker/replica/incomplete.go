@@ -1,0 +1,101 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
+)
+
+// A replica is incomplete if it lacks a prefix that another replica retains, or if it may have missed a purge. It is repaired like a corrupt replica, with
+// a copy of the leader's log. A leader that lacks a prefix must first become a follower.
+
+// stale reports whether this follower waits for a rebuild.
+func (p *Partition) stale() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.follower != nil && p.follower.Stale()
+}
+
+// missesPrefix reports whether another replica retains records that this replica must fetch again.
+func (p *Partition) missesPrefix() bool {
+	l := p.Log()
+	return l != nil && l.PrefixGap() == deletion.MissingPrefix
+}
+
+// resignForPrefix gives up the leadership, like Yield, if an in-sync follower has the prefix and this broker has the disk space to fetch it.
+func (p *Partition) resignForPrefix(ctx context.Context) error {
+	ps, holder := p.owner, kafka.NoLeader
+	im := ps.image.Load()
+	if state := im.Partition(p.topicID, p.name.Partition); state == nil || state.Directory(ps.self) == kafka.DirectoryLost {
+		return nil
+	}
+	if im.MetadataVersion().Before(image.MV37IV2) {
+		return fmt.Errorf("cannot give up the leadership below metadata.version 3.7; move the leadership of %s to another broker", p.name)
+	}
+	p.mu.Lock()
+	if p.leader != nil {
+		holder = p.leader.PrefixHolder(p.Log().LogStart())
+	}
+	p.mu.Unlock()
+	if holder == kafka.NoLeader {
+		return nil
+	}
+	size, err := p.leaderLogSize(ctx, holder)
+	if err == nil {
+		err = ps.dirs.CanRepair(p.name, size)
+	}
+	if err != nil {
+		return err
+	}
+	ps.logger.Error("leader lacks its earliest records, transferring leadership to a replica that has them", "partition", p.name,
+		"log_start", p.Log().LogStart())
+	ps.dirAssignments.assign(p, kafka.DirectoryLost)
+	return nil
+}
+
+// IncompleteProblems reports the replicas that lack a prefix or wait for a rebuild.
+func (ps *Partitions) IncompleteProblems() []problem.Problem {
+	if !ps.dirs.MayNeedRepair() {
+		return nil
+	}
+	missing := problem.Problem{
+		Kind:    problem.PrefixMissing,
+		Summary: fmt.Sprintf("replicas on broker %d lack their earliest records, which were neither deleted nor have expired", ps.self),
+		Impact:  "consumers cannot read those records while such a replica is the leader; the other replicas retain them",
+		Remedy: "the broker fetches the records again; if this persists, make sure that all replicas are in sync and that the broker has disk space for a " +
+			"second copy of the partition, and check its log",
+	}
+	shorter := problem.Problem{
+		Kind: problem.RetentionDefaultsDiffer, Warning: true,
+		Summary: fmt.Sprintf("broker %d has deleted records that other replicas retain, because its default retention is shorter than theirs", ps.self),
+		Impact:  "the records that consumers can read depend on which broker is the leader",
+		Remedy: "give all brokers the same log.retention.* and log.cleanup.policy configs, or set the retention for the topic; " +
+			"the broker fetches the records again if its retention is raised",
+	}
+	rebuilding := problem.Problem{
+		Kind: problem.ReplicaRebuilding, Warning: true,
+		Summary: fmt.Sprintf("broker %d is rebuilding replicas, because compaction has removed tombstones or transaction markers that they never fetched", ps.self),
+		Impact:  "the replicas are out of sync until they have copied the leader's log",
+		Remedy:  "wait; if this persists, make sure that the broker has disk space for a second copy of the partition, and check its log",
+	}
+	for _, p := range ps.Hosted() {
+		switch l := p.Log(); {
+		case l == nil:
+		case p.stale():
+			rebuilding.Partitions = append(rebuilding.Partitions, p.name.String())
+		case l.PrefixGap() == deletion.MissingPrefix:
+			missing.Partitions = append(missing.Partitions, p.name.String())
+		case l.PrefixGap() == deletion.ShorterDefaults:
+			shorter.Partitions = append(shorter.Partitions, p.name.String())
+		}
+	}
+	return slices.DeleteFunc([]problem.Problem{missing, shorter, rebuilding}, func(p problem.Problem) bool {
+		slices.Sort(p.Partitions)
+		return len(p.Partitions) == 0
+	})
+}

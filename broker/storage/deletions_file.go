@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"hash/fnv"
+	"strings"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// The deletion state is stored in the name of an empty file, so that changing it needs no disk space (docs/internals/formats/partition-directory.md). The
+// name has a checksum, and takes precedence over log-start-offset-checkpoint, which has none. It ends in .deleted so that Apache Kafka and earlier releases
+// remove the file when they open the log, and cannot leave it stale.
+const deletionsSuffix = ".deletions" + logfile.Deleted
+
+// deletionsFile describes the file that holds the deletion state.
+type deletionsFile struct {
+	name  string // empty if there is no file
+	state deletion.State
+	// sequence counts the renames. A power loss can leave both names of a rename, and the later one applies.
+	sequence uint64
+	unsynced bool
+}
+
+func deletionsName(s deletion.State, sequence uint64) string {
+	data := deletion.Note{State: s}.Append(binary.AppendUvarint(nil, sequence))
+	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli))
+	return logfile.Name(s.Start, "."+hex.EncodeToString(data)+deletionsSuffix)
+}
+
+// parseDeletionsName returns false for any name that deletionsName did not produce.
+func parseDeletionsName(name string) (deletionsFile, bool) {
+	_, rest, _ := logfile.Parse(name)
+	text, ok := strings.CutSuffix(strings.TrimPrefix(rest, "."), deletionsSuffix)
+	if !ok {
+		return deletionsFile{}, false
+	}
+	data, _ := hex.DecodeString(text) // The comparison below rejects anything malformed.
+	sequence, size := binary.Uvarint(data)
+	note, _ := deletion.ParseNote(data[max(size, 0):])
+	return deletionsFile{name: name, state: note.State, sequence: sequence}, deletionsName(note.State, sequence) == name
+}
+
+// loadDeletions reads the deletion state of a log that is being opened, and corrects the checkpointed log start offset with it.
+func (l *Log) loadDeletions(names []string, all []*segment) error {
+	file := &l.deletions.file
+	for _, name := range names {
+		found, ok := parseDeletionsName(name)
+		if !ok {
+			continue
+		}
+		if file.name == "" || found.sequence > file.sequence {
+			found, *file = *file, found
+		}
+		if found.name != "" {
+			if err := l.fs().Remove(l.at(found.name)); err != nil {
+				return err
+			}
+		}
+	}
+	if file.name == "" {
+		return nil
+	}
+	s, o := file.state, &l.options
+	l.deletions.state.Store(&s)
+	// A stored offset below the first segment belongs to a tiered log or to one that has lost segments, and loadStart tells them apart by the checkpoint.
+	if o.LogStart > 0 || len(all) == 0 || s.Start >= all[0].base {
+		o.LogStart = s.Start
+		l.producers.Clear(s.Start)
+	}
+	return nil
+}
+
+// adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.
+func (l *Log) adoptDeletions() {
+	s := l.deletionState()
+	if l.deletions.file.name == "" {
+		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
+	}
+	if s.Purge.End > 0 && s.Purge.ID == 0 { // A crash may also have interrupted a purge.
+		s.Purge = s.Purge.Complete(0, l.purgeSalt(l.options.NowMs))
+	}
+	l.deletions.state.Store(&s)
+}
+
+// purgeSalt returns a value that no other log of the partition uses, and that this log has not used before.
+func (l *Log) purgeSalt(nowMs int64) uint64 {
+	h := fnv.New64a()
+	h.Write(binary.AppendUvarint(binary.AppendVarint(l.options.Directory[:], nowMs), l.deletions.file.sequence))
+	return h.Sum64()
+}
+
+// saveDeletions stores a state. It is durable after syncDeletions or the next Flush. If the state cannot be stored, the outdated file is removed.
+// l.appending must be held.
+func (l *Log) saveDeletions(s deletion.State) error {
+	old := l.deletions.file
+	if s == old.state && (old.name != "" || s == deletion.State{}) {
+		return nil
+	}
+	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}
+	err := l.persistTopicID()
+	if err == nil {
+		err = l.renameOrCreate(old.name, next.name)
+	}
+	if err != nil {
+		next.name, next.state, next.unsynced = "", deletion.State{}, old.name != ""
+		if old.name != "" {
+			if removed := l.fs().Remove(l.at(old.name)); removed != nil && !errors.Is(removed, errNotExist) {
+				err = removed
+			}
+		}
+		err = fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
+	}
+	l.deletions.file, l.newFiles = next, true
+	return err
+}
+
+// renameOrCreate renames an empty file, or creates it if from is empty or no longer exists.
+func (l *Log) renameOrCreate(from, to string) error {
+	err := errNotExist
+	if from != "" {
+		err = l.fs().Rename(l.at(from), l.at(to))
+	}
+	if errors.Is(err, errNotExist) {
+		err = logfile.Write(l.fs(), l.at(to), nil)
+	}
+	return err
+}
+
+// syncDeletions makes the stored state durable. l.appending must be held.
+func (l *Log) syncDeletions() error {
+	if !l.deletions.file.unsynced {
+		return nil
+	}
+	l.deletions.file.unsynced = false
+	return vfs.SyncDir(l.fs(), l.dir)
+}
+
+// storesStart reports whether the stored state has the given log start offset.
+func (l *Log) storesStart(start kafka.Offset) bool {
+	return l.deletions.file.name != "" && l.deletions.file.state.Start == start
+}

@@ -1,0 +1,124 @@
+package logdirs
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+)
+
+// confirmTimeout limits the wait for a confirmation. It outlasts a controller failover, and is how long a nearly full disk waits before it frees space
+// without one.
+const confirmTimeout = 5 * time.Second
+
+// permits is the shell around deletion.Permits. Retention and the cleaners share it.
+type permits struct {
+	mu   sync.Mutex
+	core deletion.Permits
+	// failure is the reason why the last confirmation failed, or nil.
+	failure error
+	// unconfirmed has the logs from which records were deleted without a confirmation. An entry is removed once its policy has been confirmed.
+	unconfirmed map[*storage.Log]deletion.Policy
+}
+
+// permitFunc returns the permit for a log directory, or false if nothing may be deleted there.
+type permitFunc func(*directory) (deletion.Permit, bool)
+
+// confirm requests a confirmation for everything that has been selected so far, and reports whether it obtained one.
+func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
+	c, err := deletion.Confirmation{NowMs: d.wallMs()}, error(nil)
+	if d.o.Confirm != nil {
+		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
+		c, err = d.o.Confirm(attempt)
+		cancel()
+	}
+	if ctx.Err() != nil {
+		return func(*directory) (deletion.Permit, bool) { return deletion.Permit{}, false }, false
+	}
+	p := &d.permits
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil && p.failure == nil {
+		d.o.Logger.Warn("retention and compaction wait for a controller to confirm the configs", "error", err)
+	}
+	if p.failure = err; err != nil {
+		d.retentionDue.Store(true)
+		core := p.core
+		return func(dir *directory) (deletion.Permit, bool) {
+			return core.Unconfirmed(dir.low(), d.wallMs(), d.nowMs())
+		}, false
+	}
+	maps.DeleteFunc(p.unconfirmed, func(l *storage.Log, used deletion.Policy) bool { return l.Config().Retention() == used })
+	permit := p.core.Confirmed(c, d.nowMs())
+	return func(*directory) (deletion.Permit, bool) { return permit, true }, true
+}
+
+// confirmationFailed reports whether the last confirmation failed.
+func (d *Dirs) confirmationFailed() bool {
+	d.permits.mu.Lock()
+	defer d.permits.mu.Unlock()
+	return d.permits.failure != nil
+}
+
+// governed reports whether a log's config is known to be that of its own topic, and not the default for a name that the metadata lacks or has reused.
+func (d *Dirs) governed(l *storage.Log) bool { return d.o.Confirm == nil || l.TopicConfirmed() }
+
+// recordDeletion reports that a log start offset has advanced from an earlier value, if that happened without a confirmation.
+func (d *Dirs) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion.Policy, permit deletion.Permit) {
+	if permit.Confirmed || l.LogStart() <= from {
+		return
+	}
+	d.o.Logger.Warn("disk is nearly full, deleted expired records without a confirmation from a controller", "partition", l.Partition().String(),
+		"from", int64(from), "to", int64(l.LogStart()), "retention_ms", policy.Ms, "retention_bytes", policy.Bytes)
+	d.permits.mu.Lock()
+	defer d.permits.mu.Unlock()
+	if d.permits.unconfirmed == nil {
+		d.permits.unconfirmed = map[*storage.Log]deletion.Policy{}
+	}
+	d.permits.unconfirmed[l] = policy
+}
+
+// RetentionProblems reports that deletions wait for a confirmation, and the deletions that were made without one.
+func (d *Dirs) RetentionProblems() (all []problem.Problem) {
+	p := &d.permits
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failure != nil {
+		all = append(all, problem.Problem{
+			Kind: problem.RetentionUnconfirmed, Warning: true,
+			Summary: fmt.Sprintf("retention and compaction are waiting for a controller to confirm the configs: %v", p.failure),
+			Impact:  "disk usage grows; on a nearly full disk, the broker deletes what has expired under the last configs that it knows",
+			Remedy:  "make sure that a controller is active and that the broker can reach it; the broker retries automatically",
+		})
+	}
+	// A repair replaces the log.
+	maps.DeleteFunc(p.unconfirmed, func(l *storage.Log, _ deletion.Policy) bool { return !d.isCurrent(l) })
+	var partitions []string
+	for l := range p.unconfirmed {
+		partitions = append(partitions, l.Partition().String())
+	}
+	if slices.Sort(partitions); len(partitions) > 0 {
+		all = append(all, problem.Problem{
+			Kind: problem.DeletedUnconfirmed, Warning: true, Partitions: partitions,
+			Summary: "a nearly full disk forced the broker to delete expired records under a retention that no controller has confirmed",
+			Impact:  "if the retention was raised in the meantime, these replicas lack records; the other replicas retain theirs",
+			Remedy:  "free disk space, so that the broker can fetch the records again; restarting the broker clears this warning",
+		})
+	}
+	return all
+}
+
+// isCurrent reports whether l is the current log of its partition.
+func (d *Dirs) isCurrent(l *storage.Log) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	e := d.partitions[l.Partition()]
+	return e != nil && e.log.Load() == l
+}
