@@ -99,7 +99,7 @@ func (b *Broker) openServices() {
 	})
 	b.openShareStates()
 	b.groups = group.New(group.Config{
-		Group: groupConfig(own.Group, own.RestoreWindow), CommitTimeout: own.Group.CommitTimeout,
+		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
 		Logger: b.logger.With("component", "groups"),
 	})
@@ -109,6 +109,9 @@ func (b *Broker) openServices() {
 	b.transactions = b.newTransactions()
 	b.stateLogs = map[string]*statelog.Runtime{
 		group.Topic: b.groups.Runtime, txn.Topic: b.transactions.Runtime, sharecoord.Topic: b.shareStates.Runtime,
+	}
+	for _, r := range b.stateLogs {
+		r.RequireConfirmation()
 	}
 	b.autoCreate = newAutoCreate(b.forwarding, node, b.visible, b.logger)
 	b.openShares()
@@ -237,6 +240,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })
 	running.Go(func() { b.mirroring.Run(ctx) })
 	running.Go(func() { b.runMirrorSync(ctx) })
+	running.Go(func() { b.confirmCoordinators(ctx) })
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })
 	}
