@@ -35,6 +35,15 @@ func (c *Cluster) Features(ctx context.Context) (*FeatureReport, error) {
 	return features.Describe(ctx, c.conn)
 }
 
+// DowngradeReport states whether a cluster can be downgraded to a release. See [features.DowngradeReport].
+type DowngradeReport = features.DowngradeReport
+
+// CheckDowngrade lists the features in use that an earlier release of kvorum, such as "0.9.0", lacks. a.Brokers are controller addresses unless
+// a.ThroughBrokers is set.
+func (a Access) CheckDowngrade(ctx context.Context, release string) (*DowngradeReport, error) {
+	return features.CheckDowngrade(ctx, a.internal(), release)
+}
+
 // Versions sends ApiVersions to one broker or controller. The response lists the node's APIs, its supported features and the cluster's finalized
 // levels.
 func (a Access) Versions(ctx context.Context, address string) (*kmsg.ApiVersionsResponse, error) {

@@ -238,6 +238,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })
+	running.Go(func() { b.markRequiredRelease(ctx) })
 	running.Go(func() { b.mirroring.Run(ctx) })
 	running.Go(func() { b.runMirrorSync(ctx) })
 	running.Go(func() { b.confirmCoordinators(ctx) })

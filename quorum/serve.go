@@ -22,6 +22,7 @@ type origin struct {
 	client    netip.Addr
 	listener  string
 	conn      listener.ConnID // 0 for a forwarded request
+	software  string          // the client library; empty for a forwarded request
 	forwarded bool
 	forwarder netip.Addr // the broker that sent the Envelope
 }
@@ -29,7 +30,7 @@ type origin struct {
 // caller converts an origin to the Caller that decisions receive.
 func (c *Controller) caller(from origin) controller.Caller {
 	caller := controller.Caller{
-		Principal: from.principal.String(), Host: kafka.HostText(from.client), Allowed: c.allowed(from), Forwarded: from.forwarded,
+		Principal: from.principal.String(), Host: kafka.HostText(from.client), Allowed: c.allowed(from), Forwarded: from.forwarded, Software: from.software,
 		// Unauthenticated clients may not send delegation token requests. For a forwarded request, the broker has already checked how its client
 		// authenticated (ControllerApis.allowTokenRequests).
 		MayUseTokens: (from.forwarded || from.principal != protocol.Anonymous) && !from.principal.TokenAuthenticated,
@@ -77,6 +78,7 @@ var directAPIs = []kmsg.Key{
 func (c *Controller) serve(respond func(context.Context, origin, *protocol.Request) kmsg.Response) listener.Handler {
 	return func(ctx context.Context, r *listener.Request) (listener.Response, error) {
 		from := origin{principal: r.Principal, client: r.Client.Addr(), listener: r.Listener, conn: r.Conn}
+		from.software, _ = r.Software()
 		if err := c.authorize(ctx, from, r.API); err != nil {
 			return listener.Reply(protocol.Failure(r.Request, err)), nil
 		}

@@ -64,6 +64,8 @@ type Caller struct {
 	Principal string
 	// ClientID is the request's client ID, or empty if it has none.
 	ClientID string
+	// Software is the name of the client library, from the connection's ApiVersions request. It is empty if there was none.
+	Software string
 	// Host is the client's address, without the port.
 	Host string
 	// Forwarder is the address of the broker that forwarded the request, or empty if the request was not forwarded.

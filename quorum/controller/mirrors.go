@@ -154,12 +154,3 @@ func (m *mirrorTopics) CheckSupport(action string) *errcode.Error {
 	}
 	return checkVoterFeature(m.in.Image, m.in.Settings.NodeID, m.in.Settings.VoterIDs, action, image.FeatureMirror, "mirrors")
 }
-
-// MirrorTopicThatExcludes returns the name of a mirror topic because of which a broker cannot register, or "" if there is none. A broker that does not
-// support mirrors would accept writes to that topic.
-func MirrorTopicThatExcludes(in Input, req *kmsg.BrokerRegistrationRequest) string {
-	if image.HasFeature(brokerFeatures(req.Features), image.FeatureMirror) {
-		return ""
-	}
-	return in.mirrorCache().Read(in.Image).ReadOnlyTopic(in.Image)
-}

@@ -95,8 +95,8 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 	if err := checkDirectories(in.Image, req); err != nil {
 		return err
 	}
-	if topic := MirrorTopicThatExcludes(in, req); topic != "" {
-		return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker does not support mirrors, and topic %s is mirrored.", topic)
+	if f := FeatureThatExcludes(in, req); f != nil {
+		return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker does not support %s, and %s.", f.Feature, f.InUse)
 	}
 	return checkBrokerFeatures(in, req)
 }

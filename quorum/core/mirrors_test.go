@@ -25,7 +25,7 @@ func TestRejectedBrokerWithoutMirrorsIsLoggedOnce(t *testing.T) {
 		notes = append(notes, c.step(Request{ID: 1, Body: req, DeadlineMs: 1 << 60}).Notes...)
 	}
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return !strings.Contains(n.Text, "does not support mirrors") })
-	if len(notes) != 1 || !slices.Contains(notes[0].Attrs, "topic-0") || c.core.committed().Broker(9) != nil {
+	if len(notes) != 1 || !slices.Contains(notes[0].Attrs, "topic topic-0 is mirrored") || c.core.committed().Broker(9) != nil {
 		t.Errorf("got %+v, want one line that names the topic", notes)
 	}
 }

@@ -217,9 +217,9 @@ func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 			"rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission")
 	}
 	if errcode.Code(resp.ErrorCode) == errcode.UnsupportedVersion {
-		if topic := controller.MirrorTopicThatExcludes(c.input(ev.Caller), req); topic != "" {
+		if f := controller.FeatureThatExcludes(c.input(ev.Caller), req); f != nil {
 			c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller,
-				"rejected the registration of a broker that does not support mirrors; upgrade the broker, or promote all mirror topics", "topic", topic)
+				"rejected the registration of a broker that does not support "+f.Feature+"; upgrade the broker", "in_use", f.InUse)
 		}
 	}
 	if resp.ErrorCode == 0 {

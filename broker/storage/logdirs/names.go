@@ -3,6 +3,7 @@ package logdirs
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -45,7 +46,7 @@ func parseDirName(name string) (kafka.TopicPartition, dirKind) {
 		break
 	}
 	dash := strings.LastIndexByte(name, '-')
-	if dash < 1 || name == nodedir.MetadataDir || wal.IsMark(name) {
+	if dash < 1 || name == nodedir.MetadataDir || wal.IsMark(name) || slices.Contains(knownMarks, name) {
 		return kafka.TopicPartition{}, notPartition
 	}
 	n, err := strconv.ParseUint(name[dash+1:], 10, 31)

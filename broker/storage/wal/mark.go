@@ -18,19 +18,35 @@ var markFiles = []string{markPrefix + "-0", markPrefix + "-00"}
 
 const markPrefix = DirName + "+DO-NOT-REMOVE+run-kvorum-storage-replay"
 
+// PinFile keeps the mark files in a log directory that has no WAL, because the cluster uses another feature that those versions lack. It holds an
+// explanation for the operator.
+const PinFile = "kvorum-required-release"
+
 // IsMark reports whether an entry of a log directory belongs to the WAL.
 func IsMark(name string) bool { return name == DirName || slices.Contains(markFiles, name) }
 
+// CreateEmpty creates an empty file. Its name is durable once the directory has been synced.
+func CreateEmpty(fsys vfs.FS, path string) error {
+	f, err := vfs.Create(fsys, path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func createMarkFiles(fsys vfs.FS, logDir string) error {
+	for _, name := range markFiles {
+		if err := CreateEmpty(fsys, fsys.PathJoin(logDir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // createMark durably creates the WAL's subdirectory and the mark files.
 func createMark(fsys vfs.FS, logDir string) error {
-	for _, name := range markFiles {
-		f, err := vfs.Create(fsys, fsys.PathJoin(logDir, name))
-		if err != nil {
-			return err
-		}
-		if err := f.Close(); err != nil {
-			return err
-		}
+	if err := createMarkFiles(fsys, logDir); err != nil {
+		return err
 	}
 	if err := fsys.MkdirAll(fsys.PathJoin(logDir, DirName), 0o755); err != nil {
 		return err
@@ -38,15 +54,56 @@ func createMark(fsys vfs.FS, logDir string) error {
 	return vfs.SyncDir(fsys, logDir)
 }
 
-// removeMark durably removes the mark. The WAL files must have been removed durably.
+// removeMark durably removes the mark, except for pinned mark files. The WAL files must have been removed durably.
 func removeMark(fsys vfs.FS, logDir string) error {
 	if err := fsys.RemoveAll(fsys.PathJoin(logDir, DirName)); err != nil {
 		return err
 	}
+	keep, err := pinned(fsys, logDir)
+	if err != nil {
+		return err
+	}
 	for _, name := range markFiles {
+		if keep {
+			break
+		}
 		if err := fsys.Remove(fsys.PathJoin(logDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return vfs.SyncDir(fsys, logDir)
+}
+
+func pinned(fsys vfs.FS, logDir string) (bool, error) {
+	_, err := fsys.Stat(fsys.PathJoin(logDir, PinFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Pin durably creates the mark files, and keeps them until Unpin, also across restarts. note becomes the content of PinFile.
+func (w *WAL) Pin(note string) error {
+	s := &w.files
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := createMarkFiles(s.fs, s.logDir); err != nil {
+		return err
+	}
+	return vfs.Replace(s.fs, s.fs.PathJoin(s.logDir, PinFile), []byte(note))
+}
+
+// Unpin undoes Pin. The mark files remain for as long as the WAL needs them.
+func (w *WAL) Unpin() error {
+	s := &w.files
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if found, err := pinned(s.fs, s.logDir); !found {
+		return err
+	}
+	// If the process stops after this, the next replay removes the mark files.
+	if err := s.fs.Remove(s.fs.PathJoin(s.logDir, PinFile)); err != nil || s.marked {
+		return err
+	}
+	return removeMark(s.fs, s.logDir)
 }

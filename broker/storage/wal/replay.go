@@ -112,7 +112,13 @@ func (r *replay) run() error {
 
 // list finds the mark and the WAL files.
 func (r *replay) list() error {
-	for _, name := range append([]string{DirName}, markFiles...) {
+	marks := []string{DirName}
+	if keep, err := pinned(r.fs, r.logDir); err != nil {
+		return err
+	} else if !keep {
+		marks = append(marks, markFiles...)
+	}
+	for _, name := range marks {
 		_, err := r.fs.Stat(r.fs.PathJoin(r.logDir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

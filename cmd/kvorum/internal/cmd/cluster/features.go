@@ -23,7 +23,8 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Long: "Show the finalized level of each feature, the highest level available, what blocks a higher level,\n" +
 			"and what the next levels add.\n\n" +
 			"Feature levels do not change during a rolling upgrade, so you can roll back to the previous release\n" +
-			"until you raise them with `kvorum cluster features upgrade`.",
+			"until you raise them with `kvorum cluster features upgrade`, or use a feature that it lacks.\n" +
+			"`kvorum cluster features check-downgrade` checks both.",
 		Example: "  kvorum cluster features\n  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade --execute",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -36,7 +37,7 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	cmd.AddCommand(featuresChange(flags, admin.Raise), featuresChange(flags, admin.Lower))
+	cmd.AddCommand(featuresChange(flags, admin.Raise), featuresChange(flags, admin.Lower), checkDowngradeCommand())
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -48,6 +50,9 @@ func replayCommand() *cobra.Command {
 				return err
 			}
 			defer warnOfMissing(cmd, r)
+			if note, err := os.ReadFile(filepath.Join(args[0], wal.PinFile)); err == nil { // The error of an earlier release leads the operator here.
+				defer output.Fprintf(cmd.ErrOrStderr(), "\n%s", output.Preformatted(string(note)))
+			}
 			return out.Print(cmd, r, replayRows(r))
 		},
 	}

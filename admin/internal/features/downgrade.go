@@ -1,0 +1,38 @@
+package features
+
+import (
+	"context"
+	"fmt"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/quorum"
+	"kvorum/admin/metadata"
+	"kvorum/internal/release"
+	"kvorum/metadatalog/downgrade"
+)
+
+// DowngradeReport states whether a cluster can be downgraded to a release.
+type DowngradeReport struct {
+	Release string `json:"release"`
+	Safe    bool   `json:"safe"`
+	// Obstacles lists the features in use that the release lacks.
+	Obstacles []downgrade.Obstacle `json:"obstacles"`
+}
+
+// CheckDowngrade reads the committed metadata from the controllers, and compares it with the features of an earlier release.
+func CheckDowngrade(ctx context.Context, controllers conn.Access, name string) (*DowngradeReport, error) {
+	to, err := release.Parse(name)
+	if err != nil {
+		return nil, err
+	}
+	status, err := quorum.Describe(ctx, controllers)
+	if err != nil {
+		return nil, err
+	}
+	state, err := metadata.CurrentState(ctx, controllers)
+	if err != nil {
+		return nil, fmt.Errorf("read the cluster metadata: %w", err)
+	}
+	found := downgrade.Check(downgrade.Cluster{Image: state.Image, VotersChanged: status.Changed != nil && *status.Changed}, to)
+	return &DowngradeReport{Release: to.String(), Safe: found == nil, Obstacles: append([]downgrade.Obstacle{}, found...)}, nil
+}
