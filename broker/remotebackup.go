@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,6 +56,12 @@ func (b *Broker) newBackup(segments object.Options) (*backup.Service, error) {
 		ConfirmLocation: b.remote.ConfirmLocation, Throttle: b.remote.ChargeCopyQuota,
 		// The replicas are created later, because they depend on tiered storage.
 		ConfirmedAt: func() time.Time { return b.replicas.ConfirmedAt() },
+		ConfirmImage: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, b.cfg.Node.Broker.SessionTimeout)
+			defer cancel()
+			_, err := b.confirmMetadata(ctx)
+			return err
+		},
 		TopicConfig: func(topic string) storage.LogConfig { return b.replicas.TopicConfig(topic) },
 	}
 	switch {

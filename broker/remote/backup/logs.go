@@ -141,6 +141,10 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decide
 			}
 		}
 	}
+	if start := l.Log.LogStart(); g.End < start {
+		return nil, fmt.Errorf("the log lacks offsets %d to %d, and the backup may have the only copy of them; if they are not needed, delete them with "+
+			"`kvorum topic trim`", g.End, start-1)
+	}
 	extends, target := len(g.Chunks) > 0, p.End
 	for catchUps := 0; ; catchUps++ {
 		gaps, err := b.uploadChunks(ctx, l, g, target)

@@ -45,6 +45,8 @@ type Config struct {
 	// Image returns the metadata that the broker has applied. ConfirmedAt returns the last time at which it was known to be the latest.
 	Image       func() *image.Image
 	ConfirmedAt func() time.Time
+	// ConfirmImage returns once Image has everything that the controllers had committed before the call.
+	ConfirmImage func(context.Context) error
 	// TopicConfig returns the effective config of a topic, or the defaults if the name is empty.
 	TopicConfig func(topic string) storage.LogConfig
 	// Led returns the open partitions that the broker leads.
@@ -60,9 +62,11 @@ type Led struct {
 	Committed func() (kafka.Offset, error)
 }
 
-// position returns the partition's committed offsets, or false if the broker has lost the leadership.
+// position returns the partition's committed offsets, or false if the broker has lost the leadership. The start is not the log start offset if that
+// lacks a proof, because the backup would then drop records that only this replica has lost.
 func (l Led) position(now time.Time) (format.Position, bool) {
-	start := l.Log.LogStart()
+	deleted := l.Log.DeletionNote().State
+	start := min(deleted.Start, max(deleted.Proven(), deleted.Inherited))
 	end, err := l.Committed()
 	key := format.Key{TopicID: l.Log.TopicID(), Partition: l.Log.Partition().Partition}
 	return format.Position{Key: key, Epoch: l.Epoch, Start: start, End: max(start, end), AtMs: now.UnixMilli()}, err == nil

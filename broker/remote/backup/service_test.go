@@ -91,7 +91,7 @@ func (w *world) broker(id kafka.BrokerID, epoch kafka.LeaderEpoch, changes ...fu
 	im := w.image
 	cfg := Config{
 		Store: w.store, Prefix: "p/", ClusterID: "cluster", Self: id, Interval: time.Minute, Logger: slog.New(slog.DiscardHandler),
-		Image: func() *image.Image { return im }, ConfirmedAt: time.Now,
+		Image: func() *image.Image { return im }, ConfirmedAt: time.Now, ConfirmImage: func(context.Context) error { return nil },
 		ConfirmLocation: func(context.Context) error { return nil }, Throttle: func(context.Context, int) error { return nil },
 		TopicConfig: func(string) storage.LogConfig { return w.log.Config() },
 		Led: func() []Led {

@@ -116,6 +116,9 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	if err := w.cfg.ConfirmImage(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errUnconfirmed, err)
+	}
 	starts := sync.OnceValues(func() (map[format.Key]format.Position, error) { return w.latestPositions(ctx) })
 	var unknown []kafka.TopicID
 	for id, b := range backups {

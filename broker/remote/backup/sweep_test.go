@@ -117,3 +117,19 @@ func TestNewLeaderRetainsTheOnlyCompleteGeneration(t *testing.T) {
 		t.Error("a leader that cannot upload has deleted the only complete generation")
 	}
 }
+
+func TestLeaderThatHasLostRecordsDoesNotReplaceTheirBackup(t *testing.T) {
+	w, s := backedUp(t)
+	check(t, w.log.TruncateFullyAndStartAt(5))
+	for i := range kafka.Offset(2 * format.KeptGenerations) {
+		w.write(5+i, "later")
+		if s.logs.round(t.Context()) == nil {
+			t.Fatal("a log without its first records was backed up")
+		}
+	}
+	w.latest("a", "b")
+	check(t, s.metadata.round(t.Context()))
+	if reported, err := s.metadata.latestPositions(t.Context()); err != nil || reported[format.Key{TopicID: topicID}].Start != 0 {
+		t.Errorf("got the positions %+v, %v", reported, err)
+	}
+}
