@@ -20,6 +20,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/metadatalog/retentionhold"
 )
 
 // TestAllControllersLost repeatedly removes the disks of all controllers under load and recovers the quorum from the brokers' metadata. The brokers
@@ -217,6 +218,10 @@ func (l *recoveryTest) compare(p plan) {
 	taken := slices.IndexFunc(p.Copies, func(c planCopy) bool { return c.Path == p.TakenFrom })
 	end := p.Copies[taken].EndOffset
 	begun := l.stateAt(p.Written[0], admin.EndOfLog)
+	if !retentionhold.IsHeld(begun.Image, recordsTopic) {
+		l.t.Errorf("the new quorum's initial metadata does not hold topic %s", recordsTopic)
+	}
+	holds := "/configs/controller/" + retentionhold.Resource().Name + "/"
 	lost := 0
 	for i := range l.q.Controllers {
 		old := filepath.Join(l.gone, fmt.Sprint(i))
@@ -230,6 +235,9 @@ func (l *recoveryTest) compare(p plan) {
 		known := l.stateAt(old, end-1)
 		for _, path := range []string{"/topics", "/configs", "/brokers", "/acls", "/quotas", "/features"} {
 			l.differ(known, begun, path, func(d admin.Difference) {
+				if strings.HasPrefix(d.Path, holds) && d.After != nil {
+					return
+				}
 				if d.Before == nil || d.After == nil || l.dead == nil || !strings.Contains(d.Path+*d.Before, fmt.Sprint(l.dead.ID)) {
 					l.t.Errorf("difference that the plan does not report: %+v", d)
 				}
