@@ -66,7 +66,7 @@ func (p *Partition) learnAsLeader(l *storage.Log, note deletion.Note) (deletion.
 
 // settleStart ends the doubt about a leader's log start offset if no replica has earlier records.
 func (p *Partition) settleStart() {
-	if l := p.Log(); l == nil || !l.DeletionNote().InDoubt() {
+	if l := p.Log(); l == nil || !l.DeletionNote().InDoubt() && l.PrefixGap() == deletion.NoGap {
 		return
 	}
 	p.role.RLock()
@@ -77,9 +77,7 @@ func (p *Partition) settleStart() {
 		lowest = p.leader.LowestStart(l.LogStart())
 	}
 	p.mu.Unlock()
-	if lowest > l.ProvenStart() {
-		_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
-	}
+	_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
 }
 
 // applyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log

@@ -17,7 +17,8 @@ type deletions struct {
 	state atomic.Pointer[deletion.State]
 	file  deletionsFile
 
-	// claim is the lowest claim that awaits a retention check, or 0. retains is the claim that the last check refuted, or 0.
+	// claim is the lowest claim above the log start offset, or 0. Every retention check decides it again, because the other replica may be idle or down
+	// and need not repeat it. retains is the claim that the last check refuted, or 0.
 	claim   kafka.Offset
 	retains atomic.Int64
 	gap     atomic.Uint32 // a deletion.Gap
@@ -92,8 +93,7 @@ func (l *Log) LearnDeletions(peer deletion.Note, leads bool) (deletion.Lesson, e
 	}
 	d := &l.deletions
 	if lesson.Claim > 0 && (d.claim == 0 || lesson.Claim < d.claim) {
-		d.claim = lesson.Claim
-		if int64(lesson.Claim) != d.retains.Load() && l.options.NeedsRetention != nil {
+		if d.claim = lesson.Claim; l.options.NeedsRetention != nil {
 			l.options.NeedsRetention()
 		}
 	}
@@ -110,6 +110,12 @@ func (l *Log) LearnDeletions(peer deletion.Note, leads bool) (deletion.Lesson, e
 
 // SettleStart proves the log start offset up to an offset below which no replica has records, so that nothing is left to protect.
 func (l *Log) SettleStart(lowest kafka.Offset) error {
+	if lowest >= l.LogStart() {
+		l.deletions.gap.Store(uint32(deletion.NoGap))
+	}
+	if lowest <= l.ProvenStart() {
+		return nil
+	}
 	_, err := l.LearnDeletions(deletion.LegacyNote(min(lowest, l.LogStart()), l.LatestEpoch()), true)
 	return err
 }
@@ -183,7 +189,7 @@ func (l *Log) changeDeletions(next deletion.State) error {
 		if err := l.saveStartIfTiered(next.Start); err != nil {
 			return err
 		}
-		l.deletions.retains.Store(0)
+		l.forgetClaim()
 	}
 	// Deleting records must work on a full disk. Without the file, the log falls back on the checkpoint and loses only its proofs.
 	if err := l.saveDeletions(next); err != nil && !vfs.Exhausted(err) {
@@ -195,6 +201,13 @@ func (l *Log) changeDeletions(next deletion.State) error {
 	}
 	l.publishStart(next.Start)
 	return nil
+}
+
+// forgetClaim drops the claim of a log whose range changes. That change also makes the other replica repeat a claim that still stands. l.appending must be
+// held.
+func (l *Log) forgetClaim() {
+	l.deletions.claim = 0
+	l.deletions.retains.Store(0)
 }
 
 // moveStart advances the log start offset without a proof. A failure takes the log offline. l.appending must be held.
@@ -223,8 +236,7 @@ func (l *Log) publishStart(to kafka.Offset) {
 
 // lowerDeletions durably withdraws everything that the state says about the offsets from end on, before they are truncated. l.appending must be held.
 func (l *Log) lowerDeletions(end kafka.Offset) error {
-	l.deletions.claim = 0
-	l.deletions.retains.Store(0)
+	l.forgetClaim()
 	old := l.deletionState()
 	next := old.Truncate(end)
 	if next == old {

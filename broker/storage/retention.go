@@ -74,11 +74,7 @@ func (l *Log) SelectExpired(nowMs int64) (x Expiry, ok bool, err error) {
 	}
 	x.selection = l.newSelection(nowMs)
 	x.remotePrefix = (x.policy.Ms >= 0 || x.policy.Bytes >= 0) && l.HasUnreadablePrefix()
-	// A replica that still disagrees repeats its claim with the next fetch.
-	if x.claim, l.deletions.claim = l.deletions.claim, 0; x.claim <= l.LogStart() {
-		x.claim = 0
-		l.deletions.retains.Store(0)
-	}
+	x.claim = l.deletions.claim
 	if _, x.end, err = l.findExpired(x.policy, l.LogEnd(), nowMs); err != nil {
 		return Expiry{}, false, l.searchFailed(err)
 	}
@@ -173,7 +169,7 @@ func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if !l.stands(x.selection) || x.claim <= l.LogStart() {
+	if !l.stands(x.selection) || x.claim != l.deletions.claim {
 		return nil
 	}
 	expired, err := l.expiredBelow(x.claim, x.policy, young.Offset, permit.NowMs)
