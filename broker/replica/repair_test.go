@@ -62,12 +62,15 @@ func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fet
 		for _, p := range t.Partitions {
 			in := FetchPartition{TopicPartition: tp(topic.Name, int(p.Partition)), Offset: kafka.Offset(p.FetchOffset),
 				LogStart: kafka.Offset(p.LogStartOffset), MaxBytes: int(p.PartitionMaxBytes),
-				LeaderEpoch: kafka.LeaderEpoch(p.CurrentLeaderEpoch), LastEpoch: kafka.LeaderEpoch(p.LastFetchedEpoch)}
+				LeaderEpoch: kafka.LeaderEpoch(p.CurrentLeaderEpoch), LastEpoch: kafka.LeaderEpoch(p.LastFetchedEpoch), Note: NoteIn(&p.UnknownTags)}
 			got := r.leader.ps.Fetch(ctx, o, []FetchPartition{in}, nil)[0]
 			q := kmsg.NewFetchResponseTopicPartition()
 			q.Partition, q.ErrorCode, q.HighWatermark, q.LogStartOffset = p.Partition, int16(errcode.CodeOf(got.Err)), int64(got.HighWatermark),
 				int64(got.LogStart)
 			q.DivergingEpoch.Epoch, q.DivergingEpoch.EndOffset = int32(got.Diverging.Epoch), int64(got.Diverging.Offset)
+			if got.Note != nil {
+				SetNote(&q.UnknownTags, *got.Note)
+			}
 			var err error
 			if q.RecordBatches, err = got.Records.AppendTo(nil); err != nil {
 				r.leader.t.Error(err)
@@ -168,7 +171,10 @@ func (w *pair) sync(t *testing.T) {
 			t.Fatal("the follower has nothing to fetch")
 		}
 		in := from("orders", 0, q.Offset)
-		in.LeaderEpoch, in.LastEpoch = q.LeaderEpoch, q.LastEpoch
+		in.LeaderEpoch, in.LastEpoch, in.LogStart = q.LeaderEpoch, q.LastEpoch, q.LogStart
+		if q.Noted {
+			in.Note = &q.Note
+		}
 		got := w.leader.follow(self, in)
 		data, err := got.Records.AppendTo(nil)
 		got.Records.Release()
@@ -176,7 +182,7 @@ func (w *pair) sync(t *testing.T) {
 			t.Fatal(err, got.Err)
 		}
 		if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
-			Records: len(data) > 0}, data); err != nil {
+			Records: len(data) > 0, Note: got.Note}, data); err != nil {
 			t.Fatal(err)
 		}
 		if len(data) == 0 && got.Diverging.Epoch == kafka.NoEpoch {

@@ -1,0 +1,58 @@
+package core
+
+import (
+	"testing"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+)
+
+// respond passes a response to a follower of epoch 3 whose log has the offsets 10 to 50, all of epoch 2.
+func respond(t *testing.T, f *Follower, a FetchResponse) LogChange {
+	t.Helper()
+	at := Position{LogStart: 10, End: 50, HighWatermark: 50, LastEpoch: 2, Note: deletion.LegacyNote(10, 2)}
+	requested, _ := f.NextFetch(at)
+	a.Diverging.Epoch = kafka.NoEpoch
+	d, ok := f.HandleResponse(requested, a, at, func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 2, Offset: 50} })
+	if !ok {
+		t.Fatalf("%+v was ignored", a)
+	}
+	return d
+}
+
+func TestRestartSetsAsideWhatTheLeaderCannotProveDeleted(t *testing.T) {
+	proven := func(to kafka.Offset) *deletion.Note {
+		return &deletion.Note{State: deletion.LegacyNote(to, 3).StartingAt(90)}
+	}
+	for name, c := range map[string]struct {
+		note     *deletion.Note
+		discards Commitment
+		from     kafka.Offset
+	}{
+		"proven":                   {proven(90), Uncommitted, 50},
+		"proven past the follower": {proven(50), Uncommitted, 50},
+		"partly proven":            {proven(30), Committed, 30},
+		"unproven":                 {proven(0), Committed, 10},
+		"a leader without notes":   {nil, Uncommitted, 50},
+	} {
+		d := respond(t, NewFollower(3), FetchResponse{OutOfRange: true, LogStart: 90, LogEnd: 100, Note: c.note})
+		if !d.Restart || d.To != 90 || d.Discards != c.discards || d.DiscardsFrom != c.from {
+			t.Errorf("%s: got %+v", name, d)
+		}
+	}
+}
+
+func TestStaleFollowerStopsUntilItIsRebuiltOrHasAnotherLeader(t *testing.T) {
+	purged := &deletion.Note{State: deletion.State{Purge: deletion.Purge{}.Complete(70, 1)}}
+	for name, resume := range map[string]func(*Follower){"rebuilt": (*Follower).Rebuilt, "elected": func(f *Follower) { f.Elected(4) }} {
+		f := NewFollower(3)
+		d := respond(t, f, FetchResponse{HighWatermark: 100, Records: true, Note: purged})
+		if _, fetches := f.NextFetch(Position{}); d.Append || !d.Rebuild || !f.Stale() || fetches {
+			t.Fatalf("the follower continues: %+v", d)
+		}
+		resume(f)
+		if _, fetches := f.NextFetch(Position{}); f.Stale() || !fetches {
+			t.Errorf("%s: the follower does not continue", name)
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package storage
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+)
+
+// trimmedLog returns a log with ten batches of ten records in one segment, whose first ten records were deleted on request. Record j of batch i has the
+// timestamp testNow+i+j.
+func trimmedLog(t *testing.T) *Log {
+	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/log"))
+	appendN(t, l, 10, 10, 100, 0)
+	l.SetHighWatermark(100)
+	if _, err := l.DeleteRecordsTo(10); err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// reopenWith closes a log, calls change with the path of its deletion state, and opens it with the given checkpoint.
+func reopenWith(t *testing.T, l *Log, checkpoint kafka.Offset, change func(path string) error) *Log {
+	t.Helper()
+	o := l.options
+	o.Clean, o.LogStart = true, checkpoint
+	err := l.Close()
+	if err == nil && change != nil {
+		err = change(l.at(l.deletions.file.name))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	l = mustOpen(t, o)
+	l.SetHighWatermark(l.LogEnd())
+	return l
+}
+
+func wantStart(t *testing.T, l *Log, start, proven kafka.Offset) {
+	t.Helper()
+	if l.LogStart() != start || l.ProvenStart() != proven {
+		t.Errorf("the log starts at %d and is proven to %d, want %d and %d", l.LogStart(), l.ProvenStart(), start, proven)
+	}
+}
+
+func TestDeletionStateOverridesTheCheckpoint(t *testing.T) {
+	for _, checkpoint := range []kafka.Offset{0, 2, 90, 9000} {
+		wantStart(t, reopenWith(t, trimmedLog(t), checkpoint, nil), 10, 10)
+	}
+}
+
+func TestEveryChangeToTheDeletionStateIsDetected(t *testing.T) {
+	name := trimmedLog(t).deletions.file.name
+	for bit := range 8 * len(name) {
+		flipped := []byte(name)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		if _, ok := parseDeletionsName(string(flipped)); ok {
+			t.Fatalf("%q is accepted", flipped)
+		}
+	}
+}
+
+func TestSegmentsBelowAnUnprovenStartRemain(t *testing.T) {
+	l := trimmedLog(t)
+	if err := l.Roll(testNow); err != nil {
+		t.Fatal(err)
+	}
+	l = reopenWith(t, l, 100, l.fs().Remove)
+	wantStart(t, l, 100, 0)
+	if paths, err := applyRetention(l, testNow); len(paths) > 0 || err != nil {
+		t.Errorf("retention removed %v: %v", paths, err)
+	}
+	if err := l.SettleStart(100); err != nil {
+		t.Fatal(err)
+	}
+	if paths, err := applyRetention(l, testNow); len(paths) == 0 || err != nil {
+		t.Errorf("retention removed nothing below the settled start: %v", err)
+	}
+}
+
+func TestTruncationWithdrawsProofs(t *testing.T) {
+	l := trimmedLog(t)
+	if _, err := l.DeleteRecordsTo(80); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.TruncateTo(50); err != nil {
+		t.Fatal(err)
+	}
+	appendN(t, l, 5, 10, 100, 1)
+	wantStart(t, reopenWith(t, l, 80, nil), 50, 50)
+}
+
+func TestClaimIsDecidedByRetention(t *testing.T) {
+	batchBytes := trimmedLog(t).Size() / 10
+	for name, c := range map[string]struct {
+		ms, bytes int64
+		held      bool
+		expired   bool
+	}{
+		"too old":            {86, -1, false, true},
+		"one batch is young": {87, -1, false, false},
+		"too large":          {-1, 5 * batchBytes, false, true},
+		"one byte is needed": {-1, 5*batchBytes + 1, false, false},
+		"held":               {86, -1, true, false},
+		"unlimited":          {-1, -1, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := trimmedLog(t)
+			config := l.Config()
+			config.RetentionMs, config.RetentionBytes, config.Held = c.ms, c.bytes, c.held
+			l.SetConfig(config)
+			if _, err := l.LearnDeletions(deletion.Note{State: deletion.State{Start: 50}}, false); err != nil {
+				t.Fatal(err)
+			}
+			wantStart(t, l, 10, 10)
+			if _, err := applyRetention(l, testNow+100); err != nil {
+				t.Fatal(err)
+			}
+			if c.expired {
+				wantStart(t, l, 50, 50)
+			} else if wantStart(t, l, 10, 10); l.DeletionNote().Retains != 50 {
+				t.Errorf("the claim was not refuted: %+v", l.DeletionNote())
+			}
+		})
+	}
+}
+
+func TestExpireRechecksItsSelection(t *testing.T) {
+	const late = testNow + 30*86_400_000
+	for name, c := range map[string]struct {
+		between       func(*Log)
+		permit        deletion.Permit
+		start, proven kafka.Offset
+	}{
+		"confirmed":   {func(*Log) {}, confirmedAt(late), 100, 100},
+		"unconfirmed": {func(*Log) {}, deletion.Permit{NowMs: late}, 100, 10},
+		"fast clock":  {func(*Log) {}, confirmedAt(testNow), 10, 10},
+		"raised": {func(l *Log) {
+			l.SetConfig(NewLogConfig(config.Layers{}, map[string]string{"retention.ms": "-1"}))
+		}, confirmedAt(late), 10, 10},
+		"appended since": {func(l *Log) { appendN(t, l, 1, 1, 1, 0); l.SetHighWatermark(101) }, confirmedAt(late), 10, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := trimmedLog(t)
+			x, ok, err := l.SelectExpired(late)
+			if !ok || err != nil {
+				t.Fatal(ok, err)
+			}
+			c.between(l)
+			if _, err := l.Expire(x, c.permit); err != nil {
+				t.Fatal(err)
+			}
+			wantStart(t, reopenWith(t, l, 0, nil), c.start, c.proven)
+		})
+	}
+}
+
+func TestPurgeIsRecordedAndWaitsForLaggingReplicas(t *testing.T) {
+	c := newCompacted(t, pebblevfs.NewMem())
+	c.append(t, plainBuilder(), -1, []record{{key: "a", value: "v", ms: c.nowMs}, {key: "a", ms: c.nowMs}})
+	hasTombstone := func() bool {
+		c.append(t, plainBuilder(), -1, []record{{key: "b", value: "v", ms: c.nowMs}})
+		if err := c.l.Roll(c.nowMs); err != nil {
+			t.Fatal(err)
+		}
+		c.clean(t, 1<<20)
+		c.nowMs += 2000
+		records, _ := stored(t, c.l)
+		return records[0].key == "a"
+	}
+	c.l.RecordLaggingFetch(1, 0)
+	if first, second := hasTombstone(), hasTombstone(); !first || !second || c.l.DeletionNote().Purge.End != 0 {
+		t.Fatalf("the tombstone was purged before a replica could fetch it: %+v", c.l.DeletionNote())
+	}
+	c.l.ExpireLaggingFetches(3_600_000)
+	if hasTombstone() {
+		t.Fatal("an absent replica blocks the purge")
+	}
+	purge := c.l.DeletionNote().Purge
+	hasTombstone()
+	if c.reopen(t); purge.End != 2 || purge.ID == 0 || c.l.DeletionNote().Purge != purge {
+		t.Errorf("the purge was %+v, and is %+v after another compaction and a restart", purge, c.l.DeletionNote().Purge)
+	}
+}
+
+func TestCompactionLeavesNoFilesOfMergedSegments(t *testing.T) {
+	c := newCompacted(t, pebblevfs.NewMem())
+	for range 20 {
+		c.append(t, plainBuilder(), 7, []record{{key: "a", value: "v", ms: c.nowMs}})
+		c.append(t, plainBuilder(), 7, []record{{key: "a", value: "w", ms: c.nowMs}})
+		if err := c.l.Roll(c.nowMs); err != nil {
+			t.Fatal(err)
+		}
+		c.clean(t, 1<<20)
+	}
+	names := storagetest.ListAll(t, c.l.fs(), "/log")
+	for _, name := range names {
+		base, _, ok := logfile.Parse(name)
+		if ok && !strings.HasSuffix(name, logfile.Deleted) && !slices.Contains(names, logfile.Name(base, logfile.Log)) {
+			t.Errorf("%s belongs to no segment", name)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package logdirs
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+)
+
+// outage is a broker with one expired log and one dirty log, whose controllers respond only while up is true.
+type outage struct {
+	*Dirs
+	expired, dirty *storage.Log
+	up             atomic.Bool
+	space          gauge
+	disk           *diskspace.Disk
+}
+
+func newOutage(t *testing.T) *outage {
+	x, o := new(outage), dirsOptions(t, pebblevfs.NewMem(), "/a")
+	x.space.free.Store(1 << 30)
+	x.disk = x.space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+	o.Disks = map[string]*diskspace.Disk{"/a": x.disk}
+	o.Cleaner = storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Second}
+	o.Confirm = func(ctx context.Context) (deletion.Confirmation, error) {
+		if x.up.Load() {
+			return deletion.Confirmation{NowMs: time.Now().UnixMilli()}, nil
+		}
+		<-ctx.Done()
+		return deletion.Confirmation{}, ctx.Err()
+	}
+	x.Dirs = mustOpenDirs(t, o)
+	create := func(name string, c storage.LogConfig) *storage.Log {
+		l, err := x.Create(part(name, 0), topicA, c, kafka.DirectoryUnassigned)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			appendKeyed(t, l, -1, "k", time.Now().UnixMilli())
+		}
+		if err := l.Roll(time.Now().UnixMilli()); err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	c := defaultConfig()
+	c.RetentionMs = 1000
+	x.expired = create("expired", c)
+	c.Compact, c.Delete = true, false
+	x.dirty = create("dirty", c)
+	stop := runDirs(x.Dirs)
+	t.Cleanup(func() {
+		stop()
+		if err := x.Close(1); err != nil {
+			t.Error(err)
+		}
+	})
+	return x
+}
+
+// after checks the state of the logs and the reported problems after a delay.
+func (x *outage) after(t *testing.T, delay time.Duration, start, proven kafka.Offset, dirtyRecords int, problems ...problem.Kind) {
+	t.Helper()
+	time.Sleep(delay)
+	synctest.Wait()
+	var kinds []problem.Kind
+	for _, p := range x.RetentionProblems() {
+		kinds = append(kinds, p.Kind)
+	}
+	l, n := x.expired, len(keyedOffsets(t, x.dirty))
+	if l.LogStart() != start || l.ProvenStart() != proven || n != dirtyRecords || !slices.Equal(kinds, problems) {
+		t.Fatalf("got start %d, proven to %d, %d records in the compacted log, and the problems %v", l.LogStart(), l.ProvenStart(), n, kinds)
+	}
+}
+
+func TestRetentionAndCompactionWaitForAConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		x.after(t, time.Hour, 0, 0, 3, problem.RetentionUnconfirmed)
+		x.up.Store(true)
+		x.after(t, 20*time.Second, 3, 3, 1)
+	})
+}
+
+func TestHeldLogsAreNeitherDeletedNorCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		for _, l := range []*storage.Log{x.expired, x.dirty} {
+			c := l.Config()
+			c.Held = true
+			l.SetConfig(c)
+		}
+		x.up.Store(true)
+		x.space.free.Store(10 << 20)
+		x.disk.Refresh()
+		x.after(t, time.Hour, 0, 0, 3)
+	})
+}
+
+func TestNearlyFullDiskDeletesWithoutAConfirmation(t *testing.T) {
+	for name, raised := range map[string]bool{"unchanged retention": false, "raised retention": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := newOutage(t)
+				x.space.free.Store(10 << 20)
+				x.disk.Refresh()
+				x.after(t, time.Minute, 3, 0, 3, problem.RetentionUnconfirmed, problem.DeletedUnconfirmed)
+				var remaining []problem.Kind
+				if c := x.expired.Config(); raised {
+					c.RetentionMs, remaining = -1, []problem.Kind{problem.DeletedUnconfirmed}
+					x.expired.SetConfig(c)
+				}
+				x.up.Store(true)
+				x.after(t, time.Minute, 3, 0, 1, remaining...)
+			})
+		})
+	}
+}

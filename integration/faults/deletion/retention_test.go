@@ -1,0 +1,117 @@
+package deletion
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/integration/kit/cluster"
+)
+
+// The records expire under the old retention while node 3 is paused, so its next retention check selects them before it can learn of the new one.
+func TestPausedNodeDoesNotApplyOldRetention(t *testing.T) {
+	b := format(t, cluster.Binary(t)).start("-c retention.ms=3600000")
+	expiry := time.Now().Add(20 * time.Second)
+	values := b.fill(1000, expiry.Add(-time.Hour))
+	b.faulty.Pause()
+	b.await("the retention is raised", func(ctx context.Context) error {
+		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1 --timeout 3s --command-config admin.properties -b "+b.Nodes[0].Client)
+		return err
+	})
+	time.Sleep(time.Until(expiry.Add(time.Second)))
+	b.faulty.Resume()
+	b.verify(values)
+}
+
+// Node 3 restarts with its last metadata while no controller can tell it that the retention was raised.
+func TestIsolatedNodeWaitsForAConfirmation(t *testing.T) {
+	b := format(t, cluster.Binary(t))
+	for _, n := range b.Nodes {
+		n.AddProperties(t, map[string]string{"log.initial.task.delay.ms": "3600000"})
+	}
+	b.start("-c retention.ms=1000")
+	values := b.fill(1000, time.Now().Add(-time.Hour))
+	b.On(b.faulty).Await(b.ctx, "cat data/replication-offset-checkpoint", topic+" 0 1000") // Retention spares what is not known to be committed.
+	b.faulty.Kill()
+	b.await("the retention is raised", func(ctx context.Context) error {
+		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1")
+		return err
+	})
+	for _, n := range b.Nodes[:2] {
+		n.Pause()
+	}
+	b.faulty.AddProperties(t, map[string]string{"log.initial.task.delay.ms": "500"})
+	b.faulty.Start(t)
+	b.await("node 3 reports that retention waits", func(context.Context) error { return b.logged("retention and compaction wait for a controller") })
+	for _, n := range b.Nodes[:2] {
+		n.Resume()
+	}
+	b.verify(values)
+}
+
+// No controller can confirm a server.properties file. Node 3 deletes its own records, and fetches them again once its file is corrected.
+func TestOutdatedDefaultRetentionStaysOnItsNode(t *testing.T) {
+	b := format(t, cluster.Binary(t))
+	b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "1"})
+	b.start("")
+	values := b.fill(1000, time.Now().Add(-2*time.Hour))
+	b.Await(b.ctx, "kvorum cluster health", "its default retention is shorter")
+	b.restartFaulty(func() { b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "168"}) })
+	b.awaitRepair()
+	b.verify(values)
+}
+
+// awaitRepair waits until node 3 has the same records on disk as the other nodes.
+func (b *testbed) awaitRepair() {
+	b.t.Helper()
+	cluster.SameBytes(b.ctx, b.t, []string{b.Nodes[0].DataDir(), b.Nodes[1].DataDir(), b.faulty.DataDir()}, topic, 1)
+}
+
+func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
+	// An earlier release, or an operator who removes the files that end in .deleted, leaves only the checkpoint.
+	for name, onlyCheckpoint := range map[string]bool{"with the deletion state": false, "with only the checkpoint": true} {
+		t.Run(name, func(t *testing.T) {
+			b := format(t, cluster.Binary(t)).start("")
+			values := b.fill(10_000, time.Now())[1000:]
+			b.Must(b.ctx, "kvorum topic trim "+topic+" --offset 1000")
+			b.restartFaulty(func() {
+				path := filepath.Join(b.faulty.DataDir(), "log-start-offset-checkpoint")
+				text, err := os.ReadFile(path)
+				if err != nil || !strings.Contains(string(text), topic+" 0 1000") {
+					t.Fatalf("the checkpoint has %q: %v", text, err)
+				}
+				if err := os.WriteFile(path, []byte(strings.Replace(string(text), " 1000", " 9000", 1)), 0o644); err != nil {
+					t.Fatal(err)
+				}
+				if onlyCheckpoint {
+					b.On(b.faulty).Must(b.ctx, "rm data/"+topic+"-0/*.deletions.deleted")
+				}
+			})
+			if onlyCheckpoint {
+				b.await("node 3 has fetched the records again", func(ctx context.Context) error {
+					_, _ = b.Run(ctx, "kvorum partitions elect") // As the leader, it must first give up the leadership.
+					return b.logged("repaired a replica that lacks its earliest records")
+				})
+			}
+			b.verify(values)
+		})
+	}
+}
+
+// The log start offset checkpoint is written once a minute, and node 3 has never seen the request.
+func TestDeletedRecordsStayDeleted(t *testing.T) {
+	b := format(t, cluster.Binary(t)).start("")
+	values := b.fill(1000, time.Now())[600:]
+	b.faulty.Stop(t)
+	b.Must(b.ctx, "kvorum topic trim "+topic+" --offset 600")
+	for _, n := range b.Nodes[:2] {
+		n.Kill()
+	}
+	for _, n := range b.Nodes {
+		n.Start(t)
+	}
+	b.verify(values)
+}
