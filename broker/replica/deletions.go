@@ -80,9 +80,9 @@ func (p *Partition) settleStart() {
 	_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
 }
 
-// applyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
+// ApplyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
 // start offset advances.
-func applyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
+func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
 	var err error
 	if d.InheritPurge {
 		err = l.InheritPurge(d.Note.Purge)

@@ -18,9 +18,10 @@ type fetchPosition struct {
 }
 
 // position returns the log end offset, the high watermark and the last epoch of the log. It excludes records whose flush has failed.
-func (p *Partition) position() core.Position { return positionOf(p.Log()) }
+func (p *Partition) position() core.Position { return PositionOf(p.Log()) }
 
-func positionOf(l *storage.Log) core.Position {
+// PositionOf returns the position of a follower's log or of a repair copy.
+func PositionOf(l *storage.Log) core.Position {
 	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), Note: l.DeletionNote()}
 	at.LogStart, at.Tiered, at.Empty = at.Note.Start, l.Config().Tiered, l.LocalStart() == l.LogEnd()
 	return at
@@ -80,10 +81,11 @@ func (p *Partition) decide(requested core.FetchRequest, a core.FetchResponse) (c
 }
 
 func (p *Partition) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
-	return epochEndsOf(p.Log())(epoch)
+	return EpochEndsOf(p.Log())(epoch)
 }
 
-func epochEndsOf(l *storage.Log) core.EpochEnd {
+// EpochEndsOf returns the leader epoch lookup of a log.
+func EpochEndsOf(l *storage.Log) core.EpochEnd {
 	return func(epoch kafka.LeaderEpoch) kafka.EpochOffset {
 		found, end := l.EpochEnd(epoch)
 		return kafka.EpochOffset{Epoch: found, Offset: end}
@@ -94,7 +96,7 @@ func epochEndsOf(l *storage.Log) core.EpochEnd {
 func (p *Partition) do(d core.LogChange, records []byte) error {
 	l := p.Log()
 	before := l.LogEnd()
-	err := applyChange(l, d, records, p.owner.clock.Now().UnixMilli(), func() {
+	err := ApplyChange(l, d, records, p.owner.clock.Now().UnixMilli(), func() {
 		if d.Restart || d.Truncate {
 			p.owner.moves.markTruncated(p)
 			p.owner.logger.Info("follower truncated its log to match the leader", "partition", p.name, "from", before, "to", l.LogEnd())

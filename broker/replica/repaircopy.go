@@ -88,7 +88,7 @@ func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response,
 
 // skipRemote restarts the copy of a tiered log after a remote segment, so that the copy does not download the records that are only remote.
 func (c *repairCopy) skipRemote(ctx context.Context) error {
-	requested, ok := c.follower.NextFetch(positionOf(c.log))
+	requested, ok := c.follower.NextFetch(PositionOf(c.log))
 	if !ok || !c.ps.tiered(c.log) {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (c *repairCopy) skipRemote(ctx context.Context) error {
 
 // fetch sends one fetch, applies the response, and returns the number of record bytes received.
 func (c *repairCopy) fetch(ctx context.Context) (int, error) {
-	requested, ok := c.follower.NextFetch(positionOf(c.log))
+	requested, ok := c.follower.NextFetch(PositionOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged
 	}
@@ -127,7 +127,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	d, ok := c.follower.HandleResponse(requested, a, positionOf(c.log), epochEndsOf(c.log))
+	d, ok := c.follower.HandleResponse(requested, a, PositionOf(c.log), EpochEndsOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged
 	}
@@ -237,7 +237,7 @@ func (c *repairCopy) do(d core.LogChange, records []byte) error {
 	if err := c.ps.truncationGuard.preserve(c.log, d.DiscardsFrom, d.Discards); err != nil {
 		return err
 	}
-	return applyChange(c.log, d, records, c.ps.clock.Now().UnixMilli(), func() { c.log.SetHighWatermark(d.HighWatermark) })
+	return ApplyChange(c.log, d, records, c.ps.clock.Now().UnixMilli(), func() { c.log.SetHighWatermark(d.HighWatermark) })
 }
 
 // updateTarget determines the offset that the copy must reach, if it is fetched in place of a log that cannot be opened.
@@ -274,7 +274,11 @@ func (c *repairCopy) swap() (bool, error) {
 		return c.swapUnopenable()
 	}
 	p, dirs := c.p, c.ps.dirs
-	if err := c.reconcileStarts(p.Log()); err != nil {
+	from, discards, err := ReconcileStarts(c.log, p.Log())
+	if err == nil {
+		err = c.ps.truncationGuard.preserve(p.Log(), from, discards)
+	}
+	if err != nil {
 		return false, err
 	}
 	p.role.Lock()
@@ -282,7 +286,7 @@ func (c *repairCopy) swap() (bool, error) {
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != c.follower.Epoch() || p.fault() != nil || !dirs.Repairing(p.name) {
 		return false, errLeaderChanged
 	}
-	if ends, err := c.addTail(p.Log()); !ends || err != nil {
+	if ends, err := AddTail(c.log, p.Log(), p.stale(), c.ps.clock.Now().UnixMilli()); !ends || err != nil {
 		return false, err
 	}
 	l, err := dirs.FinishMove(p.name)
@@ -298,16 +302,17 @@ func (c *repairCopy) swap() (bool, error) {
 	return err == nil, err
 }
 
-// reconcileStarts makes sure that the swap neither brings back records that l has rightly deleted, nor drops records that only the leader wrongly lacks.
-func (c *repairCopy) reconcileStarts(l *storage.Log) error {
-	_, err := c.log.LearnDeletions(l.DeletionNote(), false)
+// ReconcileStarts makes sure that replacing l with a repair copy neither brings back records that l has rightly deleted, nor drops records that only the
+// leader wrongly lacks. It returns the offset from which l must be set aside, and the classification of those records.
+func ReconcileStarts(replacement, l *storage.Log) (kafka.Offset, core.Commitment, error) {
+	_, err := replacement.LearnDeletions(l.DeletionNote(), false)
 	if err == nil {
-		_, err = l.LearnDeletions(deletion.Note{State: c.log.DeletionNote().State}, false)
+		_, err = l.LearnDeletions(deletion.Note{State: replacement.DeletionNote().State}, false)
 	}
-	if err != nil || l.LocalStart() >= min(c.log.LogStart(), l.HighWatermark()) {
-		return err
+	if err != nil || l.LocalStart() >= min(replacement.LogStart(), l.HighWatermark()) {
+		return 0, core.Uncommitted, err
 	}
-	return c.ps.truncationGuard.preserve(l, l.LocalStart(), core.Committed)
+	return l.LocalStart(), core.Committed, nil
 }
 
 // swapUnopenable implements swap for a partition whose log could not be opened.
@@ -337,16 +342,17 @@ func (c *repairCopy) swapUnopenable() (bool, error) {
 // maxTail limits the bytes that are copied from the corrupt log while its fetches are blocked.
 const maxTail = 8 * moveChunk
 
-// addTail appends the records that l has beyond the end of the copy, and reports whether the copy then reaches the end of l.
-func (c *repairCopy) addTail(l *storage.Log) (bool, error) {
+// AddTail appends the records that l has beyond the end of its repair copy, and reports whether the copy then reaches the end of l. stale is true if l may
+// have missed a purge.
+func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error) {
 	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside. The leader has already confirmed that a stale
 	// log has not diverged, and compaction may have removed every record of its last epoch from the copy.
-	if end := l.LogEnd(); !c.p.stale() && end > max(l.LogStart(), c.log.LogStart()) && end <= c.log.LogEnd() &&
-		!core.TailFits(core.Position{LastEpoch: c.log.EpochAt(end - 1)}, l.EpochAt(end-1)) {
+	if end := l.LogEnd(); !stale && end > max(l.LogStart(), replacement.LogStart()) && end <= replacement.LogEnd() &&
+		!core.TailFits(core.Position{LastEpoch: replacement.EpochAt(end - 1)}, l.EpochAt(end-1)) {
 		return false, nil
 	}
-	for added := 0; c.log.LogEnd() < l.LogEnd(); {
-		at := positionOf(c.log)
+	for added := 0; replacement.LogEnd() < l.LogEnd(); {
+		at := PositionOf(replacement)
 		if added > maxTail || !core.TailFits(at, l.EpochAt(at.End-1)) {
 			return false, nil
 		}
@@ -354,7 +360,7 @@ func (c *repairCopy) addTail(l *storage.Log) (bool, error) {
 		if err != nil || len(records) == 0 {
 			return false, err
 		}
-		if err := appendTo(c.log, records, c.ps.clock.Now().UnixMilli()); err != nil {
+		if err := appendTo(replacement, records, nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)
