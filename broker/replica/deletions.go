@@ -41,6 +41,9 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 	if err == nil && in.Offset < r.HighWatermark {
 		l.RecordLaggingFetch(in.Offset, p.owner.nowMs())
 	}
+	if err == nil && !o.isFollower() {
+		p.servedCopy()
+	}
 	if err == nil && in.Note != nil && o.isFollower() {
 		if lesson, err = p.learnAsLeader(l, *in.Note); err != nil {
 			return r, err
@@ -50,6 +53,15 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 		r.Note = new(note)
 	}
 	return r, err
+}
+
+// servedCopy tells the leader core that a repair copy has fetched.
+func (p *Partition) servedCopy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader != nil {
+		p.leader.ServedCopy()
+	}
 }
 
 // learnAsLeader applies a follower's note. The caller must hold role.

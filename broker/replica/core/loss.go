@@ -16,5 +16,9 @@ func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offs
 	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) || planted.Is(planted.ResumeAfterPowerLoss) {
 		return false
 	}
-	return offset > logEnd || f.end == kafka.NoOffset && offset > l.epochStart
+	return offset > logEnd || f.end == kafka.NoOffset && offset > max(l.epochStart, l.copiedEnd)
 }
+
+// ServedCopy records that a repair copy has fetched committed records as a consumer. The copy replaces a follower's log, so that follower's first fetch
+// can be ahead of the log end at the restart.
+func (l *Leader) ServedCopy() { l.copiedEnd = l.highWatermark }
