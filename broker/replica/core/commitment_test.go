@@ -3,6 +3,7 @@ package core
 import (
 	"testing"
 
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 )
 
@@ -24,5 +25,27 @@ func TestTruncatedRecordsAreClassified(t *testing.T) {
 	}
 	if d := take(FetchResponse{Diverging: kafka.EpochOffset{Epoch: 4, Offset: 100}}); !d.Truncate || d.Discards != Uncommitted {
 		t.Errorf("a truncation that removes no record sets records aside: %+v", d)
+	}
+}
+
+func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
+	ends := func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 4, Offset: 100} }
+	unproven, proven := deletion.Note{State: deletion.State{Start: 100}}, deletion.LegacyNote(100, 5)
+	for _, c := range []struct {
+		name          string
+		highWatermark kafka.Offset
+		note          deletion.Note
+		setAside      bool
+	}{
+		{"an unproven start", 80, unproven, true},
+		{"an unproven start, and only committed records", 100, unproven, false},
+		{"a proven start", 80, proven, false},
+	} {
+		f, at := NewFollower(5), Position{End: 100, HighWatermark: c.highWatermark, LastEpoch: 4}
+		ask, _ := f.NextFetch(at)
+		a := FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, LogStart: 100, HighWatermark: 120, Records: true, Note: &c.note}
+		if d, _ := f.HandleResponse(ask, a, at, ends); d.Restart != c.setAside || d.Append == c.setAside || (d.Discards != Uncommitted) != c.setAside {
+			t.Errorf("%s: got %+v", c.name, d)
+		}
 	}
 }

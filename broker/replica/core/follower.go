@@ -141,6 +141,10 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// After an unclean election, the leader can have new records below the start of this empty log. If this replica kept its log start offset, it
 		// would delete their remote segments when it becomes the leader.
 		return restartAt(a.LogStart), true
+	case a.LogStart == at.End && at.HighWatermark < at.End && !at.Empty && skipTo(a, at, ends).Discards != Uncommitted:
+		// The leader has forgotten the epochs below its log start offset, so it cannot tell whether the records above this replica's high watermark have
+		// diverged. No proof deletes them, and they must not count as committed.
+		return skipTo(a, at, ends), true
 	default:
 		return f.follow(a, at), true
 	}
