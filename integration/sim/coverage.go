@@ -60,6 +60,14 @@ func BalancerEvents() []string {
 	return events
 }
 
+// DeletionEvents lists the events that a set of runs with deletions must cover.
+var DeletionEvents = []string{
+	"retention changed", "cleanup policy changed", "config outdated on a broker", "clock jumped", "log start offset damaged", "broker away for long",
+	"records deleted on request", "records expired", "deletion not confirmed", "records expired without a confirmation", "log compacted",
+	"tombstones or markers purged", "follower truncated", "broker lost power", "replica added", "follower restarted at the leader's start",
+	"stale replica rebuilt", "prefix fetched again", "leader resigned for a prefix", "deleted offsets reused after an unclean election",
+}
+
 // duringMove returns the event for a fault that starts while the balancer is moving a replica.
 func duringMove(kind fault.Kind) string { return "during a move: " + kind.String() }
 

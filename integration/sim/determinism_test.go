@@ -16,6 +16,9 @@ func TestSameSeedSameRun(t *testing.T) {
 		if seed%3 == 2 {
 			plan = fault.NewBalancerPlan(seed)
 		}
+		if seed%4 == 1 {
+			plan = fault.NewDeletionPlan(seed)
+		}
 		a, b := Run(seed, plan), Run(seed, plan)
 		for i := range min(len(a.Trace), len(b.Trace)) {
 			if a.Trace[i] != b.Trace[i] {

@@ -116,6 +116,19 @@ var balancerBugs = map[planted.Bug]struct {
 	planted.LeakThrottles:         {"NoLeakedThrottles", fault.NewBalancerPlan},
 }
 
+// deletionBugs holds, for each bug in the removal of records, the invariant that must detect it and the faults that expose it.
+var deletionBugs = map[planted.Bug]struct {
+	invariant string
+	kinds     []fault.Kind
+}{
+	planted.DeleteUnconfirmed:   {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.OutdateConfig}},
+	planted.TrustOwnClock:       {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.SkewClock, fault.ChangeRetention}},
+	planted.AdoptUnprovenStart:  {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.DamageStart}},
+	planted.IgnoreProofEpoch:    {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.DeleteRecords}}, // in the seeds that fork
+	planted.ForgetDeleteRecords: {"RequestedDeletionsStay", []fault.Kind{fault.DeleteRecords}},
+	planted.IgnorePurge:         {"DeletedKeysStayDeleted", []fault.Kind{fault.StayAway}},
+}
+
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.
 var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted.ForgetDeferredElections, planted.AllowMassFencing,
 	planted.PrematureUncleanElection, planted.ReplaceWithOtherDirectories, planted.ReplaceBeforeDisconnect}
@@ -187,6 +200,14 @@ func TestPlantedBugs(t *testing.T) {
 			detects := func(r Result) bool { return r.Violated != "" }
 			if search, ok := balancerBugs[bug]; ok {
 				plan, detects = search.plan, func(r Result) bool { return r.Violated == search.invariant }
+			}
+			if search, ok := deletionBugs[bug]; ok {
+				detects = func(r Result) bool { return r.Violated == search.invariant }
+				plan = func(seed uint64) fault.Plan {
+					p := fault.NewPlanOf(seed, fault.ElectPreferred)
+					p.AddDeletion(seed, search.kinds...)
+					return p
+				}
 			}
 			if r := runSeeds(first+rare[bug], n, plan, detects); r != nil {
 				t.Logf("found by seed %d as %s: %.200s", r.Seed, r.Violated, r.Problem)

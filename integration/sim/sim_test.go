@@ -23,6 +23,9 @@ func TestSeeds(t *testing.T) { checkSeeds(t, 25, fault.NewPlan, Events, 300) }
 // TestBalancerSeeds runs KVORUM_SEEDS seeds (5 by default) on a larger cluster that the balancer manages.
 func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 5, fault.NewBalancerPlan, BalancerEvents(), 60) }
 
+// TestDeletionSeeds runs KVORUM_SEEDS seeds (5 by default) in which retention, compaction and DeleteRecords remove records.
+func TestDeletionSeeds(t *testing.T) { checkSeeds(t, 5, fault.NewDeletionPlan, DeletionEvents, 60) }
+
 // checkSeeds runs the plans of a range of seeds. A range of at least coveringSeeds must cover all events.
 func checkSeeds(t *testing.T, defaultSeeds uint64, newPlan func(seed uint64) fault.Plan, events []string, coveringSeeds uint64) {
 	first, n := testseeds.Range(t, defaultSeeds)

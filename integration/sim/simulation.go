@@ -5,6 +5,7 @@ import (
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/history"
 	"kvorum/integration/sim/internal/workload/groups"
+	"kvorum/integration/sim/internal/workload/keyed"
 	"kvorum/integration/sim/internal/workload/records"
 	"kvorum/integration/sim/internal/workload/shares"
 	"kvorum/integration/sim/internal/workload/transactions"
@@ -16,6 +17,7 @@ import (
 type simulation struct {
 	*cluster.World
 	records      *records.Workload
+	keyed        *keyed.Workload
 	groups       *groups.Workload
 	transactions *transactions.Workload
 	shares       *shares.Workload
@@ -26,6 +28,7 @@ func newSimulation(seed uint64, plan fault.Plan) *simulation {
 	s := &simulation{}
 	s.World = cluster.New(seed, plan, s)
 	s.records = records.New(s.World)
+	s.keyed = keyed.New(s.World)
 	s.groups = groups.New(s.World)
 	s.transactions = transactions.New(s.World, s.groups)
 	s.shares = shares.New(s.World, s.transactions)
@@ -73,6 +76,9 @@ func (s *simulation) begin() {
 	s.runUntil("topic creation", s.AllInSync)
 	if s.Plan.Balancer.Enabled() {
 		s.runUntil("auto mode", s.EnableBalancer)
+	}
+	if s.Plan.Deletion.Fork {
+		s.ForkAfterDeletion(s.runUntil)
 	}
 	s.Step = 0
 }
@@ -123,12 +129,16 @@ func (s *simulation) randomStep() {
 		s.StepController()
 	case p < 840:
 		s.StepBroker()
+	case p < 955 && s.Plan.Deletion.Enabled:
+		s.keyed.Produce()
 	case p < 955:
 		s.records.Produce()
 	default:
 		s.AdvanceClock(1 + s.Rand.Int64N(20))
 	}
-	s.records.Consume()
+	if !s.Plan.Deletion.Enabled {
+		s.records.Consume()
+	}
 }
 
 // heal ends all faults and checks that the cluster converges. All brokers must be unfenced, every replica in sync, every batch acknowledged, and all
@@ -162,7 +172,25 @@ func (s *simulation) heal() {
 			}
 		}
 	}
-	s.runUntil("consumers to reach the log end", s.records.AllConsumed)
+	if s.Plan.Deletion.Enabled {
+		s.awaitRequestedDeletions()
+		s.runUntil("the deletion of all expired records", s.ExpireEverything)
+	} else {
+		s.runUntil("consumers to reach the log end", s.records.AllConsumed)
+	}
+}
+
+// spreadSteps is the number of steps within which the replicas of a recovered cluster must learn of a DeleteRecords request.
+const spreadSteps = 10_000
+
+// awaitRequestedDeletions checks that every DeleteRecords request that a leader has accepted takes effect on all replicas.
+func (s *simulation) awaitRequestedDeletions() {
+	for until := s.Step + spreadSteps; s.UnspreadRequest() != ""; s.Step++ {
+		if s.Step == until {
+			s.Failf("RequestedDeletionsStay", "%s; %s", s.UnspreadRequest(), s.Describe())
+		}
+		s.randomStep()
+	}
 }
 
 // unmetCondition returns the first condition of a full recovery that does not hold, or "" if all hold.
@@ -174,7 +202,7 @@ func (s *simulation) unmetCondition() string {
 		return "unfenced brokers"
 	case !s.AllInSync():
 		return "replicas in sync"
-	case !s.records.AllAcknowledged():
+	case !s.records.AllAcknowledged() || !s.keyed.AllAcknowledged():
 		return "acknowledgements"
 	case s.Plan.Transactions && !s.transactions.AllEnded():
 		return "completed transactions"
@@ -188,6 +216,8 @@ func (s *simulation) unmetCondition() string {
 		return "fully assigned consumer and streams groups"
 	case s.Plan.Shares && !s.shares.AllProcessed():
 		return "a share group that has processed all records"
+	case s.Plan.Deletion.Enabled:
+		return s.UnsettledDeletion()
 	}
 	return ""
 }

@@ -160,9 +160,12 @@ func (g *balancing) disturb(name kafka.TopicPartition, f fault.Fault) (end func(
 	return nil
 }
 
-// auditLog passes the batches that a controller has applied to the audit. It must be called before any other node can read them.
+// auditLog passes the batches that a controller has applied to the oracles. It must be called before any other node can read them.
 func (c *controllerNode) auditLog() {
 	if g := c.w.balancing; g != nil && !c.lost {
 		g.audit.Read(c.raft.Batches(g.audit.NextOffset()))
+	}
+	if d := c.w.deletions; d != nil {
+		d.ReadMetadata(c.raft.Batches(d.NextOffset()))
 	}
 }

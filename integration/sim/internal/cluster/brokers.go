@@ -64,6 +64,11 @@ type Broker struct {
 	heartbeatDue                int64
 
 	monitor faultMonitor
+	deleter deleter
+	// nearlyFull is the number of active faults that let retention proceed without a confirmation.
+	nearlyFull int
+	// The oracle's knowledge of the logs: the offsets below which faults have removed records, and below which the broker has deleted records on request.
+	lacksBelow, requested map[kafka.TopicPartition]kafka.Offset
 
 	machineFaults
 	recovered
@@ -81,7 +86,10 @@ type Service interface {
 }
 
 func (w *World) newBroker(id kafka.BrokerID) *Broker {
-	return &Broker{w: w, ID: id, disk: newDisk(0), replay: replay.New(nil)}
+	return &Broker{
+		w: w, ID: id, disk: newDisk(0), replay: replay.New(nil),
+		lacksBelow: map[kafka.TopicPartition]kafka.Offset{}, requested: map[kafka.TopicPartition]kafka.Offset{},
+	}
 }
 
 // Node returns the broker's network address.
@@ -124,7 +132,7 @@ func (b *Broker) start() {
 		s.Reset()
 	}
 	b.metadataWait, b.heartbeatWait, b.heartbeatDue = network.Call{}, network.Call{}, 0
-	b.replay, b.monitor = replay.New(nil), newFaultMonitor(b.ID)
+	b.replay, b.monitor, b.deleter = replay.New(nil), newFaultMonitor(b.ID), deleter{}
 	b.reload()
 	b.metadata, b.unsynced = b.metadata[:len(b.metadata)-b.unsynced], 0
 	for _, data := range b.metadata {
@@ -194,6 +202,10 @@ func (b *Broker) act() {
 	if b.fastFailover() {
 		b.monitorFaults()
 	}
+	if b.w.deletions != nil && b.w.Chance(4) {
+		b.stepDeleter()
+		b.stepRepair()
+	}
 	switch p := b.w.Rand.IntN(100); {
 	case p < 15:
 		b.fetchMetadata()
@@ -211,7 +223,7 @@ func (b *Broker) act() {
 	}
 }
 
-// flush fsyncs one partition and checkpoints all high watermarks.
+// flush fsyncs one partition and checkpoints all high watermarks and log start offsets.
 func (b *Broker) flush() {
 	if len(b.Replicas) == 0 {
 		return
@@ -225,10 +237,9 @@ func (b *Broker) flush() {
 	b.checkpoints[p.Name] = c
 	b.unsynced = 0 // the metadata store also writes its buffered data periodically
 	b.w.Event("partition flushed")
+	p.audit()
 	for _, p := range b.Replicas {
-		c := b.checkpoints[p.Name]
-		c.highWatermark = p.Log.HighWatermark()
-		b.checkpoints[p.Name] = c
+		p.updateCheckpoint(func(c *checkpoint) { c.highWatermark, c.start = p.Log.HighWatermark(), p.Log.LogStart() })
 	}
 }
 

@@ -52,7 +52,9 @@ func (b *Broker) stopped() {
 		if err := p.Log.Close(); err != nil {
 			panic(err)
 		}
-		b.checkpoints[p.Name] = checkpoint{p.Log.HighWatermark(), p.Log.LogEnd()}
+		p.updateCheckpoint(func(c *checkpoint) {
+			c.highWatermark, c.recovery, c.start = p.Log.HighWatermark(), p.Log.LogEnd(), p.Log.LogStart()
+		})
 	}
 	b.Up, b.clean, b.unsynced = false, true, 0
 	b.disconnect()

@@ -37,7 +37,7 @@ type disk struct {
 }
 
 // checkpoint holds a partition's entries in the checkpoint files.
-type checkpoint struct{ highWatermark, recovery kafka.Offset }
+type checkpoint struct{ highWatermark, recovery, start, cleaned kafka.Offset }
 
 func newDisk(generation byte) disk {
 	return disk{
@@ -131,7 +131,7 @@ func (b *Broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnati
 
 // watchLoss enables lost record detection for a log if the plan's faults can lose records.
 func (b *Broker) watchLoss(o *storage.Options) {
-	if !b.w.Plan.FullStops {
+	if !b.w.Plan.FullStops && !b.w.Plan.Deletion.Enabled {
 		return
 	}
 	_, o.HadSegments = b.inventory[o.Partition]

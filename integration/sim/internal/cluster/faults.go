@@ -32,6 +32,9 @@ func (w *World) Inject(f fault.Fault) (end func()) {
 		return w.injectAdminRequest(b, f)
 	case fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.SlowFollower, fault.AccuseFalsely:
 		return w.injectPartial(b, f)
+	case fault.ChangeRetention, fault.ChangePolicy, fault.DeleteRecords, fault.OutdateConfig, fault.RunOutOfSpace, fault.SkewClock, fault.DamageStart,
+		fault.StayAway:
+		return w.injectDeletionFault(b, f)
 	case fault.StaleCoordinator:
 		return nil
 	default:
@@ -265,7 +268,7 @@ func (w *World) isolate(n network.Node) (end func()) {
 	return together(ends...)
 }
 
-// jump moves a broker's wall clock by up to 10 s.
+// jump moves a broker's wall clock.
 func (w *World) jump(b *Broker, by int64) {
 	b.skew += by
 	w.Event("clock jumped")

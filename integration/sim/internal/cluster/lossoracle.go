@@ -106,7 +106,8 @@ func (p *Replica) markLostBelow(hw kafka.Offset) {
 // read from the copy, and that no other records raise an alarm.
 func (p *Replica) setAside(d core.LogChange) {
 	w, known := p.w, p.w.Committed(p.Name)
-	if d.To >= p.Log.LogEnd() {
+	from := max(d.To, p.Log.LogStart())
+	if from >= p.Log.LogEnd() {
 		return
 	}
 	var copied []history.Batch
@@ -116,7 +117,7 @@ func (p *Replica) setAside(d core.LogChange) {
 	}
 	committed := false
 	for _, e := range storedBatches(p.Broker.fs, "/"+p.Name.String()) {
-		if e.Base < d.To || !known.EverCommitted(e) {
+		if e.End <= from || !known.EverCommitted(e) {
 			continue
 		}
 		if committed = true; !slices.Contains(copied, e) {
@@ -125,7 +126,7 @@ func (p *Replica) setAside(d core.LogChange) {
 	}
 	if committed {
 		w.Event("committed records set aside")
-	} else if d.Discards == core.Committed {
+	} else if d.Discards == core.Committed && from == d.To { // Otherwise the committed records had been deleted.
 		w.Failf("NoFalseAlarm", "broker %d reports the records of %s from offset %d as committed, with high watermark %d",
 			p.Broker.ID, p.Name, d.To, p.Log.HighWatermark())
 	}

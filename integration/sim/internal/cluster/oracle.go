@@ -65,8 +65,13 @@ func (w *World) Latest() *image.Image { return w.oracle.latest }
 // Elections returns the number of leader epochs, over all partitions, in which a broker has started to lead.
 func (w *World) Elections() int { return len(w.oracle.leaders) }
 
-// CheckReplica checks that a replica holds the entire history of its partition.
+// CheckReplica checks that a replica holds the entire history of its partition, except for what was rightly removed.
 func (w *World) CheckReplica(p *Replica) {
+	if w.deletions != nil {
+		p.Broker.lacksBelow[p.Name] = w.onlySetAsideBelow(p.Name)
+		p.audit()
+		return
+	}
 	w.oracle.compare(p, 0, w.Committed(p.Name).End)
 	w.oracle.findAll(p)
 }
@@ -90,7 +95,7 @@ func (t *oracle) committed(p *Replica) {
 		return
 	}
 	from := known.End
-	if n := len(known.Batches); n > 0 {
+	if n := len(known.Batches); n > 0 && p.w.deletions == nil {
 		from = known.Batches[n-1].Base
 	}
 	t.compare(p, from, hw)
@@ -143,7 +148,11 @@ func (t *oracle) add(w *World, p *Replica, known *history.Log, v batch.View, e h
 	if e.Base != known.End {
 		w.Failf("ConsistentRead", "broker %d has a gap in %s: got %v after offset %d", p.Broker.ID, p.Name, e, known.End)
 	}
-	w.workloads.BatchCommitted(p.Name, v, e)
+	if w.deletions != nil {
+		w.deletions.Commit(p.Name, v)
+	} else {
+		w.workloads.BatchCommitted(p.Name, v, e)
+	}
 	if want := known.NextSequence(e.Producer); e.Stamp == (history.Stamp{}) && e.Producer >= 0 && e.Sequence != want {
 		w.Failf("Idempotence", "%s has %v, but the next sequence is %d", p.Name, e, want)
 	}
@@ -174,6 +183,8 @@ func (t *oracle) elected(p *Replica, epoch kafka.LeaderEpoch) {
 	known, end := t.logs[p.Name], p.Log.LogEnd()
 	switch {
 	case p.OnAbandonedBranch():
+	case w.deletions != nil && (p.Deposed() || end >= known.End):
+		p.audit()
 	case p.Deposed():
 		// This is a zombie leader of an old epoch, without followers. It can expose only the records below its high watermark, so the rest of its log does
 		// not matter.

@@ -91,6 +91,7 @@ func (w *World) destinations() (ids []kafka.BrokerID) {
 func (b *Broker) removeReplica(name kafka.TopicPartition) {
 	if p := b.Replica(name); p != nil {
 		p.resign()
+		p.dropCopy()
 		p.follower, p.fetching = nil, network.Call{}
 		p.Log.Fail(fmt.Errorf("replica was removed"))
 		_ = p.Log.Close() // the failed log writes nothing on close
@@ -106,15 +107,20 @@ func (b *Broker) removeReplica(name kafka.TopicPartition) {
 	case b.Unconfirmed:
 		b.logsDeferred = true
 	default:
-		if err := b.fs.RemoveAll("/" + name.String()); err != nil {
-			panic(err)
-		}
-		powerloss.Sync(b.fs, "/")
-		delete(b.checkpoints, name)
+		b.deleteLog(name)
 		delete(b.journal, name)
-		delete(b.inventory, name)
 		b.w.Event("replica removed")
 	}
+}
+
+// deleteLog removes a partition's directory and everything that describes it.
+func (b *Broker) deleteLog(name kafka.TopicPartition) {
+	must(b.fs.RemoveAll("/" + name.String()))
+	powerloss.Sync(b.fs, "/")
+	delete(b.checkpoints, name)
+	delete(b.inventory, name)
+	delete(b.lacksBelow, name)
+	delete(b.requested, name)
 }
 
 // countAddedReplica counts the replicas that reassignments have added.

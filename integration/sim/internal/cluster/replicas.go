@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
+	shell "kvorum/broker/replica"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
@@ -13,7 +15,6 @@ import (
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
@@ -35,6 +36,11 @@ type Replica struct {
 	fetching network.Call
 	altering network.Call
 	parked   []parked
+	// config is the topic config that the log has, repair is the copy that will replace the log, and assigning is a report of the replica's directory. Only
+	// runs with deletions use them.
+	config    *image.ResourceConfig
+	repair    *repairCopy
+	assigning network.Call
 	// deposedAt is when the oracle noticed that the controllers had ended the leader epoch, or 0.
 	deposedAt int64
 }
@@ -56,33 +62,46 @@ func (w *World) lagMaxMs() int64 {
 	return 1500
 }
 
-// open opens a log from the broker's disk.
+// open opens a replica from the broker's disk.
 func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
-	dir := "/" + name.String()
-	if err := b.fs.MkdirAll(dir, 0o755); err != nil {
-		panic(err)
-	}
-	powerloss.Sync(b.fs, "/")
-	c := b.checkpoints[name]
 	p := &Replica{w: b.w, Broker: b, Name: name, TopicID: id, Epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
-	o := storage.Options{Partition: name, TopicID: id, Dir: dir, Files: b.files, Config: b.w.logConfig(), RecoveryPoint: c.recovery,
-		ProducerExpirationMs: 1 << 40, NowMs: b.WallClock(), LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error {
-			c := b.checkpoints[name]
-			c.recovery = to
-			b.checkpoints[name] = c
-			return nil
-		}}
-	b.watchLoss(&o)
+	p.openLog(b.w.logConfig(), false)
+	return p
+}
+
+// openLog opens the replica's log with its checkpoints. clean is true if the log has just been closed.
+func (p *Replica) openLog(config storage.LogConfig, clean bool) {
+	c, o := p.Broker.checkpoints[p.Name], p.logOptions("/"+p.Name.String())
+	o.Config, o.Clean, o.LogStart, o.RecoveryPoint, o.Cleaned = config, clean, c.start, c.recovery, c.cleaned
+	o.LowerRecoveryPoint = func(_ *storage.Log, to kafka.Offset) error {
+		p.updateCheckpoint(func(c *checkpoint) { c.recovery, c.cleaned = to, min(c.cleaned, to) })
+		return nil
+	}
+	p.Broker.watchLoss(&o)
+	p.Log = p.Broker.openLog(o)
+	p.Log.SetHighWatermark(c.highWatermark)
+}
+
+func (p *Replica) logOptions(dir string) storage.Options {
+	b := p.Broker
+	return storage.Options{
+		Partition: p.Name, TopicID: p.TopicID, Dir: dir, Directory: b.directory(), Files: b.files, Config: b.w.logConfig(),
+		ProducerExpirationMs: 1 << 40, NowMs: b.WallClock(),
+	}
+}
+
+// openLog opens a log, and creates its directory if necessary.
+func (b *Broker) openLog(o storage.Options) *storage.Log {
+	must(b.fs.MkdirAll(o.Dir, 0o755))
+	powerloss.Sync(b.fs, "/")
 	log, err := storage.Open(o)
 	if err != nil {
-		b.w.Failf("Recovery", "broker %d failed to open %s: %v", b.ID, path.Base(dir), err)
+		b.w.Failf("Recovery", "broker %d failed to open %s: %v", b.ID, path.Base(o.Dir), err)
 	}
 	if d := log.Corruption(); d != nil { // no simulated fault corrupts fsynced data
-		b.w.Failf("Recovery", "broker %d found corrupt records in %s: %v", b.ID, path.Base(dir), d.Err)
+		b.w.Failf("Recovery", "broker %d found corrupt records in %s: %v", b.ID, path.Base(o.Dir), d.Err)
 	}
-	log.SetHighWatermark(c.highWatermark)
-	p.Log = log
-	return p
+	return log
 }
 
 // logConfig returns the log config of all topics.
@@ -100,6 +119,10 @@ func (w *World) logConfig() storage.LogConfig {
 func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
 	if state.LeaderEpoch < p.Epoch {
 		return
+	}
+	if p.w.deletions != nil {
+		p.closeGap(state)
+		p.applyConfig(im)
 	}
 	leads := state.Leader == p.Broker.ID
 	s := p.coreState(im, state)
@@ -212,6 +235,10 @@ func (p *Replica) tick() {
 	if e.Propose != nil {
 		p.w.lagShrinks[partitionVersion{p.Name, e.Propose.PartitionEpoch}] = true
 	}
+	if lowest := p.Leader.LowestStart(p.Log.LogStart()); p.Log.DeletionNote().InDoubt() && lowest > p.Log.ProvenStart() {
+		p.w.Tracef("broker %d settles the start of %s at offset %d", p.Broker.ID, p.Name, lowest)
+		must(p.Log.SettleStart(lowest))
+	}
 	if p.applyEffects(e); p.Broker.fastFailover() {
 		p.evaluateSample()
 		p.checkLease()
@@ -253,6 +280,7 @@ func (p *Replica) Write(records []byte, o storage.AppendOptions, respond func(ka
 	} else {
 		p.Appended(done.Last + 1)
 		p.Leader.StartSample(p.w.Now)
+		p.measureTail()
 	}
 	p.parked = append(p.parked, parked{upTo: done.Last + 1, leaderships: p.leaderships, answer: func(err error) { respond(done.First, err) }})
 	p.release()
@@ -323,11 +351,6 @@ func (p *Replica) altered(change *core.Proposal, r kmsg.Response) {
 	}
 }
 
-// position returns the log's end offset, high watermark and last epoch.
-func (p *Replica) position() core.Position {
-	return core.Position{End: p.Log.LogEnd(), HighWatermark: p.Log.HighWatermark(), LastEpoch: p.Log.LatestEpoch()}
-}
-
 // fetch sends a follower fetch to the leader.
 func (p *Replica) fetch() {
 	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.Busy(p.w.Now) {
@@ -336,7 +359,7 @@ func (p *Replica) fetch() {
 	if p.Broker.slowFetches > 0 && !p.w.Chance(100) {
 		return
 	}
-	fetchReq, ok := p.follower.NextFetch(p.position())
+	fetchReq, ok := p.follower.NextFetch(shell.PositionOf(p.Log))
 	if !ok {
 		return
 	}
@@ -368,30 +391,57 @@ func (b *Broker) serve(
 		return a, nil, true
 	}
 	p.checkNoLossProven(from, fetchReq)
+	a, records = p.respond(fetchReq, p.Log.LogEnd())
+	if !a.OutOfRange && a.Diverging.Epoch == kafka.NoEpoch {
+		p.applyEffects(p.Leader.Step(core.FollowerFetched{
+			ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: fetchReq.LogStart,
+			Faulty: !reachable || b.w.Brokers[from].stalledDisk > 0, NowMs: b.w.Now,
+		}))
+	}
+	p.addNote(fetchReq, &a, true)
+	return a, records, true
+}
+
+// respond checks the position of a fetch and reads the records below an offset.
+func (p *Replica) respond(fetchReq core.FetchRequest, upTo kafka.Offset) (a core.FetchResponse, records []byte) {
+	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
 	a.HighWatermark, a.LogStart, a.LogEnd = p.Log.HighWatermark(), p.Log.LogStart(), p.Log.LogEnd()
 	if fetchReq.LastEpoch != kafka.NoEpoch {
 		switch e, end := p.Log.EpochEnd(fetchReq.LastEpoch); {
 		case e == kafka.NoEpoch || end == kafka.NoOffset:
 			a.OutOfRange = true
-			return a, nil, true
+			return a, nil
 		case e < fetchReq.LastEpoch || end < fetchReq.Offset:
 			a.Diverging = kafka.EpochOffset{Epoch: e, Offset: end}
-			b.w.Event("divergence reported")
-			return a, nil, true
+			p.w.Event("divergence reported")
+			return a, nil
 		}
 	}
-	if fetchReq.Offset < a.LogStart || fetchReq.Offset > a.LogEnd {
-		a.OutOfRange = true
-		return a, nil, true
-	}
-	if fetchReq.Offset < a.LogEnd {
-		records = p.Read(fetchReq.Offset, a.LogEnd, b.w.fetchSize())
+	if a.OutOfRange = fetchReq.Offset < a.LogStart || fetchReq.Offset > a.LogEnd; !a.OutOfRange && fetchReq.Offset < upTo {
+		records = p.Read(fetchReq.Offset, upTo, p.w.fetchSize())
 		a.Records = len(records) > 0
 	}
-	p.applyEffects(p.Leader.Step(core.FollowerFetched{
-		ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, Faulty: !reachable || b.w.Brokers[from].stalledDisk > 0, NowMs: b.w.Now,
-	}))
-	return a, records, true
+	return a, records
+}
+
+// addNote exchanges deletion notes with a follower or a repair copy, as Partition.readForReplica does.
+func (p *Replica) addNote(fetchReq core.FetchRequest, a *core.FetchResponse, follower bool) {
+	if a.Diverging.Epoch != kafka.NoEpoch {
+		return
+	}
+	l, before, lesson := p.Log, p.Log.DeletionNote(), deletion.Lesson{}
+	if !a.OutOfRange && fetchReq.Offset < a.HighWatermark {
+		l.RecordLaggingFetch(fetchReq.Offset, purgeClockRate*p.w.Now)
+	}
+	if !a.OutOfRange && fetchReq.Noted && follower {
+		var err error
+		lesson, err = l.LearnDeletions(fetchReq.Note, true)
+		must(err)
+		p.auditStart(before.Start)
+	}
+	if note := l.DeletionNote().Reply(before.Purge, lesson); note.LeaderSends(fetchReq.Offset, fetchReq.LogStart, fetchReq.Noted) {
+		a.Note = &note
+	}
 }
 
 // Read returns complete batches starting at an offset.
@@ -416,48 +466,28 @@ func (p *Replica) applyFetch(fetchReq core.FetchRequest, a core.FetchResponse, r
 	if p.follower == nil {
 		return
 	}
-	d, ok := p.follower.HandleResponse(fetchReq, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
-		epoch, end := p.Log.EpochEnd(e)
-		return kafka.EpochOffset{Epoch: epoch, Offset: end}
-	})
+	d, ok := p.follower.HandleResponse(fetchReq, a, shell.PositionOf(p.Log), shell.EpochEndsOf(p.Log))
 	if !ok {
 		return
 	}
-	var err error
 	switch {
 	case d.Truncate:
 		p.w.Tracef("broker %d truncates %s from offset %d to %d", p.Broker.ID, p.Name, p.Log.LogEnd(), d.To)
 		p.w.Event("follower truncated")
 		p.setAside(d)
-		err = p.Log.TruncateTo(d.To)
 	case d.Restart:
-		err = p.Log.TruncateFullyAndStartAt(d.To)
-	case d.Append:
-		err = p.append(records, d.UpToEpoch)
+		p.w.Tracef("broker %d restarts %s at offset %d, from offsets %d to %d", p.Broker.ID, p.Name, d.To, p.Log.LogStart(), p.Log.LogEnd())
+		p.w.Event("follower restarted at the leader's start")
+		p.dropPrefix(d.To, d.DiscardsFrom, d.Discards)
+	case d.Rebuild:
+		p.w.Tracef("broker %d may have missed a purge of %s after offset %d", p.Broker.ID, p.Name, p.Log.LogEnd())
 	}
+	start := p.Log.LogStart()
+	err := shell.ApplyChange(p.Log, d, records, p.Broker.WallClock(), func() { p.Log.SetHighWatermark(max(p.Log.HighWatermark(), d.HighWatermark)) })
 	if err != nil {
 		p.w.Failf("LogMatching", "broker %d failed to apply a fetch from leader %d for %s at offset %d: %v", p.Broker.ID, p.leaderID, p.Name, fetchReq.Offset, err)
 	}
-	p.Log.SetHighWatermark(max(p.Log.HighWatermark(), d.HighWatermark))
-}
-
-// append appends the batches whose leader epoch is at most upTo.
-func (p *Replica) append(records []byte, upTo kafka.LeaderEpoch) error {
-	n := 0
-	for v, err := range batch.All(records) {
-		if err != nil {
-			return err
-		}
-		if v.Epoch() > upTo {
-			break
-		}
-		n += v.Size()
-	}
-	if n == 0 {
-		return nil
-	}
-	_, err := p.Log.AppendFollower(records[:n], p.Broker.WallClock())
-	return err
+	p.auditStart(start)
 }
 
 // fetchSize returns the size of a follower fetch. It is larger in runs with transactions, so that a follower that is catching up appends entire

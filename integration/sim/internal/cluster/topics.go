@@ -108,11 +108,14 @@ func (w *World) createTopic(name string) kmsg.Request {
 	}
 	c := kmsg.NewCreateTopicsRequestTopicConfig()
 	value := "2"
-	if w.Plan.FullStops && name == changingTopic {
+	if w.Plan.FullStops && name == changingTopic || w.Plan.Deletion.Fork {
 		value = "1" // the default
 	}
 	c.Name, c.Value = "min.insync.replicas", &value
 	t.Configs = append(t.Configs, c)
+	if w.deletions != nil {
+		t.Configs = append(t.Configs, w.deletionConfigs(name)...)
+	}
 	if w.Plan.Balancer.Exclude && name == changingTopic {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config.BalancerExclude, Value: new("true")})
 	}

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	shell "kvorum/broker/replica"
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/history"
 	"kvorum/integration/sim/internal/network"
@@ -70,6 +71,7 @@ type World struct {
 	power      powerBound
 
 	balancing *balancing // nil unless the plan runs the balancer
+	deletions *deletions // nil unless the plan removes records
 }
 
 // New returns the world for a seed and a plan, with formatted disks and no running nodes.
@@ -91,6 +93,9 @@ func New(seed uint64, plan fault.Plan, workloads Workloads) *World {
 	}
 	if plan.Balancer.Enabled() {
 		w.balancing = newBalancing(w)
+	}
+	if plan.Deletion.Enabled {
+		w.deletions = newDeletions(w)
 	}
 	return w
 }
@@ -165,7 +170,7 @@ func (w *World) Describe() string {
 		fmt.Fprintf(&out, "\n%s: %+v, %d committed", name, *t.Partition(name.Partition), w.Committed(name).End)
 		for _, b := range w.Brokers {
 			if p := b.Replica(name); p != nil {
-				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.ID, p.position(), p.Epoch, p.leaderID, p.Leader != nil)
+				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.ID, shell.PositionOf(p.Log), p.Epoch, p.leaderID, p.Leader != nil)
 			}
 		}
 	}

@@ -42,6 +42,8 @@ type Plan struct {
 	BatchRecords int
 	// Balancer adds brokers and runs the balancer in auto mode.
 	Balancer Balancer
+	// Deletion replaces the basic workload with keyed records, which retention, compaction and DeleteRecords remove.
+	Deletion Deletion
 	Faults   []Fault
 }
 
@@ -95,7 +97,7 @@ const (
 	AccuseFalsely
 	LoseDisk // requires Plan.FullStops
 
-	// The remaining kinds require Plan.Balancer.
+	// These kinds require Plan.Balancer.
 	JoinBroker
 	LoseBroker
 	Decommission
@@ -111,6 +113,16 @@ const (
 	TakeOverMove
 	FailOverDuringMove
 	KillDuringMove
+
+	// These kinds require Plan.Deletion.
+	ChangeRetention
+	ChangePolicy
+	DeleteRecords
+	OutdateConfig
+	RunOutOfSpace
+	SkewClock
+	DamageStart
+	StayAway
 )
 
 // kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
@@ -128,7 +140,9 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"report a healthy broker as unreachable", "power off a broker and replace its disk",
 	"start a new broker", "lose a broker for good", "decommission a broker", "pause the balancer", "mark a broker as in maintenance", "leave auto mode",
 	"fill a disk with other files", "make a partition hot", "raise produce latency", "delay and lose load reports and plans", "reassign a partition",
-	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move"}
+	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move",
+	"change retention", "change the cleanup policy", "delete records", "raise retention behind a broker's back",
+	"raise retention behind the back of a broker with a nearly full disk", "set a clock wrong", "damage a log start offset", "keep a broker away for long"}
 
 // String describes the fault kind.
 func (k Kind) String() string { return faultNames[k] }

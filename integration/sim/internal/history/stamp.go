@@ -61,7 +61,7 @@ func stampOf(v batch.View) Stamp {
 	}
 	if it := v.Records(); it.Next() {
 		switch r := it.Record(); {
-		case r.Key != nil: // an offset commit, whose offset is the transaction number
+		case r.Key != nil && len(r.Value) >= 10: // an offset commit, whose offset is the transaction number
 			s.Number = int64(binary.BigEndian.Uint64(r.Value[2:]))
 		case len(r.Value) >= 16:
 			s.Number = int64(binary.BigEndian.Uint64(r.Value[8:]))

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 )
 
-// epochMs is the start time of every run, in Unix milliseconds.
+// epochMs is the default start time of a run, in Unix milliseconds.
 const epochMs = 1_700_000_000_000
 
 // maxTrace is the minimum number of trace lines that a run retains. The cause of a violation is usually recent, and a full trace would have about a
@@ -24,6 +24,7 @@ type Scheduler struct {
 	// Healing is true once all faults have ended. Workloads then finish their outstanding work and start no more.
 	Healing bool
 
+	startMs int64
 	actions []action
 	trace   []string
 	counts  map[string]int
@@ -37,10 +38,13 @@ type action struct {
 
 // New returns a scheduler at step 0.
 func New(seed uint64) *Scheduler {
-	s := &Scheduler{Seed: seed, Now: epochMs, counts: map[string]int{}}
+	s := &Scheduler{Seed: seed, Now: epochMs, startMs: epochMs, counts: map[string]int{}}
 	s.Rand = s.Stream(1)
 	return s
 }
+
+// StartAt sets the clock of a run that has not begun.
+func (s *Scheduler) StartAt(nowMs int64) { s.Now, s.startMs = nowMs, nowMs }
 
 // Stream returns a new random stream that depends only on the seed and the ID. Its draws do not shift any other stream.
 func (s *Scheduler) Stream(id uint64) *rand.Rand { return rand.New(rand.NewPCG(s.Seed, id)) }
@@ -94,7 +98,7 @@ func (s *Scheduler) Tracef(format string, args ...any) {
 	if len(s.trace) == 2*maxTrace {
 		s.trace = append(s.trace[:0], s.trace[maxTrace:]...)
 	}
-	s.trace = append(s.trace, fmt.Sprintf("%6d %7d  ", s.Step, s.Now-epochMs)+fmt.Sprintf(format, args...))
+	s.trace = append(s.trace, fmt.Sprintf("%6d %7d  ", s.Step, s.Now-s.startMs)+fmt.Sprintf(format, args...))
 }
 
 // Trace returns the retained trace lines, oldest first.

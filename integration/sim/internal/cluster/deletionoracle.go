@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"fmt"
+
+	"kvorum/broker/replica/core"
+	"kvorum/integration/sim/internal/removals"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// deletions is the state of a run in which records are removed. Package removals is its oracle, and this file decides when to consult it.
+type deletions struct {
+	*removals.Ledger
+	away bool // whether a broker is on a long absence
+	// damagedBelow holds the highest log start offset that a fault has given to the faulty broker. A new log that copies from that broker starts there too.
+	damagedBelow map[kafka.TopicPartition]kafka.Offset
+	// setAsideBelow holds the highest end offset of a log that a follower has set aside to continue at such an offset.
+	setAsideBelow map[kafka.TopicPartition]kafka.Offset
+
+	// forking is true until ForkAfterDeletion has ended, and quiet while it pauses the producers. forks holds the offsets from which it has lost records.
+	forking, quiet bool
+	forks          map[kafka.TopicPartition]kafka.Offset
+}
+
+func newDeletions(w *World) *deletions {
+	w.StartAt(deletionEpochMs)
+	return &deletions{
+		Ledger: removals.New(w.Scheduler, DataPartitions()), forking: w.Plan.Deletion.Fork,
+		damagedBelow: map[kafka.TopicPartition]kafka.Offset{}, setAsideBelow: map[kafka.TopicPartition]kafka.Offset{},
+		forks: map[kafka.TopicPartition]kafka.Offset{},
+	}
+}
+
+// audit checks a replica against the history. It is called whenever a log may have lost records.
+func (p *Replica) audit() {
+	if p.w.deletions == nil || p.hasLostBranch() {
+		return
+	}
+	if _, lost := p.Log.Gap(); lost { // The broker has reported the loss, and closeGap replaces the log before it serves.
+		return
+	}
+	p.w.deletions.Check(removals.Replica{Broker: p.Broker.ID, Log: p.Log, LacksBelow: min(p.Broker.lacksBelow[p.Name], p.Log.LogStart())})
+}
+
+// auditStart audits a replica if its log start offset differs from an earlier value.
+func (p *Replica) auditStart(was kafka.Offset) {
+	if start := p.Log.LogStart(); start != was {
+		p.w.Tracef("broker %d moves the start of %s from offset %d to %d", p.Broker.ID, p.Name, was, start)
+		p.audit()
+	}
+}
+
+// measureTail tells the oracle the size of a leader's uncommitted batches.
+func (p *Replica) measureTail() {
+	if p.w.deletions == nil {
+		return
+	}
+	size := 0
+	for at, end := p.Log.HighWatermark(), p.Log.LogEnd(); at < end; {
+		data := p.Read(at, end, 1<<20)
+		size, at = size+len(data), end
+		for v := range batch.All(data) {
+			at = v.EndOffset()
+		}
+	}
+	p.w.deletions.Uncommitted(p.Name, size)
+}
+
+// UnsettledDeletion describes a replica that has not recovered from the faults, or returns "" if there is none. Every replica must have all records that
+// are not covered, and no open transaction. It requires Plan.Deletion.
+func (w *World) UnsettledDeletion() string {
+	for _, name := range w.Partitions() {
+		retained := w.deletions.FirstRetained(name, w.onlySetAsideBelow(name))
+		for _, b := range w.Assigned(name) {
+			l := b.Replica(name).Log
+			switch end := w.Committed(name).End; {
+			case l.LogStart() > retained:
+				return fmt.Sprintf("the records of %s from offset %d on broker %d", name, retained, b.ID)
+			case l.LastStable() < end:
+				return fmt.Sprintf("a last stable offset of %d for %s on broker %d", end, name, b.ID)
+			}
+		}
+	}
+	return ""
+}
+
+// onlySetAsideBelow returns the offset below which no replica has records, but a follower has set them aside and reported that.
+func (w *World) onlySetAsideBelow(name kafka.TopicPartition) kafka.Offset {
+	below := w.deletions.setAsideBelow[name]
+	for _, b := range w.Assigned(name) {
+		below = min(below, b.Replica(name).Log.LogStart())
+	}
+	return below
+}
+
+// UnspreadRequest describes a replica that still has records whose deletion a leader has made durable on request, or returns "" if there is none.
+func (w *World) UnspreadRequest() string {
+	for _, name := range w.Partitions() {
+		for _, b := range w.Assigned(name) {
+			for _, leader := range w.Brokers {
+				if to := leader.requested[name]; b.Replica(name).Log.LogStart() < to {
+					return fmt.Sprintf("broker %d has records of %s below offset %d, which broker %d deleted on request", b.ID, name, to, leader.ID)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// ExpireEverything lets all records expire, and reports whether every replica has deleted them. It requires Plan.Deletion.
+func (w *World) ExpireEverything() bool {
+	if w.Step%2048 == 0 {
+		for _, topic := range topics {
+			w.alterTopic(topic, "cleanup.policy", "delete", "retention.ms", "1")
+		}
+	}
+	for _, b := range w.Brokers {
+		for _, p := range b.Replicas {
+			if p.Log.Size() > 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// dropPrefix checks a replica that is about to continue at a later log start offset, and has set its records aside from an offset on unless discards is
+// core.Uncommitted. The replica may drop only covered records, and must not report a loss unless a fault has made a log start offset doubtful.
+func (p *Replica) dropPrefix(start, setAsideFrom kafka.Offset, discards core.Commitment) {
+	w, b := p.w, p.Broker
+	dropped := min(start, p.Log.HighWatermark())
+	if discards != core.Uncommitted {
+		dropped = min(dropped, setAsideFrom)
+		w.Event("prefix set aside")
+		w.deletions.setAsideBelow[p.Name] = max(w.deletions.setAsideBelow[p.Name], p.Log.LogEnd())
+		if w.deletions.damagedBelow[p.Name] == 0 && w.Count("broker lost power") == 0 {
+			w.Failf("NoFalseAlarm", "broker %d sets %s aside from offset %d to continue at offset %d; %s", b.ID, p.Name, setAsideFrom, start, w.Describe())
+		}
+	}
+	if retained := w.deletions.FirstRetained(p.Name, p.Log.LogStart()); retained < dropped {
+		w.Failf("OnlyCoveredRecordsAreRemoved", "broker %d drops offset %d of %s without a copy, to continue at offset %d", b.ID, retained, p.Name, start)
+	}
+	b.lacksBelow[p.Name] = min(start, w.deletions.damagedBelow[p.Name])
+}
+
+// excuse allows a faulty broker to lack a partition's records below an offset until the faults have ended.
+func (b *Broker) excuse(name kafka.TopicPartition, below kafka.Offset) {
+	b.lacksBelow[name] = max(b.lacksBelow[name], below)
+	b.w.deletions.damagedBelow[name] = max(b.w.deletions.damagedBelow[name], below)
+}
