@@ -117,7 +117,8 @@ func TestApacheKafkaTakesBackATieredTopic(t *testing.T) {
 	ours := q.SameBroker(t, apache, properties)
 	ours.Start(t)
 	ours.WaitReady(ctx, t)
-	topic := tiering.Connect(t, kgo.SeedBrokers(ours.Client)).CreateTopic("history", nil, ours.ID)
+	client := tiering.Connect(t, kgo.SeedBrokers(ours.Client))
+	topic := client.CreateTopic("history", nil, ours.ID)
 	topic.Produce(3 * tiering.SegmentRecords)
 	topic.AwaitTiered()
 	ours.Stop(t)
@@ -126,5 +127,13 @@ func TestApacheKafkaTakesBackATieredTopic(t *testing.T) {
 	}
 	apache.Start(t)
 	apache.WaitReady(ctx, t)
+	// Apache Kafka responds with UNKNOWN_SERVER_ERROR until it has loaded the remote log metadata.
+	client.Await("Apache Kafka to serve a remote record", func(ctx context.Context) error {
+		results, err := client.Fetch(ctx, apache.ID, tiering.Position{Partition: topic.Partition})
+		if err == nil && len(results[0].RecordBatches) == 0 {
+			err = fmt.Errorf("got no record, and error code %d", results[0].ErrorCode)
+		}
+		return err
+	})
 	topic.Verify(0)
 }
