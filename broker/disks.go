@@ -79,9 +79,12 @@ func (b *Broker) diskProblems() []problem.Problem {
 }
 
 // RemoveDeleted immediately removes deleted data from the log directories of a broker that has not been opened yet. Otherwise a node with a full disk
-// would wait for disk space before it opens the broker.
-func RemoveDeleted(dirs []string, logger *slog.Logger) {
+// would wait for disk space before it opens the broker. Directories on other disks keep the retained logs of deleted topics.
+func RemoveDeleted(dirs []string, full *diskspace.Disk, logger *slog.Logger) {
 	for _, dir := range dirs {
+		if covers, _ := full.Covers(dir); !covers { // openDisks reports the error
+			continue
+		}
 		if err := logdirs.RemoveDeleted(vfs.Default, dir); err != nil {
 			logger.Warn("cannot remove deleted data yet", "path", dir, "error", err)
 		}

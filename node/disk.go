@@ -36,7 +36,7 @@ func reclaimDiskSpace(node *config.Node, disk *diskspace.Disk, logger *slog.Logg
 	if node.Broker == nil || disk.Status().State == diskspace.Enough {
 		return
 	}
-	broker.RemoveDeleted(node.LogDirs, logger)
+	broker.RemoveDeleted(node.LogDirs, disk, logger)
 	disk.Refresh()
 }
 

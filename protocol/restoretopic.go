@@ -10,6 +10,8 @@ type RestoredTopic struct {
 	TopicID    kafka.TopicID       `json:"topic_id"`
 	Configs    map[string]string   `json:"configs,omitempty"`
 	Partitions []RestoredPartition `json:"partitions"` // indexed by partition
+	// CompareLogs is true if the ISRs are only the client's estimate. If possible, the controller then elects each leader by unclean recovery.
+	CompareLogs bool `json:"compare_logs,omitempty"`
 }
 
 // RestoredPartition is a partition of a RestoredTopic. ISR lists the replicas whose logs hold all committed records; the other replicas start empty.

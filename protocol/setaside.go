@@ -11,6 +11,12 @@ const (
 	ReadSetAside SetAsideAction = "read"
 	// DeleteSetAside deletes a copy. The Subject of the request must be the copy's ID, for the audit log.
 	DeleteSetAside SetAsideAction = "delete"
+	// ListStrays is like ListSetAside for the broker's stray logs. ReadSetAside and DeleteSetAside accept their IDs too.
+	ListStrays SetAsideAction = "list-strays"
+	// PrepareAdoption makes the broker use the stray logs with the given IDs when their partitions are assigned to it.
+	PrepareAdoption SetAsideAction = "prepare-adoption"
+	// ListPurgedTopics returns the IDs of the topics that were purged on the broker, as a JSON list. A broker that may have missed a purge sends it.
+	ListPurgedTopics SetAsideAction = "list-purged-topics"
 )
 
 // SetAsideQuery is the document of a SetAsideRecords request.
@@ -18,6 +24,8 @@ type SetAsideQuery struct {
 	Action SetAsideAction `json:"action"`
 	// ID identifies the copy to read or delete.
 	ID string `json:"id,omitempty"`
+	// IDs identifies the stray logs of PrepareAdoption.
+	IDs []string `json:"ids,omitempty"`
 	// Position is the byte offset in the copy's record batches at which a read starts.
 	Position int64 `json:"position,omitempty"`
 }

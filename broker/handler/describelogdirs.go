@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -20,6 +21,13 @@ type LogDirs interface {
 	RetainedLogs() []logdirs.RetainedLog
 	Hold(kafka.TopicID)
 	Purge(kafka.TopicID)
+	PurgedTopics() []kafka.TopicID
+	// The remaining methods list, read, delete and adopt stray logs.
+	InspectStrays() []storage.SetAside
+	FindStray(id string) (storage.SetAside, bool)
+	ReadStray(a storage.SetAside, position, maxBytes int64) ([]byte, error)
+	RemoveStrays(ids ...string) error
+	PrepareAdoption(id string) error
 }
 
 // describeLogDirs handles DescribeLogDirs (key 35, versions 1 to 5; KIP-113, KafkaApis.handleDescribeLogDirsRequest). It lists the replicas of the

@@ -3,6 +3,7 @@ package handler
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +17,8 @@ import (
 // maxSetAsideRead limits the memory that one read of set-aside records takes, in bytes.
 const maxSetAsideRead = 4 << 20
 
-// setAsideRecords handles a kvorum-specific request. It lists, reads or deletes the records that this broker set aside before truncating them.
+// setAsideRecords handles a kvorum-specific request. It lists, reads or deletes the records that this broker set aside before truncating them,
+// and its stray logs.
 func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.SetAsideQuery
 	store := h.cfg.Replicas.TruncationGuard()
@@ -26,20 +28,29 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	case err != nil:
 		err = errcode.New(errcode.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Action == protocol.ListSetAside && req.Subject == "":
+		res.Document, err = c.listSetAside(store.List())
+	case q.Action == protocol.ListStrays && req.Subject == "":
+		res.Document, err = c.listSetAside(h.cfg.LogDirs.InspectStrays())
+	case q.Action == protocol.ListPurgedTopics && req.Subject == "":
 		c.AuditOnlyIfDenied()
-		all := c.mayCluster(kmsg.ACLOperationDescribe)
-		res.Document, err = json.Marshal(slices.DeleteFunc(store.List(), func(a storage.SetAside) bool {
-			return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic)
-		}))
+		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
+			res.Document, err = json.Marshal(h.cfg.LogDirs.PurgedTopics())
+		}
+	case q.Action == protocol.PrepareAdoption && req.Subject != "":
+		err = c.prepareAdoption(req.Subject, q.IDs)
 	case q.Action == protocol.ReadSetAside && req.Subject == "":
 		c.AuditAs(protocol.AuditDenials, listener.AuditResource{Type: "set-aside-records", Name: q.ID})
 		err = c.withSetAside(q.ID, kmsg.ACLOperationRead, func(a storage.SetAside) (err error) {
 			c.AuditAs(protocol.AuditRead, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: "set-aside records " + q.ID})
-			res.Data, err = store.Read(a, q.Position, maxSetAsideRead)
+			read := store.Read
+			if a.Stray != nil {
+				read = h.cfg.LogDirs.ReadStray
+			}
+			res.Data, err = read(a, q.Position, maxSetAsideRead)
 			return err
 		})
 	case q.Action == protocol.DeleteSetAside && req.Subject == q.ID:
-		if err = c.withSetAside(q.ID, kmsg.ACLOperationDelete, store.Delete); err == nil {
+		if err = c.withSetAside(q.ID, kmsg.ACLOperationDelete, c.deleteSetAside); err == nil {
 			h.cfg.Log.Info("set-aside records deleted", "id", q.ID, "principal", c.Principal.String())
 		}
 	default:
@@ -51,9 +62,48 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	return res
 }
 
-// withSetAside calls use for a copy if the principal is authorized for an operation on the copy's topic.
+// listSetAside returns the entries that the principal may describe, as JSON.
+func (c *call) listSetAside(entries []storage.SetAside) ([]byte, error) {
+	c.AuditOnlyIfDenied()
+	all := c.mayCluster(kmsg.ACLOperationDescribe)
+	return json.Marshal(slices.DeleteFunc(entries, func(a storage.SetAside) bool { return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic) }))
+}
+
+func (c *call) deleteSetAside(a storage.SetAside) error {
+	if a.Stray == nil {
+		return c.cfg.Replicas.TruncationGuard().Delete(a)
+	}
+	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: fmt.Sprintf("delete stray log %s in %s", a.ID, a.Path)})
+	return c.cfg.LogDirs.RemoveStrays(a.ID)
+}
+
+// prepareAdoption chooses the stray logs of a topic that is about to be adopted. The topic is not in the metadata, so ACLs for its name prove nothing.
+func (c *call) prepareAdoption(topic string, ids []string) error {
+	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: topic, Detail: fmt.Sprintf("prepare the adoption of %d stray logs", len(ids))})
+	if !c.mayCluster(kmsg.ACLOperationAlter) {
+		return errcode.New(errcode.ClusterAuthorizationFailed, "adopting a topic requires ALTER on the cluster")
+	}
+	for _, id := range ids {
+		a, found := c.cfg.LogDirs.FindStray(id)
+		switch {
+		case !found:
+			return errcode.New(errcode.ResourceNotFound, "the broker has no stray log with ID %q", id)
+		case c.image.Topic(a.TopicID) != nil:
+			return errcode.New(errcode.TopicAlreadyExists, "the topic of stray log %s exists", id)
+		}
+		if err := c.cfg.LogDirs.PrepareAdoption(id); err != nil {
+			return errcode.New(errcode.KafkaStorageError, "%v", err)
+		}
+	}
+	return nil
+}
+
+// withSetAside calls use for a copy or a stray log if the principal is authorized for an operation on the copy's topic.
 func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
 	a, found := c.cfg.Replicas.TruncationGuard().Find(id)
+	if !found {
+		a, found = c.cfg.LogDirs.FindStray(id)
+	}
 	if !found {
 		return errcode.New(errcode.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
 	}

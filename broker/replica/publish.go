@@ -33,16 +33,19 @@ func (a assignment) name() kafka.TopicPartition {
 // The logs of deleted topics may be retained for a while, and are restored if the same topic reappears.
 func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 	ps.publish(c, im, func(gone []removedLog) error {
-		var deleted []kafka.TopicPartition
+		var deleted, foreign []kafka.TopicPartition
 		var kept []logdirs.RetainedLog
 		for _, g := range gone {
-			if g.kept != nil {
+			switch {
+			case ps.dirs.HoldsOtherTopic(g.TopicPartition, g.topicID): // The record says nothing about that log.
+				foreign = append(foreign, g.TopicPartition)
+			case g.kept != nil:
 				kept = append(kept, *g.kept)
-			} else {
+			default:
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return errors.Join(ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
+		return errors.Join(ps.dirs.SetAside(foreign...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
 	})
 }
 
@@ -62,7 +65,8 @@ func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
 // removedLog is a log that a new image no longer assigns to this broker. kept is set if its topic was deleted and the log must be retained for a while.
 type removedLog struct {
 	kafka.TopicPartition
-	kept *logdirs.RetainedLog
+	topicID kafka.TopicID
+	kept    *logdirs.RetainedLog
 }
 
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
@@ -83,9 +87,9 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 			case has:
 				changed = append(changed, assignment{t.New, p.ID, p.New})
 			case had:
-				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}}
+				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}, topicID: t.Old.ID}
 				if t.New == nil && ps.keepDeleted > 0 {
-					g.kept = retainedInfo(before, t.Old, p.ID, p.Old)
+					g.kept = RetainedInfo(before, t.Old, p.ID, p.Old)
 				}
 				if ps.remove(g.TopicPartition, t.Old.ID, t.New == nil) {
 					gone = append(gone, g)
@@ -117,8 +121,8 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	}
 }
 
-// retainedInfo returns the metadata needed to restore a partition of a deleted topic.
-func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *logdirs.RetainedLog {
+// RetainedInfo returns the metadata needed to restore a partition of a deleted topic.
+func RetainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *logdirs.RetainedLog {
 	k := &logdirs.RetainedLog{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(),
 		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,

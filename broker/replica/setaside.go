@@ -123,7 +123,10 @@ func (g *TruncationGuard) run(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		for _, a := range g.Expired(g.ps.clock.Now().UnixMilli(), g.ps.dirs.LowOnSpace) {
+		if err := g.Age(expiryInterval); err != nil {
+			g.ps.logger.Warn("failed to save the ages of set-aside records", "error", err)
+		}
+		for _, a := range g.Expired(g.ps.dirs.LowOnSpace) {
 			if err := g.Delete(a); err != nil {
 				g.ps.logger.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
 			}

@@ -10,22 +10,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-)
-
-// Limits on the copies of records that are not known to have been committed. Copies of committed records have none.
-const (
-	// SetAsideRetention leaves time to investigate an incident that happened before a weekend.
-	SetAsideRetention = 72 * time.Hour
-	// setAsideRetentionOnLowDisk applies while the log directory rejects produce requests for lack of space.
-	setAsideRetentionOnLowDisk = time.Hour
-	// maxSetAsidePerPartition bounds the files that a broker in a restart loop can create.
-	maxSetAsidePerPartition = 8
 )
 
 // smallTailBytes is the largest tail that is copied on a disk that is low on space but not full. It is a few
@@ -35,9 +24,9 @@ const smallTailBytes = 4 << 20
 // ErrNoSpace is returned if a log directory does not have the disk space for a copy.
 var ErrNoSpace = errors.New("not enough disk space")
 
-// SetAside describes a copy of records that a replica discarded.
+// SetAside describes a copy of records that a replica discarded, or a stray log.
 type SetAside struct {
-	// ID is derived from the content, so replicas that discard the same records report the same ID.
+	// ID is derived from the content, so replicas that discard the same records report the same ID. A stray's ID is derived from its path.
 	ID        string            `json:"id,omitempty"`
 	Topic     string            `json:"topic"`
 	TopicID   kafka.TopicID     `json:"topic_id"`
@@ -52,10 +41,13 @@ type SetAside struct {
 	// Bytes is the size of the record batches.
 	Bytes     int64 `json:"bytes"`
 	CreatedMs int64 `json:"created_ms"`
-	// Path is the path of the file on the broker.
+	// Path is the path of the file, or of the stray's directory, on the broker.
 	Path string `json:"path,omitempty"`
+	// Stray is nil unless the records are a stray log.
+	Stray *StrayDetails `json:"stray,omitempty"`
 
 	headerBytes int64
+	ageMs       int64 // see deletion.SetAsideCopy
 }
 
 // TopicPartition returns the partition that the records came from.
@@ -69,6 +61,8 @@ func (a SetAside) TopicPartition() kafka.TopicPartition {
 type SetAsideStore struct {
 	fs      vfs.FS
 	written atomic.Int64 // numbers the temporary files
+	// unsavedMs is the time since the ages were saved. Only Age uses it.
+	unsavedMs int64
 
 	mu     sync.Mutex          // never held during I/O
 	copies map[string]SetAside // by path
@@ -83,6 +77,7 @@ func NewSetAsideStore(fs vfs.FS) *SetAsideStore {
 // before Add. A file that cannot be read is left in place and reported in the error; the others are still loaded.
 func (s *SetAsideStore) Load(logDir string) error {
 	names, err := s.fs.List(logDir)
+	ages := readSetAsideAges(s.fs, logDir)
 	for _, name := range names {
 		path := s.fs.PathJoin(logDir, name)
 		switch {
@@ -92,6 +87,7 @@ func (s *SetAsideStore) Load(logDir string) error {
 		case strings.HasSuffix(name, setAsideSuffix):
 			a, readErr := readSetAsideHeader(s.fs, path)
 			if err = errors.Join(err, readErr); readErr == nil {
+				a.ageMs = ages[a.ID]
 				s.put(a)
 			}
 		}
@@ -179,25 +175,4 @@ func (s *SetAsideStore) Delete(a SetAside) error {
 	delete(s.copies, a.Path)
 	s.mu.Unlock()
 	return vfs.SyncDir(s.fs, s.fs.PathDir(a.Path))
-}
-
-// Expired returns the copies that have exceeded a limit. It never returns a copy of committed records.
-// lowOnSpace reports whether a log directory is low on disk space.
-func (s *SetAsideStore) Expired(nowMs int64, lowOnSpace func(logDir string) bool) []SetAside {
-	var expired []SetAside
-	newer := map[kafka.TopicPartition]int{}
-	for _, a := range slices.Backward(s.List()) {
-		if a.Committed {
-			continue
-		}
-		retention := SetAsideRetention
-		if lowOnSpace(s.fs.PathDir(a.Path)) {
-			retention = setAsideRetentionOnLowDisk
-		}
-		if nowMs-a.CreatedMs >= retention.Milliseconds() || newer[a.TopicPartition()] >= maxSetAsidePerPartition {
-			expired = append(expired, a)
-		}
-		newer[a.TopicPartition()]++
-	}
-	return expired
 }

@@ -11,6 +11,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
@@ -113,21 +114,40 @@ func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
 	l, _ := logWithSegments(t, fsys)
 	s := NewSetAsideStore(fsys)
 	mustSetAside(t, s, l, 0, true, testNow-1)
-	for i := range int64(maxSetAsidePerPartition + 1) {
+	for i := range int64(deletion.MaxSetAsidePerPartition + 1) {
 		mustSetAside(t, s, l, kafka.Offset(2*i), false, testNow+i)
 	}
-	s = loadSetAside(t, fsys)
 	for _, c := range []struct {
 		age  time.Duration
 		low  bool
 		want int
 	}{
 		{time.Minute, true, 1}, {SetAsideRetention - time.Minute, false, 1},
-		{2 * time.Hour, true, maxSetAsidePerPartition + 1}, {1000 * SetAsideRetention, false, maxSetAsidePerPartition + 1},
+		{2 * time.Hour, true, deletion.MaxSetAsidePerPartition + 1}, {1000 * SetAsideRetention, false, deletion.MaxSetAsidePerPartition + 1},
 	} {
-		expired := s.Expired(testNow+c.age.Milliseconds(), func(string) bool { return c.low })
+		_ = fsys.Remove("/logs/" + setAsideAgesFile)
+		if s = loadSetAside(t, fsys); s.Age(c.age) != nil {
+			t.Fatal("the ages were not saved")
+		}
+		expired := loadSetAside(t, fsys).Expired(func(string) bool { return c.low })
 		if len(expired) != c.want || expired[len(expired)-1].CreatedMs != testNow {
 			t.Errorf("%+v: expired %+v", c, expired)
 		}
+	}
+}
+
+func TestCopyMadeUnderAWrongClockIsTheNewest(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s := NewSetAsideStore(fsys)
+	for i := range int64(deletion.MaxSetAsidePerPartition) {
+		mustSetAside(t, s, l, kafka.Offset(2*i+2), false, testNow+i)
+	}
+	if err := s.Age(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	mustSetAside(t, s, l, 0, false, 1) // in 1970
+	if expired := s.Expired(func(string) bool { return true }); len(expired) != 1 || expired[0].CreatedMs != testNow {
+		t.Errorf("expired %+v, want only the first copy", expired)
 	}
 }

@@ -18,6 +18,8 @@ const (
 	LogLost Kind = "log-lost"
 	// RecordsSetAside is a replica that truncated records which may have been committed, and retained a copy of them.
 	RecordsSetAside Kind = "records-set-aside"
+	// StrayLogs is a partition directory that the broker keeps but does not serve.
+	StrayLogs Kind = "stray-logs"
 	// TruncationBlocked is a replica that stopped following because it has no disk space for such a copy.
 	TruncationBlocked Kind = "truncation-blocked"
 	// CoordinatorLoadFailed is a partition of an internal topic that its coordinator cannot load.

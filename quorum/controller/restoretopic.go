@@ -15,7 +15,7 @@ import (
 
 // RestoreTopic, a kvorum extension, recreates a deleted topic from the data that the brokers have retained. The topic keeps its ID, which brokers use
 // to find its logs and consumer groups use to find their offsets. Epochs continue from their previous values, so that a replica with no log or a
-// different log catches up like any replica that was offline.
+// different log catches up like any replica that was offline. The request also adopts a topic that the metadata has lost, from its stray logs.
 func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var t protocol.RestoredTopic
@@ -47,10 +47,23 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	c.records = append(c.records, message(&record.TopicRecord{Name: t.Name, TopicID: t.TopicID}))
 	c.addConfigs(t.Name, t.Configs)
 	version := in.Image.MetadataVersion().PartitionVersion()
+	var elections []PartitionKey
 	for i := range t.Partitions {
-		c.records = append(c.records, record.Message{Record: restoredPartition(in.Image, &t, i, version), Version: version})
+		p := restoredPartition(in.Image, &t, i, version)
+		if t.CompareLogs && canCompareLogs(in, t.Name, p.Replicas) {
+			p.Leader, p.ISR = kafka.NoLeader, []kafka.BrokerID{}
+			elections = append(elections, PartitionKey{Topic: t.TopicID, Partition: p.PartitionID})
+		}
+		c.records = append(c.records, record.Message{Record: p, Version: version})
 	}
-	return Decision{Records: append(c.records, ownership...), Atomic: true, Violations: guard.Tallies()}, res
+	return Decision{Records: append(c.records, ownership...), Atomic: true, Recover: elections, Violations: guard.Tallies()}, res
+}
+
+// canCompareLogs reports whether unclean recovery would elect a leader for a new partition without an ISR. Unlike the client, it sees the logs after
+// crash recovery, and chooses the committed branch of a fork.
+func canCompareLogs(in Input, topic string, replicas []kafka.BrokerID) bool {
+	return len(replicas) > 1 && recoveryStrategyOf(in.Image, in.Settings, topic) >= recoveryBalanced &&
+		!slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return !supportsLogRecovery(in.Image.Broker(id).Features) })
 }
 
 // guardRestored checks a restore as the deletion of the replaced topic and the creation of a new one. It returns the records that change their owners.

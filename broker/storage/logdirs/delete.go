@@ -16,9 +16,8 @@ import (
 // checkpoints, so callers should pass all partitions in one call. Later operations on the logs fail. Unknown partitions are skipped.
 func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.removeLogs(deleting, ps) }
 
-// Stray removes the log of a partition and renames its directory with the suffix -stray. The broker never deletes a stray, because the log may have
-// been classified as one by mistake. However, a directory that has neither records nor a topic ID is deleted, because a power loss interrupted its
-// creation.
+// Stray removes the log of a partition and renames its directory with the suffix -stray. The log may have been classified as a stray by mistake, so only
+// RemoveStrays deletes it. However, a directory that has neither records nor a topic ID is deleted, because a power loss interrupted its creation.
 func (d *Dirs) Stray(p kafka.TopicPartition) error { return d.SetAside(p) }
 
 // SetAside is like Stray for multiple partitions. Like Delete, it fsyncs each affected log directory and updates its checkpoints once.
@@ -127,6 +126,10 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	}
 	name := dirName(e.partition, kind, id)
 	fs, parent := d.o.FS, e.parent
+	var described strayMetadata
+	if kind == stray {
+		described = d.describeAsStray(e, name)
+	}
 	if err := fs.Rename(fs.PathJoin(parent.Path, e.name), fs.PathJoin(parent.Path, name)); err != nil {
 		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
 		d.diskError(parent, err)
@@ -144,10 +147,31 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 		d.scheduleDeleteOf(size, parent, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 		d.mu.Unlock()
 	} else {
-		d.o.Logger.Warn("log is not assigned to this broker, renamed it as a stray", "path", fs.PathJoin(parent.Path, name))
+		s := d.addStray(e, described)
+		d.o.Logger.Warn("renamed a log to a stray", "path", fs.PathJoin(parent.Path, name), "id", s.id, "reason", s.Reason)
 	}
 	return nil
 }
+
+// HoldsOtherTopic reports whether the log of a partition is not known to belong to a topic. A log that has never been opened may be left from another
+// topic with the same name.
+func (d *Dirs) HoldsOtherTopic(p kafka.TopicPartition, topic kafka.TopicID) bool {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return false
+	}
+	if l := e.log.Load(); l != nil {
+		return l.TopicID() != topic
+	}
+	id, _, err := checkpoint.ReadTopicID(d.o.FS, d.o.FS.PathJoin(e.parent.Path, dirName(p, current, kafka.UUID{})))
+	return err != nil || id != topic
+}
+
+// foundDelayMs is the deletion delay for a directory that an earlier process marked for deletion. The topic's config no longer exists, so this is the
+// default of file.delete.delay.ms.
+const foundDelayMs = 60_000
 
 // pendingDelete is a directory or file that is scheduled for deletion.
 type pendingDelete struct {
@@ -202,6 +226,9 @@ func (d *Dirs) KeepAsStray(l *storage.Log) (*storage.StrayLog, error) {
 	if e == nil {
 		return nil, fmt.Errorf("retain %s: %w", l.Partition(), ErrNoLog)
 	}
+	e.mu.Lock()
+	e.incomplete = true
+	e.mu.Unlock()
 	if err := d.Stray(l.Partition()); err != nil {
 		return nil, err
 	}

@@ -121,8 +121,14 @@ type Dirs struct {
 	// pendingDeletes contains the paths that are scheduled for deletion. retained contains the logs of deleted topics that can still be restored.
 	pendingDeletes []pendingDelete
 	retained       map[retainedID]*retainedEntry
-	// purgedTopics lists the topics whose logs must not be retained, oldest first.
-	purgedTopics []kafka.TopicID
+	// purgedTopics lists the topics whose logs must not be retained, oldest first. purgedChanged is true until savePurged has written it.
+	purgedTopics  []kafka.TopicID
+	purgedChanged bool
+	// strays contains the stray logs by ID, and adopting those that PrepareAdoption has chosen. strayIO is held during any I/O on a stray, and is acquired
+	// before mu.
+	strays   map[string]*strayEntry
+	adopting map[retainedID]*strayEntry
+	strayIO  sync.Mutex
 	// nextEvictionMs is when disk space is next checked for retained logs. Only maintainRetained uses it.
 	nextEvictionMs int64
 	// unflushed is the set of logs that need a flush after a roll or a truncation. exhausted is the set of logs that are waiting for disk space or a
@@ -187,6 +193,7 @@ type logEntry struct {
 	err                error  // why the log failed to open; retryMs and backoffMs schedule the retry
 	retryMs, backoffMs int64
 	gone               bool // deleted, stray or moved
+	incomplete         bool // becomes a stray because it has lost records
 
 	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
@@ -204,6 +211,7 @@ func Open(o Options) (*Dirs, error) {
 		o: o, steady: clock.SteadyFrom(o.Clock.Now()), files: storage.NewFiles(o.FS, o.OpenFiles),
 		partitions: map[kafka.TopicPartition]*logEntry{}, futures: map[kafka.TopicPartition]*logEntry{},
 		preferred: map[kafka.TopicPartition]*directory{}, retained: map[retainedID]*retainedEntry{},
+		strays: map[string]*strayEntry{}, adopting: map[retainedID]*strayEntry{},
 		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{},
 		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{}},
 		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
@@ -243,8 +251,9 @@ func Open(o Options) (*Dirs, error) {
 type duplicateError struct{ name, first, second string }
 
 func (e *duplicateError) Error() string {
-	return fmt.Sprintf("partition %s exists in both %s and %s; remove the older copy (from a failed disk that came back) and restart the broker",
-		e.name, e.first, e.second)
+	p, _ := parseDirName(e.name)
+	return fmt.Sprintf("partition %s exists in both %s and %s; rename the older copy (from a failed disk that came back) to %s and restart the broker",
+		e.name, e.first, e.second, dirName(p, stray, kafka.ZeroUUID))
 }
 
 // scan reads the listing and the checkpoints of one log directory.
@@ -278,6 +287,7 @@ func (d *Dirs) scan(dir *directory) error {
 		return err
 	}
 	d.cleaner.offsets[dir] = cleaned
+	d.loadPurged(dir)
 	for _, name := range names {
 		p, kind := parseDirName(name)
 		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
@@ -294,10 +304,6 @@ func (d *Dirs) scan(dir *directory) error {
 	return nil
 }
 
-// foundDelayMs is the deletion delay for a directory that an earlier process marked for deletion. The topic's config no longer exists, so this is the
-// default of file.delete.delay.ms.
-const foundDelayMs = 60_000
-
 // place registers a directory that scan found, according to its kind.
 func (d *Dirs) place(e *logEntry, kind dirKind) error {
 	switch kind {
@@ -309,18 +315,16 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 		e.parent.logs++
 	case future:
 		if other := d.futures[e.partition]; other != nil {
-			d.o.Logger.Warn("ignoring duplicate future log; remove it manually",
+			d.o.Logger.Warn("found duplicate future log, renaming it to a stray",
 				"path", d.o.FS.PathJoin(e.parent.Path, e.name), "used", d.o.FS.PathJoin(other.parent.Path, other.name))
-			return nil
+			return d.strayAtStartup(e, deletion.StrayFuture)
 		}
 		e.future = true
 		d.futures[e.partition] = e
 	case deleting:
-		if !d.loadRetained(e) {
-			d.scheduleDelete(e.parent, e.name, foundDelayMs)
-		}
+		return d.loadDeleted(e)
 	case stray:
-		d.o.Logger.Warn("found stray log; remove it manually if it is not needed", "path", d.o.FS.PathJoin(e.parent.Path, e.name))
+		d.loadStray(e)
 	}
 	return nil
 }

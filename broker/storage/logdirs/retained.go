@@ -7,6 +7,7 @@ import (
 	iofs "io/fs"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -32,8 +33,6 @@ const (
 	// maxRetained limits the number of retained logs, and with it the number of their files and the size of a listing. A cluster that deletes one topic
 	// per minute accumulates fewer in a day.
 	maxRetained = 20_000
-	// maxPurged is the number of purged topics that the broker remembers. A broker learns of a topic's deletion within seconds.
-	maxPurged = 1000
 )
 
 // retainedMetadata is the content of retainedFile. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
@@ -41,6 +40,8 @@ const (
 type retainedMetadata struct {
 	RetainedLog
 	Name string `json:"name,omitempty"`
+	// Promised is retainedEntry.promised.
+	Promised bool `json:"promised,omitempty"`
 }
 
 // RetainedLog describes the retained log of a partition whose topic was deleted, including the partition's cluster metadata.
@@ -91,6 +92,8 @@ type retainedEntry struct {
 	persistedMs int64
 	detaching   bool // being restored or deleted, and about to leave Dirs.retained
 	partition   kafka.TopicPartition
+	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in retainedFile.
+	promised, promiseSaved bool
 }
 
 // DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless Purge was already called for the topic.
@@ -197,11 +200,15 @@ func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
 // writeRetainedFile writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
 // survive a power loss only if sync is true.
 func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error {
-	text, err := json.Marshal(retainedMetadata{k.RetainedLog, name})
+	return d.writeJSON(d.o.FS.PathJoin(k.parent.Path, k.name, retainedFile), retainedMetadata{k.RetainedLog, name, k.promised}, sync)
+}
+
+// writeJSON writes a small file. If sync is true, it replaces the file atomically and durably.
+func (d *Dirs) writeJSON(path string, content any, sync bool) error {
+	text, err := json.Marshal(content)
 	if err != nil {
 		return err
 	}
-	path := d.o.FS.PathJoin(k.parent.Path, k.name, retainedFile)
 	if sync {
 		return vfs.Replace(d.o.FS, path, text)
 	}
@@ -213,18 +220,47 @@ func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error
 	return errors.Join(err, f.Close())
 }
 
-// loadRetained registers a deleted directory that was found at startup as a retained log, and reports whether it is one.
-func (d *Dirs) loadRetained(e *logEntry) bool {
-	path := d.o.FS.PathJoin(e.parent.Path, e.name, retainedFile)
-	text, err := vfs.ReadStart(d.o.FS, path, maxRetainedFile)
+// readRetained reads the metadata file of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
+func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
+	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, name, retainedFile), maxRetainedFile)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return nil, nil
+	}
 	var note retainedMetadata
-	if err != nil || json.Unmarshal(text, &note) != nil || note.Name != "" && note.Name != e.name || note.TopicID.IsZero() || note.LeftMs <= 0 {
-		return false
+	if err == nil {
+		err = json.Unmarshal(text, &note)
+	}
+	if err != nil || note.Name != "" && note.Name != name || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
+		return nil, err
+	}
+	return &note, nil
+}
+
+// loadDeleted registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its metadata file is unreadable,
+// a restored topic may rely on the log, so it becomes a stray.
+func (d *Dirs) loadDeleted(e *logEntry) error {
+	note, err := readRetained(d.o.FS, e.parent.Path, e.name)
+	if err != nil {
+		d.o.Logger.Warn("cannot read the metadata file of a retained log, renaming the log to a stray", "path", d.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
+		return d.strayAtStartup(e, deletion.StrayUnknown)
+	}
+	if note == nil {
+		d.scheduleDelete(e.parent, e.name, foundDelayMs)
+		return nil
 	}
 	now := d.nowMs()
-	d.addRetained(&retainedEntry{RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now +
-		note.LeftMs})
-	return true
+	k := &retainedEntry{
+		RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now + note.LeftMs,
+		promised: note.Promised, promiseSaved: note.Promised,
+	}
+	if k.promised {
+		k.heldUntilMs = now + holdMs // The restore request may still be under way.
+	}
+	if slices.Contains(d.purgedTopics, k.TopicID) {
+		k.untilMs = k.heldUntilMs
+	}
+	d.addRetained(k)
+	return nil
 }
 
 // RetainedLogs lists the logs of deleted topics that can be restored.
@@ -236,7 +272,7 @@ func (d *Dirs) RetainedLogs() []RetainedLog {
 	for _, k := range d.retained {
 		if k.parent.failure.Load() == nil && k.untilMs > now {
 			one := k.RetainedLog
-			one.LeftMs = k.untilMs - now
+			one.LeftMs, one.Synced = k.untilMs-now, k.Synced && (!k.promised || k.promiseSaved)
 			all = append(all, one)
 		}
 	}
@@ -253,20 +289,37 @@ func (d *Dirs) RetainedBytes() (sum int64) {
 	return sum
 }
 
-// Hold protects the retained logs of a topic for at least two minutes, regardless of disk space, because a restore is imminent.
+// Hold protects the retained logs of a topic regardless of their window and of disk space, because a restore is imminent. The hold is durable once the
+// logs are listed as synced. It lasts for at least two minutes, and until ReleaseHolds.
 func (d *Dirs) Hold(topic kafka.TopicID) {
 	until := d.nowMs() + holdMs
-	d.eachRetained(topic, func(k *retainedEntry) { k.heldUntilMs, k.untilMs = until, max(k.untilMs, until) })
+	d.eachRetained(topic, func(k *retainedEntry) { k.promised, k.heldUntilMs, k.untilMs = true, until, max(k.untilMs, until) })
 }
 
-// Purge schedules the retained logs of a deleted topic for deletion. Logs that Hold protects remain until the hold expires. If this broker has not
-// learned of the topic's deletion yet, it will not retain the logs.
-func (d *Dirs) Purge(topic kafka.TopicID) {
-	d.eachRetained(topic, func(k *retainedEntry) { k.untilMs = k.heldUntilMs })
+// EndedHolds reports whether any hold has outlasted its restore request, and returns the time to pass to ReleaseHolds.
+func (d *Dirs) EndedHolds() (asOfMs int64, found bool) {
+	now := d.nowMs()
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, k := range d.retained {
+		if k.promised && k.heldUntilMs <= now {
+			return now, true
+		}
+	}
+	return now, false
+}
+
+// ReleaseHolds releases the holds that EndedHolds found, except for the logs that are needed. The caller must have confirmed its metadata in between.
+// needed must not call Dirs.
+func (d *Dirs) ReleaseHolds(asOfMs int64, needed func(kafka.TopicID, kafka.PartitionID) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.purgedTopics = append(d.purgedTopics, topic); len(d.purgedTopics) > maxPurged {
-		d.purgedTopics = slices.Clone(d.purgedTopics[1:])
+	for id, k := range d.retained {
+		if k.promised && k.heldUntilMs <= asOfMs {
+			if k.promised = needed(id.topic, id.partition); k.promised {
+				k.heldUntilMs = asOfMs + holdMs
+			}
+		}
 	}
 }
 
@@ -280,20 +333,21 @@ func (d *Dirs) eachRetained(topic kafka.TopicID, do func(*retainedEntry)) {
 	}
 }
 
-// Restore restores the retained log of a partition whose deleted topic exists again, possibly under another name. It reports whether there was such a
-// log. The log is opened on first use. After an error, the caller may retry and must not create another log for the partition in the meantime.
+// Restore restores the retained log of a partition whose deleted topic exists again, possibly under another name, or the stray that was chosen for the
+// topic's adoption. It reports whether there was such a log. The log is opened on first use. After an error, the caller may retry and must not create
+// another log for the partition in the meantime.
 func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
 	id := retainedID{topic, p.Partition}
 	d.mu.Lock()
 	k := d.retained[id]
 	if k == nil || k.detaching || d.partitions[p] != nil || k.parent.failure.Load() != nil {
 		d.mu.Unlock()
-		return false, nil
+		return d.adoptStray(p, topic)
 	}
 	k.detaching = true
 	d.mu.Unlock()
 	name := dirName(p, current, kafka.UUID{})
-	err := d.restoreDir(k, name)
+	err := d.restoreDir(k.parent, k.name, name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
@@ -301,7 +355,9 @@ func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error
 		return false, err
 	}
 	delete(d.retained, id)
-	d.purgedTopics = slices.DeleteFunc(d.purgedTopics, func(t kafka.TopicID) bool { return t == topic })
+	if at := slices.Index(d.purgedTopics, topic); at >= 0 {
+		d.purgedTopics, d.purgedChanged = slices.Delete(d.purgedTopics, at, at+1), true
+	}
 	d.partitions[p] = &logEntry{
 		partition: p, parent: k.parent, name: name, recovery: k.RecoveryPoint, start: k.LogStart, high: k.HighWatermark,
 		clean: k.Whole && k.Synced, restored: true,
@@ -311,29 +367,29 @@ func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error
 	return true, nil
 }
 
-// restoreDir renames the directory of a retained log to a current partition name. It removes retainedFile only after the new name is durable, because
-// a power loss could otherwise bring back the old name without the file.
-func (d *Dirs) restoreDir(k *retainedEntry, name string) error {
+// restoreDir renames the directory of a retained log or a stray to a current partition name. It removes the metadata files only after the new name is
+// durable, because a power loss could otherwise bring back the old name without them.
+func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 	fs := d.o.FS
 	// An open log takes the leader epoch checkpoint to be durable, but the deletion may have written it without an fsync.
-	if err := d.syncFile(fs.PathJoin(k.parent.Path, k.name, checkpoint.EpochsFile)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
-		err = fmt.Errorf("fsync the leader epochs of %s in log directory %s: %w", k.name, k.parent.Path, err)
-		d.diskError(k.parent, err)
+	if err := d.syncFile(fs.PathJoin(parent.Path, from, checkpoint.EpochsFile)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		err = fmt.Errorf("fsync the leader epochs of %s in log directory %s: %w", from, parent.Path, err)
+		d.diskError(parent, err)
 		return err
 	}
-	if err := fs.Rename(fs.PathJoin(k.parent.Path, k.name), fs.PathJoin(k.parent.Path, name)); err != nil {
-		err = fmt.Errorf("rename %s to %s in log directory %s: %w", k.name, name, k.parent.Path, err)
-		d.diskError(k.parent, err)
+	if err := fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, name)); err != nil {
+		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, name, parent.Path, err)
+		d.diskError(parent, err)
 		return err
 	}
-	err := k.parent.sync(fs)
-	if err != nil {
-		d.diskError(k.parent, fmt.Errorf("fsync log directory %s after a rename: %w", k.parent.Path, err))
-	} else {
-		err = fs.Remove(fs.PathJoin(k.parent.Path, name, retainedFile))
+	if err := parent.sync(fs); err != nil {
+		d.diskError(parent, fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err))
+		return nil
 	}
-	if err != nil {
-		d.o.Logger.Warn("restored a log but could not remove its kvorum-deleted file", "path", fs.PathJoin(k.parent.Path, name), "error", err)
+	for _, file := range []string{retainedFile, strayFile} {
+		if err := fs.Remove(fs.PathJoin(parent.Path, name, file)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+			d.o.Logger.Warn("restored a log but could not remove its metadata file", "path", fs.PathJoin(parent.Path, name, file), "error", err)
+		}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 )
@@ -17,13 +18,14 @@ type retainedExpiry struct {
 // maintainRetained makes retained logs durable, persists their remaining retention time, and deletes the logs that have expired or whose disk space
 // is needed.
 func (d *Dirs) maintainRetained() {
+	d.savePurged()
 	now := d.nowMs()
 	d.mu.Lock()
 	all := make([]retainedExpiry, 0, len(d.retained))
 	for id, k := range d.retained {
 		switch {
 		case k.detaching:
-		case now >= k.untilMs:
+		case now >= k.untilMs && deletion.MayRemoveRetained(k.promised):
 			delete(d.retained, id)
 			k.detaching = true
 			d.scheduleDelete(k.parent, k.name, 0)
@@ -35,7 +37,7 @@ func (d *Dirs) maintainRetained() {
 	slices.SortFunc(all, func(a, b retainedExpiry) int { return cmp.Compare(a.ms, b.ms) })
 	unsafe := map[*directory]int{}
 	for _, k := range d.evictRetained(all, now) {
-		if k.parent.offline() != nil || k.Synced && now-k.persistedMs < retainedPersistMs {
+		if k.parent.offline() != nil || d.isSaved(k, now) {
 			continue
 		}
 		if d.nowMs()-now >= retainedSyncBudgetMs && !d.isHeld(k, now) {
@@ -46,6 +48,13 @@ func (d *Dirs) maintainRetained() {
 		}
 		d.syncRetained(k, now)
 	}
+}
+
+// isSaved reports whether the metadata file of a log is durable and up to date.
+func (d *Dirs) isSaved(k *retainedEntry, now int64) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < retainedPersistMs
 }
 
 // isHeld reports whether a log is about to be restored.
@@ -66,7 +75,7 @@ func (d *Dirs) evictRetained(all []retainedExpiry, now int64) (left []*retainedE
 	}
 	gone := 0
 	for _, k := range all {
-		if disk := k.parent.disk; missing[disk] <= 0 && len(all)-gone <= maxRetained || !d.evictOne(k.retainedEntry, now) {
+		if disk := k.parent.disk; missing[disk] <= 0 && len(all)-gone <= maxRetained || !d.evictOne(k.retainedEntry) {
 			left = append(left, k.retainedEntry)
 		} else {
 			missing[disk] -= max(k.Size, 1)
@@ -90,10 +99,10 @@ func retainedShortfall(s diskspace.Status, freePercent int) int64 {
 }
 
 // evictOne schedules a retained log for deletion, unless it is being restored or is about to be. It reports whether it did.
-func (d *Dirs) evictOne(k *retainedEntry, now int64) bool {
+func (d *Dirs) evictOne(k *retainedEntry) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if k.detaching || now < k.heldUntilMs {
+	if k.detaching || !deletion.MayRemoveRetained(k.promised) {
 		return false
 	}
 	k.detaching = true
@@ -123,12 +132,17 @@ func (d *Dirs) syncRetained(k *retainedEntry, now int64) {
 		return
 	}
 	k.Synced, k.persistedMs, k.LeftMs = true, now, k.untilMs-now
+	k.promiseSaved = k.promiseSaved && k.promised // A new hold during the write must wait for the next one.
 	noted := *k
 	d.mu.Unlock()
 	if err := d.writeRetainedFile(&noted, noted.name, true); err != nil {
 		d.checkFsync(k.parent, err)
 		d.o.Logger.Debug("cannot write the metadata file of a retained log", "path", path, "error", err)
+		return
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	k.promiseSaved = noted.promised
 }
 
 func (d *Dirs) syncFile(path string) error {

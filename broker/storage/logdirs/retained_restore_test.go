@@ -74,7 +74,7 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 	for i, dir := range o.Directories {
 		name := dirName(part("t", 0), deleting, kafka.UUID{byte(i)})
 		kept := RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, PartitionEpoch: kafka.PartitionEpoch(5 - i), LeftMs: 1 << 40}
-		text, err := json.Marshal(retainedMetadata{kept, name})
+		text, err := json.Marshal(retainedMetadata{RetainedLog: kept, Name: name})
 		if err == nil {
 			err = mem.MkdirAll(mem.PathJoin(dir.Path, name), 0o755)
 		}
@@ -104,11 +104,12 @@ func TestHeldLogsAreNotEvicted(t *testing.T) {
 	}
 	k := d.retained[retainedID{topicA, 0}]
 	d.Hold(topicA)
-	if d.evictOne(k, d.nowMs()) || len(d.RetainedLogs()) != 1 {
+	if d.evictOne(k) || len(d.RetainedLogs()) != 1 {
 		t.Error("held log was evicted")
 	}
-	if !d.evictOne(k, d.nowMs()+holdMs) || len(d.RetainedLogs()) != 0 {
-		t.Error("log was not evicted after the hold expired")
+	d.ReleaseHolds(d.nowMs()+holdMs, func(kafka.TopicID, kafka.PartitionID) bool { return false })
+	if !d.evictOne(k) || len(d.RetainedLogs()) != 0 {
+		t.Error("log was not evicted after the hold was released")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)

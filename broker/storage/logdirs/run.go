@@ -208,6 +208,7 @@ func (d *Dirs) flushOld(ctx context.Context) {
 // the broker's last epoch. Run must have returned.
 func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
 	d.createPendingDirs(context.Background())
+	d.savePurged()
 	var errs []error
 	for _, dir := range d.dirs {
 		errs = append(errs, d.closeDirectory(dir, epoch))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -50,7 +51,7 @@ func (dir *directory) hasInodes() bool {
 }
 
 // RemoveDeleted removes the deleted partition directories from a log directory that no broker has open. A node that starts on a full disk calls it
-// before waiting for space, because nothing else would free any.
+// before waiting for space, because nothing else would free any. It skips the retained logs that a restored topic may rely on.
 func RemoveDeleted(fs vfs.FS, path string) error {
 	lock, err := fs.Lock(fs.PathJoin(path, nodedir.LockFile))
 	if err != nil {
@@ -58,7 +59,10 @@ func RemoveDeleted(fs vfs.FS, path string) error {
 	}
 	names, err := fs.List(path)
 	for _, name := range names {
-		if _, kind := parseDirName(name); kind == deleting {
+		if _, kind := parseDirName(name); kind != deleting {
+			continue
+		}
+		if note, unreadable := readRetained(fs, path, name); unreadable == nil && deletion.MayRemoveRetained(note != nil && note.Promised) {
 			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(path, name)))
 		}
 	}

@@ -1,0 +1,169 @@
+package logdirs
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// mustStray turns a new log with 100 records of leader epoch 3 into a stray. Its first 10 records are deleted. It returns the bytes in the segment.
+func mustStray(t *testing.T, d *Dirs, p kafka.TopicPartition) []byte {
+	t.Helper()
+	l := mustCreate(t, d, p)
+	written := appendN(t, l, 100, 1, 100, 3)
+	l.SetHighWatermark(90)
+	_, err := l.DeleteRecordsTo(10)
+	mustSucceed(t, err, d.Stray(p))
+	return written
+}
+
+func onlyStray(t *testing.T, d *Dirs) storage.SetAside {
+	t.Helper()
+	all := d.InspectStrays()
+	if len(all) != 1 {
+		t.Fatalf("got strays %+v, want one", all)
+	}
+	return all[0]
+}
+
+func reopen(t *testing.T, d *Dirs) *Dirs {
+	t.Helper()
+	mustSucceed(t, d.Close(1))
+	return mustOpenDirs(t, d.o)
+}
+
+func TestStrayIsListedAfterARestartUntilItIsRemoved(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	written := mustStray(t, d, part("t", 0))
+	id := onlyStray(t, d).ID
+	mustSucceed(t, d.MarkStrayUnique(id))
+	d = reopen(t, d)
+	a := onlyStray(t, d)
+	want := deletion.Stray{Reason: deletion.StrayUnassigned, Readable: true, LastEpoch: 3, HighestEpoch: 3, Unique: true}
+	if a.ID != id || a.TopicID != topicA || a.StartOffset != 10 || a.EndOffset != 100 || a.HighWatermark != 90 || a.Stray.Stray != want {
+		t.Errorf("got %+v with %+v", a, a.Stray)
+	}
+	if got, err := d.ReadStray(a, 5, 1<<20); err != nil || !bytes.Equal(got, written[5:]) || a.Bytes != int64(len(written)) {
+		t.Errorf("read %d of %d bytes, want %d: %v", len(got), a.Bytes, len(written)-5, err)
+	}
+	mustSucceed(t, d.RemoveStrays(id))
+	if err := d.RemoveStrays(id); !errors.Is(err, ErrNoStray) {
+		t.Errorf("second removal: got %v, want ErrNoStray", err)
+	}
+	d.runPendingDeletes()
+	if names := storagetest.ListAll(t, mem, "/a"); storagetest.CountSuffix(names, "-stray")+storagetest.CountSuffix(names, "-delete") != 0 {
+		t.Errorf("the log directory still has %v", names)
+	}
+}
+
+func TestCorruptStrayIsNeitherTrustedNorTruncated(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	written := mustStray(t, d, part("t", 0))
+	lastBatch := int64(len(written) / 100 * 99)
+	storagetest.Overwrite(t, mem, d.Strays()[0].Path+"/00000000000000000000.log", lastBatch+8, 0xff, 0xff, 0xff, 0xff)
+	if a := onlyStray(t, d); a.Stray.Readable || a.EndOffset != 99 || a.Bytes != int64(len(written)) {
+		t.Errorf("got %+v with %+v", a, a.Stray)
+	}
+}
+
+func TestOnlyAPreparedStrayIsAdopted(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	mustStray(t, d, part("t", 0))
+	id := onlyStray(t, d).ID
+	if was, err := d.Restore(part("t", 0), topicA); was || err != nil {
+		t.Fatalf("a stray became current without an adoption: %t, %v", was, err)
+	}
+	mustSucceed(t, d.PrepareAdoption(id))
+	d = reopen(t, d)
+	if was, err := d.Restore(part("other", 0), topicA); !was || err != nil {
+		t.Fatal(was, err)
+	}
+	if l := mustGet(t, d, part("other", 0)); l.LogStart() != 10 || l.LogEnd() != 100 || l.HighWatermark() != 90 || len(d.Strays()) != 0 {
+		t.Errorf("got offsets %d to %d, high watermark %d and strays %v", l.LogStart(), l.LogEnd(), l.HighWatermark(), d.Strays())
+	}
+}
+
+func TestStrayOfADeletedTopicCanBeRestored(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	mustStray(t, d, part("t", 0))
+	mustSucceed(t, d.RetainStrays(1<<40, map[string]RetainedLog{onlyStray(t, d).ID: {Topic: "t", TopicID: topicA, Partitions: 1}}))
+	d = reopen(t, d)
+	if was, err := d.Restore(part("t", 0), topicA); !was || err != nil || len(d.Strays()) != 0 {
+		t.Fatal(was, err, d.Strays())
+	}
+	if l := mustGet(t, d, part("t", 0)); l.LogStart() != 10 || l.LogEnd() != 100 {
+		t.Errorf("got offsets %d to %d, want 10 to 100", l.LogStart(), l.LogEnd())
+	}
+}
+
+func TestDoubtfulDirectoriesBecomeStraysAtStartup(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, mem, "/a", "/b")
+	for _, path := range []string{"/a/f-0.01-future", "/b/f-0.02-future", "/a/r-0.03-delete", "/a/s-0.04-stray"} {
+		mustSucceed(t, mem.MkdirAll(path, 0o755))
+	}
+	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+retainedFile, []byte(`{"topic":`)), RemoveDeleted(mem, "/a"))
+	d := reopen(t, mustOpenDirs(t, o))
+	all := d.InspectStrays()
+	if len(all) != 3 || all[0].Stray.Reason != deletion.StrayFuture || all[1].Topic != "r" || all[2].Stray.Reason != deletion.StrayUnknown {
+		t.Fatalf("got strays %+v", all)
+	}
+	mustSucceed(t, mem.RemoveAll("/a/s-0.04-stray"))
+	if all = d.InspectStrays(); len(all) != 2 {
+		t.Errorf("a directory that an operator has removed is still listed: %+v", all)
+	}
+}
+
+// TestHoldOutlastsWindowAndRestart covers a broker that is the only in-sync replica of a restored topic, and learns of the restore late.
+func TestHoldOutlastsWindowAndRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := pebblevfs.NewMem()
+		o := dirsOptions(t, mem, "/a")
+		d := mustOpenDirs(t, o)
+		appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
+		mustSucceed(t, d.DeleteAndRetain(1000, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+		d.maintainRetained()
+		if d.Hold(topicA); d.RetainedLogs()[0].Synced {
+			t.Error("the log is listed as synced before its hold is durable")
+		}
+		d.maintainRetained()
+		mustSucceed(t, d.Close(1), RemoveDeleted(mem, "/a"))
+		d = mustOpenDirs(t, o)
+		for _, needed := range []bool{true, false} {
+			time.Sleep(2 * time.Hour)
+			d.maintainRetained()
+			asOfMs, found := d.EndedHolds()
+			if !found {
+				t.Fatal("the log was removed without confirmed metadata")
+			}
+			d.ReleaseHolds(asOfMs, func(kafka.TopicID, kafka.PartitionID) bool { return needed })
+		}
+		if d.maintainRetained(); d.RetainedBytes() != 0 {
+			t.Error("the log did not expire after its release")
+		}
+	})
+}
+
+func TestPurgesSurviveARestart(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	d.Purge(topicA)
+	if d = reopen(t, d); len(d.PurgedTopics()) != 1 {
+		t.Errorf("got purged topics %v", d.PurgedTopics())
+	}
+	d.ForgetPurges(func(kafka.TopicID) bool { return true })
+	if d = reopen(t, d); len(d.PurgedTopics()) != 0 {
+		t.Errorf("a topic that exists again is still purged")
+	}
+}

@@ -1,0 +1,80 @@
+package storage
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// SetAsideRetention is how long a broker must run before it deletes a copy that is not known to have been committed.
+const SetAsideRetention = deletion.SetAsideRetentionMs * time.Millisecond
+
+const (
+	// setAsideAgesFile maps the IDs of a log directory's copies to their ages in milliseconds. Without it, the ages start at 0 again.
+	setAsideAgesFile = setAsidePrefix + "ages"
+	// maxSetAsideAgesFile is enough for half a million copies.
+	maxSetAsideAgesFile = 16 << 20
+	// setAsideAgesIntervalMs is how often the ages are saved. A restart delays an expiry by at most this time.
+	setAsideAgesIntervalMs = 600_000
+)
+
+// readSetAsideAges returns the saved ages of the copies in a log directory. An unreadable file only delays their expiry.
+func readSetAsideAges(fs vfs.FS, logDir string) (ages map[string]int64) {
+	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, setAsideAgesFile), maxSetAsideAgesFile)
+	if err != nil || json.Unmarshal(text, &ages) != nil {
+		return nil
+	}
+	return ages
+}
+
+// Age adds time that the broker has run to the age of every copy, and periodically saves the ages. It must not be called concurrently with itself.
+func (s *SetAsideStore) Age(elapsed time.Duration) (err error) {
+	s.mu.Lock()
+	byDir := map[string]map[string]int64{}
+	for path, a := range s.copies {
+		if a.Committed {
+			continue
+		}
+		a.ageMs += elapsed.Milliseconds()
+		s.copies[path] = a
+		dir := s.fs.PathDir(path)
+		if byDir[dir] == nil {
+			byDir[dir] = map[string]int64{}
+		}
+		byDir[dir][a.ID] = a.ageMs
+	}
+	s.mu.Unlock()
+	if s.unsavedMs += elapsed.Milliseconds(); s.unsavedMs < setAsideAgesIntervalMs {
+		return nil
+	}
+	s.unsavedMs = 0
+	for dir, ages := range byDir {
+		text, invalid := json.Marshal(ages)
+		if err = errors.Join(err, invalid); invalid == nil {
+			err = errors.Join(err, vfs.Replace(s.fs, s.fs.PathJoin(dir, setAsideAgesFile), text))
+		}
+	}
+	return err
+}
+
+// Expired returns the copies that have exceeded a limit, newest first. It never returns a copy of committed records. lowOnSpace reports whether a log
+// directory is low on disk space.
+func (s *SetAsideStore) Expired(lowOnSpace func(logDir string) bool) []SetAside {
+	all := slices.DeleteFunc(s.List(), func(a SetAside) bool { return a.Committed })
+	slices.SortStableFunc(all, func(a, b SetAside) int { return cmp.Compare(b.ageMs, a.ageMs) }) // The wall clock only breaks ties.
+	var expired []SetAside
+	newer := map[kafka.TopicPartition]int{}
+	for _, a := range slices.Backward(all) {
+		if (deletion.SetAsideCopy{AgeMs: a.ageMs, Newer: newer[a.TopicPartition()], LowOnSpace: lowOnSpace(s.fs.PathDir(a.Path))}).Expired() {
+			expired = append(expired, a)
+		}
+		newer[a.TopicPartition()]++
+	}
+	return expired
+}
