@@ -69,6 +69,7 @@ const (
 	RollMigrationBack   Step = advice.RollMigrationBack
 	RenewCertificate    Step = advice.RenewCertificate
 	AddController       Step = advice.AddController
+	ListStrays          Step = advice.ListStrays
 	ListDeleted         Step = advice.ListDeleted
 	AcceptLoss          Step = advice.AcceptLoss
 	EndTransactions     Step = advice.EndTransactions

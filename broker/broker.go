@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/metadata"
+	"kvorum/broker/strays"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/listener/secure"
@@ -54,6 +55,7 @@ type Broker struct {
 	visible   *metadata.Visible
 	publisher *publisher
 	faults    *faults.Monitor
+	strays    *strays.Collector
 
 	services
 	// identity is the incarnation that this broker starts as, and incarnationFiles persists it. waitReason is the reason why the broker waits for a
@@ -122,6 +124,7 @@ func (b *Broker) Run(ctx context.Context) error {
 		group.Go(func() error { return b.fetcher.Run(work) })
 	}
 	group.Go(func() error { return b.confirm(work) })
+	group.Go(func() error { b.strays.Run(work); return nil })
 	registered := make(chan error, 1)
 	group.Go(func() error {
 		err := b.registrar.Run(work, b.registration, b.incarnationFiles)

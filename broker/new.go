@@ -30,6 +30,8 @@ type Config struct {
 	ClusterID string
 	// Source supplies the images of a combined node from its local controller. It is nil on a broker-only node, which fetches the metadata log.
 	Source loader.Source
+	// MetadataLog is the committed log behind the images of Source. It must be set if Source is set.
+	MetadataLog loader.Log
 	// Confirmed is closed once the images from Source contain all metadata that was committed before startup. It must be set if Source is set.
 	Confirmed <-chan struct{}
 	// KRaftVersion returns the quorum's kraft.version, which is not part of the images. It must be set if Source is set. A broker-only node reads the
@@ -117,6 +119,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		return err
 	}
 	b.openServices()
+	b.strays = b.newStrayCollector()
 	b.tuneTiering(b.layers.Load().Running())
 	owner.replicas, owner.failed = b.replicas, b.directoryFailed
 	if err := b.bind(ctx); err != nil {

@@ -38,7 +38,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		}
 	} else {
 		source = quorum.NewSource(c.ctl, n.cfg.Broker.ServeWithoutQuorum, c.log.Alone)
-		cfg.Controller, cfg.ControllerProblems = c.handleForwarded, c.Problems
+		cfg.Controller, cfg.ControllerProblems, cfg.MetadataLog = c.handleForwarded, c.Problems, c.store
 		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), localFinder{c.ctl}, c.ctl.KRaftVersion
 	}
 	b, err := broker.New(ctx, cfg)

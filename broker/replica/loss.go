@@ -86,7 +86,7 @@ func (ls *losses) put(p *Partition, r lostReplica) {
 	}
 }
 
-// takeRetained returns the incomplete log of a replica that is in sync again. It returns each log only once.
+// takeRetained returns the incomplete log of a replica that is in sync again. It ends the loss, because the log is reported as a stray.
 func (ls *losses) takeRetained(p *Partition) *storage.StrayLog {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -94,7 +94,7 @@ func (ls *losses) takeRetained(p *Partition) *storage.StrayLog {
 	if !r.inSync {
 		return nil
 	}
-	ls.replicas[p] = lostReplica{Loss: r.Loss, stage: r.stage}
+	delete(ls.replicas, p)
 	return r.retained
 }
 
@@ -348,7 +348,7 @@ var lossProblems = [...]problem.Problem{
 	},
 	lossRetained: {
 		Warning: true, Impact: "The broker fetches the partitions again. The incomplete logs use disk space and may contain records that no leader has.",
-		Remedy: "Inspect the directories whose names end in -stray, and delete them when you no longer need them. Restarting the broker clears this warning.",
+		Remedy: "When the replicas are in sync, see `kvorum partitions strays list`, and delete the incomplete logs that you no longer need.",
 	},
 	lossPermanent: {
 		Warning: true, Impact: "No available replica had more records, so this broker became leader. Consumers cannot read the lost records.",

@@ -89,7 +89,7 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 		t.Fatalf("follows %t from offset %d, want a fetch of the whole partition", follows, q.Offset)
 	}
 	w.publish(isr("a", 0, other, self))
-	if found := w.ps.LossProblems(); len(found) != 1 || !found[0].Warning || !strings.Contains(found[0].Remedy, "-stray") {
+	if found := w.ps.LossProblems(); len(found) != 1 || !found[0].Warning || !strings.Contains(found[0].Remedy, "partitions strays") {
 		t.Errorf("the retained log is not reported: %+v", found)
 	}
 }

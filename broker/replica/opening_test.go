@@ -106,6 +106,26 @@ func TestDeletedColdPartitionIsNotOpened(t *testing.T) {
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errcode.UnknownTopicOrPartition)
 }
 
+// In TestDeletionSparesTheLogOfAnotherTopic, old metadata has an earlier topic with the same name, and that topic is deleted before the log is opened.
+func TestDeletionSparesTheLogOfAnotherTopic(t *testing.T) {
+	w, _ := stopped(t, "orders")
+	d := image.NewDelta(w.image)
+	earlier := partition("orders", 0, self)
+	earlier.TopicID = kafka.TopicID{0xee}
+	for _, r := range []record.Record{removed("orders"), &record.TopicRecord{Name: "orders", TopicID: earlier.TopicID}, earlier} {
+		if err := d.Replay(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.ps.dirs.Forget(tp("orders", 0)) // as in a log directory from Apache Kafka, which has no inventory
+	w.image = d.Apply(image.Position{Offset: w.image.At().Offset + 3})
+	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
+	w.publish(&record.RemoveTopicRecord{TopicID: earlier.TopicID})
+	if strays := w.ps.dirs.InspectStrays(); len(strays) != 1 || strays[0].TopicID != topicID("orders") {
+		t.Errorf("got strays %+v, want the log of the other topic", strays)
+	}
+}
+
 // In TestAnEarlierTopicsLogIsSetAside, a topic is deleted and recreated while the broker is down. The old records must be neither served nor lost.
 func TestAnEarlierTopicsLogIsSetAside(t *testing.T) {
 	w, _ := stopped(t, "orders")

@@ -127,6 +127,9 @@ func RetainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *imag
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(),
 		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
 	}
+	if len(p.ISR) == 0 { // The eligible leader replicas of an offline partition have every committed record.
+		k.ISR = p.ELR
+	}
 	if c := im.Config(image.Resource{Type: image.ResourceTopic, Name: t.Name}); c != nil {
 		k.Configs = c.Values()
 	}

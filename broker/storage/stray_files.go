@@ -38,6 +38,12 @@ func InspectStray(fs vfs.FS, a *SetAside) error {
 		return err
 	}
 	s.Tiered = len(logfile.Offsets(names, startSuffix)) > 0
+	var sequence uint64
+	for _, name := range names { // As when a log is opened, its deletion state takes precedence over the checkpoint.
+		if file, ok := parseDeletionsName(name); ok && file.sequence >= sequence {
+			a.StartOffset, sequence = file.state.Start, file.sequence
+		}
+	}
 	bases := logfile.Offsets(names, logfile.Log)
 	if a.EndOffset = a.StartOffset; len(bases) > 0 {
 		a.StartOffset, a.EndOffset = max(a.StartOffset, bases[0]), bases[len(bases)-1]

@@ -115,3 +115,31 @@ func TestRestoredISR(t *testing.T) {
 		}
 	}
 }
+
+// TestAdoptedPartitionsAwaitLogComparison checks that the client's choice of a leader applies only if the controller cannot compare the logs.
+func TestAdoptedPartitionsAwaitLogComparison(t *testing.T) {
+	for mode, compared := range map[RecoveryMode]bool{RecoveryWhereSupported: true, RecoveryDisabled: false} {
+		c := newCluster(t, image.MV43IV0, someBrokers(2)...)
+		c.in.Settings.UncleanRecovery = mode
+		var replicas []kafka.BrokerID
+		for b := range c.im.Brokers() {
+			replicas = append(replicas, b.ID)
+			c.fold(message(&record.RegisterBrokerRecord{
+				BrokerID: b.ID, BrokerEpoch: b.Epoch, Features: []record.FeatureRange{{Name: image.FeatureLogRecovery, MaxSupportedVersion: 1}},
+			}))
+		}
+		text, err := json.Marshal(protocol.RestoredTopic{Name: "a", TopicID: kafka.TopicID{7}, CompareLogs: true, Partitions: []protocol.RestoredPartition{
+			{Replicas: replicas, ISR: replicas[1:], Directories: make([]kafka.DirectoryID, 2)},
+			{Replicas: replicas[1:], ISR: replicas[1:], Directories: make([]kafka.DirectoryID, 1)},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, _ := RestoreTopic(c.in, protocol.NewDocumentRequest(protocol.KeyRestoreTopic, "a", text))
+		c.fold(d.Records...)
+		replicated, single := c.im.Partition(kafka.TopicID{7}, 0), c.im.Partition(kafka.TopicID{7}, 1)
+		if (replicated.Leader == kafka.NoLeader) != compared || (len(d.Recover) == 1) != compared || single.Leader != replicas[1] {
+			t.Errorf("mode %d: got partitions %+v and %+v, and elections %v", mode, replicated, single, d.Recover)
+		}
+	}
+}

@@ -70,6 +70,7 @@ const (
 	RollMigrationBack Step = "roll the migration back"
 	RenewCertificate  Step = "renew a node's certificate"
 	AddController     Step = "let a new controller join the cluster, and add it"
+	ListStrays        Step = "list stray logs"
 	ListDeleted       Step = "list deleted topics"
 	AcceptLoss        Step = "give a topic back though records may be missing"
 	EndTransactions   Step = "say what becomes of open transactions"

@@ -3,13 +3,18 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/broker/storage"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -26,6 +31,9 @@ type LogDir struct {
 	Topics      []LogDirTopic `json:"topics"`
 	// Cordoned reports whether cordoned.log.dirs keeps new replicas out of the directory.
 	Cordoned bool `json:"cordoned,omitempty"`
+	// StrayLogs and StrayBytes describe the partition directories that the broker keeps but does not serve. They are not part of Partitions and Bytes.
+	StrayLogs  int   `json:"stray_logs,omitempty"`
+	StrayBytes int64 `json:"stray_bytes,omitempty"`
 }
 
 // LogDirTopic is a topic's disk usage in one directory.
@@ -86,7 +94,40 @@ func logDirsOf(ctx context.Context, c *conn.Cluster, b *BrokerInfo) ([]LogDir, e
 		dirs = append(dirs, logDirOf(b.ID, &resp.Dirs[i]))
 	}
 	slices.SortFunc(dirs, func(a, b LogDir) int { return strings.Compare(a.Dir, b.Dir) })
+	if err := countStrays(ctx, c, b, dirs); err != nil {
+		return nil, fmt.Errorf("list stray logs: %w", err)
+	}
 	return dirs, nil
+}
+
+// countStrays adds the stray logs of a broker to its directories. Apache Kafka and earlier releases do not report any.
+func countStrays(ctx context.Context, c *conn.Cluster, b *BrokerInfo, dirs []LogDir) error {
+	if serves, err := c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeySetAsideRecords); !serves {
+		return err
+	}
+	query, err := json.Marshal(protocol.SetAsideQuery{Action: protocol.ListStrays})
+	if err != nil {
+		return err
+	}
+	body, err := c.Access.QueryNode(ctx, "broker", b.Address(), protocol.NewDocumentRequest(protocol.KeySetAsideRecords, "", query))
+	if err != nil {
+		return err
+	}
+	resp := body.(*protocol.DocumentResponse)
+	if errcode.Code(resp.ErrorCode) == errcode.InvalidRequest {
+		return nil
+	}
+	var strays []storage.SetAside
+	if err := cmp.Or(conn.DocumentError(resp), json.Unmarshal(resp.Document, &strays)); err != nil {
+		return err
+	}
+	for _, a := range strays {
+		if i := slices.IndexFunc(dirs, func(d LogDir) bool { return filepath.Clean(d.Dir) == filepath.Dir(a.Path) }); i >= 0 {
+			dirs[i].StrayLogs++
+			dirs[i].StrayBytes += a.Bytes
+		}
+	}
+	return nil
 }
 
 func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {

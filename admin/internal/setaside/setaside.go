@@ -1,6 +1,7 @@
 package setaside
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/storage"
 	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 )
 
 // Entry is one broker's copy of records that it truncated although they may have been committed.
@@ -28,29 +30,46 @@ type Listing struct {
 	Copies []Entry
 	// Incomplete names the brokers that could not be queried. It is nil if all of them responded.
 	Incomplete error
+
+	what                string // names the entries in messages
+	listed, unsupported []int32
 }
 
 // List queries every broker for its set-aside records. The result is limited to the topics that the
 // principal may describe, unless it may describe the cluster. Apache Kafka and earlier releases have no copies.
 func List(ctx context.Context, c *conn.Cluster) (Listing, error) {
+	return list(ctx, c, protocol.ListSetAside, "set-aside records")
+}
+
+func list(ctx context.Context, c *conn.Cluster, action protocol.SetAsideAction, what string) (Listing, error) {
 	brokers, err := cluster.Registered(ctx, c)
 	if err != nil {
 		return Listing{}, err
 	}
 	copies, failures := make([][]Entry, len(brokers)), make([]error, len(brokers))
-	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
-		if copies[i], failures[i] = setAsideOn(ctx, c, b); failures[i] != nil {
-			failures[i] = fmt.Errorf("broker %d did not list its set-aside records: %w", b.ID, failures[i])
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) { copies[i], failures[i] = setAsideOn(ctx, c, b, action) })
+	l := Listing{Copies: append([]Entry{}, slices.Concat(copies...)...), what: what}
+	for i, b := range brokers {
+		switch {
+		case failures[i] == nil:
+			l.listed = append(l.listed, b.ID)
+		case errors.Is(failures[i], errUnsupported):
+			l.unsupported = append(l.unsupported, b.ID)
+		default:
+			l.Incomplete = errors.Join(l.Incomplete, fmt.Errorf("broker %d did not list its %s: %w", b.ID, what, failures[i]))
 		}
-	})
-	return Listing{Copies: append([]Entry{}, slices.Concat(copies...)...), Incomplete: errors.Join(failures...)}, nil
+	}
+	return l, nil
 }
 
-func setAsideOn(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo) (copies []Entry, err error) {
+func setAsideOn(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo, action protocol.SetAsideAction) (copies []Entry, err error) {
 	if serves, err := c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeySetAsideRecords); !serves {
-		return nil, err
+		return nil, cmp.Or(err, errUnsupported)
 	}
-	resp, err := requestSetAside(ctx, c, b.Address(), "", protocol.SetAsideQuery{Action: protocol.ListSetAside})
+	resp, err := requestSetAside(ctx, c, b.Address(), "", protocol.SetAsideQuery{Action: action})
+	if resp != nil && errcode.Code(resp.ErrorCode) == errcode.InvalidRequest { // The broker's release does not know the action.
+		return nil, errUnsupported
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +86,7 @@ func setAsideOn(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo) (co
 func (l Listing) WithID(id string) ([]Entry, error) {
 	found := slices.DeleteFunc(slices.Clone(l.Copies), func(a Entry) bool { return a.ID != id })
 	if len(found) == 0 {
-		return nil, errors.Join(fmt.Errorf("no broker lists set-aside records with ID %q", id), l.Incomplete)
+		return nil, errors.Join(fmt.Errorf("no broker lists %s with ID %q", cmp.Or(l.what, "set-aside records"), id), l.Incomplete)
 	}
 	return found, nil
 }

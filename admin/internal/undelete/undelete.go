@@ -245,28 +245,35 @@ func (k *retainedTopics) requestRestore(ctx context.Context, topic *protocol.Res
 	if err != nil {
 		return err
 	}
-	existing := m.Topics[topic.Name]
-	switch taken := existing.ID != [16]byte{}; {
-	case taken && how.Replace:
-		topic.Replace = kafka.TopicID(existing.ID)
-	case taken:
+	if err := claimName(topic, kafka.TopicID(m.Topics[topic.Name].ID), how.Replace); err != nil || how.DryRun {
+		return err
+	}
+	if err := sendRestore(ctx, k.access, k.addresses[0], topic); err != nil {
+		return err
+	}
+	return endOpen(ctx, c, topic.Name, how.Transactions)
+}
+
+// claimName makes a request replace the existing topic with its name, if there is one and the caller permits that.
+func claimName(topic *protocol.RestoredTopic, existing kafka.TopicID, replace bool) error {
+	if !existing.IsZero() && !replace {
 		return advice.Errorf(advice.TakeName, "topic %s already exists", topic.Name)
 	}
-	if how.DryRun {
-		return nil
-	}
+	topic.Replace = existing
+	return nil
+}
+
+// sendRestore sends a RestoreTopic request to a broker, which forwards it to the active controller.
+func sendRestore(ctx context.Context, a conn.Access, address string, topic *protocol.RestoredTopic) error {
 	document, err := json.Marshal(topic)
 	if err != nil {
 		return err
 	}
-	resp, err := k.access.QueryNode(ctx, "broker", k.addresses[0], protocol.NewDocumentRequest(protocol.KeyRestoreTopic, topic.Name, document))
-	if err == nil {
-		err = conn.DocumentError(resp.(*protocol.DocumentResponse))
-	}
+	resp, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRestoreTopic, topic.Name, document))
 	if err != nil {
 		return err
 	}
-	return endOpen(ctx, c, topic.Name, how.Transactions)
+	return conn.DocumentError(resp.(*protocol.DocumentResponse))
 }
 
 // endOpen ends the transactions in a restored topic that no coordinator knows.

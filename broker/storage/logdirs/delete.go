@@ -148,7 +148,7 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 		d.mu.Unlock()
 	} else {
 		s := d.addStray(e, described)
-		d.o.Logger.Warn("renamed a log to a stray", "path", fs.PathJoin(parent.Path, name), "id", s.id, "reason", s.Reason)
+		d.o.Logger.Warn("renamed a log to a stray", "path", fs.PathJoin(parent.Path, name), "id", s.id, "reason", described.Reason)
 	}
 	return nil
 }

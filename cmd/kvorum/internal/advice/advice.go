@@ -63,6 +63,7 @@ var commands = map[admin.Step]string{
 	admin.EndThrottle:       "`kvorum partitions throttle off`",
 	admin.RollMigrationBack: "`kvorum migrate rollback`",
 	admin.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
+	admin.ListStrays:        "`kvorum partitions strays` lists stray logs with their topic IDs, and exports their records",
 	admin.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
 	admin.AcceptLoss:        "use --accept-loss",
 	admin.EndTransactions:   "use --transactions commit or --transactions abort",

@@ -191,7 +191,8 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "log-dirs", Short: "Show log directories and their disk usage", Args: cobra.NoArgs,
-		Long: "Show the log directories of each broker and their disk usage.\n\n" +
+		Long: "Show the log directories of each broker and their disk usage. If a directory has stray logs, a\n" +
+			"second table shows their number and size; `kvorum partitions strays` lists and deletes them.\n\n" +
 			"Exits with status 2, after printing the results, if a broker does not respond or a log directory has\n" +
 			"failed.",
 		Example: "  kvorum cluster log-dirs\n  kvorum cluster log-dirs --of 1,2 --topics",
@@ -204,6 +205,7 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 				missing := 0
 				rows := [][]string{{"BROKER", "DIRECTORY", "PARTITIONS", "SIZE", "DISK FREE", "DISK TOTAL", "ERROR"}}
 				each := [][]string{{"BROKER", "DIRECTORY", "TOPIC", "PARTITIONS", "SIZE", "FUTURE REPLICAS"}}
+				strays := [][]string{{"BROKER", "DIRECTORY", "STRAY LOGS", "SIZE"}}
 				for _, d := range dirs {
 					id := strconv.Itoa(int(d.Broker))
 					if d.Error != "" {
@@ -215,6 +217,9 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 					}
 					rows = append(rows, []string{id, dir, strconv.Itoa(d.Partitions), output.Bytes(d.Bytes),
 						output.Bytes(d.UsableBytes), output.Bytes(d.TotalBytes), output.OrDash(d.Error)})
+					if d.StrayLogs > 0 {
+						strays = append(strays, []string{id, d.Dir, strconv.Itoa(d.StrayLogs), output.Bytes(d.StrayBytes)})
+					}
 					for _, t := range d.Topics {
 						each = append(each, []string{id, d.Dir, t.Topic, strconv.Itoa(t.Partitions), output.Bytes(t.Bytes), strconv.Itoa(t.Moving)})
 					}
@@ -222,7 +227,10 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if !topics {
 					each = nil
 				}
-				if err := out.PrintTables(cmd, dirs, rows, each); err != nil {
+				if len(strays) == 1 {
+					strays = nil
+				}
+				if err := out.PrintTables(cmd, dirs, rows, strays, each); err != nil {
 					return err
 				}
 				if missing > 0 {

@@ -25,14 +25,19 @@ func setAsideCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Copies of records that are known to have been committed remain until you delete them, and\n" +
 			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
 	}
-	cmd.AddCommand(setAsideListCommand(flags), setAsideExportCommand(flags), setAsideDeleteCommand(flags))
+	export := exportCommand(flags, (*admin.Cluster).ListSetAside, "set-aside", "a set-aside copy")
+	export.Short = "Print set-aside records"
+	cmd.AddCommand(setAsideListCommand(flags), export, setAsideDeleteCommand(flags))
 	return cmd
 }
 
-// withSetAside connects to the cluster and lists its set-aside records.
-func withSetAside(cmd *cobra.Command, f *connect.BrokerFlags, run func(context.Context, *admin.Cluster, admin.SetAsideList) error) error {
+// lister lists either the set-aside records or the stray logs of a cluster.
+type lister func(*admin.Cluster, context.Context) (admin.SetAsideList, error)
+
+// withListing connects to the cluster and passes the result of a lister to run.
+func withListing(cmd *cobra.Command, f *connect.BrokerFlags, of lister, run func(context.Context, *admin.Cluster, admin.SetAsideList) error) error {
 	return f.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-		list, err := c.ListSetAside(ctx)
+		list, err := of(c, ctx)
 		if err != nil {
 			return err
 		}
@@ -67,7 +72,7 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Exits with status 1 if a broker does not respond, because the list may be incomplete.",
 		Example: "  kvorum partitions set-aside list\n  kvorum partitions set-aside list orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return withSetAside(cmd, flags, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, (*admin.Cluster).ListSetAside, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
 				copies := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
 				return errors.Join(out.PrintOr(cmd, "No set-aside records found.", copies, setAsideRows(copies)), list.Incomplete)
 			})
@@ -77,22 +82,23 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func setAsideExportCommand(flags *connect.BrokerFlags) *cobra.Command {
+// exportCommand returns the export command of a group of commands. what names one entry of the group.
+func exportCommand(flags *connect.BrokerFlags, of lister, group, what string) *cobra.Command {
 	var layout string
 	var segment bool
 	cmd := &cobra.Command{
-		Use: "export ID", Short: "Print set-aside records", Args: cobra.ExactArgs(1),
-		Long: "Print the records of a set-aside copy in the formats of `kvorum topic consume`, including records of\n" +
+		Use: "export ID", Args: cobra.ExactArgs(1),
+		Long: "Print the records of " + what + " in the formats of `kvorum topic consume`, including records of\n" +
 			"aborted and open transactions. Requires READ on the topic.\n\n" + output.RecordFormatHelp,
-		Example: "  kvorum partitions set-aside export 5f0c2a9e71b3d846 > records.jsonl\n" +
-			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
-			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
+		Example: "  kvorum partitions " + group + " export 5f0c2a9e71b3d846 > records.jsonl\n" +
+			"  kvorum partitions " + group + " export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
+			"  kvorum partitions " + group + " export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := output.RecordFormatter(cmd.OutOrStdout(), "--format", layout)
 			if err != nil {
 				return err
 			}
-			return withSetAside(cmd, flags, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, of, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
 				copies, err := list.WithID(args[0])
 				if err != nil {
 					return err
@@ -123,10 +129,11 @@ func setAsideExportCommand(flags *connect.BrokerFlags) *cobra.Command {
 type setAsideDeleteFlags struct {
 	dryRun, yes bool
 	out         output.Printer
+	rows        func([]admin.SetAside) [][]string
 }
 
 func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var f setAsideDeleteFlags
+	f := setAsideDeleteFlags{rows: setAsideRows}
 	cmd := &cobra.Command{
 		Use: "delete ID...", Short: "Permanently delete set-aside records", Args: cobra.MinimumNArgs(1),
 		Long: "Permanently delete the set-aside copies with these IDs from every broker, and list them. They may be\n" +
@@ -134,7 +141,7 @@ func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"topic.",
 		Example: "  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --dry-run\n  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --yes",
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return withSetAside(cmd, flags, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, (*admin.Cluster).ListSetAside, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
 				return f.run(ctx, cmd, c, list, ids)
 			})
 		},
@@ -156,10 +163,10 @@ func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *ad
 	}
 	if f.dryRun {
 		output.Fprintln(cmd.ErrOrStderr(), "Dry run: these copies would be deleted.")
-		return errors.Join(f.out.Print(cmd, copies, setAsideRows(copies)), list.Incomplete)
+		return errors.Join(f.out.Print(cmd, copies, f.rows(copies)), list.Incomplete)
 	}
 	if !f.yes {
-		if err := errors.Join(output.WriteTable(cmd.ErrOrStderr(), setAsideRows(copies)), cli.Confirm(cmd, "Permanently delete these records?")); err != nil {
+		if err := errors.Join(output.WriteTable(cmd.ErrOrStderr(), f.rows(copies)), cli.Confirm(cmd, "Permanently delete these records?")); err != nil {
 			return err
 		}
 	}
@@ -169,5 +176,5 @@ func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *ad
 		failures = errors.Join(failures, err)
 		return err != nil
 	})
-	return errors.Join(f.out.PrintOr(cmd, "Nothing was deleted.", copies, setAsideRows(copies)), failures)
+	return errors.Join(f.out.PrintOr(cmd, "Nothing was deleted.", copies, f.rows(copies)), failures)
 }

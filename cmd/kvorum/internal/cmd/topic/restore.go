@@ -68,12 +68,9 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"the replaced topic can itself be restored.",
 		Example: "  kvorum topic restore orders --dry-run\n  kvorum topic restore orders\n  kvorum topic restore orders --replace\n" +
 			"  kvorum topic restore orders --as orders-old",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			how.Transactions = admin.TransactionEnd(transactions)
-			switch how.Transactions {
-			case "", admin.CommitOpen, admin.AbortOpen:
-			default:
-				return exit.UsageError(fmt.Sprintf("invalid --transactions %q: must be commit or abort", transactions))
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if how.Transactions, err = transactionEnd(transactions); err != nil {
+				return err
 			}
 			access, err := flags.Access(cmd)
 			if err != nil {
@@ -99,6 +96,15 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cli.AddYes(cmd, nil)
 	output.AddResults(cmd)
 	return cmd
+}
+
+// transactionEnd parses the value of --transactions.
+func transactionEnd(flag string) (admin.TransactionEnd, error) {
+	switch end := admin.TransactionEnd(flag); end {
+	case "", admin.CommitOpen, admin.AbortOpen:
+		return end, nil
+	}
+	return "", exit.UsageError(fmt.Sprintf("invalid --transactions %q: must be commit or abort", flag))
 }
 
 // confirmReplace reports whether the topic that --replace deletes can be restored, and asks for confirmation. A dry run finds the topic's name, because

@@ -30,7 +30,8 @@ func Command() *cobra.Command {
 	flags.Add(cmd)
 	cmd.AddCommand(createCommand(&flags), listCommand(&flags), describeCommand(&flags), deleteCommand(&flags), addPartitionsCommand(&flags),
 		alterConfigCommand(&flags), configCommand(&flags), trimCommand(&flags), analyzeCommand(&flags), cloneCommand(&flags),
-		produceCommand(&flags), consumeCommand(&flags), deletedCommand(&flags), restoreCommand(&flags), purgeCommand(&flags), retentionHoldCommand(&flags))
+		produceCommand(&flags), consumeCommand(&flags), deletedCommand(&flags), restoreCommand(&flags), adoptCommand(&flags), purgeCommand(&flags),
+		retentionHoldCommand(&flags))
 	return cmd
 }
 
