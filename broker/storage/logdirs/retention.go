@@ -107,11 +107,17 @@ func (d *Dirs) segmentsDeleted(e *logEntry, l *storage.Log, paths []string) {
 	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
 }
 
-// expireProducers expires idle producers in all open logs. Any other log expires them once it has been opened.
-func (d *Dirs) expireProducers() {
+// expireProducers expires idle producers in all open logs. Any other log expires them once it has been opened. A forgotten producer's retries are written
+// again, so this needs a confirmation like any deletion, even on a full disk.
+func (d *Dirs) expireProducers(ctx context.Context) {
+	permitFor, confirmed := d.confirm(ctx)
+	if !confirmed {
+		return
+	}
 	for _, e := range d.listAll(nil) {
 		if l := e.log.Load(); l != nil {
-			l.ExpireProducers(d.wallMs())
+			permit, _ := permitFor(e.parent)
+			l.ExpireProducers(permit.NowMs)
 		}
 	}
 }

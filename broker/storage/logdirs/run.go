@@ -26,7 +26,9 @@ func (d *Dirs) Run(ctx context.Context) {
 	work.Go(func() { d.flushWanted(ctx) })
 	work.Go(func() { d.runDirCreator(ctx) })
 	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
-	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, d.expireProducers) })
+	work.Go(func() {
+		d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, func() { d.expireProducers(ctx) })
+	})
 	work.Go(func() {
 		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
 			d.flushOld(ctx)
