@@ -81,12 +81,14 @@ func (b *Broker) recentlyConfirmed() bool {
 	return !b.replicas.Unconfirmed() && time.Since(b.replicas.ConfirmedAt()) < b.cfg.Node.Broker.SessionTimeout/2
 }
 
-// confirmForTiering permits one deletion, and returns the time by which to judge it.
-func (b *Broker) confirmForTiering(context.Context) (nowMs int64, err error) {
-	if !b.recentlyConfirmed() {
-		return 0, errors.New("no controller has responded recently")
+// confirmForTiering permits one deletion, and returns the time by which to judge it. Apache Kafka's controllers confirm nothing on request, so a recent
+// contact with them is all that stops a deposed leader.
+func (b *Broker) confirmForTiering(ctx context.Context) (nowMs int64, err error) {
+	confirmation, err := b.confirmMetadata(ctx)
+	if err == nil && !b.recentlyConfirmed() {
+		err = errors.New("no controller has responded recently")
 	}
-	return time.Now().UnixMilli(), nil
+	return confirmation.NowMs, err
 }
 
 // tuneTiering applies the dynamic broker configs of tiered storage.

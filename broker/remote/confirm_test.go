@@ -97,13 +97,13 @@ func TestDisablingRetainsTheSegmentsThatAReplicaNeeds(t *testing.T) {
 		f.replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true})
 		f.replica.log.SetConfig(discarding())
 		f.must(f.replica.log.AdvanceStartDurably(1))
-		for _, peer := range []core.Peer{{}, {Responded: true, LocalStart: 2}, {Responded: true, LocalStart: 1, Tiered: true}} {
+		for _, peer := range []core.Peer{{}, {Responded: true, LogStart: 1, LocalStart: 2}, {Responded: true, Tiered: true}} {
 			peer.Broker, peer.Kvorum = 2, true
 			f.replica.peer.Store(&peer)
 			f.expect(time.Minute, 2)
 			f.expectProblem(problem.RemoteDeletionFailing)
 		}
-		f.replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true, Responded: true, LocalStart: 1})
+		f.replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true, Responded: true, LogStart: 1, LocalStart: 1})
 		f.expect(2*maxWaitBackoff, 0)
 	})
 }

@@ -31,7 +31,7 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	}
 	var dependent []kafka.BrokerID
 	if before.leads && before.config.RemoteMode() == core.Discarding {
-		dependent = core.DependsOnRemote(before.layout.Start, t.replica.Peers(ctx))
+		dependent = core.DependsOnRemote(t.replica.Peers(ctx))
 	}
 	nowMs, err := s.confirm(ctx)
 	if err != nil {
@@ -41,15 +41,10 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	if !ok || r.epoch != before.epoch || r.config.RemoteMode() != before.config.RemoteMode() {
 		return errNoWork
 	}
-	replacements := map[core.SegmentID][]core.Segment{}
 	s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
 		l := s.decide(t, c, r).leader
 		l.Replicated = len(dependent) == 0
 		e = l.Recheck(e, nowMs)
-		l.Log.ProvenStart = e.Start
-		for _, segment := range e.Superseded {
-			replacements[segment.ID], _ = l.Replacements(segment)
-		}
 	})
 	if err := s.advanceStart(t, r, e.Start); err != nil {
 		return err
@@ -59,7 +54,7 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 		if len(segments) >= deleteBatch {
 			break
 		}
-		if unverified := s.verify(ctx, t.name, replacements[segment.ID]); unverified != nil {
+		if unverified := s.verify(ctx, t.name, e.Replacements[segment.ID]); unverified != nil {
 			err = unverified
 			continue
 		}
@@ -82,6 +77,9 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 func (s *Service) advanceStart(t *tracked, r replicaState, start kafka.Offset) error {
 	if !r.leads {
 		return nil
+	}
+	if start == r.layout.Start {
+		start = r.log.DeletionNote().Requested.Offset // An offset that retention has not raised must gain no proof.
 	}
 	if err := t.replica.AdvanceLogStart(r.epoch, start); err != nil {
 		return fmt.Errorf("raise the log start offset to %d: %w", start, err)

@@ -89,7 +89,7 @@ type fingerprint struct {
 	start, localStart, activeBase, copyable kafka.Offset
 	epoch, latestEpoch                      kafka.LeaderEpoch
 	leads, confirmed                        bool
-	selected                                kafka.Offset
+	proven, selected                        kafka.Offset
 	catalog                                 uint64
 	mode                                    core.Mode
 	policy                                  core.Policy
@@ -163,7 +163,7 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	config := l.Config()
 	f := fingerprint{
 		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.LatestEpoch(), confirmed: confirmed,
-		catalog: s.cfg.Catalogs.Version(t.name), mode: config.RemoteMode(), policy: config.RemotePolicy(), selected: l.SelectedEnd(),
+		catalog: s.cfg.Catalogs.Version(t.name), mode: config.RemoteMode(), policy: config.RemotePolicy(), selected: l.SelectedEnd(), proven: l.ProvenStart(),
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()

@@ -68,9 +68,10 @@ func (p *Partition) describePeer(ctx context.Context, peer *remotecore.Peer, epo
 	}
 	local, hasLocal, localErr := p.owner.listOffset(p.name, epoch, EarliestLocal, send)
 	end, hasEnd, endErr := p.owner.listOffset(p.name, epoch, Latest, send)
-	if !hasLocal || !hasEnd {
-		return errors.Join(errors.New("the replica did not report its offsets"), localErr, endErr)
+	start, hasStart, startErr := p.owner.listOffset(p.name, epoch, Earliest, send)
+	if !hasLocal || !hasEnd || !hasStart {
+		return errors.Join(errors.New("the replica did not report its offsets"), localErr, endErr, startErr)
 	}
-	peer.LocalStart, peer.End = local.Offset, end.Offset
+	peer.LogStart, peer.LocalStart, peer.End = start.Offset, local.Offset, end.Offset
 	return nil
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,10 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-var errDiverged = errors.New("the log diverges from the leader's log and must be truncated first")
+var (
+	errDiverged   = errors.New("the log diverges from the leader's log and must be truncated first")
+	errStartMoved = errors.New("the leader's log start offset has changed")
+)
 
 // remoteStartQuery finds the point in remote storage from which a log continues to follow the leader of one epoch.
 type remoteStartQuery struct {
@@ -51,6 +55,10 @@ func (q remoteStartQuery) find(ctx context.Context) (start *storage.RemoteStart,
 			epochEnd := func(e kafka.LeaderEpoch) (kafka.EpochOffset, error) { return q.epochEnd(ctx, e) }
 			if err := start.CompleteEpochs(logStart.Epoch, epochEnd); err != nil {
 				return nil, required, err
+			}
+			// A leader that has raised its log start offset in the meantime no longer knew the first epochs.
+			if latest, err := q.offset(ctx, Earliest); err != nil || latest.Offset != logStart.Offset {
+				return nil, required, cmp.Or(err, errStartMoved)
 			}
 			return start, required, q.announce(ctx, logStart.Offset)
 		}

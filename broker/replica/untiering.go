@@ -111,7 +111,9 @@ func (ps *Partitions) untier(ctx context.Context, confirm func(context.Context) 
 	inParallel(selected, func(d *prefixDeletion) { d.selectStart(ctx) })
 	var unconfirmed error
 	if slices.ContainsFunc(selected, func(d *prefixDeletion) bool { return d.start != kafka.NoOffset }) {
-		unconfirmed = confirm(ctx)
+		attempt, cancel := context.WithTimeout(ctx, ps.rules.Timeout)
+		unconfirmed = confirm(attempt)
+		cancel()
 	}
 	inParallel(selected, func(d *prefixDeletion) {
 		if unconfirmed != nil {

@@ -16,6 +16,7 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 	// A default cleanup policy of compact stops the tiering of a topic that still enables it. That must not delete its remote records.
 	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool && !wanted, value("remote.log.copy.disable").Bool
 	c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes, c.MaxUncopiedMs = -1, -1, -1, -1, -1
+	_, c.mayHaveDiscarded = topic["remote.log.delete.on.disable"]
 	c.brokerTiers = layers.RemoteStorageEnabled()
 	if !wanted {
 		_, c.tieringOff = topic["remote.storage.enable"]
@@ -52,6 +53,7 @@ func (c LogConfig) DisablesTiering() bool { return c.DeleteOnDisable || c.tierin
 // RemotePolicy returns the configs by which the leader copies and expires remote segments. Nothing expires while the log is held.
 func (c LogConfig) RemotePolicy() core.Policy {
 	p := core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagMs: c.CopyLagMs, CopyLagBytes: c.CopyLagBytes, CopyDisabled: c.CopyDisabled}
+	p.NeverDiscarded = !c.mayHaveDiscarded && !c.Held
 	if c.Delete && (!c.Held || planted.Is(planted.ExpireRemoteWhileHeld)) {
 		p.RetentionMs, p.RetentionBytes = c.RetentionMs, c.RetentionBytes
 	}

@@ -28,7 +28,12 @@ func (l *Log) Layout() core.Log {
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	layout := core.Log{Start: l.LogStart(), LastStable: l.LastStable(), End: l.LogEnd(), Segments: make([]core.LocalSegment, len(all))}
-	layout.ProvenStart = layout.Start
+	deleted := l.deletionState()
+	proof := deleted.Requested
+	if deleted.Expired.Offset > proof.Offset {
+		proof = deleted.Expired
+	}
+	layout.ProvenStart, layout.ProvenEpoch = proof.Offset, proof.Epoch
 	for i, s := range all {
 		t, err := l.timeOf(s)
 		if err != nil || s.unread != nil {

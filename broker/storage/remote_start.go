@@ -109,7 +109,29 @@ func (l *Log) RestartFromRemote(r RemoteStart) error {
 	if err != nil {
 		return fmt.Errorf("restart log %s at offset %d: %w: %v", l.options.Partition, r.End, ErrInvalidRemoteStart, err)
 	}
+	r.LogStart, epochs = l.retainStart(r.LogStart, epochs)
 	return l.restart(r.LogStart, r.End, func() error { return l.restartFrom(r, epochs) })
+}
+
+// retainStart extends the leader's log start offset and epochs back to this log's start, if both logs share the leader's first record. The leader's offset
+// may lack a proof, and the next fetch delivers the proof otherwise.
+func (l *Log) retainStart(start kafka.Offset, epochs *checkpoint.Epochs) (kafka.Offset, *checkpoint.Epochs) {
+	own := l.Outline()
+	if epoch := epochs.ForOffset(start); own.Start >= start || own.End <= start || epoch == kafka.NoEpoch || l.EpochAt(start) != epoch {
+		return start, epochs
+	}
+	extended := new(checkpoint.Epochs)
+	for _, e := range own.Epochs {
+		if e.Start <= start {
+			extended.Assign(e.Epoch, e.Start)
+		}
+	}
+	for _, e := range epochs.All() {
+		if e.Start > start {
+			extended.Assign(e.Epoch, e.Start)
+		}
+	}
+	return own.Start, extended
 }
 
 // restartFrom creates the segment last. Without a segment, Open discards the leader epochs and the snapshot.

@@ -29,6 +29,14 @@ func TestRestartFromRemote(t *testing.T) {
 	})
 }
 
+func TestRestartFromRemoteDoesNotAdoptALaterStart(t *testing.T) {
+	x := newTiered(t)
+	start := x.remoteStart(20, 15)
+	x.must(x.TruncateTo(20), x.RestartFromRemote(start))
+	x.wantStarts(0, 30)
+	x.wantHistory()
+}
+
 func TestRestartFromRemoteRejectsInvalidInput(t *testing.T) {
 	x := newTiered(t)
 	valid := x.remoteStart(20, 0)

@@ -47,7 +47,7 @@ func (l *Log) flushCopied() {
 	}
 }
 
-// applyLocalRetention is DeleteOldSegments for a log that may be tiered. It deletes the segments below the log start offset, and selects the segments
+// applyLocalRetention is DeleteOldSegments for a log that may be tiered. It deletes the segments below the proven start, and selects the segments
 // that exceed the local limits (see DeleteVerified). It never changes the log start offset. l.appending must be held.
 func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
 	expired, err := l.expiredLocalEnd(nowMs)
@@ -55,7 +55,7 @@ func (l *Log) applyLocalRetention(nowMs int64) ([]string, error) {
 		return nil, l.searchFailed(err)
 	}
 	l.expired.Store(int64(expired))
-	below := l.LogStart()
+	below := l.ProvenStart()
 	if planted.Is(planted.DeleteLocalWithoutCopy) {
 		below = max(below, min(expired, l.RecoveryPoint(), l.HighWatermark()))
 	}

@@ -37,7 +37,7 @@ func TestTieredConfig(t *testing.T) {
 	if c := NewLogConfig(config.Layers{}, keyValues("remote.storage.enable", "true")); c.Tiered || !c.TieringUnavailable || c.Delete {
 		t.Errorf("broker without tiered storage: got %+v", c)
 	}
-	if p := tieredConfig("cleanup.policy", "").RemotePolicy(); p != (core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagBytes: -1}) {
+	if p := tieredConfig("cleanup.policy", "").RemotePolicy(); p != (core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagBytes: -1, NeverDiscarded: true}) {
 		t.Errorf("empty cleanup.policy: got %+v", p)
 	}
 }

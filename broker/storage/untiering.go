@@ -2,8 +2,8 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -80,6 +80,10 @@ func (l *Log) leaveTiering() error {
 	if saved == kafka.NoOffset || l.LocalStart() > l.LogStart() || !l.confirmedUntiered() {
 		return l.reconcileTiering()
 	}
+	// The deletion state has a lower offset if the log was opened with a later start file, and the leader epochs no longer reach back to it.
+	if err := l.saveDeletions(l.deletionState()); err != nil && !vfs.Exhausted(err) {
+		return err
+	}
 	if err := l.fs().Remove(l.at(logfile.Name(saved, startSuffix))); err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
@@ -105,7 +109,8 @@ func (l *Log) HasUnreadablePrefix() bool {
 }
 
 // expireUnreadablePrefix applies the topic's retention to the records of HasUnreadablePrefix. Their sizes and timestamps are unknown here, so they
-// expire together, once the local segments alone prove that retention no longer covers them. l.appending must be held.
+// expire together, once the local segments alone prove that retention no longer covers them. nowMs comes from a confirmed permit. l.appending must
+// be held.
 func (l *Log) expireUnreadablePrefix(nowMs int64) error {
 	c, all := l.Config(), *l.segments.Load()
 	if c.usesRemote() || !c.Delete || c.Held || !l.HasUnreadablePrefix() {
@@ -123,8 +128,8 @@ func (l *Log) expireUnreadablePrefix(nowMs int64) error {
 	if !expired {
 		return nil
 	}
-	if err := l.dropRemotePrefix(); err != nil {
-		return l.fail(fmt.Errorf("expire the remote records of %s: %w", l.options.Partition, err))
-	}
-	return nil
+	l.logger.Info("topic is not tiered, and retention has expired its remote records", "partition", l.options.Partition.String(),
+		"from", int64(l.LogStart()), "to", int64(l.LocalStart()))
+	defer l.wantFlush()
+	return l.expireBelow(l.LocalStart(), c.Retention(), deletion.Permit{NowMs: nowMs, Confirmed: true})
 }

@@ -199,6 +199,12 @@ func TestNextStart(t *testing.T) {
 			advance(t, l.Catalog, first.ID, DeleteStarted)
 			advance(t, l.Catalog, third.ID, DeleteStarted)
 		}, 100},
+		{"deleted records that were uploaded again", func(l *Leader) {
+			l.Policy.NeverDiscarded = true
+			advance(t, l.Catalog, second.ID, DeleteStarted)
+		}, 200},
+		{"a hole after tiering was disabled", func(l *Leader) { advance(t, l.Catalog, second.ID, DeleteStarted) }, 0},
+		{"a hole without a deletion", func(l *Leader) { l.Policy.NeverDiscarded, l.Catalog = true, leaderWith(t, first, third).Catalog }, 0},
 		{"the deletion of a replaced segment is no evidence", func(l *Leader) {
 			l.Catalog = leaderWith(t, second, remote(8, 100, 149, 0, 100), remote(9, 150, 249, 0, 150)).Catalog
 			advance(t, l.Catalog, second.ID, DeleteStarted)
@@ -231,6 +237,10 @@ func TestDeletable(t *testing.T) {
 		{"nothing within the log", func(*Leader) {}, nil},
 		{"below the log start offset", func(l *Leader) { l.Log.Start = 199 }, []byte{1}},
 		{"below an unproven log start offset", func(l *Leader) { l.Log.Start, l.Log.ProvenStart = 200, 100 }, []byte{1}},
+		{"later records below a proven log start offset", func(l *Leader) {
+			l.Log.Start, l.Epoch = 50, 1
+			add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished)
+		}, nil},
 		{"tiering disabled with deletion", func(l *Leader) { discard(l, 0, true) }, []byte{1, 2}},
 		{"tiering disabled, and a follower lacks records", func(l *Leader) { discard(l, 0, false) }, nil},
 		{"tiering disabled, and the leader lacks records", func(l *Leader) { discard(l, 100, true) }, nil},

@@ -75,11 +75,20 @@ func (l Log) remoteOnlySizeFrom(c *Catalog, from kafka.Offset) (size int64) {
 // of a deletion. Apache Kafka also skips records that are merely absent from the catalog, and then deletes their segments if they reappear.
 //
 // Retention spares a diverged segment until it has passed the segment's end. Such a segment can therefore hold expired records in front of deleted ones.
-// Skipping them deletes no object. Any other readable record is never skipped.
+// Skipping them deletes no object.
+//
+// After an unclean election, a leader may also have uploaded deleted records again, in front of others that it lacks. Retention and DeleteRecords delete
+// only prefixes, so the deletion in that hole proves that the readable records before it were deleted too. Disabling tiered storage also deletes the copies
+// of retained records, and a topic that may have been disabled therefore keeps the hole.
 func (l Leader) skipDeleted() kafka.Offset {
 	start := l.Log.Start
 	for !planted.Is(planted.IgnoreEarlierDeletions) {
 		from := l.skipDiverged(start)
+		if l.Policy.NeverDiscarded {
+			for e := range l.Catalog.Extents(l.Log, from) {
+				from = e.End
+			}
+		}
 		end := l.deletedEnd(from)
 		if end == from {
 			break
@@ -173,13 +182,14 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 		return false // A later leader wrote the segment, so this broker has been deposed.
 	case planted.Is(planted.DeleteStraddlingSegment) && s.Start < l.Log.Start:
 		return true
-	case s.Last < l.Log.ProvenStart, s.Last < l.Log.Start && planted.Is(planted.DeleteBelowUnprovenStart):
+	case s.Last < l.Log.provenFor(s), s.Last < l.Log.Start && planted.Is(planted.DeleteBelowUnprovenStart):
 		return true
 	case l.Mode == Discarding:
 		return l.Replicated && l.Log.selfContained()
 	default:
-		// An earlier epoch alone proves nothing, because an empty replica that was elected has only later epochs.
-		return last < l.Log.Epochs[0].Epoch && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || planted.Is(planted.DeleteEarlierEpochs))
+		// Being outside the log alone proves nothing. An empty replica that was elected has only later epochs, and a log start offset can be wrong.
+		outside := last < l.Log.Epochs[0].Epoch || s.Last < l.Log.Start
+		return outside && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || last < l.Log.Epochs[0].Epoch && planted.Is(planted.DeleteEarlierEpochs))
 	}
 }
 

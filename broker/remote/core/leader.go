@@ -13,6 +13,8 @@ type Policy struct {
 	CopyLagMs, CopyLagBytes int64
 	// CopyDisabled is remote.log.copy.disable. Remote segments are still read and expired.
 	CopyDisabled bool
+	// NeverDiscarded is true if the topic shows no sign that tiered storage was ever disabled with remote.log.delete.on.disable.
+	NeverDiscarded bool
 }
 
 // Mode specifies what happens to the remote segments of a partition.

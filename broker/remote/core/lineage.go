@@ -13,8 +13,10 @@ import (
 type Log struct {
 	// Start is the log start offset, which may be below the first local segment. End is the log end offset.
 	Start, LastStable, End kafka.Offset
-	// ProvenStart is the offset below which the deletion of the records is known to be legitimate. It is at most Start.
+	// ProvenStart is the offset below which the deletion of the records is known to be legitimate. It is at most Start. The proof does not cover the
+	// records of leader epochs after ProvenEpoch, which an unclean election can put at the same offsets.
 	ProvenStart kafka.Offset
+	ProvenEpoch kafka.LeaderEpoch
 	// Epochs lists the leader epochs from Start on, in ascending order.
 	Epochs []kafka.EpochStart
 	// Segments lists the local segments in ascending order. The last one is the active segment, so the list is never empty.
@@ -41,6 +43,14 @@ func (s LocalSegment) lastWrittenMs() int64 {
 
 // LocalStart returns the first offset that the replica can read from its own disk.
 func (l Log) LocalStart() kafka.Offset { return max(l.Start, l.Segments[0].Base) }
+
+// provenFor returns the offset below which the records of a segment are known to be deleted.
+func (l Log) provenFor(s Segment) kafka.Offset {
+	if s.Epochs[len(s.Epochs)-1].Epoch > l.ProvenEpoch {
+		return 0
+	}
+	return l.ProvenStart
+}
 
 // Extent is the range of a log's offsets that one remote segment holds. After an unclean election, the segment may continue past End with records of
 // another history. A reader must ignore those records and their aborted transactions.

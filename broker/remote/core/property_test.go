@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -19,7 +20,7 @@ type modelReplica struct {
 func (r *modelReplica) end() kafka.Offset { return kafka.Offset(len(r.records)) }
 
 func (r *modelReplica) log() Log {
-	l := Log{Start: r.start, ProvenStart: r.start, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)}
+	l := Log{Start: r.start, ProvenStart: r.start, ProvenEpoch: math.MaxInt32, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)}
 	l.Segments[len(r.bases)-1].Size = int64(r.end() - r.bases[len(r.bases)-1])
 	for o := r.start; o < r.end(); o++ {
 		if o == r.start || r.records[o] != r.records[o-1] {

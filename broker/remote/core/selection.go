@@ -9,10 +9,12 @@ import (
 // Expiry is a deletion of remote segments. A broker selects it, has a controller confirm its metadata, checks it again, and only then carries it out. The
 // broker may pause for any time after the confirmation, because the result was due under the config that was current at the confirmation.
 type Expiry struct {
-	// Start is the offset below which records are deleted. A leader must make it the durable and proven log start offset before it deletes a segment.
+	// Start is the log start offset after retention. If it has risen, the leader must make it durable and proven before it deletes a segment.
 	Start kafka.Offset
 	// Expired lists the segments that the partition no longer needs, and Superseded those that others replace (see Leader.Superseded).
 	Expired, Superseded []Segment
+	// Replacements holds the segments to verify before each superseded one is deleted.
+	Replacements map[SegmentID][]Segment
 }
 
 // Select returns what is due for deletion.
@@ -31,10 +33,14 @@ func (e Expiry) Pending(l Log) bool { return e.Start > l.Start || len(e.Expired)
 // expiry applies a log start offset that retention has determined. An offset that retention has not raised gains no proof.
 func (l Leader) expiry(start kafka.Offset, nowMs int64) Expiry {
 	if start > l.Log.Start {
-		l.Log.Start, l.Log.ProvenStart = start, start
+		l.Log.Start, l.Log.ProvenStart, l.Log.ProvenEpoch = start, start, l.Epoch
 	}
 	expired := l.Deletable(nowMs)
-	return Expiry{Start: l.Log.ProvenStart, Expired: expired, Superseded: retain(l.Superseded(nowMs), expired, false)}
+	e := Expiry{Start: l.Log.Start, Expired: expired, Superseded: retain(l.Superseded(nowMs), expired, false), Replacements: map[SegmentID][]Segment{}}
+	for _, s := range e.Superseded {
+		e.Replacements[s.ID], _ = l.Replacements(s)
+	}
+	return e
 }
 
 // retain removes the segments for which the presence in others differs from listed.

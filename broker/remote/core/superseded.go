@@ -48,7 +48,11 @@ func (l Log) endsWithin(s Segment) bool {
 // Replacements returns other segments that hold the log's records at all offsets of a segment. A diverged segment can replace an unfinished copy,
 // because the leader may no longer have the records to copy them again.
 func (l Leader) Replacements(s Segment) ([]Segment, bool) {
-	return l.Catalog.covering(l.Log, max(s.Start, l.Log.ProvenStart), s.Last+1, func(e Extent) bool {
+	from := max(s.Start, l.Log.ProvenStart)
+	if s.Last < from && s.Last >= l.Log.provenFor(s) {
+		return nil, false
+	}
+	return l.Catalog.covering(l.Log, from, s.Last+1, func(e Extent) bool {
 		return e.Segment.ID != s.ID && (l.Log.usable(e) || s.State == CopyStarted && !l.Log.Defective[e.Segment.ID])
 	})
 }

@@ -14,8 +14,8 @@ type Peer struct {
 	// Kvorum is false for an Apache Kafka broker, which never fetches the records before its first segment.
 	Kvorum bool
 	// Responded is false if the remaining fields are unknown.
-	Responded       bool
-	LocalStart, End kafka.Offset
+	Responded                 bool
+	LogStart, LocalStart, End kafka.Offset
 	// Tiered is true if the replica still uses remote segments, and may therefore delete local ones.
 	Tiered bool
 }
@@ -39,10 +39,10 @@ func UntieredStart(localStart kafka.Offset, peers []Peer) (start kafka.Offset, o
 	return start, true
 }
 
-// DependsOnRemote returns the replicas that may still need the remote copies of the records from a log start offset on.
-func DependsOnRemote(start kafka.Offset, peers []Peer) (brokers []kafka.BrokerID) {
+// DependsOnRemote returns the replicas that may still need remote segments.
+func DependsOnRemote(peers []Peer) (brokers []kafka.BrokerID) {
 	for _, p := range peers {
-		if p.Kvorum && (!p.Responded || p.Tiered || p.LocalStart > start) && !planted.Is(planted.DiscardBeforeFollowersCopy) {
+		if p.Kvorum && (!p.Responded || p.Tiered || p.LocalStart > p.LogStart) && !planted.Is(planted.DiscardBeforeFollowersCopy) {
 			brokers = append(brokers, p.Broker)
 		}
 	}

@@ -68,7 +68,9 @@ func (b *broker) findRemoteStart(t *task, requested replica.FetchRequest) (stora
 				}
 				return end, err
 			})
-			return start, err == nil && b.announce(t, requested, first.Offset)
+			var latest kafka.Offset
+			unmoved := err == nil && b.ask(t, func(l *broker) { latest = l.log.LogStart() }) && latest == first.Offset
+			return start, unmoved && b.announce(t, requested, first.Offset)
 		}
 	}
 	return storage.RemoteStart{}, false
@@ -79,6 +81,7 @@ func (b *broker) announce(t *task, at replica.FetchRequest, logStart kafka.Offse
 	if at.Offset < logStart {
 		at.Offset, at.LastEpoch = logStart, kafka.NoEpoch
 	}
+	at.Noted = false
 	var a replica.FetchResponse
 	return b.ask(t, func(l *broker) { a, _, _ = l.serve(b.id, at) }) && !a.OutOfRange && a.Diverging.Epoch == kafka.NoEpoch
 }

@@ -152,6 +152,9 @@ func (b *broker) step() {
 		w.must(b.log.Flush())
 		b.disk.recoveryPoint = b.log.RecoveryPoint()
 	}
+	if w.Chance(16) {
+		b.restorePrefix()
+	}
 }
 
 func (b *broker) applyImage(next image) {
@@ -183,22 +186,23 @@ func (b *broker) applyLocalRetention() {
 	if evictable := b.log.Evictable(); len(evictable) > 0 && b.w.Chance(4) {
 		b.log.Evict(evictable[0].End)
 	}
-	if !b.image.config.Held {
-		b.deleteLocal(func() ([]string, error) { return b.log.DeleteOldSegments(b.w.Now) })
+	b.deleteLocal(func() ([]string, error) { return b.log.DeleteOldSegments(b.clock()) })
+	if b.tasks[retentionTask] == nil {
+		b.startTask(retentionTask, b.applyRetention)
 	}
 }
 
 // deleteLocal runs an operation that can delete local segments, and checks its result.
 func (b *broker) deleteLocal(operation func() (paths []string, err error)) {
 	w, before := b.w, b.log.FirstSegmentBase()
-	history, start, local := w.oracle.historyOf(b), b.log.LogStart(), b.log.LocalStart()
+	history, start, local := w.oracle.historyOf(b), b.log.ProvenStart(), b.log.LocalStart()
 	paths, err := operation()
 	w.must(err)
 	for _, path := range paths {
 		_ = b.disk.fs.Remove(path) // A segment does not have every kind of file.
 	}
-	if !b.image.config.Tiered && b.log.LogStart() > start {
-		w.oracle.expired(b, history, start, b.log.LogStart())
+	if b.log.ProvenStart() > start {
+		w.oracle.expired(b, history, start, b.log.ProvenStart())
 	}
 	if b.log.FirstSegmentBase() > before {
 		w.Tracef("broker %d deletes its segments below offset %d", b.id, b.log.FirstSegmentBase())

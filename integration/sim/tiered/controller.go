@@ -22,10 +22,10 @@ type image struct {
 // leadership is the replication state of one leader epoch. Its ISR stops changing when the epoch ends, which limits what a deposed leader can commit.
 type leadership struct {
 	isr [brokerCount]bool
-	// start is the first offset of the epoch. fetched and caughtUpMs describe each follower's last fetch.
-	start      kafka.Offset
-	fetched    [brokerCount]kafka.Offset
-	caughtUpMs [brokerCount]int64
+	// start is the first offset of the epoch. The other fields describe each follower's last fetch.
+	start             kafka.Offset
+	fetched, logStart [brokerCount]kafka.Offset
+	caughtUpMs        [brokerCount]int64
 }
 
 // controller models the controller quorum. ISR changes are atomic here, because package sim covers that protocol.

@@ -26,7 +26,7 @@ func newPlan(s *sched.Scheduler) plan {
 	for _, f := range []func(*world){
 		(*world).kill, (*world).losePower, (*world).replaceReplica, (*world).isolate, (*world).strandLeader, (*world).delayCatalog, (*world).stopBucket,
 		(*world).stopMetadataLog, (*world).stopControllers, (*world).deleteRecords, (*world).reconfigure, (*world).toggleTiering, (*world).skipHour,
-		(*world).loseObject, (*world).toggleHold, (*world).skewClock,
+		(*world).loseObject, (*world).toggleHold, (*world).skewClock, (*world).damageStart,
 	} {
 		if s.Chance(2) {
 			p.faults = append(p.faults, f)
@@ -169,6 +169,10 @@ func (w *world) deleteRecords() {
 func (w *world) reconfigure() {
 	if c := &w.controller; !c.outage.active() && c.image.config.Tiered {
 		next := w.randomConfig()
+		if w.Count("tiering disabled") > 0 {
+			next = withTiering(next, true)
+		}
+		next.Held = c.image.config.Held
 		if next.CopyDisabled = w.Chance(4); next.CopyDisabled {
 			w.Event("copying disabled")
 		}
@@ -179,18 +183,30 @@ func (w *world) reconfigure() {
 // toggleTiering disables tiered storage with remote.log.delete.on.disable, or enables it again.
 func (w *world) toggleTiering() {
 	if c := &w.controller; !c.outage.active() && (!c.image.config.Tiered || w.Chance(2)) {
-		next := c.image.config
-		if next.Tiered = !next.Tiered; !next.Tiered {
+		next := withTiering(c.image.config, !c.image.config.Tiered)
+		if !next.Tiered {
 			w.Event("tiering disabled")
 		} else {
 			w.Event("tiering enabled")
 		}
-		next.DeleteOnDisable = !next.Tiered
 		c.configure(next)
 	}
 }
 
-var defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+var (
+	defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+	// onceDisabledConfig is the config of a topic on which remote.log.delete.on.disable remains set.
+	onceDisabledConfig = storage.NewLogConfig(config.Layers{}, map[string]string{"remote.log.delete.on.disable": "false"})
+)
+
+// withTiering returns the same limits for a topic whose tiered storage has been disabled at least once.
+func withTiering(c storage.LogConfig, tiered bool) storage.LogConfig {
+	next := onceDisabledConfig
+	next.Tiered, next.DeleteOnDisable, next.CopyDisabled, next.Held = tiered, !tiered, c.CopyDisabled, c.Held
+	next.SegmentBytes, next.IndexIntervalBytes, next.RetentionMs, next.RetentionBytes = c.SegmentBytes, c.IndexIntervalBytes, c.RetentionMs, c.RetentionBytes
+	next.LocalRetentionMs, next.LocalRetentionBytes, next.CopyLagMs, next.CopyLagBytes = c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes
+	return next
+}
 
 // randomConfig returns a tiered topic's config. A segment holds about eight records of about 85 bytes.
 func (w *world) randomConfig() storage.LogConfig {

@@ -2,6 +2,7 @@ package tiered
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvorum/broker/remote/core"
@@ -19,9 +20,9 @@ func (w *world) heal() {
 	config := w.controller.image.config
 	config.CopyDisabled, config.Held = false, false
 	w.controller.configure(config)
-	w.runUntil(w.unreplicated)
+	w.runUntil(w.unreplicated, w.hidden)
 	w.passAllCopies()
-	w.runUntil(w.unreplicated, w.skipHole, w.untiered, w.restoreObjects, w.leftovers)
+	w.runUntil(w.unreplicated, w.hidden, w.skipHole, w.untiered, w.restoreObjects, w.leftovers)
 	for _, b := range w.brokers {
 		w.oracle.checkLocal(b)
 	}
@@ -76,19 +77,23 @@ func (w *world) unreplicated() string {
 			return "a broker lacks the latest image"
 		case !w.controller.current().isr[b.id] || b.log.HighWatermark() != w.leader().log.LogEnd() || b.log.LogStart() < w.leader().log.LogStart():
 			return "a replica is behind"
-		case b.tasks != [taskKinds]*task{} || len(w.metadata.inFlight) > 0 || b.catalog.applied < len(w.metadata.records):
+		case slices.ContainsFunc(b.tasks[:retentionTask], func(t *task) bool { return t != nil }):
+			return "a task is running"
+		case len(w.metadata.inFlight) > 0 || b.catalog.applied < len(w.metadata.records):
 			return "work is in progress"
 		}
 	}
 	return ""
 }
 
-// skipHole acts as the operator whom the leader warns of missing offsets. Only the loss that oracle.deletionStarted excuses may leave such a hole.
+// skipHole acts as the operator whom the leader warns of missing offsets. The leader skips a deleted hole itself, except in a topic whose
+// tiered storage has been disabled, where the catalog does not show whether the earlier records were deleted too.
 func (w *world) skipHole() string {
 	b := w.leader()
 	layout := b.log.Layout()
 	hole, missing := w.metadata.catalog.FirstMissing(layout)
-	if !missing || hole == layout.Start || w.Count("tiering enabled during a deletion") == 0 || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
+	explained := w.Count("tiering enabled during a deletion") > 0 || w.Count("unclean election") > 0 && w.Count("tiering disabled") > 0
+	if !missing || hole == layout.Start || !explained || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
 		return ""
 	}
 	w.Event("hole skipped by the operator")
@@ -116,8 +121,12 @@ func (w *world) untiered() string {
 
 // leftovers reports unfinished copies and deletions, segments that should have been deleted, and objects that the catalog does not list.
 func (w *world) leftovers() string {
+	layout := w.leader().log.Layout()
 	for _, s := range w.metadata.catalog.Sorted() {
-		if s.State != core.CopyFinished || s.Last < w.leader().log.LogStart() || !w.controller.image.config.Tiered {
+		if w.controller.image.config.Tiered && s.Last < layout.Start && s.Epochs[len(s.Epochs)-1].Epoch > layout.ProvenEpoch {
+			continue // The proof does not cover the segment, so it remains until the next one does or retention.ms expires it.
+		}
+		if s.State != core.CopyFinished || s.Last < layout.Start || !w.controller.image.config.Tiered {
 			return "the catalog still has " + describeSegment(s)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -74,6 +75,11 @@ func (o *oracle) confirmedExpiry(b *broker, from, to kafka.Offset) {
 	if to > from {
 		o.expired(b, o.historyOf(b), from, to)
 	}
+	note := b.log.DeletionNote()
+	o.checkProofs(b, o.historyOf(b))
+	for _, p := range []deletion.Proof{note.Requested, note.Expired} { // A proof also covers the histories that unclean elections have abandoned.
+		o.release(p.Epoch, p.Offset)
+	}
 	if ms := policyOf(b).RetentionMs; ms >= 0 {
 		o.releaseOlder(b.image.epoch, o.w.Now-ms)
 	}
@@ -128,18 +134,14 @@ func (o *oracle) releaseOlder(epoch kafka.LeaderEpoch, beforeMs int64) {
 	}
 }
 
-// continues is called before a follower appends. After an unclean election, an empty follower can start above its leader's log start offset. It
-// restarts lower only if its log is tiered and it is behind the high watermark. Otherwise, as in Apache Kafka, it never fetches the records in between.
-func (o *oracle) continues(follower, leader *broker) {
-	start := follower.log.LogStart()
-	restarts := follower.log.Config().Tiered && start < leader.log.HighWatermark()
-	if o.uncleanEpoch > 0 && start == follower.log.LogEnd() && start > leader.log.LogStart() && !restarts {
-		o.release(leader.image.epoch, start)
-	}
-}
-
 func (o *oracle) released(r *record) bool {
 	return r == nil || r.offset < o.epochs[r.epoch].releasedOffset || r.timestampMs < o.epochs[r.epoch].releasedMs
+}
+
+// matches compares a stored record with the record of the replica's history. After an unclean election, a follower cannot detect that it diverges below
+// its leader's log start offset, and retains its own records there unless the leader's proof covers their epochs.
+func (o *oracle) matches(stored, want *record) bool {
+	return same(stored, want) || o.uncleanEpoch > 0 && o.released(want)
 }
 
 // expired checks a broker's decision to raise its log start offset against its retention configs, and releases the records.
@@ -184,6 +186,9 @@ func (o *oracle) checkBootstrap(b *broker) {
 	if last >= len(leader) || !same(o.historyOf(b)[last], leader[last]) {
 		o.w.Failf("Lineage", "broker %d starts outside the history of epoch %d, with %s", b.id, b.image.epoch, b.describe())
 	}
+	if source := b.source(); source != nil && b.log.LogStart() > source.log.LogStart() {
+		o.w.Failf("LogStartFollowsRetention", "broker %d starts after its leader, with %s", b.id, b.describe())
+	}
 	o.checkLocal(b)
 }
 
@@ -192,7 +197,7 @@ func (o *oracle) checkLocal(b *broker) {
 	h, start, end := o.historyOf(b), b.log.LogStart(), b.log.LogEnd()
 	for at := b.log.LocalStart(); at < end; {
 		records := o.identify(b.read(at, 1<<20))
-		if len(records) == 0 || !slices.EqualFunc(records, h[at:][:len(records)], same) {
+		if len(records) == 0 || !slices.EqualFunc(records, h[at:][:len(records)], o.matches) {
 			o.w.Failf("RecordsAreReadable", "broker %d has wrong local records from offset %d on: %s", b.id, at, b.describe())
 		}
 		at += kafka.Offset(len(records))
@@ -214,9 +219,7 @@ func (o *oracle) checkReplicas() {
 			continue
 		}
 		h, start := o.historyOf(b), b.log.LogStart()
-		if start > 0 && !o.released(h[start-1]) {
-			o.w.Failf("LogStartFollowsRetention", "nothing permits the deletion of offset %d, but broker %d has %s", start-1, b.id, b.describe())
-		}
+		o.checkProofs(b, h)
 		if start < b.log.LocalStart() {
 			o.checkRemote(b, h)
 		}
@@ -242,7 +245,7 @@ func (o *oracle) checkRemote(b *broker, h history) {
 		}
 		e := copies[i]
 		stored := o.w.bucket.segments[e.Segment.ID]
-		if !slices.EqualFunc(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End], same) {
+		if !slices.EqualFunc(stored.records[at-e.Segment.Start:e.End-e.Segment.Start], h[at:e.End], o.matches) {
 			o.w.Failf("RecordsAreReadable", "broker %d reads records of another history from %s, and has %s", b.id, describeSegment(e.Segment), b.describe())
 		}
 		at = e.End
@@ -251,7 +254,8 @@ func (o *oracle) checkRemote(b *broker, h history) {
 
 func (b *broker) describe() string {
 	l := b.log.Layout()
-	return fmt.Sprintf("log start %d, local start %d, high watermark %d, end %d, epochs %v", l.Start, l.LocalStart(), b.log.HighWatermark(), l.End, l.Epochs)
+	return fmt.Sprintf("log start %d (proven %d in epoch %d), local start %d, high watermark %d, end %d, epochs %v", l.Start, l.ProvenStart, l.ProvenEpoch,
+		l.LocalStart(), b.log.HighWatermark(), l.End, l.Epochs)
 }
 
 func describeSegment(s core.Segment) string {

@@ -14,6 +14,9 @@ import (
 var focus = map[planted.Bug]plan{
 	planted.DeleteUnreplacedCopy:      {lateRecords: true, stallEvery: 40, faults: []func(*world){(*world).moveLeader}},
 	planted.DeleteRunningUpload:       {stallEvery: 40, faults: []func(*world){(*world).moveLeader, (*world).deleteRecords}},
+	planted.DeleteEarlierEpochs:       {unclean: true, faults: []func(*world){(*world).replaceReplica, (*world).kill}},
+	planted.DeleteBelowUnprovenStart:  {faults: []func(*world){(*world).damageStart}},
+	planted.SkipOtherReplicasPrefix:   {faults: []func(*world){(*world).toggleTiering, (*world).moveLeader}},
 	planted.BootstrapFromOtherHistory: {unclean: true, faults: []func(*world){(*world).strandLeader, (*world).replaceReplica}},
 }
 

@@ -24,6 +24,9 @@ func (b *broker) lead() {
 	if !w.Healing && w.Chance(3) {
 		b.produce()
 	}
+	if w.Chance(16) {
+		b.settleStart()
+	}
 	committed := b.log.LogEnd()
 	for id := range kafka.BrokerID(brokerCount) {
 		if id != b.id && w.Now-l.caughtUpMs[id] > lagMaxMs {
@@ -79,6 +82,7 @@ func (b *broker) source() *broker {
 func (b *broker) position() replica.Position {
 	return replica.Position{
 		End: b.log.LogEnd(), HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LastEpoch: b.log.LatestEpoch(), Tiered: b.log.Config().Tiered,
+		Empty: b.log.LocalStart() == b.log.LogEnd(), Note: b.log.DeletionNote(),
 	}
 }
 
@@ -116,7 +120,6 @@ func (b *broker) fetch() {
 		w.must(b.log.TruncateTo(change.To))
 		w.Tracef("broker %d truncates to offset %d and has %s", b.id, change.To, b.describe())
 	case change.Append:
-		w.oracle.continues(b, leader)
 		_, err := b.log.AppendFollower(records, w.Now)
 		w.must(err)
 		b.maybeRoll()
@@ -146,13 +149,18 @@ func (b *broker) serve(from kafka.BrokerID, request replica.FetchRequest) (a rep
 			return a, nil, false
 		}
 	}
-	if a.OutOfRange || request.Offset < b.log.LocalStart() {
-		return a, nil, !a.OutOfRange
+	if a.OutOfRange {
+		a.Note = b.exchangeNotes(request, false)
+		return a, nil, false
+	}
+	if request.Offset < b.log.LocalStart() {
+		return a, nil, true
 	}
 	if a.Records = request.Offset < a.LogEnd; a.Records {
 		records = b.read(request.Offset, 450)
 	}
 	l := b.leadership()
+	a.Note, l.logStart[from] = b.exchangeNotes(request, true), request.LogStart
 	if l.fetched[from] = request.Offset; request.Offset >= max(a.HighWatermark, l.start) {
 		l.caughtUpMs[from] = b.w.Now
 		b.w.controller.alterISR(b, from, true)

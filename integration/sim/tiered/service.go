@@ -139,7 +139,7 @@ func (b *broker) expire(t *task) {
 		return
 	}
 	enablings := w.Count("tiering enabled")
-	replicated := before.Mode != core.Discarding || len(core.DependsOnRemote(before.Log.Start, b.peers())) == 0
+	replicated := before.Mode != core.Discarding || len(core.DependsOnRemote(b.peers())) == 0
 	confirmed := b.confirm(t)
 	d := b.decide()
 	if d.Epoch != before.Epoch || d.Mode != before.Mode || !confirmed && !d.Leads {
@@ -152,17 +152,15 @@ func (b *broker) expire(t *task) {
 	if d.Leads && confirmed {
 		w.oracle.confirmedExpiry(b, d.Log.Start, e.Start)
 	}
-	d.Log.ProvenStart = e.Start
-	replacements := make([][]core.Segment, len(e.Superseded))
-	for i, s := range e.Superseded {
-		replacements[i], _ = d.Replacements(s)
+	if e.Start == d.Log.Start {
+		e.Start = b.log.DeletionNote().Requested.Offset
 	}
 	if d.Leads && !b.advanceStart(t, d.Epoch, e.Start) {
 		return
 	}
 	segments := e.Expired
-	for i, s := range e.Superseded {
-		if len(segments) < deleteBatch && b.verify(t, replacements[i]) {
+	for _, s := range e.Superseded {
+		if len(segments) < deleteBatch && b.verify(t, e.Replacements[s.ID]) {
 			w.Event(map[core.State]string{core.CopyStarted: "abandoned copy deleted", core.CopyFinished: "defective copy deleted"}[s.State])
 			segments = append(segments, s)
 		}

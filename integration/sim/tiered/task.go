@@ -15,6 +15,7 @@ const (
 	bootstrapTask
 	releaseTask
 	untierTask
+	retentionTask
 	taskKinds
 )
 

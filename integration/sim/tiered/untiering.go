@@ -20,7 +20,7 @@ func (b *broker) peers() (all []core.Peer) {
 		}
 		p := core.Peer{Broker: other.id, Kvorum: true, Responded: other.up() && other.source() == b}
 		if p.Responded {
-			p.LocalStart, p.End = other.log.LocalStart(), other.log.LogEnd()
+			p.LogStart, p.LocalStart, p.End = other.log.LogStart(), other.log.LocalStart(), other.log.LogEnd()
 			p.Tiered = other.image.config.Tiered && (other.lastTiered().Offset >= 0 || other.log.LogStart() == p.LocalStart)
 		}
 		all = append(all, p)
