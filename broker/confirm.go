@@ -25,15 +25,15 @@ const confirmRetry = 100 * time.Millisecond
 // Apache Kafka's controllers and those of earlier releases cannot confirm anything. The broker then trusts its image and its clock, as they expect.
 func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, error) {
 	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli()}
-	if onlyForeignControllers(b.visible.Load()) {
-		return deletion.Confirm(own, nil), nil
-	}
 	confirmation, err := b.requestConfirmation(ctx)
 	for errcode.CodeOf(err) == errcode.RequestTimedOut && clock.Sleep(ctx, confirmRetry) {
 		confirmation, err = b.requestConfirmation(ctx)
 	}
 	switch {
 	case errors.Is(err, errCannotConfirm):
+		return deletion.Confirm(own, nil), nil
+	// The image of a broker that has started without a quorum may be from before the controllers were upgraded.
+	case err != nil && !errors.Is(ctx.Err(), context.Canceled) && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
 		return deletion.Confirm(own, nil), nil
 	case err != nil:
 		return deletion.Confirmation{}, err
