@@ -456,7 +456,8 @@ func (c *cleaning) beginPurge(end kafka.Offset) error {
 	l := c.l
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if l.check() != nil || l.truncations.Load() != c.truncations {
+	// A replica may have started to catch up while the segments were rewritten.
+	if l.check() != nil || l.truncations.Load() != c.truncations || end > l.purgeLimit() {
 		return ErrRewriteAborted
 	}
 	purge := l.deletionState().Purge

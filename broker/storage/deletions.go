@@ -52,13 +52,35 @@ func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 
 // deleteRecords implements DeleteRecordsTo. If withStartFile is true, it writes the start file even if the log start offset does not change.
 func (l *Log) deleteRecords(to kafka.Offset, withStartFile bool) (kafka.Offset, error) {
+	stored, err := l.requestDeletion(to, withStartFile)
+	if err != nil || !stored.unsynced {
+		return l.LogStart(), err
+	}
+	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
+	err = vfs.SyncDir(l.fs(), l.dir)
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if closed := l.check(); closed != nil { // The directory may have been renamed.
+		return 0, closed
+	}
+	if err != nil {
+		return 0, l.fail(err)
+	}
+	if l.deletions.file == stored {
+		l.deletions.file.unsynced = false
+	}
+	return l.LogStart(), nil
+}
+
+// requestDeletion advances the log start offset, and returns the file that must be made durable.
+func (l *Log) requestDeletion(to kafka.Offset, withStartFile bool) (deletionsFile, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
-		return 0, err
+		return deletionsFile{}, err
 	}
 	if hw := l.HighWatermark(); to > hw {
-		return 0, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
+		return deletionsFile{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
 	}
 	var err error
 	if withStartFile && !l.fresh() {
@@ -67,13 +89,10 @@ func (l *Log) deleteRecords(to kafka.Offset, withStartFile bool) (kafka.Offset, 
 	if err == nil {
 		err = l.changeDeletions(l.deletionState().Request(deletion.Proof{Offset: to, Epoch: l.LatestEpoch()}))
 	}
-	if err == nil {
-		err = l.syncDeletions()
-	}
 	if err != nil {
-		return 0, l.fail(err)
+		return deletionsFile{}, l.fail(err)
 	}
-	return l.LogStart(), nil
+	return l.deletions.file, nil
 }
 
 // LearnDeletions applies the note of another replica whose log matches this one. leads is true if this replica is the leader. It does not wait for an

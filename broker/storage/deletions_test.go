@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 )
 
 // trimmedLog returns a log with ten batches of ten records in one segment, whose first ten records were deleted on request. Record j of batch i has the
@@ -95,6 +96,23 @@ func TestTruncationWithdrawsProofs(t *testing.T) {
 	}
 	appendN(t, l, 5, 10, 100, 1)
 	wantStart(t, reopenWith(t, l, 80, nil), 50, 50)
+}
+
+func TestPowerLossBelowAProvenStartIsNoLoss(t *testing.T) {
+	disk := pebblevfs.NewCrashableMem()
+	o := testOptions(t, disk, "/log")
+	o.Lost = func(loss Loss) { t.Errorf("got %+v", loss) }
+	l := mustOpen(t, o)
+	appendN(t, l, 10, 10, 100, 0)
+	l.SetHighWatermark(100)
+	if _, err := l.DeleteRecordsTo(95); err != nil {
+		t.Fatal(err)
+	}
+	if err := vfs.SyncDir(disk, "/"); err != nil {
+		t.Fatal(err)
+	}
+	o.Files = NewFiles(disk.CrashClone(pebblevfs.CrashCloneCfg{}), 8)
+	wantStart(t, mustOpen(t, o), 95, 95)
 }
 
 func TestClaimIsDecidedByRetention(t *testing.T) {

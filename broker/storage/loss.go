@@ -68,9 +68,12 @@ func (l *Log) reportLoss(reason string) {
 	}
 }
 
-// restartAfterLoss empties a log that ends before its log start offset. All records that remain have been deleted.
+// restartAfterLoss empties a log that ends before its log start offset. All records that remain have been deleted. A proven offset is stored without a
+// flush of the records below it, so their absence alone is no loss. verify still compares the log with its other checkpoints.
 func (l *Log) restartAfterLoss(end kafka.Offset) error {
-	l.reportLoss(fmt.Sprintf("the log ends at offset %d, before its log start offset %d", end, l.options.LogStart))
+	if l.deletions.file.state.Proven() < l.options.LogStart {
+		l.reportLoss(fmt.Sprintf("the log ends at offset %d, before its log start offset %d", end, l.options.LogStart))
+	}
 	if err := l.startAt(l.options.LogStart); err != nil {
 		return err
 	}

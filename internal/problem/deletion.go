@@ -4,6 +4,8 @@ package problem
 const (
 	// RetentionUnconfirmed is a broker whose retention and compaction wait for a controller to confirm its metadata.
 	RetentionUnconfirmed Kind = "retention-unconfirmed"
+	// ClockAhead is a broker whose wall clock is far ahead of those of the other nodes.
+	ClockAhead Kind = "clock-ahead"
 	// DeletedUnconfirmed is a replica on a nearly full disk that has deleted records under a retention that no controller has confirmed.
 	DeletedUnconfirmed Kind = "deleted-unconfirmed"
 	// PrefixMissing is a replica that lacks its earliest records, which another replica retains.

@@ -18,12 +18,17 @@ import (
 // without one.
 const confirmTimeout = 5 * time.Second
 
+// maxClockLead is how far a broker's clock may be ahead of the confirmed time before that is reported. It exceeds any skew among synchronized clocks.
+const maxClockLead = 10 * time.Minute
+
 // permits is the shell around deletion.Permits. Retention and the cleaners share it.
 type permits struct {
 	mu   sync.Mutex
 	core deletion.Permits
 	// failure is the reason why the last confirmation failed, or nil.
 	failure error
+	// clockLead is how far this broker's clock was ahead of the last confirmation.
+	clockLead time.Duration
 	// unconfirmed has the logs from which records were deleted without a confirmation. An entry is removed once its policy has been confirmed.
 	unconfirmed map[*storage.Log]deletion.Policy
 }
@@ -33,7 +38,8 @@ type permitFunc func(*directory) (deletion.Permit, bool)
 
 // confirm requests a confirmation for everything that has been selected so far, and reports whether it obtained one.
 func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
-	c, err := deletion.Confirmation{NowMs: d.wallMs()}, error(nil)
+	requestedMs := d.wallMs()
+	c, err := deletion.Confirmation{NowMs: requestedMs}, error(nil)
 	if d.o.Confirm != nil {
 		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
 		c, err = d.o.Confirm(attempt)
@@ -57,14 +63,15 @@ func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
 	}
 	maps.DeleteFunc(p.unconfirmed, func(l *storage.Log, used deletion.Policy) bool { return l.Config().Retention() == used })
 	permit := p.core.Confirmed(c, d.nowMs())
+	p.clockLead = time.Duration(requestedMs-c.NowMs) * time.Millisecond
 	return func(*directory) (deletion.Permit, bool) { return permit, true }, true
 }
 
-// confirmationFailed reports whether the last confirmation failed.
-func (d *Dirs) confirmationFailed() bool {
+// confirmationOverdue reports whether the last confirmation has left a warning, which only another one can end.
+func (d *Dirs) confirmationOverdue() bool {
 	d.permits.mu.Lock()
 	defer d.permits.mu.Unlock()
-	return d.permits.failure != nil
+	return d.permits.failure != nil || d.permits.clockLead > maxClockLead
 }
 
 // governed reports whether a log's config is known to be that of its own topic, and not the default for a name that the metadata lacks or has reused.
@@ -85,7 +92,7 @@ func (d *Dirs) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion
 	d.permits.unconfirmed[l] = policy
 }
 
-// RetentionProblems reports that deletions wait for a confirmation, and the deletions that were made without one.
+// RetentionProblems reports that deletions wait for a confirmation or for another clock, and the deletions that were made without one.
 func (d *Dirs) RetentionProblems() (all []problem.Problem) {
 	p := &d.permits
 	p.mu.Lock()
@@ -96,6 +103,14 @@ func (d *Dirs) RetentionProblems() (all []problem.Problem) {
 			Summary: fmt.Sprintf("retention and compaction are waiting for a controller to confirm the configs: %v", p.failure),
 			Impact:  "disk usage grows; on a nearly full disk, the broker deletes what has expired under the last configs that it knows",
 			Remedy:  "make sure that a controller is active and that the broker can reach it; the broker retries automatically",
+		})
+	}
+	if p.clockLead > maxClockLead {
+		all = append(all, problem.Problem{
+			Kind: problem.ClockAhead, Warning: true,
+			Summary: fmt.Sprintf("the broker's clock is %v ahead of the clocks of the other nodes", p.clockLead.Round(time.Minute)),
+			Impact:  "records expire by the earlier time, so they are deleted late if this broker's clock is the correct one",
+			Remedy:  "synchronize the clocks of all nodes; the warning ends with the next retention check",
 		})
 	}
 	// A repair replaces the log.

@@ -3,6 +3,7 @@ package logdirs
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -22,6 +23,7 @@ type outage struct {
 	*Dirs
 	expired, dirty *storage.Log
 	up             atomic.Bool
+	leadMs         atomic.Int64 // how far the broker's clock is ahead
 	space          gauge
 	disk           *diskspace.Disk
 }
@@ -34,7 +36,7 @@ func newOutage(t *testing.T) *outage {
 	o.Cleaner = storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Second}
 	o.Confirm = func(ctx context.Context) (deletion.Confirmation, error) {
 		if x.up.Load() {
-			return deletion.Confirmation{NowMs: time.Now().UnixMilli()}, nil
+			return deletion.Confirmation{NowMs: time.Now().UnixMilli() - x.leadMs.Load()}, nil
 		}
 		<-ctx.Done()
 		return deletion.Confirmation{}, ctx.Err()
@@ -90,6 +92,31 @@ func TestRetentionAndCompactionWaitForAConfirmation(t *testing.T) {
 		x.up.Store(true)
 		x.after(t, 20*time.Second, 3, 3, 1)
 	})
+}
+
+func TestFastClockDeletesNothingAndIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		x.leadMs.Store(86_400_000)
+		x.up.Store(true)
+		x.after(t, time.Hour, 0, 0, 1, problem.ClockAhead)
+		x.leadMs.Store(0)
+		x.after(t, x.o.Times.Retention, 3, 3, 1)
+	})
+}
+
+func TestRepairStartsDespiteALongTopicName(t *testing.T) {
+	d, p := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a")), part(strings.Repeat("t", 249), 0)
+	appendN(t, mustCreate(t, d, p), 1, 1, 10, 0)
+	if err := d.BeginRepair(p, topicA, 0); err != nil {
+		t.Fatal(err)
+	}
+	if l, err := d.FinishMove(p); err != nil || l.Partition() != p || l.LogEnd() != 0 {
+		t.Errorf("the copy has not replaced the log: %v", err)
+	}
+	if err := d.Close(1); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestHeldLogsAreNeitherDeletedNorCompacted(t *testing.T) {

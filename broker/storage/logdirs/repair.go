@@ -65,8 +65,11 @@ func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
 
 // BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
 // partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with FinishMove, or with
-// FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns the same errors as BeginMove, and an error if there is
-// not enough disk space for a copy as large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
+// FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns an error if there is not enough disk space for a copy as
+// large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
+//
+// Unlike a move, a repair also starts while another directory is offline, or if the topic's name must be shortened in the copy's, because the replica
+// would otherwise stay out of sync. At worst, a restart then leaves a stray.
 func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID, leaderBytes int64) error {
 	parent, err := d.repairTarget(p, leaderBytes)
 	if err != nil {
@@ -89,14 +92,10 @@ func (d *Dirs) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*directo
 	if e == nil {
 		return nil, fmt.Errorf("repair %s: %w", p, ErrNoLog)
 	}
-	if err := CanMove(p); err != nil {
+	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
-	parent, err := d.target(p, e.parent.ID)
-	if err != nil {
-		return nil, err
-	}
-	return parent, d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
+	return e.parent, d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
 }
 
 // checkRepairSpace returns an error if a copy of the given size alongside e would leave so little disk space that produce requests are rejected.

@@ -70,7 +70,7 @@ func (d *Dirs) applyRetention(ctx context.Context) {
 		}
 	}
 	var unconfirmed permitFunc
-	if len(expired) > 0 || d.confirmationFailed() { // Only a confirmation ends the warning.
+	if len(expired) > 0 || d.confirmationOverdue() {
 		permits, confirmed := d.confirm(ctx)
 		for _, s := range expired {
 			if permit, ok := permits(s.entry.parent); ok && ctx.Err() == nil {
