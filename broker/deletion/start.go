@@ -120,13 +120,16 @@ func ViewOf(start kafka.Offset, note *Note) LeaderView {
 	return LeaderView{known: true, start: start, unsettled: note != nil && (note.InDoubt() || note.Retains > 0)}
 }
 
+// Claims reports whether the leader's log starts after that of a follower which has learned from the response.
+func (v LeaderView) Claims(followerStart kafka.Offset) bool { return followerStart < v.start }
+
 // FollowerSends reports whether a follower adds its note to the next fetch. A follower that is merely ahead with its retention does not, because that is
 // the normal state of many partitions.
 func (n Note) FollowerSends(leader LeaderView) bool {
 	if !leader.known {
 		return n.Start > 0
 	}
-	return n.InDoubt() || leader.unsettled || n.Start < leader.start || n.Requested.Offset > leader.start
+	return n.InDoubt() || leader.unsettled || leader.Claims(n.Start) || n.Requested.Offset > leader.start
 }
 
 // LeaderSends reports whether a leader adds its note to the response to a fetch from the given offset. start is the follower's log start offset, and noted

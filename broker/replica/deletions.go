@@ -38,7 +38,7 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 		return r, err
 	}
 	var lesson deletion.Lesson
-	if err == nil && in.Offset < r.HighWatermark {
+	if err == nil && in.Offset < r.HighWatermark && in.MaxBytes > 0 { // A replica that accepts no records is not catching up.
 		l.RecordLaggingFetch(in.Offset, p.owner.nowMs())
 	}
 	if err == nil && !o.isFollower() {

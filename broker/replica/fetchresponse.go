@@ -85,7 +85,7 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 		return
 	}
 	f.ps.followerThrottle.count(l.partition.name, len(p.RecordBatches))
-	if a.Records && !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches)) {
+	if a.Records && (l.sent.stale || !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches))) {
 		f.applyWithoutRecords(l, a)
 		return
 	}
@@ -107,8 +107,8 @@ func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
 // requested. The pause also delays the deletion of records that the leader has deleted.
 const diskFullBackoff = time.Second
 
-// applyWithoutRecords applies a response without its records, for which there is no disk space. The replica stays at its offset and requests the records again
-// until there is space. After the first such response it fetches again immediately, so that the leader learns not to wait for this replica.
+// applyWithoutRecords applies a response without its records, because the replica has no disk space or is stale. It stays at its offset and requests the
+// records again. After the first such response it fetches again immediately, so that the leader learns not to wait for this replica.
 func (f *fetcher) applyWithoutRecords(l *fetchState, a core.FetchResponse) {
 	a.Records = false
 	if f.applyToReplica(l, a, nil) && l.sent.full {

@@ -13,7 +13,8 @@ import (
 // fetchPosition is what a fetcher requests for one partition.
 type fetchPosition struct {
 	core.FetchRequest
-	full     bool  // the disk has no space for records
+	full     bool // the follower accepts no records, because its disk is full or it is stale
+	stale    bool
 	maxBytes int32 // set by the fetcher
 }
 
@@ -36,7 +37,8 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 		return fetchPosition{}, false
 	}
 	ask, ok := p.follower.NextFetch(p.position())
-	return fetchPosition{FetchRequest: ask, full: !p.Log().HasSpaceFor(storage.Followers, 0)}, ok
+	stale := p.follower.Stale()
+	return fetchPosition{FetchRequest: ask, full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), stale: stale}, ok
 }
 
 // applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in

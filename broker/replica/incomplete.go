@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -25,6 +26,28 @@ func (p *Partition) stale() bool {
 func (p *Partition) missesPrefix() bool {
 	l := p.Log()
 	return l != nil && l.PrefixGap() == deletion.MissingPrefix
+}
+
+// logWithUniquePrefix returns the log of a follower that has records which its leader wrongly lacks, or nil.
+func (ps *Partitions) logWithUniquePrefix(tp kafka.TopicPartition) *storage.Log {
+	p := ps.known(tp)
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.follower == nil || !p.follower.RetainsMore(p.Log().LogStart()) {
+		return nil
+	}
+	return p.Log()
+}
+
+// keepUniquePrefix turns the log of a reassigned replica into a stray. The new replicas have copied the leader's log, so they lack the prefix too.
+func (ps *Partitions) keepUniquePrefix(l *storage.Log) {
+	ps.logger.Warn("reassigned replica has records that the leader lacks, retaining it as a stray", "partition", l.Partition())
+	if _, err := ps.dirs.KeepAsStray(l); err != nil {
+		ps.logger.Error("cannot rename stray log", "partition", l.Partition(), "error", err)
+	}
 }
 
 // resignForPrefix gives up the leadership, like Yield, if an in-sync follower has the prefix and this broker has the disk space to fetch it.

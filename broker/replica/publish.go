@@ -91,7 +91,12 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 				if t.New == nil && ps.keepDeleted > 0 {
 					g.kept = RetainedInfo(before, t.Old, p.ID, p.Old)
 				}
-				if ps.remove(g.TopicPartition, t.Old.ID, t.New == nil) {
+				unique := ps.logWithUniquePrefix(g.TopicPartition)
+				switch {
+				case !ps.remove(g.TopicPartition, t.Old.ID, t.New == nil):
+				case unique != nil && t.New != nil && !ps.unconfirmed.Load():
+					ps.keepUniquePrefix(unique)
+				default:
 					gone = append(gone, g)
 				}
 			}

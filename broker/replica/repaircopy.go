@@ -275,7 +275,7 @@ func (c *repairCopy) swap() (bool, error) {
 	}
 	p, dirs := c.p, c.ps.dirs
 	from, discards, err := ReconcileStarts(c.log, p.Log())
-	if err == nil {
+	if err == nil && !c.ps.truncationGuard.holds(p.Log(), from, c.log.LogStart()) { // An earlier attempt may have made the copy.
 		err = c.ps.truncationGuard.preserve(p.Log(), from, discards)
 	}
 	if err != nil {

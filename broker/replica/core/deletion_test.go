@@ -42,17 +42,17 @@ func TestRestartSetsAsideWhatTheLeaderCannotProveDeleted(t *testing.T) {
 	}
 }
 
-func TestStaleFollowerStopsUntilItIsRebuiltOrHasAnotherLeader(t *testing.T) {
+func TestStaleFollowerAppendsNothingUntilItIsRebuiltOrHasAnotherLeader(t *testing.T) {
 	purged := &deletion.Note{State: deletion.State{Purge: deletion.Purge{}.Complete(70, 1)}}
 	for name, resume := range map[string]func(*Follower){"rebuilt": (*Follower).Rebuilt, "elected": func(f *Follower) { f.Elected(4) }} {
 		f := NewFollower(3)
-		d := respond(t, f, FetchResponse{HighWatermark: 100, Records: true, Note: purged})
-		if _, fetches := f.NextFetch(Position{}); d.Append || !d.Rebuild || !f.Stale() || fetches {
-			t.Fatalf("the follower continues: %+v", d)
+		for _, first := range []bool{true, false} {
+			if d := respond(t, f, FetchResponse{HighWatermark: 100, Records: true, Note: purged}); d.Append || d.Rebuild != first || !f.Stale() || d.Note == nil {
+				t.Fatalf("got %+v", d)
+			}
 		}
-		resume(f)
-		if _, fetches := f.NextFetch(Position{}); f.Stale() || !fetches {
-			t.Errorf("%s: the follower does not continue", name)
+		if resume(f); f.Stale() {
+			t.Errorf("%s: the follower is still stale", name)
 		}
 	}
 }

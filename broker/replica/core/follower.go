@@ -15,7 +15,8 @@ type Follower struct {
 	epoch kafka.LeaderEpoch
 	// stopped is true if the leader knows a newer epoch. Nothing is fetched until the image also has a newer epoch.
 	stopped bool
-	// stale is true if the log may have missed a purge of this epoch's leader. Nothing is fetched until the log has been replaced.
+	// stale is true if the log may have missed a purge of this epoch's leader. Nothing is appended until the log has been replaced. The
+	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
 }
@@ -37,6 +38,9 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 
 // Stale reports whether the log must be replaced with a copy of the leader's. It does not diverge from the leader's log.
 func (f *Follower) Stale() bool { return f.stale }
+
+// RetainsMore reports whether a log with the given start offset has declined to adopt its leader's higher one.
+func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
 
 // Rebuilt records that the log has been replaced.
 func (f *Follower) Rebuilt() { f.stale, f.leader = false, deletion.LeaderView{} }
@@ -65,13 +69,13 @@ type FetchRequest struct {
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
 }
 
-// NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch or the log has been rebuilt.
+// NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
 	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
 	if at.Note.FollowerSends(f.leader) {
 		q.Note, q.Noted = at.Note, true
 	}
-	return q, !f.stopped && !f.stale
+	return q, !f.stopped
 }
 
 // FetchResponse is the leader's response to a fetch request.
@@ -121,7 +125,7 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
 	}
 	switch {
-	case requested.LeaderEpoch != f.epoch || f.stopped || f.stale || requested.Offset != at.End:
+	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:
 		return LogChange{}, false
 	case a.Fenced:
 		f.stopped = true
@@ -141,7 +145,7 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// After an unclean election, the leader can have new records below the start of this empty log. If this replica kept its log start offset, it
 		// would delete their remote segments when it becomes the leader.
 		return restartAt(a.LogStart), true
-	case a.LogStart == at.End && at.HighWatermark < at.End && !at.Empty && skipTo(a, at, ends).Discards != Uncommitted:
+	case a.LogStart == at.End && at.HighWatermark < at.End && at.LastEpoch < f.epoch && !at.Empty && skipTo(a, at, ends).Discards != Uncommitted:
 		// The leader has forgotten the epochs below its log start offset, so it cannot tell whether the records above this replica's high watermark have
 		// diverged. No proof deletes them, and they must not count as committed.
 		return skipTo(a, at, ends), true
@@ -154,16 +158,17 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 func (f *Follower) follow(a FetchResponse, at Position) LogChange {
 	f.leader = deletion.ViewOf(a.LogStart, a.Note)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
-	if a.Note == nil {
-		return d
+	next := deletion.Continue
+	if a.Note != nil {
+		next = at.Note.Purge.Follow(a.Note.Purge, at.End, at.Empty)
 	}
-	switch at.Note.Purge.Follow(a.Note.Purge, at.End, at.Empty) {
-	case deletion.Inherit:
-		d.InheritPurge = true
+	switch next {
 	case deletion.Refetch:
 		d.Append = false
 	case deletion.Rebuild:
-		d.Append, d.Rebuild, f.stale = false, true, true
+		d.Append, d.Rebuild, f.stale = false, !f.stale, true
+	default:
+		d.InheritPurge, f.stale = next == deletion.Inherit, false
 	}
 	return d
 }

@@ -18,7 +18,7 @@ const (
 	// The copy then ends no earlier than the log. If it took its tail from the log, it is the same log. Otherwise it is a longer prefix of the committed
 	// records. Anything that relied on the log can therefore rely on the copy, whether the replica is in the ISR, in the ELR or in neither.
 	//
-	// A stale log does not follow, so it stays out of sync until the copy has replaced it.
+	// A stale log appends nothing, so it stays out of sync until the copy has replaced it.
 	CopyAsConsumer
 	// CopyAsReplica means that the log cannot be opened, so it cannot follow. The copy fetches as the replica (see RepairProgress).
 	CopyAsReplica
