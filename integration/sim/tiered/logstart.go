@@ -77,13 +77,14 @@ func (b *broker) restorePrefix() {
 }
 
 // damageStart restarts a broker, and raises the offset in the name of its start file. The guarantee covers one damaged node. Such a node
-// also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. The fault avoids that case.
+// also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. Nor does it upload the records below that
+// offset. The fault avoids both cases.
 func (w *world) damageStart() {
 	b := w.victim()
 	if !b.up() || w.plan.unclean || w.Count("log start damaged") > 0 {
 		return
 	}
-	from, limit := b.log.LogStart(), min(b.log.HighWatermark(), b.log.RecoveryPoint())
+	from, limit := b.log.LogStart(), min(b.log.HighWatermark(), b.log.RecoveryPoint(), w.metadata.catalog.CopiedEnd(b.log.Layout()))
 	for _, other := range w.brokers {
 		if !other.up() {
 			return
