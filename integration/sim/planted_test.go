@@ -154,7 +154,7 @@ var shareBugs = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, pla
 // minutes. An outdated entry only makes the search longer.
 var rare = map[planted.Bug]uint64{
 	planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetDeferredElections: 59, planted.IgnorePartitionEpoch: 155,
-	planted.UnprovenCoordinator: 38, planted.AnyCoordinatorEpoch: 554, planted.LoseAborted: 62, planted.KeepGuards: 83,
+	planted.UnprovenCoordinator: 38, planted.LoseAborted: 62, planted.KeepGuards: 83,
 	planted.LatePromotion: 135, planted.PromoteBehind: 47, planted.TruncateByLeaderOnly: 22, planted.IgnoreLeaderEpoch: 23,
 }
 

@@ -235,9 +235,8 @@ func (p *Replica) tick() {
 	if e.Propose != nil {
 		p.w.lagShrinks[partitionVersion{p.Name, e.Propose.PartitionEpoch}] = true
 	}
-	if lowest := p.Leader.LowestStart(p.Log.LogStart()); p.Log.DeletionNote().InDoubt() && lowest > p.Log.ProvenStart() {
-		p.w.Tracef("broker %d settles the start of %s at offset %d", p.Broker.ID, p.Name, lowest)
-		must(p.Log.SettleStart(lowest))
+	if l := p.Log; l.DeletionNote().InDoubt() || l.PrefixGap() != deletion.NoGap {
+		must(l.SettleStart(p.Leader.LowestStart(l.LogStart())))
 	}
 	if p.applyEffects(e); p.Broker.fastFailover() {
 		p.evaluateSample()

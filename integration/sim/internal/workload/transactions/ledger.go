@@ -15,7 +15,7 @@ import (
 // Invariants:
 //
 //	TransactionsEndAsDecided  a producer's transactions do not interleave, and each ends in every log as acknowledged
-//	MarkersFollowDecisions    no partition has a marker before the decision is committed
+//	MarkersFollowDecisions    no partition has a marker before the decision is committed, or from an earlier coordinator than the last
 //	ReadCommitted             read_committed consumers see committed transactions and no others
 type ledger struct {
 	// decided maps transaction numbers to outcomes, as reported to the producer or shown by the first marker.
@@ -103,6 +103,9 @@ func (l *ledger) add(w *Workload, name kafka.TopicPartition, e history.Batch) {
 	}
 	if is := l.decisions[txncore.Producer{ID: e.Producer, Epoch: e.Stamp.Epoch}]; is != e.Stamp.Outcome {
 		w.Failf("MarkersFollowDecisions", "%s has %v, but its transaction is %v", name, e, is)
+	}
+	if e.Stamp.CoordinatorEpoch < u.coordinator {
+		w.Failf("MarkersFollowDecisions", "%s has %v of coordinator epoch %d after a marker of epoch %d", name, e, e.Stamp.CoordinatorEpoch, u.coordinator)
 	}
 	if u.open != 0 {
 		l.settle(w, u.open, e.Stamp.Outcome)
