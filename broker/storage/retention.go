@@ -107,9 +107,20 @@ type segmentAges struct {
 	all []*segment
 }
 
-func (s segmentAges) Len() int                       { return len(s.all) }
-func (s segmentAges) Bytes(i int) int64              { return s.all[i].size.Load() }
-func (s segmentAges) WrittenMs(i int) (int64, error) { return s.l.lastWritten(s.all[i]) }
+func (s segmentAges) Len() int          { return len(s.all) }
+func (s segmentAges) Bytes(i int) int64 { return s.all[i].size.Load() }
+
+// WrittenMs takes a segment that compaction has emptied to be no younger than the next records. Its modification time comes from this node's clock alone,
+// and would hold up retention for as long as that clock was ahead.
+func (s segmentAges) WrittenMs(i int) (int64, error) {
+	own, err := s.l.lastWritten(s.all[i])
+	next := slices.IndexFunc(s.all[i:], func(later *segment) bool { return later.size.Load() > 0 })
+	if err != nil || next <= 0 {
+		return own, err
+	}
+	later, err := s.l.lastWritten(s.all[i+next])
+	return min(own, later), err
+}
 
 // Expire deletes the selected records that have also expired at the time of the permit (UnifiedLog.deleteOldSegments). It does nothing if the log's config
 // has changed since the selection. The log start offset advances first, so that no reader is directed to a segment that is being removed.
