@@ -105,3 +105,9 @@ func FuzzParseNote(f *testing.F) {
 		}
 	})
 }
+
+func TestRepeatedRequestCoversLaterEpochs(t *testing.T) {
+	if got := requested(50, 1).Request(Proof{50, 4}).Request(Proof{50, 2}).Requested; got != (Proof{50, 4}) {
+		t.Errorf("got %+v", got)
+	}
+}

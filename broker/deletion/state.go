@@ -30,9 +30,9 @@ func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.
 // InDoubt reports whether the log may lack records that the partition still has.
 func (s State) InDoubt() bool { return s.Proven() < s.Start }
 
-// Request returns the state after an explicit request to delete the records below p.Offset.
+// Request returns the state after an explicit request to delete the records below p.Offset. A later leader may repeat a request for its own records.
 func (s State) Request(p Proof) State {
-	if p.Offset > s.Requested.Offset {
+	if p.Offset > s.Requested.Offset || p.Offset == s.Requested.Offset && p.Offset > 0 && p.Epoch > s.Requested.Epoch {
 		s.Start, s.Requested = max(s.Start, p.Offset), p
 	}
 	return s

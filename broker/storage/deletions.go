@@ -16,6 +16,8 @@ type deletions struct {
 	// state is replaced before the log start offset rises, so a reader that loads the offset first never misses its proof.
 	state atomic.Pointer[deletion.State]
 	file  deletionsFile
+	// adopted is false while Open has not completed the state yet.
+	adopted bool
 
 	// claim is the lowest claim above the log start offset, or 0. Every retention check decides it again, because the other replica may be idle or down
 	// and need not repeat it. retains is the claim that the last check refuted, or 0.

@@ -78,8 +78,30 @@ func (l *Log) loadDeletions(names []string, all []*segment) error {
 	return nil
 }
 
+// verifyStartFile replaces the offset in the name of the start file, which has no checksum, with the stored state's. After a crash during a restart from
+// remote storage, the state is the older of the two. The leader epochs then no longer reach back to it.
+func (l *Log) verifyStartFile() error {
+	file, epochs := l.deletions.file, l.epochs.All()
+	if file.name == "" || file.state.Start < l.savedStart() && (len(epochs) == 0 || epochs[0].Start > file.state.Start) {
+		return nil
+	}
+	return l.saveStart(file.state.Start)
+}
+
+// storeBesideStartFile makes sure that a log with a start file also has a stored state, even an empty one, to verify that file with. l.appending must be
+// held.
+func (l *Log) storeBesideStartFile() error {
+	if !l.deletions.adopted || l.deletions.file.name != "" {
+		return nil
+	}
+	if err := l.saveDeletions(l.deletionState()); !vfs.Exhausted(err) {
+		return err
+	}
+	return nil
+}
+
 // adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.
-func (l *Log) adoptDeletions() {
+func (l *Log) adoptDeletions() error {
 	s := l.deletionState()
 	if l.deletions.file.name == "" {
 		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
@@ -88,6 +110,10 @@ func (l *Log) adoptDeletions() {
 		s.Purge = s.Purge.Complete(0, l.purgeSalt(l.options.NowMs))
 	}
 	l.deletions.state.Store(&s)
+	if l.deletions.adopted = true; l.savedStart() == kafka.NoOffset {
+		return nil
+	}
+	return l.storeBesideStartFile()
 }
 
 // purgeSalt returns a value that no other log of the partition uses, and that this log has not used before.
@@ -101,7 +127,7 @@ func (l *Log) purgeSalt(nowMs int64) uint64 {
 // l.appending must be held.
 func (l *Log) saveDeletions(s deletion.State) error {
 	old := l.deletions.file
-	if s == old.state && (old.name != "" || s == deletion.State{}) {
+	if s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
 		return nil
 	}
 	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}

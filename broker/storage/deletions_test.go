@@ -226,3 +226,14 @@ func TestCompactionLeavesNoFilesOfMergedSegments(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionStateOverridesTheStartFile(t *testing.T) {
+	for _, c := range []struct{ start, damaged kafka.Offset }{{0, 25}, {5, 25}, {5, 1}} {
+		x := newTail(t)
+		x.must(x.AdvanceStartDurably(c.start))
+		x.stop(true)
+		x.must(x.fs().Rename(x.at(logfile.Name(c.start, startSuffix)), x.at(logfile.Name(c.damaged, startSuffix))))
+		x.open()
+		x.wantStarts(c.start, 20)
+	}
+}

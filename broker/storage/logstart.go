@@ -67,7 +67,7 @@ func (l *Log) saveStart(start kafka.Offset) error {
 		return fmt.Errorf("save log start offset %d of %s: %w", start, l.options.Partition, err)
 	}
 	l.startFile.Store(int64(start))
-	return nil
+	return l.storeBesideStartFile()
 }
 
 // saveStartIfTiered calls saveStart if the log may be tiered.
@@ -85,9 +85,10 @@ func (l *Log) loadStart(names []string, all []*segment) error {
 		return err
 	}
 	o := &l.options
-	if saved := l.savedStart(); saved != kafka.NoOffset {
-		o.LogStart = saved
-		return nil
+	if l.savedStart() != kafka.NoOffset {
+		err := l.verifyStartFile()
+		o.LogStart = l.savedStart()
+		return err
 	}
 	if len(all) == 0 {
 		return nil

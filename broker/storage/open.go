@@ -23,7 +23,9 @@ func Open(o Options) (*Log, error) {
 		err = l.load()
 	}
 	if err == nil {
-		l.adoptDeletions()
+		err = l.adoptDeletions()
+	}
+	if err == nil {
 		err = l.verify()
 	}
 	if err == nil {
@@ -65,7 +67,7 @@ func newLog(o Options) *Log {
 // NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see createDir).
 func NewEmpty(o Options) *Log {
 	l := newLog(o)
-	l.epochs, l.uncreated = new(checkpoint.Epochs), true
+	l.epochs, l.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
 	end := l.initEmptyAt(o.LogStart)
 	if err := l.initOffsets(end); err != nil {
 		panic(fmt.Sprintf("storage: initialize log %s: %v", o.Partition, err))

@@ -76,9 +76,9 @@ func (b *broker) restorePrefix() {
 	}
 }
 
-// damageStart restarts a broker, and raises the offset in the name of its start file. The guarantee covers one damaged node. Such a node
-// also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. Nor does it upload the records below that
-// offset. The fault avoids both cases.
+// damageStart restarts a broker without its deletion state, as after an earlier release, and raises the offset in the name of its start file. The
+// guarantee covers one damaged node. Such a node also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. Nor does it
+// upload the records below that offset. The fault avoids both cases.
 func (w *world) damageStart() {
 	b := w.victim()
 	if !b.up() || w.plan.unclean || w.Count("log start damaged") > 0 {
@@ -98,7 +98,18 @@ func (w *world) damageStart() {
 			to := from + 1 + kafka.Offset(w.Rand.Int64N(int64(limit-from)))
 			b.crash("log start damaged")
 			w.must(b.disk.fs.Rename(logDir+"/"+name, fmt.Sprintf("%s/%020d%s", logDir, to, name[20:])))
+			b.removeDeletionState()
 			b.start()
+		}
+	}
+}
+
+func (b *broker) removeDeletionState() {
+	names, err := b.disk.fs.List(logDir)
+	b.w.must(err)
+	for _, name := range names {
+		if strings.Contains(name, ".deletions") {
+			b.w.must(b.disk.fs.Remove(logDir + "/" + name))
 		}
 	}
 }
