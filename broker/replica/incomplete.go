@@ -28,23 +28,26 @@ func (p *Partition) missesPrefix() bool {
 	return l != nil && l.PrefixGap() == deletion.MissingPrefix
 }
 
-// logWithUniquePrefix returns the log of a follower that has records which its leader wrongly lacks, or nil.
+// logWithUniquePrefix returns the log of a replica that has records which another replica wrongly lacks, or nil. The other replica still counts as in sync,
+// so a reassignment can complete without those records.
 func (ps *Partitions) logWithUniquePrefix(tp kafka.TopicPartition) *storage.Log {
 	p := ps.known(tp)
 	if p == nil {
 		return nil
 	}
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.follower == nil || !p.follower.RetainsMore(p.Log().LogStart()) {
-		return nil
+	l := p.Log()
+	retainsMore := l != nil && p.follower != nil && p.follower.RetainsMore(l.LogStart())
+	p.mu.Unlock()
+	if retainsMore || l != nil && l.Claimed() {
+		return l
 	}
-	return p.Log()
+	return nil
 }
 
-// keepUniquePrefix turns the log of a reassigned replica into a stray. The new replicas have copied the leader's log, so they lack the prefix too.
+// keepUniquePrefix turns the log of a reassigned replica into a stray. The remaining replicas may all lack the prefix.
 func (ps *Partitions) keepUniquePrefix(l *storage.Log) {
-	ps.logger.Warn("reassigned replica has records that the leader lacks, retaining it as a stray", "partition", l.Partition())
+	ps.logger.Warn("reassigned replica has records that another replica lacks, retaining it as a stray", "partition", l.Partition())
 	if _, err := ps.dirs.KeepAsStray(l); err != nil {
 		ps.logger.Error("cannot rename stray log", "partition", l.Partition(), "error", err)
 	}

@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 )
 
-// dropUnconfirmed makes the leader delete all but its last segment, as it would on a nearly full disk without a controller.
-func (w *pair) dropUnconfirmed(t *testing.T) {
+// dropUnconfirmed makes a replica delete all but its last segment, as it would on a nearly full disk without a controller.
+func (w *pair) dropUnconfirmed(t *testing.T, l *storage.Log) {
 	t.Helper()
-	l := w.leader.led("orders").Log()
 	config, now := l.Config(), w.leader.ps.clock.Now().UnixMilli()
 	config.RetentionBytes = 1
 	l.SetConfig(config)
@@ -22,28 +22,49 @@ func (w *pair) dropUnconfirmed(t *testing.T) {
 		_, err = l.Expire(x, deletion.Permit{NowMs: now})
 	}
 	if err != nil || l.LogStart() == 0 {
-		t.Fatalf("the leader starts at offset %d: %v", l.LogStart(), err)
+		t.Fatalf("the replica starts at offset %d: %v", l.LogStart(), err)
 	}
 	w.sync(t)
 }
 
-func TestReassignedReplicaKeepsRecordsThatTheLeaderWronglyLacks(t *testing.T) {
-	for name, lacks := range map[string]bool{"complete leader": false, "incomplete leader": true} {
-		t.Run(name, func(t *testing.T) {
+// removeReplica reassigns the partition to the given brokers, and reports whether a log has become a stray.
+func (w *pair) removeReplica(t *testing.T, host *world, l *storage.Log, remaining ...kafka.BrokerID) bool {
+	t.Helper()
+	change := isr("orders", 0, remaining...).(*record.PartitionChangeRecord)
+	change.Replicas, change.Leader = remaining, remaining[0]
+	for _, id := range remaining {
+		change.Directories = append(change.Directories, directoryOf(id))
+	}
+	host.publish(change)
+	names, err := host.fs.List(host.fs.PathDir(l.Dir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "-stray") })
+}
+
+func TestReassignedReplicaKeepsRecordsThatAnotherWronglyLacks(t *testing.T) {
+	for name, lacks := range map[string]bool{"complete": false, "incomplete": true} {
+		t.Run(name+" leader", func(t *testing.T) {
 			w := newPair(t)
 			if lacks {
-				w.dropUnconfirmed(t)
+				w.dropUnconfirmed(t, w.leader.led("orders").Log())
 			}
 			l := w.replica(t).Log()
 			if l.LogStart() != 0 {
 				t.Fatalf("the follower has adopted offset %d", l.LogStart())
 			}
-			change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)
-			change.Replicas, change.Directories = []kafka.BrokerID{other, third}, []kafka.DirectoryID{directoryOf(other), directoryOf(third)}
-			w.publish(change)
-			names, err := w.follower.fs.List(w.follower.fs.PathDir(l.Dir()))
-			if kept := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "-stray") }); kept != lacks || err != nil {
-				t.Errorf("the log directory has %v: %v", names, err)
+			if kept := w.removeReplica(t, w.follower, l, other, third); kept != lacks {
+				t.Errorf("the follower's log became a stray: %t", kept)
+			}
+		})
+		t.Run(name+" follower", func(t *testing.T) {
+			w := newPair(t)
+			if lacks {
+				w.dropUnconfirmed(t, w.replica(t).Log())
+			}
+			if kept := w.removeReplica(t, w.leader, w.leader.led("orders").Log(), self); kept != lacks {
+				t.Errorf("the leader's log became a stray: %t", kept)
 			}
 		})
 	}

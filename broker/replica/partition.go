@@ -26,6 +26,8 @@ type Partition struct {
 	wasRefused bool
 	// ledTiered is the latest leader epoch in which this process has led the partition while its topic was tiered, or nil.
 	ledTiered atomic.Pointer[kafka.LeaderEpoch]
+	// preserved is what an unfinished repair has set aside, or nil.
+	preserved atomic.Pointer[preservedPrefix]
 
 	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
 	// completes before the next epoch begins.

@@ -274,11 +274,7 @@ func (c *repairCopy) swap() (bool, error) {
 		return c.swapUnopenable()
 	}
 	p, dirs := c.p, c.ps.dirs
-	from, discards, err := ReconcileStarts(c.log, p.Log())
-	if err == nil && !c.ps.truncationGuard.holds(p.Log(), from, c.log.LogStart()) { // An earlier attempt may have made the copy.
-		err = c.ps.truncationGuard.preserve(p.Log(), from, discards)
-	}
-	if err != nil {
+	if err := c.preservePrefix(); err != nil {
 		return false, err
 	}
 	p.role.Lock()
@@ -293,6 +289,7 @@ func (c *repairCopy) swap() (bool, error) {
 	if l != nil {
 		p.mu.Lock()
 		p.switchLog(l)
+		p.preserved.Store(nil)
 		if p.follower != nil {
 			p.follower.Rebuilt()
 		}
@@ -300,6 +297,29 @@ func (c *repairCopy) swap() (bool, error) {
 		c.ps.fetchers.wake(p)
 	}
 	return err == nil, err
+}
+
+// preservePrefix sets the log aside if the copy lacks its earliest records. A swap can fail many times, so later attempts reuse the result.
+func (c *repairCopy) preservePrefix() error {
+	l := c.p.Log()
+	from, discards, err := ReconcileStarts(c.log, l)
+	if err != nil || discards == core.Uncommitted {
+		return err
+	}
+	if done := c.p.preserved.Load(); done != nil && done.log == l && done.end >= min(c.log.LogStart(), l.HighWatermark()) {
+		return nil
+	}
+	committed := l.HighWatermark()
+	if err = c.ps.truncationGuard.preserve(l, from, discards); err == nil {
+		c.p.preserved.Store(&preservedPrefix{l, committed})
+	}
+	return err
+}
+
+// preservedPrefix states that a log's records below end have been set aside.
+type preservedPrefix struct {
+	log *storage.Log
+	end kafka.Offset
 }
 
 // ReconcileStarts makes sure that replacing l with a repair copy neither brings back records that l has rightly deleted, nor drops records that only the

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,13 +63,6 @@ func (g *TruncationGuard) preserve(l *storage.Log, to kafka.Offset, c core.Commi
 		return err
 	}
 	return g.preserveTail(tail, c)
-}
-
-// holds reports whether a log's records from one offset up to another have already been set aside as committed.
-func (g *TruncationGuard) holds(l *storage.Log, from, end kafka.Offset) bool {
-	return slices.ContainsFunc(g.List(), func(a storage.SetAside) bool {
-		return a.Committed && a.TopicID == l.TopicID() && a.TopicPartition() == l.Partition() && a.StartOffset <= from && a.EndOffset >= min(end, l.LogEnd())
-	})
 }
 
 func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) error {

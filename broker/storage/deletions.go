@@ -46,6 +46,13 @@ func (l *Log) ProvenStart() kafka.Offset { return l.deletionState().Proven() }
 // PrefixGap returns why the log lacks records that another replica retains.
 func (l *Log) PrefixGap() deletion.Gap { return deletion.Gap(l.deletions.gap.Load()) }
 
+// Claimed reports whether another replica has started later than this log without a proof, since this log's start offset last changed.
+func (l *Log) Claimed() bool {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	return l.deletions.claim > 0
+}
+
 // DeleteRecordsTo durably advances the log start offset for an explicit request, and returns the resulting value. Earlier records can no longer be read,
 // and DeleteOldSegments removes the segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE.
 func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
