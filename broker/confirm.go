@@ -32,9 +32,9 @@ func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, er
 	switch {
 	case errors.Is(err, errCannotConfirm):
 		return deletion.Confirm(own, nil), nil
-	// The image of a broker that has started without a quorum may be from before the controllers were upgraded.
-	case err != nil && !errors.Is(ctx.Err(), context.Canceled) && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
-		return deletion.Confirm(own, nil), nil
+	// The image of a broker that has started without a quorum may be arbitrarily old.
+	case err != nil && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
+		return deletion.Confirmation{}, fmt.Errorf("%w: %w", deletion.ErrLegacyControllers, err)
 	case err != nil:
 		return deletion.Confirmation{}, err
 	}
@@ -71,7 +71,7 @@ func (b *Broker) requestConfirmation(ctx context.Context) (protocol.MetadataConf
 	return protocol.ReadMetadataConfirmation(resp.(*protocol.DocumentResponse))
 }
 
-// onlyForeignControllers reports whether all registered controllers run Apache Kafka or a release before 0.9.0. Retention then continues while they are down.
+// onlyForeignControllers reports whether all registered controllers run Apache Kafka or a release before 0.9.0.
 func onlyForeignControllers(im *image.Image) (foreign bool) {
 	for c := range im.Controllers() {
 		if image.HasFeature(c.Features, image.FeatureControllerState) {

@@ -1,6 +1,7 @@
 package deletion
 
 import (
+	"errors"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -40,7 +41,13 @@ type Permit struct {
 	NowMs int64
 	// Confirmed is false if the deletion rests on the last known config. It then proves nothing to other replicas.
 	Confirmed bool
+	// Customary is true if the deletion is unconfirmed only because of ErrLegacyControllers. It is then normal, and compaction may use it too.
+	Customary bool
 }
+
+// ErrLegacyControllers means that no controller has responded, and that those in the broker's image could not have confirmed anything. The broker then
+// applies its last known configs, as Apache Kafka does. It gains no proof, because the controllers may have been upgraded since.
+var ErrLegacyControllers = errors.New("no controller responds, and the last known controllers cannot confirm metadata")
 
 // Permits issues the permits of one broker. The zero value is ready to use. It is not safe for concurrent use.
 type Permits struct {

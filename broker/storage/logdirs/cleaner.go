@@ -109,7 +109,7 @@ func (d *Dirs) cleanDirtiest(ctx, one context.Context) (more bool) {
 	untilMs := d.nowMs() + d.tuning.Load().Cleaner.Backoff.Milliseconds()
 	for _, s := range due {
 		permit, ok := permits(s.entry.parent)
-		if !ok || !permit.Confirmed || one.Err() != nil || more && d.nowMs() > untilMs {
+		if !ok || !permit.Confirmed && !permit.Customary || one.Err() != nil || more && d.nowMs() > untilMs {
 			break
 		}
 		more = d.clean(ctx, s, permit) || more

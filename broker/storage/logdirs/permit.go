@@ -2,6 +2,7 @@ package logdirs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,6 +49,11 @@ func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
 	if ctx.Err() != nil {
 		return func(*directory) (deletion.Permit, bool) { return deletion.Permit{}, false }, false
 	}
+	if errors.Is(err, deletion.ErrLegacyControllers) {
+		return func(*directory) (deletion.Permit, bool) {
+			return deletion.Permit{NowMs: requestedMs, Customary: true}, true
+		}, false
+	}
 	p := &d.permits
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +85,7 @@ func (d *Dirs) governed(l *storage.Log) bool { return d.o.Confirm == nil || l.To
 
 // recordDeletion reports that a log start offset has advanced from an earlier value, if that happened without a confirmation.
 func (d *Dirs) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion.Policy, permit deletion.Permit) {
-	if permit.Confirmed || l.LogStart() <= from {
+	if permit.Confirmed || permit.Customary || l.LogStart() <= from {
 		return
 	}
 	d.o.Logger.Warn("disk is nearly full, deleted expired records without a confirmation from a controller", "partition", l.Partition().String(),

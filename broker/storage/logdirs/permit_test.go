@@ -23,6 +23,7 @@ type outage struct {
 	*Dirs
 	expired, dirty *storage.Log
 	up             atomic.Bool
+	legacy         atomic.Bool  // whether the last known controllers cannot confirm
 	leadMs         atomic.Int64 // how far the broker's clock is ahead
 	space          gauge
 	disk           *diskspace.Disk
@@ -38,7 +39,9 @@ func newOutage(t *testing.T) *outage {
 		if x.up.Load() {
 			return deletion.Confirmation{NowMs: time.Now().UnixMilli() - x.leadMs.Load()}, nil
 		}
-		<-ctx.Done()
+		if <-ctx.Done(); x.legacy.Load() {
+			return deletion.Confirmation{}, deletion.ErrLegacyControllers
+		}
 		return deletion.Confirmation{}, ctx.Err()
 	}
 	x.Dirs = mustOpenDirs(t, o)
@@ -91,6 +94,14 @@ func TestRetentionAndCompactionWaitForAConfirmation(t *testing.T) {
 		x.after(t, time.Hour, 0, 0, 3, problem.RetentionUnconfirmed)
 		x.up.Store(true)
 		x.after(t, 20*time.Second, 3, 3, 1)
+	})
+}
+
+func TestOutageOfLegacyControllersDelaysNothingAndProvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		x.legacy.Store(true)
+		x.after(t, time.Hour, 3, 0, 1)
 	})
 }
 
