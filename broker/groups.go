@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/coordinator/group/core/streams"
 	"kvorum/broker/coordinator/statelog"
 	logcore "kvorum/broker/coordinator/statelog/core"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
@@ -105,15 +106,17 @@ func streamsRules(r config.StreamsRules) streams.Rules {
 // electCoordinators makes this broker the coordinator of exactly those partitions of the coordinator state topics that it leads
 // (GroupCoordinator.onElection and onResignation). It also triggers the removal of the offsets of deleted topics. The replicas must already have
 // applied the image.
-func (b *Broker) electCoordinators(c *image.Changes, im *image.Image) {
+func (b *Broker) electCoordinators(c *image.Changes, im *image.Image, fromSnapshot bool) {
+	// A snapshot does not show why a topic is missing. After a quorum recovery, the topic may have been lost and can still be adopted.
+	provesDeletions := !fromSnapshot || !quorumrecovery.Recovered(im)
 	b.groups.Follow(c)
-	b.shareStates.Follow(c)
+	b.shareStates.Follow(c, provesDeletions)
 	window := b.cfg.Node.Broker.RestoreWindow
 	deleted, now := map[string]kafka.TopicID{}, time.Now()
 	var restored []restoredTopic
 	for t := range c.Topics() {
 		switch {
-		case t.New == nil:
+		case t.New == nil && provesDeletions:
 			deleted[t.Old.Name] = t.Old.ID
 		case t.Old == nil && window > 0 && wasRestored(t.New):
 			restored = append(restored, restoredTopic{t.New.ID, t.New.Name, now})

@@ -55,7 +55,7 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	}
 	b.autoCreate.deleted(c, time.Now())
 	b.transactions.Configure(transactionWorld(b.cfg.Node.Broker.Transactions, im))
-	b.electCoordinators(c, im)
+	b.electCoordinators(c, im, m.Kind == replay.FromSnapshot)
 	b.shares.Follow(c)
 	p.configs(layers)
 	p.quotas(c, im)

@@ -33,6 +33,9 @@ func (b *Broker) pruneShareState(p kafka.PartitionID, epoch kafka.LeaderEpoch, b
 	if err != nil {
 		return err
 	}
+	if partition.Log().ProvenStart() >= before {
+		return nil
+	}
 	// A power loss must not remove those snapshots once the records that they replace are gone.
 	if err := partition.Log().Flush(); err != nil {
 		return err

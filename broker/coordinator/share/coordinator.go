@@ -70,14 +70,15 @@ func (c *Coordinator) Close() {
 }
 
 // Follow applies a metadata change and notifies the state machines of deleted topics. It must not be called concurrently. A partition that is still
-// loading misses the notification and finds the state of deleted topics after it has loaded.
-func (c *Coordinator) Follow(changes *image.Changes) {
+// loading misses the notification and finds the state of deleted topics after it has loaded. provesDeletions is false if a topic that the
+// change removes may have been lost in a quorum recovery.
+func (c *Coordinator) Follow(changes *image.Changes, provesDeletions bool) {
 	next := *c.world.Load()
 	next.Image = changes.New
 	c.world.Store(&next)
 	deleted := core.TopicsDeleted{}
 	for t := range changes.Topics() {
-		if t.New == nil {
+		if t.New == nil && provesDeletions {
 			deleted[t.Old.ID] = true
 		}
 	}

@@ -123,8 +123,8 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 				t.Errorf("log %d has %d records and was pruned to offset %d", p, records, c.before[kafka.PartitionID(p)])
 			}
 		}
-		o.Follow(image.Diff(clusterWith(t, 30), clusterWith(t, 0)))
-		o.Follow(image.Diff(clusterWith(t, 0), clusterWith(t, 30)))
+		o.Follow(image.Diff(clusterWith(t, 30), clusterWith(t, 0)), true)
+		o.Follow(image.Diff(clusterWith(t, 0), clusterWith(t, 30)), true)
 		synctest.Wait()
 		for _, p := range summarize(t.Context(), o, 30) {
 			if p.ErrorCode != 0 || p.StartOffset != -1 {

@@ -2,6 +2,7 @@ package core
 
 import (
 	logcore "kvorum/broker/coordinator/statelog/core"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 )
 
@@ -20,9 +21,10 @@ func (t *step) topicsDeleted(topics TopicsDeleted) {
 	}
 }
 
-// resumeRetention starts the window of the topics that were deleted before this coordinator loaded the log.
+// resumeRetention starts the window of the topics that were deleted before this coordinator loaded the log. After a quorum recovery, an absent topic may
+// have been lost instead, so its state remains until the group is deleted.
 func (t *step) resumeRetention() {
-	if t.world.RestoreWindowMs > 0 {
+	if t.world.RestoreWindowMs > 0 && !quorumrecovery.Recovered(t.world.Image) {
 		t.retain(func(id kafka.TopicID) bool { return t.world.Image.Topic(id) == nil })
 	}
 }

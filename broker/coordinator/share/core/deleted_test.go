@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	logcore "kvorum/broker/coordinator/statelog/core"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 )
 
 func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
@@ -31,6 +33,13 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 			w.step(logcore.Loaded{})
 			w.advance(windowMs)
 		}, false},
+		"failover after a quorum recovery": {func(w *world) {
+			w.config.Image = image.NewDelta(image.Empty()).Apply(image.Position{Offset: 1, Epoch: quorumrecovery.Jump})
+			w.state = w.replayed(0)
+			clear(w.timers)
+			w.step(logcore.Loaded{})
+			w.advance(windowMs)
+		}, true},
 		"group deleted": {func(w *world) {
 			if err := w.put(Op{Type: Delete, Part: part})[0].Err; err != nil {
 				w.t.Error(err)

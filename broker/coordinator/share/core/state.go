@@ -13,8 +13,6 @@ import (
 type state struct {
 	end   kafka.Offset
 	parts kind.Tree[*partitionState] // by Part.key
-	// prunedTo is the offset of the most recent prune task.
-	prunedTo kafka.Offset
 	// lossy is true if records are missing from the log, so an unknown share-partition may have had state.
 	lossy bool
 }
@@ -40,7 +38,7 @@ type partitionState struct {
 func New() logcore.State { return &state{parts: kind.NewTree[*partitionState]()} }
 
 // Clone implements logcore.State.
-func (s *state) Clone() logcore.State { return &state{s.end, s.parts.Copied(), s.prunedTo, s.lossy} }
+func (s *state) Clone() logcore.State { return &state{s.end, s.parts.Copied(), s.lossy} }
 
 // End implements logcore.State.
 func (s *state) End() kafka.Offset { return s.end }

@@ -108,8 +108,12 @@ func TestLogIsPruned(t *testing.T) {
 	}
 	w.advance(11 * 300_000)
 	last := w.tasks[len(w.tasks)-1].(Prune).Before
-	if left := w.state.End() - last; len(w.tasks) > 2 || left > 3 {
+	if left := w.state.End() - last; len(slices.Compact(slices.Clone(w.tasks))) > 2 || left > 3 {
 		t.Errorf("after prune tasks %v, %d records remain", w.tasks, left)
+	}
+	w.tasks = nil
+	if w.advance(300_000); !slices.Equal(w.tasks, []any{Prune{last}}) {
+		t.Errorf("got tasks %v, want the last task again in case it failed", w.tasks)
 	}
 	if w.step(TopicsDeleted{topic: true}); w.state.parts.Len() != 0 {
 		t.Error("state remains after its topic was deleted")

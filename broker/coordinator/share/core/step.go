@@ -24,7 +24,7 @@ type World struct {
 // Defaults holds Apache Kafka's default values.
 var Defaults = World{Image: image.Empty(), Updates: 500, ColdMs: 300_000, PruneMs: 300_000}
 
-// Prune is a task that deletes the redundant records before an offset.
+// Prune is a task that deletes the redundant records before an offset. It is repeated in every interval, so a failed task is retried.
 type Prune struct{ Before kafka.Offset }
 
 // Timer kinds.
@@ -88,8 +88,7 @@ func (t *step) fired(timer logcore.Timer) {
 		t.endRetention(timer)
 	case pruneTimer:
 		// The corrupt records are the only evidence that an unknown share-partition had state, so a log that has any is not pruned.
-		if before := t.firstNeededOffset(); before > t.prunedTo && !t.lossy {
-			t.prunedTo = before
+		if before := t.firstNeededOffset(); before > 0 && !t.lossy {
 			t.out.Tasks = append(t.out.Tasks, Prune{before})
 		}
 		t.timer(pruneTimer, t.world.PruneMs)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -238,4 +239,9 @@ func appendText(b []byte, s string) []byte {
 		b = binary.LittleEndian.AppendUint16(b, u)
 	}
 	return binary.LittleEndian.AppendUint32(b, uint32(len(units)))
+}
+
+// MayLackTopics reports whether an absent topic may have been lost in a quorum recovery instead of being deleted.
+func (t *Topics) MayLackTopics() bool {
+	return t != nil && t.image != nil && quorumrecovery.Recovered(t.image)
 }

@@ -28,11 +28,14 @@ type (
 	Missing Parts
 )
 
-// retain starts the restore window of each deleted topic that the group has consumed.
-func (g *Group) retain(t *kind.Turn, deleted func(kafka.TopicID) bool) {
+// retain starts the restore window of each deleted topic that the group has consumed. If the deletion is not proven, the window has no end.
+func (g *Group) retain(t *kind.Turn, proven bool, deleted func(kafka.TopicID) bool) {
 	for _, topic := range g.status().initialized {
 		if deleted(topic.ID) {
 			g.retained = g.retained.with(Part{ID: topic.ID})
+			if !proven {
+				continue
+			}
 			t.Effects.Timers = append(t.Effects.Timers, logcore.TimerChange{
 				Timer: logcore.Timer{Kind: retentionTimer, Of: g.id, Part: string(topic.ID[:])}, AtMs: t.NowMs + rules(t).RestoreWindowMs,
 			})
@@ -45,7 +48,7 @@ func (g *Group) topicsDeleted(t *kind.Turn, topics TopicsDeleted) progress {
 	p, deleted := g.status(), func(id kafka.TopicID) bool { return topics[id] }
 	next := progress{p.initializing.drop(deleted), p.initialized, p.deleting.drop(deleted)}
 	if rules(t).RestoreWindowMs > 0 {
-		g.retain(t, deleted)
+		g.retain(t, true, deleted)
 	} else {
 		next.initialized = p.initialized.drop(deleted)
 	}

@@ -19,7 +19,7 @@ func (g *Group) Begin(t *kind.Turn) {
 	kind.Each(g.members, func(m *Member) { g.resetSession(t, m) })
 	g.resume(t)
 	if rules(t).RestoreWindowMs > 0 {
-		g.retain(t, func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
+		g.retain(t, !t.Topics.MayLackTopics(), func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
 	}
 }
 
