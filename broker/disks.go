@@ -85,7 +85,7 @@ func RemoveDeleted(dirs []string, full *diskspace.Disk, logger *slog.Logger) {
 		if covers, _ := full.Covers(dir); !covers { // openDisks reports the error
 			continue
 		}
-		if err := logdirs.RemoveDeleted(vfs.Default, dir); err != nil {
+		if err := logdirs.RemoveDeleted(vfs.Default, dir, logger); err != nil {
 			logger.Warn("cannot remove deleted data yet", "path", dir, "error", err)
 		}
 	}

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,11 +25,9 @@ func (b *Broker) newStrayCollector() *strays.Collector {
 			defer b.publisher.applyMu.Unlock()
 			use(b.visible.Load())
 		},
-		Confirm: func(ctx context.Context) error {
-			_, err := b.confirmMetadata(ctx)
-			return err
-		},
-		History: history, Dial: b.toBrokersAs("strays"), HighWatermarks: b.endOffsets.EndOffsets, Logger: b.logger.With("component", "strays"),
+		Confirm:   b.confirmMetadata,
+		Retention: func(topic string) deletion.Policy { return b.replicas.TopicConfig(topic).Retention() },
+		History:   history, Dial: b.toBrokersAs("strays"), HighWatermarks: b.endOffsets.EndOffsets, Logger: b.logger.With("component", "strays"),
 	})
 }
 

@@ -170,8 +170,8 @@ func (r retainedTopics) Hold(id kafka.TopicID) {
 	}
 }
 
-func (r retainedTopics) Purge(id kafka.TopicID) {
-	if r.Dirs.Purge(id); r.remote != nil {
-		r.remote.Purge(id)
+func (r retainedTopics) Purge(p logdirs.PurgedTopic) {
+	if r.Dirs.Purge(p); r.remote != nil {
+		r.remote.Purge(p.TopicID)
 	}
 }

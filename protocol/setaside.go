@@ -1,5 +1,7 @@
 package protocol
 
+import "kvorum/internal/kafka"
+
 // SetAsideAction is the operation of a SetAsideRecords request.
 type SetAsideAction string
 
@@ -15,8 +17,11 @@ const (
 	ListStrays SetAsideAction = "list-strays"
 	// PrepareAdoption makes the broker use the stray logs with the given IDs when their partitions are assigned to it.
 	PrepareAdoption SetAsideAction = "prepare-adoption"
-	// ListPurgedTopics returns the IDs of the topics that were purged on the broker, as a JSON list. A broker that may have missed a purge sends it.
+	// ListPurgedTopics returns the broker's purges as a JSON list of logdirs.PurgedTopic. A broker that may have missed a purge sends it.
 	ListPurgedTopics SetAsideAction = "list-purged-topics"
+	// DescribeProvenSize returns the size of a replica's local log as a JSON number. It returns 0 if the log start offset has no proof, because the size
+	// may then include records that were hidden by mistake. A broker that has a stray log of the partition sends it.
+	DescribeProvenSize SetAsideAction = "describe-proven-size"
 )
 
 // SetAsideQuery is the document of a SetAsideRecords request.
@@ -28,4 +33,7 @@ type SetAsideQuery struct {
 	IDs []string `json:"ids,omitempty"`
 	// Position is the byte offset in the copy's record batches at which a read starts.
 	Position int64 `json:"position,omitempty"`
+	// TopicID and Partition identify the replica of DescribeProvenSize.
+	TopicID   kafka.TopicID     `json:"topic_id,omitzero"`
+	Partition kafka.PartitionID `json:"partition,omitempty"`
 }

@@ -46,6 +46,8 @@ const (
 	RetainStray
 	// RemoveStray deletes the stray.
 	RemoveStray
+	// RemoveStrayIfExpired deletes the stray if its StrayPrefix has expired. The leader lacks that prefix, and may have lost it.
+	RemoveStrayIfExpired
 )
 
 // TopicDeletion is the evidence that a stray's topic was deleted: a committed record in the metadata log, and a confirmed image without the topic ID.
@@ -101,11 +103,26 @@ type LeaderLog struct {
 	// EpochEnd is the response to OffsetForLeaderEpoch for the stray's LastEpoch.
 	EpochEnd      kafka.EpochOffset
 	HighWatermark kafka.Offset
+	// Start is the log start offset, or NoOffset if the leader has not reported it.
+	Start kafka.Offset
 }
 
-// JudgeSupersededStray decides on a stray that ends at offset end and whose partition still exists. Two logs with the same leader epoch at an offset are
-// identical up to that offset, so the stray is redundant if its last record is committed in the leader's log.
-func JudgeSupersededStray(s Stray, end kafka.Offset, a Assignment, leader LeaderLog) StrayVerdict {
+// StrayPrefix describes the records of a stray that precede the leader's log start offset.
+type StrayPrefix struct {
+	// WrittenMs is the time of the latest of these records.
+	WrittenMs int64
+	// LaterBytes is a lower bound for the size of the partition's records from the leader's log start offset on.
+	LaterBytes int64
+}
+
+// Expired reports whether the topic's retention would have deleted the prefix. The stray may be removed only if the policy and the time are confirmed.
+func (p StrayPrefix) Expired(policy Policy, nowMs int64) bool {
+	return policy.TooOld(p.WrittenMs, nowMs) || policy.ExceededBy(p.LaterBytes)
+}
+
+// JudgeSupersededStray decides on a stray that has the offsets from start up to end, and whose partition still exists. Two logs with the same leader epoch
+// at an offset are identical up to that offset, so the stray is redundant if its last record is committed in the leader's log and the leader starts no later.
+func JudgeSupersededStray(s Stray, start, end kafka.Offset, a Assignment, leader LeaderLog) StrayVerdict {
 	switch {
 	case !MayBeSuperseded(s, a):
 		return KeepStray
@@ -115,8 +132,10 @@ func JudgeSupersededStray(s Stray, end kafka.Offset, a Assignment, leader Leader
 		return KeepStray
 	case leader.EpochEnd.Epoch != s.LastEpoch || leader.EpochEnd.Offset < end:
 		return KeepUniqueStray
-	case leader.HighWatermark < end:
+	case leader.HighWatermark < end, leader.Start == kafka.NoOffset:
 		return KeepStray
+	case start < min(leader.Start, end):
+		return RemoveStrayIfExpired
 	}
 	return RemoveStray
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -19,7 +21,7 @@ import (
 // purge the logs of one topic.
 //
 // The list has each topic's configs, so it omits topics without DESCRIBE_CONFIGS. Omitting only the configs would let a restore lose them.
-func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
+func (h *Handlers) deletedTopics(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.DeletedTopicsQuery
 	err := json.Unmarshal(req.Document, &q)
 	switch {
@@ -29,9 +31,9 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 		c.AuditOnlyIfDenied()
 	case q.Do == protocol.HoldDeleted && req.Subject == "":
 		c.AuditOnlyIfDenied()
-		h.cfg.LogDirs.Hold(q.TopicID)
+		err = c.hold(q.TopicID)
 	case q.Do == protocol.PurgeDeleted && req.Subject != "":
-		err = c.purge(q.TopicID, req.Subject)
+		err = c.purge(ctx, q.TopicID, req.Subject)
 	default:
 		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
 	}
@@ -47,13 +49,39 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 	return res
 }
 
+// hold protects the retained logs of a topic. It requires the permissions of a restore. The request does not specify the name that the topic will get, so
+// CREATE on any topic is sufficient.
+func (c *call) hold(id kafka.TopicID) error {
+	name, known := c.retainedName(id)
+	const create = kmsg.ACLOperationCreate
+	mayCreate := c.mayCluster(create) || known && c.mayTopic(create, name) || c.mayAny(create, kmsg.ACLResourceTypeTopic)
+	if !mayCreate || known && !c.mayTopic(kmsg.ACLOperationDescribeConfigs, name) {
+		return errcode.New(errcode.TopicAuthorizationFailed, "restoring a deleted topic requires DESCRIBE_CONFIGS on the topic, and CREATE on its new name")
+	}
+	c.cfg.LogDirs.Hold(id)
+	return nil
+}
+
+// awaitDeletion returns the metadata offset for a purge, which may have overtaken its topic's deletion. If the deletion does not arrive in time, the
+// offset may be too low to cover it. The broker then learns of the purge from another broker.
+func (c *call) awaitDeletion(ctx context.Context, id kafka.TopicID) kafka.Offset {
+	const timeout, pollInterval = 2 * time.Second, 10 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		if im := c.cfg.Image(); im.Topic(id) == nil || !clock.Sleep(ctx, pollInterval) {
+			return im.At().Offset
+		}
+	}
+}
+
 // purge removes the retained logs of a topic. It authorizes and audits the topic's stored name, because the request can specify any name.
-func (c *call) purge(id kafka.TopicID, subject string) error {
+func (c *call) purge(ctx context.Context, id kafka.TopicID, subject string) error {
 	name, known := c.retainedName(id)
 	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: cmp.Or(name, id.String()), Detail: "purge"})
 	switch {
 	case c.mayCluster(kmsg.ACLOperationDelete), known && c.mayTopic(kmsg.ACLOperationDelete, name):
-		c.cfg.LogDirs.Purge(id)
+		c.cfg.LogDirs.Purge(logdirs.PurgedTopic{TopicID: id, MetadataOffset: c.awaitDeletion(ctx, id)})
 	case known:
 		return errcode.New(errcode.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
 	case subject == id.String(): // No broker knows the topic's name, so the client would mistake silence for success.

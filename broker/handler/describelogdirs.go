@@ -20,8 +20,8 @@ type LogDirs interface {
 	// removes them.
 	RetainedLogs() []logdirs.RetainedLog
 	Hold(kafka.TopicID)
-	Purge(kafka.TopicID)
-	PurgedTopics() []kafka.TopicID
+	Purge(logdirs.PurgedTopic)
+	PurgedTopics() logdirs.Purges
 	// The remaining methods list, read, delete and adopt stray logs.
 	InspectStrays() []storage.SetAside
 	FindStray(id string) (storage.SetAside, bool)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -36,6 +37,11 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
 			res.Document, err = json.Marshal(h.cfg.LogDirs.PurgedTopics())
 		}
+	case q.Action == protocol.DescribeProvenSize && req.Subject == "":
+		c.AuditOnlyIfDenied()
+		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
+			res.Document, err = json.Marshal(c.provenSize(q.TopicID, q.Partition))
+		}
 	case q.Action == protocol.PrepareAdoption && req.Subject != "":
 		err = c.prepareAdoption(req.Subject, q.IDs)
 	case q.Action == protocol.ReadSetAside && req.Subject == "":
@@ -60,6 +66,22 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 		return protocol.Failure(c.Request.Request, err)
 	}
 	return res
+}
+
+// provenSize returns the size of a replica's log, or 0 if the broker has no such log or cannot prove its log start offset.
+func (c *call) provenSize(id kafka.TopicID, partition kafka.PartitionID) int64 {
+	t := c.image.Topic(id)
+	if t == nil {
+		return 0
+	}
+	p, err := c.cfg.Replicas.Lookup(kafka.TopicPartition{Topic: t.Name, Partition: partition})
+	if err != nil {
+		return 0
+	}
+	if l := p.Log(); l != nil && l.ProvenStart() >= l.LogStart() {
+		return l.Size()
+	}
+	return 0
 }
 
 // listSetAside returns the entries that the principal may describe, as JSON.

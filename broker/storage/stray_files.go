@@ -149,3 +149,47 @@ func ReadStray(fs vfs.FS, dir string, position, maxBytes int64) ([]byte, error) 
 	}
 	return nil, nil
 }
+
+// MeasureStrayPrefix describes the records that the stray log in dir has below an offset. It reads every batch header below that offset.
+func MeasureStrayPrefix(fs vfs.FS, dir string, end kafka.Offset) (p deletion.StrayPrefix, _ error) {
+	names, err := fs.List(dir)
+	if err != nil {
+		return p, err
+	}
+	for _, base := range logfile.Offsets(names, logfile.Log) {
+		if err := measureSegment(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Log)), end, &p); err != nil {
+			return p, err
+		}
+	}
+	return p, nil
+}
+
+// measureSegment adds one segment to p. A batch without a timestamp counts as written at the file's modification time.
+func measureSegment(fs vfs.FS, path string, end kafka.Offset, p *deletion.StrayPrefix) error {
+	f, err := fs.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	w := batchscan.Headers(f, path)
+	defer w.Release()
+	for position := int64(0); position < info.Size(); {
+		h, err := w.Next(position, info.Size())
+		if err != nil {
+			return err
+		}
+		if h.Base >= end {
+			p.LaterBytes += info.Size() - position
+			break
+		}
+		if h.MaxTimestamp < 0 {
+			h.MaxTimestamp = info.ModTime().UnixMilli()
+		}
+		p.WrittenMs, position = max(p.WrittenMs, h.MaxTimestamp), h.End()
+	}
+	return nil
+}

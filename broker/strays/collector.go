@@ -10,6 +10,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvorum/broker/batcher"
@@ -39,9 +40,11 @@ type Config struct {
 	Image     func() *image.Image
 	WithImage func(func(*image.Image))
 	// Confirm returns once the broker has applied everything that the controllers had committed before the call.
-	Confirm func(context.Context) error
-	History History
-	Dial    batcher.Dial
+	Confirm func(context.Context) (deletion.Confirmation, error)
+	// Retention returns a topic's retention in the image that the broker has applied.
+	Retention func(topic string) deletion.Policy
+	History   History
+	Dial      batcher.Dial
 	// HighWatermarks queries the leaders of partitions.
 	HighWatermarks func(context.Context, []kafka.TopicPartition) ([]kafka.Offset, []error)
 	Logger         *slog.Logger
@@ -52,6 +55,8 @@ type Collector struct {
 	cfg       Config
 	deletions deletions
 	purges    purges
+	// prefixes has the strays whose first records the leader lacks, by ID. Run replaces the map, and Problems reads it.
+	prefixes atomic.Pointer[map[string]measuredPrefix]
 }
 
 // New returns a Collector. It does nothing before Run.
@@ -84,11 +89,16 @@ func (c *Collector) pass(ctx context.Context) error {
 
 // confirmed calls act with an image that has everything that the controllers had committed before the call. It does nothing if no controller responds,
 // which the broker reports elsewhere.
-func (c *Collector) confirmed(ctx context.Context, act func(*image.Image) error) (err error) {
+func (c *Collector) confirmed(ctx context.Context, act func(*image.Image) error) error {
+	return c.confirmedAt(ctx, func(im *image.Image, _ int64) error { return act(im) })
+}
+
+// confirmedAt is like confirmed, and also passes the confirmed time.
+func (c *Collector) confirmedAt(ctx context.Context, act func(im *image.Image, nowMs int64) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if c.cfg.Confirm(ctx) == nil {
-		c.cfg.WithImage(func(im *image.Image) { err = act(im) })
+	if confirmation, failed := c.cfg.Confirm(ctx); failed == nil {
+		c.cfg.WithImage(func(im *image.Image) { err = act(im, confirmation.NowMs) })
 	}
 	return err
 }
@@ -147,10 +157,11 @@ func (c *Collector) planDeleted(strays []storage.SetAside, im *image.Image) dele
 		}
 		key, last := partitionKey{a.TopicID, a.Partition}, found.partitions[a.Partition]
 		evidence := deletion.TopicDeletion{
-			LeaderEpoch: kafka.NoEpoch, Purged: slices.Contains(purged, a.TopicID),
-			WindowMs: c.cfg.RestoreWindow.Milliseconds(), KnownMs: time.Since(found.at).Milliseconds(),
+			LeaderEpoch: kafka.NoEpoch,
+			WindowMs:    c.cfg.RestoreWindow.Milliseconds(), KnownMs: time.Since(found.at).Milliseconds(),
 		}
 		if last != nil {
+			evidence.Purged = purged.Covers(last)
 			evidence.LeaderEpoch, evidence.Restorable = last.LeaderEpoch, slices.Contains(last.Replicas, c.cfg.Self) && !retained[key]
 		}
 		switch deletion.JudgeDeletedStray(a.Stray.Stray, evidence) {

@@ -18,8 +18,9 @@ func (c *Collector) Problems() []problem.Problem {
 			Impact:  "the logs use disk space, and may contain records that no replica has",
 			Remedy:  "run `kvorum partitions strays list`, export the records that you need, and then delete the logs (docs/operate/stray-logs.md)",
 		}
+		prefix, leaderLacksPrefix := c.prefixOf(a.ID)
 		switch reason := a.Stray.Reason; {
-		case a.Stray.Unique:
+		case a.Stray.Unique, leaderLacksPrefix && !prefix.expired:
 			p.Summary = fmt.Sprintf("broker %d keeps stray logs with records that the partition's leader lacks", c.cfg.Self)
 			p.Impact = "consumers cannot read these records, which may have been acknowledged"
 		case !a.TopicID.IsZero() && im.Topic(a.TopicID) == nil && (reason == deletion.StrayUnassigned || reason == deletion.StrayUnknown):

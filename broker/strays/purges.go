@@ -3,12 +3,12 @@ package strays
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -26,23 +26,31 @@ const (
 // purges schedules the queries for the purges that this broker has missed.
 type purges struct {
 	due map[kafka.BrokerID]time.Time
-	// asked has the topics with strays that were known to be deleted at the last query.
+	// asked has the deleted topics that have triggered a query ahead of schedule.
 	asked map[kafka.TopicID]bool
 }
 
-// learnPurges purges the deleted topics that another broker has purged. A purge only shortens the restore window of a topic whose deletion this broker
-// has seen itself, so an outdated peer cannot remove a live topic's records.
+// learnPurges applies the purges of other brokers. A purge only shortens the restore window of a deletion that this broker has seen itself, and that
+// the purge was made for. An outdated peer therefore cannot remove the records of a live topic or of a later deletion.
 func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
-	deleted := map[kafka.TopicID]bool{}
+	deleted, urgent := map[kafka.TopicID]bool{}, map[kafka.TopicID]bool{}
 	for id := range c.deletions.found {
-		if deleted[id] = true; !c.purges.asked[id] {
-			c.purges.due = nil
-		}
+		deleted[id], urgent[id] = true, true
 	}
-	c.purges.asked = maps.Clone(deleted)
 	for _, k := range c.cfg.Dirs.RetainedLogs() {
 		deleted[k.TopicID] = true
 	}
+	for _, p := range c.cfg.Dirs.PurgedTopics() {
+		if deleted[p.TopicID] { // The purge may have reached this broker before the deletion did.
+			urgent[p.TopicID] = true
+		}
+	}
+	for id := range urgent {
+		if !c.purges.asked[id] {
+			c.purges.due = nil
+		}
+	}
+	c.purges.asked = urgent
 	if len(deleted) == 0 {
 		return
 	}
@@ -54,36 +62,35 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 		if b.ID == c.cfg.Self || b.Fenced || !image.HasFeature(b.Features, image.FeatureLogRecovery) || time.Now().Before(c.purges.due[b.ID]) {
 			continue
 		}
-		topics, err := c.purgedOn(ctx, b.ID)
+		var purged []logdirs.PurgedTopic
+		err := c.query(ctx, b.ID, protocol.SetAsideQuery{Action: protocol.ListPurgedTopics}, &purged)
 		if c.purges.due[b.ID] = time.Now().Add(purgeQueryInterval); err != nil {
 			c.purges.due[b.ID] = time.Now().Add(purgeRetryInterval)
 			c.cfg.Logger.Debug("cannot list the purged topics of another broker", "broker", b.ID, "error", err)
 		}
-		for _, id := range topics {
-			if deleted[id] && im.Topic(id) == nil {
-				c.cfg.Dirs.Purge(id)
+		for _, p := range purged {
+			if deleted[p.TopicID] && im.Topic(p.TopicID) == nil {
+				c.cfg.Dirs.LearnPurge(p)
 			}
 		}
 	}
 }
 
-func (c *Collector) purgedOn(ctx context.Context, id kafka.BrokerID) (topics []kafka.TopicID, _ error) {
-	document, err := json.Marshal(protocol.SetAsideQuery{Action: protocol.ListPurgedTopics})
+// query sends a SetAsideRecords request to a broker, and decodes the response into result.
+func (c *Collector) query(ctx context.Context, to kafka.BrokerID, q protocol.SetAsideQuery, result any) error {
+	document, err := json.Marshal(q)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	body, err := c.request(ctx, id, protocol.NewDocumentRequest(protocol.KeySetAsideRecords, "", document))
+	body, err := c.request(ctx, to, protocol.NewDocumentRequest(protocol.KeySetAsideRecords, "", document))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	resp := body.(*protocol.DocumentResponse)
 	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
-		return nil, err
+		return err
 	}
-	if err := json.Unmarshal(resp.Document, &topics); err != nil {
-		return nil, err
-	}
-	return topics, nil
+	return json.Unmarshal(resp.Document, result)
 }
 
 // request sends one request to a broker on a new connection.
@@ -101,12 +108,12 @@ func (c *Collector) request(ctx context.Context, to kafka.BrokerID, req kmsg.Req
 // forgetPurges drops the purges of topics that exist again. Confirmation excludes a purge that has only overtaken its topic's deletion.
 func (c *Collector) forgetPurges(ctx context.Context) error {
 	im := c.cfg.Image()
-	existing := slices.DeleteFunc(c.cfg.Dirs.PurgedTopics(), func(id kafka.TopicID) bool { return im.Topic(id) == nil })
+	existing := slices.DeleteFunc(c.cfg.Dirs.PurgedTopics(), func(p logdirs.PurgedTopic) bool { return im.Topic(p.TopicID) == nil })
 	if len(existing) == 0 {
 		return nil
 	}
 	return c.confirmed(ctx, func(im *image.Image) error {
-		c.cfg.Dirs.ForgetPurges(func(id kafka.TopicID) bool { return slices.Contains(existing, id) && im.Topic(id) != nil })
+		c.cfg.Dirs.ForgetPurges(func(p logdirs.PurgedTopic) bool { return slices.Contains(existing, p) && im.Topic(p.TopicID) != nil })
 		return nil
 	})
 }

@@ -20,6 +20,8 @@ type candidate struct {
 	name   kafka.TopicPartition
 	state  *image.Partition
 	leader deletion.LeaderLog
+	// prefix is nil unless the leader lacks the stray's first records.
+	prefix *deletion.StrayPrefix
 }
 
 func complete(p *image.Partition) bool {
@@ -42,24 +44,35 @@ func (c *Collector) collectSuperseded(ctx context.Context, strays []storage.SetA
 	}
 	var errs []error
 	var redundant []*candidate
+	prefixes := map[string]measuredPrefix{}
 	for leader, all := range byLeader {
 		errs = append(errs, c.queryLeader(ctx, leader, all))
 		for _, s := range all {
-			switch deletion.JudgeSupersededStray(s.Stray.Stray, s.EndOffset, assignmentOf(s.state), s.leader) {
+			switch deletion.JudgeSupersededStray(s.Stray.Stray, s.StartOffset, s.EndOffset, assignmentOf(s.state), s.leader) {
 			case deletion.RemoveStray:
 				redundant = append(redundant, s)
+			case deletion.RemoveStrayIfExpired:
+				m, err := c.measurePrefix(ctx, s)
+				if errs = append(errs, err); m.expired {
+					s.prefix, redundant = &m.StrayPrefix, append(redundant, s)
+				}
+				prefixes[s.ID] = m
 			case deletion.KeepUniqueStray:
 				c.cfg.Logger.Warn("keeping a stray log that has records that the leader lacks", "path", s.Path, "id", s.ID)
 				errs = append(errs, c.cfg.Dirs.MarkStrayUnique(s.ID))
 			}
 		}
 	}
+	c.prefixes.Store(&prefixes)
 	if len(redundant) == 0 {
 		return errors.Join(errs...)
 	}
-	return errors.Join(append(errs, c.confirmed(ctx, func(im *image.Image) error {
+	return errors.Join(append(errs, c.confirmedAt(ctx, func(im *image.Image, nowMs int64) error {
 		var ids []string
 		for _, s := range redundant {
+			if s.prefix != nil && !s.prefix.Expired(c.cfg.Retention(s.name.Topic), nowMs) {
+				continue
+			}
 			if p := im.Partition(s.TopicID, s.Partition); p != nil && p.PartitionEpoch == s.state.PartitionEpoch {
 				c.cfg.Logger.Info("removing a stray log whose records are on the partition's replicas", "path", s.Path, "replicas", p.Replicas)
 				ids = append(ids, s.ID)
@@ -76,7 +89,7 @@ func (c *Collector) queryLeader(ctx context.Context, leader kafka.BrokerID, all 
 	req.ReplicaID = -1
 	asked := map[kafka.TopicPartition]*candidate{}
 	for _, s := range all {
-		s.leader = deletion.LeaderLog{EpochEnd: kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, HighWatermark: kafka.NoOffset}
+		s.leader = deletion.LeaderLog{EpochEnd: kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, HighWatermark: kafka.NoOffset, Start: kafka.NoOffset}
 		if asked[s.name] != nil || s.Stray.LastEpoch == kafka.NoEpoch {
 			continue
 		}
@@ -113,5 +126,5 @@ func (c *Collector) queryLeader(ctx context.Context, leader kafka.BrokerID, all 
 			asked[name].leader.HighWatermark = offsets[i]
 		}
 	}
-	return nil
+	return c.queryStarts(ctx, leader, asked)
 }

@@ -71,3 +71,10 @@ func TestEveryRefusalCanBeEnforced(t *testing.T) {
 		}
 	}
 }
+
+func TestRestorableTieredTopicPreventsADowngrade(t *testing.T) {
+	cluster := Cluster{Image: image.Empty(), DeletedTiered: "orders"}
+	if required, _ := Required(cluster); required != release.V090 || Check(cluster, release.Second) == nil || Check(cluster, release.V090) != nil {
+		t.Errorf("the log directories require %s, and the obstacles are %+v", required, Check(cluster, release.Second))
+	}
+}

@@ -26,6 +26,8 @@ type Cluster struct {
 	Mirrors *mirrorstate.Cache
 	// VotersChanged is true if a controller has been added or removed. Only Check needs it.
 	VotersChanged bool
+	// DeletedTiered is the name of a deleted tiered topic that can still be restored, or "". Only the brokers know such topics.
+	DeletedTiered string
 }
 
 // refusal is a set of the ways in which a release is kept from serving a cluster.
@@ -64,7 +66,7 @@ var features = []feature{
 	{
 		name: "tiered storage", since: release.V090, refusal: byMark | byController, inUse: tieredTopic,
 		effect: "takes the local log for the whole log, so that the remote segments are deleted",
-		remedy: "delete the tiered topics, or disable tiering for them, which deletes their remote records",
+		remedy: "delete and purge the tiered topics, or disable tiering for them, which deletes their remote records",
 	},
 	{
 		name: "mirrors", since: release.V090, refusal: byMark | byController | alsoKafka, inUse: mirrorTopic,
@@ -124,6 +126,9 @@ func heldTopic(c Cluster) string {
 func tieredTopic(c Cluster) string {
 	for name := range c.Image.TieredTopics() {
 		return "topic " + name + " is tiered"
+	}
+	if c.DeletedTiered != "" { // An earlier release would restore the topic from its local logs alone.
+		return "deleted topic " + c.DeletedTiered + " is tiered and can be restored"
 	}
 	return ""
 }

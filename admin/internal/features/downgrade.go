@@ -2,11 +2,14 @@ package features
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/quorum"
+	"kvorum/admin/internal/undelete"
 	"kvorum/admin/metadata"
+	"kvorum/internal/kafka"
 	"kvorum/internal/release"
 	"kvorum/metadatalog/downgrade"
 )
@@ -33,6 +36,15 @@ func CheckDowngrade(ctx context.Context, controllers conn.Access, name string) (
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster metadata: %w", err)
 	}
-	found := downgrade.Check(downgrade.Cluster{Image: state.Image, VotersChanged: status.Changed != nil && *status.Changed}, to)
+	c := downgrade.Cluster{Image: state.Image, VotersChanged: status.Changed != nil && *status.Changed}
+	if to < release.V090 && !c.Image.HasTieredTopic() && c.Image.TopicByName(kafka.RemoteMetadataTopic) != nil {
+		if !controllers.ThroughBrokers {
+			return nil, errors.New("the cluster has used tiered storage, and only brokers can list deleted tiered topics: connect to a broker instead")
+		}
+		if c.DeletedTiered, err = undelete.RestorableTieredTopic(ctx, controllers); err != nil {
+			return nil, fmt.Errorf("list the deleted tiered topics: %w", err)
+		}
+	}
+	found := downgrade.Check(c, to)
 	return &DowngradeReport{Release: to.String(), Safe: found == nil, Obstacles: append([]downgrade.Obstacle{}, found...)}, nil
 }

@@ -122,7 +122,7 @@ type Dirs struct {
 	pendingDeletes []pendingDelete
 	retained       map[retainedID]*retainedEntry
 	// purgedTopics lists the topics whose logs must not be retained, oldest first. purgedChanged is true until savePurged has written it.
-	purgedTopics  []kafka.TopicID
+	purgedTopics  Purges
 	purgedChanged bool
 	// strays contains the stray logs by ID, and adopting those that PrepareAdoption has chosen. strayIO is held during any I/O on a stray, and is acquired
 	// before mu.

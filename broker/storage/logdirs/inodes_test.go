@@ -94,13 +94,13 @@ func TestRemoveDeleted(t *testing.T) {
 	if err := d.Delete(part("gone", 0)); err != nil {
 		t.Fatal(err)
 	}
-	if err := RemoveDeleted(mem, "/a"); err == nil {
+	if err := RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("RemoveDeleted succeeded while a broker has the directory open")
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
-	if err := RemoveDeleted(mem, "/a"); err != nil {
+	if err := RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	if names := strings.Join(mustList(t, mem, "/a"), " "); strings.Contains(names, "gone") || !strings.Contains(names, "kept-0") {

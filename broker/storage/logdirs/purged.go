@@ -11,36 +11,67 @@ import (
 // A purge is not in the metadata log. Each broker remembers the latest ones, for the deletions that it has yet to apply and for the brokers that were down.
 
 const (
-	// purgedFile lists the IDs of purged topics in a log directory, oldest first (docs/internals/formats/partition-directory.md).
+	// purgedFile lists the purged topics in a log directory, oldest first (docs/internals/formats/partition-directory.md).
 	purgedFile = "kvorum-purged-topics"
 	// MaxPurged is the number of purged topics that the broker remembers. An older purge that a broker has missed ends with the restore window.
 	MaxPurged = 1000
-	// maxPurgedFile is enough for MaxPurged IDs.
-	maxPurgedFile = 64 << 10
+	// maxPurgedFile is enough for MaxPurged entries.
+	maxPurgedFile = 128 << 10
 )
 
-// Purge schedules the retained logs of deleted topics for deletion. Logs that Hold protects remain until the hold is released. If this broker has not
-// learned of a topic's deletion yet, it will not retain the logs.
-func (d *Dirs) Purge(topic kafka.TopicID) {
-	d.eachRetained(topic, func(k *retainedEntry) { k.untilMs = k.heldUntilMs })
+// PurgedTopic is the purge of one deletion of a topic. A restored topic keeps its ID, so the ID alone does not identify a deletion.
+type PurgedTopic struct {
+	TopicID kafka.TopicID `json:"topic_id"`
+	// MetadataOffset is the metadata offset that a broker had applied when it received the purge. Any later restore has a higher offset.
+	MetadataOffset kafka.Offset `json:"metadata_offset"`
+}
+
+// covers reports whether the purge was made for the deletion of a log, or for a later deletion.
+func (p PurgedTopic) covers(k *RetainedLog) bool {
+	return p.TopicID == k.TopicID && 0 < k.MetadataOffset && k.MetadataOffset <= p.MetadataOffset
+}
+
+// Purges is a list of purges, oldest first. It has at most one for each topic.
+type Purges []PurgedTopic
+
+// Covers reports whether a log has been purged.
+func (all Purges) Covers(k *RetainedLog) bool {
+	return slices.ContainsFunc(all, func(p PurgedTopic) bool { return p.covers(k) })
+}
+
+// Purge schedules all retained logs of a topic for deletion, at an operator's request. Logs that Hold protects remain until the hold is released.
+func (d *Dirs) Purge(p PurgedTopic) { d.purge(p, func(*RetainedLog) bool { return true }) }
+
+// LearnPurge is like Purge for a purge that another broker reports. It skips the logs of later deletions.
+func (d *Dirs) LearnPurge(p PurgedTopic) { d.purge(p, p.covers) }
+
+func (d *Dirs) purge(p PurgedTopic, selected func(*RetainedLog) bool) {
+	d.eachRetained(p.TopicID, func(k *retainedEntry) {
+		if selected(&k.RetainedLog) {
+			k.untilMs = k.heldUntilMs
+		}
+	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.notePurged(topic)
-	d.purgedChanged = true
+	d.purgedChanged = d.notePurged(p) || d.purgedChanged
 }
 
-// notePurged adds a topic to the list. d.mu must be held unless d is not shared yet.
-func (d *Dirs) notePurged(topic kafka.TopicID) {
-	if slices.Contains(d.purgedTopics, topic) {
-		return
+// notePurged adds a purge to the list, and reports whether the list has changed. d.mu must be held unless d is not shared yet.
+func (d *Dirs) notePurged(p PurgedTopic) bool {
+	if at := slices.IndexFunc(d.purgedTopics, func(other PurgedTopic) bool { return other.TopicID == p.TopicID }); at >= 0 {
+		if d.purgedTopics[at].MetadataOffset >= p.MetadataOffset {
+			return false
+		}
+		d.purgedTopics = slices.Delete(d.purgedTopics, at, at+1)
 	}
-	if d.purgedTopics = append(d.purgedTopics, topic); len(d.purgedTopics) > MaxPurged {
+	if d.purgedTopics = append(d.purgedTopics, p); len(d.purgedTopics) > MaxPurged {
 		d.purgedTopics = slices.Clone(d.purgedTopics[1:])
 	}
+	return true
 }
 
-// ForgetPurges removes the topics that exist again from the list, so that their next deletion has a restore window.
-func (d *Dirs) ForgetPurges(exists func(kafka.TopicID) bool) {
+// ForgetPurges removes the topics that exist again from the list.
+func (d *Dirs) ForgetPurges(exists func(PurgedTopic) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := len(d.purgedTopics)
@@ -49,7 +80,7 @@ func (d *Dirs) ForgetPurges(exists func(kafka.TopicID) bool) {
 }
 
 // PurgedTopics returns the topics that were purged most recently.
-func (d *Dirs) PurgedTopics() []kafka.TopicID {
+func (d *Dirs) PurgedTopics() Purges {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return slices.Clone(d.purgedTopics)
@@ -57,7 +88,7 @@ func (d *Dirs) PurgedTopics() []kafka.TopicID {
 
 // loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
 func (d *Dirs) loadPurged(dir *directory) {
-	var topics []kafka.TopicID
+	var topics Purges
 	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile); err == nil && json.Unmarshal(text, &topics) == nil {
 		for _, topic := range topics {
 			d.notePurged(topic)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	iofs "io/fs"
 	"slices"
+	"strings"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -52,6 +53,8 @@ type RetainedLog struct {
 	Partitions int               `json:"partitions"` // partition count of the topic
 	// Configs contains the topic's config overrides.
 	Configs map[string]string `json:"configs,omitempty"`
+	// MetadataOffset is the offset of the broker's last image that had the topic, or 0 if an earlier release retained the log.
+	MetadataOffset kafka.Offset `json:"metadata_offset,omitempty"`
 
 	Replicas       []kafka.BrokerID     `json:"replicas"`
 	ISR            []kafka.BrokerID     `json:"isr"`
@@ -76,6 +79,11 @@ type RetainedLog struct {
 	Whole bool `json:"whole"`
 }
 
+// Tiered reports whether the topic used tiered storage when it was deleted.
+func (k *RetainedLog) Tiered() bool {
+	return strings.EqualFold(strings.TrimSpace(k.Configs["remote.storage.enable"]), "true")
+}
+
 // retainedID identifies a retained log.
 type retainedID struct {
 	topic     kafka.TopicID
@@ -96,7 +104,7 @@ type retainedEntry struct {
 	promised, promiseSaved bool
 }
 
-// DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless Purge was already called for the topic.
+// DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless a purge covers them.
 func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
 	d.mu.RLock()
 	purgedTopics := slices.Clone(d.purgedTopics)
@@ -111,7 +119,7 @@ func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
 	d.releaseFromWAL(ps)
 	for i, k := range logs {
 		p := ps[i]
-		if slices.Contains(purgedTopics, k.TopicID) {
+		if purgedTopics.Covers(&k) {
 			purged = append(purged, p)
 			continue
 		}
@@ -213,17 +221,21 @@ func (d *Dirs) writeJSON(path string, content any, sync bool) error {
 		return vfs.Replace(d.o.FS, path, text)
 	}
 	f, err := vfs.Create(d.o.FS, path)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = f.Write(text)
+		err = errors.Join(err, f.Close())
 	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Close())
+	if err != nil {
+		_ = d.o.FS.Remove(path) // A partial file would be unreadable. The file may not exist.
+	}
+	return err
 }
 
 // readRetained reads the metadata file of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
 func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
 	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, name, retainedFile), maxRetainedFile)
-	if errors.Is(err, iofs.ErrNotExist) {
+	// A failed write or a power loss can leave an empty file. It has no promise, because a promise is written atomically.
+	if errors.Is(err, iofs.ErrNotExist) || err == nil && len(text) == 0 {
 		return nil, nil
 	}
 	var note retainedMetadata
@@ -256,7 +268,7 @@ func (d *Dirs) loadDeleted(e *logEntry) error {
 	if k.promised {
 		k.heldUntilMs = now + holdMs // The restore request may still be under way.
 	}
-	if slices.Contains(d.purgedTopics, k.TopicID) {
+	if d.purgedTopics.Covers(&k.RetainedLog) {
 		k.untilMs = k.heldUntilMs
 	}
 	d.addRetained(k)
@@ -277,6 +289,18 @@ func (d *Dirs) RetainedLogs() []RetainedLog {
 		}
 	}
 	return all
+}
+
+// RetainedTieredTopic returns the first name of the tiered topics that have a retained log, or "" if there is none.
+func (d *Dirs) RetainedTieredTopic() (name string) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, k := range d.retained {
+		if k.Tiered() && (name == "" || k.Topic < name) {
+			name = k.Topic
+		}
+	}
+	return name
 }
 
 // RetainedBytes returns the total size of the records in retained logs.
@@ -355,7 +379,7 @@ func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error
 		return false, err
 	}
 	delete(d.retained, id)
-	if at := slices.Index(d.purgedTopics, topic); at >= 0 {
+	if at := slices.IndexFunc(d.purgedTopics, func(p PurgedTopic) bool { return p.TopicID == topic }); at >= 0 {
 		d.purgedTopics, d.purgedChanged = slices.Delete(d.purgedTopics, at, at+1), true
 	}
 	d.partitions[p] = &logEntry{

@@ -117,9 +117,9 @@ func TestPurgedBeforeTheDeletion(t *testing.T) {
 	for i := range 2 {
 		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 	}
-	d.Purge(topicA)
-	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2},
-		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2}); err != nil {
+	d.Purge(PurgedTopic{topicA, 10})
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2, MetadataOffset: 10},
+		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2, MetadataOffset: 10}); err != nil {
 		t.Fatal(err)
 	}
 	if kept := d.RetainedLogs(); len(kept) != 0 {

@@ -76,7 +76,7 @@ func TestRetainedLogs(t *testing.T) {
 		if err := d.DeleteAndRetain(day.Milliseconds(), RetainedLog{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
 			t.Fatal(err)
 		}
-		d.Purge(topicA)
+		d.Purge(PurgedTopic{topicA, 10})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n := storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), "-delete"); n != 0 {

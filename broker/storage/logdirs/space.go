@@ -3,6 +3,7 @@ package logdirs
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"kvorum/broker/deletion"
@@ -51,8 +52,8 @@ func (dir *directory) hasInodes() bool {
 }
 
 // RemoveDeleted removes the deleted partition directories from a log directory that no broker has open. A node that starts on a full disk calls it
-// before waiting for space, because nothing else would free any. It skips the retained logs that a restored topic may rely on.
-func RemoveDeleted(fs vfs.FS, path string) error {
+// before waiting for space, because nothing else would free any. It skips and logs the retained logs that a restored topic may rely on.
+func RemoveDeleted(fs vfs.FS, path string, logger *slog.Logger) error {
 	lock, err := fs.Lock(fs.PathJoin(path, nodedir.LockFile))
 	if err != nil {
 		return fmt.Errorf("lock log directory %s: %w", path, err)
@@ -62,8 +63,15 @@ func RemoveDeleted(fs vfs.FS, path string) error {
 		if _, kind := parseDirName(name); kind != deleting {
 			continue
 		}
-		if note, unreadable := readRetained(fs, path, name); unreadable == nil && deletion.MayRemoveRetained(note != nil && note.Promised) {
-			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(path, name)))
+		const remedy = "free other space or enlarge the disk; delete the directory only if the topic was not restored or another replica has its records"
+		dir := fs.PathJoin(path, name)
+		switch note, unreadable := readRetained(fs, path, name); {
+		case unreadable != nil:
+			logger.Warn("cannot free the disk space of a deleted log whose metadata file is unreadable", "path", dir, "error", unreadable, "remedy", remedy)
+		case !deletion.MayRemoveRetained(note != nil && note.Promised):
+			logger.Warn("cannot free the disk space of a deleted log that is held for a restore", "path", dir, "remedy", remedy)
+		default:
+			err = errors.Join(err, fs.RemoveAll(dir))
 		}
 	}
 	return errors.Join(err, lock.Close())

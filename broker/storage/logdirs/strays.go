@@ -231,6 +231,11 @@ func (d *Dirs) ReadStray(a storage.SetAside, position, maxBytes int64) ([]byte, 
 	return storage.ReadStray(d.o.FS, a.Path, position, maxBytes)
 }
 
+// MeasureStrayPrefix describes the records that a stray has below an offset. See storage.MeasureStrayPrefix.
+func (d *Dirs) MeasureStrayPrefix(a storage.SetAside, end kafka.Offset) (deletion.StrayPrefix, error) {
+	return storage.MeasureStrayPrefix(d.o.FS, a.Path, end)
+}
+
 // updateStray durably changes the description of an inspected stray.
 func (d *Dirs) updateStray(s *strayEntry, change func(*strayMetadata)) error {
 	if s.inspected == nil {

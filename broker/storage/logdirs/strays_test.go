@@ -3,11 +3,15 @@ package logdirs
 import (
 	"bytes"
 	"errors"
+	"log/slog"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -114,7 +118,7 @@ func TestDoubtfulDirectoriesBecomeStraysAtStartup(t *testing.T) {
 	for _, path := range []string{"/a/f-0.01-future", "/b/f-0.02-future", "/a/r-0.03-delete", "/a/s-0.04-stray"} {
 		mustSucceed(t, mem.MkdirAll(path, 0o755))
 	}
-	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+retainedFile, []byte(`{"topic":`)), RemoveDeleted(mem, "/a"))
+	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+retainedFile, []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 	d := reopen(t, mustOpenDirs(t, o))
 	all := d.InspectStrays()
 	if len(all) != 3 || all[0].Stray.Reason != deletion.StrayFuture || all[1].Topic != "r" || all[2].Stray.Reason != deletion.StrayUnknown {
@@ -139,7 +143,7 @@ func TestHoldOutlastsWindowAndRestart(t *testing.T) {
 			t.Error("the log is listed as synced before its hold is durable")
 		}
 		d.maintainRetained()
-		mustSucceed(t, d.Close(1), RemoveDeleted(mem, "/a"))
+		mustSucceed(t, d.Close(1), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 		d = mustOpenDirs(t, o)
 		for _, needed := range []bool{true, false} {
 			time.Sleep(2 * time.Hour)
@@ -158,12 +162,86 @@ func TestHoldOutlastsWindowAndRestart(t *testing.T) {
 
 func TestPurgesSurviveARestart(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
-	d.Purge(topicA)
+	d.Purge(PurgedTopic{topicA, 10})
 	if d = reopen(t, d); len(d.PurgedTopics()) != 1 {
 		t.Errorf("got purged topics %v", d.PurgedTopics())
 	}
-	d.ForgetPurges(func(kafka.TopicID) bool { return true })
+	d.ForgetPurges(func(PurgedTopic) bool { return true })
 	if d = reopen(t, d); len(d.PurgedTopics()) != 0 {
 		t.Errorf("a topic that exists again is still purged")
+	}
+}
+
+func TestOutdatedPurgeSparesALaterDeletion(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
+	outdated := PurgedTopic{topicA, 10}
+	d.Purge(outdated)
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, MetadataOffset: 11}))
+	d = reopen(t, d)
+	if d.LearnPurge(outdated); len(d.RetainedLogs()) != 1 {
+		t.Fatal("the purge of an earlier deletion removed the log")
+	}
+	if d.LearnPurge(PurgedTopic{topicA, 12}); len(d.RetainedLogs()) != 0 {
+		t.Error("the purge of this deletion did not remove the log")
+	}
+	if d.LearnPurge(outdated); d.PurgedTopics()[0].MetadataOffset != 12 {
+		t.Errorf("an outdated purge replaced a later one: %v", d.PurgedTopics())
+	}
+}
+
+func TestFailedWriteLeavesNoMetadataFile(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	full := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, retainedFile) {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	d := mustOpenDirs(t, dirsOptions(t, full, "/a"))
+	if err := d.writeJSON("/a/"+retainedFile, retainedMetadata{}, false); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("got %v, want ENOSPC", err)
+	}
+	if _, err := mem.Stat("/a/" + retainedFile); err == nil {
+		t.Error("the file remains")
+	}
+}
+
+func TestRemoveDeletedLogsWhatItSkips(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	files := map[string]string{"empty": "", "corrupt": "{", "held": `{"topic_id":"` + topicA.String() + `","promised":true}`}
+	for topic, text := range files {
+		dir := "/a/" + topic + "-0.01-delete"
+		mustSucceed(t, mem.MkdirAll(dir, 0o755), vfs.Replace(mem, dir+"/"+retainedFile, []byte(text)))
+	}
+	var logged bytes.Buffer
+	mustSucceed(t, RemoveDeleted(mem, "/a", slog.New(slog.NewTextHandler(&logged, nil))))
+	for topic, text := range files {
+		dir := "/a/" + topic + "-0.01-delete"
+		if _, err := mem.Stat(dir); (err == nil) != (text != "") || strings.Contains(logged.String(), dir) != (text != "") {
+			t.Errorf("%s: got %v, and the log %q", dir, err, &logged)
+		}
+	}
+}
+
+func TestStrayPrefixIsMeasured(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	written := mustStray(t, d, part("t", 0))
+	p, err := d.MeasureStrayPrefix(onlyStray(t, d), 60)
+	if want := int64(len(written) / 100 * 40); err != nil || p.LaterBytes != want || p.WrittenMs <= 0 {
+		t.Errorf("got %+v and %v, want %d later bytes and a time", p, err, want)
+	}
+}
+
+func TestRetainedTieredTopicIsKnownUntilItIsPurged(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Configs: map[string]string{"remote.storage.enable": "true"}}))
+	if d = reopen(t, d); d.RetainedTieredTopic() != "t" {
+		t.Errorf("got %q, want t", d.RetainedTieredTopic())
+	}
+	d.Purge(PurgedTopic{topicA, 10})
+	if d.maintainRetained(); d.RetainedTieredTopic() != "" {
+		t.Error("the topic is still reported after its purge")
 	}
 }

@@ -55,7 +55,7 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 		if err := errors.Join(l.Flush(), mustCreate(t, d, part("empty", i)).CreateDir()); err != nil {
 			t.Fatal(err)
 		}
-		purged = append(purged, RetainedLog{Topic: "purged", TopicID: topicA, Partition: kafka.PartitionID(i)})
+		purged = append(purged, RetainedLog{Topic: "purged", TopicID: topicA, MetadataOffset: 9, Partition: kafka.PartitionID(i)})
 	}
 	d.refreshCheckpoints(d.dirs[0])
 	writes.Store(0)
@@ -64,7 +64,7 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 			t.Fatalf("%d checkpoint writes for a log without records, want 0 (%v)", writes.Load(), err)
 		}
 	}
-	d.Purge(topicA)
+	d.Purge(PurgedTopic{topicA, 10})
 	if err := d.DeleteAndRetain(1000, purged...); err != nil || writes.Load() != 1 {
 		t.Errorf("%d checkpoint writes for a purged topic, want 1 (%v)", writes.Load(), err)
 	}

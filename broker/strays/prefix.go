@@ -1,0 +1,92 @@
+package strays
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// earliestTimestamp asks ListOffsets for the log start offset.
+const earliestTimestamp = -2
+
+// measuredPrefix describes the records of a stray that its leader lacks.
+type measuredPrefix struct {
+	deletion.StrayPrefix
+	// end is the offset after the prefix, or NoOffset if the prefix could not be read.
+	end kafka.Offset
+	// expired is true if the prefix has expired under this broker's unconfirmed config and clock.
+	expired bool
+}
+
+// queryStarts fills in the leader's log start offsets.
+func (c *Collector) queryStarts(ctx context.Context, leader kafka.BrokerID, asked map[kafka.TopicPartition]*candidate) error {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = -1
+	for name, s := range asked {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(name.Partition), earliestTimestamp, int32(s.state.LeaderEpoch)
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
+	}
+	body, err := c.request(ctx, leader, req)
+	if err != nil {
+		return err
+	}
+	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			if s := asked[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && p.ErrorCode == 0 {
+				s.leader.Start = kafka.Offset(p.Offset)
+			}
+		}
+	}
+	return nil
+}
+
+// measurePrefix describes the records of a stray below its leader's log start offset. It reads the stray again only if that offset has moved.
+func (c *Collector) measurePrefix(ctx context.Context, s *candidate) (_ measuredPrefix, err error) {
+	m, known := c.prefixOf(s.ID)
+	if end := min(s.leader.Start, s.EndOffset); !known || m.end != end {
+		m.end = end
+		if m.StrayPrefix, err = c.cfg.Dirs.MeasureStrayPrefix(s.SetAside, end); err != nil {
+			return measuredPrefix{end: kafka.NoOffset}, fmt.Errorf("read stray log %s: %w", s.Path, err)
+		}
+	}
+	policy, nowMs := c.cfg.Retention(s.name.Topic), time.Now().UnixMilli()
+	if policy.Bytes >= 0 && !m.Expired(policy, nowMs) {
+		var size int64
+		size, err = c.provenSize(ctx, s)
+		m.LaterBytes = max(m.LaterBytes, size)
+	}
+	if m.expired = m.Expired(policy, nowMs); !m.expired && !known {
+		c.cfg.Logger.Warn("keeping a stray log that has unexpired records before the leader's log start offset",
+			"path", s.Path, "id", s.ID, "log_start", s.StartOffset, "leader_log_start", s.leader.Start)
+	}
+	return m, err
+}
+
+// prefixOf returns what the last pass found out about the prefix of a stray. It is safe for concurrent use.
+func (c *Collector) prefixOf(id string) (m measuredPrefix, found bool) {
+	if all := c.prefixes.Load(); all != nil {
+		m, found = (*all)[id]
+	}
+	return m, found
+}
+
+// provenSize returns the size of the leader's log, or 0 if the leader cannot prove its log start offset or does not support the request.
+func (c *Collector) provenSize(ctx context.Context, s *candidate) (size int64, _ error) {
+	if b := c.cfg.Image().Broker(s.state.Leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
+		return 0, nil
+	}
+	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProvenSize, TopicID: s.TopicID, Partition: s.Partition}, &size)
+	if errcode.CodeOf(err) == errcode.InvalidRequest {
+		return 0, nil
+	}
+	return size, err
+}
