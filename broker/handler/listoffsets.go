@@ -22,6 +22,7 @@ const debuggingReplica int32 = -2
 //
 // A follower also sends this request, to find the leader's log start offset when its own log ends before it. Apache Kafka requires DESCRIBE on the
 // topic for that, but kvorum also accepts the permission to replicate. So it does for a leader that compares the replicas before it deletes records.
+// That leader also receives the replica's deletion note, which has the broker's retention defaults.
 func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
@@ -38,6 +39,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 			}
 			tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
 			var result replica.OffsetResult
+			var local *replica.Partition
 			var err error
 			switch {
 			case !allowed:
@@ -47,7 +49,6 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 			case !timestampServed(req.Version, p.Timestamp):
 				err = errcode.UnsupportedVersion.Err()
 			default:
-				var local *replica.Partition
 				if local, err = h.cfg.Replicas.Lookup(tp); err != nil {
 					break
 				}
@@ -61,7 +62,13 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 					res.Topics[topic].Partitions[at] = listedOffset(req.Version, id, r, err)
 				}})
 			}
-			out.Partitions = append(out.Partitions, listedOffset(req.Version, p.Partition, result, err))
+			listed := listedOffset(req.Version, p.Partition, result, err)
+			if err == nil && req.ReplicaID == debuggingReplica && p.Timestamp == replica.EarliestLocal && c.mayReplicate() {
+				if l := local.Log(); l != nil {
+					replica.SetNote(&listed.UnknownTags, l.DeletionNote())
+				}
+			}
+			out.Partitions = append(out.Partitions, listed)
 		}
 		res.Topics = append(res.Topics, out)
 	}

@@ -25,13 +25,17 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	if s.cfg.Catalogs.View(t.name, func(c *core.Catalog) { e = s.decide(t, c, before).selectExpiry() }); !e.Pending(before.layout) {
 		return errNoWork
 	}
+	// The replicas come first, because a wait for them can last for days and must not load the bucket or the controllers.
+	var peers peerStates
+	if before.leads && (e.Start > before.layout.Start || len(e.Expired) > 0) {
+		peers = t.queryPeers(ctx)
+		if e = s.recheck(t, before, peers, e, time.Now().UnixMilli()); !e.Pending(before.layout) {
+			return peers.objection(before.config)
+		}
+	}
 	// At a wrong location, a deletion would succeed without deleting the objects.
 	if err := s.confirmLocation(ctx); err != nil {
 		return err
-	}
-	var dependent []kafka.BrokerID
-	if before.leads && before.config.RemoteMode() == core.Discarding {
-		dependent = core.DependsOnRemote(t.replica.Peers(ctx))
 	}
 	nowMs, err := s.confirm(ctx)
 	if err != nil {
@@ -41,11 +45,7 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	if !ok || r.epoch != before.epoch || r.config.RemoteMode() != before.config.RemoteMode() {
 		return errNoWork
 	}
-	s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
-		l := s.decide(t, c, r).leader
-		l.Replicated = len(dependent) == 0
-		e = l.Recheck(e, nowMs)
-	})
+	e = s.recheck(t, r, peers, e, nowMs)
 	if err := s.advanceStart(t, r, e.Start); err != nil {
 		return err
 	}
@@ -65,12 +65,17 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 		segments = t.deletions.pending(segments)
 		err = s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
 		t.deletions.advance(err)
-	case len(dependent) > 0:
-		err = fmt.Errorf("%w until brokers %v are online and have all records on their disks", errPostponed, dependent)
 	case err == nil && e.Start <= r.layout.Start:
 		err = fmt.Errorf("%w, because the segments are not due by the controllers' metadata and clock", errPostponed)
 	}
 	return err
+}
+
+// recheck returns the part of a selection that is still due, and to which no other replica objects.
+func (s *Service) recheck(t *tracked, r replicaState, peers peerStates, selected core.Expiry, nowMs int64) core.Expiry {
+	e := core.Expiry{Start: r.layout.Start}
+	s.cfg.Catalogs.View(t.name, func(c *core.Catalog) { e = peers.restrict(s.decide(t, c, r).leader, r.config).Recheck(selected, nowMs) })
+	return e
 }
 
 // advanceStart makes a leader's log start offset durable before a segment below it is deleted, also if DeleteRecords has raised it.

@@ -61,8 +61,9 @@ type tracked struct {
 	missingSince time.Time
 	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
 	copying inFlight
-	// deletions belongs to the expire task.
+	// deletions and outages belong to the expire task.
 	deletions deletionCursor
+	outages   map[kafka.BrokerID]outage
 	// examined is the last attempt of the align task.
 	examined atomic.Pointer[alignment]
 }
@@ -268,7 +269,11 @@ func (s *scheduler) finish(r taskResult) {
 	case errors.Is(r.err, context.Canceled), errors.Is(r.err, errNoWork), errors.Is(r.err, errCatalogLoading):
 		w.retryAt = now.Add(minBackoff)
 	case errors.Is(r.err, errPostponed):
-		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), maxWaitBackoff))
+		limit := maxWaitBackoff
+		if errors.Is(r.err, errDefaultsDiffer) { // This lasts until an operator acts.
+			limit = maxBackoff
+		}
+		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), limit))
 		w.err, w.failures = r.err, w.failures+1
 	default:
 		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), maxBackoff))

@@ -49,7 +49,7 @@ func (p *Partition) Peers(ctx context.Context) (peers []remotecore.Peer) {
 	return peers
 }
 
-// describePeer sets the offsets of a replica that is in the given leader epoch.
+// describePeer sets the offsets and the retention defaults of a replica that is in the given leader epoch.
 func (p *Partition) describePeer(ctx context.Context, peer *remotecore.Peer, epoch kafka.LeaderEpoch) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
@@ -60,7 +60,13 @@ func (p *Partition) describePeer(ctx context.Context, peer *remotecore.Peer, epo
 	defer link.Close()
 	send := func(req kmsg.Request) (kmsg.Response, error) {
 		req.(*kmsg.ListOffsetsRequest).ReplicaID = debuggingReplicaID
-		return link.Do(ctx, req)
+		resp, err := link.Do(ctx, req)
+		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok && err == nil && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+			if note := NoteIn(&r.Topics[0].Partitions[0].UnknownTags); note != nil {
+				peer.Defaults = &note.Defaults
+			}
+		}
+		return resp, err
 	}
 	// Only a tiered replica reports this offset. The request comes first, because the local start offset stops moving once the replica is no longer tiered.
 	if _, peer.Tiered, err = p.owner.listOffset(p.name, epoch, EarliestPendingUpload, send); err != nil {

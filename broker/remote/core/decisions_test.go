@@ -176,6 +176,14 @@ func diverge(t *testing.T, l *Leader, states ...State) {
 	add(t, l.Catalog, remote(4, 50, 99, 1, 50), append([]State{CopyFinished}, states...)...)
 }
 
+// discardedWith deletes the first segment of a topic whose tiering may have been disabled.
+func discardedWith(t *testing.T, peer Peer) func(*Leader) {
+	return func(l *Leader) {
+		advance(t, l.Catalog, first.ID, DeleteStarted, DeleteFinished)
+		l.Peers = []Peer{peer}
+	}
+}
+
 func TestNextStart(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -203,6 +211,9 @@ func TestNextStart(t *testing.T) {
 			l.Policy.NeverDiscarded = true
 			advance(t, l.Catalog, second.ID, DeleteStarted)
 		}, 200},
+		{"discarded copies of records that a replica retains", discardedWith(t, Peer{Responded: true, LocalStart: 50, End: 400}), 50},
+		{"discarded copies, and a replica that is down", discardedWith(t, Peer{}), 0},
+		{"discarded copies of records that no replica has", discardedWith(t, Peer{Responded: true, LocalStart: 200, End: 400}), 100},
 		{"a hole after tiering was disabled", func(l *Leader) { advance(t, l.Catalog, second.ID, DeleteStarted) }, 0},
 		{"a hole without a deletion", func(l *Leader) { l.Policy.NeverDiscarded, l.Catalog = true, leaderWith(t, first, third).Catalog }, 0},
 		{"the deletion of a replaced segment is no evidence", func(l *Leader) {

@@ -79,7 +79,8 @@ func (l Log) remoteOnlySizeFrom(c *Catalog, from kafka.Offset) (size int64) {
 //
 // After an unclean election, a leader may also have uploaded deleted records again, in front of others that it lacks. Retention and DeleteRecords delete
 // only prefixes, so the deletion in that hole proves that the readable records before it were deleted too. Disabling tiered storage also deletes the copies
-// of retained records, and a topic that may have been disabled therefore keeps the hole.
+// of retained records, and a topic that may have been disabled therefore keeps the hole. For the same reason, its leader skips no record that another
+// replica has on its disk.
 func (l Leader) skipDeleted() kafka.Offset {
 	start := l.Log.Start
 	for !planted.Is(planted.IgnoreEarlierDeletions) {
@@ -95,7 +96,14 @@ func (l Leader) skipDeleted() kafka.Offset {
 		}
 		start = end
 	}
-	return start
+	if l.Policy.NeverDiscarded || len(l.Peers) == 0 {
+		return start
+	}
+	retainedFrom, known := UntieredStart(l.Log.LocalStart(), l.Peers)
+	if !known {
+		return l.Log.Start
+	}
+	return max(l.Log.Start, min(start, retainedFrom))
 }
 
 // skipDiverged returns the first offset from the given one that either is in a segment that ends within the lineage, or is not in remote storage at all.

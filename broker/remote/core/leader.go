@@ -43,6 +43,8 @@ type Leader struct {
 	KvorumReplicas []kafka.BrokerID
 	// Replicated is true if no other replica needs a remote segment (see DependsOnRemote). It matters only in mode Discarding.
 	Replicated bool
+	// Peers holds the other replicas whose local records a deletion must spare. It is empty during a selection.
+	Peers []Peer
 	// CatalogCurrent is true if the catalog was read to the end of its metadata partition after this broker became the leader. An incomplete catalog
 	// would cause duplicate copies and a wrong size for retention (KAFKA-20732).
 	CatalogCurrent bool

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -18,6 +19,8 @@ type Peer struct {
 	LogStart, LocalStart, End kafka.Offset
 	// Tiered is true if the replica still uses remote segments, and may therefore delete local ones.
 	Tiered bool
+	// Defaults is nil unless the broker has reported its retention defaults.
+	Defaults *deletion.Defaults
 }
 
 // UntieredStart returns the log start offset for a leader that was not the leader when tiered storage was disabled, or that does not know whether it was.
