@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
 	"kvorum/broker/storage"
@@ -28,7 +29,7 @@ var backupMetrics = []metric[backup.Stats]{
 }
 
 // openBucket returns the bucket behind the gate that keeps this cluster from changing another cluster's objects.
-func (b *Broker) openBucket(location config.RemoteStore) (*ownership.Gate, error) {
+func (b *Broker) openBucket(location config.RemoteStore, objects object.Options) (*ownership.Gate, error) {
 	_, err := os.Stat(filepath.Join(b.cfg.Node.MetadataLogDir, format.RestoredFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -38,9 +39,11 @@ func (b *Broker) openBucket(location config.RemoteStore) (*ownership.Gate, error
 	if err != nil {
 		return nil, err
 	}
+	inherited := b.catalogs.NewSearch(func(p core.Partition, s core.Segment) bool { return ownership.IsInherited(objects, p, s) })
 	return ownership.New(ownership.Config{
 		Store: store, Cluster: format.Cluster{ID: b.cfg.ClusterID, Prefix: location.Prefix}, Image: b.visible.Load, RestoredNode: restored,
 		Finalized: func() bool { return config.RemoteTuningOf(b.layers.Load().Running()).DeleteInherited }, Logger: b.logger.With("component", "remote"),
+		Inherited: inherited.Find,
 	}), nil
 }
 

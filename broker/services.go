@@ -119,7 +119,7 @@ func (b *Broker) openServices() {
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
-		Replicas: b.replicas, LogDirs: retainedTopics{b.dirs, b.remote}, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
+		Replicas: b.replicas, LogDirs: retainedTopics{b.dirs, b.remote, b.backup}, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions,
 		ConsumerGroupsProbe: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),

@@ -41,15 +41,15 @@ func (b *Broker) openTiering() error {
 	if !own.Enabled {
 		return nil
 	}
+	b.catalogs = b.newCatalogs()
 	objects, err := object.OptionsOf(own)
 	if err == nil {
-		b.bucket, err = b.openBucket(own.Store)
+		b.bucket, err = b.openBucket(own.Store, objects)
 	}
 	if err != nil {
 		return fmt.Errorf("configure tiered storage: %w", err)
 	}
 	logger := b.logger.With("component", "remote")
-	b.catalogs = b.newCatalogs()
 	b.remoteReader = reader.New(reader.Config{
 		Store: b.bucket, Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
@@ -158,10 +158,11 @@ func (b *Broker) tieringProblems() []problem.Problem {
 	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems(), b.backupProblems(), b.bucket.Problems())
 }
 
-// retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage.
+// retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage and the backup.
 type retainedTopics struct {
 	*logdirs.Dirs
 	remote *remote.Service // nil if tiered storage is disabled
+	backup *backup.Service // nil if the backup is disabled
 }
 
 func (r retainedTopics) Hold(id kafka.TopicID) {
@@ -173,5 +174,8 @@ func (r retainedTopics) Hold(id kafka.TopicID) {
 func (r retainedTopics) Purge(p logdirs.PurgedTopic) {
 	if r.Dirs.Purge(p); r.remote != nil {
 		r.remote.Purge(p.TopicID)
+	}
+	if r.backup != nil {
+		r.backup.Purge(id)
 	}
 }

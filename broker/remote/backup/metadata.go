@@ -53,8 +53,8 @@ type metadataWriter struct {
 	digest [sha256.Size]byte
 	// firstHeartbeat and sweptAt are the bucket's times of this broker's first heartbeat and latest sweep.
 	firstHeartbeat, sweptAt time.Time
-	// sweepAgain is true while unknown topics are reported, so that the report ends soon after the operator has acted.
-	sweepAgain bool
+	// unknown lists the topics that are reported to unknownTopics.
+	unknown []kafka.TopicID
 }
 
 func (w *metadataWriter) round(ctx context.Context) (err error) {

@@ -104,7 +104,7 @@ func New(cfg Config) *Service {
 	now := time.Now()
 	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil}, {"compacted partitions", now, nil}}}
 	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers, unknownTopics: s.setUnknown}
-	s.metadata.deletions.topics = map[kafka.TopicID]time.Time{}
+	s.metadata.deletions.topics = map[kafka.TopicID]deletedTopic{}
 	s.logs = logWriter{cfg: &s.cfg, objects: objects}
 	return s
 }
@@ -221,7 +221,7 @@ func (s *Service) Problems() (found []problem.Problem) {
 			Kind: problem.RemoteTopicUnknown, Warning: true,
 			Summary: fmt.Sprintf("the bucket has a backup of the compacted topic with ID %s, which is not in the metadata, and no broker saw its deletion", id),
 			Impact:  "The backup is retained, because the controllers may have lost the topic.",
-			Remedy:  fmt.Sprintf("If the topic was deleted on purpose, delete the objects under %s%s%s/.", s.metadata.objects.Root, format.LogDir, id),
+			Remedy:  fmt.Sprintf("If the topic was deleted on purpose, run `kvorum topic purge %s`.", id),
 		})
 	}
 	return found

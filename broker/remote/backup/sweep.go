@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,40 +21,63 @@ import (
 // maxDeletions limits the deleted topics that a broker remembers. The backup of any further topic is retained and reported.
 const maxDeletions = 100_000
 
-// deletions holds the topics whose deletion the broker has read in the metadata log, and the time at which it did. It is safe for concurrent use.
+// deletions holds the topics whose deletion the broker has read in the metadata log, or that an operator has purged. It is safe for concurrent use.
 type deletions struct {
 	mu     sync.Mutex
-	topics map[kafka.TopicID]time.Time
+	topics map[kafka.TopicID]deletedTopic
 }
 
-// Publish is called for each image. fromLog is false for a snapshot, which does not show why a topic is missing.
+type deletedTopic struct {
+	// at is the time at which the broker learned of the deletion.
+	at time.Time
+	// compacted is true if the first upload of the topic's backup may be in flight.
+	compacted bool
+}
+
+// Publish is called for each image. fromLog is false for a snapshot, which does not show why a topic is missing. Config.Image must still return the
+// previous image.
 func (s *Service) Publish(c *image.Changes, fromLog bool) {
-	d := &s.metadata.deletions
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	for t := range c.Topics() {
-		if t.New == nil && fromLog && len(d.topics) < maxDeletions {
-			d.topics[t.Old.ID] = time.Now()
+		if t.New == nil && fromLog {
+			policy, set := s.cfg.Image().ConfigValue(image.Resource{Type: image.ResourceTopic, Name: t.Old.Name}, "cleanup.policy")
+			s.metadata.deletions.add(t.Old.ID, strings.Contains(policy, "compact") || !set && s.cfg.TopicConfig("").Compact)
 		}
 	}
 }
 
-// recent returns the deletions up to an age, and forgets the older ones.
-func (d *deletions) recent(age time.Duration) map[kafka.TopicID]time.Time {
+// Purge records that a topic which is not in the metadata was deleted on purpose. Its backup is removed like that of any deleted topic.
+func (s *Service) Purge(id kafka.TopicID) {
+	if s.cfg.Image().Topic(id) == nil {
+		s.metadata.deletions.add(id, false)
+	}
+}
+
+func (d *deletions) add(id kafka.TopicID, compacted bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.topics, func(_ kafka.TopicID, at time.Time) bool { return time.Since(at) > age })
+	if len(d.topics) < maxDeletions {
+		d.topics[id] = deletedTopic{time.Now(), compacted || d.topics[id].compacted}
+	}
+}
+
+// recent returns the deletions up to an age, and forgets the older ones.
+func (d *deletions) recent(age time.Duration) map[kafka.TopicID]deletedTopic {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.topics, func(_ kafka.TopicID, t deletedTopic) bool { return time.Since(t.at) > age })
 	return maps.Clone(d.topics)
 }
 
-func (d *deletions) forget(recorded map[kafka.TopicID]time.Time) {
+func (d *deletions) forget(id kafka.TopicID, recorded deletedTopic) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.topics, func(id kafka.TopicID, at time.Time) bool { return recorded[id].Equal(at) })
+	if d.topics[id] == recorded {
+		delete(d.topics, id)
+	}
 }
 
-// recordDeletions writes a deletion marker for each deleted topic that has a backup. The marker is the evidence on which a later sweep, by any broker,
-// deletes that backup.
+// recordDeletions writes a deletion marker for each deleted topic that was compacted or has a backup. The marker is the evidence on which a later sweep,
+// by any broker, deletes that backup.
 func (w *metadataWriter) recordDeletions(ctx context.Context) error {
 	pending := w.deletions.recent(sweepInterval)
 	if len(pending) == 0 {
@@ -63,15 +87,44 @@ func (w *metadataWriter) recordDeletions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for id := range pending {
-		if backups[id] == nil {
+	for id, t := range pending {
+		if t.compacted || backups[id] != nil {
+			if err := w.objects.Put(ctx, format.DeletionName(id), nil, 0); err != nil {
+				return err
+			}
+		}
+		w.deletions.forget(id, t)
+	}
+	return nil
+}
+
+// recheckUnknown stops reporting the topics that have been adopted or purged, or whose backup has been removed, since the last sweep.
+func (w *metadataWriter) recheckUnknown(ctx context.Context) error {
+	if len(w.unknown) == 0 {
+		return nil
+	}
+	markers, err := modified(ctx, w.objects, format.DeletionDir)
+	if err != nil {
+		return err
+	}
+	var unknown []kafka.TopicID
+	for _, id := range w.unknown {
+		if _, deleted := markers[format.DeletionName(id)]; deleted || w.cfg.Image().Topic(id) != nil {
 			continue
 		}
-		if err := w.objects.Put(ctx, format.DeletionName(id), nil, 0); err != nil {
-			return err
+		if len(unknown) < maxOthers { // The later topics are not reported.
+			objects, err := w.objects.List(ctx, format.LogDir+id.String()+"/")
+			if err != nil {
+				return err
+			}
+			if len(objects) == 0 {
+				continue
+			}
 		}
+		unknown = append(unknown, id)
 	}
-	w.deletions.forget(pending)
+	w.unknown = unknown
+	w.unknownTopics(unknown)
 	return nil
 }
 
@@ -105,8 +158,8 @@ func (w *metadataWriter) listBackups(ctx context.Context) (map[kafka.TopicID]*to
 // sweep deletes the backups that are no longer needed, and the remains of interrupted uploads. now is the bucket's time, so every age is measured by
 // one clock that is not the broker's.
 func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
-	if now.Sub(w.sweptAt) < sweepInterval && !w.sweepAgain {
-		return nil
+	if now.Sub(w.sweptAt) < sweepInterval {
+		return w.recheckUnknown(ctx)
 	}
 	backups, err := w.listBackups(ctx)
 	if err != nil {
@@ -130,7 +183,6 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 		switch topic := w.cfg.Image().Topic(id); {
 		case topic == nil && deleted:
 			if now.Sub(deletedAt) <= sweepInterval {
-				delete(markers, format.DeletionName(id))
 				continue
 			}
 			err = w.deleteObjects(ctx, slices.Concat(slices.Collect(maps.Values(b.partitions))...))
@@ -144,7 +196,14 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 			return err
 		}
 	}
-	for name := range markers { // The backup is gone, or the topic has been restored.
+	live := map[string]bool{}
+	for topic := range w.cfg.Image().Topics() {
+		live[format.DeletionName(topic.ID)] = true
+	}
+	for name, deletedAt := range markers {
+		if now.Sub(deletedAt) <= sweepInterval && !live[name] { // The backup is retained, or its upload may be in flight.
+			continue
+		}
 		if err := w.objects.Delete(ctx, name); err != nil {
 			return err
 		}
@@ -155,7 +214,7 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 	}
 	slices.SortFunc(unknown, kafka.TopicID.Compare)
 	w.unknownTopics(unknown)
-	w.sweptAt, w.sweepAgain = now, len(unknown) > 0
+	w.sweptAt, w.unknown = now, unknown
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -68,6 +69,33 @@ func TestBackupOfATopicThatIsOnlyAbsentIsRetainedAndReported(t *testing.T) {
 	if p := s.Problems(); len(p) != 1 || p[0].Kind != problem.RemoteTopicUnknown {
 		t.Errorf("got the problems %+v", p)
 	}
+}
+
+func TestPurgeRemovesTheBackupOfAnUnknownTopic(t *testing.T) {
+	w, s := backedUp(t)
+	s.Purge(topicID) // The topic exists, so this is no evidence.
+	w.deleteTopic(s, false)
+	w.sweepAfter(s, 2*sweepInterval, true)
+	s.cfg.ConfirmImage = func(context.Context) error { return errors.New("the daily sweep ran again") }
+	if check(t, s.metadata.round(t.Context())); len(s.Problems()) != 1 {
+		t.Fatalf("got the problems %+v", s.Problems())
+	}
+	s.Purge(topicID)
+	if check(t, s.metadata.round(t.Context())); len(s.Problems()) != 0 {
+		t.Errorf("got the problems %+v", s.Problems())
+	}
+	w.sweepAfter(w.broker(1, 0), 2*sweepInterval, false)
+}
+
+func TestBackupThatIsUploadedAfterTheDeletionIsRemoved(t *testing.T) {
+	w := newWorld(t)
+	leader, s := w.broker(2, 0), w.broker(1, 0, func(c *Config) { c.Image = func() *image.Image { return w.image } })
+	w.write(0, "a")
+	w.deleteTopic(s, true)
+	w.sweepAfter(s, 0, false)
+	w.backUpLogs(leader)
+	w.sweepAfter(s, 0, true)
+	w.sweepAfter(s, 2*sweepInterval, false)
 }
 
 func (w *world) stopCompacting() {

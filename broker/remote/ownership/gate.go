@@ -41,8 +41,10 @@ type Config struct {
 	Cluster format.Cluster
 	// Image returns the metadata that the broker has applied.
 	Image func() *image.Image
-	// RestoredNode is true if a restore wrote this node's directories. Release 0.9.0 left no other trace of a restore on the cluster.
+	// RestoredNode is true if a restore wrote this node's directories. Release 0.9.0 left no trace of a restore in the metadata.
 	RestoredNode bool
+	// Inherited reports whether the catalog has a segment for which IsInherited is true. known is false until the catalog is loaded.
+	Inherited func() (found, known bool)
 	// Finalized reports whether the operator allows the deletion of inherited segments.
 	Finalized func() bool
 	Logger    *slog.Logger
@@ -78,10 +80,12 @@ func (g *Gate) restored() bool { return g.cfg.RestoredNode || format.Restored(g.
 func (g *Gate) Confirm(ctx context.Context) error {
 	began := time.Now()
 	if !g.located.Load() {
-		if err := g.checkLocation(ctx); err != nil {
+		final, err := g.checkLocation(ctx)
+		if err != nil {
+			g.ownedAt.Store(nil)
 			return err
 		}
-		g.located.Store(true)
+		g.located.Store(final)
 	}
 	own := g.objects(g.cfg.Cluster)
 	successor, found, err := successorOf(ctx, own)
@@ -102,29 +106,36 @@ func (g *Gate) Confirm(ctx context.Context) error {
 
 // checkLocation fails if this cluster was restored, and its location belongs to another cluster. Other clusters share no topic ID with each other, so
 // they may use a prefix one after the other.
-func (g *Gate) checkLocation(ctx context.Context) error {
+//
+// On a new broker, only the catalog shows a restore by release 0.9.0. The backup must not wait for the catalog, so a success is not final before the
+// catalog is loaded. No segment is deleted until then.
+func (g *Gate) checkLocation(ctx context.Context) (final bool, _ error) {
 	for !g.cfg.RestoredNode && g.cfg.Image().MetadataVersion() == 0 {
 		if !clock.Sleep(ctx, imagePoll) {
-			return fmt.Errorf("wait for the cluster metadata, which shows whether the cluster was restored: %w", ctx.Err())
+			return false, fmt.Errorf("wait for the cluster metadata, which shows whether the cluster was restored: %w", ctx.Err())
 		}
 	}
+	remedy := "set kvorum.remote.storage.url to the value that the nodes had during `kvorum cluster restore`, and restart the broker"
 	if !g.restored() {
-		return nil
+		if found, known := g.cfg.Inherited(); !found {
+			return known, nil
+		}
+		remedy += "; if this cluster was never restored and the other one is gone, delete its object under " + format.ClustersRoot(g.cfg.Cluster.Prefix)
 	}
 	votes, err := g.objects(g.cfg.Cluster).List(ctx, format.PlanVoteDir)
 	if err != nil || len(votes) > 0 {
-		return err
+		return true, err
 	}
 	writers, err := backup.Clusters(ctx, g.Store, g.cfg.Cluster.Prefix)
 	for _, id := range writers {
 		if id != g.cfg.Cluster.ID {
-			return &bucket.OwnerError{
+			return true, &bucket.OwnerError{
 				Reason: fmt.Sprintf("this cluster was restored to another location, and the configured location belongs to cluster %s", id),
-				Remedy: "set kvorum.remote.storage.url to the value that the nodes had during `kvorum cluster restore`, and restart the broker",
+				Remedy: remedy,
 			}
 		}
 	}
-	return err
+	return true, err
 }
 
 // Put implements bucket.Store. It relies on the latest check, because a write after a takeover destroys nothing that the successor uses.

@@ -65,6 +65,7 @@ func (w *world) gate(c format.Cluster, finalized bool) *Gate {
 	check(w.T, err)
 	return New(Config{
 		Store: w.store, Cluster: c, Image: func() *image.Image { return im }, Finalized: func() bool { return finalized }, Logger: slog.New(slog.DiscardHandler),
+		Inherited: func() (found, known bool) { return c.ID != prod.ID, true },
 	})
 }
 

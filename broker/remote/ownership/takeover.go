@@ -23,15 +23,27 @@ const (
 )
 
 // Run takes over the sources as soon as the restore is finalized, so that a source that still runs stops deleting even if this cluster has nothing to
-// delete. It returns when ctx is done.
+// delete. It returns after the takeover, or when ctx is done.
 func (g *Gate) Run(ctx context.Context) {
 	for delay := finalizePoll; clock.Sleep(ctx, delay); {
-		if delay = finalizePoll; !g.cfg.Finalized() {
+		if delay = finalizePoll; !g.cfg.Finalized() || !g.needsTakeover() {
 			g.takeoverErr.Store(nil)
-		} else if g.takeOver(ctx) != nil {
+		} else if g.takeOver(ctx) == nil {
+			return
+		} else {
 			delay = retryDelay
 		}
 	}
+}
+
+// needsTakeover is false for a restore by release 0.9.0 that has no inherited segment left. That release did not record a finalization in the bucket,
+// and the operator may have removed the source's prefix long ago.
+func (g *Gate) needsTakeover() bool {
+	if format.Restored(g.cfg.Image()) {
+		return true
+	}
+	found, _ := g.cfg.Inherited()
+	return found
 }
 
 // takeOver returns nil once every source has a successor object. No inherited segment is deleted before that.
