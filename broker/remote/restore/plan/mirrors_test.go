@@ -20,7 +20,7 @@ func TestMirrorsAreRestoredPaused(t *testing.T) {
 		var err error
 		s.Image, err = Fold(s.Metadata.Records)
 		check(t, err)
-		p, err := Build(s, Target{Cluster{"new", "new/"}, []kafka.BrokerID{4}})
+		p, err := Build(s, Target{Cluster{ID: "new", Prefix: "new/"}, []kafka.BrokerID{4}})
 		check(t, err)
 		if text := strings.Join(p.Summary().Warnings, "\n"); !strings.Contains(text, "promote or fail over the mirrors: old.") {
 			t.Errorf("%s: got the warnings:\n%s", phase, text)

@@ -124,7 +124,7 @@ func survey(t testing.TB) *Survey {
 
 func TestPlanAndImage(t *testing.T) {
 	s := survey(t)
-	p, err := Build(s, Target{Cluster{"new", "new/"}, []kafka.BrokerID{4}})
+	p, err := Build(s, Target{Cluster{ID: "new", Prefix: "new/"}, []kafka.BrokerID{4}})
 	check(t, err)
 	summary := p.Summary()
 	if got, want := summary.Topics[1].Partitions[0], (RecoveryPoint{Start: 2, End: 20, LostOffsets: 5}); !reflect.DeepEqual(got, want) {
