@@ -176,6 +176,6 @@ func (r retainedTopics) Purge(p logdirs.PurgedTopic) {
 		r.remote.Purge(p.TopicID)
 	}
 	if r.backup != nil {
-		r.backup.Purge(id)
+		r.backup.Purge(p.TopicID)
 	}
 }
