@@ -45,24 +45,21 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 // the page cache, and the caller must call Flush before the next fetch. It returns false, and does nothing, if the response belongs to an outdated request.
 // The error is a protocol error.
 func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchResponse, records []byte) (bool, error) {
-	// A truncation waits for all readers of the log, but an append does not.
-	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
-		// Setting records aside can take a long time, so it happens before the role lock is acquired. Only this fetcher changes the log during the epoch,
-		// and the second decision below rejects the response if the epoch has changed in between.
-		change, ok := p.decide(requested, a)
-		if !ok {
-			return false, nil
-		}
+	p.role.RLock()
+	change, ok := p.decide(requested, a)
+	if ok && (change.Truncate || change.Restart) { // A truncation waits for all readers of the log, but an append does not.
+		// Setting records aside can take a long time, so it happens without the role lock. Only this fetcher changes the log during the epoch, and the
+		// second decision rejects the response if the epoch has changed in between.
+		p.role.RUnlock()
 		if err := p.owner.truncationGuard.preserveFollower(p, requested.LeaderEpoch, change); err != nil {
 			return true, errcode.New(errcode.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
 		defer p.role.Unlock()
+		change, ok = p.decide(requested, a)
 	} else {
-		p.role.RLock()
 		defer p.role.RUnlock()
 	}
-	change, ok := p.decide(requested, a)
 	if !ok {
 		return false, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
@@ -67,5 +68,25 @@ func TestReassignedReplicaKeepsRecordsThatAnotherWronglyLacks(t *testing.T) {
 				t.Errorf("the leader's log became a stray: %t", kept)
 			}
 		})
+	}
+}
+
+func TestFollowerSetsAsideALogThatAnUnprovenStartReplaces(t *testing.T) {
+	w := newPair(t)
+	w.leader.mustProduce("orders", 10) // The third replica does not fetch these records, so they are not committed.
+	w.sync(t)
+	change := isr("orders", 0, other, self, third).(*record.PartitionChangeRecord)
+	change.Leader = third
+	w.follower.publish(change)
+	p := w.replica(t)
+	q, _ := p.nextFetch()
+	response := core.FetchResponse{
+		Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, LogStart: 70, HighWatermark: 70, Note: &deletion.Note{State: deletion.State{Start: 70}},
+	}
+	if _, err := p.applyResponse(q.FetchRequest, response, nil); err != nil || p.Log().LogStart() != 70 {
+		t.Fatalf("the log starts at offset %d: %v", p.Log().LogStart(), err)
+	}
+	if copies := w.follower.ps.truncationGuard.List(); len(copies) != 1 || copies[0].StartOffset != 0 || copies[0].EndOffset != 70 {
+		t.Errorf("got the copies %+v", copies)
 	}
 }
