@@ -64,3 +64,12 @@ func TestEarlierRestoreTakesOverOnlyWhileItHasInheritedSegments(t *testing.T) {
 		})
 	}
 }
+
+func TestNewBrokerOfAnEarlierRestoreRespectsATakeover(t *testing.T) {
+	w := newWorld(t)
+	w.restore(second, prod)
+	check(t, w.gate(drill, true).Delete(t.Context(), segment(prod.Prefix)))
+	if late := w.unmarkedGate(second, true, func() (bool, bool) { return true, true }); late.Delete(t.Context(), segment(prod.Prefix)) == nil {
+		t.Error("the broker deleted a segment that another cluster has taken over")
+	}
+}

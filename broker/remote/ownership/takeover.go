@@ -54,7 +54,12 @@ func (g *Gate) takeOver(ctx context.Context) error {
 		return nil
 	}
 	err := g.Confirm(ctx)
-	if err == nil && g.restored() { // Otherwise the segments outside the prefix come from Apache Kafka, which reads no successor object.
+	restored := g.restored()
+	if err == nil && !restored { // On a new broker, only the plan shows a restore by release 0.9.0.
+		votes, listErr := g.objects(g.cfg.Cluster).List(ctx, format.PlanVoteDir)
+		restored, err = len(votes) > 0, listErr
+	}
+	if err == nil && restored { // Otherwise the segments outside the prefix come from Apache Kafka, which reads no successor object.
 		err = g.markSources(ctx)
 	}
 	if g.tookOver = err == nil; g.tookOver {
