@@ -69,7 +69,9 @@ func (r Replica) Learn(peer Note) Lesson {
 		s = s.Request(r.covered(peer.Requested))
 	}
 	// Two logs that were left with the same start offset are not the state of one node.
-	s = s.Request(Proof{min(r.Inherited, peer.Inherited), r.LatestEpoch})
+	if shared := min(r.Inherited, peer.Inherited); shared > s.Requested.Offset {
+		s = s.Request(Proof{shared, r.LatestEpoch})
+	}
 	var expired kafka.Offset
 	if r.Defaults.Accepts(peer.Basis) {
 		p := r.covered(peer.Expired)

@@ -84,7 +84,7 @@ func (s *Service) advanceStart(t *tracked, r replicaState, start kafka.Offset) e
 		return nil
 	}
 	if start == r.layout.Start {
-		start = r.log.DeletionNote().Requested.Offset // An offset that retention has not raised must gain no proof.
+		start = 0 // An offset that retention has not raised must gain no proof, and an existing proof no later epoch.
 	}
 	if err := t.replica.AdvanceLogStart(r.epoch, start); err != nil {
 		return fmt.Errorf("raise the log start offset to %d: %w", start, err)

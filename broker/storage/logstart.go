@@ -40,7 +40,7 @@ func (l *Log) savedStart() kafka.Offset { return kafka.Offset(l.startFile.Load()
 // AdvanceStartDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log also gets its start file, even if the log start
 // offset does not change. It does no I/O if all that is already durable.
 func (l *Log) AdvanceStartDurably(to kafka.Offset) error {
-	if l.RecoveryPoint() < to { // A log that ends before its start offset counts as lost.
+	if l.RecoveryPoint() < max(to, l.LogStart()) { // A log that ends before its start offset counts as lost.
 		if err := l.Flush(); err != nil {
 			return err
 		}
