@@ -19,10 +19,17 @@ const (
 	PrepareAdoption SetAsideAction = "prepare-adoption"
 	// ListPurgedTopics returns the broker's purges as a JSON list of logdirs.PurgedTopic. A broker that may have missed a purge sends it.
 	ListPurgedTopics SetAsideAction = "list-purged-topics"
-	// DescribeProvenSize returns the size of a replica's local log as a JSON number. It returns 0 if the log start offset has no proof, because the size
-	// may then include records that were hidden by mistake. A broker that has a stray log of the partition sends it.
-	DescribeProvenSize SetAsideAction = "describe-proven-size"
+	// DescribeProofs returns the LogProofs of a replica. A broker that has a stray log of the partition sends it.
+	DescribeProofs SetAsideAction = "describe-proofs"
 )
+
+// LogProofs is what a replica can prove about the records before its log start offset. The zero value proves nothing.
+type LogProofs struct {
+	// Requested is the offset below which an explicit request has deleted the records.
+	Requested kafka.Offset `json:"requested"`
+	// Size is the size of the local log. It is 0 if the log start offset has no proof, because the size may then include records that were hidden by mistake.
+	Size int64 `json:"size"`
+}
 
 // SetAsideQuery is the document of a SetAsideRecords request.
 type SetAsideQuery struct {
@@ -33,7 +40,7 @@ type SetAsideQuery struct {
 	IDs []string `json:"ids,omitempty"`
 	// Position is the byte offset in the copy's record batches at which a read starts.
 	Position int64 `json:"position,omitempty"`
-	// TopicID and Partition identify the replica of DescribeProvenSize.
+	// TopicID and Partition identify the replica of DescribeProofs.
 	TopicID   kafka.TopicID     `json:"topic_id,omitzero"`
 	Partition kafka.PartitionID `json:"partition,omitempty"`
 }

@@ -113,11 +113,14 @@ type StrayPrefix struct {
 	WrittenMs int64
 	// LaterBytes is a lower bound for the size of the partition's records from the leader's log start offset on.
 	LaterBytes int64
+	// Requested is true if the leader can prove that an explicit request has deleted these records.
+	Requested bool
 }
 
-// Expired reports whether the topic's retention would have deleted the prefix. The stray may be removed only if the policy and the time are confirmed.
+// Expired reports whether a request or the topic's retention calls for deleting the prefix. The stray may be removed only if the policy and the time are
+// confirmed.
 func (p StrayPrefix) Expired(policy Policy, nowMs int64) bool {
-	return policy.TooOld(p.WrittenMs, nowMs) || policy.ExceededBy(p.LaterBytes)
+	return p.Requested || policy.TooOld(p.WrittenMs, nowMs) || policy.ExceededBy(p.LaterBytes)
 }
 
 // JudgeSupersededStray decides on a stray that has the offsets from start up to end, and whose partition still exists. Two logs with the same leader epoch

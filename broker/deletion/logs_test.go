@@ -67,7 +67,10 @@ func TestStrayOfAReassignedPartition(t *testing.T) {
 	}
 }
 
-func TestStrayPrefixExpiresOnlyByRetention(t *testing.T) {
+func TestStrayPrefixExpiresOnlyByRetentionOrOnRequest(t *testing.T) {
+	if !(StrayPrefix{WrittenMs: 1000, Requested: true}).Expired(Policy{Ms: Unlimited, Bytes: Unlimited}, 1100) {
+		t.Error("a prefix whose deletion was requested is retained")
+	}
 	prefix := StrayPrefix{WrittenMs: 1000, LaterBytes: 500}
 	for policy, want := range map[Policy]bool{
 		{Ms: Unlimited, Bytes: Unlimited}: false, {Ms: 100, Bytes: 501}: false, {Ms: 99, Bytes: Unlimited}: true, {Ms: Unlimited, Bytes: 500}: true,

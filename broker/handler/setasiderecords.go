@@ -37,10 +37,10 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
 			res.Document, err = json.Marshal(h.cfg.LogDirs.PurgedTopics())
 		}
-	case q.Action == protocol.DescribeProvenSize && req.Subject == "":
+	case q.Action == protocol.DescribeProofs && req.Subject == "":
 		c.AuditOnlyIfDenied()
 		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
-			res.Document, err = json.Marshal(c.provenSize(q.TopicID, q.Partition))
+			res.Document, err = json.Marshal(c.logProofs(q.TopicID, q.Partition))
 		}
 	case q.Action == protocol.PrepareAdoption && req.Subject != "":
 		err = c.prepareAdoption(req.Subject, q.IDs)
@@ -68,20 +68,21 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	return res
 }
 
-// provenSize returns the size of a replica's log, or 0 if the broker has no such log or cannot prove its log start offset.
-func (c *call) provenSize(id kafka.TopicID, partition kafka.PartitionID) int64 {
+// logProofs returns the proofs of a replica's log, or none if the broker has no such log.
+func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs protocol.LogProofs) {
 	t := c.image.Topic(id)
 	if t == nil {
-		return 0
+		return proofs
 	}
 	p, err := c.cfg.Replicas.Lookup(kafka.TopicPartition{Topic: t.Name, Partition: partition})
-	if err != nil {
-		return 0
+	if err != nil || p.Log() == nil {
+		return proofs
 	}
-	if l := p.Log(); l != nil && l.ProvenStart() >= l.LogStart() {
-		return l.Size()
+	note := p.Log().DeletionNote()
+	if proofs.Requested = note.Requested.Offset; !note.InDoubt() {
+		proofs.Size = p.Log().Size()
 	}
-	return 0
+	return proofs
 }
 
 // listSetAside returns the entries that the principal may describe, as JSON.

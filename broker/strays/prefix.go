@@ -59,10 +59,10 @@ func (c *Collector) measurePrefix(ctx context.Context, s *candidate) (_ measured
 		}
 	}
 	policy, nowMs := c.cfg.Retention(s.name.Topic), time.Now().UnixMilli()
-	if policy.Bytes >= 0 && !m.Expired(policy, nowMs) {
-		var size int64
-		size, err = c.provenSize(ctx, s)
-		m.LaterBytes = max(m.LaterBytes, size)
+	if !m.Expired(policy, nowMs) {
+		var proofs protocol.LogProofs
+		proofs, err = c.leaderProofs(ctx, s)
+		m.LaterBytes, m.Requested = max(m.LaterBytes, proofs.Size), proofs.Requested >= m.end
 	}
 	if m.expired = m.Expired(policy, nowMs); !m.expired && !known {
 		c.cfg.Logger.Warn("keeping a stray log that has unexpired records before the leader's log start offset",
@@ -79,14 +79,14 @@ func (c *Collector) prefixOf(id string) (m measuredPrefix, found bool) {
 	return m, found
 }
 
-// provenSize returns the size of the leader's log, or 0 if the leader cannot prove its log start offset or does not support the request.
-func (c *Collector) provenSize(ctx context.Context, s *candidate) (size int64, _ error) {
+// leaderProofs returns the proofs of the leader's log, or none if the leader does not support the request.
+func (c *Collector) leaderProofs(ctx context.Context, s *candidate) (proofs protocol.LogProofs, _ error) {
 	if b := c.cfg.Image().Broker(s.state.Leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
-		return 0, nil
+		return proofs, nil
 	}
-	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProvenSize, TopicID: s.TopicID, Partition: s.Partition}, &size)
+	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProofs, TopicID: s.TopicID, Partition: s.Partition}, &proofs)
 	if errcode.CodeOf(err) == errcode.InvalidRequest {
-		return 0, nil
+		return protocol.LogProofs{}, nil
 	}
-	return size, err
+	return proofs, err
 }

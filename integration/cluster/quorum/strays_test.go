@@ -43,7 +43,7 @@ func (d *disaster) wantFailure(line, want string) {
 	}
 }
 
-// TestReturningBrokerRemovesObsoleteLogs deletes, purges and reassigns topics while broker 3 is down.
+// TestReturningBrokerRemovesObsoleteLogs deletes, purges, reassigns and trims topics while broker 3 is down.
 func TestReturningBrokerRemovesObsoleteLogs(t *testing.T) {
 	d := startDisaster(t)
 	d.Must(d.ctx, "kvorum topic create purged late moved alone --partitions 1 -c min.insync.replicas=1 && kvorum partitions move moved-0=3,1 alone-0=3")
@@ -53,6 +53,8 @@ func TestReturningBrokerRemovesObsoleteLogs(t *testing.T) {
 	d.Must(d.ctx, "kvorum topic delete late")
 	d.Nodes[2].Stop(t)
 	d.Must(d.ctx, "kvorum topic delete purged --purge && kvorum topic purge late && kvorum topic delete alone && kvorum partitions move moved-0=1,2")
+	d.Await(d.ctx, "kvorum partitions list moved -o json | tr -d ' \\n'", `"replicas":[1,2]`)
+	d.Must(d.ctx, "kvorum topic trim moved --offset 10")
 	const left = `echo "<$(grep -rhoaE 'payload-of-[a-z]+' node-3/data | sort -u | xargs)>"`
 	d.wantOutput(left, "payload-of-late payload-of-moved payload-of-purged")
 	d.Nodes[2].Start(t)
