@@ -153,6 +153,8 @@ func TestNodeRejectsInvalidConfigs(t *testing.T) {
 		{"", "num.partition=1", "line 6: unknown config num.partition; did you mean num.partitions?"},
 		{"", "kvorum.raft.voter=1", "line 6: unknown config kvorum.raft.voter; did you mean kvorum.raft.voters?"},
 		{"", "something.else.entirely=1", "line 6: unknown config something.else.entirely; see docs/reference/configuration.md for all configs"},
+		{"", "leader.replication.throttled.rate=1",
+			"line 6: leader.replication.throttled.rate is a dynamic config; remove the line, and set it with `kvorum cluster config set`"},
 		{"", "retention.ms=1", "line 6: retention.ms is a topic config; to set the default for all topics, use log.retention.ms"},
 		{"", "zookeeper.sasl.client=1", "line 6: zookeeper.sasl.client was removed from Apache Kafka: only a controller that is migrating from ZooKeeper " +
 			"connects to it, and it does not use this config; remove the line"},

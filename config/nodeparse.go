@@ -231,6 +231,10 @@ func (p *nodeParser) unknown(name string) {
 		p.fail(name, "%s is a topic config; %s", name, hint)
 		return
 	}
+	if _, ok := Lookup(ScopeCluster, name); ok {
+		p.fail(name, "%s is a dynamic config; remove the line, and set it with `kvorum cluster config set`", name)
+		return
+	}
 	names := make([]string, 0, len(nodeIndex))
 	for _, k := range Keys(ScopeNode) {
 		names = append(names, k.Name)
