@@ -67,11 +67,19 @@ func AdoptTopic(ctx context.Context, c *conn.Cluster, nameOrID string, how Adopt
 	if missing := errors.Join(strays.Incomplete, strays.Unsupported()); missing != nil && !how.AcceptLoss {
 		return nil, advice.Errorf(advice.AcceptLoss, "a broker that has not listed its stray logs may have the most complete one: %w", missing)
 	}
-	plan, err := planAdoption(strays.Copies, strays.Listed(), nameOrID, how)
+	logs, err := adoptableLogs(strays.Copies, nameOrID)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkAdoptable(ctx, c, plan, how); err != nil || how.DryRun {
+	existing, err := checkAdoptable(ctx, c, logs[0].TopicID, cmp.Or(how.As, logs[0].Topic))
+	if err != nil {
+		return nil, err
+	}
+	plan, err := planAdoption(logs, strays.Listed(), how)
+	if err != nil {
+		return nil, err
+	}
+	if err := claimName(&plan.request, existing, how.Replace); err != nil || how.DryRun {
 		return &plan.AdoptedTopic, err
 	}
 	if err := setaside.PrepareAdoption(ctx, c, plan.Name, plan.logs); err != nil {
@@ -86,30 +94,26 @@ func AdoptTopic(ctx context.Context, c *conn.Cluster, nameOrID string, how Adopt
 	return &plan.AdoptedTopic, endOrReportOpen(ctx, c, plan.Name, how.Transactions)
 }
 
-// checkAdoptable compares a plan with the existing topics, and fills in the topic that it replaces.
-func checkAdoptable(ctx context.Context, c *conn.Cluster, plan *adoptionPlan, how Adoption) error {
+// checkAdoptable compares a lost topic with the existing topics, and returns the ID of the one that has its name, if any.
+func checkAdoptable(ctx context.Context, c *conn.Cluster, id kafka.TopicID, name string) (existing kafka.TopicID, _ error) {
 	m, err := c.Metadata(ctx)
 	if err != nil {
-		return err
+		return existing, err
 	}
 	for _, t := range m.Topics {
-		if kafka.TopicID(t.ID) == plan.ID {
-			return advice.Errorf(advice.ListStrays, "the stray logs belong to topic %s, which exists", t.Topic)
+		if kafka.TopicID(t.ID) == id {
+			return existing, advice.Errorf(advice.ListStrays, "the stray logs belong to topic %s, which exists, so they can only be exported", t.Topic)
 		}
 	}
-	existing := kafka.TopicID(m.Topics[plan.Name].ID)
-	if !existing.IsZero() && (kafka.InternalTopic(plan.Name) || plan.Name == kafka.RemoteMetadataTopic) {
-		return fmt.Errorf("the brokers have created %s again, and an internal topic cannot be replaced", plan.Name)
+	existing = kafka.TopicID(m.Topics[name].ID)
+	if !existing.IsZero() && (kafka.InternalTopic(name) || name == kafka.RemoteMetadataTopic) {
+		return existing, fmt.Errorf("the brokers have created %s again, and an internal topic cannot be replaced", name)
 	}
-	return claimName(&plan.request, existing, how.Replace)
+	return existing, nil
 }
 
-// planAdoption builds the request from the strays of a topic. brokers are the brokers that have listed their strays.
-func planAdoption(strays []setaside.Entry, brokers []int32, nameOrID string, how Adoption) (*adoptionPlan, error) {
-	logs, err := adoptableLogs(strays, nameOrID)
-	if err != nil {
-		return nil, err
-	}
+// planAdoption builds the request from the adoptable logs of a topic. brokers are the brokers that have listed their strays.
+func planAdoption(logs []setaside.Entry, brokers []int32, how Adoption) (*adoptionPlan, error) {
 	byPartition, count, factor := map[kafka.PartitionID][]setaside.Entry{}, 0, how.ReplicationFactor
 	for _, l := range logs { // most complete first
 		if !slices.ContainsFunc(byPartition[l.Partition], func(other setaside.Entry) bool { return other.Broker == l.Broker }) {
