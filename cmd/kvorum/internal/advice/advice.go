@@ -63,7 +63,7 @@ var commands = map[admin.Step]string{
 	admin.EndThrottle:       "`kvorum partitions throttle off`",
 	admin.RollMigrationBack: "`kvorum migrate rollback`",
 	admin.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
-	admin.ListStrays:        "`kvorum partitions strays` lists stray logs with their topic IDs, and exports their records",
+	admin.ListStrays:        "`kvorum partitions strays list` shows the topic IDs of the stray logs, and `strays export` prints their records",
 	admin.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
 	admin.AcceptLoss:        "use --accept-loss",
 	admin.EndTransactions:   "use --transactions commit or --transactions abort",

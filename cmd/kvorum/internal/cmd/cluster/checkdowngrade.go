@@ -39,7 +39,8 @@ func checkDowngradeCommand() *cobra.Command {
 				return err
 			}
 			if report.Safe && out.IsTable() {
-				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %s is safe: the cluster uses no feature that this release lacks.\n", report.Release)
+				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %s is safe: the cluster uses no feature that this release lacks.\n"+
+					"Start any stopped broker with the current release first, so that it removes the marks that refuse a downgrade.\n", report.Release)
 				return nil
 			}
 			if err := out.PrintTables(cmd, report, obstacleTables(report)...); err != nil || report.Safe {

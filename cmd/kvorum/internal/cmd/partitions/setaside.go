@@ -176,5 +176,8 @@ func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *ad
 		failures = errors.Join(failures, err)
 		return err != nil
 	})
+	if len(copies) > 0 && f.out.IsTable() {
+		output.Fprintln(cmd.ErrOrStderr(), "These copies were deleted.")
+	}
 	return errors.Join(f.out.PrintOr(cmd, "Nothing was deleted.", copies, f.rows(copies)), failures)
 }

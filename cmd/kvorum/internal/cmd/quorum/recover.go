@@ -276,8 +276,8 @@ func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 			"hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
 	}
 	if len(p.Stray) > 0 {
-		rows = append(rows, []string{"stray", someOf(p.Stray) + ": the copy does not assign them to the broker, which keeps them as stray logs; " +
-			"`kvorum topic adopt` recreates a topic from them"})
+		rows = append(rows, []string{"stray", someOf(p.Stray) + ": these replicas are newer than the recovered metadata, and become stray logs; " +
+			"`kvorum topic adopt` recreates a lost topic, but added or reassigned partitions can only be exported, and may restart at offset 0"})
 	}
 	if p.WithoutSecrets {
 		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})

@@ -133,7 +133,7 @@ func (f *releaseFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		expired, compactable = expired+t.ExpiredRecords, compactable+t.CompactableRecords
 	}
 	if !f.dryRun && !f.yes {
-		question := fmt.Sprintf("Release %s, permanently delete %d records and allow the compaction of %d?", topics, expired, compactable)
+		question := fmt.Sprintf("Release %s, permanently delete %d records and allow %d more to be compacted?", topics, expired, compactable)
 		if err := errors.Join(output.WriteTable(cmd.ErrOrStderr(), heldRows(held)), cli.Confirm(cmd, question)); err != nil {
 			return err
 		}
