@@ -167,5 +167,6 @@ func (p *procedure) recoverWithLogOf(source *cluster.Node) {
 	p.once()
 	p.once(p.Nodes...)
 	p.repeat(nil)
+	p.releaseHolds()
 	p.verify()
 }
