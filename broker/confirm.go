@@ -22,7 +22,7 @@ const confirmRetry = 100 * time.Millisecond
 // confirmMetadata returns once this broker has applied all metadata that was committed before the call, or when ctx is done. The caller selects what to
 // delete before the call, and checks afterward that the selection still holds at the time in the result.
 //
-// Apache Kafka's controllers and those of earlier releases cannot confirm anything. The broker then trusts its image and its clock, as they expect.
+// Controllers that run Apache Kafka or an earlier release cannot confirm anything. The broker then trusts its image and its clock, as they expect.
 func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, error) {
 	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli()}
 	confirmation, err := b.requestConfirmation(ctx)

@@ -122,7 +122,7 @@ func ViewOf(start kafka.Offset, note *Note) LeaderView {
 	return LeaderView{known: true, start: start, unsettled: note != nil && (note.InDoubt() || note.Retains > 0)}
 }
 
-// Claims reports whether the leader's log starts after that of a follower which has learned from the response.
+// Claims reports whether the leader's log starts after the log of a follower that has learned from the response.
 func (v LeaderView) Claims(followerStart kafka.Offset) bool { return followerStart < v.start }
 
 // FollowerSends reports whether a follower adds its note to the next fetch. A follower that is merely ahead with its retention does not, because that is

@@ -63,7 +63,7 @@ func (s *SetAsideStore) Age(elapsed time.Duration) (err error) {
 	return err
 }
 
-// Expired returns the copies that have exceeded a limit, newest first. It never returns a copy of committed records. lowOnSpace reports whether a log
+// Expired returns the copies that have exceeded a limit, latest first. It never returns a copy of committed records. lowOnSpace reports whether a log
 // directory is low on disk space.
 func (s *SetAsideStore) Expired(lowOnSpace func(logDir string) bool) []SetAside {
 	all := slices.DeleteFunc(s.List(), func(a SetAside) bool { return a.Committed })

@@ -36,7 +36,7 @@ type Config struct {
 	Dirs *logdirs.Dirs
 	// RestoreWindow is kvorum.topic.restore.window.ms.
 	RestoreWindow time.Duration
-	// Image returns the image that the broker has applied. WithImage calls a function with that image, and applies no other image meanwhile.
+	// Image returns the image that the broker has applied. WithImage calls a function with that image, and applies no other image in the meantime.
 	Image     func() *image.Image
 	WithImage func(func(*image.Image))
 	// Confirm returns once the broker has applied everything that the controllers had committed before the call.
@@ -118,7 +118,7 @@ func (c *Collector) collectDeleted(ctx context.Context, strays []storage.SetAsid
 		return err
 	}
 	return c.confirmed(ctx, func(im *image.Image) error {
-		// The topic may have been restored and deleted again meanwhile, which starts a new window.
+		// The topic may have been restored and deleted again in the meantime, which starts a new window.
 		if err := c.deletions.find(absent, im.At().Offset+1); err != nil {
 			return err
 		}

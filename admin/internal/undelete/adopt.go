@@ -39,7 +39,7 @@ type AdoptedTopic struct {
 	Partitions []AdoptedPartition `json:"partitions"`
 }
 
-// AdoptedPartition is a partition of an AdoptedTopic. The offsets are those of its most complete log.
+// AdoptedPartition is a partition of an AdoptedTopic. The offsets come from its most complete log.
 type AdoptedPartition struct {
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas"`

@@ -45,7 +45,7 @@ func (s *Service) Publish(c *image.Changes, fromLog bool) {
 	}
 }
 
-// Purge records that a topic which is not in the metadata was deleted on purpose. Its backup is removed like that of any deleted topic.
+// Purge records that a topic that is not in the metadata was deleted on purpose. Its backup is removed as after any other deletion.
 func (s *Service) Purge(id kafka.TopicID) {
 	if s.cfg.Image().Topic(id) == nil {
 		s.metadata.deletions.add(id, false)

@@ -11,7 +11,7 @@ import (
 type Release struct {
 	// End is the segment's end offset, with the leader epoch of the record before it.
 	End kafka.EpochOffset
-	// Copies lists the remote segments whose objects the replica must find in the bucket first, in addition to those of the preceding releases.
+	// Copies lists the remote segments whose objects the replica must find in the bucket first, in addition to the copies of the preceding releases.
 	Copies []Segment
 }
 

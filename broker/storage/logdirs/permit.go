@@ -80,7 +80,7 @@ func (d *Dirs) confirmationOverdue() bool {
 	return d.permits.failure != nil || d.permits.clockLead > maxClockLead
 }
 
-// governed reports whether a log's config is known to be that of its own topic, and not the default for a name that the metadata lacks or has reused.
+// governed reports whether a log's config is known to belong to its own topic, and is not the default for a name that the metadata lacks or has reused.
 func (d *Dirs) governed(l *storage.Log) bool { return d.o.Confirm == nil || l.TopicConfirmed() }
 
 // recordDeletion reports that a log start offset has advanced from an earlier value, if that happened without a confirmation.

@@ -201,7 +201,7 @@ func (d *Dirs) indexAdopting(s *strayEntry) {
 	}
 }
 
-// withStray calls change for a stray, and excludes all other changes to strays meanwhile.
+// withStray calls change for a stray, and excludes all other changes to strays in the meantime.
 func (d *Dirs) withStray(id string, change func(*strayEntry) error) error {
 	d.strayIO.Lock()
 	defer d.strayIO.Unlock()

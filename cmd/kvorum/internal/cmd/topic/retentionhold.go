@@ -34,7 +34,7 @@ func retentionHoldListCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Long: "List the held topics with their current cleanup policy and retention. TO DELETE counts the records\n" +
 			"that are beyond the retention limits, including records in tiered storage. TO COMPACT counts the\n" +
 			"other records of a compacted topic, of which compaction retains only the latest for each key.\n\n" +
-			"Sizes are those of one replica. Requires DESCRIBE on the cluster. Exits with status 1 if a partition\n" +
+			"Sizes refer to one replica. Requires DESCRIBE on the cluster. Exits with status 1 if a partition\n" +
 			"could not be measured, for example because it is offline.",
 		Example: "  kvorum topic retention-hold list\n  kvorum topic retention-hold list orders -o json",
 		RunE: func(cmd *cobra.Command, names []string) error {
