@@ -86,30 +86,39 @@ func (g *groups) franz(ctx context.Context, of *readers, member int) {
 }
 
 // runSession joins the group, consumes for the given time and leaves.
+//
+// If franz-go closes or is fenced just after it has received a smaller assignment, no callback names the partitions that it was about to revoke. Both events
+// therefore release everything that the member owns.
 func (g *groups) runSession(ctx context.Context, of *readers, name string, length time.Duration) {
 	var mu sync.Mutex
-	generation := 0
-	released := func(lost bool) func(context.Context, *kgo.Client, map[string][]int32) {
-		return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-			for _, p := range partitions[jobsTopic] {
-				of.owners.Released(name, time.Now(), p, lost)
-			}
-		}
-	}
+	generation, leaving := 0, false
 	client := g.client(append([]kgo.Opt{
 		kgo.ConsumeTopics(jobsTopic), kgo.ConsumerGroup(of.group),
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.FetchMaxWait(100 * time.Millisecond),
-		kgo.OnPartitionsRevoked(released(false)), kgo.OnPartitionsLost(released(true)),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			for _, p := range partitions[jobsTopic] {
+				of.owners.Released(name, time.Now(), p, false)
+			}
+		}),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { of.owners.ReleasedAll(name, time.Now(), true) }),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 			mu.Lock()
 			defer mu.Unlock()
-			generation++
+			if generation++; leaving {
+				return
+			}
 			for _, p := range partitions[jobsTopic] {
 				of.owners.Assigned(name, time.Now(), p)
 			}
 		}),
 	}, of.options...)...)
-	defer client.CloseAllowingRebalance()
+	defer func() {
+		mu.Lock()
+		leaving = true
+		of.owners.ReleasedAll(name, time.Now(), false)
+		mu.Unlock()
+		client.CloseAllowingRebalance()
+	}()
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
 	for ctx.Err() == nil {

@@ -39,7 +39,20 @@ func (o *Owners) Assigned(member string, at time.Time, partition int32) {
 func (o *Owners) Released(member string, at time.Time, partition int32, lost bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, t := range o.terms[partition] {
+	o.end(o.terms[partition], member, at, lost)
+}
+
+// ReleasedAll is like Released for every partition that a member owns.
+func (o *Owners) ReleasedAll(member string, at time.Time, lost bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, terms := range o.terms {
+		o.end(terms, member, at, lost)
+	}
+}
+
+func (o *Owners) end(terms []*term, member string, at time.Time, lost bool) {
+	for _, t := range terms {
 		if t.member == member && t.to == math.MaxInt64 {
 			t.to, t.lost = at.UnixMicro(), lost
 			if lost {

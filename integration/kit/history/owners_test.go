@@ -30,6 +30,13 @@ func TestOwners(t *testing.T) {
 			o.Assigned("b", at(4), 0)
 			o.Released("a", at(5), 0, true)
 		}, ""},
+		{"everything released", func(o *Owners) {
+			o.Assigned("a", at(1), 0)
+			o.Assigned("a", at(1), 1)
+			o.Assigned("b", at(4), 1)
+			o.ReleasedAll("a", at(5), false)
+			o.Assigned("b", at(6), 0)
+		}, "two-owners: partition 1 was assigned to b at 00:00:00.000004 while a owned it from 00:00:00.000001 to 00:00:00.000005"},
 		{"different partitions", func(o *Owners) { o.Assigned("a", at(1), 0); o.Assigned("b", at(2), 1) }, ""},
 	} {
 		o := NewOwners()
