@@ -66,6 +66,7 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 	if err := p.do(change, records); err != nil {
 		return true, p.owner.failed(p, err)
 	}
+	p.owner.truncationGuard.unblock(p)
 	return true, nil
 }
 

@@ -29,6 +29,8 @@ type TruncationGuard struct {
 
 	mu      sync.Mutex
 	blocked map[*Partition]blockedTruncation
+	// anyBlocked is false if blocked is empty, which keeps mu off the path of ordinary fetches.
+	anyBlocked atomic.Bool
 }
 
 // blockedTruncation records why a follower cannot perform the truncation that the leader of an epoch requires.
@@ -85,21 +87,32 @@ func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) err
 	return nil
 }
 
-// preserveFollower is preserve for a follower's own log. A failure is reported until an attempt succeeds or the leader epoch changes.
+// preserveFollower is preserve for a follower's own log. A failure is reported until unblock is called or the leader epoch changes.
 func (g *TruncationGuard) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
 	l := p.Log()
 	err := g.preserve(l, d.DiscardsFrom, d.Discards)
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	if err == nil || l.Err() != nil { // An offline log is reported as such.
-		delete(g.blocked, p)
 		return err
 	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if _, known := g.blocked[p]; !known {
 		g.ps.logger.Error("replica stopped following because it cannot set records aside before truncation", "partition", p.name, "error", err)
 	}
 	g.blocked[p] = blockedTruncation{epoch, err}
+	g.anyBlocked.Store(true)
 	return err
+}
+
+// unblock records that a follower has applied a response, with or without a truncation.
+func (g *TruncationGuard) unblock(p *Partition) {
+	if !g.anyBlocked.Load() {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.blocked, p)
+	g.anyBlocked.Store(len(g.blocked) > 0)
 }
 
 // blockedTruncations returns the followers that are still waiting to truncate, and forgets the others.

@@ -114,6 +114,14 @@ func TestAFollowerDoesNotTruncateWithoutSpaceForTheCopy(t *testing.T) {
 		t.Fatalf("the log was truncated on a full disk: %v", err)
 	}
 	w.wantProblem(problem.TruncationBlocked)
+
+	p := w.led("orders")
+	q, _ := p.nextFetch()
+	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: 10}, nil); err != nil {
+		t.Fatal(err)
+	}
+	w.wantProblem() // The truncation is no longer needed.
+
 	d.set(enough)
 	if err := w.diverge("orders", 0); err != nil || w.led("orders").Log().LogEnd() != 0 {
 		t.Fatalf("the log was not truncated after space was freed: %v", err)
