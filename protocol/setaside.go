@@ -27,7 +27,7 @@ const (
 type LogProofs struct {
 	// Requested is the offset below which an explicit request has deleted the records.
 	Requested kafka.Offset `json:"requested"`
-	// Size is the size of the local log. It is 0 if the log start offset has no proof, because the size may then include records that were hidden by mistake.
+	// Size is the size of the local records from the log start offset on.
 	Size int64 `json:"size"`
 }
 

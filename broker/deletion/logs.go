@@ -1,9 +1,26 @@
 package deletion
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
 
 // This file has the rules for removing whole logs. A stray is a partition directory that the broker does not serve and has no proof to delete. Its
 // absence from the metadata is never such a proof, because the metadata may have been recovered from an old copy.
+
+// Departure describes a replica at the moment when its broker applies the reassignment that removes it.
+type Departure struct {
+	// Lagging is true if the replica had left the ISR, and Outdated is true if its broker had lost contact with the controllers.
+	Lagging, Outdated bool
+	// Claimed is true if the replica has records below another replica's unproven log start offset.
+	Claimed bool
+}
+
+// MayDelete reports whether the replica's log may be deleted at once. Otherwise it becomes a stray. A replica that wrongly lacks a prefix counts as in sync
+// and passes its log start offset on to new replicas, so this log may have the last copy. Only a replica that has kept up with the others can rule that out.
+func (d Departure) MayDelete() bool {
+	return !d.Lagging && !d.Outdated && !d.Claimed || planted.Is(planted.DeleteReassignedUnchecked)
+}
 
 // StrayReason is why a log became a stray. The values are stored on disk and sent to clients.
 type StrayReason string
@@ -137,7 +154,7 @@ func JudgeSupersededStray(s Stray, start, end kafka.Offset, a Assignment, leader
 		return KeepUniqueStray
 	case leader.HighWatermark < end, leader.Start == kafka.NoOffset:
 		return KeepStray
-	case start < min(leader.Start, end):
+	case start < min(leader.Start, end) && !planted.Is(planted.RemoveStrayWithPrefix):
 		return RemoveStrayIfExpired
 	}
 	return RemoveStray

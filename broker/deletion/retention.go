@@ -1,5 +1,7 @@
 package deletion
 
+import "kvorum/internal/planted"
+
 // Unlimited is the value of a retention limit that deletes nothing. Any negative value has the same effect.
 const Unlimited = -1
 
@@ -21,10 +23,13 @@ type Defaults struct {
 	Delete bool
 }
 
+// noBasis is the Basis of a policy that takes nothing from a broker's own defaults.
+var noBasis = Defaults{Ms: Unlimited, Bytes: Unlimited}
+
 // Accepts reports whether a broker with these defaults deletes everything that a policy with the given basis does.
 func (d Defaults) Accepts(basis Defaults) bool {
 	within := func(own, other int64) bool { return other < 0 || 0 <= own && own <= other }
-	return within(d.Ms, basis.Ms) && within(d.Bytes, basis.Bytes) && (d.Delete || !basis.Delete)
+	return within(d.Ms, basis.Ms) && within(d.Bytes, basis.Bytes) && (d.Delete || !basis.Delete) || planted.Is(planted.AcceptShorterDefaults)
 }
 
 // Segments describes consecutive segments that end with the active segment.

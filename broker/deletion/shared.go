@@ -4,7 +4,7 @@ package deletion
 // applies this policy to it instead of its own.
 func (p Policy) SharedWith(d Defaults) Policy {
 	if p.Basis.Delete && !d.Delete {
-		return Policy{Ms: Unlimited, Bytes: Unlimited, Basis: Defaults{Ms: Unlimited, Bytes: Unlimited}}
+		return Policy{Ms: Unlimited, Bytes: Unlimited, Basis: noBasis}
 	}
 	if p.Basis.Ms >= 0 && (d.Ms < 0 || d.Ms > p.Ms) && p.Ms >= 0 {
 		p.Ms, p.Basis.Ms = d.Ms, d.Ms

@@ -45,9 +45,13 @@ func TestLearn(t *testing.T) {
 		"two inherited starts agree": {
 			leader, Note{State: State{Start: 90, Inherited: 90}}, Note{State: State{Start: 10, Inherited: 10}}, 90, 10, 0, NoGap,
 		},
-		"a refuted start is a gap":        {leader, Note{State: State{Start: 90}}, Note{Retains: 90}, 90, 0, 0, MissingPrefix},
-		"a lower refutation applies":      {follower, Note{State: State{Start: 90}}, Note{Retains: 70}, 90, 0, 0, MissingPrefix},
-		"but not to a later request":      {leader, Note{State: requested(95, 2)}, Note{Retains: 90}, 95, 95, 0, NoGap},
+		"a refuted start is a gap":   {leader, Note{State: State{Start: 90}}, Note{Retains: 90}, 90, 0, 0, MissingPrefix},
+		"a lower refutation applies": {follower, Note{State: State{Start: 90}}, Note{Retains: 70}, 90, 0, 0, MissingPrefix},
+		"also to later, shorter retention": {
+			leader, Note{State: expired(90, week), Defaults: week}, Note{Defaults: month, Retains: 70}, 90, 90, 0, ShorterDefaults,
+		},
+		"but not to accepted retention":   {leader, Note{State: expired(90, month), Defaults: month}, Note{Defaults: month, Retains: 70}, 90, 90, 0, NoGap},
+		"or to a later request":           {leader, Note{State: requested(95, 2)}, Note{Retains: 90}, 95, 95, 0, NoGap},
 		"shorter defaults are no gap":     {leader, Note{State: expired(50, week), Defaults: week}, Note{Defaults: month, Retains: 50}, 50, 50, 0, ShorterDefaults},
 		"until the defaults are the same": {leader, Note{State: expired(50, week), Defaults: month}, Note{Defaults: month, Retains: 50}, 50, 50, 0, MissingPrefix},
 	} {
@@ -72,11 +76,28 @@ func TestUnconfirmedRetentionProvesNothing(t *testing.T) {
 
 func TestSettledReplicasExchangeNoNotes(t *testing.T) {
 	leader, ahead := Note{State: expired(50, week)}, Note{State: expired(70, week)}
-	if view := ViewOf(leader.Start, nil); leader.FollowerSends(view) || ahead.FollowerSends(view) || leader.LeaderSends(100, 70, false) {
+	if view := (LeaderView{}).After(leader.Start, &Note{State: leader.State, Defaults: week}, true); leader.FollowerSends(view) || ahead.FollowerSends(view) || leader.LeaderSends(100, 70, false) {
 		t.Error("a note is sent in the steady state")
 	}
-	if !leader.LeaderSends(100, 40, false) || !ahead.FollowerSends(LeaderView{}) || !(Note{State: requested(70, 0)}).FollowerSends(ViewOf(50, nil)) {
+	if !leader.LeaderSends(100, 40, false) || !ahead.FollowerSends(LeaderView{}) || !(Note{State: requested(70, 0)}).FollowerSends(LeaderView{}.After(50, &Note{Defaults: week}, true)) {
 		t.Error("a replica withholds a proof that the other may need")
+	}
+}
+
+func TestFollowerThatIsAheadComparesDefaults(t *testing.T) {
+	ahead, behind := Note{State: expired(70, week)}, expired(50, month)
+	for name, c := range map[string]struct {
+		view  LeaderView
+		sends bool
+	}{
+		"unknown defaults":       {LeaderView{}.After(50, nil, false), true},
+		"longer defaults":        {LeaderView{}.After(50, &Note{State: behind, Defaults: month}, true).After(50, nil, false), true},
+		"the same defaults":      {LeaderView{}.After(50, &Note{State: behind, Defaults: week}, true).After(50, nil, false), false},
+		"a leader without notes": {LeaderView{}.After(50, nil, true), false},
+	} {
+		if got := ahead.FollowerSends(c.view); got != c.sends {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }
 
@@ -108,6 +129,15 @@ func FuzzParseNote(f *testing.F) {
 
 func TestRepeatedRequestCoversLaterEpochs(t *testing.T) {
 	if got := requested(50, 1).Request(Proof{50, 4}).Request(Proof{50, 2}).Requested; got != (Proof{50, 4}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestInheritedStartDoesNotExtendAProofToLaterEpochs(t *testing.T) {
+	s := requested(50, 1)
+	s.Inherited = 50
+	r := Replica{Note: Note{State: s}, Limit: 100, LatestEpoch: 4, EpochEnd: func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }}
+	if got := r.Learn(r.Note).State.Requested; got != s.Requested {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -1,6 +1,9 @@
 package deletion
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+)
 
 // Proof states that the records below Offset were rightly deleted. It covers only leader epochs up to Epoch, because an unclean election lets a later
 // leader write other records at the same offsets.
@@ -16,7 +19,8 @@ type State struct {
 	Start kafka.Offset
 	// Requested proves a decision for the whole partition, such as a DeleteRecords request. Every replica follows it.
 	Requested Proof
-	// Expired proves that one replica applied retention with a Confirmation, and Basis is the basis of its policy.
+	// Expired proves that one replica applied retention with a Confirmation, or that no replica had the records anymore. Basis is the basis of the
+	// policy.
 	Expired Proof
 	Basis   Defaults
 	// Inherited is the log start offset with which Apache Kafka or an earlier release left the log.
@@ -40,8 +44,17 @@ func (s State) Request(p Proof) State {
 
 // Expire returns the state after a policy has expired the records below p.Offset.
 func (s State) Expire(p Proof, policy Policy, permit Permit) State {
-	if s.Start = max(s.Start, p.Offset); permit.Confirmed && p.Offset > s.Expired.Offset {
+	if s.Start = max(s.Start, p.Offset); (permit.Confirmed || planted.Is(planted.ProveUnconfirmedDeletion)) && p.Offset > s.Expired.Offset {
 		s.Expired, s.Basis = p, policy.Basis
+	}
+	return s
+}
+
+// Settle returns the state once no replica has records below p.Offset. Nothing is left to protect among the replicas, but nobody has requested the deletion,
+// so a stray log still keeps those records.
+func (s State) Settle(p Proof) State {
+	if p.Offset = min(p.Offset, s.Start); p.Offset > s.Proven() {
+		s.Expired, s.Basis = p, noBasis
 	}
 	return s
 }

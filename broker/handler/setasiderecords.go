@@ -78,9 +78,9 @@ func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs 
 	if err != nil || p.Log() == nil {
 		return proofs
 	}
-	note := p.Log().DeletionNote()
-	if proofs.Requested = note.Requested.Offset; !note.InDoubt() {
-		proofs.Size = p.Log().Size()
+	proofs.Requested = p.Log().DeletionNote().Requested.Offset
+	if size, err := p.Log().VisibleSize(); err == nil {
+		proofs.Size = size
 	}
 	return proofs
 }

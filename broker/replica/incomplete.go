@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
-	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -28,29 +27,19 @@ func (p *Partition) missesPrefix() bool {
 	return l != nil && l.PrefixGap() == deletion.MissingPrefix
 }
 
-// logWithUniquePrefix returns the log of a replica that has records which another replica wrongly lacks, or nil. The other replica still counts as in sync,
-// so a reassignment can complete without those records.
-func (ps *Partitions) logWithUniquePrefix(tp kafka.TopicPartition) *storage.Log {
+// departure describes a replica that a reassignment removes. before is the partition's state in the previous image.
+func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition) deletion.Departure {
+	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self) && !slices.Contains(before.Adding, ps.self), Outdated: ps.LeaseExpired()}
 	p := ps.known(tp)
 	if p == nil {
-		return nil
+		return d
 	}
 	p.mu.Lock()
 	l := p.Log()
 	retainsMore := l != nil && p.follower != nil && p.follower.RetainsMore(l.LogStart())
 	p.mu.Unlock()
-	if retainsMore || l != nil && l.Claimed() {
-		return l
-	}
-	return nil
-}
-
-// keepUniquePrefix turns the log of a reassigned replica into a stray. The remaining replicas may all lack the prefix.
-func (ps *Partitions) keepUniquePrefix(l *storage.Log) {
-	ps.logger.Warn("reassigned replica has records that another replica lacks, retaining it as a stray", "partition", l.Partition())
-	if _, err := ps.dirs.KeepAsStray(l); err != nil {
-		ps.logger.Error("cannot rename stray log", "partition", l.Partition(), "error", err)
-	}
+	d.Claimed = retainsMore || l != nil && l.Claimed()
+	return d
 }
 
 // resignForPrefix gives up the leadership, like Yield, if an in-sync follower has the prefix and this broker has the disk space to fetch it.

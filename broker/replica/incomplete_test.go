@@ -71,6 +71,20 @@ func TestReassignedReplicaKeepsRecordsThatAnotherWronglyLacks(t *testing.T) {
 	}
 }
 
+func TestReassignedReplicaThatHasNotKeptUpBecomesAStray(t *testing.T) {
+	for name, fallBehind := range map[string]func(*world){
+		"out of sync":           func(w *world) { w.publish(isr("orders", 0, other, third)) },
+		"no controller contact": func(w *world) { w.ps.lease.update(func() { w.ps.lease.core.DurationMs = 1 }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newPair(t)
+			if fallBehind(w.follower); !w.removeReplica(t, w.follower, w.replica(t).Log(), other, third) {
+				t.Error("the log was deleted")
+			}
+		})
+	}
+}
+
 func TestFollowerSetsAsideALogThatAnUnprovenStartReplaces(t *testing.T) {
 	w := newPair(t)
 	w.leader.mustProduce("orders", 10) // The third replica does not fetch these records, so they are not committed.

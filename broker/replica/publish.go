@@ -33,19 +33,19 @@ func (a assignment) name() kafka.TopicPartition {
 // The logs of deleted topics may be retained for a while, and are restored if the same topic reappears.
 func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 	ps.publish(c, im, func(gone []removedLog) error {
-		var deleted, foreign []kafka.TopicPartition
+		var deleted, strays []kafka.TopicPartition
 		var kept []logdirs.RetainedLog
 		for _, g := range gone {
 			switch {
-			case ps.dirs.HoldsOtherTopic(g.TopicPartition, g.topicID): // The record says nothing about that log.
-				foreign = append(foreign, g.TopicPartition)
+			case g.needed, ps.dirs.HoldsOtherTopic(g.TopicPartition, g.topicID): // The record says nothing about another topic's log.
+				strays = append(strays, g.TopicPartition)
 			case g.kept != nil:
 				kept = append(kept, *g.kept)
 			default:
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return errors.Join(ps.dirs.SetAside(foreign...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
+		return errors.Join(ps.dirs.SetAside(strays...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
 	})
 }
 
@@ -67,6 +67,8 @@ type removedLog struct {
 	kafka.TopicPartition
 	topicID kafka.TopicID
 	kept    *logdirs.RetainedLog
+	// needed is true if the partition's remaining replicas may lack some of the log's records.
+	needed bool
 }
 
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
@@ -91,12 +93,8 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 				if t.New == nil && ps.keepDeleted > 0 {
 					g.kept = RetainedInfo(before, t.Old, p.ID, p.Old)
 				}
-				unique := ps.logWithUniquePrefix(g.TopicPartition)
-				switch {
-				case !ps.remove(g.TopicPartition, t.Old.ID, t.New == nil):
-				case unique != nil && t.New != nil && !ps.unconfirmed.Load():
-					ps.keepUniquePrefix(unique)
-				default:
+				g.needed = t.New != nil && !ps.departure(g.TopicPartition, p.Old).MayDelete()
+				if ps.remove(g.TopicPartition, t.Old.ID, t.New == nil) {
 					gone = append(gone, g)
 				}
 			}

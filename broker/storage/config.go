@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/config"
+	"kvorum/internal/planted"
 )
 
 // LogConfig contains the topic configs that a log uses (Apache Kafka's LogConfig). Sizes are in bytes and times in milliseconds. It is passed by
@@ -147,14 +148,16 @@ func (c *LogConfig) resolveDefaults(layers config.Layers, topic map[string]strin
 
 // Retention returns the retention policy of the whole log.
 func (c LogConfig) Retention() deletion.Policy {
-	if !c.Delete || c.Held {
+	if !c.Delete || c.Held && !planted.Is(planted.ExpireWhileHeld) {
 		return deletion.Policy{Ms: deletion.Unlimited, Bytes: deletion.Unlimited}
 	}
 	return deletion.Policy{Ms: c.RetentionMs, Bytes: c.RetentionBytes, Basis: c.basis}
 }
 
 // Compacts reports whether the cleaner may compact the log.
-func (c LogConfig) Compacts() bool { return c.Compact && !c.Held }
+func (c LogConfig) Compacts() bool {
+	return c.Compact && (!c.Held || planted.Is(planted.CompactWhileHeld))
+}
 
 // FlushesByTime reports whether flush.ms is set.
 func (c LogConfig) FlushesByTime() bool { return c.FlushMs < math.MaxInt64 }

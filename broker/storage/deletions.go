@@ -144,8 +144,15 @@ func (l *Log) SettleStart(lowest kafka.Offset) error {
 	if lowest <= l.ProvenStart() {
 		return nil
 	}
-	_, err := l.LearnDeletions(deletion.LegacyNote(min(lowest, l.LogStart()), l.LatestEpoch()), true)
-	return err
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return err
+	}
+	if err := l.changeDeletions(l.deletionState().Settle(deletion.Proof{Offset: lowest, Epoch: l.LatestEpoch()})); err != nil {
+		return l.fail(err)
+	}
+	return nil
 }
 
 // CopyDeletions gives the future log of a move the deletion state of its source, as far as the high watermark allows.

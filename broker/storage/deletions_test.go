@@ -81,8 +81,18 @@ func TestSegmentsBelowAnUnprovenStartRemain(t *testing.T) {
 	if err := l.SettleStart(100); err != nil {
 		t.Fatal(err)
 	}
+	if requested := l.DeletionNote().Requested.Offset; requested != 0 { // A stray log with these records would be removed.
+		t.Errorf("the settled start counts as a request for offset %d", requested)
+	}
 	if paths, err := applyRetention(l, testNow); len(paths) == 0 || err != nil {
 		t.Errorf("retention removed nothing below the settled start: %v", err)
+	}
+}
+
+func TestVisibleSizeExcludesHiddenRecords(t *testing.T) {
+	l := trimmedLog(t)
+	if size, err := l.VisibleSize(); size != l.Size()/10*9 || err != nil {
+		t.Errorf("got %d of %d bytes, %v; want nine of ten batches", size, l.Size(), err)
 	}
 }
 

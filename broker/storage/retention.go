@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 )
 
 // Retention takes three steps. SelectExpired finds what has expired, the owner obtains a deletion.Permit, and Expire deletes what the permit still covers.
@@ -52,7 +53,9 @@ func (l *Log) newSelection(nowMs int64) selection {
 func (s selection) Policy() deletion.Policy { return s.policy }
 
 // stands reports whether a selection still applies. A permit confirms only the config that the log has when the permit arrives.
-func (l *Log) stands(s selection) bool { return l.check() == nil && s == l.newSelection(s.atMs) }
+func (l *Log) stands(s selection) bool {
+	return l.check() == nil && (s == l.newSelection(s.atMs) || planted.Is(planted.DeleteOutdatedSelection))
+}
 
 // Expiry is a selection of expired records.
 type Expiry struct {
@@ -200,22 +203,13 @@ func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.
 	if l.MayBeTiered() { // Only the leader's remote retention knows the remote records.
 		return false, nil
 	}
-	all := *l.segments.Load()
-	last := floor(all, at)
-	h, found, err := all[last].find(at)
-	if err != nil {
-		return false, err
-	}
-	later := sizeOf(all[last+1:])
-	if found {
-		later += all[last].size.Load() - h.Position
-	}
-	if policy.ExceededBy(later) {
-		return true, nil
+	if later, err := l.sizeFrom(at); err != nil || policy.ExceededBy(later) {
+		return err == nil, err
 	}
 	if policy.Ms < 0 || young != kafka.NoOffset && young < at {
 		return false, nil
 	}
+	all := *l.segments.Load()
 	for _, s := range all[:floor(all, at-1)+1] { // The search for young has skipped the records whose age is unknown.
 		t, err := l.timeOf(s)
 		if err != nil || (t.Timestamp < 0 || s.unread != nil) && !policy.TooOld(s.modified, nowMs) {
@@ -223,6 +217,31 @@ func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.
 		}
 	}
 	return true, nil
+}
+
+// VisibleSize returns the size of the local batches from the log start offset on.
+func (l *Log) VisibleSize() (int64, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return 0, err
+	}
+	return l.sizeFrom(l.LogStart())
+}
+
+// sizeFrom returns the size of the local batches that end after an offset. l.appending must be held.
+func (l *Log) sizeFrom(at kafka.Offset) (int64, error) {
+	all := *l.segments.Load()
+	first := floor(all, at)
+	size := sizeOf(all[first+1:])
+	if first < 0 {
+		return size, nil
+	}
+	h, found, err := all[first].find(at)
+	if found {
+		size += all[first].size.Load() - h.Position
+	}
+	return size, err
 }
 
 // deleteLocalSegments removes the first n segments of a log that is not tiered. l.appending must be held.

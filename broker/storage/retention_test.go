@@ -144,3 +144,25 @@ func checkDeleted(t *testing.T, fsys vfs.FS, paths []string, atLeast int) {
 		t.Errorf("got %d segments marked as deleted, want %d: %v", logs, atLeast, paths)
 	}
 }
+
+func TestEmptiedSegmentDoesNotHoldUpRetention(t *testing.T) {
+	c := newCompacted(t, pebblevfs.NewMem())
+	for range 2 {
+		c.append(t, plainBuilder(), -1, []record{{key: "k", value: "v", ms: testNow}})
+		if err := c.l.Roll(testNow); err != nil {
+			t.Fatal(err)
+		}
+	}
+	config := c.l.Config()
+	config.SegmentBytes, config.Delete, config.RetentionMs = 1, true, 1000 // The cleaner must not merge the segments.
+	c.l.SetConfig(config)
+	c.clean(t, 1<<16)
+	first := (*c.l.segments.Load())[0]
+	if first.size.Load() > 0 {
+		t.Fatal("compaction has not emptied the first segment")
+	}
+	first.modified = testNow + 3_600_000 // The clock was an hour ahead.
+	if _, err := applyRetention(c.l, testNow+2000); err != nil || c.l.LogStart() != 2 {
+		t.Errorf("the log starts at %d, want 2: %v", c.l.LogStart(), err)
+	}
+}

@@ -314,6 +314,24 @@ const (
 	ForgetDeleteRecords
 	// IgnorePurge lets a follower continue its log although the leader has removed tombstones or transaction markers that it never fetched.
 	IgnorePurge
+	// DeleteOutdatedSelection deletes the records that retention has selected although the config has changed before the confirmation.
+	DeleteOutdatedSelection
+	// ProveUnconfirmedDeletion lets other replicas follow a deletion that a nearly full disk has forced without a confirmation.
+	ProveUnconfirmedDeletion
+	// AcceptShorterDefaults makes a follower adopt retention that rests on its leader's own, shorter defaults.
+	AcceptShorterDefaults
+	// ForgetMissingPrefix keeps a replica from fetching a prefix again that another replica retains.
+	ForgetMissingPrefix
+	// DropUnprovenPrefix makes a follower that restarts at an unproven log start offset delete its records instead of setting them aside.
+	DropUnprovenPrefix
+	// ExpireWhileHeld applies retention to a topic whose retention is suspended.
+	ExpireWhileHeld
+	// CompactWhileHeld compacts a topic whose compaction is suspended.
+	CompactWhileHeld
+	// DeleteReassignedUnchecked deletes the log of a reassigned replica although it may be the only one with a prefix.
+	DeleteReassignedUnchecked
+	// RemoveStrayWithPrefix removes a stray log that has unexpired records before its leader's log start offset.
+	RemoveStrayWithPrefix
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -344,6 +362,8 @@ var names = [Bugs]string{
 	"IgnoreProducerBarrier", "CompactProducerBarrier", "KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
 	"TruncateMirrorAgain",
 	"DeleteUnconfirmed", "TrustOwnClock", "AdoptUnprovenStart", "IgnoreProofEpoch", "ForgetDeleteRecords", "IgnorePurge",
+	"DeleteOutdatedSelection", "ProveUnconfirmedDeletion", "AcceptShorterDefaults", "ForgetMissingPrefix", "DropUnprovenPrefix", "ExpireWhileHeld",
+	"CompactWhileHeld", "DeleteReassignedUnchecked", "RemoveStrayWithPrefix",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
@@ -373,9 +393,6 @@ var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALComm
 var MirrorBugs = []Bug{
 	IgnoreProducerBarrier, CompactProducerBarrier, KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,
 }
-
-// DeletionBugs lists the bugs in retention, compaction and the movement of log start offsets (broker/deletion).
-var DeletionBugs = []Bug{DeleteUnconfirmed, TrustOwnClock, AdoptUnprovenStart, IgnoreProofEpoch, ForgetDeleteRecords, IgnorePurge}
 
 // String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

@@ -56,3 +56,13 @@ func TestStaleFollowerAppendsNothingUntilItIsRebuiltOrHasAnotherLeader(t *testin
 		}
 	}
 }
+
+func TestLeaderWithoutNotesProvesTheStartThatAFollowerShares(t *testing.T) {
+	f := NewFollower(3)
+	at := Position{LogStart: 10, End: 50, HighWatermark: 50, LastEpoch: 2, Note: deletion.Note{State: deletion.State{Start: 10, Inherited: 10}}}
+	requested, _ := f.NextFetch(at)
+	d, _ := f.HandleResponse(requested, FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, LogStart: 10, HighWatermark: 50}, at, nil)
+	if d.Note == nil || d.Note.Proven() != 10 {
+		t.Errorf("got %+v", d)
+	}
+}

@@ -121,7 +121,7 @@ type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 // HandleResponse decides how to apply the response to a fetch request. ok is false if there is
 // nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
-	if a.Note == nil && a.LogStart > requested.LogStart {
+	if a.Note == nil && (a.LogStart > requested.LogStart || requested.Noted && a.LogStart > requested.Note.Proven()) {
 		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
 	}
 	switch {
@@ -145,18 +145,19 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// After an unclean election, the leader can have new records below the start of this empty log. If this replica kept its log start offset, it
 		// would delete their remote segments when it becomes the leader.
 		return restartAt(a.LogStart), true
-	case a.LogStart == at.End && at.HighWatermark < at.End && at.LastEpoch < f.epoch && !at.Empty && skipTo(a, at, ends).Discards != Uncommitted:
+	case a.LogStart == at.End && at.HighWatermark < at.End && at.LastEpoch < f.epoch && !at.Empty:
 		// The leader has forgotten the epochs below its log start offset, so it cannot tell whether the records above this replica's high watermark have
-		// diverged. No proof deletes them, and they must not count as committed.
-		return skipTo(a, at, ends), true
-	default:
-		return f.follow(a, at), true
+		// diverged. Unless a proof deletes them, they must not count as committed.
+		if d := skipTo(a, at, ends); d.Discards != Uncommitted {
+			return d, true
+		}
 	}
+	f.leader = f.leader.After(a.LogStart, a.Note, requested.Noted)
+	return f.follow(a, at), true
 }
 
 // follow handles a response at an offset where the two logs match.
 func (f *Follower) follow(a FetchResponse, at Position) LogChange {
-	f.leader = deletion.ViewOf(a.LogStart, a.Note)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue
 	if a.Note != nil {
@@ -180,7 +181,7 @@ func skipTo(a FetchResponse, at Position, ends EpochEnd) LogChange {
 	if d.Note = a.Note; d.Note != nil {
 		d.DiscardsFrom = own.Learn(*d.Note).State.Start
 	}
-	if d.DiscardsFrom < at.End { // The leader has moved past these records, so they were committed.
+	if d.DiscardsFrom < at.End && !planted.Is(planted.DropUnprovenPrefix) { // The leader has moved past these records, so they were committed.
 		d.Discards = CommitmentFrom(d.DiscardsFrom, at.End)
 	}
 	return d
