@@ -66,6 +66,7 @@ var DeletionEvents = []string{
 	"records deleted on request", "records expired", "deletion not confirmed", "records expired without a confirmation", "log compacted",
 	"tombstones or markers purged", "follower truncated", "broker lost power", "replica added", "follower restarted at the leader's start",
 	"stale replica rebuilt", "prefix fetched again", "leader resigned for a prefix", "deleted offsets reused after an unclean election",
+	"records expired under a broker's own defaults", "retention suspended", "retention resumed", "reassigned log kept as a stray", "stray removed",
 }
 
 // duringMove returns the event for a fault that starts while the balancer is moving a replica.

@@ -127,6 +127,16 @@ var deletionBugs = map[planted.Bug]struct {
 	planted.IgnoreProofEpoch:    {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.DeleteRecords}}, // in the seeds that fork
 	planted.ForgetDeleteRecords: {"RequestedDeletionsStay", []fault.Kind{fault.DeleteRecords}},
 	planted.IgnorePurge:         {"DeletedKeysStayDeleted", []fault.Kind{fault.StayAway}},
+
+	planted.DeleteOutdatedSelection:   {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.OutdateConfig, fault.ChangeRetention}},
+	planted.ProveUnconfirmedDeletion:  {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.RunOutOfSpace}},
+	planted.AcceptShorterDefaults:     {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.ShortenDefaults}},
+	planted.ForgetMissingPrefix:       {"Liveness", []fault.Kind{fault.DamageStart}},
+	planted.DropUnprovenPrefix:        {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.StayAway, fault.ShortenDefaults}},
+	planted.ExpireWhileHeld:           {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.HoldRetention}},
+	planted.CompactWhileHeld:          {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.HoldRetention}},
+	planted.DeleteReassignedUnchecked: {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.ShortenDefaults, fault.MoveReplica, fault.MoveReplica}},
+	planted.RemoveStrayWithPrefix:     {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.ShortenDefaults, fault.MoveReplica, fault.MoveReplica}},
 }
 
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.

@@ -65,8 +65,9 @@ type Broker struct {
 
 	monitor faultMonitor
 	deleter deleter
-	// nearlyFull is the number of active faults that let retention proceed without a confirmation.
-	nearlyFull int
+	// nearlyFull is the number of active faults that let retention proceed without a confirmation, and shorterDefaults the number of those that shorten the
+	// broker's default retention.
+	nearlyFull, shorterDefaults int
 	// The oracle's knowledge of the logs: the offsets below which faults have removed records, and below which the broker has deleted records on request.
 	lacksBelow, requested map[kafka.TopicPartition]kafka.Offset
 
@@ -368,7 +369,7 @@ func (b *Broker) assign(im *image.Image, t *image.Topic, id kafka.PartitionID, s
 	}
 	name := kafka.TopicPartition{Topic: t.Name, Partition: id}
 	if !mine {
-		b.removeReplica(name)
+		b.removeReplica(name, t.ID)
 		return
 	}
 	p := b.Replica(name)

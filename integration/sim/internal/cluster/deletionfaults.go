@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/integration/sim/internal/removals"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/retentionhold"
+	"kvorum/protocol"
 )
 
 // deletionConfigs returns the configs with which a topic is created in a run with deletions. Nothing expires at first.
@@ -57,9 +60,69 @@ func (w *World) injectDeletionFault(b *Broker, f fault.Fault) (end func()) {
 		})
 	case fault.StayAway:
 		w.stayAway(b, f)
+	case fault.ShortenDefaults:
+		w.Event("default retention shortened on a broker")
+		w.alterTopic(name.Topic, "cleanup.policy", "delete", "retention.ms", unset, "retention.bytes", "-1")
+		faulty.shortenDefaults(+1)
+		w.After(outdatedSteps+f.Lasts, func() { faulty.shortenDefaults(-1) })
+	case fault.HoldRetention:
+		w.alterHolds(protocol.RetentionHoldsChange{HoldAll: true}, func() {
+			w.Event("retention suspended")
+			w.alterTopic(name.Topic, "cleanup.policy", pick("delete", "compact"), "retention.ms", "1500")
+		})
+		w.After(outdatedSteps+f.Lasts, w.releaseHolds)
 	}
 	return nil
 }
+
+// shortenDefaults changes the number of faults that give the broker a default retention of its own.
+func (b *Broker) shortenDefaults(by int) {
+	b.shorterDefaults += by
+	b.w.Tracef("broker %d has the default retention %v", b.ID, b.defaults())
+	for _, p := range b.Replicas {
+		if b.Up && b.published > 0 && p.Log.TopicConfirmed() {
+			p.configure(p.source)
+		}
+	}
+}
+
+// defaults returns the broker's own configs. Unless a fault shortens them, they retain everything.
+func (b *Broker) defaults() map[string]string {
+	if b.shorterDefaults > 0 {
+		return map[string]string{"log.retention.ms": "1500"}
+	}
+	return map[string]string{"log.retention.ms": "-1"}
+}
+
+// alterHolds sends AlterRetentionHolds to the active controller, and calls done if the request succeeds.
+func (w *World) alterHolds(change protocol.RetentionHoldsChange, done func()) {
+	c := w.activeController()
+	if c == nil {
+		return
+	}
+	w.Tracef("operator: alter the retention holds: %+v", change)
+	document, err := json.Marshal(change)
+	must(err)
+	w.callController(network.Client, c, protocol.NewDocumentRequest(protocol.KeyAlterRetentionHolds, change.Subject(), document), func(r kmsg.Response) {
+		if resp, ok := r.(*protocol.DocumentResponse); ok && resp.ErrorCode == 0 {
+			done()
+		}
+	})
+}
+
+// releaseHolds resumes the retention and compaction of the held topics.
+func (w *World) releaseHolds() {
+	var held []protocol.NamedTopic
+	for t := range retentionhold.Topics(w.Latest(), "") {
+		held = append(held, protocol.NamedTopic{Name: t.Name, ID: t.ID})
+	}
+	if len(held) > 0 {
+		w.alterHolds(protocol.RetentionHoldsChange{Release: held}, func() { w.Event("retention resumed") })
+	}
+}
+
+// unset is the value with which alterTopic removes a config.
+const unset = ""
 
 // alterTopic asks the active controller to set configs, which are given as names and values.
 func (w *World) alterTopic(topic string, configs ...string) {
@@ -70,7 +133,11 @@ func (w *World) alterTopic(topic string, configs ...string) {
 	w.Tracef("operator: alter %s: %v", topic, configs)
 	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
 	for pair := range slices.Chunk(configs, 2) {
-		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: pair[0], Value: &pair[1]})
+		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: pair[0], Value: &pair[1]}
+		if pair[1] == unset {
+			change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+		}
+		r.Configs = append(r.Configs, change)
 	}
 	w.callController(network.Client, c, &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}},
 		func(kmsg.Response) {})

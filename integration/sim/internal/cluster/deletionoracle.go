@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/removals"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -15,8 +17,8 @@ type deletions struct {
 	away bool // whether a broker is on a long absence
 	// damagedBelow holds the highest log start offset that a fault has given to the faulty broker. A new log that copies from that broker starts there too.
 	damagedBelow map[kafka.TopicPartition]kafka.Offset
-	// setAsideBelow holds the highest end offset of a log that a follower has set aside to continue at such an offset.
-	setAsideBelow map[kafka.TopicPartition]kafka.Offset
+	// leftBelow holds the highest end offset of a log that a follower has set aside to continue at such an offset, or that a reassignment has removed.
+	leftBelow map[kafka.TopicPartition]kafka.Offset
 
 	// forking is true until ForkAfterDeletion has ended, and quiet while it pauses the producers. forks holds the offsets from which it has lost records.
 	forking, quiet bool
@@ -27,7 +29,7 @@ func newDeletions(w *World) *deletions {
 	w.StartAt(deletionEpochMs)
 	return &deletions{
 		Ledger: removals.New(w.Scheduler, DataPartitions()), forking: w.Plan.Deletion.Fork,
-		damagedBelow: map[kafka.TopicPartition]kafka.Offset{}, setAsideBelow: map[kafka.TopicPartition]kafka.Offset{},
+		damagedBelow: map[kafka.TopicPartition]kafka.Offset{}, leftBelow: map[kafka.TopicPartition]kafka.Offset{},
 		forks: map[kafka.TopicPartition]kafka.Offset{},
 	}
 }
@@ -51,6 +53,25 @@ func (p *Replica) auditStart(was kafka.Offset) {
 	}
 }
 
+// auditRemoval checks that a log which the broker is about to delete does not have the last copy of a record that is not covered.
+func (b *Broker) auditRemoval(a *storage.SetAside) {
+	w, name := b.w, a.TopicPartition()
+	end := min(a.EndOffset, a.HighWatermark)
+	if a.StartOffset >= end {
+		return
+	}
+	retained := w.deletions.FirstRetained(name, a.StartOffset)
+	holds := func(other *Broker) bool {
+		p := other.Replica(name)
+		return p != nil && p.Log.LogStart() <= retained || slices.ContainsFunc(other.strays, func(s *storage.SetAside) bool {
+			return s.TopicPartition() == name && s.StartOffset <= retained && retained < s.EndOffset
+		})
+	}
+	if retained < end && !slices.ContainsFunc(w.Brokers, holds) {
+		w.Failf("OnlyCoveredRecordsAreRemoved", "broker %d deletes %s, which has the last copy of offset %d; %s", b.ID, a.Path, retained, w.Describe())
+	}
+}
+
 // measureTail tells the oracle the size of a leader's uncommitted batches.
 func (p *Replica) measureTail() {
 	if p.w.deletions == nil {
@@ -71,7 +92,7 @@ func (p *Replica) measureTail() {
 // are not covered, and no open transaction. It requires Plan.Deletion.
 func (w *World) UnsettledDeletion() string {
 	for _, name := range w.Partitions() {
-		retained := w.deletions.FirstRetained(name, w.onlySetAsideBelow(name))
+		retained := w.deletions.FirstRetained(name, w.onlyLeftBelow(name))
 		for _, b := range w.Assigned(name) {
 			l := b.Replica(name).Log
 			switch end := w.Committed(name).End; {
@@ -85,9 +106,9 @@ func (w *World) UnsettledDeletion() string {
 	return ""
 }
 
-// onlySetAsideBelow returns the offset below which no replica has records, but a follower has set them aside and reported that.
-func (w *World) onlySetAsideBelow(name kafka.TopicPartition) kafka.Offset {
-	below := w.deletions.setAsideBelow[name]
+// onlyLeftBelow returns the offset below which no replica has records, because those that had them have set them aside or were reassigned.
+func (w *World) onlyLeftBelow(name kafka.TopicPartition) kafka.Offset {
+	below := w.deletions.leftBelow[name]
 	for _, b := range w.Assigned(name) {
 		below = min(below, b.Replica(name).Log.LogStart())
 	}
@@ -108,14 +129,19 @@ func (w *World) UnspreadRequest() string {
 	return ""
 }
 
-// ExpireEverything lets all records expire, and reports whether every replica has deleted them. It requires Plan.Deletion.
+// ExpireEverything lets all records expire, and reports whether every replica and every stray without unique records has been emptied. It
+// requires Plan.Deletion.
 func (w *World) ExpireEverything() bool {
 	if w.Step%2048 == 0 {
 		for _, topic := range topics {
 			w.alterTopic(topic, "cleanup.policy", "delete", "retention.ms", "1")
 		}
+		w.releaseHolds()
 	}
 	for _, b := range w.Brokers {
+		if slices.ContainsFunc(b.strays, func(a *storage.SetAside) bool { return a.Stray.Readable && !a.Stray.Unique }) {
+			return false
+		}
 		for _, p := range b.Replicas {
 			if p.Log.Size() > 0 {
 				return false
@@ -133,7 +159,7 @@ func (p *Replica) dropPrefix(start, setAsideFrom kafka.Offset, discards core.Com
 	if discards != core.Uncommitted {
 		dropped = min(dropped, setAsideFrom)
 		w.Event("prefix set aside")
-		w.deletions.setAsideBelow[p.Name] = max(w.deletions.setAsideBelow[p.Name], p.Log.LogEnd())
+		w.deletions.leftBelow[p.Name] = max(w.deletions.leftBelow[p.Name], p.Log.LogEnd())
 		if w.deletions.damagedBelow[p.Name] == 0 && w.Count("broker lost power") == 0 {
 			w.Failf("NoFalseAlarm", "broker %d sets %s aside from offset %d to continue at offset %d; %s", b.ID, p.Name, setAsideFrom, start, w.Describe())
 		}

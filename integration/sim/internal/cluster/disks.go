@@ -26,6 +26,8 @@ type disk struct {
 	checkpoints map[kafka.TopicPartition]checkpoint
 	// inventory lists the partitions whose logs the broker has opened.
 	inventory map[kafka.TopicPartition]kafka.TopicID
+	// strays describes the logs of reassigned replicas that the broker keeps. Only runs with deletions have any, and those never copy a disk.
+	strays []*storage.SetAside
 	// metadata is the metadata log. Its last unsynced chunks exist only in process memory.
 	metadata [][]byte
 	unsynced int

@@ -33,7 +33,7 @@ func (w *World) Inject(f fault.Fault) (end func()) {
 	case fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.SlowFollower, fault.AccuseFalsely:
 		return w.injectPartial(b, f)
 	case fault.ChangeRetention, fault.ChangePolicy, fault.DeleteRecords, fault.OutdateConfig, fault.RunOutOfSpace, fault.SkewClock, fault.DamageStart,
-		fault.StayAway:
+		fault.StayAway, fault.ShortenDefaults, fault.HoldRetention:
 		return w.injectDeletionFault(b, f)
 	case fault.StaleCoordinator:
 		return nil

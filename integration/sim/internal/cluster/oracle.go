@@ -68,7 +68,7 @@ func (w *World) Elections() int { return len(w.oracle.leaders) }
 // CheckReplica checks that a replica holds the entire history of its partition, except for what was rightly removed.
 func (w *World) CheckReplica(p *Replica) {
 	if w.deletions != nil {
-		p.Broker.lacksBelow[p.Name] = w.onlySetAsideBelow(p.Name)
+		p.Broker.lacksBelow[p.Name] = w.onlyLeftBelow(p.Name)
 		p.audit()
 		return
 	}

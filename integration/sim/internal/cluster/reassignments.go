@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
@@ -88,8 +89,11 @@ func (w *World) destinations() (ids []kafka.BrokerID) {
 
 // removeReplica stops and deletes the local replica of a partition that is not assigned to the broker. If the image may be stale, it only stops the
 // replica.
-func (b *Broker) removeReplica(name kafka.TopicPartition) {
+func (b *Broker) removeReplica(name kafka.TopicPartition, id kafka.TopicID) {
+	departure := deletion.Departure{Outdated: true}
 	if p := b.Replica(name); p != nil {
+		departure = p.departure()
+		p.updateCheckpoint(func(c *checkpoint) { c.highWatermark, c.start = p.Log.HighWatermark(), p.Log.LogStart() })
 		p.resign()
 		p.dropCopy()
 		p.follower, p.fetching = nil, network.Call{}
@@ -107,6 +111,9 @@ func (b *Broker) removeReplica(name kafka.TopicPartition) {
 	case b.Unconfirmed:
 		b.logsDeferred = true
 	default:
+		if b.w.deletions != nil {
+			b.releaseLog(name, id, departure)
+		}
 		b.deleteLog(name)
 		delete(b.journal, name)
 		b.w.Event("replica removed")

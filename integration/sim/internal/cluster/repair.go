@@ -181,6 +181,6 @@ func (p *Replica) closeGap(state *image.Partition) {
 	p.dropCopy()
 	must(p.Log.Abandon())
 	b.deleteLog(p.Name)
-	p.config = nil
+	p.source = configSource{}
 	p.openLog(p.w.logConfig(), false)
 }

@@ -36,9 +36,11 @@ type Replica struct {
 	fetching network.Call
 	altering network.Call
 	parked   []parked
-	// config is the topic config that the log has, repair is the copy that will replace the log, and assigning is a report of the replica's directory. Only
+	// state is the partition in the last image, or nil before the first one.
+	state *image.Partition
+	// source is what the log's config was built from, repair is the copy that will replace the log, and assigning is a report of the replica's directory. Only
 	// runs with deletions use them.
-	config    *image.ResourceConfig
+	source    configSource
 	repair    *repairCopy
 	assigning network.Call
 	// deposedAt is when the oracle noticed that the controllers had ended the leader epoch, or 0.
@@ -124,6 +126,7 @@ func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
 		p.closeGap(state)
 		p.applyConfig(im)
 	}
+	p.state = state
 	leads := state.Leader == p.Broker.ID
 	s := p.coreState(im, state)
 	if j := p.Broker.journal[p.Name]; j != nil && j.DecidedBy(state.LeaderEpoch, state.PartitionEpoch) {

@@ -12,6 +12,7 @@ import (
 	"kvorum/integration/sim/internal/network"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/retentionhold"
 	"kvorum/protocol"
 )
 
@@ -92,6 +93,7 @@ func (b *Broker) selectDeletions() {
 			whileCurrent(func(permit deletion.Permit) { p.compact(r, permit) })
 		}
 	}
+	d.selected = append(d.selected, b.selectStrays()...)
 	if len(d.selected) > 0 {
 		b.requestConfirmation()
 	}
@@ -134,8 +136,13 @@ func (p *Replica) expire(x storage.Expiry, permit deletion.Permit) {
 	}
 	p.w.Tracef("broker %d expires %s from offset %d to %d under %+v with %+v", p.Broker.ID, p.Name, from, p.Log.LogStart(), x.Policy(), permit)
 	p.w.Event("records expired")
-	if p.Broker.deleter.forced { // The guarantee allows this on one replica, which must get the records back.
+	// The guarantee allows both cases on one replica, which must get the records back.
+	if p.Broker.deleter.forced {
 		p.w.Event("records expired without a confirmation")
+		p.Broker.excuse(p.Name, p.Log.LogStart())
+	}
+	if x.Policy().Basis.Ms >= 0 {
+		p.w.Event("records expired under a broker's own defaults")
 		p.Broker.excuse(p.Name, p.Log.LogStart())
 	}
 	p.audit()
@@ -187,15 +194,33 @@ func (p *Replica) updateCheckpoint(change func(*checkpoint)) {
 	p.Broker.checkpoints[p.Name] = c
 }
 
+// configSource is the part of an image that determines a log's config.
+type configSource struct {
+	stored *image.ResourceConfig
+	held   bool
+}
+
+func sourceIn(im *image.Image, topic string) configSource {
+	return configSource{im.Config(image.Resource{Type: image.ResourceTopic, Name: topic}), retentionhold.IsHeld(im, topic)}
+}
+
 // applyConfig gives the log its topic's config in an image.
 func (p *Replica) applyConfig(im *image.Image) {
-	stored := im.Config(image.Resource{Type: image.ResourceTopic, Name: p.Name.Topic})
-	if stored == p.config {
-		return
+	if source := sourceIn(im, p.Name.Topic); source != p.source {
+		p.configure(source)
 	}
-	p.config = stored
-	c := storage.NewLogConfig(config.Layers{}, stored.Values())
+}
+
+func (p *Replica) configure(source configSource) {
+	p.source = source
+	c := p.Broker.logConfigOf(source)
 	c.SegmentBytes, c.IndexIntervalBytes = deletionSegmentBytes, 256
 	p.Log.SetConfig(c)
 	p.Log.ConfirmTopic()
+}
+
+func (b *Broker) logConfigOf(source configSource) storage.LogConfig {
+	c := storage.NewLogConfig(config.Layers{Broker: b.defaults()}, source.stored.Values())
+	c.Held = source.held
+	return c
 }

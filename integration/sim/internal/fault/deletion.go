@@ -8,7 +8,7 @@ import (
 // Deletion describes a run in which retention, compaction and DeleteRecords remove records. The zero value removes none.
 type Deletion struct {
 	Enabled bool
-	// Faulty is the broker that gets the wrong clock, the damaged files and the full disk. The guarantee covers one such node.
+	// Faulty is the broker that gets the wrong clock, the damaged files, the full disk and the shorter defaults. The guarantee covers one such node.
 	Faulty int
 	// Fork starts the run with an unclean election that reuses deleted offsets.
 	Fork bool
@@ -16,7 +16,7 @@ type Deletion struct {
 
 // deletionKinds lists the faults and operator actions that only runs with deletions have. A kind that is listed twice occurs twice as often.
 var deletionKinds = []Kind{ChangeRetention, ChangeRetention, ChangePolicy, ChangePolicy, DeleteRecords, OutdateConfig, OutdateConfig, SkewClock, DamageStart,
-	StayAway, StayAway, RunOutOfSpace}
+	StayAway, StayAway, RunOutOfSpace, ShortenDefaults, HoldRetention}
 
 // NewDeletionPlan generates a plan that changes retention and cleanup policies during a random subset of the basic faults.
 func NewDeletionPlan(seed uint64) Plan {
@@ -28,19 +28,20 @@ func NewDeletionPlan(seed uint64) Plan {
 			some = append(some, k)
 		}
 	}
-	more := deletionKinds
-	if seed%4 == 1 { // A reassignment can remove the only replica that has a prefix, so these seeds have no fault that takes a prefix from a replica.
+	if seed%4 == 1 {
 		some = append(some, MoveReplica, MoveReplica)
-		more = slices.DeleteFunc(slices.Clone(more), func(k Kind) bool { return k == DamageStart || k == RunOutOfSpace })
 	}
 	p := draw(rnd, some)
-	p.AddDeletion(seed, more...)
+	p.AddDeletion(seed, deletionKinds...)
 	return p
 }
 
 // AddDeletion enables deletions and adds faults of the given kinds.
 func (p *Plan) AddDeletion(seed uint64, kinds ...Kind) {
 	p.Deaths, p.Deletion = seed%2 == 0, Deletion{Enabled: true, Faulty: int(seed % 3), Fork: seed%4 == 3}
+	if p.FastFailover = seed%4 < 2; p.FastFailover { // This includes the seeds with reassignments, whose rule needs the broker's lease.
+		p.Deaths = true
+	}
 	p.Faults = append(p.Faults, draw(rand.New(rand.NewPCG(seed, 16)), kinds).Faults...)
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return a.At - b.At })
 }

@@ -123,6 +123,8 @@ const (
 	SkewClock
 	DamageStart
 	StayAway
+	ShortenDefaults
+	HoldRetention
 )
 
 // kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
@@ -142,7 +144,8 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"fill a disk with other files", "make a partition hot", "raise produce latency", "delay and lose load reports and plans", "reassign a partition",
 	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move",
 	"change retention", "change the cleanup policy", "delete records", "raise retention behind a broker's back",
-	"raise retention behind the back of a broker with a nearly full disk", "set a clock wrong", "damage a log start offset", "keep a broker away for long"}
+	"raise retention behind the back of a broker with a nearly full disk", "set a clock wrong", "damage a log start offset", "keep a broker away for long",
+	"shorten one broker's default retention", "suspend retention and apply an old config"}
 
 // String describes the fault kind.
 func (k Kind) String() string { return faultNames[k] }

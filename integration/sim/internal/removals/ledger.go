@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/replay"
+	"kvorum/metadatalog/retentionhold"
 	"kvorum/protocol/batch"
 )
 
@@ -88,13 +89,16 @@ func (l *Ledger) ReadMetadata(data []byte) {
 }
 
 func configOf(im *image.Image, topic string) config {
+	if retentionhold.IsHeld(im, topic) {
+		return config{}
+	}
 	value := func(name string) string {
 		v, _ := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: topic}, name)
 		return v
 	}
 	limit := func(name string) int64 {
 		n, err := strconv.ParseInt(value(name), 10, 64)
-		if err != nil { // The topic does not exist yet.
+		if err != nil { // The topic does not exist yet, or has the defaults of the brokers that are not faulty.
 			return -1
 		}
 		return n
