@@ -20,7 +20,7 @@ func (n Note) Append(dst []byte) []byte {
 	}
 	for _, field := range [...]int64{
 		int64(n.Start), int64(n.Requested.Offset), int64(n.Requested.Epoch), int64(n.Expired.Offset), int64(n.Expired.Epoch),
-		n.Basis.Ms, n.Basis.Bytes, flag(n.Basis.Delete), int64(n.Inherited), int64(n.Purge.End), int64(n.Purge.ID),
+		n.Basis.Ms, n.Basis.Bytes, flag(n.Basis.Delete), flag(n.Agreed), int64(n.Inherited), int64(n.Purge.End), int64(n.Purge.ID),
 		n.Defaults.Ms, n.Defaults.Bytes, flag(n.Defaults.Delete), int64(n.Retains),
 	} {
 		dst = binary.AppendVarint(dst, field)
@@ -40,8 +40,8 @@ func ParseNote(src []byte) (Note, error) {
 	proof := func() Proof { return Proof{kafka.Offset(next()), kafka.LeaderEpoch(next())} }
 	defaults := func() Defaults { return Defaults{next(), next(), next() != 0} }
 	n := Note{State: State{
-		Start: kafka.Offset(next()), Requested: proof(), Expired: proof(), Basis: defaults(), Inherited: kafka.Offset(next()),
-		Purge: Purge{kafka.Offset(next()), uint64(next())},
+		Start: kafka.Offset(next()), Requested: proof(), Expired: proof(), Basis: defaults(), Agreed: next() != 0,
+		Inherited: kafka.Offset(next()), Purge: Purge{kafka.Offset(next()), uint64(next())},
 	}, Defaults: defaults(), Retains: kafka.Offset(next())}
 	if truncated || min(n.Requested.Offset, n.Expired.Offset, n.Inherited, n.Purge.End, n.Retains) < 0 || max(n.Proven(), n.Inherited) > n.Start {
 		return Note{}, ErrMalformed

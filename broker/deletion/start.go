@@ -23,11 +23,8 @@ type Note struct {
 // LegacyNote returns the note that stands for the log start offset of a leader that sends none. Apache Kafka and earlier releases cannot prove a deletion,
 // and their DeleteRecords must still work.
 func LegacyNote(start kafka.Offset, epoch kafka.LeaderEpoch) Note {
-	return Note{State: State{}.Request(Proof{start, epoch}), Defaults: legacyDefaults}
+	return Note{State: State{}.Request(Proof{start, epoch})}
 }
-
-// legacyDefaults stands for the defaults of a leader that sends no notes. It refutes nothing, so it accepts every basis.
-var legacyDefaults = Defaults{Delete: true}
 
 // Replica is the log that receives a note.
 type Replica struct {
@@ -84,6 +81,9 @@ func (r Replica) Learn(peer Note) Lesson {
 		}
 		s = s.Expire(p, Policy{Basis: peer.Basis}, Permit{Confirmed: true})
 	}
+	if !r.Leads && s.restsOnOwnDefaults() && peer.Defaults.Accepts(s.Basis) {
+		s.Agreed = true
+	}
 	lesson := Lesson{State: s, Gap: Note{State: s, Defaults: r.Defaults}.gapTo(peer)}
 	if max(s.Start, expired) < peer.Start && peer.Start <= r.Limit {
 		lesson.Claim = peer.Start
@@ -103,51 +103,41 @@ func (r Replica) covered(p Proof) Proof {
 // gapTo returns why this replica lacks records that the peer retains. A refutation of a lower start offset does not apply to a later deletion whose proof
 // the peer accepts.
 func (n Note) gapTo(peer Note) Gap {
-	accepted := n.Requested.Offset == n.Start || n.Expired.Offset == n.Start && peer.Defaults.Accepts(n.Basis)
-	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && !accepted; {
-	case peer.Retains == 0 || peer.Start >= n.Start || !refuted || planted.Is(planted.ForgetMissingPrefix):
+	// disputed is true if the peer's defaults are too long for the retention that has led to this log's start offset.
+	disputed := n.Expired.Offset == n.Start && n.Requested.Offset < n.Start && !peer.Defaults.Accepts(n.Basis)
+	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && (n.InDoubt() || disputed); {
+	case peer.Retains == 0 || peer.Start >= n.Start || !refuted || disputed && n.Agreed || planted.Is(planted.ForgetMissingPrefix):
 		return NoGap
-	case n.Expired.Offset == n.Start && n.Defaults.Accepts(n.Basis) && !accepted:
+	case disputed && n.Defaults.Accepts(n.Basis):
 		return ShorterDefaults
 	default:
 		return MissingPrefix
 	}
 }
 
-// LeaderView is what a follower remembers of its leader's responses. The zero value suits a follower that has not received one.
+// LeaderView is what a follower remembers of its leader's last response. The zero value suits a follower that has not received one.
 type LeaderView struct {
 	known bool
 	start kafka.Offset
 	// unsettled is true if the leader lacks a proof or has refuted a claim.
 	unsettled bool
-	// defaults holds the leader's defaults if asked is true.
-	defaults Defaults
-	asked    bool
 }
 
-// After returns the view after a response with the given log start offset and note. note is nil if the response has none, and noted is true if the request
-// had one.
-func (v LeaderView) After(start kafka.Offset, note *Note, noted bool) LeaderView {
-	v.known, v.start, v.unsettled = true, start, note != nil && (note.InDoubt() || note.Retains > 0)
-	if note != nil {
-		v.defaults, v.asked = note.Defaults, true
-	} else if noted {
-		v.defaults, v.asked = legacyDefaults, true
-	}
-	return v
+// ViewOf returns the view after a response with the given log start offset and note. note is nil if the response has none.
+func ViewOf(start kafka.Offset, note *Note) LeaderView {
+	return LeaderView{known: true, start: start, unsettled: note != nil && (note.InDoubt() || note.Retains > 0)}
 }
 
 // Claims reports whether the leader's log starts after the log of a follower that has learned from the response.
 func (v LeaderView) Claims(followerStart kafka.Offset) bool { return followerStart < v.start }
 
-// FollowerSends reports whether a follower adds its note to the next fetch. A follower that is merely ahead with its retention does not, because that is
-// the normal state of many partitions. It only makes sure that the leader's defaults are going to delete the same records.
+// FollowerSends reports whether a follower adds its note to the next fetch. Being ahead with its retention is the normal state of many followers, so such a
+// follower sends notes only until the leader's defaults have accepted its own.
 func (n Note) FollowerSends(leader LeaderView) bool {
 	if !leader.known {
 		return n.Start > 0
 	}
-	differs := n.Start > leader.start && (!leader.asked || !leader.defaults.Accepts(n.Basis))
-	return differs || n.InDoubt() || leader.unsettled || leader.Claims(n.Start) || n.Requested.Offset > leader.start
+	return n.InDoubt() || leader.unsettled || leader.Claims(n.Start) || n.Requested.Offset > leader.start || n.Start > leader.start && n.restsOnOwnDefaults()
 }
 
 // LeaderSends reports whether a leader adds its note to the response to a fetch from the given offset. start is the follower's log start offset, and noted

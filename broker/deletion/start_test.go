@@ -76,27 +76,28 @@ func TestUnconfirmedRetentionProvesNothing(t *testing.T) {
 
 func TestSettledReplicasExchangeNoNotes(t *testing.T) {
 	leader, ahead := Note{State: expired(50, week)}, Note{State: expired(70, week)}
-	if view := (LeaderView{}).After(leader.Start, &Note{State: leader.State, Defaults: week}, true); leader.FollowerSends(view) || ahead.FollowerSends(view) || leader.LeaderSends(100, 70, false) {
+	ahead.Agreed = true
+	if view := ViewOf(leader.Start, nil); leader.FollowerSends(view) || ahead.FollowerSends(view) || leader.LeaderSends(100, 70, false) {
 		t.Error("a note is sent in the steady state")
 	}
-	if !leader.LeaderSends(100, 40, false) || !ahead.FollowerSends(LeaderView{}) || !(Note{State: requested(70, 0)}).FollowerSends(LeaderView{}.After(50, &Note{Defaults: week}, true)) {
+	if !leader.LeaderSends(100, 40, false) || !ahead.FollowerSends(LeaderView{}) || !(Note{State: requested(70, 0)}).FollowerSends(ViewOf(50, nil)) {
 		t.Error("a replica withholds a proof that the other may need")
 	}
 }
 
-func TestFollowerThatIsAheadComparesDefaults(t *testing.T) {
-	ahead, behind := Note{State: expired(70, week)}, expired(50, month)
-	for name, c := range map[string]struct {
-		view  LeaderView
-		sends bool
-	}{
-		"unknown defaults":       {LeaderView{}.After(50, nil, false), true},
-		"longer defaults":        {LeaderView{}.After(50, &Note{State: behind, Defaults: month}, true).After(50, nil, false), true},
-		"the same defaults":      {LeaderView{}.After(50, &Note{State: behind, Defaults: week}, true).After(50, nil, false), false},
-		"a leader without notes": {LeaderView{}.After(50, nil, true), false},
-	} {
-		if got := ahead.FollowerSends(c.view); got != c.sends {
-			t.Errorf("%s: got %t", name, got)
+func TestFollowerThatIsAheadFetchesAgainOnlyIfNoLeaderHasAgreed(t *testing.T) {
+	for leaderDefaults, want := range map[Defaults]Gap{week: NoGap, month: MissingPrefix} {
+		r := Replica{Note: Note{State: expired(70, week), Defaults: week}, Limit: 100, EpochEnd: func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }}
+		leader, view := Note{State: expired(50, week), Defaults: leaderDefaults}, ViewOf(50, nil)
+		if !r.FollowerSends(view) {
+			t.Fatal("the follower does not compare the defaults")
+		}
+		if r.State = r.Learn(leader).State; r.FollowerSends(view) != (want != NoGap) {
+			t.Errorf("%+v: after the reply, the follower sends a note: %t", leaderDefaults, r.FollowerSends(view))
+		}
+		r.Defaults, leader.Defaults, leader.Retains = month, month, 70
+		if got := r.Learn(leader).Gap; got != want {
+			t.Errorf("%+v: after all defaults were raised, got gap %d, want %d", leaderDefaults, got, want)
 		}
 	}
 }
@@ -107,6 +108,7 @@ func TestNoteEncoding(t *testing.T) {
 		proof := func() Proof { return Proof{offset(), kafka.LeaderEpoch(rapid.Int32().Draw(t, "epoch"))} }
 		defaults := rapid.Make[Defaults]()
 		s := State{Requested: proof(), Expired: proof(), Basis: defaults.Draw(t, "basis"), Inherited: offset(), Purge: Purge{offset(), rapid.Uint64().Draw(t, "id")}}
+		s.Agreed = rapid.Bool().Draw(t, "agreed")
 		want := Note{State: s.StartingAt(offset()), Defaults: defaults.Draw(t, "defaults"), Retains: offset()}
 		data := want.Append(nil)
 		if got, err := ParseNote(append(data, 1, 2, 3)); got != want || err != nil {

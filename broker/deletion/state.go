@@ -23,6 +23,8 @@ type State struct {
 	// policy.
 	Expired Proof
 	Basis   Defaults
+	// Agreed is true once a leader's defaults have accepted Basis. The deletion then remains right if the defaults are raised.
+	Agreed bool
 	// Inherited is the log start offset with which Apache Kafka or an earlier release left the log.
 	Inherited kafka.Offset
 	Purge     Purge
@@ -30,6 +32,11 @@ type State struct {
 
 // Proven returns the offset below which the records are known to have been rightly deleted.
 func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset) }
+
+// restsOnOwnDefaults reports whether only this broker's defaults justify the log start offset.
+func (s State) restsOnOwnDefaults() bool {
+	return s.Expired.Offset == s.Start && s.Requested.Offset < s.Start && s.Basis != noBasis && !s.Agreed
+}
 
 // InDoubt reports whether the log may lack records that the partition still has.
 func (s State) InDoubt() bool { return s.Proven() < s.Start }
@@ -45,7 +52,7 @@ func (s State) Request(p Proof) State {
 // Expire returns the state after a policy has expired the records below p.Offset.
 func (s State) Expire(p Proof, policy Policy, permit Permit) State {
 	if s.Start = max(s.Start, p.Offset); (permit.Confirmed || planted.Is(planted.ProveUnconfirmedDeletion)) && p.Offset > s.Expired.Offset {
-		s.Expired, s.Basis = p, policy.Basis
+		s.Expired, s.Basis, s.Agreed = p, policy.Basis, false
 	}
 	return s
 }
@@ -54,7 +61,7 @@ func (s State) Expire(p Proof, policy Policy, permit Permit) State {
 // so a stray log still keeps those records.
 func (s State) Settle(p Proof) State {
 	if p.Offset = min(p.Offset, s.Start); p.Offset > s.Proven() {
-		s.Expired, s.Basis = p, noBasis
+		s.Expired, s.Basis, s.Agreed = p, noBasis, false
 	}
 	return s
 }

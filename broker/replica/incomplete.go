@@ -29,7 +29,12 @@ func (p *Partition) missesPrefix() bool {
 
 // departure describes a replica that a reassignment removes. before is the partition's state in the previous image.
 func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition) deletion.Departure {
-	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self) && !slices.Contains(before.Adding, ps.self), Outdated: ps.LeaseExpired()}
+	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self) && !slices.Contains(before.Adding, ps.self)}
+	confirmedMs, ok := ps.lease.confirmedMs()
+	if !ok {
+		confirmedMs = ps.steady.Ms(ps.started)
+	}
+	d.UnconfirmedMs = ps.nowMs() - confirmedMs
 	p := ps.known(tp)
 	if p == nil {
 		return d

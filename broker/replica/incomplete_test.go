@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
@@ -74,7 +75,7 @@ func TestReassignedReplicaKeepsRecordsThatAnotherWronglyLacks(t *testing.T) {
 func TestReassignedReplicaThatHasNotKeptUpBecomesAStray(t *testing.T) {
 	for name, fallBehind := range map[string]func(*world){
 		"out of sync":           func(w *world) { w.publish(isr("orders", 0, other, third)) },
-		"no controller contact": func(w *world) { w.ps.lease.update(func() { w.ps.lease.core.DurationMs = 1 }) },
+		"no controller contact": func(w *world) { w.ps.started = w.ps.started.Add(-time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newPair(t)

@@ -48,6 +48,12 @@ func (l *lease) expired(nowMs int64) *leaseState {
 	return nil
 }
 
+func (l *lease) confirmedMs() (int64, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.core.ConfirmedMs()
+}
+
 // RecordControllerContact records that the active controller's log ended at end when it responded to a request that was sent at the given time.
 func (ps *Partitions) RecordControllerContact(sent time.Time, end kafka.Offset) {
 	ps.lease.update(func() { ps.lease.core.RecordContact(ps.steady.Ms(sent), ps.nowMs(), end) })
@@ -56,9 +62,7 @@ func (ps *Partitions) RecordControllerContact(sent time.Time, end kafka.Offset) 
 // ConfirmedAt returns the latest time at which the applied image is known to have been the active controller's latest, or the zero time if there is
 // none. It also works if the lease is disabled.
 func (ps *Partitions) ConfirmedAt() time.Time {
-	ps.lease.mu.Lock()
-	ms, ok := ps.lease.core.ConfirmedMs()
-	ps.lease.mu.Unlock()
+	ms, ok := ps.lease.confirmedMs()
 	if !ok || ps.unconfirmed.Load() {
 		return time.Time{}
 	}

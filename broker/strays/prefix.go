@@ -79,14 +79,19 @@ func (c *Collector) prefixOf(id string) (m measuredPrefix, found bool) {
 	return m, found
 }
 
-// leaderProofs returns the proofs of the leader's log, or none if the leader does not support the request.
+// leaderProofs returns the proofs of the leader's log. Apache Kafka and earlier releases have none, so their log start offset counts as a request, as it does
+// for their followers.
 func (c *Collector) leaderProofs(ctx context.Context, s *candidate) (proofs protocol.LogProofs, _ error) {
-	if b := c.cfg.Image().Broker(s.state.Leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
+	legacy := protocol.LogProofs{Requested: s.leader.Start}
+	switch b := c.cfg.Image().Broker(s.state.Leader); {
+	case b == nil:
 		return proofs, nil
+	case !image.HasFeature(b.Features, image.FeatureLogRecovery):
+		return legacy, nil
 	}
 	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProofs, TopicID: s.TopicID, Partition: s.Partition}, &proofs)
 	if errcode.CodeOf(err) == errcode.InvalidRequest {
-		return protocol.LogProofs{}, nil
+		return legacy, nil
 	}
 	return proofs, err
 }

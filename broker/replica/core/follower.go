@@ -152,12 +152,12 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 			return d, true
 		}
 	}
-	f.leader = f.leader.After(a.LogStart, a.Note, requested.Noted)
 	return f.follow(a, at), true
 }
 
 // follow handles a response at an offset where the two logs match.
 func (f *Follower) follow(a FetchResponse, at Position) LogChange {
+	f.leader = deletion.ViewOf(a.LogStart, a.Note)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue
 	if a.Note != nil {

@@ -53,8 +53,12 @@ func awaitGone(ctx context.Context, t *testing.T, b *cluster.Node, topic string,
 	t.Helper()
 	await(ctx, t, fmt.Sprintf("no replica on %s", b), func(context.Context) error {
 		for p := range partitions {
-			if _, err := os.Stat(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, p))); !errors.Is(err, fs.ErrNotExist) {
+			dir := filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, p))
+			if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("the directory of partition %d still exists: %v", p, err)
+			}
+			if strays, err := filepath.Glob(dir + ".*-stray"); len(strays) > 0 || err != nil {
+				return fmt.Errorf("partition %d has left the strays %v: %v", p, strays, err)
 			}
 		}
 		return nil
