@@ -56,20 +56,32 @@ func (p *Replica) auditStart(was kafka.Offset) {
 // auditRemoval checks that a log which the broker is about to delete does not have the last copy of a record that is not covered.
 func (b *Broker) auditRemoval(a *storage.SetAside) {
 	w, name := b.w, a.TopicPartition()
-	end := min(a.EndOffset, a.HighWatermark)
-	if a.StartOffset >= end {
-		return
+	for at, end := a.StartOffset, min(a.EndOffset, a.HighWatermark); at < end; {
+		if at = w.deletions.FirstRetained(name, at); at >= end {
+			return
+		}
+		next := w.endOfCopies(name, at)
+		if next == at {
+			w.Failf("OnlyCoveredRecordsAreRemoved", "broker %d deletes %s, which has the last copy of offset %d; %s", b.ID, a.Path, at, w.Describe())
+		}
+		at = next
 	}
-	retained := w.deletions.FirstRetained(name, a.StartOffset)
-	holds := func(other *Broker) bool {
-		p := other.Replica(name)
-		return p != nil && p.Log.LogStart() <= retained || slices.ContainsFunc(other.strays, func(s *storage.SetAside) bool {
-			return s.TopicPartition() == name && s.StartOffset <= retained && retained < s.EndOffset
-		})
+}
+
+// endOfCopies returns the highest end offset of the replicas and strays that contain an offset, or that offset if none does.
+func (w *World) endOfCopies(name kafka.TopicPartition, at kafka.Offset) kafka.Offset {
+	end := at
+	for _, b := range w.Brokers {
+		if p := b.Replica(name); p != nil && p.Log.LogStart() <= at {
+			end = max(end, p.Log.LogEnd())
+		}
+		for _, a := range b.strays {
+			if a.TopicPartition() == name && a.StartOffset <= at {
+				end = max(end, a.EndOffset)
+			}
+		}
 	}
-	if retained < end && !slices.ContainsFunc(w.Brokers, holds) {
-		w.Failf("OnlyCoveredRecordsAreRemoved", "broker %d deletes %s, which has the last copy of offset %d; %s", b.ID, a.Path, retained, w.Describe())
-	}
+	return end
 }
 
 // measureTail tells the oracle the size of a leader's uncommitted batches.

@@ -90,7 +90,7 @@ func (w *World) destinations() (ids []kafka.BrokerID) {
 // removeReplica stops and deletes the local replica of a partition that is not assigned to the broker. If the image may be stale, it only stops the
 // replica.
 func (b *Broker) removeReplica(name kafka.TopicPartition, id kafka.TopicID) {
-	departure := deletion.Departure{Outdated: true}
+	departure := deletion.Departure{Lagging: true}
 	if p := b.Replica(name); p != nil {
 		departure = p.departure()
 		p.updateCheckpoint(func(c *checkpoint) { c.highWatermark, c.start = p.Log.HighWatermark(), p.Log.LogStart() })

@@ -15,12 +15,13 @@ import (
 // departure describes a replica that a reassignment removes.
 func (p *Replica) departure() deletion.Departure {
 	if p.state == nil { // The broker has just started.
-		return deletion.Departure{Outdated: true}
+		return deletion.Departure{Lagging: true}
 	}
+	confirmedMs, _ := p.Broker.monitor.lease.ConfirmedMs()
 	return deletion.Departure{
-		Lagging:  !slices.Contains(p.state.ISR, p.Broker.ID) && !slices.Contains(p.state.Adding, p.Broker.ID),
-		Outdated: p.w.Now >= p.Broker.monitor.lease.UntilMs(),
-		Claimed:  p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
+		Lagging:       !slices.Contains(p.state.ISR, p.Broker.ID) && !slices.Contains(p.state.Adding, p.Broker.ID),
+		UnconfirmedMs: p.w.Now - confirmedMs,
+		Claimed:       p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
 	}
 }
 
@@ -35,7 +36,9 @@ func (b *Broker) releaseLog(name kafka.TopicPartition, id kafka.TopicID, departu
 	b.w.Tracef("broker %d loses its replica of %s (offsets %d to %d): %+v", b.ID, name, a.StartOffset, a.EndOffset, departure)
 	b.w.deletions.leftBelow[name] = max(b.w.deletions.leftBelow[name], a.EndOffset)
 	if departure.MayDelete() {
-		b.auditRemoval(a)
+		if departure.Lagging || departure.Claimed || departure.UnconfirmedMs > 5000 { // The guarantee does not cover a replica that cannot know.
+			b.auditRemoval(a)
+		}
 		return
 	}
 	b.w.Event("reassigned log kept as a stray")
