@@ -137,6 +137,8 @@ type Recovery struct {
 	Controllers string
 	// Lost lists unresponsive brokers that the recovery does not wait for.
 	Lost []kafka.BrokerID
+	// AcceptLoss lets partitions start empty if no log of them is found.
+	AcceptLoss bool
 	// To is the output directory. It receives one subdirectory per controller. Format each controller by importing all of them.
 	To string
 }

@@ -34,6 +34,8 @@ type Recovery struct {
 	Controllers string
 	// Lost lists unresponsive brokers that the recovery does not wait for.
 	Lost []kafka.BrokerID
+	// AcceptLoss lets the partitions in RecoveryPlan.Missing start empty.
+	AcceptLoss bool
 	// To is the output directory. It receives one subdirectory per controller. Format each controller by importing all of them.
 	To string
 }
@@ -66,9 +68,13 @@ type RecoveryPlan struct {
 	Deferred int `json:"deferred"`
 	// WithoutMetadata are the log directories that have no metadata log. Their nodes keep their partitions.
 	WithoutMetadata []string `json:"directories_without_metadata,omitempty"`
-	// Stray are the partitions in those directories that the copy does not assign to their node. The broker renames
-	// their directories and does not serve them.
+	// Stray are the partitions in those directories whose topics are not in the copy. The broker renames their directories and does not serve them.
 	Stray []string `json:"partitions_stray,omitempty"`
+	// Relocated are the partitions whose logs are not where the copy has them, usually because they were reassigned or added later. The brokers that
+	// have the logs become their replicas.
+	Relocated []string `json:"partitions_relocated,omitempty"`
+	// Missing are the partitions for which no log was found. They start empty, which needs Recovery.AcceptLoss.
+	Missing []string `json:"partitions_missing,omitempty"`
 	// Unverified are the stopped brokers whose named directories hold a metadata log but no partitions. The plan assumes
 	// that the partitions are intact on the broker's machine. If they are lost, the broker belongs in Recovery.Lost.
 	Unverified []kafka.BrokerID `json:"brokers_unverified,omitempty"`
@@ -84,8 +90,9 @@ type RecoveryPlan struct {
 
 	refusal      error             // Problem, with its advice
 	highestEpoch kafka.LeaderEpoch // highest epoch of any copy or broker
-	image        *image.Image
-	// committed is image without the records that its controller did not know to be committed; nil if there are none.
+	// selected and latest are the same unless Recovery.Take names an older copy. image is selected with the changes for Relocated.
+	selected, latest, image *image.Image
+	// committed is selected without the records that its controller did not know to be committed; nil if there are none.
 	committed    *image.Image
 	bare         []bareDirectory
 	brokerStates quorumrecovery.Brokers
@@ -108,11 +115,13 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if plan.Controllers, err = r.controllers(state, plan); err != nil {
 		return nil, err
 	}
-	plan.image = state.Image
+	plan.selected = state.Image
+	if err := plan.checkBrokers(ctx, a, r); err != nil {
+		return nil, err
+	}
 	plan.Topics, plan.Partitions = plan.image.TopicCount(), plan.image.PartitionCount()
 	plan.HeldTopics = len(retentionhold.PlaceAll(plan.image, retentionhold.QuorumRecovery))
 	plan.findStrays()
-	plan.checkBrokers(ctx, a, r)
 	id, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,15 @@ type bareDirectory struct {
 	path string
 	meta *nodedir.MetaProperties
 	// partitions lists the partitions that have a directory in it.
-	partitions []kafka.TopicPartition
+	partitions []storedLog
+	// retained lists the logs of deleted topics that the broker can restore.
+	retained []logdirs.RetainedLog
+}
+
+// storedLog is a partition directory. topicID is zero if the directory has no readable topic ID.
+type storedLog struct {
+	kafka.TopicPartition
+	topicID kafka.TopicID
 }
 
 // noteBare reports whether path is a bare directory, and adds it to the plan if so.
@@ -42,7 +50,18 @@ func (p *RecoveryPlan) noteBare(path string) (bool, error) {
 		return false, err
 	}
 	d := bareDirectory{path: path, meta: meta}
-	if d.partitions, err = partitionsIn(path); err != nil {
+	partitions, err := partitionsIn(path)
+	if err != nil {
+		return false, err
+	}
+	for _, tp := range partitions {
+		id, _, err := dirfiles.ReadTopicID(vfs.Default, filepath.Join(path, tp.String()))
+		if err != nil && !errors.Is(err, dirfiles.ErrCorrupt) {
+			return false, fmt.Errorf("read the topic ID of %s in %s: %w", tp, path, err)
+		}
+		d.partitions = append(d.partitions, storedLog{tp, id})
+	}
+	if d.retained, err = logdirs.RetainedIn(vfs.Default, path); err != nil {
 		return false, err
 	}
 	p.bare, p.WithoutMetadata = append(p.bare, d), append(p.WithoutMetadata, path)
@@ -83,7 +102,9 @@ func (p *RecoveryPlan) survivesBare(id kafka.BrokerID) bool {
 		if len(d.partitions) > 0 {
 			return true
 		}
-		registered = registered || slices.Contains(p.image.Broker(id).Directories, d.meta.DirectoryID)
+		if b := p.image.Broker(id); b != nil && slices.Contains(b.Directories, d.meta.DirectoryID) {
+			registered = true
+		}
 	}
 	return registered && !p.hasReplicas(id)
 }
@@ -100,14 +121,13 @@ func (p *RecoveryPlan) hasReplicas(id kafka.BrokerID) bool {
 	return false
 }
 
-// findStrays lists the partitions in bare directories that were created or reassigned after the copy was made.
+// findStrays lists the partitions in bare directories that the new quorum does not assign to their brokers.
 func (p *RecoveryPlan) findStrays() {
 	for _, d := range p.bare {
-		for _, tp := range d.partitions {
+		for _, log := range d.partitions {
 			// The broker also treats a directory with an unreadable topic ID as a stray.
-			id, _, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(d.path, tp.String()))
-			if part := p.image.Partition(id, tp.Partition); part == nil || !slices.Contains(part.Replicas, kafka.BrokerID(d.meta.NodeID)) {
-				p.Stray = append(p.Stray, tp.String())
+			if !isReplica(p.image.Partition(log.topicID, log.Partition), kafka.BrokerID(d.meta.NodeID)) {
+				p.Stray = append(p.Stray, log.String())
 			}
 		}
 	}

@@ -33,9 +33,9 @@ type RecoveryBroker struct {
 	stopped, lostMetadata bool
 }
 
-// checkBrokers collects the brokers' metadata offsets and evaluates the selected copy against them.
-func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) {
-	p.Brokers, p.Unverified = queryBrokerOffsets(ctx, a, p.image, r.Lost), nil
+// checkBrokers collects the brokers' metadata offsets and logs, and evaluates the selected copy against them.
+func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) error {
+	p.image, p.Brokers, p.Unverified = p.selected, queryBrokerOffsets(ctx, a, p.knownBrokers(), r.Lost), nil
 	now := time.Now()
 	for i := range p.Brokers {
 		b := &p.Brokers[i]
@@ -48,8 +48,14 @@ func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) 
 		}
 	}
 	p.evaluate(r)
+	logs := p.locateLogs()
+	if err := p.relocate(logs); err != nil {
+		return err
+	}
 	p.ends = queryLogEnds(ctx, a, p)
+	p.findMissing(logs, r.AcceptLoss)
 	p.settle()
+	return nil
 }
 
 // readStopped describes an unresponsive broker from its log directories, if the operator specified any. A broker without a metadata log or without
@@ -85,9 +91,8 @@ func (b *RecoveryBroker) Stopped() bool { return b.stopped }
 // lostBrokerTimeout is the timeout for a broker that was declared lost. If the broker responds anyway, its response counts.
 const lostBrokerTimeout = time.Second
 
-// queryBrokerOffsets queries the metadata offset of every broker in an image.
-func queryBrokerOffsets(ctx context.Context, a Access, im *image.Image, lost []kafka.BrokerID) []RecoveryBroker {
-	brokers := slices.Collect(im.Brokers())
+// queryBrokerOffsets queries the metadata offset of each broker.
+func queryBrokerOffsets(ctx context.Context, a Access, brokers []*image.Broker, lost []kafka.BrokerID) []RecoveryBroker {
 	result := make([]RecoveryBroker, len(brokers))
 	var group errgroup.Group
 	group.SetLimit(conn.NodeConcurrency)

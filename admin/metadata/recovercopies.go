@@ -94,7 +94,7 @@ func (p *RecoveryPlan) read(paths []string, take string) (taken *State, err erro
 	if taken == nil {
 		return nil, fmt.Errorf("the selected copy %s is not among the copies %v", take, paths)
 	}
-	if taken == latest {
+	if p.latest = latest.Image; taken == latest {
 		return taken, nil
 	}
 	return taken, Diff(latest, taken, "/", func(d Difference) error {

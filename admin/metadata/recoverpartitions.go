@@ -17,8 +17,12 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// logEnds holds the log end offset and epoch of each replica, as reported by its broker.
+// logEnds holds the log end offset and epoch of each replica, as reported by its broker. A broker that is ahead of the copy may no longer have the
+// replica, and its entry is then noLog.
 type logEnds map[logKey]map[kafka.BrokerID]kafka.EpochOffset
+
+// noLog is earlier than the end of any log.
+var noLog = kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}
 
 type logKey struct {
 	topic     kafka.TopicID
@@ -46,7 +50,7 @@ func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan) logEnds {
 				}
 				lock.Lock()
 				defer lock.Unlock()
-				ends.add(b.ID, response.Logs)
+				ends.add(b.ID, p.brokerStates.Ahead[b.ID], response.Logs)
 				return nil
 			})
 		}
@@ -55,11 +59,13 @@ func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan) logEnds {
 	return ends
 }
 
-func (e logEnds) add(broker kafka.BrokerID, reported []quorumrecovery.Logs) {
+func (e logEnds) add(broker kafka.BrokerID, ahead bool, reported []quorumrecovery.Logs) {
 	for _, logs := range reported {
 		for i, end := range logs.Ends[:min(len(logs.Ends), len(logs.Partitions))] {
 			if end.Offset == kafka.NoOffset {
-				continue
+				if end = noLog; !ahead {
+					continue
+				}
 			}
 			key := logKey{logs.Topic, logs.Partitions[i]}
 			if e[key] == nil {

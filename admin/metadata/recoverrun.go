@@ -106,7 +106,10 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 		return nil, err
 	}
 	// Brokers stop fetching metadata once they have promised. Check again for metadata that arrived before that.
-	if plan.checkBrokers(ctx, a, r); plan.refusal != nil {
+	if err := plan.checkBrokers(ctx, a, r); err != nil {
+		return nil, err
+	}
+	if plan.refusal != nil {
 		if plan, err = r.decide(ctx, a); err != nil {
 			return nil, err
 		}

@@ -248,6 +248,23 @@ func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
 	return &note, nil
 }
 
+// RetainedIn lists the retained logs in a log directory that is not open. It omits a log whose metadata file is unreadable, which would become a stray.
+func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
+	names, err := fs.List(logDir)
+	if err != nil {
+		return nil, fmt.Errorf("list log directory %s: %w", logDir, err)
+	}
+	for _, name := range names {
+		if _, kind := parseDirName(name); kind != deleting {
+			continue
+		}
+		if note, _ := readRetained(fs, logDir, name); note != nil {
+			logs = append(logs, note.RetainedLog)
+		}
+	}
+	return logs, nil
+}
+
 // loadDeleted registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its metadata file is unreadable,
 // a restored topic may rely on the log, so it becomes a stray.
 func (d *Dirs) loadDeleted(e *logEntry) error {

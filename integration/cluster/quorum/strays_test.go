@@ -72,19 +72,15 @@ func TestReturningBrokerRemovesObsoleteLogs(t *testing.T) {
 	d.wantOutput("kvorum topic consume moved -o :end", "payload-of-moved-100")
 }
 
-// TestTopicsCreatedAfterTheBackupAreAdopted also covers the strays that must remain: a lost topic, and a replica that was reassigned after the backup.
+// TestTopicsCreatedAfterTheBackupAreAdopted also covers the strays that must remain: a lost topic, and a reassigned replica that the recovery did not see.
 func TestTopicsCreatedAfterTheBackupAreAdopted(t *testing.T) {
 	d := startDisaster(t)
 	d.produce()
 	d.Must(d.ctx, "kvorum topic consume orders --group early -n 1")
-	move := func(to int) {
-		d.Must(d.ctx, fmt.Sprint("kvorum partitions move moved-0=", to))
-		d.Await(d.ctx, "kvorum partitions list moved -o json | tr -d ' \\n'", fmt.Sprintf(`"replicas":[%d]`, to))
-	}
 	d.Must(d.ctx, "kvorum topic create moved --partitions 1 --replicas 1 -c min.insync.replicas=1")
-	move(2)
+	d.move("moved", "2")
 	d.Must(d.ctx, "kvorum quorum backup backup")
-	move(3)
+	d.move("moved", "3")
 	d.Must(d.ctx, "kvorum topic create later --partitions 2 && kvorum topic create unwanted --partitions 1")
 	d.Must(d.ctx, "for t in later moved unwanted; do seq 1 10 | kvorum topic produce $t --partition 0 || exit; done")
 	d.Must(d.ctx, "kvorum topic consume later --group readers -n 10 && kvorum topic trim later --partitions 0 --offset 3 --yes")
@@ -94,7 +90,8 @@ func TestTopicsCreatedAfterTheBackupAreAdopted(t *testing.T) {
 		n.Kill()
 		d.remove(n.DataDir(), nodedir.MetadataDir)
 	}
-	d.recover("backup node-1/data node-2/data node-3/data")
+	d.Must(d.ctx, "cp -a node-3/data partial && rm -r partial/moved-0")
+	d.recover("backup node-1/data node-2/data partial --accept-loss")
 	d.Await(d.ctx, "kvorum cluster health", "broker 3 keeps stray logs of topics that are not in the metadata")
 	d.Await(d.ctx, "kvorum partitions strays list | grep -c unassigned", "10")
 	d.Await(d.ctx, "kvorum cluster log-dirs | tr -s ' '", "data 4 ")

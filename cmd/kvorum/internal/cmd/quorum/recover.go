@@ -48,8 +48,8 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 			"  - a __cluster_metadata-0/*.checkpoint file, under its original name\n" +
 			"  - a directory written by `kvorum quorum backup`\n\n" +
 			"Also specify the log directory of every stopped node that has lost its metadata log but still has\n" +
-			"its partitions. The node keeps them, and the new quorum elects the replicas with the most complete\n" +
-			"logs.",
+			"its partitions, including nodes that were added after the copy was made. Each partition is assigned\n" +
+			"to the brokers that have its logs, and the new quorum elects the most complete one.",
 		Example: "  kvorum quorum recover plan --brokers host1:9092,host2:9092\n" +
 			"  kvorum quorum recover plan --cluster-id ID /var/lib/kafka/logs\n" +
 			"  kvorum quorum recover plan backup node-1/data node-2/data node-3/data",
@@ -99,6 +99,7 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 		"controllers of the new quorum, as ID@HOST:PORT:DIRECTORY-ID,... (default: the old IDs and addresses)")
 	flags.StringVar(&r.Take, "take", "", "recover from this copy even if later metadata exists; the plan shows what is lost")
 	flags.Int32SliceVar(&lost, "lost", nil, "comma-separated IDs of unresponsive brokers to treat as lost instead of waiting for them")
+	flags.BoolVar(&r.AcceptLoss, "accept-loss", false, "let partitions start empty if no log is found, for example because their topic was purged")
 	out.Add(cmd)
 	if !execute {
 		return cli.Declare(cli.ReadOnly, cmd)
@@ -275,9 +276,16 @@ func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 		rows = append(rows, []string{"not verified", fmt.Sprintf("this plan assumes that broker %d still has its partitions, although the specified directories "+
 			"hold none; if they are lost, add %d to --lost to see which partitions are affected", id, id)})
 	}
+	if len(p.Relocated) > 0 {
+		rows = append(rows, []string{"relocated", someOf(p.Relocated) + ": reassigned or added after the copy was made; the brokers that have the logs " +
+			"become the replicas"})
+	}
+	if len(p.Missing) > 0 {
+		rows = append(rows, []string{"no log", someOf(p.Missing) + ": no log was found, so these partitions start empty at offset 0"})
+	}
 	if len(p.Stray) > 0 {
-		rows = append(rows, []string{"stray", someOf(p.Stray) + ": these replicas are newer than the recovered metadata, and become stray logs; " +
-			"`kvorum topic adopt` recreates a lost topic, but added or reassigned partitions can only be exported, and may restart at offset 0"})
+		rows = append(rows, []string{"stray", someOf(p.Stray) + ": the copy lacks their topics, so they become stray logs; " +
+			"afterward, `kvorum topic adopt` recreates each topic"})
 	}
 	if p.WithoutSecrets {
 		rows = append(rows, []string{"no secrets", "the backup has no users, delegation tokens or sensitive configs; they must be created again"})
