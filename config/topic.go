@@ -3,9 +3,8 @@ package config
 import (
 	"maps"
 	"slices"
-	"strings"
 
-	"kvorum/config/configdef"
+	"kvorum/internal/kafka"
 )
 
 // ValidateTopic checks the configs of a new topic. The defaults supply the values of unset configs.
@@ -54,8 +53,8 @@ const remoteDisabledAdvice = " Set kvorum.remote.storage.url, or remote.log.stor
 // checkRemote corresponds to LogConfig.validateTopicLogConfigValues. It checks the constraints that tiered storage puts on other configs, and the
 // rules for disabling it.
 func checkRemote(current map[string]string, values map[string]Value, systemEnabled bool) error {
-	if !values["remote.storage.enable"].Bool {
-		was := strings.EqualFold(strings.TrimFunc(current["remote.storage.enable"], configdef.IsJavaSpace), "true")
+	if !values[kafka.TieringConfig].Bool {
+		was := kafka.EnablesTiering(current[kafka.TieringConfig])
 		if was && !values["remote.log.delete.on.disable"].Bool {
 			return invalid("It is invalid to disable remote storage without deleting remote data. " +
 				"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -43,8 +42,8 @@ func (p *Partition) skipRemotePrefix() {
 	}
 	// The leader and the config must come from the same image, because one image can both elect this broker and disable tiered storage.
 	im := p.owner.image.Load()
-	enabled, _ := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: p.name.Topic}, "remote.storage.enable")
-	if state := im.Partition(p.topicID, p.name.Partition); state != nil && state.Leader == p.owner.self && strings.EqualFold(strings.TrimSpace(enabled), "true") {
+	enabled, _ := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: p.name.Topic}, kafka.TieringConfig)
+	if state := im.Partition(p.topicID, p.name.Partition); state != nil && state.Leader == p.owner.self && kafka.EnablesTiering(enabled) {
 		p.ledTiered.Store(new(state.LeaderEpoch))
 	}
 	if _, due := p.untieringDue(); !due {

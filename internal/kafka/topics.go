@@ -1,6 +1,9 @@
 package kafka
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // The internal topics in which brokers store their own state (org.apache.kafka.common.internals.Topic).
 const (
@@ -11,6 +14,14 @@ const (
 
 // RemoteMetadataTopic holds the catalog of remote segments. Apache Kafka does not treat it as an internal topic.
 const RemoteMetadataTopic = "__remote_log_metadata"
+
+// TieringConfig is the topic config that enables tiered storage.
+const TieringConfig = "remote.storage.enable"
+
+// EnablesTiering reports whether a value of TieringConfig is true. Like Apache Kafka, it ignores case, and the characters that Java's String.trim removes.
+func EnablesTiering(value string) bool {
+	return strings.EqualFold(strings.TrimFunc(value, func(r rune) bool { return r <= ' ' }), "true")
+}
 
 // InternalTopic reports whether name is an internal topic, which clients may only read (Topic.isInternal).
 func InternalTopic(name string) bool {

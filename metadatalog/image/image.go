@@ -140,8 +140,8 @@ func (im *Image) HasTieredTopic() bool {
 func (im *Image) TieredTopics() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for c := range im.Configs() {
-			value, _ := c.Get("remote.storage.enable")
-			if c.Resource.Type == ResourceTopic && strings.EqualFold(strings.TrimSpace(value), "true") && !yield(c.Resource.Name) {
+			value, _ := c.Get(kafka.TieringConfig)
+			if c.Resource.Type == ResourceTopic && kafka.EnablesTiering(value) && !yield(c.Resource.Name) {
 				return
 			}
 		}

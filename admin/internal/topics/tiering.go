@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	kafkago "github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -55,12 +54,7 @@ func explainProtectedCatalog(byTopic map[string]error) {
 }
 
 // Tiered reports whether the topic's Configs enable tiered storage.
-func (t *Topic) Tiered() bool { return EnablesTiering(t.Configs) }
-
-// EnablesTiering reports whether a topic's config overrides enable tiered storage.
-func EnablesTiering(configs map[string]string) bool {
-	return strings.EqualFold(strings.TrimSpace(configs["remote.storage.enable"]), "true")
-}
+func (t *Topic) Tiered() bool { return kafka.EnablesTiering(t.Configs[kafka.TieringConfig]) }
 
 // Tiers sets Tiering for the partitions of the tiered topics. It sends no request if there are none.
 func (t *Client) Tiers(ctx context.Context, topics []Topic) {

@@ -11,7 +11,6 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/setaside"
-	"kvorum/admin/internal/topics"
 	"kvorum/admin/internal/transactions"
 	"kvorum/broker/deletion"
 	"kvorum/broker/quorumrecovery"
@@ -129,7 +128,7 @@ func planAdoption(logs []setaside.Entry, brokers []int32, how Adoption) (*adopti
 	}
 	plan := &adoptionPlan{AdoptedTopic: AdoptedTopic{Name: cmp.Or(how.As, logs[0].Topic), ID: logs[0].TopicID, Configs: protectiveConfigs(logs)}}
 	maps.Copy(plan.Configs, how.Configs)
-	if plan.Name != logs[0].Topic && topics.EnablesTiering(plan.Configs) {
+	if plan.Name != logs[0].Topic && kafka.EnablesTiering(plan.Configs[kafka.TieringConfig]) {
 		return nil, fmt.Errorf("a tiered topic cannot be renamed, because the keys of its remote segments contain its name: adopt it as %s", logs[0].Topic)
 	}
 	plan.request = protocol.RestoredTopic{Name: plan.Name, TopicID: plan.ID, Configs: plan.Configs, CompareLogs: true}
@@ -168,7 +167,7 @@ func protectiveConfigs(logs []setaside.Entry) map[string]string {
 		configs["cleanup.policy"] = "compact"
 	}
 	if slices.ContainsFunc(logs, func(l setaside.Entry) bool { return l.Stray.Tiered }) {
-		configs["remote.storage.enable"] = "true"
+		configs[kafka.TieringConfig] = "true"
 	}
 	return configs
 }

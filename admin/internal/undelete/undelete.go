@@ -231,7 +231,7 @@ func RestoreTopic(ctx context.Context, a conn.Access, nameOrID string, how Resto
 
 // tiered reports whether the topic used tiered storage when it was deleted.
 func (t *DeletedTopic) tiered() bool {
-	return slices.ContainsFunc(slices.Concat(t.logs...), func(l retainedLog) bool { return topics.EnablesTiering(l.Configs) })
+	return slices.ContainsFunc(slices.Concat(t.logs...), func(l retainedLog) bool { return l.Tiered() })
 }
 
 // requestRestore requests the restore from the active controller.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	iofs "io/fs"
 	"slices"
-	"strings"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -80,9 +79,7 @@ type RetainedLog struct {
 }
 
 // Tiered reports whether the topic used tiered storage when it was deleted.
-func (k *RetainedLog) Tiered() bool {
-	return strings.EqualFold(strings.TrimSpace(k.Configs["remote.storage.enable"]), "true")
-}
+func (k *RetainedLog) Tiered() bool { return kafka.EnablesTiering(k.Configs[kafka.TieringConfig]) }
 
 // retainedID identifies a retained log.
 type retainedID struct {

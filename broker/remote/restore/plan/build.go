@@ -102,13 +102,13 @@ func OriginOf(im *image.Image, m *format.Metadata, topic string) Origin {
 	if !overridden {
 		policy = m.Defaults["log.cleanup.policy"]
 	}
-	tiered, _ := im.ConfigValue(resource, "remote.storage.enable")
+	tiered, _ := im.ConfigValue(resource, kafka.TieringConfig)
 	switch {
 	case topic == kafka.RemoteMetadataTopic:
 		return FromManifests
 	case format.HasGenerations(topic, strings.Contains(policy, "compact")):
 		return FromBackup
-	case strings.EqualFold(strings.TrimSpace(tiered), "true") && !kafka.InternalTopic(topic):
+	case kafka.EnablesTiering(tiered) && !kafka.InternalTopic(topic):
 		return FromSegments
 	}
 	return FromNothing
