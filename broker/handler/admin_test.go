@@ -407,7 +407,7 @@ func TestFollowerDescribesItsReplica(t *testing.T) {
 		len(got.ActiveProducers) != 1 || got.ActiveProducers[0].ProducerID != 9 {
 		t.Errorf("%+v", got)
 	}
-	for replica, want := range map[int32]errcode.Code{debuggingReplica: errcode.None, -1: errcode.NotLeaderOrFollower} {
+	for replica, want := range map[int32]errcode.Code{replica.DebuggingReplicaID: errcode.None, -1: errcode.NotLeaderOrFollower} {
 		req := listOf("a", -1)
 		req.ReplicaID = replica
 		if got := send[*kmsg.ListOffsetsResponse](w, 5, req).Topics[0].Partitions[0]; code(got.ErrorCode) != want || want == errcode.None &&

@@ -11,9 +11,6 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// debuggingReplica is the replica ID used by tools that compare replicas.
-const debuggingReplica int32 = -2
-
 // listOffsets handles ListOffsets (key 2, versions 1 to 11; KafkaApis.handleListOffsetRequest).
 //
 // v2 adds the isolation level, v4 leader epochs, v7 the max timestamp query, and v8 the earliest local offset. v9 and v11 add queries for remote
@@ -32,7 +29,8 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 		requested := &req.Topics[i]
 		out := kmsg.ListOffsetsResponseTopic{Topic: requested.Topic}
 		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(requested.Partitions))
-		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) || (req.ReplicaID >= 0 || req.ReplicaID == debuggingReplica) && c.mayReplicate()
+		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) ||
+			(req.ReplicaID >= 0 || req.ReplicaID == replica.DebuggingReplicaID) && c.mayReplicate()
 		for _, p := range requested.Partitions {
 			if reported[partitionOf(requested.Topic, p.Partition)] {
 				continue
@@ -63,7 +61,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 				}})
 			}
 			listed := listedOffset(req.Version, p.Partition, result, err)
-			if err == nil && req.ReplicaID == debuggingReplica && p.Timestamp == replica.EarliestLocal && c.mayReplicate() {
+			if err == nil && req.ReplicaID == replica.DebuggingReplicaID && p.Timestamp == replica.EarliestLocal && c.mayReplicate() {
 				if l := local.Log(); l != nil {
 					replica.SetNote(&listed.UnknownTags, l.DeletionNote())
 				}
@@ -123,7 +121,7 @@ func timestampServed(version int16, timestamp int64) bool {
 func offsetQuery(req *kmsg.ListOffsetsRequest, p kmsg.ListOffsetsRequestTopicPartition) replica.OffsetQuery {
 	q := replica.OffsetQuery{
 		TimestampMs: p.Timestamp, Consumer: req.ReplicaID == int32(replica.Consumer),
-		Isolation: replica.Isolation(req.IsolationLevel), LeaderEpoch: kafka.NoEpoch, AllowFollower: req.ReplicaID == debuggingReplica,
+		Isolation: replica.Isolation(req.IsolationLevel), LeaderEpoch: kafka.NoEpoch, AllowFollower: req.ReplicaID == replica.DebuggingReplicaID,
 	}
 	if req.Version >= 4 {
 		q.LeaderEpoch = kafka.LeaderEpoch(p.CurrentLeaderEpoch)

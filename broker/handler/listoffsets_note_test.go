@@ -11,7 +11,7 @@ import (
 func TestListOffsetsReportsRetentionDefaultsOnlyToAReplica(t *testing.T) {
 	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self))
-	for id, want := range map[int32]bool{debuggingReplica: true, int32(replica.Consumer): false} {
+	for id, want := range map[int32]bool{replica.DebuggingReplicaID: true, int32(replica.Consumer): false} {
 		req := listOf("a", replica.EarliestLocal)
 		req.ReplicaID = id
 		note := replica.NoteIn(&send[*kmsg.ListOffsetsResponse](w, 11, req).Topics[0].Partitions[0].UnknownTags)

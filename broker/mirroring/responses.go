@@ -14,12 +14,6 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// The timestamps with which ListOffsets requests the log start offset and the high watermark.
-const (
-	earliestTimestamp = -2
-	latestTimestamp   = -1
-)
-
 // handleFetch applies a Fetch response to the partitions. maxBytes is the limit of the request.
 func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 	now := time.Now()
@@ -130,11 +124,11 @@ func (f *fetcher) reject(s *fetchState, code errcode.Code) {
 
 // locate requests the source's log start offsets and high watermarks of some partitions.
 func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
-	starts, err := f.listOffsets(ctx, states, earliestTimestamp)
+	starts, err := f.listOffsets(ctx, states, replica.Earliest)
 	if err != nil {
 		return err
 	}
-	ends, err := f.listOffsets(ctx, states, latestTimestamp)
+	ends, err := f.listOffsets(ctx, states, replica.Latest)
 	if err != nil {
 		return err
 	}

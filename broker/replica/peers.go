@@ -16,8 +16,8 @@ import (
 // peerTimeout limits the requests for the state of one replica, so that a hung broker delays other partitions only briefly.
 const peerTimeout = 5 * time.Second
 
-// debuggingReplicaID lets a follower respond to ListOffsets (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
-const debuggingReplicaID = -2
+// DebuggingReplicaID lets a follower respond to ListOffsets (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
+const DebuggingReplicaID = -2
 
 // KvorumReplicas returns the partition's replicas, except for those that are registered as Apache Kafka brokers.
 func (p *Partition) KvorumReplicas() []kafka.BrokerID {
@@ -59,7 +59,7 @@ func (p *Partition) describePeer(ctx context.Context, peer *remotecore.Peer, epo
 	}
 	defer link.Close()
 	send := func(req kmsg.Request) (kmsg.Response, error) {
-		req.(*kmsg.ListOffsetsRequest).ReplicaID = debuggingReplicaID
+		req.(*kmsg.ListOffsetsRequest).ReplicaID = DebuggingReplicaID
 		resp, err := link.Do(ctx, req)
 		if r, ok := resp.(*kmsg.ListOffsetsResponse); ok && err == nil && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
 			if note := NoteIn(&r.Topics[0].Partitions[0].UnknownTags); note != nil {

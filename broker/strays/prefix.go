@@ -8,14 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
-
-// earliestTimestamp asks ListOffsets for the log start offset.
-const earliestTimestamp = -2
 
 // measuredPrefix describes the records of a stray that its leader lacks.
 type measuredPrefix struct {
@@ -32,7 +30,7 @@ func (c *Collector) queryStarts(ctx context.Context, leader kafka.BrokerID, aske
 	req.ReplicaID = -1
 	for name, s := range asked {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(name.Partition), earliestTimestamp, int32(s.state.LeaderEpoch)
+		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(name.Partition), replica.Earliest, int32(s.state.LeaderEpoch)
 		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
 	}
 	body, err := c.request(ctx, leader, req)

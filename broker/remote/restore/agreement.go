@@ -15,13 +15,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The directories below the new cluster's root.
-const (
-	planDir   = format.PlanDir
-	planVotes = format.PlanVoteDir
-	// metadataVotes records which metadata each controller starts with.
-	metadataVotes = "restore/controllers/"
-)
+// metadataVotes is the directory below the new cluster's root that records which metadata each controller starts with.
+const metadataVotes = "restore/controllers/"
 
 // errDisagreement means that another node has voted for another digest.
 var errDisagreement = errors.New("the nodes disagree")
@@ -68,7 +63,7 @@ func withdraw(ctx context.Context, objects backup.Objects, dir string, node kafk
 
 // storedPlan returns the plan from which a cluster is or was restored, or nil if there is none.
 func storedPlan(ctx context.Context, objects backup.Objects) (*plan.Plan, error) {
-	digest, err := voted(ctx, objects, planVotes)
+	digest, err := voted(ctx, objects, format.PlanVoteDir)
 	if err != nil || digest == "" {
 		return nil, err
 	}
@@ -77,7 +72,7 @@ func storedPlan(ctx context.Context, objects backup.Objects) (*plan.Plan, error)
 
 func loadPlan(ctx context.Context, objects backup.Objects, digest string) (*plan.Plan, error) {
 	p := new(plan.Plan)
-	if err := objects.GetDocument(ctx, planDir+digest, p); err != nil {
+	if err := objects.GetDocument(ctx, format.PlanDir+digest, p); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -90,10 +85,10 @@ func storePlan(ctx context.Context, objects backup.Objects, node kafka.NodeID, p
 		return "", err
 	}
 	digest := digestOf(text)
-	if err := objects.Put(ctx, planDir+digest, text, p.Limit()); err != nil {
+	if err := objects.Put(ctx, format.PlanDir+digest, text, p.Limit()); err != nil {
 		return "", err
 	}
-	err = vote(ctx, objects, planVotes, node, digest)
+	err = vote(ctx, objects, format.PlanVoteDir, node, digest)
 	if errors.Is(err, errDisagreement) {
 		err = fmt.Errorf("another node started the restore at the same time with a different plan: run the restore again, on one node at a time: %w", err)
 	}

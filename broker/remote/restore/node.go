@@ -78,7 +78,7 @@ func (n *Node) Run(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	if d.Plan == "" { // An earlier run may have voted and stopped before it wrote anything.
-		if err := errors.Join(withdraw(ctx, n.target(d), planVotes, n.Config.ID), withdraw(ctx, n.target(d), metadataVotes, n.Config.ID)); err != nil {
+		if err := errors.Join(withdraw(ctx, n.target(d), format.PlanVoteDir, n.Config.ID), withdraw(ctx, n.target(d), metadataVotes, n.Config.ID)); err != nil {
 			return Result{}, err
 		}
 	}
