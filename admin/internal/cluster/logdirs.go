@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/broker/storage"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -102,23 +100,8 @@ func logDirsOf(ctx context.Context, c *conn.Cluster, b *BrokerInfo) ([]LogDir, e
 
 // countStrays adds the stray logs of a broker to its directories. Apache Kafka and earlier releases do not report any.
 func countStrays(ctx context.Context, c *conn.Cluster, b *BrokerInfo, dirs []LogDir) error {
-	if serves, err := c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeySetAsideRecords); !serves {
-		return err
-	}
-	query, err := json.Marshal(protocol.SetAsideQuery{Action: protocol.ListStrays})
-	if err != nil {
-		return err
-	}
-	body, err := c.Access.QueryNode(ctx, "broker", b.Address(), protocol.NewDocumentRequest(protocol.KeySetAsideRecords, "", query))
-	if err != nil {
-		return err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	if errcode.Code(resp.ErrorCode) == errcode.InvalidRequest {
-		return nil
-	}
-	var strays []storage.SetAside
-	if err := cmp.Or(conn.DocumentError(resp), json.Unmarshal(resp.Document, &strays)); err != nil {
+	strays, err := SetAsideOn(ctx, c, b, protocol.ListStrays)
+	if err != nil && !errors.Is(err, ErrSetAsideUnsupported) {
 		return err
 	}
 	for _, a := range strays {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
@@ -22,7 +23,7 @@ const maxExportedBatch = 128 << 20
 // It requires READ on the topic.
 func Copy(ctx context.Context, c *conn.Cluster, a Entry, to io.Writer) error {
 	for position := int64(0); position < a.Bytes; {
-		resp, err := requestSetAside(ctx, c, a.address, "", protocol.SetAsideQuery{Action: protocol.ReadSetAside, ID: a.ID, Position: position})
+		resp, err := cluster.RequestSetAside(ctx, c, a.address, "", protocol.SetAsideQuery{Action: protocol.ReadSetAside, ID: a.ID, Position: position})
 		if err == nil && len(resp.Data) == 0 {
 			err = io.ErrUnexpectedEOF
 		}

@@ -2,10 +2,10 @@ package setaside
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/protocol"
 )
@@ -39,7 +39,7 @@ func PrepareAdoption(ctx context.Context, c *conn.Cluster, topic string, logs []
 	}
 	for address, all := range byBroker {
 		for ids := range slices.Chunk(all, maxPrepared) {
-			if _, err := requestSetAside(ctx, c, address, topic, protocol.SetAsideQuery{Action: protocol.PrepareAdoption, IDs: ids}); err != nil {
+			if _, err := cluster.RequestSetAside(ctx, c, address, topic, protocol.SetAsideQuery{Action: protocol.PrepareAdoption, IDs: ids}); err != nil {
 				return fmt.Errorf("prepare the stray logs on broker %s: %w", address, err)
 			}
 		}
@@ -49,5 +49,3 @@ func PrepareAdoption(ctx context.Context, c *conn.Cluster, topic string, logs []
 
 // maxPrepared limits the strays in one request, because the broker fsyncs a file for each.
 const maxPrepared = 100
-
-var errUnsupported = errors.New("the broker does not support the request")
