@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/setaside"
@@ -66,19 +68,15 @@ func AdoptTopic(ctx context.Context, c *conn.Cluster, nameOrID string, how Adopt
 	if missing := errors.Join(strays.Incomplete, strays.Unsupported()); missing != nil && !how.AcceptLoss {
 		return nil, advice.Errorf(advice.AcceptLoss, "a broker that has not listed its stray logs may have the most complete one: %w", missing)
 	}
-	logs, err := adoptableLogs(strays.Copies, nameOrID)
+	m, err := c.Metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
-	existing, err := checkAdoptable(ctx, c, logs[0].TopicID, cmp.Or(how.As, logs[0].Topic))
+	plan, err := planAdoption(strays.Copies, strays.Listed(), m.Topics, nameOrID, how)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := planAdoption(logs, strays.Listed(), how)
-	if err != nil {
-		return nil, err
-	}
-	if err := claimName(&plan.request, existing, how.Replace); err != nil || how.DryRun {
+	if err := claimName(&plan.request, kafka.TopicID(m.Topics[plan.Name].ID), how.Replace); err != nil || how.DryRun {
 		return &plan.AdoptedTopic, err
 	}
 	if err := setaside.PrepareAdoption(ctx, c, plan.Name, plan.logs); err != nil {
@@ -93,26 +91,29 @@ func AdoptTopic(ctx context.Context, c *conn.Cluster, nameOrID string, how Adopt
 	return &plan.AdoptedTopic, endOrReportOpen(ctx, c, plan.Name, how.Transactions)
 }
 
-// checkAdoptable compares a lost topic with the existing topics, and returns the ID of the one that has its name, if any.
-func checkAdoptable(ctx context.Context, c *conn.Cluster, id kafka.TopicID, name string) (existing kafka.TopicID, _ error) {
-	m, err := c.Metadata(ctx)
-	if err != nil {
-		return existing, err
-	}
-	for _, t := range m.Topics {
+// checkAdoptable compares a lost topic with the existing topics.
+func checkAdoptable(existing kadm.TopicDetails, id kafka.TopicID, name string) error {
+	for _, t := range existing {
 		if kafka.TopicID(t.ID) == id {
-			return existing, advice.Errorf(advice.ListStrays, "the stray logs belong to topic %s, which exists, so they can only be exported", t.Topic)
+			return advice.Errorf(advice.ListStrays, "the stray logs belong to topic %s, which exists, so they can only be exported", t.Topic)
 		}
 	}
-	existing = kafka.TopicID(m.Topics[name].ID)
-	if !existing.IsZero() && (kafka.InternalTopic(name) || name == kafka.RemoteMetadataTopic) {
-		return existing, fmt.Errorf("the brokers have created %s again, and an internal topic cannot be replaced", name)
+	if !kafka.TopicID(existing[name].ID).IsZero() && (kafka.InternalTopic(name) || name == kafka.RemoteMetadataTopic) {
+		return fmt.Errorf("the brokers have created %s again, and an internal topic cannot be replaced", name)
 	}
-	return existing, nil
+	return nil
 }
 
-// planAdoption builds the request from the adoptable logs of a topic. brokers are the brokers that have listed their strays.
-func planAdoption(logs []setaside.Entry, brokers []int32, how Adoption) (*adoptionPlan, error) {
+// planAdoption builds the request from the strays of a topic. brokers are the brokers that have listed their strays.
+func planAdoption(strays []setaside.Entry, brokers []int32, existing kadm.TopicDetails, nameOrID string, how Adoption) (*adoptionPlan, error) {
+	logs, err := adoptableLogs(strays, nameOrID)
+	if err != nil {
+		return nil, err
+	}
+	// This check comes first, because the other partitions of an existing topic have no stray logs and would be reported as lost.
+	if err := checkAdoptable(existing, logs[0].TopicID, cmp.Or(how.As, logs[0].Topic)); err != nil {
+		return nil, err
+	}
 	byPartition, count, factor := map[kafka.PartitionID][]setaside.Entry{}, 0, how.ReplicationFactor
 	for _, l := range logs { // most complete first
 		if !slices.ContainsFunc(byPartition[l.Partition], func(other setaside.Entry) bool { return other.Broker == l.Broker }) {
