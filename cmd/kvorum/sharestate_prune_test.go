@@ -13,10 +13,13 @@ import (
 	"kvorum/internal/kafka"
 )
 
+// Every write is a snapshot, because the coordinator does not repeat a cold snapshot if only update records follow it. Those records would remain in the log
+// whenever the first cold snapshot precedes the acknowledgement.
 func TestShareGroupResumesFromPrunedState(t *testing.T) {
 	t.Parallel()
 	c := kvorumtest.StartCluster(t, 1, kvorumtest.Property("share.coordinator.state.topic.num.partitions", "1"),
 		kvorumtest.Property("share.coordinator.state.topic.prune.interval.ms", "100"),
+		kvorumtest.Property("share.coordinator.snapshot.update.records.per.snapshot", "0"),
 		kvorumtest.Property("share.coordinator.cold.partition.snapshot.interval.ms", "100"))
 	broker := c.Bootstrap
 	deliver := func(job string) {
