@@ -60,15 +60,15 @@ func PlanBalance(ctx context.Context, c *conn.Cluster, o Balance) (*BalancePlan,
 	if err := c.CheckTopics(ctx, o.Topics); err != nil {
 		return nil, err
 	}
-	m, err := c.Metadata(ctx)
+	// The metadata must be read between two checks, because a reassignment can end or start at any time.
+	if err := o.checkIdle(ctx, c); err != nil {
+		return nil, err
+	}
+	m, err := metadataAfterMoves(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	moving, err := Moves(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkNotMoving(moving, func(topic string, _ int32) bool { return len(o.Topics) == 0 || slices.Contains(o.Topics, topic) }); err != nil {
+	if err := o.checkIdle(ctx, c); err != nil {
 		return nil, err
 	}
 	model := clusterModel(ctx, c, m, o.Topics, nil)
@@ -76,6 +76,15 @@ func PlanBalance(ctx context.Context, c *conn.Cluster, o Balance) (*BalancePlan,
 		return nil, err
 	}
 	return o.plan(model)
+}
+
+// checkIdle returns an error if a partition of the selected topics is being reassigned.
+func (o Balance) checkIdle(ctx context.Context, c *conn.Cluster) error {
+	moving, err := Moves(ctx, c)
+	if err != nil {
+		return err
+	}
+	return checkNotMoving(moving, func(topic string, _ int32) bool { return len(o.Topics) == 0 || slices.Contains(o.Topics, topic) })
 }
 
 // plan balances a cluster, of which the model lists the live brokers.

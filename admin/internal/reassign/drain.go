@@ -17,7 +17,7 @@ import (
 // PlanDrain returns the input for PlanMoves that moves all replicas off a broker, which may be down. Unlike PlanBalance, it moves no other replica, and
 // it skips the partitions in moving instead of failing. It returns an error if any other replica cannot leave the broker.
 func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Moving) (map[string]map[int32][]int32, error) {
-	m, err := c.Metadata(ctx)
+	m, err := metadataAfterMoves(ctx, c)
 	if err != nil {
 		return nil, err
 	}

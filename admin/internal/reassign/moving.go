@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
@@ -74,6 +75,15 @@ func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
 		return int(a.Partition - b.Partition)
 	})
 	return moving, nil
+}
+
+// metadataAfterMoves returns metadata that is at least as recent as an earlier result of Moves. The controller lists the reassignments, and a broker that
+// has not applied the end of one still reports both the old and the new replicas. A plan would take their number for the replication factor.
+//
+// The wait is limited, and Apache Kafka's brokers do not support it.
+func metadataAfterMoves(ctx context.Context, c *conn.Cluster) (kadm.Metadata, error) {
+	_, _ = cluster.AwaitApplied(ctx, c) // A broker that fails or stays behind must not prevent its own drain.
+	return c.Metadata(ctx)
 }
 
 // MovesOf returns the reassignments of the given topics with their progress. An empty topics means all topics.
