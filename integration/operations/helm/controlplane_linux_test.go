@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +50,7 @@ type kubernetes struct {
 	workers sync.WaitGroup
 	// imageProperties is the image's default configuration, whose presence tells kvorum that it runs in a container.
 	imageProperties []byte
+	firstFailure    atomic.Pointer[string]
 
 	mu        sync.Mutex
 	hosts     map[string]int  // by the name of a node, pod or service
@@ -65,6 +67,11 @@ func newKubernetes(t *testing.T) *kubernetes {
 		T: t, root: t.TempDir(), binary: cluster.Binary(t), network: network.New(t, hosts), server: loopback.Address(t), ca: testcert.New(t, "kubernetes"),
 		hosts: map[string]int{}, pods: map[string]*pod{}, listening: map[string]bool{},
 	}
+	t.Cleanup(func() { // The logs of all processes follow a failure, and would push it out of a truncated output.
+		if failure := k.firstFailure.Load(); failure != nil {
+			t.Logf("the first failure was: %s", *failure)
+		}
+	})
 	t.Cleanup(k.workers.Wait)
 	var err error
 	k.imageProperties, err = os.ReadFile(testrepo.Path("deploy/packaging/files/image.properties"))
@@ -215,8 +222,22 @@ func (k *kubernetes) until(check func() error) {
 func (k *kubernetes) must(err error) {
 	k.Helper()
 	if err != nil {
-		k.Fatal(err)
+		k.Fatalf("%v", err)
 	}
+}
+
+// Errorf reports a failure, and repeats the first one when the test ends.
+func (k *kubernetes) Errorf(format string, args ...any) {
+	k.Helper()
+	k.firstFailure.CompareAndSwap(nil, new(fmt.Sprintf(format, args...)))
+	k.T.Errorf(format, args...)
+}
+
+// Fatalf is like Errorf, and stops the test.
+func (k *kubernetes) Fatalf(format string, args ...any) {
+	k.Helper()
+	k.Errorf(format, args...)
+	k.FailNow()
 }
 
 func (k *kubernetes) path(elements ...string) string {

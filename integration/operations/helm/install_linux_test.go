@@ -11,7 +11,7 @@ func TestInstallAndScaleDown(t *testing.T) {
 	k := newKubernetes(t)
 	notes := k.sh(install + "--set brokers.replicas=4,external.type=LoadBalancer")
 	if out := k.runNotes(notes); !strings.Contains(out, "hello") {
-		t.Fatalf("the commands in the notes did not consume the record:\n%s", out)
+		k.Fatalf("the commands in the notes did not consume the record:\n%s", out)
 	}
 	first := k.pod("kvorum-broker-0")
 	first.checkBrokers(0, 1, 2, 3)
@@ -20,14 +20,14 @@ func TestInstallAndScaleDown(t *testing.T) {
 	external := k.externalClient(bootstrap)
 	k.produceOrders(external, "payments")
 	if out, err := k.outside("", "topic", "list", "-b", bootstrap, "-X", "tls.ca="+k.path("ca.crt"), "--timeout", "2s"); err == nil {
-		t.Errorf("a client without credentials listed the topics: %s", out)
+		k.Errorf("a client without credentials listed the topics: %s", out)
 	}
 	guest := []string{"topic", "produce", "payments", "-b", bootstrap, "-X", "tls.ca=" + k.path("ca.crt"), "-X", "user=guest", "-X", "pass=guest-password"}
 	first.kvorum("user create guest --password guest-password")
 	k.until(func() error { // Authentication fails until every broker knows the new user.
 		_, err := k.outside("x\n", guest...)
 		if err == nil {
-			t.Error("a user without ACLs produced a record")
+			k.Errorf("a user without ACLs produced a record")
 		} else if !strings.Contains(strings.ToLower(err.Error()), "authoriz") {
 			return err
 		}
@@ -44,12 +44,12 @@ func TestInstallAndScaleDown(t *testing.T) {
 	first.kvorum("topic delete wide")
 
 	if first.brokers()[3].Replicas == 0 {
-		t.Fatal("broker 3 has no replicas to drain")
+		k.Fatalf("broker 3 has no replicas to drain")
 	}
 	k.sh(upgrade + "--set brokers.replicas=3")
 	k.awaitRollout()
 	if k.pod("kvorum-broker-0") != first {
-		t.Error("scaling restarted a remaining broker")
+		k.Errorf("scaling restarted a remaining broker")
 	}
 	first.checkBrokers(0, 1, 2)
 	k.checkOrders(external, "payments")
