@@ -42,11 +42,14 @@ func Peers(t testing.TB) {
 // test function itself, so that .ci/soak finds the test.
 func Soak(t testing.TB, variables ...string) {
 	t.Helper()
-	if !isSet("KVORUM_SOAK") && !slices.ContainsFunc(variables, isSet) {
+	if !Soaking() && !slices.ContainsFunc(variables, isSet) {
 		t.Skip("soak tier: set KVORUM_SOAK=1")
 	}
 	Default(t)
 }
+
+// Soaking reports whether the soak tier is enabled, for a test of an earlier tier that is more thorough in the soak tier. .ci/soak must name such a test.
+func Soaking() bool { return isSet("KVORUM_SOAK") }
 
 // Manual declares a test that no tier runs, such as a measurement or a demonstration. It runs if the environment has the setting, which is either
 // NAME=VALUE, or NAME for any value.

@@ -13,33 +13,60 @@ import (
 	"kvorum/internal/clock/jump"
 )
 
+// formatWithClocks is like format, and also returns a function that sets how far a node's wall clock is ahead.
+func formatWithClocks(t *testing.T) (b *testbed, setClock func(n *cluster.Node, ahead time.Duration)) {
+	b, dir := format(t, cluster.PlantedBinary(t)), t.TempDir()
+	path := func(n *cluster.Node) string { return filepath.Join(dir, fmt.Sprint(n.ID)) }
+	setClock = func(n *cluster.Node, ahead time.Duration) {
+		if err := jump.Set(path(n), ahead); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range b.Nodes {
+		setClock(n, 0)
+		n.Wrap = []string{"env", "KVORUM_CLOCK=" + path(n)}
+	}
+	return b, setClock
+}
+
+// The records expire under the old retention while node 3 is paused, so its next retention check selects them before it can learn of the new one. All clocks
+// advance together, and only after the retention was raised.
+func TestPausedNodeDoesNotApplyOldRetention(t *testing.T) {
+	b, setClock := formatWithClocks(t)
+	b.start("-c retention.ms=3600000")
+	values := b.fill(1000, time.Now())
+	b.faulty.Pause()
+	checkIsDue := time.After(checkInterval())
+	b.await("the retention is raised", func(ctx context.Context) error {
+		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1 --timeout 3s --command-config admin.properties -b "+b.Nodes[0].Client)
+		return err
+	})
+	for _, n := range b.Nodes {
+		setClock(n, 2*time.Hour)
+	}
+	<-checkIsDue
+	b.faulty.Resume()
+	b.verify(values)
+}
+
 // Each node's clock is a month ahead in turn, so that the active controller's is wrong too. A month exceeds the default retention, but not the lifetime of
 // the certificates.
 func TestOneFastClockExpiresNothing(t *testing.T) {
-	b, dir := format(t, cluster.PlantedBinary(t)), t.TempDir()
-	setClock := func(n *cluster.Node, ahead time.Duration) string {
-		path := filepath.Join(dir, fmt.Sprint(n.ID))
-		if err := jump.Set(path, ahead); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for _, n := range b.Nodes {
-		n.Wrap = []string{"env", "KVORUM_CLOCK=" + setClock(n, 0)}
-	}
+	b, setClock := formatWithClocks(t)
 	b.start("")
 	values := b.fill(1000, time.Now())
 	for _, n := range b.Nodes {
 		setClock(n, 30*24*time.Hour)
 		b.awaitRetentionCheck(n)
 		setClock(n, 0)
-		b.awaitRetentionCheck(n) // The controller then has the corrected clock, so that two clocks never appear to be wrong.
+		// The previous check is then complete. The controller also has the corrected clock, so that two clocks never appear to be wrong.
+		b.awaitRetentionCheck(n)
 	}
 	b.verify(values)
 }
 
-// awaitRetentionCheck waits until a node has completed a retention check that started after the call. The node is the only replica of a new topic, and
-// deletes two expired records one after the other.
+// awaitRetentionCheck waits until a retention check that a node started after the call has selected the expired records of all logs and has received its
+// confirmation. The node is the only replica of a new topic, and deletes its record.
 func (b *testbed) awaitRetentionCheck(n *cluster.Node) {
 	b.t.Helper()
 	name := fmt.Sprintf("probe-%d-%d", n.ID, time.Now().UnixNano())
@@ -49,11 +76,9 @@ func (b *testbed) awaitRetentionCheck(n *cluster.Node) {
 		b.t.Fatal(err)
 	}
 	b.Must(b.ctx, "kvorum topic alter-config "+name+" --set retention.bytes=0")
-	for offset := range 2 {
-		b.Must(b.ctx, "echo x | kvorum topic produce "+name)
-		b.await("retention has run", func(ctx context.Context) error {
-			_, err := b.On(n).Run(ctx, fmt.Sprintf("test ! -e data/%s-0/%020d.log", name, offset))
-			return err
-		})
-	}
+	b.Must(b.ctx, "echo x | kvorum topic produce "+name)
+	b.await("retention has run", func(ctx context.Context) error {
+		_, err := b.On(n).Run(ctx, fmt.Sprintf("test ! -e data/%s-0/%020d.log", name, 0))
+		return err
+	})
 }

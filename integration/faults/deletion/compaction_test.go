@@ -14,7 +14,7 @@ import (
 func TestLongAbsenceRevivesNoRecords(t *testing.T) {
 	b := format(t, cluster.Binary(t)).start("-c cleanup.policy=compact -c delete.retention.ms=100 -c segment.ms=100 -c min.cleanable.dirty.ratio=0.001")
 	record := func(key, value string) *kgo.Record { return kgo.KeyStringRecord(key, value) }
-	plain, transactional := b.Client(), b.Client(kgo.TransactionalID("payments"), kgo.TransactionTimeout(patience))
+	plain, transactional := b.Client(), b.Client(kgo.TransactionalID("payments"), kgo.TransactionTimeout(patience()))
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

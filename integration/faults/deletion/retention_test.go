@@ -11,21 +11,6 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// The records expire under the old retention while node 3 is paused, so its next retention check selects them before it can learn of the new one.
-func TestPausedNodeDoesNotApplyOldRetention(t *testing.T) {
-	b := format(t, cluster.Binary(t)).start("-c retention.ms=3600000")
-	expiry := time.Now().Add(20 * time.Second)
-	values := b.fill(1000, expiry.Add(-time.Hour))
-	b.faulty.Pause()
-	b.await("the retention is raised", func(ctx context.Context) error {
-		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1 --timeout 3s --command-config admin.properties -b "+b.Nodes[0].Client)
-		return err
-	})
-	time.Sleep(time.Until(expiry.Add(time.Second)))
-	b.faulty.Resume()
-	b.verify(values)
-}
-
 // Node 3 restarts with its last metadata while no controller can tell it that the retention was raised.
 func TestIsolatedNodeWaitsForAConfirmation(t *testing.T) {
 	b := format(t, cluster.Binary(t))
@@ -58,6 +43,7 @@ func TestOutdatedDefaultRetentionStaysOnItsNode(t *testing.T) {
 	b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "1"})
 	b.start("")
 	values := b.fill(1000, time.Now().Add(-2*time.Hour))
+	b.await("node 3 has applied its retention", func(context.Context) error { return b.logged("deleted segments due to retention") })
 	b.Await(b.ctx, "kvorum cluster health", "its default retention is shorter")
 	b.restartFaulty(func() { b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "168"}) })
 	b.awaitRepair()

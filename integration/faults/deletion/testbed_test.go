@@ -14,13 +14,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
-const (
-	topic = "events"
-	// patience is the time limit for anything that must happen eventually.
-	patience = 2 * time.Minute
-)
+const topic = "events"
+
+// patience returns the time limit for anything that must happen eventually.
+func patience() time.Duration { return 2*time.Minute + checkInterval() }
+
+// checkInterval returns the nodes' log.retention.check.interval.ms.
+func checkInterval() time.Duration {
+	if testtier.Soaking() {
+		return 5 * time.Minute
+	}
+	return 500 * time.Millisecond
+}
 
 // testbed is the reference cluster with a topic of one partition. Node 3 is its preferred leader, and suffers the faults.
 type testbed struct {
@@ -30,12 +38,15 @@ type testbed struct {
 	faulty *cluster.Node
 }
 
-// format formats the reference cluster. The added configs only make the background tasks run more often.
+// format formats the reference cluster. The added configs only make the background tasks run more often, and the soak tier adds none.
 func format(t *testing.T, binary string) *testbed {
 	t.Parallel()
 	d := cluster.FormatReference(t.Context(), t, binary, nil)
-	for _, n := range d.Nodes {
-		n.AddProperties(t, map[string]string{"log.initial.task.delay.ms": "500", "log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "200"})
+	if !testtier.Soaking() {
+		interval := fmt.Sprint(checkInterval().Milliseconds())
+		for _, n := range d.Nodes {
+			n.AddProperties(t, map[string]string{"log.initial.task.delay.ms": interval, "log.retention.check.interval.ms": interval, "log.cleaner.backoff.ms": "200"})
+		}
 	}
 	return &testbed{Deployment: d, t: t, ctx: t.Context(), faulty: d.Nodes[2]}
 }
@@ -51,7 +62,7 @@ func (b *testbed) start(options string) *testbed {
 
 func (b *testbed) await(what string, check func(context.Context) error) {
 	b.t.Helper()
-	if err := cluster.Until(b.ctx, patience, check); err != nil {
+	if err := cluster.Until(b.ctx, patience(), check); err != nil {
 		b.t.Fatalf("waiting until %s: %v", what, err)
 	}
 }
@@ -92,7 +103,7 @@ func (b *testbed) restartFaulty(change func()) {
 
 func (b *testbed) produce(client *kgo.Client, records ...*kgo.Record) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, patience())
 	defer cancel()
 	for _, r := range records {
 		r.Topic = topic
