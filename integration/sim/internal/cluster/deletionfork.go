@@ -69,6 +69,8 @@ func (w *World) ForkAfterDeletion(runUntil func(what string, done func() bool)) 
 		w.oracle.givenUpIn[name] = PartitionIn(w.Latest(), name).LeaderEpoch + 1
 		witness.excuse(name, deleted[name])
 	}
+	// A stopped broker that won the election would commit its branch when it returns.
+	runUntil("the fencing of both brokers", func() bool { return w.Latest().Broker(witness.ID).Fenced && w.Latest().Broker(deleting.ID).Fenced })
 	runUntil("unclean elections", w.configureTopics("unclean.leader.election.enable", "true"))
 	behind.start()
 	leadsAlone(behind)
