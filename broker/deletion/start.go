@@ -26,10 +26,21 @@ func LegacyNote(start kafka.Offset, epoch kafka.LeaderEpoch) Note {
 	return Note{State: State{}.Request(Proof{start, epoch})}
 }
 
+// Sender is the origin of a note.
+type Sender uint8
+
+const (
+	// FromLeader is a note in a fetch response.
+	FromLeader Sender = iota
+	// FromFollower is a note in a fetch request.
+	FromFollower
+	// FromSelf is the note of another log of the same replica, which a restart or a repair copy replaces.
+	FromSelf
+)
+
 // Replica is the log that receives a note.
 type Replica struct {
 	Note
-	Leads bool
 	// Limit is the offset up to which the log start offset may advance, which is normally the high watermark.
 	Limit kafka.Offset
 	// LatestEpoch is the log's latest leader epoch. EpochEnd returns the offset at which the epochs after a given one start, or kafka.NoOffset if the log has
@@ -59,13 +70,14 @@ type Lesson struct {
 }
 
 // Learn returns what follows from another replica's note.
-func (r Replica) Learn(peer Note) Lesson {
-	if planted.Is(planted.AdoptUnprovenStart) && !r.Leads {
+func (r Replica) Learn(peer Note, from Sender) Lesson {
+	leads := from == FromFollower
+	if planted.Is(planted.AdoptUnprovenStart) && !leads {
 		peer.State = peer.Request(Proof{peer.Start, r.LatestEpoch})
 	}
 	s := r.State
 	// A leader follows a follower's proof too. It may have been elected before it learned of a request, or have lost its own proof in a power loss.
-	if !r.Leads || !planted.Is(planted.ForgetDeleteRecords) {
+	if !leads || !planted.Is(planted.ForgetDeleteRecords) {
 		s = s.Request(r.covered(peer.Requested))
 	}
 	// Two logs that were left with the same start offset are not the state of one node.
@@ -76,12 +88,15 @@ func (r Replica) Learn(peer Note) Lesson {
 	if r.Defaults.Accepts(peer.Basis) {
 		p := r.covered(peer.Expired)
 		// The segments of replicas end at different offsets, so a follower is often ahead. As in Apache Kafka, the leader waits for its own retention.
-		if expired = p.Offset; r.Leads {
+		if expired = p.Offset; leads {
 			p.Offset = min(p.Offset, s.Start)
 		}
-		s = s.Expire(p, Policy{Basis: peer.Basis}, Permit{Confirmed: true})
+		if p.Offset > s.Expired.Offset {
+			s = s.Expire(p, Policy{Basis: peer.Basis}, Permit{Confirmed: true})
+			s.Agreed = peer.Agreed
+		}
 	}
-	if !r.Leads && s.restsOnOwnDefaults() && peer.Defaults.Accepts(s.Basis) {
+	if from == FromLeader && s.restsOnOwnDefaults() && peer.Defaults.Accepts(s.Basis) {
 		s.Agreed = true
 	}
 	lesson := Lesson{State: s, Gap: Note{State: s, Defaults: r.Defaults}.gapTo(peer)}

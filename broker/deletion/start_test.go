@@ -22,10 +22,10 @@ func expired(at kafka.Offset, basis Defaults) State {
 }
 
 func TestLearn(t *testing.T) {
-	const leader, follower = true, false
+	const leader, follower = FromFollower, FromLeader // The receiver of a follower's note is the leader.
 	ownLimits := Defaults{Ms: Unlimited, Bytes: Unlimited}
 	for name, c := range map[string]struct {
-		leads                bool
+		from                 Sender
 		own, peer            Note
 		start, proven, claim kafka.Offset
 		gap                  Gap
@@ -56,12 +56,12 @@ func TestLearn(t *testing.T) {
 		"until the defaults are the same": {leader, Note{State: expired(50, week), Defaults: month}, Note{Defaults: month, Retains: 50}, 50, 50, 0, MissingPrefix},
 	} {
 		// Epoch 2 starts at offset 60.
-		got := Replica{Note: c.own, Leads: c.leads, Limit: 100, LatestEpoch: 2, EpochEnd: func(epoch kafka.LeaderEpoch) kafka.Offset {
+		got := Replica{Note: c.own, Limit: 100, LatestEpoch: 2, EpochEnd: func(epoch kafka.LeaderEpoch) kafka.Offset {
 			if epoch < 2 {
 				return 60
 			}
 			return kafka.NoOffset
-		}}.Learn(c.peer)
+		}}.Learn(c.peer, c.from)
 		if got.State.Start != c.start || got.State.Proven() != c.proven || got.Claim != c.claim || got.Gap != c.gap {
 			t.Errorf("%s: got %+v, want start %d, proven %d, claim %d and gap %d", name, got, c.start, c.proven, c.claim, c.gap)
 		}
@@ -89,14 +89,14 @@ func TestFollowerThatIsAheadFetchesAgainOnlyIfNoLeaderHasAgreed(t *testing.T) {
 	for leaderDefaults, want := range map[Defaults]Gap{week: NoGap, month: MissingPrefix} {
 		r := Replica{Note: Note{State: expired(70, week), Defaults: week}, Limit: 100, EpochEnd: func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }}
 		leader, view := Note{State: expired(50, week), Defaults: leaderDefaults}, ViewOf(50, nil)
-		if !r.FollowerSends(view) {
+		if r.State = r.Learn(r.Note, FromSelf).State; !r.FollowerSends(view) {
 			t.Fatal("the follower does not compare the defaults")
 		}
-		if r.State = r.Learn(leader).State; r.FollowerSends(view) != (want != NoGap) {
+		if r.State = r.Learn(leader, FromLeader).State; r.FollowerSends(view) != (want != NoGap) {
 			t.Errorf("%+v: after the reply, the follower sends a note: %t", leaderDefaults, r.FollowerSends(view))
 		}
 		r.Defaults, leader.Defaults, leader.Retains = month, month, 70
-		if got := r.Learn(leader).Gap; got != want {
+		if got := r.Learn(leader, FromLeader).Gap; got != want {
 			t.Errorf("%+v: after all defaults were raised, got gap %d, want %d", leaderDefaults, got, want)
 		}
 	}
@@ -139,7 +139,7 @@ func TestInheritedStartDoesNotExtendAProofToLaterEpochs(t *testing.T) {
 	s := requested(50, 1)
 	s.Inherited = 50
 	r := Replica{Note: Note{State: s}, Limit: 100, LatestEpoch: 4, EpochEnd: func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }}
-	if got := r.Learn(r.Note).State.Requested; got != s.Requested {
+	if got := r.Learn(r.Note, FromLeader).State.Requested; got != s.Requested {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -67,7 +67,7 @@ func (p *Partition) servedCopy() {
 // learnAsLeader applies a follower's note. The caller must hold role.
 func (p *Partition) learnAsLeader(l *storage.Log, note deletion.Note) (deletion.Lesson, error) {
 	before := l.ProvenStart()
-	lesson, err := l.LearnDeletions(note, true)
+	lesson, err := l.LearnDeletions(note, deletion.FromFollower)
 	if l.ProvenStart() != before {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -112,7 +112,7 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 		return err
 	}
 	if setHighWatermark(); d.Note != nil {
-		_, err = l.LearnDeletions(*d.Note, false)
+		_, err = l.LearnDeletions(*d.Note, deletion.FromLeader)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -129,7 +130,7 @@ func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 	}
 	if err == nil {
 		l.SetHighWatermark(own.Start)
-		_, err = l.LearnDeletions(own, false)
+		_, err = l.LearnDeletions(own, deletion.FromSelf)
 	}
 	return err
 }

@@ -325,9 +325,9 @@ type preservedPrefix struct {
 // ReconcileStarts makes sure that replacing l with a repair copy neither brings back records that l has rightly deleted, nor drops records that only the
 // leader wrongly lacks. It returns the offset from which l must be set aside, and the classification of those records.
 func ReconcileStarts(replacement, l *storage.Log) (kafka.Offset, core.Commitment, error) {
-	_, err := replacement.LearnDeletions(l.DeletionNote(), false)
+	_, err := replacement.LearnDeletions(l.DeletionNote(), deletion.FromSelf)
 	if err == nil {
-		_, err = l.LearnDeletions(deletion.Note{State: replacement.DeletionNote().State}, false)
+		_, err = l.LearnDeletions(deletion.Note{State: replacement.DeletionNote().State}, deletion.FromSelf)
 	}
 	if err != nil || l.LocalStart() >= min(replacement.LogStart(), l.HighWatermark()) {
 		return 0, core.Uncommitted, err

@@ -104,18 +104,18 @@ func (l *Log) requestDeletion(to kafka.Offset, withStartFile bool) (deletionsFil
 	return l.deletions.file, nil
 }
 
-// LearnDeletions applies the note of another replica whose log matches this one. leads is true if this replica is the leader. It does not wait for an
-// fsync unless the log is tiered, because the other replica retains the proof.
-func (l *Log) LearnDeletions(peer deletion.Note, leads bool) (deletion.Lesson, error) {
+// LearnDeletions applies the note of another replica whose log matches this one. It does not wait for an fsync unless the log is tiered, because
+// the other replica retains the proof.
+func (l *Log) LearnDeletions(peer deletion.Note, from deletion.Sender) (deletion.Lesson, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
 		return deletion.Lesson{}, err
 	}
 	lesson := deletion.Replica{
-		Note: l.DeletionNote(), Leads: leads, Limit: l.HighWatermark(), LatestEpoch: l.LatestEpoch(),
+		Note: l.DeletionNote(), Limit: l.HighWatermark(), LatestEpoch: l.LatestEpoch(),
 		EpochEnd: func(epoch kafka.LeaderEpoch) kafka.Offset { _, end := l.EpochEnd(epoch); return end },
-	}.Learn(peer)
+	}.Learn(peer, from)
 	if err := l.changeDeletions(lesson.State); err != nil {
 		return lesson, l.fail(err)
 	}
@@ -130,7 +130,7 @@ func (l *Log) LearnDeletions(peer deletion.Note, leads bool) (deletion.Lesson, e
 		if d.gap.Store(uint32(lesson.Gap)); l.options.NeedsRepair != nil {
 			l.options.NeedsRepair()
 		}
-	case !leads && peer.Start >= l.LogStart(): // Only the leader can supply a prefix.
+	case from != deletion.FromFollower && peer.Start >= l.LogStart(): // Only the leader can supply a prefix.
 		d.gap.Store(uint32(deletion.NoGap))
 	}
 	return lesson, nil

@@ -144,7 +144,7 @@ func TestClaimIsDecidedByRetention(t *testing.T) {
 			config := l.Config()
 			config.RetentionMs, config.RetentionBytes, config.Held = c.ms, c.bytes, c.held
 			l.SetConfig(config)
-			if _, err := l.LearnDeletions(deletion.Note{State: deletion.State{Start: 50}}, false); err != nil {
+			if _, err := l.LearnDeletions(deletion.Note{State: deletion.State{Start: 50}}, deletion.FromLeader); err != nil {
 				t.Fatal(err)
 			}
 			wantStart(t, l, 10, 10)

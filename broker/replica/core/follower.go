@@ -179,7 +179,7 @@ func skipTo(a FetchResponse, at Position, ends EpochEnd) LogChange {
 	d := restartAt(a.LogStart)
 	own := deletion.Replica{Note: at.Note, Limit: at.End, LatestEpoch: at.LastEpoch, EpochEnd: func(e kafka.LeaderEpoch) kafka.Offset { return ends(e).Offset }}
 	if d.Note = a.Note; d.Note != nil {
-		d.DiscardsFrom = own.Learn(*d.Note).State.Start
+		d.DiscardsFrom = own.Learn(*d.Note, deletion.FromLeader).State.Start
 	}
 	if d.DiscardsFrom < at.End && !planted.Is(planted.DropUnprovenPrefix) { // The leader has moved past these records, so they were committed.
 		d.Discards = CommitmentFrom(d.DiscardsFrom, at.End)

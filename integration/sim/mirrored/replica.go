@@ -3,6 +3,7 @@ package mirrored
 import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/mirroring"
 	"kvorum/broker/mirroring/core"
 	replicacore "kvorum/broker/replica/core"
@@ -200,7 +201,7 @@ func (r *replica) follow() {
 	}
 	r.log.SetHighWatermark(max(r.log.HighWatermark(), change.HighWatermark))
 	if change.Note != nil {
-		_, err := r.log.LearnDeletions(*change.Note, false)
+		_, err := r.log.LearnDeletions(*change.Note, deletion.FromLeader)
 		w.must(err)
 	}
 }

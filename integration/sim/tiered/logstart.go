@@ -16,7 +16,7 @@ func (b *broker) exchangeNotes(request replica.FetchRequest, inRange bool) *dele
 	var lesson deletion.Lesson
 	if request.Noted && inRange {
 		var err error
-		lesson, err = b.log.LearnDeletions(request.Note, true)
+		lesson, err = b.log.LearnDeletions(request.Note, deletion.FromFollower)
 		b.w.must(err)
 	}
 	note := b.log.DeletionNote()

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"kvorum/broker/deletion"
 	replica "kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
@@ -126,7 +127,7 @@ func (b *broker) fetch() {
 	}
 	b.log.SetHighWatermark(max(b.log.HighWatermark(), change.HighWatermark))
 	if change.Note != nil {
-		_, err := b.log.LearnDeletions(*change.Note, false)
+		_, err := b.log.LearnDeletions(*change.Note, deletion.FromLeader)
 		w.must(err)
 	}
 	if !change.Truncate && !change.Restart {

@@ -437,7 +437,7 @@ func (p *Replica) addNote(fetchReq core.FetchRequest, a *core.FetchResponse, fol
 	}
 	if !a.OutOfRange && fetchReq.Noted && follower {
 		var err error
-		lesson, err = l.LearnDeletions(fetchReq.Note, true)
+		lesson, err = l.LearnDeletions(fetchReq.Note, deletion.FromFollower)
 		must(err)
 		p.auditStart(before.Start)
 	}
