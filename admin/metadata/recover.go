@@ -3,8 +3,6 @@ package metadata
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
-	"math"
 	"slices"
 
 	"kvorum/admin/internal/advice"
@@ -94,9 +92,14 @@ type RecoveryPlan struct {
 	selected, latest, image *image.Image
 	// committed is selected without the records that its controller did not know to be committed; nil if there are none.
 	committed    *image.Image
-	bare         []bareDirectory
+	bare         []logDirectory
 	brokerStates quorumrecovery.Brokers
 	ends         logEnds
+	// logJumps is the highest number of jumps between a partition's leader epoch in the copy and in a log. jumpedLog describes that log.
+	logJumps  int32
+	jumpedLog string
+	// unplacedLosses is, for a relocated partition, the number of lost brokers that may have been its replicas although no copy shows it.
+	unplacedLosses map[logKey]int
 }
 
 // Refusal returns the reason why the recovery cannot be written yet, or nil if it can proceed.
@@ -126,15 +129,12 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if plan.highestEpoch > math.MaxInt32-4*quorumrecovery.Jump {
-		return nil, fmt.Errorf("epoch %d is too close to the maximum epoch", plan.highestEpoch)
+	epoch, err := plan.firstEpoch()
+	if err != nil {
+		return nil, err
 	}
-	plan.begin(id, plan.highestEpoch+quorumrecovery.Jump)
+	plan.begin(id, epoch)
 	return plan, nil
-}
-
-func (p *RecoveryPlan) begin(id kafka.UUID, epoch kafka.LeaderEpoch) {
-	p.Recovery, p.NewEpoch, p.NewOffset = id, epoch, quorumrecovery.Begin(p.image.At().Offset+1, id)
 }
 
 // controllers returns the voters of the new quorum.

@@ -54,7 +54,7 @@ func TestRecovery(t *testing.T) {
 	}
 	im, last := state.Image, plan.Copies[0].EndOffset-1
 	part := im.Partition(onBroker().TopicID, 0)
-	if im.TopicCount() != 2 || im.At().Offset < last+quorumrecovery.Jump || im.ProducerIDs().Next != 7000+quorumrecovery.Jump*1000 ||
+	if im.TopicCount() != 2 || im.At().Offset < last+quorumrecovery.Jump || im.ProducerIDs().Next < 7000+quorumrecovery.Jump*1000 ||
 		part == nil || part.LeaderEpoch != 3 || len(state.Voters.Voters) != 3 {
 		t.Errorf("the new quorum starts at %+v, partition %+v, voters %+v", im.At(), part, state.Voters)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kvorum/admin/internal/localdir"
+	"kvorum/broker/storage"
 	dirfiles "kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
@@ -15,8 +16,8 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// bareDirectory is a formatted log directory without a metadata log. Its partitions may be intact.
-type bareDirectory struct {
+// logDirectory is a formatted log directory. It is bare if it has no metadata log, although its partitions may be intact.
+type logDirectory struct {
 	path string
 	meta *nodedir.MetaProperties
 	// partitions lists the partitions that have a directory in it.
@@ -49,23 +50,39 @@ func (p *RecoveryPlan) noteBare(path string) (bool, error) {
 	if err := errors.Join(localdir.CheckStopped(path), p.noteCluster(path, meta.ClusterID)); err != nil {
 		return false, err
 	}
-	d := bareDirectory{path: path, meta: meta}
-	partitions, err := partitionsIn(path)
+	d, err := readLogDirectory(path, meta)
 	if err != nil {
 		return false, err
 	}
-	for _, tp := range partitions {
-		id, _, err := dirfiles.ReadTopicID(vfs.Default, filepath.Join(path, tp.String()))
-		if err != nil && !errors.Is(err, dirfiles.ErrCorrupt) {
-			return false, fmt.Errorf("read the topic ID of %s in %s: %w", tp, path, err)
-		}
-		d.partitions = append(d.partitions, storedLog{tp, id})
-	}
-	if d.retained, err = logdirs.RetainedIn(vfs.Default, path); err != nil {
-		return false, err
-	}
-	p.bare, p.WithoutMetadata = append(p.bare, d), append(p.WithoutMetadata, path)
+	p.bare, p.WithoutMetadata = append(p.bare, *d), append(p.WithoutMetadata, path)
 	return true, nil
+}
+
+// readLogDirectory lists the logs in a log directory.
+func readLogDirectory(path string, meta *nodedir.MetaProperties) (*logDirectory, error) {
+	d := &logDirectory{path: path, meta: meta}
+	partitions, err := partitionsIn(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, tp := range partitions {
+		log := storedLog{TopicPartition: tp}
+		// One unreadable file must not stop the recovery. The plan reports the log as a stray.
+		if id, ok, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(path, tp.String())); ok {
+			log.topicID = id
+		}
+		d.partitions = append(d.partitions, log)
+	}
+	d.retained, err = logdirs.RetainedIn(vfs.Default, path)
+	return d, err
+}
+
+// highestEpochIn returns the highest leader epoch that can be read from a log. It includes the last batch, because leader-epoch-checkpoint is stale after
+// a crash.
+func highestEpochIn(logDir string, log storedLog) kafka.LeaderEpoch {
+	files := storage.SetAside{Path: filepath.Join(logDir, log.String()), Stray: new(storage.StrayDetails)}
+	_ = storage.InspectStray(vfs.Default, &files) // The broker cannot use an unreadable log either.
+	return files.Stray.HighestEpoch
 }
 
 // partitionsIn lists the partitions that have a directory in a log directory.
@@ -86,8 +103,8 @@ func partitionsIn(logDir string) (partitions []kafka.TopicPartition, err error) 
 // lost, or the operator has copied only the metadata; the files do not show which.
 func (p *RecoveryPlan) showsNoReplicas(id kafka.BrokerID) bool {
 	node := kafka.NodeID(id)
-	return !slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.node == node && c.hasPartitions }) &&
-		!slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && len(d.partitions) > 0 }) &&
+	return !slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.node == node && c.logs != nil && len(c.logs.partitions) > 0 }) &&
+		!slices.ContainsFunc(p.bare, func(d logDirectory) bool { return d.meta.NodeID == node && len(d.partitions) > 0 }) &&
 		p.hasReplicas(id)
 }
 

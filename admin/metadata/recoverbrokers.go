@@ -48,11 +48,15 @@ func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) 
 		}
 	}
 	p.evaluate(r)
-	logs := p.locateLogs()
-	if err := p.relocate(logs); err != nil {
+	p.ends = queryLogEnds(ctx, a, p, p.selected, p.latest)
+	logs := p.locateLogs(queryRetainedLogs(ctx, a, p))
+	if err := p.relocate(logs, p.countUnplacedLosses(r.Lost)); err != nil {
 		return err
 	}
-	p.ends = queryLogEnds(ctx, a, p)
+	if len(p.Relocated) > 0 { // The partitions can now have replicas that neither copy has.
+		p.ends = queryLogEnds(ctx, a, p, p.image)
+	}
+	p.countLogJumps()
 	p.findMissing(logs, r.AcceptLoss)
 	p.settle()
 	return nil
@@ -63,7 +67,7 @@ func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) 
 func (p *RecoveryPlan) readStopped(b *RecoveryBroker, lost bool) {
 	node := kafka.NodeID(b.ID)
 	bare := func(is func(kafka.DirectoryID) bool) bool {
-		return slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && is(d.meta.DirectoryID) })
+		return slices.ContainsFunc(p.bare, func(d logDirectory) bool { return d.meta.NodeID == node && is(d.meta.DirectoryID) })
 	}
 	// If the same directory is specified both with and without a metadata log, the one with the log is an old copy.
 	own := slices.IndexFunc(p.Copies, func(c RecoveryCopy) bool {

@@ -30,7 +30,7 @@ type RecoveryCopy struct {
 	stoppedNode, controller bool
 	committed               *image.Image // see RecoveryPlan.committed
 	withoutSecrets          bool
-	hasPartitions           bool // its log directory holds at least one partition
+	logs                    *logDirectory // nil if the copy is not in a log directory
 }
 
 func (c *RecoveryCopy) end() kafka.EpochOffset {
@@ -179,11 +179,9 @@ func readLogCopy(path string) (state *State, c RecoveryCopy, err error) {
 	}
 	if meta, err := nodedir.ReadMeta(filepath.Dir(dir)); err == nil {
 		c.cluster, c.node, c.directory = meta.ClusterID, meta.NodeID, meta.DirectoryID
-		partitions, err := partitionsIn(filepath.Dir(dir))
-		if err != nil {
+		if c.logs, err = readLogDirectory(filepath.Dir(dir), meta); err != nil {
 			return nil, c, err
 		}
-		c.hasPartitions = len(partitions) > 0
 	}
 	return state, c, nil
 }

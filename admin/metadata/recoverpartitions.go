@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,9 +13,11 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 )
 
 // logEnds holds the log end offset and epoch of each replica, as reported by its broker. A broker that is ahead of the copy may no longer have the
@@ -33,8 +36,8 @@ type logKey struct {
 const maxLogsPerRequest = 10_000
 
 // queryLogEnds fetches the log ends of the partitions in logEndRequests. A log whose leader is gone receives no writes, so its end is stable.
-func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan) logEnds {
-	requests := p.logEndRequests()
+func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan, images ...*image.Image) logEnds {
+	requests := p.logEndRequests(slices.Compact(images))
 	ends, lock := logEnds{}, sync.Mutex{}
 	var group errgroup.Group
 	group.SetLimit(conn.NodeConcurrency)
@@ -59,6 +62,32 @@ func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan) logEnds {
 	return ends
 }
 
+// queryRetainedLogs fetches the logs of deleted topics from the running brokers that are ahead of the copy.
+func queryRetainedLogs(ctx context.Context, a Access, p *RecoveryPlan) map[kafka.BrokerID][]logdirs.RetainedLog {
+	retained, lock := map[kafka.BrokerID][]logdirs.RetainedLog{}, sync.Mutex{}
+	query, _ := json.Marshal(protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}) // cannot fail
+	var group errgroup.Group
+	group.SetLimit(conn.NodeConcurrency)
+	for _, b := range p.Brokers {
+		if b.address == "" || !p.brokerStates.Ahead[b.ID] {
+			continue
+		}
+		group.Go(func() error {
+			var logs []logdirs.RetainedLog
+			resp, err := a.QueryNode(ctx, "broker", b.address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, "", query))
+			if err != nil || json.Unmarshal(resp.(*protocol.DocumentResponse).Document, &logs) != nil {
+				return nil // Without the list, findMissing refuses the recovery if a partition has no other log.
+			}
+			lock.Lock()
+			defer lock.Unlock()
+			retained[b.ID] = logs
+			return nil
+		})
+	}
+	_ = group.Wait() // the goroutines return no errors
+	return retained
+}
+
 func (e logEnds) add(broker kafka.BrokerID, ahead bool, reported []quorumrecovery.Logs) {
 	for _, logs := range reported {
 		for i, end := range logs.Ends[:min(len(logs.Ends), len(logs.Partitions))] {
@@ -77,10 +106,14 @@ func (e logEnds) add(broker kafka.BrokerID, ahead bool, reported []quorumrecover
 }
 
 // logEndRequests returns, for each broker, the batched requests for its replicas of partitions whose leader is gone or that have a replica on a broker that
-// is ahead of the metadata copy that the recovery uses.
-func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]quorumrecovery.Logs {
+// is ahead of the metadata copy that the recovery uses. It includes the assignments of every image.
+func (p *RecoveryPlan) logEndRequests(images []*image.Image) map[kafka.BrokerID][][]quorumrecovery.Logs {
 	requests, count := map[kafka.BrokerID][][]quorumrecovery.Logs{}, map[kafka.BrokerID]int{}
-	for t := range p.image.Topics() {
+	var topics []*image.Topic
+	for _, im := range images {
+		topics = slices.AppendSeq(topics, im.Topics())
+	}
+	for _, t := range topics {
 		for id, part := range t.Partitions() {
 			if !p.brokerStates.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.brokerStates.Ahead[b] }) {
 				continue
@@ -143,7 +176,9 @@ func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.Partition
 			old = p.brokerStates.KeepSurvivors(old, committed.ISR)
 		}
 	}
-	return p.brokerStates.Partition(old, minISR, p.ends[logKey{old.TopicID, old.PartitionID}])
+	key := logKey{old.TopicID, old.PartitionID}
+	next, outcome, inDoubt := p.brokerStates.Partition(old, minISR, p.ends[key])
+	return next, outcome, inDoubt || p.unplacedLosses[key] >= max(1, minISR)
 }
 
 // minISROf returns a topic's min.insync.replicas according to the metadata. A value that is set only in server.properties counts as 1, which puts

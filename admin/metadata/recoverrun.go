@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"kvorum/admin/internal/advice"
@@ -95,7 +96,7 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b == nil || plan.abandoned(b) {
+	if b == nil || plan.abandoned(b) || plan.finished(b) {
 		b = &recoveryManifest{plan.Recovery, plan.NewEpoch, plan.Controllers, time.Now().UnixMilli()}
 		if err := b.write(r.To); err != nil {
 			return nil, err
@@ -114,7 +115,7 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 			return nil, err
 		}
 	}
-	plan.Controllers = b.Controllers
+	plan.Controllers, plan.brokerStates.AtMs = b.Controllers, b.AtMs
 	plan.begin(b.Recovery, b.Epoch)
 	for _, v := range plan.Controllers {
 		dir := filepath.Join(r.To, fmt.Sprint(v.ID))
@@ -139,6 +140,11 @@ func (p *RecoveryPlan) abandoned(b *recoveryManifest) bool {
 		takes = takes || broker.answer != nil && broker.answer.Promise.Recovery == b.Recovery
 	}
 	return able && !takes
+}
+
+// finished reports whether a log or a copy already has the epochs of recovery b. Resuming b would then use those epochs twice.
+func (p *RecoveryPlan) finished(b *recoveryManifest) bool {
+	return p.logJumps >= p.jumpsTo(b.Epoch) || slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.LastEpoch >= b.Epoch })
 }
 
 // decide is like Plan, but returns the plan's refusal as an error.
@@ -195,6 +201,9 @@ func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *recoveryManifest) e
 		}
 		// Even the latest copy can lack a change of retention that only the lost nodes had, so every recovery holds the topics.
 		held, err := retentionhold.WithAllHeld(p.image, retentionhold.QuorumRecovery)
+		if err == nil {
+			held, err = withProducerIDs(held)
+		}
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package quorumrecovery
 import (
 	"slices"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
@@ -23,8 +24,9 @@ func (b Brokers) Carry(r record.Record, partition func(*record.PartitionRecord) 
 	case *record.RegisterControllerRecord:
 		return nil // the new controllers register themselves
 	case *record.ProducerIDsRecord:
+		// An earlier recovery that changed no leader epoch has left no trace of its producer IDs. Starting at one block per millisecond skips them.
 		later := *r
-		later.NextProducerID += Jump * producerBlock
+		later.NextProducerID = max(r.NextProducerID, kafka.ProducerID(b.AtMs*producerBlock)) + kafka.ProducerID(b.jump())*producerBlock
 		return &later
 	case *record.RegisterBrokerRecord:
 		// Unfencing a stopped broker that is ahead of the copy triggers the elections that wait for its logs.

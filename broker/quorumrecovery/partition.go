@@ -38,7 +38,14 @@ type Brokers struct {
 	Stopped map[kafka.BrokerID]bool
 	// ELR is true if the cluster has eligible leader replicas enabled, so that a partition can store LastKnownELR.
 	ELR bool
+	// EarlierJumps is the number of jumps that earlier recoveries have made since the copy. The new quorum skips those values too.
+	EarlierJumps int32
+	// AtMs is the time of the recovery, in Unix milliseconds.
+	AtMs int64
 }
+
+// jump returns the distance between the copy's epochs and the new quorum's.
+func (b Brokers) jump() int32 { return (b.EarlierJumps + 1) * Jump }
 
 // Affects reports whether any of replicas is in Gone or Ahead.
 func (b Brokers) Affects(replicas []kafka.BrokerID) bool {
@@ -67,8 +74,8 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	}
 	next := *old
 	if !planted.Is(planted.ReuseEpochs) {
-		next.LeaderEpoch += Jump
-		next.PartitionEpoch += Jump
+		next.LeaderEpoch += kafka.LeaderEpoch(b.jump())
+		next.PartitionEpoch += kafka.PartitionEpoch(b.jump())
 	}
 	isGone := func(id kafka.BrokerID) bool { return b.Gone[id] }
 	left := slices.DeleteFunc(slices.Clone(old.Replicas), isGone)

@@ -24,6 +24,11 @@ const (
 	maxAborted = 16
 )
 
+// JumpsBetween returns the number of jumps that lead from one epoch to a later one. It rounds, because a jump can start from an older copy.
+func JumpsBetween(from, to kafka.LeaderEpoch) int32 {
+	return int32(max(0, int64(to)-int64(from)+Jump/2) / Jump)
+}
+
 // Begin returns the start offset of the new log for a recovery whose metadata copy ends at end. The offset depends on the recovery ID. Controllers
 // compare it before they form a quorum, so the controllers of two recoveries can tell each other apart.
 func Begin(end kafka.Offset, recovery kafka.UUID) kafka.Offset {

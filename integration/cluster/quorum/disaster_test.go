@@ -96,7 +96,8 @@ func TestSurvivorStoppedAfterTheMajorityIsLost(t *testing.T) {
 	d.checkRecords()
 }
 
-// TestCombinedNodesRecoverFromAnOutdatedBackup takes the backup while node 1 is in every ISR. Node 1 then misses records.
+// TestCombinedNodesRecoverFromAnOutdatedBackup takes the backup while node 1 is in every ISR. Node 1 then misses records. The cluster later
+// loses its metadata again, and recovers from the same backup.
 func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d := startDisaster(t)
 	d.produce()
@@ -113,6 +114,20 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	if plan := d.recover("backup node-1/data node-2/data node-3/data"); !strings.Contains(plan, "later-0") {
 		t.Errorf("the plan does not name the topic that the backup lacks:\n%s", plan)
 	}
+	d.checkRecords()
+
+	d.produce()
+	for _, n := range d.Nodes {
+		n.Kill()
+	}
+	for _, n := range d.Nodes {
+		d.remove(n.DataDir(), nodedir.MetadataDir)
+	}
+	if plan := d.recover("backup node-1/data node-2/data node-3/data"); !strings.Contains(plan, "epochs above 2097") { // two jumps of 2^20
+		t.Errorf("the second recovery does not skip the epochs of the first:\n%s", plan)
+	}
+	d.AwaitHealthy(d.ctx)
+	d.produce()
 	d.checkRecords()
 }
 

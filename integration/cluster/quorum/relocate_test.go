@@ -80,19 +80,22 @@ func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
 	t.Cleanup(cancel)
 	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
 	d.Start(ctx)
-	d.Must(ctx, "kvorum topic create moved grown --partitions 1 --replicas 2")
+	d.Must(ctx, "kvorum topic create moved grown deleted --partitions 1 --replicas 2")
 	d.move("moved", "4,5")
 	d.Must(ctx, "kvorum quorum backup backup")
 	d.move("moved", "6")
 	d.Must(ctx, "kvorum topic add-partitions grown --total 2")
 	d.Must(ctx, "seq 5 | kvorum topic produce moved && seq 5 | kvorum topic produce grown --partition 1")
+	d.Must(ctx, "seq 5 | kvorum topic produce deleted && kvorum topic delete deleted")
+	d.Await(ctx, "echo '<'$(ls -d */data/deleted-0 2>/dev/null)'>'", "<>")
 	for _, n := range d.Controllers {
 		n.Kill()
 		d.remove(n.DataDir())
 	}
-	d.wantFailure("kvorum quorum recover plan backup --take backup", "such as moved-0")
+	d.wantFailure("kvorum quorum recover plan backup --take backup", "no log was found for 1 of the partitions, such as moved-0")
 	d.recover("backup --take backup --brokers " + d.Bootstrap()[0])
 	d.AwaitHealthy(ctx)
 	d.wantContinued("moved", 0)
 	d.wantContinued("grown", 1)
+	d.wantContinued("deleted", 0)
 }
