@@ -21,7 +21,12 @@ func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Movi
 	if err != nil {
 		return nil, err
 	}
-	model := clusterModel(ctx, c, m, nil, moving)
+	// A reassignment that has started since then shows its old and its new replicas too.
+	started, err := Moves(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	model := clusterModel(ctx, c, m, nil, slices.Concat(moving, started))
 	poolDirs(model.Brokers)
 	if i := slices.IndexFunc(model.Brokers, func(b balance.Broker) bool { return b.ID == broker }); i >= 0 {
 		model.Brokers[i].Draining = true
