@@ -98,7 +98,7 @@ type RecoveryPlan struct {
 	// logJumps is the highest number of jumps between a partition's leader epoch in the copy and in a log. jumpedLog describes that log.
 	logJumps  int32
 	jumpedLog string
-	// unplacedLosses is, for a relocated partition, the number of lost brokers that may have been its replicas although no copy shows it.
+	// unplacedLosses is, for a relocated partition, the number of lost or unusable brokers that may have been its replicas and are left out.
 	unplacedLosses map[logKey]int
 }
 

@@ -205,7 +205,13 @@ func (p *RecoveryPlan) relocate(l *logLocations, unplacedLosses int) error {
 			return err
 		}
 		p.Relocated = append(p.Relocated, fmt.Sprintf("%s-%d", p.selected.Topic(r.TopicID).Name, r.PartitionID))
-		p.unplacedLosses[logKey{r.TopicID, r.PartitionID}] = unplacedLosses
+		key := logKey{r.TopicID, r.PartitionID}
+		p.unplacedLosses[key] = unplacedLosses
+		for _, id := range l.unusable[key] { // Its log may only be offline, and becomes a stray.
+			if !slices.Contains(r.Replicas, id) {
+				p.unplacedLosses[key]++
+			}
+		}
 		for _, id := range r.Replicas {
 			replicas[id] = true
 		}

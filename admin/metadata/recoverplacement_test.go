@@ -144,6 +144,18 @@ func TestBrokersOverruleTheLatestCopy(t *testing.T) {
 	}
 }
 
+func TestReplicaWithAnOfflineLogCountsAsALoss(t *testing.T) {
+	selected, key := copyWith(t, 1, 5), logKey{onBroker().TopicID, 0}
+	p, err := (&Recovery{Copies: []string{selected}}).Plan(t.Context(), Access{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logs := &logLocations{holders: map[logKey][]kafka.BrokerID{key: {6}}, unusable: map[logKey][]kafka.BrokerID{key: {7}}}
+	if err := p.relocate(logs, 0); err != nil || p.unplacedLosses[key] != 1 {
+		t.Errorf("got %d losses, %v", p.unplacedLosses[key], err)
+	}
+}
+
 func TestRelocatedPartitionsAreInDoubtIfABrokerIsLost(t *testing.T) {
 	a := onBroker().TopicID
 	copies := []string{copyWith(t, 1, 5), dirWithLogs(t, 5, 5, kafka.TopicID{7}, "b-0"), dirWithLogs(t, 6, 6, a, "a-0", "a-1")}
