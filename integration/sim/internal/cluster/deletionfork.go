@@ -57,8 +57,10 @@ func (w *World) ForkAfterDeletion(runUntil func(what string, done func() bool)) 
 		p := witness.Replica(name)
 		return p != nil && p.Log.LogStart() >= deleted[name]
 	})
-	witness.kill()
-	deleting.kill()
+	for _, b := range []*Broker{witness, deleting} { // A stopped broker that won an election would commit its branch when it returns.
+		b.kill()
+		runUntil("the fencing of a stopped broker", func() bool { return w.Latest().Broker(b.ID).Fenced })
+	}
 	d.quiet = false
 
 	w.markLostOnAllDisks([]*Broker{behind})
@@ -68,9 +70,8 @@ func (w *World) ForkAfterDeletion(runUntil func(what string, done func() bool)) 
 		d.forks[name], deleting.requested[name] = fork, min(fork, deleted[name])
 		w.oracle.givenUpIn[name] = PartitionIn(w.Latest(), name).LeaderEpoch + 1
 		witness.excuse(name, deleted[name])
+		deleting.excuse(name, deleted[name])
 	}
-	// A stopped broker that won the election would commit its branch when it returns.
-	runUntil("the fencing of both brokers", func() bool { return w.Latest().Broker(witness.ID).Fenced && w.Latest().Broker(deleting.ID).Fenced })
 	runUntil("unclean elections", w.configureTopics("unclean.leader.election.enable", "true"))
 	behind.start()
 	leadsAlone(behind)
