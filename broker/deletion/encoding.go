@@ -20,8 +20,8 @@ func (n Note) Append(dst []byte) []byte {
 	}
 	for _, field := range [...]int64{
 		int64(n.Start), int64(n.Requested.Offset), int64(n.Requested.Epoch), int64(n.Expired.Offset), int64(n.Expired.Epoch),
-		n.Basis.Ms, n.Basis.Bytes, flag(n.Basis.Delete), flag(n.Agreed), int64(n.Inherited), int64(n.Purge.End), int64(n.Purge.ID),
-		n.Defaults.Ms, n.Defaults.Bytes, flag(n.Defaults.Delete), int64(n.Retains),
+		n.Basis.Ms, n.Basis.Bytes, flag(n.Basis.Delete), flag(n.Agreed), int64(n.Settled), int64(n.Inherited), int64(n.LateEpochStart),
+		int64(n.Purge.End), int64(n.Purge.ID), n.Defaults.Ms, n.Defaults.Bytes, flag(n.Defaults.Delete), int64(n.Retains),
 	} {
 		dst = binary.AppendVarint(dst, field)
 	}
@@ -41,9 +41,11 @@ func ParseNote(src []byte) (Note, error) {
 	defaults := func() Defaults { return Defaults{next(), next(), next() != 0} }
 	n := Note{State: State{
 		Start: kafka.Offset(next()), Requested: proof(), Expired: proof(), Basis: defaults(), Agreed: next() != 0,
-		Inherited: kafka.Offset(next()), Purge: Purge{kafka.Offset(next()), uint64(next())},
+		Settled: kafka.Offset(next()), Inherited: kafka.Offset(next()), LateEpochStart: kafka.Offset(next()),
+		Purge: Purge{kafka.Offset(next()), uint64(next())},
 	}, Defaults: defaults(), Retains: kafka.Offset(next())}
-	if truncated || min(n.Requested.Offset, n.Expired.Offset, n.Inherited, n.Purge.End, n.Retains) < 0 || max(n.Proven(), n.Inherited) > n.Start {
+	lowest := min(n.Requested.Offset, n.Expired.Offset, n.Settled, n.Inherited, n.LateEpochStart, n.Purge.End, n.Retains)
+	if truncated || lowest < 0 || max(n.Proven(), n.Inherited) > n.Start {
 		return Note{}, ErrMalformed
 	}
 	return n, nil

@@ -99,7 +99,13 @@ func (r Replica) Learn(peer Note, from Sender) Lesson {
 	if from == FromLeader && s.restsOnOwnDefaults() && peer.Defaults.Accepts(s.Basis) {
 		s.Agreed = true
 	}
+	if !leads {
+		s = s.Settle(peer.Settled)
+	}
 	lesson := Lesson{State: s, Gap: Note{State: s, Defaults: r.Defaults}.gapTo(peer)}
+	if lesson.Gap == MissingPrefix {
+		lesson.State.Settled = min(s.Settled, peer.Start)
+	}
 	if max(s.Start, expired) < peer.Start && peer.Start <= r.Limit {
 		lesson.Claim = peer.Start
 	}
@@ -120,7 +126,8 @@ func (r Replica) covered(p Proof) Proof {
 func (n Note) gapTo(peer Note) Gap {
 	// disputed is true if the peer's defaults are too long for the retention that has led to this log's start offset.
 	disputed := n.Expired.Offset == n.Start && n.Requested.Offset < n.Start && !peer.Defaults.Accepts(n.Basis)
-	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && (n.InDoubt() || disputed); {
+	deleted := max(n.Requested.Offset, n.Expired.Offset) == n.Start
+	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && (!deleted || disputed); {
 	case peer.Retains == 0 || peer.Start >= n.Start || !refuted || disputed && n.Agreed || planted.Is(planted.ForgetMissingPrefix):
 		return NoGap
 	case disputed && n.Defaults.Accepts(n.Basis):
@@ -143,6 +150,9 @@ func ViewOf(start kafka.Offset, note *Note) LeaderView {
 	return LeaderView{known: true, start: start, unsettled: note != nil && (note.InDoubt() || note.Retains > 0)}
 }
 
+// Known reports whether the follower has matched its log with this leader's.
+func (v LeaderView) Known() bool { return v.known }
+
 // Claims reports whether the leader's log starts after the log of a follower that has learned from the response.
 func (v LeaderView) Claims(followerStart kafka.Offset) bool { return followerStart < v.start }
 
@@ -158,7 +168,7 @@ func (n Note) FollowerSends(leader LeaderView) bool {
 // LeaderSends reports whether a leader adds its note to the response to a fetch from the given offset. start is the follower's log start offset, and noted
 // is true if the follower sent a note. A higher log start offset always comes with a note, which is how a follower recognizes a leader that sends none.
 func (n Note) LeaderSends(offset, start kafka.Offset, noted bool) bool {
-	return noted || n.Start > start || n.InDoubt() || n.Purge.End > offset
+	return noted || n.Start > start || n.InDoubt() || n.Purge.End > offset || n.LateEpochStart >= max(offset, 1)
 }
 
 // Reply returns the leader's note for one response. before is its purge before it read the records, and lesson is what it has learned from the request. A

@@ -45,6 +45,8 @@ func TestLearn(t *testing.T) {
 		"two inherited starts agree": {
 			leader, Note{State: State{Start: 90, Inherited: 90}}, Note{State: State{Start: 10, Inherited: 10}}, 90, 10, 0, NoGap,
 		},
+		"a settled start is a claim": {follower, Note{State: State{Start: 10}}, Note{State: State{Start: 50, Settled: 50}}, 10, 10, 50, NoGap},
+		"a refutation unsettles":     {leader, Note{State: State{Start: 90, Settled: 90}}, Note{Retains: 70}, 90, 0, 0, MissingPrefix},
 		"a refuted start is a gap":   {leader, Note{State: State{Start: 90}}, Note{Retains: 90}, 90, 0, 0, MissingPrefix},
 		"a lower refutation applies": {follower, Note{State: State{Start: 90}}, Note{Retains: 70}, 90, 0, 0, MissingPrefix},
 		"also to later, shorter retention": {
@@ -108,7 +110,7 @@ func TestNoteEncoding(t *testing.T) {
 		proof := func() Proof { return Proof{offset(), kafka.LeaderEpoch(rapid.Int32().Draw(t, "epoch"))} }
 		defaults := rapid.Make[Defaults]()
 		s := State{Requested: proof(), Expired: proof(), Basis: defaults.Draw(t, "basis"), Inherited: offset(), Purge: Purge{offset(), rapid.Uint64().Draw(t, "id")}}
-		s.Agreed = rapid.Bool().Draw(t, "agreed")
+		s.Agreed, s.Settled, s.LateEpochStart = rapid.Bool().Draw(t, "agreed"), offset(), offset()
 		want := Note{State: s.StartingAt(offset()), Defaults: defaults.Draw(t, "defaults"), Retains: offset()}
 		data := want.Append(nil)
 		if got, err := ParseNote(append(data, 1, 2, 3)); got != want || err != nil {

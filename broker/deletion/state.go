@@ -12,26 +12,31 @@ type Proof struct {
 	Epoch  kafka.LeaderEpoch
 }
 
-// State is what has been deleted from one log, and why. The log stores it with a checksum. No offset but Purge.End exceeds Start.
+// State is what has been deleted from one log, and why. The log stores it with a checksum. No proof exceeds Start.
 type State struct {
-	// Start is the log start offset. It exceeds both proofs if the log lost records, deleted them without a confirmation, or was written by a program that
+	// Start is the log start offset. It exceeds all proofs if the log lost records, deleted them without a confirmation, or was written by a program that
 	// stores no proofs.
 	Start kafka.Offset
 	// Requested proves a decision for the whole partition, such as a DeleteRecords request. Every replica follows it.
 	Requested Proof
-	// Expired proves that one replica applied retention with a Confirmation, or that no replica had the records anymore. Basis is the basis of the
-	// policy.
+	// Expired proves that one replica applied retention with a Confirmation, and Basis is the basis of its policy.
 	Expired Proof
 	Basis   Defaults
 	// Agreed is true once a leader's defaults have accepted Basis. The deletion then remains right if the defaults are raised.
 	Agreed bool
+	// Settled is an offset below which a leader has found no records on any replica. It deletes nothing, because a broker that was not a replica at the time
+	// can return with those records.
+	Settled kafka.Offset
 	// Inherited is the log start offset with which Apache Kafka or an earlier release left the log.
 	Inherited kafka.Offset
-	Purge     Purge
+	// LateEpochStart is the highest offset at which the log has started a leader epoch after a gap, or 0. Compaction had removed the preceding records before
+	// the log fetched them, so the epoch may really start earlier, and the log cannot tell exactly where another replica diverges below that offset.
+	LateEpochStart kafka.Offset
+	Purge          Purge
 }
 
-// Proven returns the offset below which the records are known to have been rightly deleted.
-func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset) }
+// Proven returns the offset below which the records are known to have been rightly deleted, or to be gone from every replica.
+func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset, s.Settled) }
 
 // restsOnOwnDefaults reports whether only this broker's defaults justify the log start offset.
 func (s State) restsOnOwnDefaults() bool {
@@ -57,18 +62,17 @@ func (s State) Expire(p Proof, policy Policy, permit Permit) State {
 	return s
 }
 
-// Settle returns the state once no replica has records below p.Offset. Nothing is left to protect among the replicas, but nobody has requested the deletion,
-// so a stray log still keeps those records.
-func (s State) Settle(p Proof) State {
-	if p.Offset = min(p.Offset, s.Start); p.Offset > s.Proven() {
-		s.Expired, s.Basis, s.Agreed = p, noBasis, false
+// Settle returns the state once no replica has records below an offset.
+func (s State) Settle(below kafka.Offset) State {
+	if below = min(below, s.Start); below > s.Proven() {
+		s.Settled = below
 	}
 	return s
 }
 
 // StartingAt returns the state with the given log start offset, and without anything that it said about later offsets.
 func (s State) StartingAt(start kafka.Offset) State {
-	s.Start, s.Inherited = start, min(s.Inherited, start)
+	s.Start, s.Inherited, s.Settled = start, min(s.Inherited, start), min(s.Settled, start)
 	s.Requested.Offset, s.Expired.Offset = min(s.Requested.Offset, start), min(s.Expired.Offset, start)
 	return s
 }
@@ -78,5 +82,6 @@ func (s State) Truncate(end kafka.Offset) State {
 	if s.Purge.End > end {
 		s.Purge = s.Purge.derive(end, 0)
 	}
+	s.LateEpochStart = min(s.LateEpochStart, end)
 	return s.StartingAt(min(s.Start, end))
 }

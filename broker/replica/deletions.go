@@ -41,8 +41,10 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 	if err == nil && in.Offset < r.HighWatermark && in.MaxBytes > 0 { // A replica that accepts no records is not catching up.
 		l.RecordLaggingFetch(in.Offset, p.owner.nowMs())
 	}
-	if err == nil && !o.isFollower() {
-		p.servedCopy()
+	if !o.isFollower() {
+		p.allowSkip(r.HighWatermark)
+	} else if in.Offset < r.LogStart {
+		p.allowSkip(r.LogStart)
 	}
 	if err == nil && in.Note != nil && o.isFollower() {
 		if lesson, err = p.learnAsLeader(l, *in.Note); err != nil {
@@ -55,12 +57,12 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 	return r, err
 }
 
-// servedCopy tells the leader core that a repair copy has fetched.
-func (p *Partition) servedCopy() {
+// allowSkip tells the leader core that a repair copy has fetched, or that a follower must restart its log.
+func (p *Partition) allowSkip(to kafka.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leader != nil {
-		p.leader.ServedCopy()
+		p.leader.AllowSkip(to)
 	}
 }
 

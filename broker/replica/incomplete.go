@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -74,8 +75,14 @@ func (p *Partition) resignForPrefix(ctx context.Context) error {
 	}
 	ps.logger.Error("leader lacks its earliest records, transferring leadership to a replica that has them", "partition", p.name,
 		"log_start", p.Log().LogStart())
+	p.resignedAt = p.Log().LogStart()
 	ps.dirAssignments.assign(p, kafka.DirectoryLost)
 	return nil
+}
+
+func (p *Partition) awaitsPrefixHolder(isr []kafka.BrokerID) bool {
+	l := p.Log()
+	return l != nil && core.AwaitsPrefixHolder(p.owner.self, p.resignedAt, l.DeletionNote().State, isr)
 }
 
 // IncompleteProblems reports the replicas that lack a prefix or wait for a rebuild.

@@ -94,6 +94,21 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 	}
 }
 
+func TestFollowerThatRestartsAtTheLogStartProvesNoLoss(t *testing.T) {
+	w := newWorld(t)
+	w.publish(topic("a"), partition("a", 0, self, other), isr("a", 0, self))
+	w.mustProduce("a", 3)
+	if _, err := w.led("a").Log().DeleteRecordsTo(3); err != nil {
+		t.Fatal(err)
+	}
+	wantCode(t, w.follow(other, from("a", 0, 0)).Err, errcode.OffsetOutOfRange)
+	in := from("a", 0, 3)
+	in.LeaderEpoch, in.LastEpoch = 0, 0 // A follower that is killed after the restart finds its old leader epochs.
+	if r := w.follow(other, in); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 // recordLosses does the pending work of runLosses.
 func (w *world) recordLosses() {
 	stopped, cancel := context.WithCancel(w.t.Context())

@@ -62,6 +62,9 @@ type Partition struct {
 	idleIn  []idleEntry // at most one per follower
 	// traffic measures the client traffic. Consumer fetches are counted without mu.
 	traffic loadmeter.Traffic
+
+	// resignedAt is the log start offset with which the replica last gave up its leadership for a prefix, or 0. The repair goroutine owns it.
+	resignedAt kafka.Offset
 }
 
 // Name returns the topic name and partition number.

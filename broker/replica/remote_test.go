@@ -29,8 +29,8 @@ type tieredPair struct {
 	catalog remote.Catalog // not modified once the reader runs
 	// unloaded hides the catalog, and hung makes downloads wait until they are canceled. hungIndexes does so only for the indexes.
 	unloaded, hung, hungIndexes atomic.Bool
-	// localStart and copiedEnd are the leader's offsets.
-	localStart, copiedEnd kafka.Offset
+	// localStart and skipEnd are the leader's offsets.
+	localStart, skipEnd kafka.Offset
 }
 
 func (w *tieredPair) View(_ remote.Partition, f func(*remote.Catalog)) bool {
@@ -111,7 +111,7 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 		segment.State = remote.CopyFinished
 		must(t, w.catalog.Apply(remote.Record{Type: remote.SegmentUpdated, Segment: segment}))
 	}
-	w.localStart, w.copiedEnd = segments[2].Base, segments[3].Base
+	w.localStart, w.skipEnd = segments[2].Base, segments[3].Base
 	evictTo(t, p.Log(), w.localStart)
 	r.Tune(2, 0)
 	background(t, func(ctx context.Context) { r.Run(ctx) })
@@ -169,7 +169,7 @@ func TestMissingObjectsDoNotDelayLocalReads(t *testing.T) {
 func TestListOffsetCoversBothTiers(t *testing.T) {
 	w := newTieredPair(t)
 	for query, want := range map[int64]kafka.Offset{
-		Earliest: 0, EarliestLocal: w.localStart, LatestTiered: w.copiedEnd - 1, EarliestPendingUpload: w.copiedEnd, MaxTimestamp: 0, 1000: 0, 1001: -1,
+		Earliest: 0, EarliestLocal: w.localStart, LatestTiered: w.skipEnd - 1, EarliestPendingUpload: w.skipEnd, MaxTimestamp: 0, 1000: 0, 1001: -1,
 	} {
 		if got, err := w.leader.led("orders").ListOffset(t.Context(), OffsetQuery{TimestampMs: query, Consumer: true}); err != nil || got.Offset != want {
 			t.Errorf("query %d: got %+v, %v, want offset %d", query, got, err, want)
@@ -185,7 +185,7 @@ func TestFollowerStartsAfterARemoteSegment(t *testing.T) {
 		background(t, w.follower.ps.fetchers.run)
 		l, want := w.replica(t).Log(), w.localStart
 		if lastTiered {
-			want = w.copiedEnd
+			want = w.skipEnd
 		}
 		eventually(t, "the follower to catch up", func() bool { return l.HighWatermark() == 100 })
 		if l.LogStart() != 10 || l.LocalStart() != want {

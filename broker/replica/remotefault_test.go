@@ -34,7 +34,7 @@ func TestFetchDuringLocalRetention(t *testing.T) {
 			}
 		})
 	}
-	evictTo(t, l, w.copiedEnd)
+	evictTo(t, l, w.skipEnd)
 }
 
 func TestRemoteOffsetOfAnUntieredTopicIsRetriable(t *testing.T) {

@@ -74,8 +74,9 @@ func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
 		return
 	}
 	dir, ok := ps.dirs.DirectoryOf(p.name)
-	repaired := !ps.dirs.Repairing(p.name) && !p.missesPrefix()
+	repaired := !ps.dirs.Repairing(p.name) && !p.missesPrefix() && !p.awaitsPrefixHolder(state.ISR)
 	if ok && (state.Leader == kafka.NoLeader || ps.dirs.CorruptionIn(p.name) == nil && (repaired || repairFailed && p.missesPrefix())) {
+		p.resignedAt = 0
 		ps.dirAssignments.assign(p, dir)
 	}
 }

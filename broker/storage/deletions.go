@@ -149,7 +149,7 @@ func (l *Log) SettleStart(lowest kafka.Offset) error {
 	if err := l.check(); err != nil {
 		return err
 	}
-	if err := l.changeDeletions(l.deletionState().Settle(deletion.Proof{Offset: lowest, Epoch: l.LatestEpoch()})); err != nil {
+	if err := l.changeDeletions(l.deletionState().Settle(lowest)); err != nil {
 		return l.fail(err)
 	}
 	return nil
@@ -163,6 +163,7 @@ func (l *Log) CopyDeletions(source *Log) error {
 	if err := l.check(); err != nil || want.Start > l.HighWatermark() || want.Start < l.LogStart() {
 		return err
 	}
+	want.LateEpochStart = max(want.LateEpochStart, l.deletionState().LateEpochStart)
 	if err := l.changeDeletions(want); err != nil {
 		return l.fail(err)
 	}

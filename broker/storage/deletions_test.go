@@ -96,6 +96,24 @@ func TestVisibleSizeExcludesHiddenRecords(t *testing.T) {
 	}
 }
 
+func TestEpochThatStartsAfterAGapIsRemembered(t *testing.T) {
+	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/log"))
+	for _, c := range []struct {
+		base  kafka.Offset
+		epoch kafka.LeaderEpoch
+		want  kafka.Offset
+	}{{0, 1, 0}, {5, 1, 0}, {6, 2, 0}, {10, 3, 10}, {11, 4, 10}} {
+		b := plainBuilder()
+		b.Add(testNow, []byte("k"), []byte("v"))
+		if _, err := l.AppendFollower(b.AppendTo(nil, c.base, c.epoch), testNow); err != nil || l.DeletionNote().LateEpochStart != c.want {
+			t.Fatalf("after offset %d, got %d, want %d: %v", c.base, l.DeletionNote().LateEpochStart, c.want, err)
+		}
+	}
+	if got := reopenWith(t, l, 0, nil).DeletionNote().LateEpochStart; got != 10 {
+		t.Errorf("after a restart, got %d", got)
+	}
+}
+
 func TestTruncationWithdrawsProofs(t *testing.T) {
 	l := trimmedLog(t)
 	if _, err := l.DeleteRecordsTo(80); err != nil {

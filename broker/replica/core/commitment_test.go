@@ -32,19 +32,19 @@ func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
 	ends := func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 4, Offset: 100} }
 	unproven, proven := deletion.Note{State: deletion.State{Start: 100}}, deletion.LegacyNote(100, 5)
 	for _, c := range []struct {
-		name          string
-		highWatermark kafka.Offset
-		note          deletion.Note
-		setAside      bool
+		name              string
+		highWatermark     kafka.Offset
+		note              deletion.Note
+		restart, setAside bool
 	}{
-		{"an unproven start", 80, unproven, true},
-		{"an unproven start, and only committed records", 100, unproven, false},
-		{"a proven start", 80, proven, false},
+		{"an unproven start", 80, unproven, true, true},
+		{"an unproven start, and only committed records", 100, unproven, false, false},
+		{"a proven start", 80, proven, true, false},
 	} {
 		f, at := NewFollower(5), Position{End: 100, HighWatermark: c.highWatermark, LastEpoch: 4}
 		ask, _ := f.NextFetch(at)
 		a := FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, LogStart: 100, HighWatermark: 120, Records: true, Note: &c.note}
-		if d, _ := f.HandleResponse(ask, a, at, ends); d.Restart != c.setAside || d.Append == c.setAside || (d.Discards != Uncommitted) != c.setAside {
+		if d, _ := f.HandleResponse(ask, a, at, ends); d.Restart != c.restart || d.Append == c.restart || (d.Discards != Uncommitted) != c.setAside {
 			t.Errorf("%s: got %+v", c.name, d)
 		}
 	}

@@ -66,3 +66,28 @@ func TestLeaderWithoutNotesProvesTheStartThatAFollowerShares(t *testing.T) {
 		t.Errorf("got %+v", d)
 	}
 }
+
+func TestRestartSetsADivergedTailAsideWithoutAnAlarm(t *testing.T) {
+	f, at := NewFollower(7), Position{End: 50, HighWatermark: 30, LastEpoch: 5}
+	requested, _ := f.NextFetch(at)
+	a := FetchResponse{OutOfRange: true, LogStart: 60, LogEnd: 60, Note: new(deletion.LegacyNote(60, 4))}
+	d, _ := f.HandleResponse(requested, a, at, func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 4, Offset: 40} })
+	if !d.Restart || d.DiscardsFrom != 40 || d.Discards != PossiblyCommitted {
+		t.Errorf("got %+v", d)
+	}
+}
+
+func TestTailBelowALateEpochStartIsTruncatedOnce(t *testing.T) {
+	f := NewFollower(7)
+	a := FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, Records: true, Note: &deletion.Note{State: deletion.State{LateEpochStart: 50}}}
+	for _, c := range []struct {
+		end      kafka.Offset
+		truncate bool
+	}{{50, true}, {30, false}, {40, false}} {
+		at := Position{End: c.end, HighWatermark: 30, LastEpoch: 5}
+		requested, _ := f.NextFetch(at)
+		if d, _ := f.HandleResponse(requested, a, at, nil); d.Truncate != c.truncate || d.Append == c.truncate || d.Truncate && d.To != 30 {
+			t.Errorf("at offset %d, got %+v", c.end, d)
+		}
+	}
+}

@@ -147,12 +147,14 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		return restartAt(a.LogStart), true
 	case a.LogStart == at.End && at.HighWatermark < at.End && at.LastEpoch < f.epoch && !at.Empty:
 		// The leader has forgotten the epochs below its log start offset, so it cannot tell whether the records above this replica's high watermark have
-		// diverged. Unless a proof deletes them, they must not count as committed.
-		if d := skipTo(a, at, ends); d.Discards != Uncommitted {
-			return d, true
-		}
+		// diverged. They must not count as committed, and they may end inside the leader's first batch.
+		return skipTo(a, at, ends), true
+	case !f.leader.Known() && a.Note != nil && at.HighWatermark < at.End && at.End <= a.Note.LateEpochStart:
+		// The leader cannot tell whether these records have diverged either. This replica lacks a later, committed batch, so no election relies on them.
+		return f.truncate(at.HighWatermark, at), true
+	default:
+		return f.follow(a, at), true
 	}
-	return f.follow(a, at), true
 }
 
 // follow handles a response at an offset where the two logs match.
@@ -178,11 +180,17 @@ func (f *Follower) follow(a FetchResponse, at Position) LogChange {
 func skipTo(a FetchResponse, at Position, ends EpochEnd) LogChange {
 	d := restartAt(a.LogStart)
 	own := deletion.Replica{Note: at.Note, Limit: at.End, LatestEpoch: at.LastEpoch, EpochEnd: func(e kafka.LeaderEpoch) kafka.Offset { return ends(e).Offset }}
+	var note deletion.Note
 	if d.Note = a.Note; d.Note != nil {
-		d.DiscardsFrom = own.Learn(*d.Note, deletion.FromLeader).State.Start
+		note = *d.Note
 	}
-	if d.DiscardsFrom < at.End && !planted.Is(planted.DropUnprovenPrefix) { // The leader has moved past these records, so they were committed.
-		d.Discards = CommitmentFrom(d.DiscardsFrom, at.End)
+	d.DiscardsFrom = own.Learn(note, deletion.FromLeader).State.Start
+	if d.DiscardsFrom >= at.End || planted.Is(planted.DropUnprovenPrefix) {
+		return d
+	}
+	d.Discards = CommitmentFrom(d.DiscardsFrom, at.End) // The leader has moved past these records, so they were committed.
+	if own.EpochEnd = func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }; own.Learn(note, deletion.FromLeader).State.Start >= at.End {
+		d.Discards = commitment(d.DiscardsFrom, at) // The proof covers these offsets in an earlier epoch, so the records have diverged.
 	}
 	return d
 }

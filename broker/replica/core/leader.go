@@ -28,7 +28,7 @@ type Leader struct {
 	epochStart     kafka.Offset
 	partitionEpoch kafka.PartitionEpoch
 	replicas       int
-	copiedEnd      kafka.Offset     // see ServedCopy
+	skipEnd        kafka.Offset     // see AllowSkip
 	adding         int              // replicas being added by a reassignment
 	isr            []kafka.BrokerID // from the image
 	minISR         int              // effective value: at most the number of replicas

@@ -16,9 +16,9 @@ func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offs
 	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) || planted.Is(planted.ResumeAfterPowerLoss) {
 		return false
 	}
-	return offset > logEnd || f.end == kafka.NoOffset && offset > max(l.epochStart, l.copiedEnd)
+	return offset > logEnd || f.end == kafka.NoOffset && offset > max(l.epochStart, l.skipEnd)
 }
 
-// ServedCopy records that a repair copy has fetched committed records as a consumer. The copy replaces a follower's log, so that follower's first fetch
-// can be ahead of the log end at the restart.
-func (l *Leader) ServedCopy() { l.copiedEnd = l.highWatermark }
+// AllowSkip records that a follower can reach an offset without a fetch that counts, because a repair copy is going to replace its log, or because it must
+// restart at the log start offset. Its first fetch can then be ahead of the log end at the leader's restart.
+func (l *Leader) AllowSkip(to kafka.Offset) { l.skipEnd = max(l.skipEnd, to) }

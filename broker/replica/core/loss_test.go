@@ -34,7 +34,7 @@ func TestTheFirstFetchAfterARepairProvesNoLoss(t *testing.T) {
 	l := lead(state(3, 5, 3, 2, 1, 2), 40, 40)
 	l.Step(Appended{End: 60, NowMs: 1001})
 	l.Step(fetch(2, 50, 1002))
-	l.ServedCopy()
+	l.AllowSkip(50)
 	if copied, more := l.ProvesLoss(3, 3, 50, 60), l.ProvesLoss(3, 3, 51, 60); copied || !more {
 		t.Errorf("a fetch at the end of the copy proves a loss: %t; a fetch beyond it: %t", copied, more)
 	}

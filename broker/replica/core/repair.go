@@ -1,6 +1,11 @@
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"slices"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
+)
 
 // A replica with corrupt records is repaired with a copy of its leader's log, which is built alongside the local log and replaces it when complete.
 // The invariant at every moment is that the log this broker exposes lacks no record that may have been committed because this replica had it. The
@@ -60,6 +65,17 @@ func (a RepairState) Method() RepairMethod {
 	default:
 		return NoRepair
 	}
+}
+
+// AwaitsPrefixHolder reports whether a replica that has resigned at a log start offset must remain ineligible for elections, although its leader cannot supply
+// the prefix. Two such replicas would otherwise pass the leadership back and forth, and never to the in-sync replica that has the records. resignedAt is 0 if
+// the replica has not resigned.
+func AwaitsPrefixHolder(self kafka.BrokerID, resignedAt kafka.Offset, s deletion.State, isr []kafka.BrokerID) bool {
+	others := len(isr)
+	if slices.Contains(isr, self) {
+		others--
+	}
+	return resignedAt > 0 && s.Start >= resignedAt && s.InDoubt() && others > 1
 }
 
 // TailFits reports whether the records that a log has beyond the end of a copy continue that copy. own is the epoch of the log's last record before

@@ -3,6 +3,7 @@ package core
 import (
 	"testing"
 
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 )
 
@@ -52,5 +53,24 @@ func TestLeaderEndCountsOnlyAfterReplicaFetch(t *testing.T) {
 	m.LeaderEnd(12)
 	if m.NeedsLeaderEnd() || m.Complete(11) || !m.Complete(12) {
 		t.Fatal("copy must be complete exactly at offset 12")
+	}
+}
+
+func TestResignedReplicaAwaitsThePrefixHolder(t *testing.T) {
+	for name, c := range map[string]struct {
+		resignedAt kafka.Offset
+		state      deletion.State
+		isr        []kafka.BrokerID
+		want       bool
+	}{
+		"still lacks the prefix":       {50, deletion.State{Start: 50}, []kafka.BrokerID{1, 2, 3}, true},
+		"has not resigned":             {0, deletion.State{Start: 50}, []kafka.BrokerID{1, 2, 3}, false},
+		"has fetched the prefix":       {50, deletion.State{Start: 10}, []kafka.BrokerID{1, 2, 3}, false},
+		"has a proof by now":           {50, deletion.LegacyNote(50, 0).State, []kafka.BrokerID{1, 2, 3}, false},
+		"is the only possible standby": {50, deletion.State{Start: 50}, []kafka.BrokerID{1, 2}, false},
+	} {
+		if got := AwaitsPrefixHolder(1, c.resignedAt, c.state, c.isr); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }

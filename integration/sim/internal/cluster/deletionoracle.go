@@ -172,7 +172,7 @@ func (p *Replica) dropPrefix(start, setAsideFrom kafka.Offset, discards core.Com
 		dropped = min(dropped, setAsideFrom)
 		w.Event("prefix set aside")
 		w.deletions.leftBelow[p.Name] = max(w.deletions.leftBelow[p.Name], p.Log.LogEnd())
-		if w.deletions.damagedBelow[p.Name] == 0 && w.Count("broker lost power") == 0 {
+		if discards == core.Committed && w.deletions.damagedBelow[p.Name] == 0 && w.Count("broker lost power") == 0 {
 			w.Failf("NoFalseAlarm", "broker %d sets %s aside from offset %d to continue at offset %d; %s", b.ID, p.Name, setAsideFrom, start, w.Describe())
 		}
 	}

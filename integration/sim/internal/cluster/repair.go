@@ -35,16 +35,20 @@ func (b *Broker) stepRepair() {
 		Unconfirmed: b.Unconfirmed, Self: b.ID, Leader: p.leaderID, CopyExists: missing == nil,
 		MissesPrefix: p.Log.PrefixGap() == deletion.MissingPrefix, Stale: p.follower != nil && p.follower.Stale(),
 	}
-	withdrawn := PartitionIn(b.Image(), p.Name).Directory(b.ID) == kafka.DirectoryLost
+	state := PartitionIn(b.Image(), p.Name)
+	withdrawn := state.Directory(b.ID) == kafka.DirectoryLost
+	repaired := !a.CopyExists && !a.MissesPrefix && !core.AwaitsPrefixHolder(b.ID, p.resignedAt, p.Log.DeletionNote().State, state.ISR)
 	switch {
 	case p.Leader != nil && a.CopyExists:
 		p.dropCopy()
 	case p.Leader != nil:
 		if a.MissesPrefix && !a.Unconfirmed && !withdrawn && p.Leader.PrefixHolder(p.Log.LogStart()) != kafka.NoLeader {
 			b.w.Event("leader resigned for a prefix")
+			p.resignedAt = p.Log.LogStart()
 			p.assignDirectory(kafka.DirectoryLost)
 		}
-	case withdrawn && (a.Leader == kafka.NoLeader || !a.CopyExists && !a.MissesPrefix):
+	case withdrawn && (a.Leader == kafka.NoLeader || repaired):
+		p.resignedAt = 0
 		p.assignDirectory(b.directory())
 	case a.Method() != core.NoRepair:
 		p.fetchCopy()
@@ -107,7 +111,7 @@ func (p *Replica) fetchCopy() {
 		}
 		a, records := source.respond(fetchReq, source.Log.HighWatermark())
 		source.addNote(fetchReq, &a, false)
-		source.Leader.ServedCopy()
+		source.Leader.AllowSkip(a.HighWatermark)
 		w.Net.Send(leader.Node(), b.Node(), func() {
 			if b.Replica(p.Name) == p && p.repair == c && c.fetching.Done(call) {
 				p.applyToCopy(fetchReq, a, records)

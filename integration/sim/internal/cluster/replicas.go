@@ -43,6 +43,8 @@ type Replica struct {
 	source    configSource
 	repair    *repairCopy
 	assigning network.Call
+	// resignedAt is the log start offset with which the replica last gave up its leadership, or 0.
+	resignedAt kafka.Offset
 	// deposedAt is when the oracle noticed that the controllers had ended the leader epoch, or 0.
 	deposedAt int64
 }
@@ -399,6 +401,9 @@ func (b *Broker) serve(
 			ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: fetchReq.LogStart,
 			Faulty: !reachable || b.w.Brokers[from].stalledDisk > 0, NowMs: b.w.Now,
 		}))
+	}
+	if a.OutOfRange && fetchReq.Offset < a.LogStart {
+		p.Leader.AllowSkip(a.LogStart)
 	}
 	p.addNote(fetchReq, &a, true)
 	return a, records, true
