@@ -81,7 +81,7 @@ func (r Replica) Learn(peer Note, from Sender) Lesson {
 		s = s.Request(r.covered(peer.Requested))
 	}
 	// Two logs that were left with the same start offset are not the state of one node.
-	if shared := min(r.Inherited, peer.Inherited); shared > s.Requested.Offset {
+	if shared := min(r.Inherited, peer.Inherited); from != FromSelf && shared > s.Requested.Offset {
 		s = s.Request(Proof{shared, r.LatestEpoch})
 	}
 	var expired kafka.Offset
@@ -126,8 +126,7 @@ func (r Replica) covered(p Proof) Proof {
 func (n Note) gapTo(peer Note) Gap {
 	// disputed is true if the peer's defaults are too long for the retention that has led to this log's start offset.
 	disputed := n.Expired.Offset == n.Start && n.Requested.Offset < n.Start && !peer.Defaults.Accepts(n.Basis)
-	deleted := max(n.Requested.Offset, n.Expired.Offset) == n.Start
-	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && (!deleted || disputed); {
+	switch refuted := n.Start == peer.Retains || n.Start > peer.Retains && (n.Deleted() < n.Start || disputed); {
 	case peer.Retains == 0 || peer.Start >= n.Start || !refuted || disputed && n.Agreed || planted.Is(planted.ForgetMissingPrefix):
 		return NoGap
 	case disputed && n.Defaults.Accepts(n.Basis):

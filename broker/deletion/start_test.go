@@ -42,6 +42,7 @@ func TestLearn(t *testing.T) {
 		"shorter defaults follow":            {follower, Note{Defaults: week}, Note{State: expired(50, month)}, 50, 50, 0, NoGap},
 		"the topic's retention is shared":    {follower, Note{Defaults: month}, Note{State: expired(50, ownLimits)}, 50, 50, 0, NoGap},
 		"one inherited start is a claim":     {follower, Note{}, Note{State: State{Start: 50, Inherited: 50}}, 0, 0, 50, NoGap},
+		"one log does not agree with itself": {FromSelf, Note{State: State{Start: 50, Inherited: 50}}, Note{State: State{Start: 50, Inherited: 50}}, 50, 0, 0, NoGap},
 		"two inherited starts agree": {
 			leader, Note{State: State{Start: 90, Inherited: 90}}, Note{State: State{Start: 10, Inherited: 10}}, 90, 10, 0, NoGap,
 		},

@@ -35,8 +35,11 @@ type State struct {
 	Purge          Purge
 }
 
-// Proven returns the offset below which the records are known to have been rightly deleted, or to be gone from every replica.
-func (s State) Proven() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset, s.Settled) }
+// Deleted returns the offset below which the records are known to have been rightly deleted.
+func (s State) Deleted() kafka.Offset { return max(s.Requested.Offset, s.Expired.Offset) }
+
+// Proven is like Deleted, but includes the records that are gone from every replica. A stray log or the bucket may have the last copy of those.
+func (s State) Proven() kafka.Offset { return max(s.Deleted(), s.Settled) }
 
 // restsOnOwnDefaults reports whether only this broker's defaults justify the log start offset.
 func (s State) restsOnOwnDefaults() bool {

@@ -108,7 +108,7 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	case d.Truncate:
 		err = l.TruncateTo(d.To)
 	case d.Append:
-		err = appendTo(l, appendablePrefix(records, d.UpToEpoch), nowMs)
+		err = appendTo(l, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
 	}
 	if err != nil {
 		return err

@@ -114,11 +114,11 @@ func (p *Partition) do(d core.LogChange, records []byte) error {
 
 // appendTo appends batches fetched from a leader. The first batch may start before the start of an empty log, if the leader's log start offset is
 // inside that batch. The log is then restarted at the batch's base offset, and its deletions are applied again afterward
-// (Partition.doAppendRecordsToFollowerOrFutureReplica in Apache Kafka).
-func appendTo(l *storage.Log, records []byte, nowMs int64) error {
+// (Partition.doAppendRecordsToFollowerOrFutureReplica in Apache Kafka). committed is the high watermark of the log that the batches were read from.
+func appendTo(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64) error {
 	v, _, err := batch.Next(records)
 	if err != nil || v.BaseOffset() >= l.LogEnd() || v.EndOffset() <= l.LogEnd() || l.LogStart() != l.LogEnd() {
-		return appendBatches(l, records, nowMs)
+		return appendBatches(l, records, committed, nowMs)
 	}
 	own := l.DeletionNote()
 	err = l.TruncateFullyAndStartAt(v.BaseOffset())
@@ -126,7 +126,7 @@ func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 		err = l.InheritPurge(own.Purge)
 	}
 	if err == nil {
-		err = appendBatches(l, records, nowMs)
+		err = appendBatches(l, records, committed, nowMs)
 	}
 	if err == nil {
 		l.SetHighWatermark(own.Start)
@@ -135,7 +135,10 @@ func appendTo(l *storage.Log, records []byte, nowMs int64) error {
 	return err
 }
 
-func appendBatches(l *storage.Log, records []byte, nowMs int64) error {
+func appendBatches(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64) error {
+	if err := l.RecordLateEpochStart(records, committed); err != nil {
+		return err
+	}
 	for len(records) > 0 {
 		n := fittingPrefix(records, int(l.Config().SegmentBytes))
 		if _, err := l.AppendFollower(records[:n], nowMs); err != nil {

@@ -24,7 +24,7 @@ func (p *Partition) AppendMirrored(records []byte, epoch kafka.LeaderEpoch, orig
 	if err := p.CheckMirrorAppend(len(records), epoch, origin); err != nil {
 		return err
 	}
-	err := appendTo(p.Log(), records, p.owner.clock.Now().UnixMilli())
+	err := appendTo(p.Log(), records, p.Log().HighWatermark(), p.owner.clock.Now().UnixMilli())
 	p.mu.Lock()
 	p.appended(p.Log().LogEnd(), len(records), p.owner.nowMs()) // After an error, the first batches may be in the log.
 	p.mu.Unlock()

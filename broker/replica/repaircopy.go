@@ -380,7 +380,7 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 		if err != nil || len(records) == 0 {
 			return false, err
 		}
-		if err := appendTo(replacement, records, nowMs); err != nil {
+		if err := appendTo(replacement, records, l.HighWatermark(), nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)

@@ -106,8 +106,7 @@ func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 // batches.
 func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	var r appendSummary
-	var lateEpochStart kafka.Offset
-	next, epoch := l.LogEnd(), kafka.NoEpoch
+	next := l.LogEnd()
 	for v, err := range batch.All(records) {
 		if err != nil {
 			return Appended{}, wireError(err)
@@ -122,23 +121,20 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 		if err := l.admitTruncated(v); err != nil {
 			return Appended{}, err
 		}
-		if v.BaseOffset() > next && v.Epoch() > max(epoch, l.LatestEpoch()) {
-			lateEpochStart = v.BaseOffset()
-		}
 		r.add(v)
-		next, epoch = v.EndOffset(), v.Epoch()
+		next = v.EndOffset()
 	}
 	if r.batches == 0 {
 		return Appended{First: next, Last: next - 1, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: -1}, nil
 	}
-	a, err := l.appendFollower(records, r, lateEpochStart, nowMs)
+	a, err := l.appendFollower(records, r, nowMs)
 	if err == nil {
 		err = l.finishAppend()
 	}
 	return a, err
 }
 
-func (l *Log) appendFollower(records []byte, r appendSummary, lateEpochStart kafka.Offset, nowMs int64) (Appended, error) {
+func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appended, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	defer l.options.Disk.Begin().End()
@@ -148,13 +144,6 @@ func (l *Log) appendFollower(records []byte, r appendSummary, lateEpochStart kaf
 	if r.first < l.LogEnd() {
 		return Appended{}, fmt.Errorf("append to follower log %s: batch at offset %d conflicts with a concurrent append (log end offset %d)",
 			l.options.Partition, r.first, l.LogEnd())
-	}
-	if lateEpochStart > 0 {
-		s := l.deletionState()
-		s.LateEpochStart = lateEpochStart
-		if err := l.changeDeletions(s); err != nil {
-			return Appended{}, l.fail(err)
-		}
 	}
 	r.hasProducerID = r.hasProducerID && !planted.Is(planted.ForgetProducers)
 	return l.append(records, r, AppendOptions{Origin: producer.Replication, NowMs: nowMs})

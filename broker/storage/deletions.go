@@ -7,6 +7,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
@@ -165,6 +166,39 @@ func (l *Log) CopyDeletions(source *Log) error {
 	}
 	want.LateEpochStart = max(want.LateEpochStart, l.deletionState().LateEpochStart)
 	if err := l.changeDeletions(want); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// RecordLateEpochStart durably records where the batches that are about to be appended start a leader epoch after a gap. Only batches below committed count,
+// because compaction leaves no gap before any other.
+func (l *Log) RecordLateEpochStart(records []byte, committed kafka.Offset) error {
+	late, next, epoch := kafka.Offset(0), l.LogEnd(), kafka.NoEpoch
+	for v, err := range batch.All(records) {
+		if err != nil || v.BaseOffset() >= committed { // The append reports an error.
+			break
+		}
+		if v.BaseOffset() > next && v.Epoch() > max(epoch, l.LatestEpoch()) {
+			late = v.BaseOffset()
+		}
+		next, epoch = v.EndOffset(), v.Epoch()
+	}
+	if late == 0 {
+		return nil
+	}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return err
+	}
+	s := l.deletionState()
+	s.LateEpochStart = late
+	err := l.changeDeletions(s)
+	if err == nil {
+		err = l.syncDeletions()
+	}
+	if err != nil {
 		return l.fail(err)
 	}
 	return nil

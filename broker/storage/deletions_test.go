@@ -102,10 +102,14 @@ func TestEpochThatStartsAfterAGapIsRemembered(t *testing.T) {
 		base  kafka.Offset
 		epoch kafka.LeaderEpoch
 		want  kafka.Offset
-	}{{0, 1, 0}, {5, 1, 0}, {6, 2, 0}, {10, 3, 10}, {11, 4, 10}} {
+	}{{0, 1, 0}, {5, 1, 0}, {6, 2, 0}, {10, 3, 10}, {11, 4, 10}, {20, 5, 10}} {
 		b := plainBuilder()
 		b.Add(testNow, []byte("k"), []byte("v"))
-		if _, err := l.AppendFollower(b.AppendTo(nil, c.base, c.epoch), testNow); err != nil || l.DeletionNote().LateEpochStart != c.want {
+		records := b.AppendTo(nil, c.base, c.epoch)
+		if err := l.RecordLateEpochStart(records, 20); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := l.AppendFollower(records, testNow); err != nil || l.DeletionNote().LateEpochStart != c.want {
 			t.Fatalf("after offset %d, got %d, want %d: %v", c.base, l.DeletionNote().LateEpochStart, c.want, err)
 		}
 	}

@@ -33,7 +33,7 @@ func (l *Log) Layout() core.Log {
 	if deleted.Expired.Offset > proof.Offset {
 		proof = deleted.Expired
 	}
-	layout.ProvenStart, layout.ProvenEpoch = proof.Offset, proof.Epoch
+	layout.ProvenStart, layout.ProvenEpoch, layout.Settled = proof.Offset, proof.Epoch, deleted.Settled
 	for i, s := range all {
 		t, err := l.timeOf(s)
 		if err != nil || s.unread != nil {

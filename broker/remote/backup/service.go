@@ -66,7 +66,7 @@ type Led struct {
 // lacks a proof, because the backup would then drop records that only this replica has lost.
 func (l Led) position(now time.Time) (format.Position, bool) {
 	deleted := l.Log.DeletionNote().State
-	start := min(deleted.Start, max(deleted.Proven(), deleted.Inherited))
+	start := min(deleted.Start, max(deleted.Deleted(), deleted.Inherited))
 	end, err := l.Committed()
 	key := format.Key{TopicID: l.Log.TopicID(), Partition: l.Log.Partition().Partition}
 	return format.Position{Key: key, Epoch: l.Epoch, Start: start, End: max(start, end), AtMs: now.UnixMilli()}, err == nil

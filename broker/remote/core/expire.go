@@ -193,7 +193,7 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 	case s.Last < l.Log.provenFor(s), s.Last < l.Log.Start && planted.Is(planted.DeleteBelowUnprovenStart):
 		return true
 	case l.Mode == Discarding:
-		return l.Replicated && l.Log.selfContained()
+		return l.Replicated && (l.Log.selfContained() || l.Log.Segments[0].Base <= min(l.Log.Settled, s.Last))
 	default:
 		// Being outside the log alone proves nothing. An empty replica that was elected has only later epochs, and a log start offset can be wrong.
 		outside := last < l.Log.Epochs[0].Epoch || s.Last < l.Log.Start

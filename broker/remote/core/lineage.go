@@ -17,6 +17,8 @@ type Log struct {
 	// records of leader epochs after ProvenEpoch, which an unclean election can put at the same offsets.
 	ProvenStart kafka.Offset
 	ProvenEpoch kafka.LeaderEpoch
+	// Settled is an offset below which no replica has records, although no deletion may have called for that. It is at most Start.
+	Settled kafka.Offset
 	// Epochs lists the leader epochs from Start on, in ascending order.
 	Epochs []kafka.EpochStart
 	// Segments lists the local segments in ascending order. The last one is the active segment, so the list is never empty.

@@ -69,7 +69,10 @@ func (b *Broker) selectStrays() (removals []func(deletion.Permit)) {
 			a.Stray.Unique = true
 			continue
 		case deletion.RemoveStrayIfExpired:
-			prefix = b.measurePrefix(a, leader.Log)
+			if prefix = b.measurePrefix(a, leader.Log); prefix == nil {
+				a.Stray.Readable = false
+				continue
+			}
 		case deletion.RemoveStray:
 		default:
 			continue
@@ -87,11 +90,13 @@ func (b *Broker) selectStrays() (removals []func(deletion.Permit)) {
 	return removals
 }
 
-// measurePrefix describes the records of a stray that precede its leader's log.
+// measurePrefix describes the records of a stray that precede its leader's log. It returns nil if a power loss has made them unreadable.
 func (b *Broker) measurePrefix(a *storage.SetAside, leader *storage.Log) *deletion.StrayPrefix {
 	end := min(leader.LogStart(), a.EndOffset)
 	prefix, err := storage.MeasureStrayPrefix(b.fs, a.Path, end)
-	must(err)
+	if err != nil {
+		return nil
+	}
 	size, err := leader.VisibleSize()
 	must(err)
 	prefix.LaterBytes, prefix.Requested = max(prefix.LaterBytes, size), leader.DeletionNote().Requested.Offset >= end
