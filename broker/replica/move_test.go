@@ -248,7 +248,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 	if err == nil {
 		b := batch.NewBuilder(batch.Compression{})
 		b.Add(1000, []byte("key"), []byte("value"))
-		err = appendTo(p.Log(), b.AppendTo(nil, 5, 1), 1000)
+		err = appendTo(p.Log(), b.AppendTo(nil, 5, 1), 0, 1000)
 	}
 	p.role.Unlock()
 	if err != nil || p.Log().LogEnd() != 6 {
