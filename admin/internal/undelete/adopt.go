@@ -13,7 +13,6 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/setaside"
-	"kvorum/admin/internal/transactions"
 	"kvorum/broker/deletion"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/clock"
@@ -228,7 +227,7 @@ func endOrReportOpen(ctx context.Context, c *conn.Cluster, topic string, end Tra
 	if end != "" {
 		return endOpen(ctx, c, topic, end)
 	}
-	hanging, err := transactions.FindHanging(ctx, c, topic)
+	hanging, err := findHanging(ctx, c, topic)
 	if err != nil {
 		return advice.Errorf(advice.FindHanging, "the topic was adopted, but transactions in it may still be open: %w", err)
 	}

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
@@ -281,7 +283,7 @@ func endOpen(ctx context.Context, c *conn.Cluster, topic string, end Transaction
 	if end == "" {
 		return nil
 	}
-	hanging, err := transactions.FindHanging(ctx, c, topic)
+	hanging, err := findHanging(ctx, c, topic)
 	for _, t := range hanging {
 		marker := t.Abort()
 		marker.Commit = end == CommitOpen
@@ -291,6 +293,14 @@ func endOpen(ctx context.Context, c *conn.Cluster, topic string, end Transaction
 		return advice.Errorf(advice.FindHanging, "the topic was restored, but transactions in it may still be open: %w", err)
 	}
 	return nil
+}
+
+// findHanging returns the hanging transactions of a topic that was just restored. It retries while a broker has not applied the topic or its leaders.
+func findHanging(ctx context.Context, c *conn.Cluster, topic string) ([]transactions.Hanging, error) {
+	retrying, cancel := context.WithTimeout(ctx, retainedSyncTimeout)
+	defer cancel()
+	return conn.Retry(retrying, func() ([]transactions.Hanging, error) { return transactions.FindHanging(ctx, c, topic) },
+		kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition)
 }
 
 // retainedSyncTimeout is how long to wait for brokers to fsync the logs of a recently deleted topic.
