@@ -82,6 +82,9 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 			err = nil // The segment's name has the log start offset.
 		}
 	}
+	if err == nil { // The earlier state would make a tiered log claim the offsets below its new segment.
+		err = l.syncDeletions()
+	}
 	if err != nil {
 		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
 	}
