@@ -165,9 +165,10 @@ type producer struct {
 	err        error
 	cancel     context.CancelFunc // cancels calls that are blocked in the client
 
-	mu      sync.Mutex
-	waiting int       // unacknowledged records
-	since   time.Time // time of the last response, or when the first unacknowledged record was sent
+	mu      sync.Mutex // also guards changes of client
+	topic   string     // topic of the last record
+	waiting int        // unacknowledged records
+	since   time.Time  // time of the last response, or when the first unacknowledged record was sent
 }
 
 func (w *producer) fail(err error) {
@@ -189,12 +190,28 @@ func (w *producer) watch(ctx context.Context, timeout time.Duration) {
 		case <-ticker.C:
 		}
 		w.mu.Lock()
-		waiting, late := w.waiting, w.waiting > 0 && time.Since(w.since) > timeout
+		waiting, late, client, topic := w.waiting, w.waiting > 0 && time.Since(w.since) > timeout, w.client, w.topic
 		w.mu.Unlock()
-		if late {
+		if !late {
+			continue
+		}
+		if err := deniedProducerID(ctx, client); err != nil {
+			w.fail(w.explain(&kgo.Record{Topic: topic}, err))
+		} else {
 			w.fail(w.late(waiting, timeout))
 		}
 	}
+}
+
+// deniedProducerID returns the error if a broker has denied the client a producer ID. franz-go fails the buffered records then, but misses those of a topic
+// whose first metadata it is still applying.
+func deniedProducerID(ctx context.Context, client *kgo.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond) // The client has stored a denial, and needs no request.
+	defer cancel()
+	if _, _, err := client.ProducerID(ctx); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	return nil
 }
 
 // late returns the error for records that timed out.
@@ -209,13 +226,20 @@ func (w *producer) late(waiting int, timeout time.Duration) error {
 	return advice.Errorf(advice.WaitLonger, "%s not acknowledged: no response within %v: check that the partition leaders are available", records, timeout)
 }
 
-// count adds n to the number of unacknowledged records.
-func (w *producer) count(n int) {
+// sent counts a record as unacknowledged.
+func (w *producer) sent(topic string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.waiting += n; n < 0 || w.waiting == n {
+	if w.waiting, w.topic = w.waiting+1, topic; w.waiting == 1 {
 		w.since = time.Now()
 	}
+}
+
+// responded counts the response for a record.
+func (w *producer) responded() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting, w.since = w.waiting-1, time.Now()
 }
 
 // all produces the queued records and waits for their acknowledgments. If ctx ends, the records that were already passed to the client are still
@@ -258,9 +282,9 @@ func (w *producer) write(ctx context.Context, r *kgo.Record) {
 		w.fail(err)
 		return
 	}
-	w.count(1)
+	w.sent(r.Topic)
 	w.client.Produce(ctx, r, func(r *kgo.Record, err error) { // callbacks run serially
-		w.count(-1)
+		w.responded()
 		select {
 		case <-w.failed:
 			return
@@ -292,6 +316,8 @@ func (w *producer) makeRoomFor(ctx context.Context, r *kgo.Record) error {
 	large, err := kgo.NewClient(w.largeOptions...)
 	if err == nil {
 		w.client.Close()
+		w.mu.Lock()
+		defer w.mu.Unlock()
 		w.client, w.largeOptions = large, nil
 	}
 	return err
