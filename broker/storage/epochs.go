@@ -51,23 +51,25 @@ func (l *Log) suspendEpochs(all []*segment) {
 	l.newEpochs = l.epochs.TruncateEnd(from) || l.newEpochs
 }
 
-// deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch. Past the recovery
-// point, the batch takes precedence over the checkpoint file, whose higher epochs date from before the log was reset. If the same epoch is unverified
-// and starts between after and base, that start offset is kept, because compaction removed the records in between.
+// deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch, which may be in an earlier
+// segment. Past the recovery point, the batch takes precedence over the checkpoint file, whose higher epochs date from before the log was reset.
+//
+// The unverified epochs that start between after and base are kept, because compaction flushed them before it removed their records. The exception is a gap
+// that this log may have fetched. Earlier epochs in it can belong to truncated records, and LateEpochStart makes followers distrust it.
 func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 	if epoch < 0 {
 		return
 	}
-	start := base
 	if base >= l.options.RecoveryPoint {
 		l.newEpochs = l.epochs.TruncateAbove(epoch) || l.newEpochs
+		fetched := base <= l.deletionState().LateEpochStart
 		for _, e := range l.unverifiedEpochs {
-			if e.Epoch == epoch && after <= e.Start && e.Start <= base {
-				start = e.Start
+			if after <= e.Start && e.Start <= base && (e.Epoch == epoch || e.Epoch < epoch && !fetched) {
+				l.assign(e.Epoch, e.Start)
 			}
 		}
 	}
-	l.assign(epoch, start)
+	l.assign(epoch, base)
 }
 
 // noteEpochs adds the epochs of appended batches to the leader epoch cache.

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -42,24 +44,65 @@ func TestEpochsOfATruncatedTail(t *testing.T) {
 // TestEpochsOfACompactedTail checks that an epoch keeps its checkpointed start offset if compaction removed its first records, even past the recovery
 // point. Otherwise a follower with more records of the previous epoch would not truncate them.
 func TestEpochsOfACompactedTail(t *testing.T) {
+	for name, c := range map[string]struct {
+		segmentBytes int64
+		// removed are the epochs that start in the gap from offset 5 to 9, which a batch of epoch 8 follows.
+		removed []kafka.EpochStart
+	}{
+		"in one segment":       {1 << 20, []kafka.EpochStart{{Epoch: 8, Start: 5}}},
+		"between two segments": {200, []kafka.EpochStart{{Epoch: 8, Start: 5}}},
+		"with a whole epoch":   {1 << 20, []kafka.EpochStart{{Epoch: 7, Start: 5}, {Epoch: 8, Start: 7}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := pebblevfs.NewMem()
+			o := testOptions(t, mem, "/data/orders-3")
+			o.Config.SegmentBytes = c.segmentBytes
+			l := mustOpen(t, o)
+			appendN(t, l, 5, 1, 100, 6)
+			for _, e := range c.removed {
+				l.AssignEpochStart(e.Epoch, e.Start)
+			}
+			appendAs(t, l, 9, 8)
+			if err := l.Flush(); err != nil { // The recovery point checkpoint is not written yet.
+				t.Fatal(err)
+			}
+			o.Files = NewFiles(mem, 8) // Simulate a process crash.
+			want := append([]kafka.EpochStart{{Epoch: 6}}, c.removed...)
+			if got := mustOpen(t, o).RecentEpochs(); !slices.Equal(got, want) {
+				t.Errorf("got epochs %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+// TestEpochsOfAFetchedGap checks that the epoch of truncated records does not return after a crash because the leader's log had a gap in their place.
+func TestEpochsOfAFetchedGap(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := testOptions(t, mem, "/data/orders-3")
 	l := mustOpen(t, o)
 	appendN(t, l, 5, 1, 100, 6)
-	l.AssignEpochStart(7, 5)
-	appendAs(t, l, 9, 7)
-	if err := l.Flush(); err != nil { // The recovery point checkpoint is not written yet.
+	appendN(t, l, 1, 1, 100, 7)
+	fetched := stampedBatch(t, 9, 8)
+	if err := errors.Join(l.Flush(), l.TruncateTo(5), l.RecordLateEpochStart(fetched, 10)); err != nil {
 		t.Fatal(err)
 	}
+	appendAs(t, l, 9, 8)
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
-	l = mustOpen(t, o)
-	if epoch, end := l.EpochEnd(6); epoch != 6 || end != 5 || l.LogEnd() != 10 {
-		t.Errorf("got epoch %d with end offset %d, log end offset %d; want 6, 5, 10", epoch, end, l.LogEnd())
+	if got, want := mustOpen(t, o).RecentEpochs(), []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}; !slices.Equal(got, want) {
+		t.Errorf("got epochs %v, want %v", got, want)
 	}
 }
 
 // appendAs appends one record as a follower, with the given offset and epoch.
 func appendAs(t *testing.T, l *Log, at kafka.Offset, epoch kafka.LeaderEpoch) {
+	t.Helper()
+	if _, err := l.AppendFollower(stampedBatch(t, at, epoch), testNow); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// stampedBatch returns a batch of one record with the given offset and epoch.
+func stampedBatch(t *testing.T, at kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 	t.Helper()
 	data := storagetest.Records(1, 100, testNow)
 	v, _, err := batch.Next(data)
@@ -67,7 +110,5 @@ func appendAs(t *testing.T, l *Log, at kafka.Offset, epoch kafka.LeaderEpoch) {
 		t.Fatal(err)
 	}
 	batch.Restamp(v, at, epoch)
-	if _, err := l.AppendFollower(data, testNow); err != nil {
-		t.Fatal(err)
-	}
+	return data
 }

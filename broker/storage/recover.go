@@ -100,6 +100,7 @@ func (l *Log) syncAborted(s *segment) error {
 // keeps the log offline for the operator to investigate. The exception is a last segment whose file was truncated. It has nothing left to preserve,
 // and verify reports the loss.
 func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Offset, int64, error) {
+	after := end
 	if end = max(end, s.base); end > s.base {
 		return 0, 0, fmt.Errorf("segment %s overlaps the previous segment, which ends at offset %d", s.log.Name(), end)
 	}
@@ -123,12 +124,13 @@ func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Off
 		if err != nil {
 			return 0, 0, err
 		}
-		position, end = h.End(), h.Last+1
+		l.deriveEpoch(h.Epoch, after, h.Base)
+		position, after, end = h.End(), h.Last+1, h.Last+1
 	}
 	return end, size, nil
 }
 
-// recoverBatch validates one batch and adds it to the indexes, the leader epochs and the producer state. end is the lowest valid base offset.
+// recoverBatch validates one batch and adds it to the indexes and the producer state. end is the lowest valid base offset.
 func (l *Log) recoverBatch(s *segment, w *batchscan.Scanner, position, size int64, end kafka.Offset) (batchscan.Header, error) {
 	h, err := w.Next(position, size)
 	switch {
@@ -154,7 +156,6 @@ func (l *Log) recoverBatch(s *segment, w *batchscan.Scanner, position, size int6
 	if err := l.fold(s, w, h); err != nil {
 		return h, err
 	}
-	l.deriveEpoch(h.Epoch, end, h.Base)
 	return h, s.indexBatch(h, l.config.Load().IndexIntervalBytes)
 }
 
