@@ -126,7 +126,7 @@ func (p *Replica) setAside(d core.LogChange) {
 	}
 	if committed {
 		w.Event("committed records set aside")
-	} else if d.Discards == core.Committed && from == d.To { // Otherwise the committed records had been deleted.
+	} else if d.Discards == core.Committed && from == d.To && len(copied) > 0 { // Otherwise the committed records had been deleted, or nothing is reported.
 		w.Failf("NoFalseAlarm", "broker %d reports the records of %s from offset %d as committed, with high watermark %d",
 			p.Broker.ID, p.Name, d.To, p.Log.HighWatermark())
 	}
