@@ -18,10 +18,10 @@ type Departure struct {
 	Claimed bool
 }
 
-// MaxUnconfirmedMs outlasts a controller failover, so that the replicas of a running broker are deleted at once.
+// MaxUnconfirmedMs outlasts a controller failover, so that the replicas of a running broker are deleted immediately.
 const MaxUnconfirmedMs = 5000
 
-// MayDelete reports whether the replica's log may be deleted at once. Otherwise it becomes a stray. A replica that wrongly lacks a prefix counts as in sync
+// MayDelete reports whether the replica's log may be deleted immediately. Otherwise it becomes a stray. A replica that wrongly lacks a prefix counts as in sync
 // and passes its log start offset on to new replicas, so this log may have the last copy. Only a replica that has kept up with the others can rule that out.
 func (d Departure) MayDelete() bool {
 	return !d.Lagging && d.UnconfirmedMs <= MaxUnconfirmedMs && !d.Claimed || planted.Is(planted.DeleteReassignedUnchecked)

@@ -25,7 +25,7 @@ func (p *Replica) departure() deletion.Departure {
 	}
 }
 
-// releaseLog turns the closed log of a reassigned replica into a stray, unless it may be deleted at once.
+// releaseLog turns the closed log of a reassigned replica into a stray, unless it may be deleted immediately.
 func (b *Broker) releaseLog(name kafka.TopicPartition, id kafka.TopicID, departure deletion.Departure) {
 	c := b.checkpoints[name]
 	a := &storage.SetAside{
