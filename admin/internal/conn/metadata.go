@@ -110,8 +110,14 @@ func (c *Cluster) CheckTopics(ctx context.Context, topics []string) error {
 
 // NoTopic returns the error for a topic that does not exist.
 func NoTopic(name string) error {
-	return advice.Errorf(advice.ListTopics, "topic %s does not exist", name)
+	return advice.Attach(noTopicError(name), advice.Advice{Step: advice.ListTopics})
 }
+
+// noTopicError matches the broker's error code, so that a caller can retry while a broker has not applied a new topic.
+type noTopicError string
+
+func (e noTopicError) Error() string        { return fmt.Sprintf("topic %s does not exist", string(e)) }
+func (e noTopicError) Is(target error) bool { return target == kerr.UnknownTopicOrPartition }
 
 // ID returns the cluster ID.
 func (c *Cluster) ID(ctx context.Context) (string, error) {
