@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -265,6 +266,30 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 	w.advance()
 	if w.home("orders") != second.ID || p.Log().LogEnd() != 6 || p.Log().LatestEpoch() != 1 {
 		t.Fatal("the logs were not swapped", w.home("orders"), p.Log().LogEnd())
+	}
+}
+
+// TestCompactedRecordsFollowATruncationDuringMove checks that the future log drops diverged records although the current log's next epoch starts after them.
+func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.publish(topic("orders"), partition("orders", 0, self, other))
+	w.mustProduce("orders", 5)
+	w.mustProduce("orders", 5)
+	w.publish(elect("orders", 0, other))
+	w.move("orders", second.Path)
+	w.advance()
+	p, b := w.ps.known(tp("orders", 0)), batch.NewBuilder(batch.Compression{})
+	b.Add(1000, []byte("key"), []byte("value"))
+	p.role.Lock()
+	err := errors.Join(p.do(core.LogChange{Truncate: true, To: 5}, nil), appendTo(p.Log(), b.AppendTo(nil, 12, 1), 13, 1000))
+	p.role.Unlock()
+	w.advance()
+	future, missing := w.dirs.Future(tp("orders", 0))
+	if err != nil || missing != nil {
+		t.Fatal(err, missing)
+	}
+	if future.LogEnd() != 13 || future.Size() != p.Log().Size() {
+		t.Errorf("the future log has %d bytes up to offset %d, want %d bytes up to offset 13", future.Size(), future.LogEnd(), p.Log().Size())
 	}
 }
 

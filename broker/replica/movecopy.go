@@ -115,7 +115,10 @@ func (g *TruncationGuard) truncateFutureLog(l, future *storage.Log) error {
 		}
 		epoch, end := l.EpochEnd(known)
 		if epoch == latest {
-			return truncate(min(end, l.LogEnd(), future.LogEnd()))
+			if err := truncate(min(end, l.LogEnd(), future.LogEnd())); err != nil || future.LogEnd() > l.DeletionNote().LateEpochStart {
+				return err
+			}
+			return truncate(future.HighWatermark()) // The epoch may really have ended earlier.
 		}
 		_, own := future.EpochEnd(epoch)
 		if epoch == kafka.NoEpoch || own == kafka.NoOffset || own >= future.LogEnd() {
