@@ -29,8 +29,9 @@ type State struct {
 	Settled kafka.Offset
 	// Inherited is the log start offset with which Apache Kafka or an earlier release left the log.
 	Inherited kafka.Offset
-	// LateEpochStart is the highest offset at which the log has started a leader epoch after a gap, or 0. Compaction had removed the preceding records before
-	// the log fetched them, so the epoch may really start earlier, and the log cannot tell exactly where another replica diverges below that offset.
+	// LateEpochStart is the highest offset at which the log may have started a leader epoch after a gap, or 0. Compaction had removed the preceding records
+	// before the log fetched them or rebuilt its epochs. The epoch may really start earlier, so the log cannot tell exactly where another replica diverges
+	// below that offset.
 	LateEpochStart kafka.Offset
 	Purge          Purge
 }
@@ -85,6 +86,12 @@ func (s State) Truncate(end kafka.Offset) State {
 	if s.Purge.End > end {
 		s.Purge = s.Purge.derive(end, 0)
 	}
-	s.LateEpochStart = min(s.LateEpochStart, end)
-	return s.StartingAt(min(s.Start, end))
+	return s.LimitLateEpochStart(end).StartingAt(min(s.Start, end))
+}
+
+// LimitLateEpochStart returns the state of a log with the given end offset. LateEpochStart stays below that offset, because a follower that ends at or before
+// it must be sure to lack a committed record.
+func (s State) LimitLateEpochStart(end kafka.Offset) State {
+	s.LateEpochStart = max(min(s.LateEpochStart, end-1), 0)
+	return s
 }

@@ -45,6 +45,7 @@ func (l *Log) suspendEpochs(all []*segment) {
 	}
 	for _, e := range l.epochs.All() {
 		if e.Start >= from {
+			e.Start = max(e.Start, all[0].base) // Retention may have deleted the segment in which the epoch started.
 			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
 		}
 	}
@@ -70,6 +71,22 @@ func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 		}
 	}
 	l.assign(epoch, base)
+}
+
+// reviseLateEpochStart durably adapts LateEpochStart to a log that has been loaded. Epochs that were rebuilt without the checkpoint file can start late
+// anywhere in the compacted range, and a power loss may have taken the batch that started late.
+func (l *Log) reviseLateEpochStart() error {
+	s := l.deletionState()
+	if l.epochSum == 0 {
+		s.LateEpochStart = max(s.LateEpochStart, l.options.Cleaned-1)
+	}
+	if s = s.LimitLateEpochStart(l.LogEnd()); s == l.deletionState() {
+		return nil
+	}
+	if err := l.changeDeletions(s); err != nil {
+		return err
+	}
+	return l.syncDeletions()
 }
 
 // noteEpochs adds the epochs of appended batches to the leader epoch cache.
@@ -101,13 +118,21 @@ func (l *Log) ReplaceEpochs(old, replacement []kafka.EpochStart) (bool, error) {
 	for _, e := range replacement {
 		epochs.Assign(e.Epoch, e.Start)
 	}
-	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+	if err := l.storeEpochs(epochs); err != nil {
 		return false, l.fail(fmt.Errorf("replace the leader epochs of %s: %w", l.options.Partition, err))
+	}
+	return true, nil
+}
+
+// storeEpochs durably replaces the leader epochs. l.flushing and l.appending must be held.
+func (l *Log) storeEpochs(epochs *checkpoint.Epochs) error {
+	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+		return err
 	}
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	l.epochs, l.epochSum = epochs, sumOf(epochs)
-	return true, nil
+	return nil
 }
 
 // LatestEpoch returns the epoch of the last record, or a later epoch that this replica has started as leader. It returns NoEpoch if there is neither.

@@ -7,8 +7,10 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -90,6 +92,72 @@ func TestEpochsOfAFetchedGap(t *testing.T) {
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
 	if got, want := mustOpen(t, o).RecentEpochs(), []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}; !slices.Equal(got, want) {
 		t.Errorf("got epochs %v, want %v", got, want)
+	}
+}
+
+// TestEpochThatStartsInADeletedSegment checks that recovery keeps an epoch whose first records were removed by both retention and compaction.
+func TestEpochThatStartsInADeletedSegment(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := testOptions(t, mem, "/data/orders-3")
+	l := mustOpen(t, o)
+	if err := l.TruncateFullyAndStartAt(6); err != nil {
+		t.Fatal(err)
+	}
+	appendAs(t, l, 9, 8)
+	stored := new(checkpoint.Epochs)
+	stored.Assign(6, 0)
+	stored.Assign(8, 5)
+	if err := checkpoint.WriteEpochs(mem, o.Dir, stored); err != nil {
+		t.Fatal(err)
+	}
+	o.Files = NewFiles(mem, 8) // Simulate a process crash.
+	if got, want := mustOpen(t, o).RecentEpochs(), []kafka.EpochStart{{Epoch: 8, Start: 6}}; !slices.Equal(got, want) {
+		t.Errorf("got epochs %v, want %v", got, want)
+	}
+}
+
+// TestLostEpochCheckpointIsRebuilt checks that a log rebuilds its epochs, and durably distrusts them as far as it has been compacted.
+func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
+	for name, lose := range map[string]func(fs vfs.FS, path string) error{
+		"missing": vfs.FS.Remove,
+		"corrupt": func(fs vfs.FS, path string) error { return vfs.Replace(fs, path, []byte("garbage")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := pebblevfs.NewMem()
+			o := testOptions(t, mem, "/data/orders-3")
+			l := mustOpen(t, o)
+			appendN(t, l, 5, 1, 100, 6)
+			l.AssignEpochStart(8, 5)
+			appendAs(t, l, 9, 8)
+			appendAs(t, l, 10, 8)
+			if err := errors.Join(l.Close(), lose(mem, l.at(checkpoint.EpochsFile))); err != nil {
+				t.Fatal(err)
+			}
+			o.Clean, o.RecoveryPoint, o.Cleaned = true, 11, 10
+			for range 2 {
+				l = mustOpen(t, o)
+				epochs, late := l.RecentEpochs(), l.DeletionNote().LateEpochStart
+				if err := l.Close(); err != nil || !slices.Equal(epochs, []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}) || late != 9 {
+					t.Fatalf("got epochs %v and late epoch start %d: %v", epochs, late, err)
+				}
+				o.Cleaned = 0
+			}
+		})
+	}
+}
+
+// TestLateEpochStartOfALostBatch checks that a late epoch start does not apply to the records that replace a lost batch. Followers would truncate them.
+func TestLateEpochStartOfALostBatch(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := testOptions(t, mem, "/data/orders-3")
+	l := mustOpen(t, o)
+	appendN(t, l, 5, 1, 100, 6)
+	if err := l.RecordLateEpochStart(stampedBatch(t, 9, 8), 10); err != nil {
+		t.Fatal(err)
+	}
+	o.Files = NewFiles(mem, 8) // Simulate a process crash.
+	if got := mustOpen(t, o).DeletionNote().LateEpochStart; got != 4 {
+		t.Errorf("got late epoch start %d, want 4", got)
 	}
 }
 

@@ -43,7 +43,7 @@ type Options struct {
 	// ConfirmUntiered reports whether up-to-date metadata confirms that the topic is not tiered. Until then, a log that has been tiered retains its log start
 	// offset, because its config may come from an old metadata image. It may be called with the log's locks held. If it is nil, the config is trusted.
 	ConfirmUntiered func() bool
-	// Cleaned is the log's entry in cleaner-offset-checkpoint, or 0. Directory is the ID of the log directory. Both serve only to describe purges.
+	// Cleaned is the log's entry in cleaner-offset-checkpoint, or 0. Directory is the ID of the log directory. Both serve only the deletion state.
 	Cleaned   kafka.Offset
 	Directory kafka.DirectoryID
 	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sort"
 
 	"kvorum/broker/deletion"
@@ -24,6 +25,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.adoptDeletions()
+	}
+	if err == nil {
+		err = l.reviseLateEpochStart()
 	}
 	if err == nil {
 		err = l.verify()
@@ -111,8 +115,9 @@ func (l *Log) load() error {
 		return err
 	}
 	lacksRemoteEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
-	if lacksRemoteEpochs { // Rebuild the epochs of the local records.
-		l.options.Clean, l.options.RecoveryPoint = false, 0
+	if lacksRemoteEpochs || l.epochFileLost(names) && l.hasFlushedRecords(all) {
+		l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
+		l.options.Clean, l.options.RecoveryPoint, l.epochSum, l.newEpochs = false, 0, 0, true
 	}
 	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	if err := l.loadTruncationMarker(names); err != nil {
@@ -135,6 +140,12 @@ func (l *Log) load() error {
 		return l.restartAfterLoss(end)
 	}
 	return l.initOffsets(end)
+}
+
+// hasFlushedRecords reports whether a log that is being opened has records that were flushed, which has also written the leader epoch checkpoint.
+func (l *Log) hasFlushedRecords(all []*segment) bool {
+	flushed := max(l.options.RecoveryPoint, l.options.Cleaned)
+	return slices.ContainsFunc(all, func(s *segment) bool { return s.size.Load() > 0 && (l.options.Clean || s.base < flushed) })
 }
 
 // findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.

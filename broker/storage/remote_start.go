@@ -145,16 +145,13 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.saveStart(r.LogStart); err != nil {
 		return err
 	}
-	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+	if err := l.storeEpochs(epochs); err != nil {
 		return err
 	}
 	if err := vfs.Replace(l.fs(), l.at(logfile.Name(r.End, logfile.Snapshot)), r.ProducerSnapshot); err != nil {
 		return err
 	}
 	l.snapshots = append(l.snapshots, r.End)
-	l.epochLock.Lock()
-	l.epochs, l.epochSum, l.newEpochs = epochs, sumOf(epochs), false
-	l.epochLock.Unlock()
 	if err := l.createOnlySegment(r.LogStart, r.End); err != nil {
 		return err
 	}

@@ -103,6 +103,16 @@ func TestReplacedEpochsSurvivePowerLoss(t *testing.T) {
 	}
 }
 
+func TestCrashWhileATieredLogRestarts(t *testing.T) {
+	x := newTail(t)
+	x.must(x.AdvanceStartDurably(5))
+	x.atEveryCrashPoint(func() { x.must(x.TruncateFullyAndStartAt(100)) }, func(r *tiered, completed bool) {
+		if r.LogEnd() == 100 && r.LogStart() != 100 || completed && r.LogEnd() != 100 {
+			r.t.Fatalf("the log has the offsets from %d to %d", r.LogStart(), r.LogEnd())
+		}
+	})
+}
+
 func TestCrashDuringRestartFromRemote(t *testing.T) {
 	testtier.Sequential(t)
 	start := newTiered(t).remoteStart(20, 15)

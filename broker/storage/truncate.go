@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -196,16 +197,15 @@ func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.dropAll(); err != nil {
 		return err
 	}
+	if err := l.clearEpochs(); err != nil {
+		return err
+	}
 	if err := l.saveStartIfTiered(at); err != nil {
 		return err
 	}
 	if err := l.createOnlySegment(at, at); err != nil {
 		return err
 	}
-	l.epochLock.Lock()
-	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
-	l.epochs.Clear()
-	l.epochLock.Unlock()
 	if err := l.dropSnapshotsDurably(0); err != nil {
 		return err
 	}
@@ -214,6 +214,19 @@ func (l *Log) startAt(at kafka.Offset) error {
 	l.producers.Clear(at)
 	l.high.Store(int64(at))
 	l.publishUnstable()
+	return nil
+}
+
+// clearEpochs removes all leader epochs. A tiered log does so durably, because after a crash the old epochs would make it claim the offsets below its new
+// segment (see verifyStartFile).
+func (l *Log) clearEpochs() error {
+	if l.MayBeTiered() {
+		return l.storeEpochs(new(checkpoint.Epochs))
+	}
+	l.epochLock.Lock()
+	defer l.epochLock.Unlock()
+	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
+	l.epochs.Clear()
 	return nil
 }
 
