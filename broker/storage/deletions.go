@@ -175,6 +175,9 @@ func (l *Log) CopyDeletions(source *Log) error {
 // because compaction leaves no gap before any other.
 func (l *Log) RecordLateEpochStart(records []byte, committed kafka.Offset) error {
 	late, next, epoch := kafka.Offset(0), l.LogEnd(), kafka.NoEpoch
+	if l.active().size.Load() == 0 && l.LocalStart() < next {
+		next-- // A crash or a truncation may have emptied a segment that follows a gap.
+	}
 	for v, err := range batch.All(records) {
 		if err != nil || v.BaseOffset() >= committed { // The append reports an error.
 			break

@@ -73,22 +73,6 @@ func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
 	l.assign(epoch, base)
 }
 
-// reviseLateEpochStart durably adapts LateEpochStart to a log that has been loaded. Epochs that were rebuilt without the checkpoint file can start late
-// anywhere in the compacted range, and a power loss may have taken the batch that started late.
-func (l *Log) reviseLateEpochStart() error {
-	s := l.deletionState()
-	if l.epochSum == 0 {
-		s.LateEpochStart = max(s.LateEpochStart, l.options.Cleaned-1)
-	}
-	if s = s.LimitLateEpochStart(l.LogEnd()); s == l.deletionState() {
-		return nil
-	}
-	if err := l.changeDeletions(s); err != nil {
-		return err
-	}
-	return l.syncDeletions()
-}
-
 // noteEpochs adds the epochs of appended batches to the leader epoch cache.
 func (l *Log) noteEpochs(records []byte, r appendSummary) {
 	if latest := l.LatestEpoch(); r.epoch <= latest {

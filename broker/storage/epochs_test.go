@@ -116,7 +116,7 @@ func TestEpochThatStartsInADeletedSegment(t *testing.T) {
 	}
 }
 
-// TestLostEpochCheckpointIsRebuilt checks that a log rebuilds its epochs, and durably distrusts them as far as it has been compacted.
+// TestLostEpochCheckpointIsRebuilt checks that a log rebuilds its epochs, durably distrusts the ones that follow a gap, and keeps its corrupt batches.
 func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 	for name, lose := range map[string]func(fs vfs.FS, path string) error{
 		"missing": vfs.FS.Remove,
@@ -133,14 +133,14 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			if err := errors.Join(l.Close(), lose(mem, l.at(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
-			o.Clean, o.RecoveryPoint, o.Cleaned = true, 11, 10
+			storagetest.Overwrite(t, mem, l.active().log.Name(), 100, []byte("damage")...)
+			o.Clean, o.RecoveryPoint = true, 11
 			for range 2 {
 				l = mustOpen(t, o)
 				epochs, late := l.RecentEpochs(), l.DeletionNote().LateEpochStart
 				if err := l.Close(); err != nil || !slices.Equal(epochs, []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}) || late != 9 {
 					t.Fatalf("got epochs %v and late epoch start %d: %v", epochs, late, err)
 				}
-				o.Cleaned = 0
 			}
 		})
 	}
@@ -158,6 +158,21 @@ func TestLateEpochStartOfALostBatch(t *testing.T) {
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
 	if got := mustOpen(t, o).DeletionNote().LateEpochStart; got != 4 {
 		t.Errorf("got late epoch start %d, want 4", got)
+	}
+}
+
+// TestLateEpochStartInAnEmptiedSegment checks that the gap before a segment still counts when the segment's first batch is fetched again.
+func TestLateEpochStartInAnEmptiedSegment(t *testing.T) {
+	o := testOptions(t, pebblevfs.NewMem(), "/data/orders-3")
+	o.Config.SegmentBytes = 200
+	l := mustOpen(t, o)
+	appendN(t, l, 5, 1, 100, 6)
+	appendAs(t, l, 9, 8)
+	if err := errors.Join(l.TruncateTo(9), l.RecordLateEpochStart(stampedBatch(t, 9, 8), 10)); err != nil {
+		t.Fatal(err)
+	}
+	if end, late := l.LogEnd(), l.DeletionNote().LateEpochStart; end != 9 || late != 9 {
+		t.Errorf("got log end offset %d and late epoch start %d, want 9 and 9", end, late)
 	}
 }
 

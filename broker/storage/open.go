@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sort"
 
 	"kvorum/broker/deletion"
@@ -27,7 +26,7 @@ func Open(o Options) (*Log, error) {
 		err = l.adoptDeletions()
 	}
 	if err == nil {
-		err = l.reviseLateEpochStart()
+		err = l.storeLateEpochStart()
 	}
 	if err == nil {
 		err = l.verify()
@@ -96,8 +95,8 @@ func (l *Log) load() error {
 		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err
 		}
-		l.logger.Warn("leader epoch checkpoint is corrupt, rebuilding it from the batches", "partition", l.options.Partition.String(), "error", err)
-		l.epochs, l.options.Clean, l.options.RecoveryPoint = new(checkpoint.Epochs), false, 0
+		l.logger.Warn("ignoring a corrupt leader epoch checkpoint", "partition", l.options.Partition.String(), "error", err)
+		l.epochs = new(checkpoint.Epochs)
 	} else {
 		l.epochSum = sumOf(l.epochs)
 	}
@@ -115,9 +114,10 @@ func (l *Log) load() error {
 		return err
 	}
 	lacksRemoteEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
-	if lacksRemoteEpochs || l.epochFileLost(names) && l.hasFlushedRecords(all) {
-		l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
-		l.options.Clean, l.options.RecoveryPoint, l.epochSum, l.newEpochs = false, 0, 0, true
+	if l.epochSum == 0 || l.epochFileLost(names) && l.hasFlushedRecords(all) {
+		if err := l.rebuildEpochs(all); err != nil {
+			return err
+		}
 	}
 	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	if err := l.loadTruncationMarker(names); err != nil {
@@ -140,12 +140,6 @@ func (l *Log) load() error {
 		return l.restartAfterLoss(end)
 	}
 	return l.initOffsets(end)
-}
-
-// hasFlushedRecords reports whether a log that is being opened has records that were flushed, which has also written the leader epoch checkpoint.
-func (l *Log) hasFlushedRecords(all []*segment) bool {
-	flushed := max(l.options.RecoveryPoint, l.options.Cleaned)
-	return slices.ContainsFunc(all, func(s *segment) bool { return s.size.Load() > 0 && (l.options.Clean || s.base < flushed) })
 }
 
 // findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.

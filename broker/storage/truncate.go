@@ -218,16 +218,23 @@ func (l *Log) startAt(at kafka.Offset) error {
 }
 
 // clearEpochs removes all leader epochs. A tiered log does so durably, because after a crash the old epochs would make it claim the offsets below its new
-// segment (see verifyStartFile).
+// segment (see verifyStartFile). Removing the file works on a full disk too.
 func (l *Log) clearEpochs() error {
-	if l.MayBeTiered() {
-		return l.storeEpochs(new(checkpoint.Epochs))
-	}
 	l.epochLock.Lock()
-	defer l.epochLock.Unlock()
 	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
 	l.epochs.Clear()
-	return nil
+	tiered := l.MayBeTiered()
+	if tiered {
+		l.epochSum = sumOf(l.epochs)
+	}
+	l.epochLock.Unlock()
+	if !tiered {
+		return nil
+	}
+	if err := l.fs().Remove(l.at(checkpoint.EpochsFile)); err != nil && !errors.Is(err, errNotExist) {
+		return err
+	}
+	return vfs.SyncDir(l.fs(), l.dir)
 }
 
 // dropAll durably removes the files of all segments. The caller must then call createOnlySegment.
