@@ -11,54 +11,83 @@ import (
 
 // hasFlushedRecords reports whether a log that is being opened has records that were flushed, which has also written the leader epoch checkpoint.
 func (l *Log) hasFlushedRecords(all []*segment) bool {
-	flushed := max(l.options.RecoveryPoint, l.options.Cleaned)
-	return slices.ContainsFunc(all, func(s *segment) bool { return s.size.Load() > 0 && (l.options.Clean || s.base < flushed) })
+	return slices.ContainsFunc(all, func(s *segment) bool {
+		return s.size.Load() > 0 && (l.wasFlushed(s.base) || s.base < l.options.Cleaned)
+	})
+}
+
+// epochScan is the progress of rebuildEpochs.
+type epochScan struct {
+	// end is the end offset of the last batch that was read.
+	end kafka.Offset
+	// damaged is true if flushed headers are corrupt, so that epochs may be missing or wrong.
+	damaged bool
+	// torn is true once the scan has reached writes that a crash has lost. Recovery ends the log there.
+	torn bool
 }
 
 // rebuildEpochs derives the leader epochs of a log that is being opened from its batch headers, in place of a lost checkpoint file. Unlike recovery, it
-// removes nothing. An epoch that follows a gap or corrupt bytes may really start earlier, so it raises LateEpochStart.
-func (l *Log) rebuildEpochs(all []*segment) error {
+// removes nothing. An epoch that follows a gap may really start earlier, so it raises LateEpochStart. damaged is true if the epochs must not be trusted.
+func (l *Log) rebuildEpochs(all []*segment) (damaged bool, err error) {
 	l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
 	l.epochSum, l.newEpochs = 0, true
-	var end kafka.Offset
+	var scan epochScan
 	for i, s := range all {
 		if i == 0 {
-			end = s.base
+			scan.end = s.base
 		}
-		var err error
-		if end, err = l.rebuildEpochsOf(s, end); err != nil {
-			return fmt.Errorf("rebuild the leader epochs from %s: %w", s.log.Name(), err)
+		if scan.torn || !l.wasFlushed(scan.end) && l.hasRollMarker(scan.end, s.base) {
+			break
+		}
+		if err := l.scanEpochs(s, &scan); err != nil {
+			return false, fmt.Errorf("rebuild the leader epochs from %s: %w", s.log.Name(), err)
 		}
 	}
-	return nil
+	return scan.damaged, nil
 }
 
-// rebuildEpochsOf adds the epochs of one segment. It takes and returns the end offset of the last readable batch.
-func (l *Log) rebuildEpochsOf(s *segment, end kafka.Offset) (kafka.Offset, error) {
+// wasFlushed reports whether an offset of a log that is being opened was durable before the last shutdown or crash.
+func (l *Log) wasFlushed(at kafka.Offset) bool {
+	return l.options.Clean || at < l.options.RecoveryPoint
+}
+
+// scanEpochs adds the epochs of one segment, up to its first corrupt header.
+func (l *Log) scanEpochs(s *segment, scan *epochScan) error {
 	f, err := s.log.Acquire()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer s.log.Release()
 	w := batchscan.Headers(f, s.log.Name())
 	defer w.Release()
 	for position, size := int64(0), s.size.Load(); position < size; {
 		h, err := w.Next(position, size)
-		if batchscan.IsCorrupt(err) || err == nil && h.Base < end {
-			break
+		switch {
+		case batchscan.IsCorrupt(err):
+			scan.stop(l.wasFlushed(scan.end))
+			return nil
+		case err != nil:
+			return err
+		case h.Base < scan.end: // Either this batch or the previous one is corrupt.
+			scan.stop(l.wasFlushed(h.Base))
+			return nil
 		}
-		if err != nil {
-			return 0, err
+		if h.Epoch >= 0 && l.epochs.TruncateAbove(h.Epoch) && l.wasFlushed(h.Base) { // The batch checksum does not cover the epoch.
+			scan.damaged = true
 		}
-		if state := l.deletionState(); h.Base > max(end, state.LateEpochStart) && h.Epoch > l.LatestEpoch() {
+		// deletionState would limit the proofs to a log start offset that is not set yet.
+		if state := *l.deletions.state.Load(); h.Base > max(scan.end, state.LateEpochStart) && h.Epoch > l.LatestEpoch() {
 			state.LateEpochStart = h.Base
 			l.deletions.state.Store(&state)
 		}
 		l.assign(h.Epoch, h.Base)
-		position, end = h.End(), h.Last+1
+		position, scan.end = h.End(), h.Last+1
 	}
-	return end, nil
+	return nil
 }
+
+// stop records a corrupt header.
+func (s *epochScan) stop(flushed bool) { s.damaged, s.torn = s.damaged || flushed, !flushed }
 
 // storeLateEpochStart makes the LateEpochStart of a log that has been loaded durable. rebuildEpochs may have raised it, and a power loss may have taken the
 // batch that started late.

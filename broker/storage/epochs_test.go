@@ -130,6 +130,10 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			l.AssignEpochStart(8, 5)
 			appendAs(t, l, 9, 8)
 			appendAs(t, l, 10, 8)
+			l.SetHighWatermark(11)
+			if _, err := l.DeleteRecordsTo(2); err != nil {
+				t.Fatal(err)
+			}
 			if err := errors.Join(l.Close(), lose(mem, l.at(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
@@ -137,10 +141,33 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			o.Clean, o.RecoveryPoint = true, 11
 			for range 2 {
 				l = mustOpen(t, o)
+				wantStart(t, l, 2, 2)
 				epochs, late := l.RecentEpochs(), l.DeletionNote().LateEpochStart
-				if err := l.Close(); err != nil || !slices.Equal(epochs, []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}) || late != 9 {
+				if err := l.Close(); err != nil || !slices.Equal(epochs, []kafka.EpochStart{{Epoch: 6, Start: 2}, {Epoch: 8, Start: 9}}) || late != 9 {
 					t.Fatalf("got epochs %v and late epoch start %d: %v", epochs, late, err)
 				}
+			}
+		})
+	}
+}
+
+// TestEpochsFromCorruptHeadersAreNotTrusted checks that a replica which cannot rebuild its epochs asks to be replaced, and keeps its records until then.
+func TestEpochsFromCorruptHeadersAreNotTrusted(t *testing.T) {
+	for field, position := range map[string]int64{"base offset": 5, "epoch": 12, "magic": 16} {
+		t.Run(field, func(t *testing.T) {
+			mem := pebblevfs.NewMem()
+			o := testOptions(t, mem, "/data/orders-3")
+			o.Config.SegmentBytes, o.Lost = 400, func(Loss) {}
+			l := mustOpen(t, o)
+			appendN(t, l, 5, 1, 100, 6)
+			if err := errors.Join(l.Close(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
+				t.Fatal(err)
+			}
+			storagetest.Overwrite(t, mem, (*l.segments.Load())[0].log.Name(), position, 0x40)
+			o.Clean, o.RecoveryPoint = true, 5
+			l = mustOpen(t, o)
+			if _, gap := l.Gap(); !gap || l.LogEnd() != 5 {
+				t.Errorf("got gap %t and log end offset %d, want true and 5", gap, l.LogEnd())
 			}
 		})
 	}

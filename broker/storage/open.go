@@ -113,13 +113,15 @@ func (l *Log) load() error {
 	if err := l.loadStart(names, all); err != nil {
 		return err
 	}
-	lacksRemoteEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
+	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
+	lacksEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
 	if l.epochSum == 0 || l.epochFileLost(names) && l.hasFlushedRecords(all) {
-		if err := l.rebuildEpochs(all); err != nil {
+		damaged, err := l.rebuildEpochs(all)
+		if err != nil {
 			return err
 		}
+		lacksEpochs = lacksEpochs || damaged
 	}
-	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}
@@ -131,8 +133,9 @@ func (l *Log) load() error {
 	if err := l.dropRollMarkers(end); err != nil {
 		return err
 	}
-	// Such a replica cannot locate its remote records or does not know their open transactions, so it must be replaced if another one is intact.
-	if l.options.Lost != nil && (lacksRemoteEpochs || l.lacksRemoteProducers(all, end)) {
+	// Such a replica cannot compare its log with others, locate its remote records or tell their open transactions, so it must be replaced if another
+	// one is intact.
+	if l.options.Lost != nil && (lacksEpochs || l.lacksRemoteProducers(all, end)) {
 		l.list.lowerGap(l.options.LogStart)
 		l.list.gapUnsaved = true
 	}
