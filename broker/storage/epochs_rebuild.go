@@ -18,8 +18,8 @@ func (l *Log) hasFlushedRecords(all []*segment) bool {
 
 // epochScan is the progress of rebuildEpochs.
 type epochScan struct {
-	// end is the end offset of the last batch that was read.
-	end kafka.Offset
+	// end is the end offset of the last batch that was read, and previous that of the batch before it.
+	end, previous kafka.Offset
 	// damaged is true if flushed headers are corrupt, so that epochs may be missing or wrong.
 	damaged bool
 	// torn is true once the scan has reached writes that a crash has lost. Recovery ends the log there.
@@ -62,14 +62,14 @@ func (l *Log) scanEpochs(s *segment, scan *epochScan) error {
 	defer w.Release()
 	for position, size := int64(0), s.size.Load(); position < size; {
 		h, err := w.Next(position, size)
-		switch {
+		switch flushed := l.wasFlushed(max(scan.end, s.base)); {
 		case batchscan.IsCorrupt(err):
-			scan.stop(l.wasFlushed(scan.end))
+			scan.stop(flushed)
 			return nil
 		case err != nil:
 			return err
-		case h.Base < scan.end: // Either this batch or the previous one is corrupt.
-			scan.stop(l.wasFlushed(h.Base))
+		case h.Base < scan.end: // If this batch fits after the one before last, the last one has a corrupt base offset.
+			scan.stop(flushed || h.Base > scan.previous && l.wasFlushed(h.Base))
 			return nil
 		}
 		if h.Epoch >= 0 && l.epochs.TruncateAbove(h.Epoch) && l.wasFlushed(h.Base) { // The batch checksum does not cover the epoch.
@@ -81,7 +81,7 @@ func (l *Log) scanEpochs(s *segment, scan *epochScan) error {
 			l.deletions.state.Store(&state)
 		}
 		l.assign(h.Epoch, h.Base)
-		position, scan.end = h.End(), h.Last+1
+		position, scan.previous, scan.end = h.End(), scan.end, h.Last+1
 	}
 	return nil
 }

@@ -173,6 +173,29 @@ func TestEpochsFromCorruptHeadersAreNotTrusted(t *testing.T) {
 	}
 }
 
+// TestTornTailDoesNotDiscreditRebuiltEpochs checks that a torn header past the recovery point is left to recovery, even in a segment that follows a gap.
+func TestTornTailDoesNotDiscreditRebuiltEpochs(t *testing.T) {
+	for field, position := range map[string]int64{"base offset": 7, "magic": 16} {
+		t.Run(field, func(t *testing.T) {
+			mem := pebblevfs.NewMem()
+			o := testOptions(t, mem, "/data/orders-3")
+			o.Config.SegmentBytes, o.Lost = 200, func(Loss) {}
+			l := mustOpen(t, o)
+			appendN(t, l, 5, 1, 100, 6)
+			appendAs(t, l, 9, 6)
+			if err := errors.Join(l.Flush(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
+				t.Fatal(err)
+			}
+			storagetest.Overwrite(t, mem, l.active().log.Name(), position, 0)
+			o.Files, o.RecoveryPoint = NewFiles(mem, 8), 9
+			l = mustOpen(t, o)
+			if _, gap := l.Gap(); gap || l.LogEnd() != 9 || l.LatestEpoch() != 6 {
+				t.Errorf("got gap %t, log end offset %d and epoch %d; want false, 9 and 6", gap, l.LogEnd(), l.LatestEpoch())
+			}
+		})
+	}
+}
+
 // TestLateEpochStartOfALostBatch checks that a late epoch start does not apply to the records that replace a lost batch. Followers would truncate them.
 func TestLateEpochStartOfALostBatch(t *testing.T) {
 	mem := pebblevfs.NewMem()
