@@ -53,6 +53,13 @@ func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
 			}
 			return d.Planned[0].To, nil
 		},
+		"outcome": func(ctx context.Context, c *admin.Cluster) ([]int32, error) {
+			undone, err := c.Undone(ctx, []admin.Move{{Topic: "orders", To: []int32{2}}})
+			if err != nil || len(undone) != 1 || !slices.Equal(undone[0].From, []int32{1}) {
+				return nil, err
+			}
+			return undone[0].To, nil
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

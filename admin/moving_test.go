@@ -103,11 +103,11 @@ func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.M
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if undone, err := c.Undone(ctx, moves); err != nil || len(undone) > 0 {
-		t.Fatalf("reassignments did not complete as planned: %+v: %v", undone, err)
-	}
 	for !allKnow(ctx, t, c, moves) {
 		time.Sleep(10 * time.Millisecond)
+	}
+	if undone, err := c.Undone(ctx, moves); err != nil || len(undone) > 0 {
+		t.Fatalf("reassignments did not complete as planned: %+v: %v", undone, err)
 	}
 }
 

@@ -157,8 +157,7 @@ func (c *Cluster) CancelMoves(ctx context.Context, moving []Moving) error {
 }
 
 // Undone returns the finished moves that did not end as planned, because they were canceled or superseded. From holds the actual replicas. None of
-// the moves may be in progress. Brokers learn of a completed reassignment shortly after the controller, so Undone retries briefly before it reports a
-// difference.
+// the moves may be in progress. Brokers learn of a completed reassignment after the controller, so Undone waits for them before it reports a difference.
 func (c *Cluster) Undone(ctx context.Context, moves []Move) ([]Move, error) {
 	return reassign.Undone(ctx, c.conn, moves)
 }

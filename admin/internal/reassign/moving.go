@@ -171,28 +171,33 @@ func CancelMoves(ctx context.Context, c *conn.Cluster, moving []Moving) error {
 }
 
 // Undone returns the finished moves that did not end as planned, because they were canceled or superseded. From holds the actual replicas. None of
-// the moves may be in progress. Brokers learn of a completed reassignment shortly after the controller, so Undone retries briefly before it reports a
-// difference.
+// the moves may be in progress. Brokers learn of a completed reassignment after the controller, so Undone waits for them before it reports a difference.
 func Undone(ctx context.Context, c *conn.Cluster, moves []Move) ([]Move, error) {
-	const timeout = 2 * time.Second
-	for deadline := time.Now().Add(timeout); ; {
-		m, err := c.Metadata(ctx)
-		if err != nil {
-			return nil, err
-		}
-		undone := []Move{}
-		for _, one := range moves {
-			if one.From = m.Topics[one.Topic].Partitions[one.Partition].Replicas; !slices.Equal(one.From, one.To) {
-				undone = append(undone, one)
-			}
-		}
-		if len(undone) == 0 || time.Now().After(deadline) {
+	const timeout = 2 * time.Second // for Apache Kafka's brokers, which metadataAfterMoves cannot wait for
+	m, err := c.Metadata(ctx)
+	if err == nil && len(differing(m, moves)) > 0 {
+		m, err = metadataAfterMoves(ctx, c)
+	}
+	for deadline := time.Now().Add(timeout); err == nil; m, err = c.Metadata(ctx) {
+		if undone := differing(m, moves); len(undone) == 0 || time.Now().After(deadline) {
 			return undone, nil
 		}
 		if !clock.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}
+	return nil, err
+}
+
+// differing returns the moves whose partitions do not have the planned replicas, with the actual ones in From.
+func differing(m kadm.Metadata, moves []Move) []Move {
+	found := []Move{}
+	for _, one := range moves {
+		if one.From = m.Topics[one.Topic].Partitions[one.Partition].Replicas; !slices.Equal(one.From, one.To) {
+			found = append(found, one)
+		}
+	}
+	return found
 }
 
 func partitionsOf(moves []Move) kadm.TopicsSet {
