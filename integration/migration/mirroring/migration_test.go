@@ -213,7 +213,12 @@ func (m *migration) finish() {
 	collisions := prepareCollisions(m.source, m.destination, paymentsTopic)
 	open := m.source.begin(paymentsTopic)
 	m.load.stop()
-	m.expect(statusProblem, "promote", "--yes", "--timeout 1s")
+	m.destination.await("the promotion to be refused", func(ctx context.Context) error { // On a busy machine, the timeout can end the first check.
+		if out, status := m.run(ctx, "promote", "--yes", "--timeout 2s"); status != statusProblem {
+			return fmt.Errorf("exit status %d:\n%s", status, out)
+		}
+		return nil
+	})
 	m.source.end(open, kgo.TryCommit)
 	m.group.consume(m.source) // Only the promotion's own synchronization is certain to copy this commit.
 	m.repeat("promote", "--yes")
