@@ -230,20 +230,26 @@ func TestATopicIsDeletedWhileItMoves(t *testing.T) {
 	}
 }
 
-// TestLogIsTruncatedDuringMove checks that a follower's future log is truncated to the same offset as the current log, and that copying continues
-// from there.
-func TestLogIsTruncatedDuringMove(t *testing.T) {
+// movingFollower returns a follower with two uncommitted batches of five records, which a move has copied to its future log.
+func movingFollower(t *testing.T) (*world, *Partition) {
+	t.Helper()
 	w := newMultiDirWorld(t, second)
 	w.publish(topic("orders"), partition("orders", 0, self, other))
 	w.mustProduce("orders", 5)
 	w.mustProduce("orders", 5)
 	w.publish(elect("orders", 0, other))
 	w.move("orders", second.Path)
-	p := w.ps.known(tp("orders", 0))
 	w.advance()
 	if !w.caughtUp("orders") {
 		t.Fatal("nothing was copied")
 	}
+	return w, w.ps.known(tp("orders", 0))
+}
+
+// TestLogIsTruncatedDuringMove checks that a follower's future log is truncated to the same offset as the current log, and that copying continues
+// from there.
+func TestLogIsTruncatedDuringMove(t *testing.T) {
+	w, p := movingFollower(t)
 	p.role.Lock()
 	err := p.do(core.LogChange{Truncate: true, To: 5}, nil)
 	if err == nil {
@@ -271,14 +277,8 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 
 // TestCompactedRecordsFollowATruncationDuringMove checks that the future log drops diverged records although the current log's next epoch starts after them.
 func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
-	w := newMultiDirWorld(t, second)
-	w.publish(topic("orders"), partition("orders", 0, self, other))
-	w.mustProduce("orders", 5)
-	w.mustProduce("orders", 5)
-	w.publish(elect("orders", 0, other))
-	w.move("orders", second.Path)
-	w.advance()
-	p, b := w.ps.known(tp("orders", 0)), batch.NewBuilder(batch.Compression{})
+	w, p := movingFollower(t)
+	b := batch.NewBuilder(batch.Compression{})
 	b.Add(1000, []byte("key"), []byte("value"))
 	p.role.Lock()
 	err := errors.Join(p.do(core.LogChange{Truncate: true, To: 5}, nil), appendTo(p.Log(), b.AppendTo(nil, 12, 1), 13, 1000))

@@ -18,7 +18,7 @@ func (l *Log) hasFlushedRecords(all []*segment) bool {
 
 // epochScan is the progress of rebuildEpochs.
 type epochScan struct {
-	// end is the end offset of the last batch that was read, and previous that of the batch before it.
+	// end is the end offset of the last batch that was read, and previous is the end offset of the batch before it.
 	end, previous kafka.Offset
 	// damaged is true if flushed headers are corrupt, so that epochs may be missing or wrong.
 	damaged bool

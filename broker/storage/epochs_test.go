@@ -155,11 +155,8 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 func TestEpochsFromCorruptHeadersAreNotTrusted(t *testing.T) {
 	for field, position := range map[string]int64{"base offset": 5, "epoch": 12, "magic": 16} {
 		t.Run(field, func(t *testing.T) {
-			mem := pebblevfs.NewMem()
-			o := testOptions(t, mem, "/data/orders-3")
-			o.Config.SegmentBytes, o.Lost = 400, func(Loss) {}
-			l := mustOpen(t, o)
-			appendN(t, l, 5, 1, 100, 6)
+			l := watchedLog(t, 400)
+			mem, o := l.fs(), l.options
 			if err := errors.Join(l.Close(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
@@ -177,11 +174,8 @@ func TestEpochsFromCorruptHeadersAreNotTrusted(t *testing.T) {
 func TestTornTailDoesNotDiscreditRebuiltEpochs(t *testing.T) {
 	for field, position := range map[string]int64{"base offset": 7, "magic": 16} {
 		t.Run(field, func(t *testing.T) {
-			mem := pebblevfs.NewMem()
-			o := testOptions(t, mem, "/data/orders-3")
-			o.Config.SegmentBytes, o.Lost = 200, func(Loss) {}
-			l := mustOpen(t, o)
-			appendN(t, l, 5, 1, 100, 6)
+			l := watchedLog(t, 200)
+			mem, o := l.fs(), l.options
 			appendAs(t, l, 9, 6)
 			if err := errors.Join(l.Flush(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
@@ -224,6 +218,16 @@ func TestLateEpochStartInAnEmptiedSegment(t *testing.T) {
 	if end, late := l.LogEnd(), l.DeletionNote().LateEpochStart; end != 9 || late != 9 {
 		t.Errorf("got log end offset %d and late epoch start %d, want 9 and 9", end, late)
 	}
+}
+
+// watchedLog returns a log that detects lost records, with five batches of one record in epoch 6.
+func watchedLog(t *testing.T, segmentBytes int64) *Log {
+	t.Helper()
+	o := testOptions(t, pebblevfs.NewMem(), "/data/orders-3")
+	o.Config.SegmentBytes, o.Lost = segmentBytes, func(Loss) {}
+	l := mustOpen(t, o)
+	appendN(t, l, 5, 1, 100, 6)
+	return l
 }
 
 // appendAs appends one record as a follower, with the given offset and epoch.

@@ -214,7 +214,11 @@ func (m *migration) finish() {
 	open := m.source.begin(paymentsTopic)
 	m.load.stop()
 	m.destination.await("the promotion to be refused", func(ctx context.Context) error { // On a busy machine, the timeout can end the first check.
-		if out, status := m.run(ctx, "promote", "--yes", "--timeout 2s"); status != statusProblem {
+		out, status := m.run(ctx, "promote", "--yes", "--timeout 2s")
+		if status == 0 {
+			m.t.Fatalf("the mirror was promoted with an open transaction:\n%s", out)
+		}
+		if status != statusProblem {
 			return fmt.Errorf("exit status %d:\n%s", status, out)
 		}
 		return nil
