@@ -312,7 +312,7 @@ func (l *Log) lowerDeletions(end kafka.Offset) error {
 	l.forgetClaim()
 	old := l.deletionState()
 	next := old.Truncate(end)
-	if next == old {
+	if next == old && l.deletions.file.state.Start <= end { // A truncation inside a batch lowers the log start offset before the stored state.
 		return nil
 	}
 	l.deletions.state.Store(&next)

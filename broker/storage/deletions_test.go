@@ -130,6 +130,15 @@ func TestTruncationWithdrawsProofs(t *testing.T) {
 	wantStart(t, reopenWith(t, l, 80, nil), 50, 50)
 }
 
+func TestTruncationInsideTheFirstBatchLowersTheStoredStart(t *testing.T) {
+	l := trimmedLog(t)
+	_, err := l.DeleteRecordsTo(15)
+	must(t, err)
+	must(t, l.TruncateTo(15))
+	appendN(t, l, 1, 10, 100, 1)
+	wantStart(t, reopenWith(t, l, 10, nil), 10, 10)
+}
+
 func TestPowerLossBelowAProvenStartIsNoLoss(t *testing.T) {
 	disk := pebblevfs.NewCrashableMem()
 	o := testOptions(t, disk, "/log")
