@@ -49,6 +49,8 @@ type peerConn struct {
 	ended chan struct{} // closed by watch when the connection closes
 	// matchIndex is the last Raft index that the peer acknowledged while this replica was the leader.
 	matchIndex atomic.Uint64
+	// responseDue is true if a heartbeat was sent after Raft last received a heartbeat response from the peer. See heartbeats.go.
+	responseDue atomic.Bool
 }
 
 // note updates matchIndex from the peer's replication responses.
@@ -85,6 +87,7 @@ func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 		return nil
 	}
 	r.t.handler.Outgoing(batch.Requests)
+	r.peerConn.expectResponse(batch.Requests)
 	if err := r.peerConn.send(&batch); err != nil {
 		r.disconnect()
 	}

@@ -179,10 +179,12 @@ func (t *Transport) receive(sender membership.ReplicaID, p purpose, frame []byte
 	if err != nil {
 		return err
 	}
-	if l := t.peerConn(sender); l != nil {
+	l := t.peerConn(sender)
+	if l != nil {
 		l.note(batch.Requests)
 	}
-	if batch = t.handler.Incoming(sender, batch, now); len(batch.Requests) > 0 {
+	batch = t.handler.Incoming(sender, batch, now)
+	if batch.Requests = l.dropRepeatedResponses(batch.Requests); len(batch.Requests) > 0 {
 		t.messages(batch)
 	}
 	return nil
