@@ -275,6 +275,37 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 	}
 }
 
+// A future log that is still empty has no leader epochs that would reveal the truncation.
+func TestLogStartIsLoweredDuringMove(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.publish(topic("orders"), partition("orders", 0, self, other))
+	w.mustProduce("orders", 5)
+	w.publish(elect("orders", 0, other))
+	p := w.ps.known(tp("orders", 0))
+	p.Log().SetHighWatermark(5)
+	if _, err := p.Log().DeleteRecordsTo(5); err != nil {
+		t.Fatal(err)
+	}
+	w.move("orders", second.Path)
+	p.role.Lock()
+	err := p.do(core.LogChange{Truncate: true, To: 0}, nil)
+	for offset := kafka.Offset(0); offset < 8 && err == nil; offset++ {
+		b := batch.NewBuilder(batch.Compression{})
+		b.Add(1000, []byte("key"), []byte("value"))
+		err = appendTo(p.Log(), b.AppendTo(nil, offset, 1), 0, 1000)
+	}
+	p.role.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.advance()
+	w.publish(in("orders", 0, second.ID, kafka.DirectoryID{0: 8, 1: byte(other)}))
+	w.advance()
+	if l := p.Log(); w.home("orders") != second.ID || l.LogStart() != 0 || l.LogEnd() != 8 {
+		t.Fatalf("the log in %v has the offsets from %d to %d", w.home("orders"), l.LogStart(), l.LogEnd())
+	}
+}
+
 // TestCompactedRecordsFollowATruncationDuringMove checks that the future log drops diverged records although the current log's next epoch starts after them.
 func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
 	w, p := movingFollower(t)

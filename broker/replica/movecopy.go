@@ -37,7 +37,8 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	if err := p.align(m, l, future); err != nil {
 		return 0, err
 	}
-	if future.LogEnd() < l.LocalStart() { // retention has overtaken the copy
+	// Retention may have overtaken the copy, and a truncation or a repair may have lowered the log start offset.
+	if future.LogEnd() < l.LocalStart() || future.LogStart() > l.LogStart() {
 		if err := future.RestartAtStartOf(l); err != nil {
 			return 0, err
 		}
