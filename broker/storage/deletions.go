@@ -12,7 +12,7 @@ import (
 )
 
 // deletions is a log's deletion state, and its part in a disagreement with other replicas about the log start offset. Every change of the log start
-// offset passes through changeDeletions or lowerDeletions. Unless a field says otherwise, l.appending guards it.
+// offset passes through changeDeletions or storeLoweredStart. Unless a field says otherwise, l.appending guards it.
 type deletions struct {
 	// state is replaced before the log start offset rises, so a reader that loads the offset first never misses its proof.
 	state atomic.Pointer[deletion.State]
@@ -307,17 +307,33 @@ func (l *Log) publishStart(to kafka.Offset) {
 	l.publishUnstable()
 }
 
-// lowerDeletions durably withdraws everything that the state says about the offsets from end on, before they are truncated. l.appending must be held.
+// lowerDeletions durably withdraws everything that the state says about the offsets from end on, which are being truncated. l.appending must be held.
 func (l *Log) lowerDeletions(end kafka.Offset) error {
 	l.forgetClaim()
 	old := l.deletionState()
 	next := old.Truncate(end)
-	if next == old && l.deletions.file.state.Start <= end { // A truncation inside a batch lowers the log start offset before the stored state.
+	if next == old {
 		return nil
 	}
 	l.deletions.state.Store(&next)
 	l.deletions.gap.Store(uint32(deletion.NoGap))
 	if err := l.saveDeletions(next); err != nil && !vfs.Exhausted(err) {
+		return err
+	}
+	return l.syncDeletions()
+}
+
+// storeLoweredStart durably stores the log start offset if a completed truncation has lowered it below oldStart. After a crash before that, the log is empty
+// and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, and a full disk is an error, because the checkpoint would
+// otherwise hide the next records after a crash. l.appending must be held.
+func (l *Log) storeLoweredStart(oldStart kafka.Offset) error {
+	if l.LogStart() >= oldStart {
+		return nil
+	}
+	next := l.deletionState().Truncate(l.LogStart())
+	l.deletions.state.Store(&next)
+	l.deletions.gap.Store(uint32(deletion.NoGap))
+	if err := l.writeDeletions(next); err != nil {
 		return err
 	}
 	return l.syncDeletions()

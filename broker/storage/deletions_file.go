@@ -123,13 +123,18 @@ func (l *Log) purgeSalt(nowMs int64) uint64 {
 	return h.Sum64()
 }
 
-// saveDeletions stores a state. It is durable after syncDeletions or the next Flush. If the state cannot be stored, the outdated file is removed.
-// l.appending must be held.
+// saveDeletions calls writeDeletions, unless the state is already stored or needs no file. l.appending must be held.
 func (l *Log) saveDeletions(s deletion.State) error {
-	old := l.deletions.file
-	if s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
+	if old := l.deletions.file; s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
 		return nil
 	}
+	return l.writeDeletions(s)
+}
+
+// writeDeletions stores a state. It is durable after syncDeletions or the next Flush. If the state cannot be stored, the outdated file is removed.
+// l.appending must be held.
+func (l *Log) writeDeletions(s deletion.State) error {
+	old := l.deletions.file
 	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}
 	err := l.persistTopicID()
 	if err == nil {

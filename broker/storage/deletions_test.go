@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 )
 
@@ -137,6 +138,53 @@ func TestTruncationInsideTheFirstBatchLowersTheStoredStart(t *testing.T) {
 	must(t, l.TruncateTo(15))
 	appendN(t, l, 1, 10, 100, 1)
 	wantStart(t, reopenWith(t, l, 10, nil), 10, 10)
+}
+
+// A log of Apache Kafka or an earlier release has its log start offset only in the checkpoint, which is not written again before the crash.
+func TestLoweredStartOverridesTheCheckpointOfAnInheritedLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		truncate func(*Log) error
+		want     kafka.Offset
+	}{
+		"inside a batch": {func(l *Log) error { return l.TruncateTo(15) }, 10},
+		"to the start":   {func(l *Log) error { return l.TruncateTo(0) }, 0},
+		"restart":        {func(l *Log) error { return l.TruncateFullyAndStartAt(0) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := trimmedLog(t)
+			l = reopenWith(t, l, 15, l.fs().Remove)
+			must(t, c.truncate(l))
+			appendN(t, l, 2, 10, 100, 1)
+			if got := reopenWith(t, l, 15, nil).LogStart(); got != c.want {
+				t.Errorf("the log starts at %d, want %d", got, c.want)
+			}
+		})
+	}
+}
+
+func TestCrashDuringATruncationExposesNoDeletedRecord(t *testing.T) {
+	testtier.Sequential(t)
+	for kind, config := range map[string]LogConfig{"local": onTieringBroker(), "tiered": tieredConfig()} {
+		for name, truncate := range map[string]func(*tiered) error{
+			"truncation": func(x *tiered) error { return x.TruncateTo(15) },
+			"restart":    func(x *tiered) error { return x.TruncateFullyAndStartAt(15) },
+		} {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				x := emptyTiered(t)
+				x.stop(true)
+				x.o.Config = config
+				x.open()
+				x.fill()
+				_, err := x.DeleteRecordsTo(35)
+				x.must(err, x.Flush())
+				x.atEveryCrashPoint(func() { x.must(truncate(x)) }, func(r *tiered, completed bool) {
+					if start, end := r.LogStart(), r.LogEnd(); (start != 15 || end != 15) && (completed || start != 35) {
+						r.t.Fatalf("the log has the offsets from %d to %d", start, end)
+					}
+				})
+			})
+		}
+	}
 }
 
 func TestPowerLossBelowAProvenStartIsNoLoss(t *testing.T) {

@@ -58,7 +58,7 @@ func (t Tail) copyTo(w io.Writer) error {
 }
 
 // Tail returns the batches that TruncateTo would remove for the same offset, without those
-// that were already deleted by moving the log start offset or by local retention.
+// that were already deleted by moving the log start offset or by local retention. A batch that contains the log start offset is included whole.
 func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()

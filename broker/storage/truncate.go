@@ -36,9 +36,9 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		return nil
 	}
 	l.truncations.Add(1)
-	restart := to < l.FirstSegmentBase()
+	oldStart, restart := l.LogStart(), to < l.FirstSegmentBase()
 	if restart {
-		to = min(to, l.LogStart())
+		to = min(to, oldStart)
 	}
 	err := l.beginTruncation(to)
 	if err == nil {
@@ -50,6 +50,9 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	}
 	if err == nil { // The log may end before to, and the next appends must not count as flushed.
 		err = l.beginTruncation(l.LogEnd())
+	}
+	if err == nil {
+		err = l.storeLoweredStart(oldStart)
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
@@ -74,9 +77,13 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 		return err
 	}
 	l.truncations.Add(1)
+	oldStart := l.LogStart()
 	err := l.beginTruncation(start)
 	if err == nil {
 		err = replace()
+	}
+	if err == nil {
+		err = l.storeLoweredStart(oldStart)
 	}
 	if err == nil {
 		if err = l.saveDeletions(l.deletionState()); vfs.Exhausted(err) {
@@ -95,7 +102,8 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 
 // beginTruncation makes sure that neither the deletion state, a replay of the write-ahead log nor recovery relies on the records from an offset on.
 func (l *Log) beginTruncation(to kafka.Offset) error {
-	if err := l.lowerDeletions(to); err != nil {
+	// The stored log start offset must hide the deleted records until they are gone (see storeLoweredStart).
+	if err := l.lowerDeletions(max(to, l.LogStart())); err != nil {
 		return err
 	}
 	if err := l.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
