@@ -323,19 +323,19 @@ func (l *Log) lowerDeletions(end kafka.Offset) error {
 	return l.syncDeletions()
 }
 
-// storeLoweredStart durably stores the log start offset if a completed truncation has lowered it below oldStart. After a crash before that, the log is empty
-// and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, and a full disk is an error, because the checkpoint would
-// otherwise hide the next records after a crash. l.appending must be held.
-func (l *Log) storeLoweredStart(oldStart kafka.Offset) error {
-	if l.LogStart() >= oldStart {
+// storeLoweredStart durably stores start if it is below oldStart. All records must be durably gone, and none may have been added. After a crash or an error
+// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, and a full disk is an error,
+// because the checkpoint would otherwise hide the next records after a crash. l.appending must be held.
+func (l *Log) storeLoweredStart(oldStart, start kafka.Offset) error {
+	if start >= oldStart {
 		return nil
 	}
-	next := l.deletionState().Truncate(l.LogStart())
-	l.deletions.state.Store(&next)
-	l.deletions.gap.Store(uint32(deletion.NoGap))
+	next := l.deletionState().Truncate(start)
 	if err := l.writeDeletions(next); err != nil {
 		return err
 	}
+	l.deletions.state.Store(&next)
+	l.deletions.gap.Store(uint32(deletion.NoGap))
 	return l.syncDeletions()
 }
 

@@ -123,16 +123,25 @@ func (l *Log) purgeSalt(nowMs int64) uint64 {
 	return h.Sum64()
 }
 
-// saveDeletions calls writeDeletions, unless the state is already stored or needs no file. l.appending must be held.
+// saveDeletions calls writeDeletions, unless the state is already stored or needs no file. If the state cannot be stored, the outdated file is removed.
+// l.appending must be held.
 func (l *Log) saveDeletions(s deletion.State) error {
-	if old := l.deletions.file; s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
+	old := l.deletions.file
+	if s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
 		return nil
 	}
-	return l.writeDeletions(s)
+	err := l.writeDeletions(s)
+	if err == nil || old.name == "" {
+		return err
+	}
+	l.deletions.file, l.newFiles = deletionsFile{sequence: old.sequence + 1, unsynced: true}, true
+	if removed := l.fs().Remove(l.at(old.name)); removed != nil && !errors.Is(removed, errNotExist) {
+		return fmt.Errorf("remove the outdated deletion state of %s: %w", l.options.Partition, removed)
+	}
+	return err
 }
 
-// writeDeletions stores a state. It is durable after syncDeletions or the next Flush. If the state cannot be stored, the outdated file is removed.
-// l.appending must be held.
+// writeDeletions stores a state. It is durable after syncDeletions or the next Flush. l.appending must be held.
 func (l *Log) writeDeletions(s deletion.State) error {
 	old := l.deletions.file
 	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}
@@ -141,16 +150,10 @@ func (l *Log) writeDeletions(s deletion.State) error {
 		err = l.renameOrCreate(old.name, next.name)
 	}
 	if err != nil {
-		next.name, next.state, next.unsynced = "", deletion.State{}, old.name != ""
-		if old.name != "" {
-			if removed := l.fs().Remove(l.at(old.name)); removed != nil && !errors.Is(removed, errNotExist) {
-				err = removed
-			}
-		}
-		err = fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
+		return fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
 	}
 	l.deletions.file, l.newFiles = next, true
-	return err
+	return nil
 }
 
 // renameOrCreate renames an empty file, or creates it if from is empty or no longer exists.

@@ -3,9 +3,11 @@ package storage
 import (
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
@@ -184,6 +186,49 @@ func TestCrashDuringATruncationExposesNoDeletedRecord(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestCrashDuringRestartFromRemoteLeavesNoOldProof(t *testing.T) {
+	testtier.Sequential(t)
+	start := newTiered(t).remoteStart(20, 0)
+	x := newTiered(t)
+	x.must(x.TruncateTo(15))
+	_, err := x.DeleteRecordsTo(15)
+	x.must(err)
+	x.atEveryCrashPoint(func() { x.must(x.RestartFromRemote(start)) }, func(r *tiered, completed bool) {
+		if (completed || r.LogEnd() > 15) && (r.LogStart() != 0 || r.LogEnd() != start.End) {
+			r.t.Fatalf("the log has the offsets from %d to %d", r.LogStart(), r.LogEnd())
+		}
+	})
+}
+
+func TestStartThatCannotBeLoweredRemains(t *testing.T) {
+	for name, proven := range map[string]kafka.Offset{"stored": 35, "inherited": 0} {
+		t.Run(name, func(t *testing.T) {
+			full := false
+			o := testOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if full && strings.HasSuffix(op.Path, deletionsSuffix) && op.Kind != errorfs.OpRemove {
+					return syscall.ENOSPC
+				}
+				return nil
+			})), "/log")
+			o.Lost = func(Loss) {}
+			l := mustOpen(t, o)
+			appendN(t, l, 10, 10, 100, 0)
+			l.SetHighWatermark(100)
+			_, err := l.DeleteRecordsTo(35)
+			must(t, err)
+			if proven == 0 {
+				l = reopenWith(t, l, 35, l.fs().Remove)
+			}
+			full = true
+			if l.TruncateTo(10) == nil || !vfs.Exhausted(l.Err()) {
+				t.Fatalf("the log has failed with %v, want a full disk", l.Err())
+			}
+			full, o.LogStart = false, l.LogStart()
+			wantStart(t, mustOpen(t, o), 35, proven)
+		})
 	}
 }
 

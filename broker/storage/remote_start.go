@@ -145,6 +145,9 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.saveStart(r.LogStart); err != nil {
 		return err
 	}
+	if err := l.storeLoweredStart(l.LogStart(), r.LogStart); err != nil {
+		return err
+	}
 	if err := l.storeEpochs(epochs); err != nil {
 		return err
 	}

@@ -51,10 +51,8 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	if err == nil { // The log may end before to, and the next appends must not count as flushed.
 		err = l.beginTruncation(l.LogEnd())
 	}
-	if err == nil {
-		err = l.storeLoweredStart(oldStart)
-	}
 	if err != nil {
+		l.start.Store(int64(oldStart)) // A lower offset may not have been stored, so the log must not be reopened with it.
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}
 	l.noteTruncation(l.LogEnd())
@@ -77,13 +75,9 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 		return err
 	}
 	l.truncations.Add(1)
-	oldStart := l.LogStart()
 	err := l.beginTruncation(start)
 	if err == nil {
 		err = replace()
-	}
-	if err == nil {
-		err = l.storeLoweredStart(oldStart)
 	}
 	if err == nil {
 		if err = l.saveDeletions(l.deletionState()); vfs.Exhausted(err) {
@@ -141,7 +135,8 @@ func (l *Log) truncate(to kafka.Offset) error {
 	}
 	l.end.Store(int64(end))
 	l.copied.Store(min(l.copied.Load(), int64(end)))
-	if end < l.LogStart() {
+	oldStart := l.LogStart()
+	if end < oldStart {
 		if err := l.saveStartIfTiered(end); err != nil {
 			return err
 		}
@@ -154,7 +149,10 @@ func (l *Log) truncate(to kafka.Offset) error {
 	if err := l.rewindProducers(end); err != nil {
 		return err
 	}
-	return l.persistTruncation(marker)
+	if err := l.persistTruncation(marker); err != nil {
+		return err
+	}
+	return l.storeLoweredStart(oldStart, end)
 }
 
 // truncationPoint finds the first batch that ends at or after offset to. It returns the position of that batch, or the segment size if there is none,
@@ -209,6 +207,9 @@ func (l *Log) startAt(at kafka.Offset) error {
 		return err
 	}
 	if err := l.saveStartIfTiered(at); err != nil {
+		return err
+	}
+	if err := l.storeLoweredStart(l.LogStart(), at); err != nil {
 		return err
 	}
 	if err := l.createOnlySegment(at, at); err != nil {
