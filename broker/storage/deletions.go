@@ -264,7 +264,7 @@ func (l *Log) changeDeletions(next deletion.State) error {
 		}
 		l.forgetClaim()
 	}
-	// Deleting records must work on a full disk. Without the file, the log falls back on the checkpoint and loses only its proofs.
+	// Deleting records must work on a full disk. Without the file, the log falls back on the checkpoint, which may be older and has no proofs.
 	if err := l.saveDeletions(next); err != nil && !vfs.Exhausted(err) {
 		return err
 	}
@@ -315,28 +315,28 @@ func (l *Log) lowerDeletions(end kafka.Offset) error {
 	if next == old {
 		return nil
 	}
-	l.deletions.state.Store(&next)
 	l.deletions.gap.Store(uint32(deletion.NoGap))
-	if err := l.saveDeletions(next); err != nil && !vfs.Exhausted(err) {
+	return l.storeDeletions(next)
+}
+
+// storeDeletions durably replaces the state, for a truncation. A full disk is an error, and leaves the stored state unchanged. l.appending must be held.
+func (l *Log) storeDeletions(s deletion.State) error {
+	if err := l.writeDeletions(s); err != nil {
 		return err
 	}
+	l.deletions.state.Store(&s)
 	return l.syncDeletions()
 }
 
 // storeLoweredStart durably stores start if it is below oldStart. All records must be durably gone, and none may have been added. After a crash or an error
-// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, and a full disk is an error,
-// because the checkpoint would otherwise hide the next records after a crash. l.appending must be held.
+// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, because the checkpoint
+// would otherwise hide the next records after a crash. l.appending must be held.
 func (l *Log) storeLoweredStart(oldStart, start kafka.Offset) error {
 	if start >= oldStart {
 		return nil
 	}
-	next := l.deletionState().Truncate(start)
-	if err := l.writeDeletions(next); err != nil {
-		return err
-	}
-	l.deletions.state.Store(&next)
 	l.deletions.gap.Store(uint32(deletion.NoGap))
-	return l.syncDeletions()
+	return l.storeDeletions(l.deletionState().Truncate(start))
 }
 
 // TopicConfirmed reports whether ConfirmTopic has been called. Until then, the log's config must not delete anything.

@@ -134,7 +134,7 @@ func (l *Log) saveDeletions(s deletion.State) error {
 	if err == nil || old.name == "" {
 		return err
 	}
-	l.deletions.file, l.newFiles = deletionsFile{sequence: old.sequence + 1, unsynced: true}, true
+	l.deletions.file, l.newFiles = deletionsFile{sequence: l.deletions.file.sequence, unsynced: true}, true
 	if removed := l.fs().Remove(l.at(old.name)); removed != nil && !errors.Is(removed, errNotExist) {
 		return fmt.Errorf("remove the outdated deletion state of %s: %w", l.options.Partition, removed)
 	}
@@ -150,6 +150,7 @@ func (l *Log) writeDeletions(s deletion.State) error {
 		err = l.renameOrCreate(old.name, next.name)
 	}
 	if err != nil {
+		l.deletions.file.sequence = next.sequence // The new file may exist nevertheless.
 		return fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
 	}
 	l.deletions.file, l.newFiles = next, true

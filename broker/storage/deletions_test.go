@@ -204,7 +204,10 @@ func TestCrashDuringRestartFromRemoteLeavesNoOldProof(t *testing.T) {
 }
 
 func TestStartThatCannotBeLoweredRemains(t *testing.T) {
-	for name, proven := range map[string]kafka.Offset{"stored": 35, "inherited": 0} {
+	for name, c := range map[string]struct {
+		config LogConfig
+		proven kafka.Offset
+	}{"stored": {onTieringBroker(), 35}, "inherited": {onTieringBroker(), 0}, "inherited and tiered": {tieredConfig(), 0}} {
 		t.Run(name, func(t *testing.T) {
 			full := false
 			o := testOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -219,7 +222,7 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 			l.SetHighWatermark(100)
 			_, err := l.DeleteRecordsTo(35)
 			must(t, err)
-			if proven == 0 {
+			if l.options.Config, o.Config = c.config, c.config; c.proven == 0 {
 				l = reopenWith(t, l, 35, l.fs().Remove)
 			}
 			full = true
@@ -227,7 +230,7 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 				t.Fatalf("the log has failed with %v, want a full disk", l.Err())
 			}
 			full, o.LogStart = false, l.LogStart()
-			wantStart(t, mustOpen(t, o), 35, proven)
+			wantStart(t, mustOpen(t, o), 35, c.proven)
 		})
 	}
 }

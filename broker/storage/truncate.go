@@ -137,6 +137,10 @@ func (l *Log) truncate(to kafka.Offset) error {
 	l.copied.Store(min(l.copied.Load(), int64(end)))
 	oldStart := l.LogStart()
 	if end < oldStart {
+		// Until the truncation is durable, the stored state must override the start file and the checkpoint. An inherited log has none yet.
+		if err := l.storeDeletions(l.deletionState()); err != nil {
+			return err
+		}
 		if err := l.saveStartIfTiered(end); err != nil {
 			return err
 		}
