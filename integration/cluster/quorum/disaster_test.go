@@ -30,7 +30,18 @@ func startDisaster(t *testing.T) *disaster {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	return &disaster{Deployment: cluster.StartReference(ctx, t), t: t, ctx: ctx}
+	d := &disaster{Deployment: cluster.FormatReference(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
+	d.start()
+	return d
+}
+
+// start starts the cluster. Its brokers retain deleted topics however full the test machine's disk is.
+func (d *disaster) start() {
+	d.t.Helper()
+	for _, n := range d.Brokers {
+		n.AddProperties(d.t, map[string]string{"kvorum.topic.restore.min.free.percent": "0"})
+	}
+	d.Start(d.ctx)
 }
 
 func (d *disaster) produce() {

@@ -79,7 +79,7 @@ func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
-	d.Start(ctx)
+	d.start()
 	d.Must(ctx, "kvorum topic create moved grown deleted --partitions 1 --replicas 2")
 	d.move("moved", "4,5")
 	d.Must(ctx, "kvorum quorum backup backup")
