@@ -27,16 +27,20 @@ type disaster struct {
 
 // startDisaster starts the reference cluster.
 func startDisaster(t *testing.T) *disaster {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(cancel)
-	d := &disaster{Deployment: cluster.FormatReference(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
-	d.start()
+	d := formatDisaster(t)
+	d.Start(d.ctx)
 	return d
 }
 
-// start starts the cluster. Its brokers retain deleted topics however full the test machine's disk is.
-func (d *disaster) start() {
+func formatDisaster(t *testing.T) *disaster {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	return &disaster{Deployment: cluster.FormatReference(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
+}
+
+// startRetainingDeleted starts the cluster with brokers that retain deleted topics however full the test machine's disk is.
+func (d *disaster) startRetainingDeleted() {
 	d.t.Helper()
 	for _, n := range d.Brokers {
 		n.AddProperties(d.t, map[string]string{"kvorum.topic.restore.min.free.percent": "0"})

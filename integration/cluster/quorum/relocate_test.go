@@ -33,7 +33,8 @@ func (d *disaster) wantContinued(topic string, partition int) {
 
 // TestRecoveryFindsPartitionsThatMovedAfterTheBackup moves partitions to other brokers, one of which the backup does not know, and adds partitions.
 func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
-	d := startDisaster(t)
+	d := formatDisaster(t)
+	d.startRetainingDeleted()
 	d.Must(d.ctx, "kvorum topic create single far pair --partitions 1 --replicas 1 -c min.insync.replicas=1 && kvorum topic create grown deleted --partitions 1")
 	d.move("single", "2")
 	d.move("far", "1")
@@ -79,7 +80,7 @@ func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
-	d.start()
+	d.startRetainingDeleted()
 	d.Must(ctx, "kvorum topic create moved grown deleted --partitions 1 --replicas 2")
 	d.move("moved", "4,5")
 	d.Must(ctx, "kvorum quorum backup backup")
