@@ -49,9 +49,7 @@ func enlarge(v reflect.Value, count int) {
 // TestLargeRequestsOfEachAPI checks that every API accepts the request that a cluster with 100,000 partitions or a group with 10,000 members would
 // send. Kafka has no limit below socket.request.max.bytes.
 func TestLargeRequestsOfEachAPI(t *testing.T) {
-	if testtier.Race {
-		t.Skip("sending tens of megabytes to each API is too slow with the race detector")
-	}
+	testtier.WithoutRace(t, "sending tens of megabytes to each API is too slow")
 	listeners := map[protocol.ListenerSet]*Listener{}
 	for _, kind := range []protocol.ListenerSet{protocol.Broker | protocol.InterBroker, protocol.Controller} {
 		h := protocol.NewHandlers[Handler](kind)

@@ -17,9 +17,7 @@ import (
 // TestCostBoundsDecoding checks that the computed cost is an upper bound on what kmsg allocates. It uses random frames, frames with unknown tags, and
 // frames in which one array has many minimal elements.
 func TestCostBoundsDecoding(t *testing.T) {
-	if testtier.Race {
-		t.Skip("allocations are measured without the race detector")
-	}
+	testtier.WithoutRace(t, "it changes allocations")
 	r := rand.New(rand.NewPCG(3, 4))
 	for a := range APIs {
 		for v := a.Min; v <= a.Max; v++ {

@@ -33,9 +33,7 @@ func (w *fixture) allocations(req kmsg.Request, before func(decoded kmsg.Request
 }
 
 func TestProduceAndFetchDoNotAllocatePerPartition(t *testing.T) {
-	if testtier.Race {
-		t.Skip("sync.Pool drops items at random under the race detector")
-	}
+	testtier.WithoutRace(t, "sync.Pool drops items at random")
 	measure := func(partitions int) (produce, fetch float64) {
 		w, data := newFixture(t), records("value")
 		w.publish(topic("a"))

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,7 +33,7 @@ func mountExt4(t *testing.T, size int64) string {
 	}
 	for _, command := range [][]string{{"mkfs.ext4", "-q", "-m", "0", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("skipped: cannot mount an ext4 file system: %v, %s", err, out)
+			testtier.Needs(t, "root and mkfs.ext4, to mount a disk image", fmt.Errorf("%w: %s", err, out))
 		}
 	}
 	t.Cleanup(func() {

@@ -92,9 +92,7 @@ func baselineBinary(t *testing.T) string {
 		return cluster.Binary(t)
 	}
 	binary, commit, err := cluster.BuildCommit(named)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cluster.CheckBuild(t, err)
 	t.Logf("baseline: %s", commit)
 	return binary
 }

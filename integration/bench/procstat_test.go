@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // procStat holds the fields of a /proc/PID/stat file that the benchmarks use.
@@ -54,9 +56,8 @@ func programSeconds(name string) (seconds float64) {
 // cpuSeconds returns the total user and system CPU time that the nodes' processes have used.
 func cpuSeconds(t *testing.T, nodes ...running) (sum float64) {
 	t.Helper()
-	if readStat("/proc/self/stat").name == "" {
-		t.Skip("skipped: this system does not report the CPU time of a process")
-	}
+	_, err := os.Stat("/proc/self/stat")
+	testtier.Needs(t, "/proc, for the CPU time of a process", err)
 	for _, n := range nodes {
 		stat := readStat(fmt.Sprintf("/proc/%d/stat", n.Process().PID()))
 		if stat.name == "" {

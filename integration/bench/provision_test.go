@@ -31,9 +31,7 @@ func usageOf[S server](t *testing.T, nodes []S) (n usage) {
 	for _, s := range nodes {
 		pid := s.Process().PID()
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-		if err != nil {
-			t.Skip("skipped: this system does not report the file descriptors of a process")
-		}
+		testtier.Needs(t, "/proc, for the file descriptors of a process", err)
 		n.resident += float64(s.Process().ResidentBytes())
 		n.descriptors += float64(len(open))
 		n.disk += allocated(t, filepath.Dir(s.DataDir()))

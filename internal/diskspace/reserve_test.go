@@ -6,14 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // TestFailedReserveLeavesNoFile checks that a failed allocation leaves no file, which the next start would interpret as a full disk.
 func TestFailedReserveLeavesNoFile(t *testing.T) {
 	const full = "/dev/full" // every write fails with ENOSPC
-	if _, err := os.Stat(full); err != nil {
-		t.Skipf("skipped: %v", err)
-	}
+	_, err := os.Stat(full)
+	testtier.Needs(t, full, err)
 	r := reserve{path: filepath.Join(t.TempDir(), ReserveFile)}
 	if err := os.Symlink(full, r.path); err != nil {
 		t.Fatal(err)

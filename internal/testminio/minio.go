@@ -60,11 +60,7 @@ func find(t testing.TB) string {
 		cache, _ := os.UserCacheDir()
 		program, err = exec.LookPath(filepath.Join(cache, "kvorum-minio", "bin", "minio"))
 	}
-	if err != nil && os.Getenv("KVORUM_PEERS") == "required" {
-		t.Fatal("minio not found: run .ci/run tools")
-	} else if err != nil {
-		t.Skip("minio not found: run .ci/run tools")
-	}
+	testtier.Needs(t, "minio, which `.ci/run tools` installs", err)
 	return program
 }
 

@@ -1,40 +1,80 @@
 // Package testtier lets a test declare the tier that it belongs to. Each tier includes the tiers before it:
 //
-//	short    go test -short ./...
-//	default  go test ./...
-//	peers    KVORUM_PEERS=required go test ./...    (.ci/run)
-//	soak     KVORUM_SOAK=1, in addition             (.ci/soak)
+//	short      go test -short ./...
+//	default    go test ./...
+//	processes  KVORUM_PROCESSES=1 go test ./...
+//	peers      KVORUM_PEERS=required go test ./...    (.ci/run)
+//	soak       KVORUM_SOAK=1, in addition             (.ci/soak)
 //
 // A test that declares nothing is in the short tier, and therefore runs in every tier. The functions of integration/kit that start a process declare
-// the tier for their caller. The command in the list directory finds the declarations for the CI scripts.
+// the tier for their caller. The command in the list directory finds the declarations for the CI scripts. The command in the report directory recognizes
+// a skip by the text before the colon in its message, and fails on a skip that the CI stage does not expect.
 package testtier
 
 import (
+	"flag"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
-// Default declares a test that runs a cluster as separate processes, kills processes, or changes the machine's networks or mounts.
-// The short tier skips it.
+// inDefaultTier has the names of the top-level tests that have called Default.
+var inDefaultTier sync.Map
+
+// Default declares a test that the short tier skips, because it starts a process or changes the machine's mounts. The test stays in the default tier
+// even if it then uses a function that calls Processes.
 func Default(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("default tier: run without -short")
 	}
+	inDefaultTier.Store(topLevel(t), true)
+}
+
+// Processes declares a test that runs a cluster as separate processes, or changes the machine's networks or disks. It runs if KVORUM_PROCESSES is set,
+// in the later tiers, and if the command selects it with -run or -bench.
+func Processes(t testing.TB) {
+	t.Helper()
+	_, declared := inDefaultTier.Load(topLevel(t))
+	if !declared && !isSet("KVORUM_PROCESSES") && !peersEnabled() && !Soaking() && !selected() {
+		t.Skip("processes tier: set KVORUM_PROCESSES=1, or select the test with -run")
+	}
+	Default(t)
 }
 
 // Peers declares a test that downloads or runs programs other than this commit's kvorum. It runs if KVORUM_PEERS is "on" or "required".
 func Peers(t testing.TB) {
 	t.Helper()
-	switch mode := os.Getenv("KVORUM_PEERS"); mode {
-	case "on", "required":
+	switch mode := os.Getenv("KVORUM_PEERS"); {
+	case peersEnabled():
 		Default(t)
-	case "", "off":
+	case mode == "" || mode == "off":
 		t.Skip("peers tier: set KVORUM_PEERS=on or KVORUM_PEERS=required")
 	default:
 		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
+	}
+}
+
+// Needs ends the test if err reports that a prerequisite, such as a program or a privilege, is missing. The test fails if KVORUM_PEERS is "required",
+// and is skipped otherwise.
+func Needs(t testing.TB, prerequisite string, err error) {
+	t.Helper()
+	switch {
+	case err == nil:
+	case isSet("KVORUM_PEERS=required"):
+		t.Fatalf("this test needs %s, and KVORUM_PEERS=required forbids skipping it: %v", prerequisite, err)
+	default:
+		t.Skipf("missing prerequisite: %s: %v", prerequisite, err)
+	}
+}
+
+// WithoutRace skips the test, for the given reason, if the race detector is enabled.
+func WithoutRace(t testing.TB, reason string) {
+	t.Helper()
+	if Race {
+		t.Skip("race detector: " + reason)
 	}
 }
 
@@ -67,6 +107,18 @@ func Sequential(t testing.TB) {
 	if Race {
 		Soak(t)
 	}
+}
+
+func peersEnabled() bool { return isSet("KVORUM_PEERS=on") || isSet("KVORUM_PEERS=required") }
+
+// selected reports whether the command names the tests or benchmarks to run.
+func selected() bool {
+	return flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.bench").Value.String() != ""
+}
+
+func topLevel(t testing.TB) string {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	return name
 }
 
 func isSet(setting string) bool {

@@ -1,6 +1,7 @@
 package testtier
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -12,11 +13,15 @@ type recorder struct {
 }
 
 func (r *recorder) Skip(...any)           { r.skipped = true }
+func (r *recorder) Skipf(string, ...any)  { r.skipped = true }
 func (r *recorder) Fatalf(string, ...any) { r.failed = true }
 
 func TestEnvironmentSelectsTheTier(t *testing.T) {
 	soak := func(t testing.TB) { Soak(t, "KVORUM_OTHER") }
 	manual := func(t testing.TB) { Manual(t, "KVORUM_OTHER=all") }
+	missing := func(t testing.TB) { Needs(t, "root", os.ErrPermission) }
+	present := func(t testing.TB) { Needs(t, "root", nil) }
+	endToEnd := func(t testing.TB) { Default(t); Processes(t) }
 	short := testing.Short()
 	for _, c := range []struct {
 		name, setting   string
@@ -24,6 +29,15 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		skipped, failed bool
 	}{
 		{"default", "KVORUM_PEERS=", Default, short, false},
+		{"processes", "KVORUM_PROCESSES=", Processes, short || !selected(), false},
+		{"processes", "KVORUM_PROCESSES=1", Processes, short, false},
+		{"processes", "KVORUM_PEERS=off", Processes, short || !selected(), false},
+		{"processes", "KVORUM_PEERS=required", Processes, short, false},
+		{"processes", "KVORUM_SOAK=1", Processes, short, false},
+		{"end to end", "KVORUM_PROCESSES=", endToEnd, short, false},
+		{"missing", "KVORUM_PEERS=on", missing, true, false},
+		{"missing", "KVORUM_PEERS=required", missing, false, true},
+		{"present", "KVORUM_PEERS=required", present, false, false},
 		{"peers", "KVORUM_PEERS=", Peers, true, false},
 		{"peers", "KVORUM_PEERS=off", Peers, true, false},
 		{"peers", "KVORUM_PEERS=on", Peers, short, false},
@@ -39,7 +53,10 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		{"sequential", "KVORUM_SOAK=1", Sequential, Race && short, false},
 	} {
 		t.Run(c.name+"/"+c.setting, func(t *testing.T) {
-			t.Setenv("KVORUM_SOAK", "")
+			inDefaultTier.Clear()
+			for _, name := range []string{"KVORUM_PROCESSES", "KVORUM_PEERS", "KVORUM_SOAK"} {
+				t.Setenv(name, "")
+			}
 			name, value, _ := strings.Cut(c.setting, "=")
 			t.Setenv(name, value)
 			r := &recorder{TB: t}

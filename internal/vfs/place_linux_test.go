@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,7 +22,7 @@ func TestMountNamespaces(t *testing.T) {
 		return
 	}
 	if name, err := mountNamespace(); err != nil || !strings.Contains(name, "]:") {
-		t.Skipf("skipped: this kernel has no unique mount namespace IDs: %q, %v", name, err)
+		testtier.Needs(t, "a kernel with unique mount namespace IDs", errors.Join(fmt.Errorf("the namespace is %q", name), err))
 	}
 	seen := map[string]bool{}
 	for range 5 {
@@ -29,8 +30,8 @@ func TestMountNamespaces(t *testing.T) {
 		again.Env = append(os.Environ(), "KVORUM_TEST_NAMESPACE=1")
 		again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 		out, err := again.CombinedOutput()
-		if err != nil && len(out) == 0 {
-			t.Skipf("skipped: cannot create a mount namespace: %v", err)
+		if len(out) == 0 {
+			testtier.Needs(t, "root, to create a mount namespace", err)
 		}
 		line, _, _ := strings.Cut(string(out), "\n")
 		if !strings.HasPrefix(line, "namespace mnt:[") || !strings.HasSuffix(line, " <nil>") {

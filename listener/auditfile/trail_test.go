@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"kvorum/config"
+	"kvorum/internal/testtier"
 	"kvorum/listener"
 	"kvorum/protocol"
 )
@@ -102,9 +103,8 @@ func TestFloods(t *testing.T) {
 // again.
 func TestFullDisk(t *testing.T) {
 	full := "/dev/full"
-	if _, err := os.Stat(full); err != nil {
-		t.Skip("this system has no /dev/full: ", err)
-	}
+	_, err := os.Stat(full)
+	testtier.Needs(t, full, err)
 	cfg := settings(t)
 	if err := os.MkdirAll(filepath.Dir(cfg.File), 0o755); err != nil {
 		t.Fatal(err)

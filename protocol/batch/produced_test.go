@@ -504,9 +504,7 @@ func BenchmarkValidate(b *testing.B) {
 
 // Validating a typical batch does not allocate, whether or not it is compressed.
 func TestValidateDoesNotAllocate(t *testing.T) {
-	if testtier.Race {
-		t.Skip("sync.Pool drops items under the race detector")
-	}
+	testtier.WithoutRace(t, "sync.Pool drops items")
 	for _, c := range codecs {
 		data, r := benchmarkBatch(c, 100, 100), lenient()
 		if n := testing.AllocsPerRun(100, func() {

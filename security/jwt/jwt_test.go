@@ -197,7 +197,7 @@ func TestUnsigned(t *testing.T) {
 func TestKeySets(t *testing.T) {
 	short, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
-		t.Skip(err) // the toolchain may refuse to generate such a weak key
+		t.Fatal(err)
 	}
 	weak, err := json.Marshal(jose.JSONWebKey{Key: short.Public(), KeyID: "weak"})
 	if err != nil {

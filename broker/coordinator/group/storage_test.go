@@ -87,13 +87,9 @@ func (l *storedLog) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset
 // childDir is the environment variable that holds the child process's data directory.
 const childDir = "COORDINATOR_CRASH_DIR"
 
-// TestCrashChild is the process that TestAcknowledgedOffsetsSurviveAKill kills. It runs a coordinator whose clients report their acknowledgments to
+// runUntilKilled is the process that TestAcknowledgedOffsetsSurviveAKill kills. It runs a coordinator whose clients report their acknowledgments to
 // the parent.
-func TestCrashChild(t *testing.T) {
-	dir := os.Getenv(childDir)
-	if dir == "" {
-		t.Skip("only run by TestAcknowledgedOffsetsSurviveAKill")
-	}
+func runUntilKilled(t *testing.T, dir string) {
 	g, sent := startStored(t, dir)
 	fmt.Println("begin", sent)
 	acks := make(chan string)
@@ -154,6 +150,9 @@ func startStored(t *testing.T, dir string) (*Groups, int64) {
 // A coordinator with a real log is repeatedly killed with SIGKILL. Every offset that it acknowledged must survive.
 func TestAcknowledgedOffsetsSurviveAKill(t *testing.T) {
 	testtier.Default(t)
+	if dir := os.Getenv(childDir); dir != "" {
+		runUntilKilled(t, dir)
+	}
 	dir := t.TempDir()
 	acknowledged, generation := map[int32]int64{}, int32(0)
 	for range 4 {
@@ -181,7 +180,7 @@ func TestAcknowledgedOffsetsSurviveAKill(t *testing.T) {
 // runAndKillChild runs a child process for a while and kills it. It returns the offset after which the child's clients started to commit.
 func runAndKillChild(t *testing.T, dir string, acknowledged map[int32]int64, generation *int32) (startOffset int64) {
 	t.Helper()
-	child := exec.Command(os.Args[0], "-test.run=^TestCrashChild$")
+	child := exec.Command(os.Args[0], "-test.run=^TestAcknowledgedOffsetsSurviveAKill$")
 	child.Env = append(os.Environ(), childDir+"="+dir)
 	child.Stderr = os.Stderr
 	out, err := child.StdoutPipe()

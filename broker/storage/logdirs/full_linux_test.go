@@ -25,9 +25,7 @@ func mountSmall(t *testing.T, options string) string {
 	t.Helper()
 	testtier.Default(t)
 	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
-		t.Skipf("skipped: cannot mount a file system of limited size: %v", err)
-	}
+	testtier.Needs(t, "root, to mount a tmpfs", unix.Mount("tmpfs", dir, "tmpfs", 0, options))
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
 			t.Error(err)

@@ -21,6 +21,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
+	"kvorum/internal/testtier"
 )
 
 // smallDisk moves a formatted broker to its own file system of the given size in MiB. It skips the test if mounting is not permitted.
@@ -35,7 +36,7 @@ func smallDisk(t *testing.T, b *cluster.Node, mib int) {
 	}
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", mib), "kvorum-test",
 		b.DataDir()).CombinedOutput(); err != nil {
-		t.Skipf("skipped: cannot mount a tmpfs: %v %s", err, out)
+		testtier.Needs(t, "root, to mount a tmpfs", fmt.Errorf("%w: %s", err, out))
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("umount", "-l", b.DataDir()).CombinedOutput(); err != nil {

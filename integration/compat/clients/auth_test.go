@@ -57,7 +57,7 @@ func authClients(t *testing.T) []authClient {
 	driver := peer.Require(t, peer.V43).StartDriver(t)
 	python, modules := peer.Python(t), nodeModules(t)
 	_, err := exec.LookPath("kcat")
-	peer.Available(t, "kcat", err)
+	testtier.Needs(t, "kcat", err)
 	java := func(ctx context.Context, e authCase) (denied, err error) { return runJavaAuth(ctx, driver, e) }
 	return []authClient{
 		{"franz-go", all, "TOPIC_AUTHORIZATION_FAILED", each(runFranzAuth)},

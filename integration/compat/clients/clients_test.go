@@ -162,7 +162,7 @@ func kafkajs(ctx context.Context, t *testing.T, j job) (result, error) {
 // kcat produces in kcat's producer mode and consumes in its consumer group mode.
 func kcat(ctx context.Context, t *testing.T, j job) (got result, err error) {
 	if _, err := exec.LookPath("kcat"); err != nil {
-		peer.Available(t, "kcat", err)
+		testtier.Needs(t, "kcat", err)
 	}
 	if err := create(ctx, j); err != nil {
 		return got, err

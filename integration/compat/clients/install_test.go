@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // kafkaJS is the package version to download.
@@ -35,6 +36,6 @@ func nodeModules(t *testing.T) string {
 	dir, err := peer.Installed(kafkaJS, []string{"node", "npm"}, func(dir string) error {
 		return peer.Install("npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", dir, kafkaJS)
 	})
-	peer.Available(t, "kafkajs", err)
+	testtier.Needs(t, "kafkajs", err)
 	return filepath.Join(dir, "node_modules")
 }

@@ -89,11 +89,7 @@ func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	case kvorum:
 		b.startKvorum(cluster.Binary(t), places)
 	default:
-		binary, err := cluster.BuildRelease(implementation)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.startKvorum(binary, places)
+		b.startKvorum(cluster.ReleaseBinary(t, implementation), places)
 	}
 	b.note("started")
 	b.createTopics()

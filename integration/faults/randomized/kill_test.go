@@ -145,7 +145,7 @@ func (w *killTest) check(bootstrap []string) {
 	}
 }
 
-// report logs the counts, which .ci/soak records in .ci/runs.tsv.
+// report logs the counts.
 func (w *killTest) report(rounds, seed int) {
 	created, deleted, records := w.tr.history.Counts()
 	slices.Sort(w.failovers)

@@ -7,15 +7,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"kvorum/internal/testrepo"
+	"kvorum/internal/testtier"
 )
 
-// BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The next call overwrites the binary. BuildCommit
-// fails if the commit does not exist, as in a checkout without history.
+// BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The next call overwrites the binary.
+// If the commit is missing, the error wraps ErrNoCommit.
 func BuildCommit(revision string) (binary, commit string, err error) {
 	if commit, err = git("rev-parse", "--short=12", "--verify", revision+"^{commit}"); err != nil {
-		return "", "", fmt.Errorf("commit %s not found: %w", revision, err)
+		return "", "", fmt.Errorf("build %s: %w: %w", revision, ErrNoCommit, err)
 	}
 	if binary, err = buildCommit(commit, testrepo.Path(".cache", "integration", "kvorum-previous")); err != nil {
 		return "", "", fmt.Errorf("build a kvorum server from commit %s: %w", commit, err)
@@ -26,9 +28,27 @@ func BuildCommit(revision string) (binary, commit string, err error) {
 // ErrNoCommit means that the checkout does not have a commit, as in a shallow clone or a source archive.
 var ErrNoCommit = errors.New("the commit is not in this checkout")
 
-// BuildRelease is BuildCommit for a released commit. The binary is kept for later test runs.
+// CheckBuild ends the test if a commit was not built. A missing commit is a missing prerequisite. Any other error fails the test.
+func CheckBuild(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, ErrNoCommit) {
+		testtier.Needs(t, "a clone with full history", err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ReleaseBinary returns the binary of a released commit.
+func ReleaseBinary(t testing.TB, commit string) string {
+	t.Helper()
+	binary, err := buildRelease(commit)
+	CheckBuild(t, err)
+	return binary
+}
+
+// buildRelease is BuildCommit for a released commit. The binary is kept for later test runs.
 // If the commit is missing, the error wraps ErrNoCommit.
-func BuildRelease(commit string) (binary string, err error) {
+func buildRelease(commit string) (binary string, err error) {
 	if _, err := git("rev-parse", "--verify", commit+"^{commit}"); err != nil {
 		return "", fmt.Errorf("build the release %s: %w: %w", commit, ErrNoCommit, err)
 	}

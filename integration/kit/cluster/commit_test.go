@@ -7,7 +7,7 @@ import (
 )
 
 func TestBuildReleaseReportsAMissingCommit(t *testing.T) {
-	if _, err := BuildRelease(strings.Repeat("0", 40)); !errors.Is(err, ErrNoCommit) {
+	if _, err := buildRelease(strings.Repeat("0", 40)); !errors.Is(err, ErrNoCommit) {
 		t.Errorf("got %v, want ErrNoCommit", err)
 	}
 }

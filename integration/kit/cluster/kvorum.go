@@ -49,10 +49,10 @@ type program struct {
 var built, planted program
 
 // Binary builds ./cmd/kvorum into the module's .cache directory, once per test binary, and returns its path. If KVORUM_BINARY is set, Binary returns
-// that path instead. The short tier skips the test.
+// that path instead. The test is in the processes tier.
 func Binary(t testing.TB) string {
 	t.Helper()
-	testtier.Default(t)
+	testtier.Processes(t)
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
 		return path
 	}
@@ -63,7 +63,7 @@ func Binary(t testing.TB) string {
 // KVORUM_BINARY_PLANTED selects a prebuilt binary.
 func PlantedBinary(t testing.TB) string {
 	t.Helper()
-	testtier.Default(t)
+	testtier.Processes(t)
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
 		return path
 	}

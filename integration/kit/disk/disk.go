@@ -24,13 +24,11 @@ const insideEnv = "KVORUM_TEST_INSIDE_NAMESPACE"
 // InMountNamespace reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
 func InMountNamespace(t *testing.T) bool {
 	t.Helper()
-	testtier.Default(t)
+	testtier.Processes(t)
 	if os.Getenv(insideEnv) != "" {
 		return true
 	}
-	if err := exec.Command("unshare", "-rm", "true").Run(); err != nil {
-		t.Skipf("skipped: mount namespaces are not available (unshare -rm true: %v)", err)
-	}
+	testtier.Needs(t, "mount namespaces (unshare -rm)", exec.Command("unshare", "-rm", "true").Run())
 	cmd := exec.CommandContext(t.Context(), "unshare", "-rm", os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=15m")
 	cmd.Env = append(os.Environ(), insideEnv+"=1", "KVORUM_BINARY="+cluster.Binary(t))
 	out, err := cmd.CombinedOutput()
@@ -55,7 +53,7 @@ func MoveTo(t testing.TB, n *cluster.Node) *Disk {
 	return MoveToSized(t, n, 128<<20)
 }
 
-// MoveToSized is like MoveTo, for a Disk of the given size. Outside a mount namespace, it needs root, and skips the test otherwise.
+// MoveToSized is like MoveTo, for a Disk of the given size. Outside a mount namespace, it needs root.
 func MoveToSized(t testing.TB, n *cluster.Node, bytes int64) *Disk {
 	t.Helper()
 	dir := n.DataDir()
@@ -67,7 +65,7 @@ func MoveToSized(t testing.TB, n *cluster.Node, bytes int64) *Disk {
 	}
 	unmountAtExit(t, dir)
 	if err := syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); errors.Is(err, syscall.EPERM) {
-		t.Skipf("skipped: cannot mount a tmpfs: %v", err)
+		testtier.Needs(t, "root, to mount a tmpfs", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

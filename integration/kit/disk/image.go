@@ -42,22 +42,19 @@ type Image struct {
 // an image.
 func MountImage(t testing.TB, dir string) *Image {
 	t.Helper()
-	testtier.Default(t)
-	if _, err := exec.LookPath("fsfreeze"); err != nil {
-		t.Skipf("skipped: cannot freeze a disk image: %v", err)
-	}
+	testtier.Processes(t)
+	_, err := exec.LookPath("fsfreeze")
+	testtier.Needs(t, "fsfreeze", err)
 	file := filepath.Join(t.TempDir(), "disk.img")
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, imageBytes)); err != nil {
 		t.Fatal(err)
 	}
 	unmountAtExit(t, dir)
-	err := run("mkfs.ext4", "-q", "-m", "0", "-b", fmt.Sprint(blockBytes), "-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard", "-d", dir, file)
+	err = run("mkfs.ext4", "-q", "-m", "0", "-b", fmt.Sprint(blockBytes), "-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard", "-d", dir, file)
 	if err == nil {
 		err = run("mount", "-o", "loop,noinit_itable", file, dir)
 	}
-	if err != nil {
-		t.Skipf("skipped: cannot mount a disk image: %v", err)
-	}
+	testtier.Needs(t, "root and mkfs.ext4, to mount a disk image", err)
 	if err := os.Remove(filepath.Join(dir, "lost+found")); err != nil { // Apache Kafka rejects unknown directories.
 		t.Fatal(err)
 	}

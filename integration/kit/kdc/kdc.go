@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"kvorum/integration/kit/loopback"
-	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testtier"
 )
 
 // Realm is the realm of the KDC.
@@ -95,7 +95,7 @@ func (k *KDC) program(name string) string {
 	if err != nil {
 		path, err = exec.LookPath("/usr/sbin/" + name)
 	}
-	peer.Available(k.t, name+" from MIT Kerberos (krb5-admin-server)", err)
+	testtier.Needs(k.t, name+" from MIT Kerberos (krb5-admin-server)", err)
 	return path
 }
 

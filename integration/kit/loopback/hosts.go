@@ -7,6 +7,8 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // hostPorts is the number of consecutive ports that Hosts finds free on each host.
@@ -26,7 +28,7 @@ func Hosts(t testing.TB, n int) (hosts []string, port int) {
 		case err == nil:
 			return hosts, port
 		case errors.Is(err, syscall.EADDRNOTAVAIL):
-			t.Skipf("skipped: this system has only one loopback address: %v", err)
+			testtier.Needs(t, "more than one loopback address", err)
 		}
 	}
 	t.Fatalf("found no free ports in %d attempts", attempts)

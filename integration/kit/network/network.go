@@ -30,15 +30,12 @@ type Network struct {
 // created counts the networks of this process, so that concurrent networks have different names.
 var created atomic.Int64
 
-// New creates namespaces for the given number of hosts and removes them when the test ends. If the system does not allow this (not Linux, not root,
-// or no `ip` command), the test is skipped. This applies even with KVORUM_PEERS=required, which covers only peers.
+// New creates namespaces for the given number of hosts and removes them when the test ends. It needs Linux, root and the ip command.
 func New(t testing.TB, hosts int) *Network {
 	t.Helper()
-	testtier.Default(t)
+	testtier.Processes(t)
 	n := &Network{t: t, name: fmt.Sprintf("kv%x-%x", os.Getpid(), created.Add(1)), size: hosts}
-	if err := ip("netns", "add", n.hub()); err != nil {
-		t.Skipf("skipped: cannot create network namespaces: %v", err)
-	}
+	testtier.Needs(t, "root and the ip command, to create network namespaces", ip("netns", "add", n.hub()))
 	t.Cleanup(n.remove)
 	n.join()
 	for i := range hosts {
@@ -51,9 +48,7 @@ func New(t testing.TB, hosts int) *Network {
 func (n *Network) join() {
 	n.t.Helper()
 	outside := n.name + "u"
-	if err := ip("link", "add", outside, "type", "veth", "peer", "name", "out", "netns", n.hub()); err != nil {
-		n.t.Skipf("skipped: cannot create virtual links: %v", err)
-	}
+	testtier.Needs(n.t, "virtual Ethernet links", ip("link", "add", outside, "type", "veth", "peer", "name", "out", "netns", n.hub()))
 	n.must("link", "set", outside, "up")
 	n.must("-n", n.hub(), "link", "set", "lo", "up")
 	n.must("-n", n.hub(), "link", "set", "out", "up")

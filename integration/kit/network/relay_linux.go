@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"kvorum/internal/testseeds"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -54,9 +55,7 @@ func (n *Network) StartRelay() *Relay {
 	n.t.Helper()
 	name := n.name + "t"
 	device, err := openTUN(name)
-	if err != nil {
-		n.t.Skipf("skipped: cannot create a TUN device: %v", err)
-	}
+	testtier.Needs(n.t, "a TUN device", err)
 	r := &Relay{network: n, device: device, links: map[[2]netip.Addr]*impairedLink{}}
 	var receiver sync.WaitGroup
 	n.t.Cleanup(func() {

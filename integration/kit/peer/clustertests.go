@@ -13,9 +13,9 @@ func ClusterTestJars(t testing.TB, v Version) string {
 	testtier.Peers(t)
 	name := "the test suite of Apache Kafka " + string(v)
 	home, unlock, err := lockHome()
-	Available(t, name, err)
+	testtier.Needs(t, name, err)
 	defer unlock()
 	jars := filepath.Join(home, "clustertests-"+string(v))
-	Available(t, name, fetch("clustertests.xml", v, home, jars))
+	testtier.Needs(t, name, fetch("clustertests.xml", v, home, jars))
 	return jars
 }

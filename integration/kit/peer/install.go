@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // confluentKafka is the pip requirement for the Python package that bundles librdkafka.
@@ -67,6 +69,6 @@ func Python(t testing.TB) string {
 		}
 		return Install(filepath.Join(dir, "bin", "pip"), "install", "-q", confluentKafka)
 	})
-	Available(t, "confluent-kafka", err)
+	testtier.Needs(t, "confluent-kafka", err)
 	return filepath.Join(dir, "bin", "python3")
 }

@@ -56,20 +56,8 @@ func Require(t testing.TB, v Version) *Kit {
 	t.Helper()
 	testtier.Peers(t)
 	k, err := open(t, v)
-	Available(t, "Apache Kafka "+string(v), err)
+	testtier.Needs(t, "Apache Kafka "+string(v), err)
 	return k
-}
-
-// Available skips the test if err reports that a peer is unavailable. If peers are required, it fails the test instead.
-func Available(t testing.TB, peer string, err error) {
-	t.Helper()
-	switch {
-	case err == nil:
-	case os.Getenv("KVORUM_PEERS") == "required":
-		t.Fatalf("%s is required (KVORUM_PEERS=required): %v", peer, err)
-	default:
-		t.Skipf("skipped: %s cannot run here: %v", peer, err)
-	}
 }
 
 // opened caches the kits of this test binary.
@@ -184,7 +172,7 @@ func fetch(pom string, v Version, home, jars string, more ...string) error {
 func (k *Kit) Jar(t testing.TB, artifact string) string {
 	t.Helper()
 	dir := filepath.Join(k.home, artifact+"-"+string(k.Version))
-	Available(t, artifact, k.fetchJar(artifact, dir))
+	testtier.Needs(t, artifact, k.fetchJar(artifact, dir))
 	return dir
 }
 

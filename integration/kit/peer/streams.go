@@ -13,7 +13,7 @@ func StartStreams(t testing.TB, v Version, program string, args ...string) *Runn
 	t.Helper()
 	testtier.Peers(t)
 	jars, err := streamsJars(v)
-	Available(t, "Kafka Streams "+string(v), err)
+	testtier.Needs(t, "Kafka Streams "+string(v), err)
 	return Follow(t, func(string) {}, "java", append([]string{"-Xmx256m", "-cp", filepath.Join(jars, "*"), program}, args...)...)
 }
 

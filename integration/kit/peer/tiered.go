@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 func (k *Kit) TieredStoragePlugin(t testing.TB) string {
 	t.Helper()
 	classpath, err := k.pluginClasspath()
-	Available(t, "Aiven's tiered storage plugin "+pluginVersion, err)
+	testtier.Needs(t, "Aiven's tiered storage plugin "+pluginVersion, err)
 	return classpath
 }
 

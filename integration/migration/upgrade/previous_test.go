@@ -30,13 +30,11 @@ var built = sync.OnceValue(func() (b build) {
 })
 
 // previous builds the binary of the previous commit and returns its path and the commit. KVORUM_PREVIOUS can name another commit or an existing
-// kvorum binary. If the binary cannot be built, the test is skipped.
+// kvorum binary.
 func previous(t *testing.T) (binary, commit string) {
 	t.Helper()
 	testtier.Peers(t)
 	b := built()
-	if b.err != nil {
-		t.Skipf("skipped: nothing to upgrade from: %v", b.err)
-	}
+	cluster.CheckBuild(t, b.err)
 	return b.binary, b.commit
 }

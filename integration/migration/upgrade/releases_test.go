@@ -16,7 +16,6 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
 
@@ -29,7 +28,7 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 	testtier.Peers(t)
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
-			binary := releaseBinary(t, release)
+			binary := cluster.ReleaseBinary(t, release)
 			roll := (*releaseCluster).roll
 			if release == releases[len(releases)-1] {
 				roll = (*releaseCluster).rollWithBalancer
@@ -49,17 +48,6 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 			}
 		})
 	}
-}
-
-// releaseBinary builds a release. It skips the test if the clone lacks the commit.
-func releaseBinary(t *testing.T, release string) string {
-	t.Helper()
-	binary, err := cluster.BuildRelease(release)
-	if errors.Is(err, cluster.ErrNoCommit) {
-		t.Skipf("skipped: nothing to upgrade from: %v", err)
-	}
-	peer.Available(t, "kvorum "+release, err)
-	return binary
 }
 
 const (

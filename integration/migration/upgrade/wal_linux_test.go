@@ -32,7 +32,7 @@ func TestReleasesRejectAWriteAheadLog(t *testing.T) {
 	for _, release := range releases {
 		for _, count := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s/dirs=%d", release, count), func(t *testing.T) {
-				binary := releaseBinary(t, release)
+				binary := cluster.ReleaseBinary(t, release)
 				t.Parallel() // Most of the time is spent waiting for sessions to expire. The builds must not overlap.
 				q := cluster.StartKvorum(t.Context(), t, cluster.Options{Size: 1, Binary: binary, Properties: shortSessions})
 				h := newHandover(t, count)

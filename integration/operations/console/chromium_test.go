@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
 
@@ -57,7 +56,7 @@ func launch(t testing.TB) *chromium {
 	t.Helper()
 	testtier.Peers(t)
 	path, err := exec.LookPath("chromium")
-	peer.Available(t, "chromium", err)
+	testtier.Needs(t, "chromium", err)
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--user-data-dir=" + filepath.Join(t.TempDir(), "profile"),
 		"--no-proxy-server", "--host-resolver-rules=MAP " + consoleHost + " 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE " + crossSiteHost,

@@ -15,6 +15,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/testcert"
+	"kvorum/internal/testtier"
 )
 
 // nginxConfig runs nginx as one process that writes only below its prefix directory. The location block is the one in docs/operate/console.md.
@@ -45,7 +46,7 @@ func startNginx(t testing.TB, backend string) string {
 	if err != nil {
 		path, err = exec.LookPath("/usr/sbin/nginx") // On Debian, only root has this directory in its PATH.
 	}
-	peer.Available(t, "nginx", err)
+	testtier.Needs(t, "nginx", err)
 	dir, address := t.TempDir(), loopback.Address(t)
 	pair := testcert.New(t, "proxy").Issue(t, pkix.Name{CommonName: consoleHost}, time.Hour)
 	for name, content := range map[string][]byte{"proxy.pem": testcert.PEM(t, pair), "nginx.conf": fmt.Appendf(nil, nginxConfig, address, backend)} {

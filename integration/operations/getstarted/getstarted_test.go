@@ -1,6 +1,7 @@
 package getstarted
 
 import (
+	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
@@ -8,13 +9,42 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
 
-// TestREADME starts the README's single-node cluster. It fails if the README gains a command that no test runs.
+// TestREADME is the end-to-end test of the default tier. It builds both of the README's clusters with the README's commands.
 func TestREADME(t *testing.T) {
+	testtier.Default(t)
 	t.Parallel()
+	t.Run("single node", startSingleNode)
+	t.Run("three nodes", surviveANodeFailure)
+}
+
+// surviveANodeFailure checks that the three-node cluster keeps its records and accepts new ones after a node is killed, and heals when the node returns.
+func surviveANodeFailure(t *testing.T) {
+	ctx := t.Context()
+	d := cluster.StartReference(ctx, t)
+	var want []string
+	produceToEachPartition := func(value string) {
+		for partition := range 6 {
+			want = append(want, fmt.Sprint(value, partition))
+			d.Must(ctx, fmt.Sprintf("echo %s%d | kvorum topic produce %s --partition %[2]d", value, partition, cluster.Topic))
+		}
+	}
+	produceToEachPartition("before")
+	d.Nodes[0].Kill()
+	produceToEachPartition("after")
+	d.Nodes[0].Start(t)
+	d.AwaitHealthy(ctx)
+	got := strings.Fields(d.Must(ctx, "kvorum topic consume "+cluster.Topic+" -o :end -f '%v\\n'"))
+	slices.Sort(got)
+	if slices.Sort(want); !slices.Equal(got, want) {
+		t.Errorf("consumed %q, want %q", got, want)
+	}
+}
+
+// startSingleNode fails if the README gains a command that no test runs.
+func startSingleNode(t *testing.T) {
 	term, started := newTerminal(t), false
 	for _, block := range manual.Read(t, "README.md") {
 		if block.Heading == "Three-node cluster" { // cluster.StartReference runs this section.
@@ -74,7 +104,7 @@ func clientSteps(t *testing.T) (local, secured []step) {
 	t.Helper()
 	testtier.Peers(t)
 	_, err := exec.LookPath("javac") // Running a source file requires a JDK.
-	peer.Available(t, "the Java client", err)
+	testtier.Needs(t, "the Java client", err)
 	steps := readSteps(t, "docs/get-started/clients.md")
 	i := slices.IndexFunc(steps, func(s step) bool { return s.Heading == "Secured cluster" })
 	if i < 0 {

@@ -23,6 +23,7 @@ import (
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testtier"
 )
 
 // The commands that the test does not simply run to completion.
@@ -138,7 +139,7 @@ func installed(t *testing.T, s step) string {
 		}
 		return nil
 	})
-	peer.Available(t, "the "+s.Heading+" client", err)
+	testtier.Needs(t, "the "+s.Heading+" client", err)
 	return dir
 }
 

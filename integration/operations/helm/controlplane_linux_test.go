@@ -136,11 +136,7 @@ func program(t *testing.T, name string) string {
 	if err != nil {
 		path, err = exec.LookPath(name)
 	}
-	if err != nil && os.Getenv("KVORUM_PEERS") == "required" {
-		t.Fatalf("%s not found: run .ci/run tools", name)
-	} else if err != nil {
-		t.Skipf("%s not found: run .ci/run tools", name)
-	}
+	testtier.Needs(t, name+", which `.ci/run tools` installs", err)
 	return path
 }
 

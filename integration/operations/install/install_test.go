@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testrepo"
 	"kvorum/internal/testtier"
 )
@@ -57,10 +56,10 @@ func TestPackages(t *testing.T) {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	peer.Available(t, "a minimal Debian system", checkPrerequisites())
+	testtier.Needs(t, "a minimal Debian system", checkPrerequisites())
 	work := t.TempDir()
 	f := &fixture{page: readPage(t, "docs/get-started/install.md"), debian: filepath.Join(work, "debian")}
-	peer.Available(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
+	testtier.Needs(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
 	released := clone(t, filepath.Join(work, "released"))
 	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", lastRelease))
 	f.released = makePackages(t, released, "make package PLATFORMS=linux/"+runtime.GOARCH)

@@ -20,7 +20,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"kvorum/integration/kit/loopback"
-	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/testtier"
 )
@@ -239,6 +238,6 @@ func requirePrometheus(t *testing.T) {
 	testtier.Peers(t)
 	for _, program := range []string{"prometheus", "promtool"} {
 		_, err := exec.LookPath(program)
-		peer.Available(t, program, err)
+		testtier.Needs(t, program, err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
-	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -39,7 +39,7 @@ type operator struct {
 func newOperator(t *testing.T) *operator {
 	t.Helper()
 	_, err := exec.LookPath("openssl")
-	peer.Available(t, "openssl", err)
+	testtier.Needs(t, "openssl", err)
 	o := &operator{Shell: cluster.NewShell(t, cluster.Binary(t), nil, 0), t: t, page: manual.Read(t, page), bucket: t.TempDir()}
 	for _, line := range o.commands("Encryption key", 0) {
 		o.Must(t.Context(), line)

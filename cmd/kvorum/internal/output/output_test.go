@@ -14,6 +14,7 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/testtier"
 )
 
 func TestEscapedJSONAndYAMLDecodeToTheSameValue(t *testing.T) {
@@ -32,9 +33,8 @@ func TestEscapedJSONAndYAMLDecodeToTheSameValue(t *testing.T) {
 }
 
 func TestSuggestedArgumentsSurviveTheShell(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip(err)
-	}
+	_, err := exec.LookPath("bash")
+	testtier.Needs(t, "bash", err)
 	for _, arg := range []string{"User:bob", "it's $(echo x) *", clitest.UnsafeName + `'\`} {
 		clitest.CheckEscaped(t, "ShellQuote", output.ShellQuote(arg))
 		if got, err := exec.CommandContext(t.Context(), "bash", "-c", "printf %s "+output.ShellQuote(arg)).Output(); err != nil || string(got) != arg {
