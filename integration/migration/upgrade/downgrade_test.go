@@ -23,7 +23,7 @@ import (
 // then not serve, with or without a quorum, and a rollback to 0.9.0 must work.
 func TestDowngradeOfATieredCluster(t *testing.T) {
 	testtier.Peers(t)
-	untiered, previous, current := cluster.ReleaseBinary(t, "9e5e26f"), releaseBinary(t, "741bd2d3"), cluster.Binary(t)
+	untiered, previous, current := cluster.ReleaseBinary(t, "9e5e26f"), cluster.ReleaseBinary(t, "741bd2d3"), cluster.Binary(t)
 	t.Parallel() // The builds must not overlap.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
