@@ -1,6 +1,6 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
-.PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration demo-mirror
+.PHONY: check test-short test test-processes test-peers lint microbench fuzz ci soak package test-package pictures demo-migration demo-mirror
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
 .PHONY: bench-datapath bench-datapath-details bench-mirror
@@ -17,11 +17,14 @@ test-short:
 test:
 	go test ./...
 
+test-processes:
+	KVORUM_PROCESSES=1 go test -timeout 30m ./...
+
 test-peers:
 	.ci/run test
 
 lint:
-	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'
+	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; golangci; go test ./internal/lint'
 
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
@@ -156,7 +159,7 @@ ci:
 	.ci/run
 
 soak:
-	.ci/soak --rounds 200
+	.ci/soak
 
 # Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
 demo-migration:

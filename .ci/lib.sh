@@ -1,24 +1,56 @@
 # Functions shared by the scripts in .ci. Source this file from the repository root, with strict mode enabled.
 
-# The linter version is pinned, so that every machine reports the same findings.
+# The linter versions are pinned, so that every machine reports the same findings.
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOLANGCI_LINT=golangci-lint=2.12.2
 
-# times holds the durations of the stages that passed, for the final summary.
-times=()
+repository=$PWD
+user_cache=${XDG_CACHE_HOME:-$HOME/.cache}
+[[ $(uname) != Darwin ]] || user_cache=$HOME/Library/Caches
+
+# durations describes the stages that passed, for the final summary.
+durations=()
 
 # stage NAME COMMAND... runs one stage and prints its name and duration. If the command fails, the script exits.
 stage() {
-  local name=$1 began=$SECONDS
+  local stage=$1 began=$SECONDS
   shift
-  printf '=== %s\n' "$name"
+  mkdir -p "$repository/.cache/tests"
+  rm -f "$repository/.cache/tests/${stage//\//-}".{json,tsv}
+  printf '=== %s\n' "$stage"
   if "$@"; then
-    times+=("$(printf '%-12s %5ds' "$name" $((SECONDS - began)))")
-    printf -- '--- %s: ok in %ds\n' "$name" $((SECONDS - began))
+    durations+=("$(printf '%-12s %5ds' "$stage" $((SECONDS - began)))")
+    printf -- '--- %s: ok in %ds\n' "$stage" $((SECONDS - began))
   else
     local code=$?
-    printf -- '--- %s: FAILED with code %d after %ds\n' "$name" "$code" $((SECONDS - began))
+    printf -- '--- %s: FAILED with code %d after %ds\n' "$stage" "$code" $((SECONDS - began))
     exit "$code"
   fi
+}
+
+# gotest ARGUMENT... runs go test inside a stage. It lists the skipped tests, and fails on a skip whose kind is not in the variable expected_skips. The
+# events go to .cache/tests/STAGE.json, and the compile, link and run times of each package to .cache/tests/STAGE.tsv.
+#
+# The compiler and the linker are faster with less frequent garbage collection. The tests keep the caller's setting.
+gotest() {
+  local files=$repository/.cache/tests/${stage//\//-}
+  GOWORK=off go -C "$repository" build -o "$files.report" ./internal/testtier/report || return
+  GOGC=400 go test -json -debug-actiongraph="$files.graph" -exec "env -u GOGC ${GOGC:+GOGC=$GOGC}" "$@" | tee -a "$files.json" |
+    "$files.report" -skips "${expected_skips:-}" -graph "$files.graph" -times "$files.tsv"
+}
+
+# slowest STAGE... prints the packages whose tests took longest in these stages, and the totals.
+slowest() {
+  local stage file
+  for stage; do
+    file=$repository/.cache/tests/$stage.tsv
+    [[ -s $file ]] || continue
+    printf '%8s %8s %8s  seconds in the stage %s\n' compile link run "$stage"
+    awk '{ print $1 + $2 + $3, $0 }' "$file" | sort -rn | awk -v row='%8.1f %8.1f %8.1f  %s\n' '
+      NR <= 15 { printf row, $2, $3, $4, $5 }
+      { compile += $2; link += $3; run += $4 }
+      END { printf row, compile, link, run, "all " NR " packages" }'
+  done
 }
 
 # in_memory puts temporary files in /dev/shm if at least 16 GiB of memory is available. The tests create, sync and delete so many small files that disk I/O
@@ -43,12 +75,11 @@ install() {
 # install_conda NAME COMMANDS PACKAGE... installs programs that Debian does not package from conda-forge, unless all COMMANDS exist. The tests look for them on
 # the PATH and in the directory kvorum-NAME of the user's cache, so the stages can run separately.
 install_conda() {
-  local cache=${XDG_CACHE_HOME:-$HOME/.cache} name missing=
-  [[ $(uname) != Darwin ]] || cache=$HOME/Library/Caches
-  for name in $2; do command -v "$name" > /dev/null || [[ -x $cache/kvorum-$1/bin/$name ]] || missing=$name; done
+  local name missing=
+  for name in $2; do command -v "$name" > /dev/null || [[ -x $user_cache/kvorum-$1/bin/$name ]] || missing=$name; done
   [[ -n $missing ]] || return 0
   command -v micromamba > /dev/null || { echo "$missing not found and micromamba is not available: install either one manually" >&2; return 1; }
-  micromamba create -y -q -p "$cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
+  micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
 }
 
 # install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on. docs/operate/kubernetes.md states these versions.
@@ -75,6 +106,16 @@ tools() {
   java -version 2>&1 | head -n 1
 }
 
+# golangci checks the lines that changed after the commit that .golangci.yml names. It loads only the packages that have such lines.
+golangci() {
+  local since
+  since=$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml) &&
+  git cat-file -e "$since" &&
+  install_conda lint golangci-lint "$GOLANGCI_LINT" &&
+  comm -12 <(changed_since "$since") <(go list ./... | sed 's/^kvorum/./' | sort) |
+    GOGC=400 GOMEMLIMIT=4GiB PATH=$user_cache/kvorum-lint/bin:$PATH xargs -r golangci-lint run
+}
+
 # formatted fails if gofmt would change any files, and lists them.
 formatted() {
   local changed
@@ -88,15 +129,19 @@ packages() { go list ./... | grep -v '^kvorum/integration/'; }
 # declared KIND lists the packages or tests of one kind, as the Go source declares them. internal/testtier/list describes the kinds.
 declared() { go run ./internal/testtier/list "$1"; }
 
-# test_declared KIND FLAG... runs only the tests of one kind.
-test_declared() {
-  local tests
+# with_declared KIND COMMAND... adds the arguments of go test that select the tests of one kind to the command, and runs it.
+with_declared() {
+  local tests packages
   tests=$(declared "$1") &&
-  cut -d ' ' -f 1 <<< "$tests" | uniq | xargs go test "${@:2}" -run "^($(cut -d ' ' -f 2 <<< "$tests" | sort -u | paste -sd '|'))\$"
+  mapfile -t packages < <(cut -d ' ' -f 1 <<< "$tests" | uniq) &&
+  "${@:2}" -run "^($(cut -d ' ' -f 2 <<< "$tests" | sort -u | paste -sd '|'))\$" "${packages[@]}"
 }
 
-# changed lists the packages with Go files that differ from main, including uncommitted changes. It omits integration/, which .ci/run covers.
-changed() {
-  { git diff --name-only --diff-filter=d "$(git merge-base HEAD main)" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
-    sed '/^integration\/\|\/testdata\//d' | xargs -r -n 1 dirname | sort -u | sed 's|^|./|'
+# changed_since COMMIT lists the directories with Go files that differ from the commit, including uncommitted changes.
+changed_since() {
+  { git diff --name-only --diff-filter=d "$1" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
+    sed '/\/testdata\//d' | xargs -r -n 1 dirname | sed 's|^|./|' | sort -u
 }
+
+# changed lists the packages that differ from main. It omits integration/, which .ci/run covers.
+changed() { changed_since "$(git merge-base HEAD main)" | sed '/^\.\/integration\//d'; }

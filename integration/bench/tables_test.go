@@ -105,7 +105,7 @@ func (f *figure) ratio(other side) string {
 func (of table) describeRun(started time.Time, commit string) string {
 	command := "make " + of.target
 	if !full {
-		command = "go test ./integration/bench"
+		command = "KVORUM_PROCESSES=1 go test ./integration/bench"
 	}
 	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD", "KVORUM_BENCH_BROKERS", "KVORUM_BENCH_TOPICS", historyVariable} {
 		if value := os.Getenv(variable); value != "" {

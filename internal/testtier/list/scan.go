@@ -147,7 +147,7 @@ func (s *scanner) declarations(pkg string, function *ast.FuncDecl, isTest bool) 
 				}
 				sameName := func(line string) bool { return strings.HasSuffix(line, " "+function.Name.Name) }
 				if name == "testtier.Soak" && slices.ContainsFunc(s.found["soak"], sameName) {
-					s.reject(node, ".ci/soak records its progress by test name; give this test a unique name")
+					s.reject(node, ".ci/soak assigns tests to its parts by name; give this test a unique name")
 				}
 				s.add(strings.ToLower(node.Sel.Name), pkg+" "+function.Name.Name)
 			}
