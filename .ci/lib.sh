@@ -62,6 +62,12 @@ in_memory() {
   trap 'rm -rf "$TMPDIR"' EXIT
 }
 
+# trim_paths keeps the source directory out of the build cache keys. Otherwise, the upgrade tests would compile every package of the previous commit again.
+trim_paths() {
+  GOFLAGS="$(go env GOFLAGS) -trimpath"
+  export GOFLAGS
+}
+
 # install COMMAND PACKAGE installs the system package if the command is missing.
 install() {
   command -v "$1" > /dev/null && return 0
