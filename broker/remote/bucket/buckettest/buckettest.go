@@ -1,4 +1,5 @@
-package bucket
+// Package buckettest checks that an implementation of bucket.Store follows its contract.
+package buckettest
 
 import (
 	"bytes"
@@ -12,6 +13,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"kvorum/broker/remote/bucket"
 )
 
 func check(t *testing.T, err error) {
@@ -21,18 +24,21 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func content(size int) []byte {
+// Content returns the same pseudo-random bytes for every call with the same size.
+func Content(size int) []byte {
 	data := make([]byte, size)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	return data
 }
 
-func put(t *testing.T, store Store, key string, data []byte) {
+// Put stores an object, and fails the test on an error.
+func Put(t *testing.T, store bucket.Store, key string, data []byte) {
 	t.Helper()
 	check(t, store.Put(t.Context(), key, bytes.NewReader(data), int64(len(data))))
 }
 
-func get(ctx context.Context, store Store, key string, position, length int64) ([]byte, error) {
+// Get reads a range of an object.
+func Get(ctx context.Context, store bucket.Store, key string, position, length int64) ([]byte, error) {
 	body, err := store.Get(ctx, key, position, length)
 	if err != nil {
 		return nil, err
@@ -41,14 +47,16 @@ func get(ctx context.Context, store Store, key string, position, length int64) (
 	return io.ReadAll(body)
 }
 
-func wantContent(t *testing.T, store Store, key string, want []byte) {
+// WantContent fails the test unless an object has the given content.
+func WantContent(t *testing.T, store bucket.Store, key string, want []byte) {
 	t.Helper()
-	if got, err := get(t.Context(), store, key, 0, -1); err != nil || !bytes.Equal(got, want) {
+	if got, err := Get(t.Context(), store, key, 0, -1); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("get %s: %d bytes, %v; want the %d stored bytes", key, len(got), err, len(want))
 	}
 }
 
-func wantKeys(t *testing.T, store Store, prefix string, want ...string) {
+// WantKeys fails the test unless the keys that start with prefix are the given ones, which must be sorted.
+func WantKeys(t *testing.T, store bucket.Store, prefix string, want ...string) {
 	t.Helper()
 	var got []string
 	for object, err := range store.List(t.Context(), prefix) {
@@ -60,10 +68,10 @@ func wantKeys(t *testing.T, store Store, prefix string, want ...string) {
 	}
 }
 
-// everyOperation returns the error of each method for one key.
-func everyOperation(ctx context.Context, store Store, key string) map[string]error {
+// EveryOperation returns the error of each method for one key.
+func EveryOperation(ctx context.Context, store bucket.Store, key string) map[string]error {
 	errs := map[string]error{"put": store.Put(ctx, key, strings.NewReader("x"), 1), "list": nil}
-	_, errs["get"] = get(ctx, store, key, 0, -1)
+	_, errs["get"] = Get(ctx, store, key, 0, -1)
 	for _, err := range store.List(ctx, key) {
 		errs["list"] = err
 	}
@@ -72,11 +80,11 @@ func everyOperation(ctx context.Context, store Store, key string) map[string]err
 	return errs
 }
 
-// conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.
-func conformance(t *testing.T, store Store, interrupt func(key string), uploads func(key string) int) {
+// Conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.
+func Conformance(t *testing.T, store bucket.Store, interrupt func(key string), uploads func(key string) int) {
 	ctx := t.Context()
 	t.Run("ranges", func(t *testing.T) {
-		put(t, store, "range/a b+c", []byte("0123456789"))
+		Put(t, store, "range/a b+c", []byte("0123456789"))
 		for _, c := range []struct {
 			position, length int64
 			want             string
@@ -84,39 +92,39 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 			{0, -1, "0123456789"}, {0, 1, "0"}, {3, 4, "3456"}, {7, -1, "789"}, {7, 99, "789"}, {7, math.MaxInt64, "789"},
 			{0, 0, ""}, {3, 0, ""}, {10, 1, ""}, {99, -1, ""},
 		} {
-			if got, err := get(ctx, store, "range/a b+c", c.position, c.length); err != nil || string(got) != c.want {
+			if got, err := Get(ctx, store, "range/a b+c", c.position, c.length); err != nil || string(got) != c.want {
 				t.Errorf("%+v: got %q, %v", c, got, err)
 			}
 		}
-		if _, err := get(ctx, store, "range/a b+c", -1, 1); err == nil {
+		if _, err := Get(ctx, store, "range/a b+c", -1, 1); err == nil {
 			t.Error("a negative position was accepted")
 		}
 	})
 	t.Run("sizes and wrong hints", func(t *testing.T) {
 		for _, c := range [][2]int{{0, 0}, {0, 9}, {100, -1}, {100, 1 << 30}, {5 << 20, 5 << 20}, {11 << 20, 10}} {
-			data := content(c[0])
+			data := Content(c[0])
 			check(t, store.Put(ctx, "size/a", bytes.NewReader(data), int64(c[1])))
-			wantContent(t, store, "size/a", data)
+			WantContent(t, store, "size/a", data)
 		}
 	})
 	t.Run("missing object", func(t *testing.T) {
-		put(t, store, "missing/a", nil)
+		Put(t, store, "missing/a", nil)
 		check(t, store.Delete(ctx, "missing/a"))
 		check(t, store.Delete(ctx, "missing/a"))
 		for _, length := range []int64{-1, 0, 1} {
-			if _, err := get(ctx, store, "missing/a", 0, length); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "missing/a") {
+			if _, err := Get(ctx, store, "missing/a", 0, length); !errors.Is(err, bucket.ErrNotFound) || !strings.Contains(err.Error(), "missing/a") {
 				t.Errorf("length %d: got %v", length, err)
 			}
 		}
 	})
 	t.Run("list", func(t *testing.T) {
 		for _, key := range []string{"list/a/1", "list/a/2 +", "list/ab/c/1", "list/b"} {
-			put(t, store, key, []byte("abc"))
+			Put(t, store, key, []byte("abc"))
 		}
-		wantKeys(t, store, "list/a", "list/a/1", "list/a/2 +", "list/ab/c/1")
-		wantKeys(t, store, "list/a/", "list/a/1", "list/a/2 +")
-		wantKeys(t, store, "lis", "list/a/1", "list/a/2 +", "list/ab/c/1", "list/b")
-		wantKeys(t, store, "list/none/")
+		WantKeys(t, store, "list/a", "list/a/1", "list/a/2 +", "list/ab/c/1")
+		WantKeys(t, store, "list/a/", "list/a/1", "list/a/2 +")
+		WantKeys(t, store, "lis", "list/a/1", "list/a/2 +", "list/ab/c/1", "list/b")
+		WantKeys(t, store, "list/none/")
 		for object, err := range store.List(ctx, "list/") {
 			if err != nil || object.Size != 3 || object.Modified.IsZero() {
 				t.Errorf("got %+v, %v", object, err)
@@ -125,19 +133,19 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 		}
 	})
 	t.Run("failed put changes nothing", func(t *testing.T) {
-		put(t, store, "failed/a", []byte("old"))
+		Put(t, store, "failed/a", []byte("old"))
 		for _, size := range []int{10, 6 << 20} {
-			body := io.MultiReader(bytes.NewReader(content(size)), iotest.ErrReader(io.ErrUnexpectedEOF))
+			body := io.MultiReader(bytes.NewReader(Content(size)), iotest.ErrReader(io.ErrUnexpectedEOF))
 			if err := store.Put(ctx, "failed/a", body, int64(size)); !errors.Is(err, io.ErrUnexpectedEOF) || uploads("failed/a") != 0 {
 				t.Errorf("got %v and %d uploads", err, uploads("failed/a"))
 			}
-			wantContent(t, store, "failed/a", []byte("old"))
+			WantContent(t, store, "failed/a", []byte("old"))
 		}
 	})
 	t.Run("abort uploads", func(t *testing.T) {
 		interrupt("abort/a")
 		interrupt("abort/b")
-		wantKeys(t, store, "abort/")
+		WantKeys(t, store, "abort/")
 		check(t, store.AbortUploads(ctx, "abort/b", time.Now().Add(-time.Hour)))
 		check(t, store.AbortUploads(ctx, "abort/a", time.Now().Add(time.Hour)))
 		if a, b := uploads("abort/a"), uploads("abort/b"); a != 0 || b != 1 {
@@ -147,7 +155,7 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 	t.Run("canceled", func(t *testing.T) {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
-		for operation, err := range everyOperation(canceled, store, "canceled") {
+		for operation, err := range EveryOperation(canceled, store, "canceled") {
 			if !errors.Is(err, context.Canceled) {
 				t.Errorf("%s: got %v", operation, err)
 			}

@@ -1,0 +1,3 @@
+package bucket
+
+const UploadSuffix = uploadSuffix
