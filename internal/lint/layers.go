@@ -62,6 +62,23 @@ var confined = map[string][]string{
 	"software.sslmate.com/src/go-pkcs12":    {"security/stores"},
 }
 
+// unreachable lists libraries that some directories may not depend on, even indirectly. Every test binary and every program that imports one of these
+// directories would have to link the library.
+var unreachable = []struct {
+	from    []string
+	library string
+	remedy  string
+}{
+	{
+		[]string{"admin", "console", "broker/handler", "broker/mirroring", "broker/replica", "broker/share"},
+		"github.com/minio/minio-go/v7", "accept a bucket.Store, and let the broker or the command open it",
+	},
+	{
+		[]string{"admin/internal/conn", "admin/storage", "broker/storage", "internal/diskspace"},
+		"github.com/prometheus/client_golang", "return plain statistics, and let package broker or node export them",
+	},
+}
+
 // layerOf returns the entry of layers that contains a package, and the index of its layer. The index is -1 if there is no such entry.
 func layerOf(dir string) (owner string, layer int) {
 	owner, _, _ = strings.Cut(dir, "/")

@@ -138,6 +138,7 @@ func (t *Tree) Check() []Violation {
 	var found []Violation
 	for _, p := range t.packages {
 		found = append(found, t.checkImports(p)...)
+		found = append(found, t.checkReach(p)...)
 		found = append(found, t.checkPurity(p)...)
 		found = append(found, t.checkDocs(p)...)
 		found = append(found, t.checkNames(p)...)
