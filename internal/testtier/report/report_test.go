@@ -24,6 +24,11 @@ func TestSilent(t *testing.T)  { t.SkipNow() }
 func TestFail(t *testing.T)    { t.Error("loud") }
 func TestExit(t *testing.T)    { t.Log("last words"); os.Exit(3) }
 func BenchmarkOne(*testing.B) {}
+
+var ended = make(chan bool)
+
+func TestEnd(t *testing.T)  { t.Parallel(); t.Cleanup(func() { close(ended) }) }
+func TestHang(t *testing.T) { t.Parallel(); <-ended; select {} }
 `
 
 // TestReportsRealRuns uses the go command itself, so that it detects a change in the format of the events or of the action graph.
@@ -40,6 +45,7 @@ func TestReportsRealRuns(t *testing.T) {
 		{"-run=Nested|Silent", "skipped (no reason given) in sample: TestSilent\n", "TestNested/root in sample was skipped unexpectedly"},
 		{"-run=Pass|Fail|Exit", "loud", "some tests failed"},
 		{"-run=Pass|Exit", "last words", "some tests failed"},
+		{"-run=End|Hang -parallel=2 -timeout=200ms", "panic: test timed out", "some tests failed"},
 		{"-run=Soak", "0 passed", "no test ran"},
 		{"-run=None -bench=. -benchtime=1x", "1 passed", ""},
 	} {

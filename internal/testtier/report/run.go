@@ -70,11 +70,20 @@ func (r *run) apply(e event) {
 		r.failed++
 	case e.Action == "skip":
 		r.skips = append(r.skips, skip{e.Package, e.Test, lastMessage(tests[e.Test])})
-		delete(tests, e.Test)
+		discard(tests, e.Test)
 	default:
 		r.passed++
-		delete(tests, e.Test)
+		discard(tests, e.Test)
 	}
+}
+
+// discard drops a test's output up to its result line. The go command attributes a later panic, such as a timeout, to the test that ended last, so the
+// remaining lines become the package's own.
+func discard(tests map[string][]string, name string) {
+	if i := slices.IndexFunc(tests[name], func(line string) bool { return strings.Contains(line, ": "+name+" (") }); i >= 0 {
+		tests[""] = append(tests[""], tests[name][i+1:]...)
+	}
+	delete(tests, name)
 }
 
 func isBenchmarkResult(line string) bool { return strings.Contains(line, " ns/op") }
