@@ -33,6 +33,9 @@ func (c *Controller) endpointOf(id kafka.NodeID, listener string) (record.VoterE
 // controller's endpoint with the name of this controller's first listener.
 func (c *Controller) controllerEndpoint(id kafka.NodeID) (kafka.Endpoint, bool) {
 	at := c.cfg.Core.Endpoints[0].At()
+	if id == c.cfg.Core.Self {
+		return at, true // Until this controller has updated the voter set, that set can have an earlier address, which another process may now use.
+	}
 	e, ok := c.endpointOf(id, at.Listener)
 	at.Host, at.Port = e.Host, e.Port
 	return at, ok

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -82,6 +83,14 @@ func TestDevPicksFreePorts(t *testing.T) {
 	stop()
 	if restarted, _ := startDev(t, dir, busy); check(restarted) != id {
 		t.Error("the cluster ID changed after a restart")
+	}
+	// The first voter set has the busy port. A broker that connects to it waits for a timeout, or reaches the controller of another cluster.
+	if err := taken.(*net.TCPListener).SetDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
+		t.Fatal(err)
+	}
+	if conn, err := taken.Accept(); err == nil {
+		_ = conn.Close()
+		t.Error("a node connected to the process that has its default port")
 	}
 }
 
