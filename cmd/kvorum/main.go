@@ -110,44 +110,63 @@ func execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Co
 	return root.ExecuteContextC(ctx)
 }
 
-// rootFor is like rootCommand, but if args start a node it builds only that command. This shortens the node's startup time.
+// topLevel maps the name of each top-level command to its constructor.
+var topLevel = map[string]func() *cobra.Command{
+	"acl": acl.Command, "apply": apply.Command, "client": client.Command, "cluster": cluster.Command, "compat": compat.Command, "console": console.Command,
+	"dev": server.DevCommand, "diff": apply.DiffCommand, "export": apply.ExportCommand, "group": group.Command, "guardrail": guardrail.Command,
+	"kubernetes": kubernetes.Command, "metadata": metadata.Command, "migrate": migrate.Command, "mirror": mirror.Command, "partitions": partitions.Command,
+	"profile": profile.Command, "quorum": quorum.Command, "quota": quota.Command, "server": server.Command, "storage": storage.Command, "tls": tls.Command,
+	"token": token.Command, "topic": topic.Command, "transaction": transaction.Command, "user": user.Command, "version": version.Command,
+}
+
+// sections arranges the top-level commands in the help. The first section has the commands without a heading of their own.
+var sections = []struct {
+	title    string
+	commands []string
+}{
+	{"", []string{"version", "compat"}},
+	{"Getting started", []string{"dev", "console", "profile"}},
+	{"Topics and consumers", []string{"topic", "group", "transaction", "client"}},
+	{"Topics as code", []string{"apply", "diff", "export"}},
+	{"Cluster operations", []string{"cluster", "partitions", "quorum", "metadata"}},
+	{"Security", []string{"acl", "user", "quota", "guardrail", "token", "tls"}},
+	{"Nodes and migration", []string{"server", "storage", "migrate", "mirror", "kubernetes"}},
+}
+
+// rootFor is like rootCommand, but builds only the top-level command that args name. Building all commands takes more CPU time than running most of them.
 func rootFor(args []string) *cobra.Command {
-	if len(args) > 0 {
-		switch args[0] {
-		case "server":
-			return rootOf(server.Command())
-		case "dev":
-			return rootOf(server.DevCommand())
-		}
+	// The cluster commands recommend other commands, and look up their flags (connect.BrokerFlags.AddToAdvice).
+	if len(args) == 0 || topLevel[args[0]] == nil || args[0] == "cluster" {
+		return rootCommand()
 	}
-	return rootCommand()
+	return rootOf(build(args[0]))
 }
 
 func rootCommand() *cobra.Command {
-	groups := []struct {
-		title    string
-		commands []*cobra.Command
-	}{
-		{"Getting started", []*cobra.Command{server.DevCommand(), console.Command(), profile.Command()}},
-		{"Topics and consumers", []*cobra.Command{topic.Command(), group.Command(), transaction.Command(), client.Command()}},
-		{"Topics as code", apply.Commands()},
-		{"Cluster operations", []*cobra.Command{cluster.Command(), partitions.Command(), quorum.Command(), metadata.Command()}},
-		{"Security", []*cobra.Command{acl.Command(), user.Command(), quota.Command(), guardrail.Command(), token.Command(), tls.Command()}},
-		{"Nodes and migration", []*cobra.Command{server.Command(), storage.Command(), migrate.Command(), mirror.Command(), kubernetes.Command()}},
-	}
-	commands := []*cobra.Command{version.Command()}
+	var commands []*cobra.Command
 	var titles []*cobra.Group
-	for _, g := range groups {
-		titles = append(titles, &cobra.Group{ID: g.title, Title: g.title})
-		for _, cmd := range g.commands {
-			cmd.GroupID = g.title
-			cli.AddAliases(cmd)
+	for _, s := range sections {
+		if s.title != "" {
+			titles = append(titles, &cobra.Group{ID: s.title, Title: s.title})
 		}
-		commands = append(commands, g.commands...)
+		for _, name := range s.commands {
+			cmd := build(name)
+			cmd.GroupID = s.title
+			commands = append(commands, cmd)
+		}
 	}
-	root := rootOf(append(commands, compat.Command())...) // The Apache Kafka tools get no aliases.
+	root := rootOf(commands...)
 	root.AddGroup(titles...)
 	return root
+}
+
+// build returns the top-level command with the given name.
+func build(name string) *cobra.Command {
+	cmd := topLevel[name]()
+	if name != "compat" { // The Apache Kafka tools get no aliases.
+		cli.AddAliases(cmd)
+	}
+	return cmd
 }
 
 func rootOf(commands ...*cobra.Command) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 var recommendedCommand = regexp.MustCompile("`kvorum [^`]+`")
 
 // AddToAdvice adds the connection options of the running command to each command that text recommends. Without them,
-// a copied command would act on the default profile's cluster instead of the one that was checked.
+// a copied command would act on the default profile's cluster instead of the one that was checked. The root of cmd must have all commands.
 func (f *BrokerFlags) AddToAdvice(cmd *cobra.Command, text string) string {
 	var options strings.Builder
 	add := func(flag, value string) {

@@ -22,12 +22,8 @@ import (
 	"kvorum/config"
 )
 
-// Commands returns the commands for declarative management (topics as code).
-func Commands() []*cobra.Command {
-	return []*cobra.Command{commandCommand(), diffCommand(), exportCommand()}
-}
-
-func commandCommand() *cobra.Command {
+// Command returns the `kvorum apply` command.
+func Command() *cobra.Command {
 	var flags connect.BrokerFlags
 	var d applyOptions
 	var dryRun bool
@@ -87,7 +83,8 @@ func commandCommand() *cobra.Command {
 // DiffName is the name of the command that uses the exit statuses of diff(1). run recognizes the command by this name.
 const DiffName = "diff"
 
-func diffCommand() *cobra.Command {
+// DiffCommand returns the `kvorum diff` command.
+func DiffCommand() *cobra.Command {
 	var flags connect.BrokerFlags
 	var d applyOptions
 	cmd := &cobra.Command{

@@ -19,7 +19,8 @@ import (
 // exportParts lists the valid values of --only.
 var exportParts = []string{"topics", "users", "acls", "quotas", "guardrails"}
 
-func exportCommand() *cobra.Command {
+// ExportCommand returns the `kvorum export` command.
+func ExportCommand() *cobra.Command {
 	var flags connect.BrokerFlags
 	var only []string
 	out := output.Printer{Format: output.YAML}
