@@ -7,20 +7,13 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/config"
 )
 
 // TestACLCommands checks that the ACLs which the commands create and delete determine what clients can do.
 func TestACLCommands(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
-		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
-		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"),
-		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" user_orders="secret";`),
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer),
-		kvorumtest.Property("super.users", "User:ANONYMOUS;User:ops"), kvorumtest.Property("allow.everyone.if.no.acl.found", "true"),
-	)
-	t.Setenv("PASSWORD", "secret")
+	t.Parallel()
+	broker := kvorumtest.Start(t, saslClients(t, "PLAIN", []string{"orders"}, withAuthorizer,
+		kvorumtest.Property("super.users", "User:ANONYMOUS;User:ops"), kvorumtest.Property("allow.everyone.if.no.acl.found", "true"))...)
 	const closes, opens = "topic:orders has no ACLs, so all principals can access it", "without an ACL, all principals can access topic:orders"
 	for _, c := range []struct {
 		user, words string
@@ -53,7 +46,7 @@ func TestACLCommands(t *testing.T) {
 		{"orders", "acl list", exit.Failure, "uthorization"},
 	} {
 		args := append(strings.Fields(c.words), "-b", broker, "-X", "user="+c.user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
-		r := kvorumReads(t, "a record\n", args...)
+		r := passwordShell.kvorumReads(t, "a record\n", args...)
 		if r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) {
 			t.Errorf("%s, as %s: got %+v, want exit status %d and %q", c.words, c.user, r, c.code, c.want)
 		}
@@ -62,11 +55,10 @@ func TestACLCommands(t *testing.T) {
 
 // TestCompletionOfACLsAndQuotas checks the completion of users, principals, resources and quota keys.
 func TestCompletionOfACLsAndQuotas(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS"))
-	t.Setenv("PASSWORD", "secret")
+	t.Parallel()
+	broker := kvorumtest.Start(t, withAuthorizer, kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	for _, words := range []string{"topic create orders", "user create alice --password=env:PASSWORD", "acl create --allow User:bob --produce topic:orders"} {
-		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code == exit.Failure {
+		if r := passwordShell.kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code == exit.Failure {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
@@ -86,7 +78,7 @@ func TestCompletionOfACLsAndQuotas(t *testing.T) {
 		words = append(append(words[:2:2], "-b", broker), words[2:]...)
 		// Retry, because the completion can time out on a busy machine.
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
-			r = kvorum(t, append([]string{"__complete"}, words...)...)
+			r = passwordShell.kvorum(t, append([]string{"__complete"}, words...)...)
 		}
 		if r.code != exit.OK || r.stdout != c.want {
 			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)

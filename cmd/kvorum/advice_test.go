@@ -16,6 +16,7 @@ import (
 
 // TestEachStepHasACommand checks that every step that package admin recommends has a valid command or flag.
 func TestEachStepHasACommand(t *testing.T) {
+	t.Parallel()
 	file, err := parser.ParseFile(token.NewFileSet(), "../../admin/internal/advice/advice.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +37,7 @@ func TestEachStepHasACommand(t *testing.T) {
 			t.Errorf("no command for step %q", text)
 		}
 		for _, line := range recommendedCommands(how) {
-			target, rest, err := rootCommand().Find(line)
+			target, rest, err := rootFor(line).Find(line)
 			if err == nil {
 				err = errors.Join(target.ParseFlags(rest), target.ValidateArgs(target.Flags().Args()), target.ValidateRequiredFlags())
 			}

@@ -13,6 +13,7 @@ import (
 
 // TestPruneStopsAtSkippedFiles checks that a topic is not pruned while the directory holds its declaration in a file that is not read.
 func TestPruneStopsAtSkippedFiles(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "shop-a"}))
 	elsewhere := t.TempDir()
 	clitest.WriteFile(t, filepath.Join(elsewhere, "topics.yaml"), "topics: [shop-a]\n")
@@ -49,6 +50,7 @@ func TestPruneStopsAtSkippedFiles(t *testing.T) {
 
 // TestPlanComparesRetentionWithClusterDefault checks both output formats, on a cluster whose default retention is not Kafka's.
 func TestPlanComparesRetentionWithClusterDefault(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Property("log.retention.hours", "1"), kvorumtest.Topics(
 		kvorumtest.Topic{Name: "inherits"}, kvorumtest.Topic{Name: "overrides", Configs: map[string]string{"retention.ms": "7200000"}}))
 	file := filepath.Join(t.TempDir(), "topics.yaml")

@@ -18,6 +18,7 @@ import (
 
 // TestApplyTwice checks that apply creates what the files declare, and that a second apply changes nothing.
 func TestApplyTwice(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 2, retainsDeleted)
 	dir := t.TempDir()
 	at := []string{"-f", dir, "-b", cluster.Bootstrap}
@@ -49,6 +50,7 @@ func TestApplyTwice(t *testing.T) {
 
 // TestDiffExitsWith2OnError checks that diff exits with status 2 if it cannot compare, like diff(1).
 func TestDiffExitsWith2OnError(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "t.yaml")
 	clitest.WriteFile(t, file, "topic: {a: {partitons: 1}}\n")
@@ -73,6 +75,7 @@ func TestDiffExitsWith2OnError(t *testing.T) {
 // TestApplyDescribesOnlyOwnedTopics checks that apply describes only the topics that the files own. A principal that consumes other teams' topics can list
 // those topics but cannot read their configs.
 func TestApplyDescribesOnlyOwnedTopics(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "theirs"}, kvorumtest.Topic{Name: "ours-a"}))
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.DescribeConfigs}, Error: kerr.TopicAuthorizationFailed, Match: func(r kmsg.Request) bool {
 		return slices.ContainsFunc(r.(*kmsg.DescribeConfigsRequest).Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return r.ResourceName == "theirs" })
@@ -92,6 +95,7 @@ func TestApplyDescribesOnlyOwnedTopics(t *testing.T) {
 
 // TestDiffDuringReassignment checks that diff ignores the extra replicas that a partition has during a reassignment.
 func TestDiffDuringReassignment(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 2)
 	cluster.Stop(2) // so that the reassignment to broker 2 cannot complete
 	file := filepath.Join(t.TempDir(), "orders.yaml")
@@ -117,16 +121,11 @@ func TestDiffDuringReassignment(t *testing.T) {
 // TestPruneKeepsTheCurrentUser checks that --prune keeps the user that runs it, even if the files own all users. Otherwise the next run could not
 // authenticate.
 func TestPruneKeepsTheCurrentUser(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
-		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
-		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512"),
-		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" ;`),
-	)
-	t.Setenv("PASSWORD", "secret")
+	t.Parallel()
+	broker := kvorumtest.Start(t, saslClients(t, "PLAIN,SCRAM-SHA-512", nil)...)
 	as := func(user, mechanism string, words ...string) cmdResult {
 		t.Helper()
-		return kvorum(t, append(words, "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism="+mechanism)...)
+		return passwordShell.kvorum(t, append(words, "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism="+mechanism)...)
 	}
 	for _, user := range []string{"ci", "old"} {
 		if r := as("ops", "plain", "user", "create", user, "--password", "env:PASSWORD"); r.code != exit.OK {

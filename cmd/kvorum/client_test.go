@@ -41,7 +41,7 @@ func connectedClient(t *testing.T, broker, id string, opts ...kgo.Opt) *kgo.Clie
 func awaitClients(t *testing.T, met func(first *clients.Client) bool, args ...string) []clients.Client {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		r := kvorum(t, slices.Concat([]string{"client"}, args, []string{"-o", "json"})...)
+		r := passwordShell.kvorum(t, slices.Concat([]string{"client"}, args, []string{"-o", "json"})...)
 		var report clients.Report
 		if r.code == exit.OK && json.Unmarshal([]byte(r.stdout), &report) == nil && report.Complete && len(report.Clients) > 0 && met(&report.Clients[0]) {
 			return report.Clients
@@ -59,6 +59,7 @@ func hasError(c *clients.Client, api, name string) bool {
 }
 
 func TestClientCommands(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 3)
 	broker := cluster.Bootstrap
 	mustRun(t, broker, "topic create orders -p 3 -r 3")
@@ -231,6 +232,7 @@ func checkSubscriptions(t *testing.T, broker string) {
 
 // TestClientsOnSecuredCluster checks the principals of TLS and SASL clients, the ACL, and that a client cannot pass for a node.
 func TestClientsOnSecuredCluster(t *testing.T) {
+	t.Parallel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	trusted, keys := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "broker.pem")
 	clitest.WriteFile(t, trusted, string(authority.PEM()))
@@ -243,10 +245,9 @@ func TestClientsOnSecuredCluster(t *testing.T) {
 		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" user_app="secret" ;`),
 		kvorumtest.Property("ssl.keystore.location", keys), kvorumtest.Property("ssl.truststore.location", trusted),
 		kvorumtest.Property("ssl.client.auth", "required"),
-		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		withAuthorizer,
 		kvorumtest.Property("super.users", "User:ops;User:ANONYMOUS"),
 	)
-	t.Setenv("PASSWORD", "secret")
 	as := func(user, words string) []string {
 		return append(strings.Fields(words), "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
 	}
@@ -265,12 +266,13 @@ func TestClientsOnSecuredCluster(t *testing.T) {
 		return c.ClientID == "broker-2-fetcher" && !c.Internal && c.Recent.Failed > 0
 	}, as("ops", "list --principal User:app")...)
 
-	done(t, as("ops", "acl create --allow User:app --operation describe cluster")...)
+	passwordShell.done(t, as("ops", "acl create --allow User:app --operation describe cluster")...)
 	for _, words := range []string{"client list", "client describe over-tls", "client subscription list"} {
-		if r := kvorum(t, as("app", words)...); r.code != exit.Failure || r.stdout != "" || !strings.Contains(r.stderr, "DESCRIBE_CONFIGS on the cluster") {
+		if r := passwordShell.kvorum(t, as("app", words)...); r.code != exit.Failure || r.stdout != "" ||
+			!strings.Contains(r.stderr, "DESCRIBE_CONFIGS on the cluster") {
 			t.Errorf("%s without the ACL: %+v", words, r)
 		}
 	}
-	done(t, as("ops", "acl create --allow User:app --operation describe-configs cluster")...)
-	want(t, done(t, as("app", "client list")...), "User:CN=billing")
+	passwordShell.done(t, as("ops", "acl create --allow User:app --operation describe-configs cluster")...)
+	want(t, passwordShell.done(t, as("app", "client list")...), "User:CN=billing")
 }

@@ -43,6 +43,7 @@ func findingNamed(findings []admin.Finding, problem string) *admin.Finding {
 }
 
 func TestEachAdvisoryIsResolvedByItsCommands(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.StartCluster(t, 4).Bootstrap
 	awaitHealth(t, broker, func(h *admin.Health) bool { return len(h.Brokers) == 4 && len(h.Warnings) == 0 })
 	done(t, "topic", "create", "orders", "--partitions", "2", "--replicas", "1", "-b", broker)
@@ -59,6 +60,7 @@ func TestEachAdvisoryIsResolvedByItsCommands(t *testing.T) {
 }
 
 func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T) {
+	t.Parallel()
 	c := kvorumtest.StartCluster(t, 3)
 	broker := c.Bootstrap
 	done(t, "topic", "create", "orders", "--partitions", "1", "--replicas", "2", "-b", broker)
@@ -85,6 +87,7 @@ func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T)
 }
 
 func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {
+	t.Parallel()
 	c := kvorumtest.StartCluster(t, 2)
 	// This is how a broker responds to a request that it cannot forward.
 	c.Inject(kvorumtest.Fault{Broker: 1, Requests: []kmsg.Key{kmsg.DescribeQuorum}, Error: kerr.RequestTimedOut})
@@ -101,6 +104,7 @@ func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {
 }
 
 func TestRecommendedCommandsGetTheConnectionOptions(t *testing.T) {
+	t.Parallel()
 	var f connect.BrokerFlags
 	cmd := &cobra.Command{}
 	f.Add(cmd)

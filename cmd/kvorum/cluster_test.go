@@ -2,9 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -18,7 +15,8 @@ import (
 // TestClusterInfoOfNodes checks that `cluster info` shows each node's own status along with the cluster overview, and that it reports an address that
 // is down or is not a kvorum node.
 func TestClusterInfoOfNodes(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Parallel()
+	sh := newShell(t)
 	free := freeAddress(t)
 	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.metrics.listener", free))
 	gone := freeAddress(t)
@@ -26,10 +24,10 @@ func TestClusterInfoOfNodes(t *testing.T) {
 	defer other.Close()
 	otherAddress := strings.TrimPrefix(other.URL, "http://")
 
-	if r := kvorum(t, "profile", "create", "p", "--brokers", broker, "--metrics", free+","+gone+","+otherAddress); r.code != exit.OK {
+	if r := sh.kvorum(t, "profile", "create", "p", "--brokers", broker, "--metrics", free+","+gone+","+otherAddress); r.code != exit.OK {
 		t.Fatal(r)
 	}
-	r := kvorum(t, "cluster", "info")
+	r := sh.kvorum(t, "cluster", "info")
 	if r.code != exit.OK {
 		t.Fatal(r)
 	}
@@ -42,7 +40,7 @@ func TestClusterInfoOfNodes(t *testing.T) {
 		ClusterID string            `json:"cluster_id"`
 		Nodes     []admin.NodeState `json:"nodes"`
 	}
-	if r = kvorum(t, "cluster", "info", "-o", "json", "--metrics", free+","+gone); r.code != exit.OK {
+	if r = sh.kvorum(t, "cluster", "info", "-o", "json", "--metrics", free+","+gone); r.code != exit.OK {
 		t.Fatal(r)
 	}
 	if err := json.Unmarshal([]byte(r.stdout), &info); err != nil || info.ClusterID == "" || len(info.Nodes) != 2 {
@@ -55,26 +53,4 @@ func TestClusterInfoOfNodes(t *testing.T) {
 	if n := info.Nodes[1]; n.Reached || n.Error == "" || n.Address != gone {
 		t.Errorf("%+v", n)
 	}
-}
-
-// usedAddresses holds the addresses that freeAddress has already returned.
-var usedAddresses = map[string]bool{}
-
-// freeAddress returns an unused loopback address, a different one on each call. The port is below the ephemeral range, so the kernel does not assign
-// it to another socket before the test uses it.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 3000+rand.IntN(7000))
-		if usedAddresses[address] {
-			continue
-		}
-		if l, err := net.Listen("tcp", address); err == nil {
-			usedAddresses[address] = true
-			_ = l.Close()
-			return address
-		}
-	}
-	t.Fatal("no free port found")
-	return ""
 }

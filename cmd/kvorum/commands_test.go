@@ -23,6 +23,7 @@ import (
 // TestFlagUsages checks that no flag's usage quotes a command in backquotes. pflag shows the first backquoted text as the name of the flag's value,
 // which would garble the help.
 func TestFlagUsages(t *testing.T) {
+	t.Parallel()
 	quoted := regexp.MustCompile("`([^`]*)`?")
 	name := regexp.MustCompile("^[A-Za-z-]{1,16}$")
 	var walk func(c *cobra.Command)
@@ -43,6 +44,7 @@ func TestFlagUsages(t *testing.T) {
 
 // TestHelp checks that every leaf command has a summary and an example.
 func TestHelp(t *testing.T) {
+	t.Parallel()
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {
@@ -64,6 +66,7 @@ func TestHelp(t *testing.T) {
 }
 
 func TestCompletion(t *testing.T) {
+	t.Parallel()
 	for shell, want := range map[string]string{"bash": "__start_kvorum", "zsh": "#compdef kvorum", "fish": "complete -c kvorum",
 		"powershell": "Register-ArgumentCompleter"} {
 		if r := kvorum(t, "completion", shell); r.code != exit.OK || !strings.Contains(r.stdout, want) {
@@ -76,6 +79,7 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestRandomUUID(t *testing.T) {
+	t.Parallel()
 	seen := map[string]bool{}
 	for range 3 {
 		r := kvorum(t, "storage", "random-uuid")
@@ -90,6 +94,7 @@ func TestRandomUUID(t *testing.T) {
 
 // TestFormat formats a directory, first with --dry-run, which must write nothing, and then without it.
 func TestFormat(t *testing.T) {
+	t.Parallel()
 	file, dir := clitest.ControllerConfig(t)
 	args := []string{"storage", "format", "-t", clitest.ClusterID, "-c", file, "--standalone", "--release-version", "3.9"}
 	if r := kvorum(t, append(args, "--dry-run")...); r.code != exit.OK || !strings.Contains(r.stdout, "would be formatted") {
@@ -157,7 +162,7 @@ func TestDev(t *testing.T) {
 	client, clientPort := freePort(t)
 	dir := t.TempDir()
 	dev := exec.Command(os.Args[0], "dev", "--port", clientPort, "--controller-port", port, "--console-port", "0", "--dir", dir)
-	dev.Env = append(os.Environ(), "KVORUM_TEST_MAIN=1")
+	dev.Env = bareShell.with("KVORUM_TEST_MAIN=1").vars
 	var out strings.Builder
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {

@@ -4,16 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/compat"
 	"kvorum/cmd/kvorum/internal/configfile"
-	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // integration/compat/tools compares the syntax with the Apache Kafka tools. This test covers the warnings, and the syntax that only kvorum accepts.
 func TestNoOptionIsDroppedSilently(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ line, translated, message string }{
 		{"compat kafka-configs --add-config a=1 --add-config b=2", "", "multiple arguments for option add-config"},
 		{"compat kafka-topics -topic a b --topic=a", "--topic=a", "ignoring an extra argument after --topic"},
@@ -32,7 +31,7 @@ func TestNoOptionIsDroppedSilently(t *testing.T) {
 		{"topic produce a -b a -b a -H k=1 -H k=2 -X user=a -X pass=b", "", ""},
 	} {
 		var stderr strings.Builder
-		root := rootCommand()
+		root := rootFor(strings.Fields(c.line))
 		root.SetErr(&stderr)
 		args, err := compat.TranslateArgs(root, strings.Fields(c.line))
 		if err != nil {
@@ -47,18 +46,19 @@ func TestNoOptionIsDroppedSilently(t *testing.T) {
 }
 
 func TestBootstrapAddressMayHaveAListenerName(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profiles.Variable, "")
-	address := "MY_APPS://" + kvorumtest.Start(t)
-	done(t, "profile", "create", "named", "-b", address)
+	t.Parallel()
+	sh := newShell(t)
+	address := "MY_APPS://" + sharedBroker(t)
+	sh.done(t, "profile", "create", "named", "-b", address)
+	names := strings.NewReplacer("ADDRESS", address, "TOPIC", uniqueName("a"))
 	for _, line := range []string{
-		"topic create a", "topic list -X brokers=ADDRESS,ADDRESS", "topic deleted", "cluster info", "quorum status", "metadata blame /topics/a",
-		"topic clone a b --to-brokers ADDRESS", "compat kafka-features --bootstrap-server ADDRESS describe",
+		"topic create TOPIC", "topic list -X brokers=ADDRESS,ADDRESS", "topic deleted", "cluster info", "quorum status", "metadata blame /topics/TOPIC",
+		"topic clone TOPIC TOPIC-copy --to-brokers ADDRESS", "compat kafka-features --bootstrap-server ADDRESS describe",
 	} {
-		done(t, strings.Fields(strings.ReplaceAll(line, "ADDRESS", address))...)
+		sh.done(t, strings.Fields(names.Replace(line))...)
 	}
 	file, _ := clitest.ControllerConfig(t, "controller.quorum.bootstrap.servers=CONTROLLER://[::1]:9093")
-	if cfg, err := configfile.ReadNode(file); err != nil || cfg.BootstrapServers[0].String() != "[::1]:9093" {
+	if cfg, err := configfile.ReadNode(nil, file); err != nil || cfg.BootstrapServers[0].String() != "[::1]:9093" {
 		t.Errorf("controller.quorum.bootstrap.servers: %v", err)
 	}
 }

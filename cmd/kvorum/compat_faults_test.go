@@ -13,7 +13,6 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/config"
 )
 
 // mustRunCompat runs a compat tool that must succeed, and returns its standard output.
@@ -23,6 +22,7 @@ func mustRunCompat(t *testing.T, broker, words string) string {
 }
 
 func TestCompatRestoresThrottlesOnlyIfNoReassignmentCanStart(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1)
 	mustRun(t, cluster.Bootstrap, "topic create orders")
 	plan := filepath.Join(t.TempDir(), "plan.json")
@@ -54,7 +54,7 @@ func TestCompatRestoresThrottlesOnlyIfNoReassignmentCanStart(t *testing.T) {
 			defer injected.Remove()
 			var stderr strings.Builder
 			run(ctx, []string{"compat", "kafka-reassign-partitions", "--bootstrap-server", cluster.Bootstrap,
-				"--execute", "--throttle", "1000", "--reassignment-json-file", plan}, strings.NewReader(""), io.Discard, &stderr)
+				"--execute", "--throttle", "1000", "--reassignment-json-file", plan}, bareShell.vars, strings.NewReader(""), io.Discard, &stderr)
 			if injected.Count() == 0 || (removals.Count() > 0) != c.restored {
 				t.Errorf("got %d faults and %d throttle removals, want restored=%v\n%s", injected.Count(), removals.Count(), c.restored, &stderr)
 			}
@@ -64,6 +64,7 @@ func TestCompatRestoresThrottlesOnlyIfNoReassignmentCanStart(t *testing.T) {
 
 // TestCompatResetWaitsForNewLeader checks every reset target, each with an OFFSET_NOT_AVAILABLE error that the tool must retry.
 func TestCompatResetWaitsForNewLeader(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1)
 	mustRun(t, cluster.Bootstrap, "topic create orders")
 	if r := kvorumReads(t, "a\nb\nc\n", "topic", "produce", "orders", "-b", cluster.Bootstrap); r.code != exit.OK {
@@ -89,8 +90,8 @@ func TestCompatResetWaitsForNewLeader(t *testing.T) {
 }
 
 func TestCompatDeleteReportsEachUnauthorizedGroup(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("allow.everyone.if.no.acl.found", "true"))
+	t.Parallel()
+	broker := kvorumtest.Start(t, withAuthorizer, kvorumtest.Property("allow.everyone.if.no.acl.found", "true"))
 	mustRun(t, broker, "topic create orders")
 	mustRunCompat(t, broker, "kafka-acls --add --allow-principal User:other --operation All --group hidden")
 	mustRunCompat(t, broker, "kafka-acls --add --allow-principal User:ANONYMOUS --operation Describe --group visible")

@@ -21,6 +21,7 @@ import (
 
 // TestCompatAllGroupsWithoutGroups checks that --all-groups works without any groups, because monitoring scripts also run against new clusters.
 func TestCompatAllGroupsWithoutGroups(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	for what, want := range map[string]string{
 		"--describe": "",
@@ -36,6 +37,7 @@ func TestCompatAllGroupsWithoutGroups(t *testing.T) {
 // TestCompatConsumerGroup checks that a KIP-848 group is described with its protocol-specific fields, and that its offsets cannot be reset while it
 // has members.
 func TestCompatConsumerGroup(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	broker := kvorumtest.Start(t)
@@ -83,6 +85,7 @@ func TestCompatConsumerGroup(t *testing.T) {
 
 // TestCompatValidateRegex checks --validate-regex, which does not connect to a broker.
 func TestCompatValidateRegex(t *testing.T) {
+	t.Parallel()
 	for e, want := range map[string]string{
 		"orders-.*":            "The regular expression `orders-.*` is valid.\n",
 		"(":                    "The regular expression `(` is invalid: missing closing ).\n",
@@ -102,6 +105,7 @@ func TestCompatValidateRegex(t *testing.T) {
 // TestCompatGroupsOfAllKinds checks that kafka-groups lists groups of every type, and that kafka-streams-groups lists, describes, resets and deletes
 // only streams groups.
 func TestCompatGroupsOfAllKinds(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	broker := kvorumtest.Start(t)
@@ -163,6 +167,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 			d["enricher-counts-changelog"].Err == nil && strings.Contains(r.stdout, "Stable") {
 			break
 		}
+		time.Sleep(pollInterval)
 	}
 	const of = "kafka-streams-groups --group enricher "
 	check("kafka-groups --list", `GROUP TYPE PROTOCOL enricher Streams streams old Classic`)

@@ -13,6 +13,7 @@ import (
 
 // TestQuorumToolOptions checks the tool's valid and invalid options.
 func TestQuorumToolOptions(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	for _, c := range []struct {
 		code int
@@ -44,7 +45,8 @@ func TestQuorumToolOptions(t *testing.T) {
 
 // TestUnregisterController checks, through a broker, that neither the active controller nor an unregistered controller can be unregistered.
 func TestUnregisterController(t *testing.T) {
-	access := admin.Access{Brokers: []string{kvorumtest.Start(t)}, Timeout: tool.Timeout}
+	t.Parallel()
+	access := admin.Access{Brokers: []string{sharedBroker(t)}, Timeout: tool.Timeout}
 	quorum, _, err := access.DescribeQuorum(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)

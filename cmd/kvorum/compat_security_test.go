@@ -7,14 +7,13 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/config"
 )
 
 // TestCompatACLsAndQuotas compares the output of kafka-acls and kafka-configs with recordings of the Apache Kafka tools against an Apache Kafka node
 // with an authorizer.
 func TestCompatACLsAndQuotas(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS"))
+	t.Parallel()
+	broker := kvorumtest.Start(t, withAuthorizer, kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	recorded := readRecordedIn(t, "apache-4.3.1-acls.txt")
 	for _, part := range []string{"acls", "quotas"} {
 		for i := 1; recorded[fmt.Sprint(part, " ", i)].words != nil; i++ {

@@ -17,6 +17,7 @@ import (
 // TestCompat runs command lines of the Apache Kafka tools through `kvorum compat`. It compares the output with what integration/compat/tools recorded
 // from the Apache Kafka 4.3.1 tools against an Apache Kafka node, ignoring whitespace, IDs and line order.
 func TestCompat(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	file := filepath.Join(t.TempDir(), "file.json")
 	recorded := readRecorded(t)

@@ -17,6 +17,7 @@ import (
 
 // TestCompatConsole produces and consumes records with the options of the Apache Kafka console tools, and compares the output with their recordings.
 func TestCompatConsole(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	recorded := readRecorded(t)
 	if r := kvorum(t, "topic", "create", "a", "-p", "3", "-b", broker); r.code != exit.OK {
@@ -58,6 +59,7 @@ func TestCompatConsole(t *testing.T) {
 
 // TestCompatReassign reassigns partitions with the options of the Apache Kafka tool, and compares the output with its recording.
 func TestCompatReassign(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	recorded := readRecorded(t)
 	file := filepath.Join(t.TempDir(), "file.json")
@@ -81,6 +83,7 @@ func TestCompatReassign(t *testing.T) {
 
 // TestCompatReassignMoves reassigns a replica from one broker to another, with a throttle.
 func TestCompatReassignMoves(t *testing.T) {
+	t.Parallel()
 	brokers := kvorumtest.StartCluster(t, 2)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	run := func(words string) cmdResult {
@@ -121,6 +124,7 @@ func TestCompatReassignMoves(t *testing.T) {
 // TestCompatReassignFromDeadBroker reassigns a replica off a dead broker with a throttle. It also checks that a rejected plan leaves no throttle
 // behind.
 func TestCompatReassignFromDeadBroker(t *testing.T) {
+	t.Parallel()
 	brokers := kvorumtest.StartCluster(t, 3)
 	file := filepath.Join(t.TempDir(), "plan.json")
 	tool := func(words string) cmdResult {
@@ -173,7 +177,8 @@ func TestCompatReassignFromDeadBroker(t *testing.T) {
 // TestCompatAPIVersions checks that the output for a kvorum broker matches the recording for an Apache Kafka broker, except for APIs that kvorum does
 // not support and APIs that are newer than the tool.
 func TestCompatAPIVersions(t *testing.T) {
-	broker := kvorumtest.Start(t)
+	t.Parallel()
+	broker := sharedBroker(t)
 	r := kvorum(t, "compat", "kafka-broker-api-versions", "--bootstrap-server", broker)
 	if r.code != exit.OK {
 		t.Fatalf("%+v", r)
@@ -210,6 +215,7 @@ func TestCompatAPIVersions(t *testing.T) {
 
 // TestCompatVersion checks that every tool prints the emulated Kafka release without connecting to a broker.
 func TestCompatVersion(t *testing.T) {
+	t.Parallel()
 	for _, cmd := range compat.Command().Commands() {
 		if r := kvorum(t, "compat", cmd.Name(), "--version"); r.code != exit.OK || r.stdout != tool.Version+"\n" {
 			t.Errorf("%s --version: %+v", cmd.Name(), r)
@@ -219,6 +225,7 @@ func TestCompatVersion(t *testing.T) {
 
 // TestCompatSharedOptions checks options of the Apache Kafka tools that scripts commonly use.
 func TestCompatSharedOptions(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "topic", "create", "T", "-b", broker); r.code != exit.OK {
 		t.Fatalf("create: %+v", r)

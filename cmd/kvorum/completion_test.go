@@ -2,7 +2,6 @@ package main
 
 import (
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,11 +12,12 @@ import (
 
 // TestCompletionKnowsTheCluster checks the shell completion of topics, groups, profiles, partitions, brokers and config names.
 func TestCompletionKnowsTheCluster(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", filepath.Join(t.TempDir(), "config"))
+	t.Parallel()
+	sh := newShell(t)
 	broker := kvorumtest.Start(t)
 	for _, words := range []string{"topic create orders -p 2 -b", "topic create payments -b", "group seek billing --to start --topics orders -b",
 		"profile create prod --brokers"} {
-		if r := kvorum(t, append(strings.Fields(words), broker)...); r.code != exit.OK {
+		if r := sh.kvorum(t, append(strings.Fields(words), broker)...); r.code != exit.OK {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
@@ -51,7 +51,7 @@ func TestCompletionKnowsTheCluster(t *testing.T) {
 		var r cmdResult
 		// Retry, because the completion can time out on a busy machine.
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
-			r = kvorum(t, append([]string{"__complete"}, completed(c.words)...)...)
+			r = sh.kvorum(t, append([]string{"__complete"}, completed(c.words)...)...)
 		}
 		if r.code != exit.OK || r.stdout != c.want {
 			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)

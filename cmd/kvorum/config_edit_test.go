@@ -13,8 +13,6 @@ import (
 // TestConfigEdit checks that exactly the edits made in the editor are shown, confirmed and applied.
 func TestConfigEdit(t *testing.T) {
 	dir := t.TempDir()
-	t.Setenv("TMPDIR", dir)
-	t.Setenv("VISUAL", "")
 	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "cluster", "config", "set", "log.cleaner.threads=2", "log.retention.ms=86400000", "-b", broker); r.code != exit.OK {
 		t.Fatalf("%+v", r)
@@ -37,8 +35,8 @@ func TestConfigEdit(t *testing.T) {
 		{"one broker", "sh -c 'echo log.cleaner.threads=4 >> $0'", "", "--broker 1 --yes", exit.OK,
 			"KEY OLD NEW log.cleaner.threads 3 4 broker 1: altered"},
 	} {
-		t.Setenv("EDITOR", c.editor)
-		r := kvorumReads(t, c.input, append([]string{"cluster", "config", "edit", "-b", broker}, strings.Fields(c.flags)...)...)
+		sh := bareShell.with("TMPDIR="+dir, "EDITOR="+c.editor)
+		r := sh.kvorumReads(t, c.input, append([]string{"cluster", "config", "edit", "-b", broker}, strings.Fields(c.flags)...)...)
 		if output := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != c.code || !strings.HasPrefix(output, c.want) {
 			t.Errorf("%s: got exit status %d, %s\nwant %d, %s", c.name, r.code, output, c.code, c.want)
 		}

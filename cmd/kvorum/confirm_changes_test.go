@@ -13,6 +13,7 @@ import (
 
 // TestIrreversibleChangesAskOnATerminal declines each prompt and checks that nothing has changed. It then accepts the prompt and checks the change.
 func TestIrreversibleChangesAskOnATerminal(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, retainsDeleted, kvorumtest.Property("kvorum.remote.storage.url", "file://"+t.TempDir()),
 		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Records: []*kgo.Record{{}, {}, {}}}))
 	broker := cluster.Bootstrap
@@ -64,6 +65,7 @@ func TestIrreversibleChangesAskOnATerminal(t *testing.T) {
 }
 
 func TestUnregisterAsksOnATerminal(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 2)
 	unregister := []string{"cluster", "unregister", "--broker", "2", "-b", cluster.Bootstrap}
 	if r := onTerminal(t, "y", unregister...); r.code != exit.Failure || strings.Contains(r.stderr, testterminal.Prompt) {

@@ -12,17 +12,16 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/internal/testcert"
 )
 
 // TestConsoleOverHTTPS checks HTTPS, which some OIDC providers require for redirect URLs. It also checks that a renewed certificate is used without a
 // restart.
 func TestConsoleOverHTTPS(t *testing.T) {
-	broker, dir, authority := kvorumtest.Start(t), t.TempDir(), testcert.New(t, "authority")
+	t.Parallel()
+	broker, dir, authority := sharedBroker(t), t.TempDir(), testcert.New(t, "authority")
 	both := filepath.Join(dir, "localhost.pem")
 	issue := func(name string) string {
 		return string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: name}, time.Hour)))
@@ -38,7 +37,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 		}
 	}
 
-	host, token := serveConsole(t, "-b", broker, "--tls-cert", both)
+	host, token := bareShell.serveConsole(t, "-b", broker, "--tls-cert", both)
 	if !strings.HasPrefix(host, "https://") {
 		t.Fatalf("the console printed %q", host)
 	}
@@ -64,13 +63,13 @@ func TestConsoleOverHTTPS(t *testing.T) {
 }
 
 // serveConsole runs `kvorum console` on a free port until the test ends, and returns its URL and its access token.
-func serveConsole(t *testing.T, args ...string) (url, token string) {
+func (sh shell) serveConsole(t *testing.T, args ...string) (url, token string) {
 	t.Helper()
 	reported, to := io.Pipe()
 	ended := make(chan int, 1)
 	var stderr bytes.Buffer
 	go func() {
-		ended <- run(t.Context(), append([]string{"console", "--port", "0"}, args...), strings.NewReader(""), to, &stderr)
+		ended <- run(t.Context(), append([]string{"console", "--port", "0"}, args...), sh.vars, strings.NewReader(""), to, &stderr)
 		_ = to.Close() // closing a pipe cannot fail
 	}()
 	t.Cleanup(func() {
@@ -87,12 +86,12 @@ func serveConsole(t *testing.T, args ...string) (url, token string) {
 }
 
 func TestConsoleNamesTheCluster(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profiles.Variable, "")
-	broker := kvorumtest.Start(t)
-	done(t, "profile", "create", "staging", "-b", broker)
+	t.Parallel()
+	sh := newShell(t)
+	broker := sharedBroker(t)
+	sh.done(t, "profile", "create", "staging", "-b", broker)
 	for flags, name := range map[string]string{"--cluster-name eu-west": "eu-west", "": "staging", "-b " + broker: "kvorum"} {
-		url, token := serveConsole(t, strings.Fields(flags)...)
+		url, token := sh.serveConsole(t, strings.Fields(flags)...)
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"topics", nil)
 		if err != nil {
 			t.Fatal(err)

@@ -11,7 +11,6 @@ import (
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -38,8 +37,7 @@ func startSASLControllerNode(t *testing.T) saslControllerNode {
 }
 
 func TestRoutesToTheControllers(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profiles.Variable, "")
+	sh := newShell(t)
 	secured, local, down := startSASLControllerNode(t), freeAddress(t), freeAddress(t)
 	localBroker := kvorumtest.Start(t, kvorumtest.Property("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://"+local))
 	defer func(was []string) { connect.FallbackControllers = was }(connect.FallbackControllers)
@@ -75,16 +73,16 @@ func TestRoutesToTheControllers(t *testing.T) {
 			exit.Failure, "cannot find ZooKeeper"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			done(t, strings.Fields("profile create test "+c.profile)...)
-			r := kvorum(t, strings.Fields(c.command)...)
+			sh.done(t, strings.Fields("profile create test "+c.profile)...)
+			r := sh.kvorum(t, strings.Fields(c.command)...)
 			if r.code != c.code || !strings.Contains(r.stderr, c.stderr) || c.stderr == "" && r.stderr != "" {
 				t.Errorf("exit status %d and %q, want %d and %q", r.code, r.stderr, c.code, c.stderr)
 			}
 		})
 	}
 
-	done(t, "profile", "create", "test", "-b", down)
-	r := kvorum(t, "migrate", "verify", "--zookeeper", down, "--command-config", secured.credentials, "--timeout", "1s")
+	sh.done(t, "profile", "create", "test", "-b", down)
+	r := sh.kvorum(t, "migrate", "verify", "--zookeeper", down, "--command-config", secured.credentials, "--timeout", "1s")
 	if strings.Contains(r.stderr, "not using the current profile") {
 		t.Errorf("credentials for ZooKeeper's cluster were tried on the profile's brokers: %s", r.stderr)
 	}

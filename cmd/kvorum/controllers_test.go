@@ -17,6 +17,7 @@ import (
 // TestQuorumStatusWithSecuredControllers checks that `quorum status` works with secured controllers for each way of passing credentials, and fails without
 // credentials.
 func TestQuorumStatusWithSecuredControllers(t *testing.T) {
+	t.Parallel()
 	authority, dir, at := testcert.New(t, "authority"), t.TempDir(), freeAddress(t)
 	trusted, keys, config := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "node.pem"), filepath.Join(dir, "client.properties")
 	clitest.WriteFile(t, trusted, string(authority.PEM()))
@@ -31,8 +32,7 @@ func TestQuorumStatusWithSecuredControllers(t *testing.T) {
 		kvorumtest.Property("listener.name.controller.plain.sasl.jaas.config",
 			`PlainLoginModule required username="node" password="secret" user_node="secret";`),
 	)
-	t.Setenv("XDG_CONFIG_HOME", dir)
-	t.Setenv("PASSWORD", "secret")
+	sh := newShell(t).with("PASSWORD=secret")
 	for _, c := range []struct {
 		words string
 		code  int
@@ -46,7 +46,7 @@ func TestQuorumStatusWithSecuredControllers(t *testing.T) {
 		{"quorum status", exit.OK, "leader"},
 		{"quorum status --bootstrap-controller " + at, exit.Unhealthy, "no controller is reachable"}, // a profile's credentials apply only to its own controllers
 	} {
-		if r := kvorum(t, strings.Fields(c.words)...); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) || strings.Contains(r.stderr, "=secret") {
+		if r := sh.kvorum(t, strings.Fields(c.words)...); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) || strings.Contains(r.stderr, "=secret") {
 			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)
 		}
 	}

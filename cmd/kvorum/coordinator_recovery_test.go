@@ -19,6 +19,7 @@ import (
 // TestHealthReportsACoordinatorPartitionThatCannotLoad checks that health reports a partition of __consumer_offsets with an undecodable record, and
 // that the documented last resort makes the partition available again.
 func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders"}),

@@ -25,6 +25,7 @@ func prints(t *testing.T, code int, want string, args ...string) {
 
 // TestDailyQuestionsInAnOutage runs the listing commands before and after one of two brokers stops.
 func TestDailyQuestionsInAnOutage(t *testing.T) {
+	t.Parallel()
 	records := []*kgo.Record{{Partition: 0}, {Partition: 1}}
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Property("offsets.topic.num.partitions", "2"),
 		kvorumtest.Property("offsets.topic.replication.factor", "2"),
@@ -66,6 +67,7 @@ func TestDailyQuestionsInAnOutage(t *testing.T) {
 }
 
 func TestConsumeFailsIfTheTimeLimitExpiresAtAnUnreadableOffset(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Records: []*kgo.Record{{}}}))
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Error: kerr.ReplicaNotAvailable})
 	// On a loaded machine, the limit can expire before the first response, so it is doubled until the command has seen the error.
@@ -82,6 +84,7 @@ func TestConsumeFailsIfTheTimeLimitExpiresAtAnUnreadableOffset(t *testing.T) {
 
 // TestGroupListKeepsAGroupThatCannotBeDescribed covers a coordinator that lists a type of group, but does not support describing it.
 func TestGroupListKeepsAGroupThatCannotBeDescribed(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{{}}}))
 	mustRun(t, cluster.Bootstrap, "group config set workers share.auto.offset.reset=earliest")
 	mustRun(t, cluster.Bootstrap, "topic consume jobs -g workers --share -n 1")

@@ -15,11 +15,11 @@ import (
 )
 
 // interruptDecommission starts the command, and interrupts it once it waits for reassignments.
-func interruptDecommission(t *testing.T, line string) {
+func (sh shell) interruptDecommission(t *testing.T, line string) {
 	t.Helper()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	w := startInBackground(ctx, strings.Fields(line)...)
+	w := sh.startInBackground(ctx, strings.Fields(line)...)
 	<-w.shows
 	interrupt()
 	if r := <-w.ended; r.code != exit.Failure || !strings.Contains(r.stderr, "resume waiting with `kvorum cluster decommission 3`") {
@@ -28,30 +28,31 @@ func interruptDecommission(t *testing.T, line string) {
 }
 
 func TestDecommissionWithBalancer(t *testing.T) {
-	cluster := startBalancerCluster(t, 3, 2)
-	wantFailure(t, "cluster decommission three", "invalid broker ID")
-	wantFailure(t, "cluster decommission 9", "broker 9", "kvorum cluster brokers")
-	wantFailure(t, "cluster decommission 3 --throttle 1MB", "kvorum.balancer.throttle.bytes.per.second")
-	want(t, done(t, "cluster", "decommission", "1", "--dry-run"), "0 replicas to move", "kvorum quorum remove 1")
-	want(t, done(t, "cluster", "decommission", "3", "--dry-run"), "orders-4   3,2 ", "would decommission broker 3: 6 replicas to move")
-	wantFailure(t, "cluster decommission 3 --cancel", "nothing to cancel")
+	t.Parallel()
+	cluster, sh := startBalancerCluster(t, 3, 2)
+	sh.wantFailure(t, "cluster decommission three", "invalid broker ID")
+	sh.wantFailure(t, "cluster decommission 9", "broker 9", "kvorum cluster brokers")
+	sh.wantFailure(t, "cluster decommission 3 --throttle 1MB", "kvorum.balancer.throttle.bytes.per.second")
+	want(t, sh.done(t, "cluster", "decommission", "1", "--dry-run"), "0 replicas to move", "kvorum quorum remove 1")
+	want(t, sh.done(t, "cluster", "decommission", "3", "--dry-run"), "orders-4   3,2 ", "would decommission broker 3: 6 replicas to move")
+	sh.wantFailure(t, "cluster decommission 3 --cancel", "nothing to cancel")
 
-	done(t, "cluster", "config", "set", slowBalancer)
-	want(t, done(t, "cluster", "decommission", "3", "--no-wait", "-o", "json"), `"state": "draining"`, `"by_balancer": true`, `"replicas": 6`)
-	awaitOutput(t, "cluster brokers", "up, decommissioning")
-	awaitOutput(t, "cluster health", "advisory: broker 3 is being decommissioned")
-	awaitOutput(t, "partitions status", "drain")
-	wantFailure(t, "cluster decommission 2 --dry-run", "replication factor")
-	interruptDecommission(t, "cluster decommission 3")
-	want(t, done(t, "cluster", "decommission", "3", "--cancel"), "canceled the decommission of broker 3")
-	awaitIdle(t)
-	awaitOutput(t, "partitions list --broker 3", "orders")
+	sh.done(t, "cluster", "config", "set", slowBalancer)
+	want(t, sh.done(t, "cluster", "decommission", "3", "--no-wait", "-o", "json"), `"state": "draining"`, `"by_balancer": true`, `"replicas": 6`)
+	sh.awaitOutput(t, "cluster brokers", "up, decommissioning")
+	sh.awaitOutput(t, "cluster health", "advisory: broker 3 is being decommissioned")
+	sh.awaitOutput(t, "partitions status", "drain")
+	sh.wantFailure(t, "cluster decommission 2 --dry-run", "replication factor")
+	sh.interruptDecommission(t, "cluster decommission 3")
+	want(t, sh.done(t, "cluster", "decommission", "3", "--cancel"), "canceled the decommission of broker 3")
+	sh.awaitIdle(t)
+	sh.awaitOutput(t, "partitions list --broker 3", "orders")
 
-	done(t, "cluster", "config", "set", fastBalancer)
-	want(t, done(t, "cluster", "decommission", "3"), "broker 3 is decommissioned", "stop its process")
-	want(t, done(t, "cluster", "decommission", "3", "-o", "json"), `"state": "done"`)
-	awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
-	want(t, done(t, "metadata", "blame", "/topics/orders/0"), "goal drain")
+	sh.done(t, "cluster", "config", "set", fastBalancer)
+	want(t, sh.done(t, "cluster", "decommission", "3"), "broker 3 is decommissioned", "stop its process")
+	want(t, sh.done(t, "cluster", "decommission", "3", "-o", "json"), `"state": "done"`)
+	sh.awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
+	want(t, sh.done(t, "metadata", "blame", "/topics/orders/0"), "goal drain")
 	cluster.Stop(3)
 	if err := cluster.Start(t.Context(), 3); err == nil || !strings.Contains(err.Error(), "decommissioned") {
 		t.Errorf("starting the decommissioned broker: %v", err)
@@ -59,11 +60,12 @@ func TestDecommissionWithBalancer(t *testing.T) {
 }
 
 func TestHealthAnnouncesHealing(t *testing.T) {
-	cluster := startBalancerCluster(t, 3, 2)
+	t.Parallel()
+	cluster, sh := startBalancerCluster(t, 3, 2)
 	cluster.Stop(3)
-	done(t, "cluster", "config", "set", "kvorum.balancer.mode=auto")
-	for deadline := time.Now().Add(time.Minute); ; {
-		r := kvorum(t, "cluster", "health")
+	sh.done(t, "cluster", "config", "set", "kvorum.balancer.mode=auto")
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(pollInterval) {
+		r := sh.kvorum(t, "cluster", "health")
 		if strings.Contains(r.stdout, "advisory: unless broker 3 returns within") {
 			return
 		}
@@ -75,23 +77,24 @@ func TestHealthAnnouncesHealing(t *testing.T) {
 
 // TestDecommissionFromClient rejects the balancer's requests as a controller does while another voter runs an earlier release.
 func TestDecommissionFromClient(t *testing.T) {
-	cluster := startBalancerCluster(t, 3, 2)
+	t.Parallel()
+	cluster, sh := startBalancerCluster(t, 3, 2)
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Key(protocol.KeyAlterBalancer)}, Error: kerr.UnsupportedVersion})
-	wantFailure(t, "cluster decommission 9", "broker 9 is not registered")
-	want(t, done(t, "cluster", "decommission", "3", "--dry-run"), "orders-4   3,2 ", "6 replicas to move")
+	sh.wantFailure(t, "cluster decommission 9", "broker 9 is not registered")
+	want(t, sh.done(t, "cluster", "decommission", "3", "--dry-run"), "orders-4   3,2 ", "6 replicas to move")
 
-	want(t, done(t, "cluster", "decommission", "3", "--throttle", "1KB", "--no-wait", "-o", "json"), `"state": "draining"`, `"by_balancer": false`)
-	want(t, done(t, "cluster", "decommission", "3", "--cancel"), "canceled the decommission of broker 3")
-	awaitIdle(t)
-	wantFailure(t, "cluster decommission 3 --cancel", "nothing to cancel")
+	want(t, sh.done(t, "cluster", "decommission", "3", "--throttle", "1KB", "--no-wait", "-o", "json"), `"state": "draining"`, `"by_balancer": false`)
+	want(t, sh.done(t, "cluster", "decommission", "3", "--cancel"), "canceled the decommission of broker 3")
+	sh.awaitIdle(t)
+	sh.wantFailure(t, "cluster decommission 3 --cancel", "nothing to cancel")
 
-	done(t, "cluster", "decommission", "3", "--throttle", "1KB", "--no-wait")
-	awaitMetadata(t)
-	want(t, done(t, "cluster", "decommission", "3", "--throttle", "1GB"), "broker 3 has no replicas: stop it")
-	awaitIdle(t)
+	sh.done(t, "cluster", "decommission", "3", "--throttle", "1KB", "--no-wait")
+	sh.awaitMetadata(t)
+	want(t, sh.done(t, "cluster", "decommission", "3", "--throttle", "1GB"), "broker 3 has no replicas: stop it")
+	sh.awaitIdle(t)
 	cluster.Stop(3)
-	want(t, done(t, "cluster", "decommission", "3"), "broker 3 is decommissioned")
-	awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
-	awaitMetadata(t)
-	wantFailure(t, "cluster decommission 2 --dry-run", "cannot be moved off broker 2")
+	want(t, sh.done(t, "cluster", "decommission", "3"), "broker 3 is decommissioned")
+	sh.awaitOutput(t, "cluster health", "healthy: 6 partitions, brokers 1,2\n")
+	sh.awaitMetadata(t)
+	sh.wantFailure(t, "cluster decommission 2 --dry-run", "cannot be moved off broker 2")
 }

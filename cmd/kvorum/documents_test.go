@@ -13,6 +13,7 @@ import (
 
 // TestCommandsInDocumentsExist checks that every command and flag shown in the documentation exists.
 func TestCommandsInDocumentsExist(t *testing.T) {
+	t.Parallel()
 	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)

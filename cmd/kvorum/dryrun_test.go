@@ -11,9 +11,10 @@ import (
 )
 
 func TestDryRuns(t *testing.T) {
+	t.Parallel()
 	records := []*kgo.Record{{Value: []byte("a")}, {Value: []byte("b")}, {Value: []byte("c")}, {Partition: 1, Value: []byte("d")}}
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Records: records}),
-		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		withAuthorizer,
 		kvorumtest.Property("allow.everyone.if.no.acl.found", "true"))
 	at := func(line string) []string { return append(words(line), "-b", broker) }
 

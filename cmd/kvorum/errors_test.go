@@ -11,6 +11,7 @@ import (
 
 // TestPartialFailureIsReportedPerItem checks that a command with several arguments reports the result for each, and exits with status 1 if any failed.
 func TestPartialFailureIsReportedPerItem(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, retainsDeleted)
 	if r := kvorum(t, "topic", "create", "old", "other", "-b", broker); r.code != exit.OK || r.stdout != "old: created\nother: created\n" {
 		t.Fatalf("create: %+v", r)
@@ -56,6 +57,7 @@ func hasLinePrefixes(text string, want []string) bool {
 // TestErrorsFromTheBroker checks errors that only a broker can detect. Each must exit with status 1 and print a single line that states the problem
 // once.
 func TestErrorsFromTheBroker(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "topic", "create", "a", "-p", "3", "-b", broker); r.code != exit.OK {
 		t.Fatalf("create: %+v", r)
@@ -106,6 +108,7 @@ func TestErrorsFromTheBroker(t *testing.T) {
 
 // TestProduceTimeoutReportsBrokerError checks that a record which times out after repeated rejections is reported with the broker's reason.
 func TestProduceTimeoutReportsBrokerError(t *testing.T) {
+	t.Parallel()
 	brokers := kvorumtest.StartCluster(t, 2)
 	at := []string{"-b", brokers.Bootstrap}
 	if r := kvorum(t, append([]string{"topic", "create", "a", "-r", "2", "-c", "min.insync.replicas=2"}, at...)...); r.code != exit.OK {
@@ -130,8 +133,9 @@ func TestProduceTimeoutReportsBrokerError(t *testing.T) {
 }
 
 func TestProduceWarnsOfAnIgnoredPartitionField(t *testing.T) {
-	broker := kvorumtest.Start(t)
-	r := kvorumReads(t, "7 v\n", "topic", "produce", "a", "--allow-auto-topic-creation", "-f", `%p %v\n`, "-b", broker)
+	t.Parallel()
+	broker := sharedBroker(t)
+	r := kvorumReads(t, "7 v\n", "topic", "produce", uniqueName("a"), "--allow-auto-topic-creation", "-f", `%p %v\n`, "-b", broker)
 	if r.code != exit.OK || !strings.Contains(r.stderr, "%p in --format is ignored") {
 		t.Errorf("got %+v, want success and a warning", r)
 	}

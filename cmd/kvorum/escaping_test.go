@@ -14,6 +14,7 @@ import (
 )
 
 func TestClientChosenNamesStayText(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	mustRun(t, broker, "topic create orders")
 	kvorumReads(t, clitest.UnsafeName, "topic", "produce", "orders", "-b", broker, "-f", "%v")
@@ -43,6 +44,7 @@ func TestClientChosenNamesStayText(t *testing.T) {
 }
 
 func TestCommandsDoNotBypassEscaping(t *testing.T) {
+	t.Parallel()
 	direct := regexp.MustCompile(`\b(fmt\.(Fp|P)|cmd\.P)rint\w*\(`)
 	sawEscaper := false
 	err := fs.WalkDir(os.DirFS("."), ".", func(file string, _ fs.DirEntry, err error) error {
@@ -64,15 +66,16 @@ func TestCommandsDoNotBypassEscaping(t *testing.T) {
 }
 
 func TestExportedOffsetsKeepTheirGroupIDs(t *testing.T) {
-	broker := kvorumtest.Start(t)
-	mustRun(t, broker, "topic create orders")
+	t.Parallel()
+	broker, topic := sharedBroker(t), uniqueName("orders")
+	mustRun(t, broker, "topic create "+topic)
 	groups := []string{"a,b", `a"b`, "#a", "a\tb", "other ", "a\nother"}
-	args := strings.Fields("compat kafka-consumer-groups --reset-offsets --topic orders --to-earliest --dry-run --export --bootstrap-server " + broker)
+	args := strings.Fields("compat kafka-consumer-groups --reset-offsets --to-earliest --dry-run --export --topic " + topic + " --bootstrap-server " + broker)
 	for _, group := range groups {
 		args = append(args, "--group", group)
 	}
 	file := filepath.Join(t.TempDir(), "offsets.csv")
-	clitest.WriteFile(t, file, kvorum(t, args...).stdout+" padded , orders, 0, 0\n")
+	clitest.WriteFile(t, file, kvorum(t, args...).stdout+" padded , "+topic+", 0, 0\n")
 	for _, groupID := range append(groups, "padded", "other") {
 		if offsets, err := group.ReadOffsets(file, groupID); err != nil || (len(offsets) == 0) != (groupID == "other") {
 			t.Errorf("group %q has the offsets %v: %v", groupID, offsets, err)

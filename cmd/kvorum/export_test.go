@@ -13,11 +13,11 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/config"
 )
 
 // TestExportIsReadBack checks that applying the export of any cluster state to the same cluster changes nothing.
 func TestExportIsReadBack(t *testing.T) {
+	t.Parallel()
 	name := rapid.OneOf(rapid.StringMatching(`[a-zA-Z0-9._-]{1,9}`), rapid.SampledFrom([]string{
 		"a", "010", "1.10", "yes", "~", "null", "<<", "*", "a*", "&x", "a: b", "#", "-", "1e3", "0x1F", "ö", " a ", "User:a", "x-a",
 	}))
@@ -80,30 +80,29 @@ func stateOf(t *rapid.T, name, value *rapid.Generator[string]) *declared.State {
 
 // TestExportApplyDiff applies the export of one cluster to another and checks that diff then finds no differences.
 func TestExportApplyDiff(t *testing.T) {
-	closed := []kvorumtest.Option{
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS")}
+	t.Parallel()
+	closed := []kvorumtest.Option{withAuthorizer, kvorumtest.Property("super.users", "User:ANONYMOUS")}
 	from, to := kvorumtest.Start(t, closed...), kvorumtest.Start(t, closed...)
 	file := filepath.Join("..", "..", "admin", "declared", "testdata", "one.yaml")
-	t.Setenv("BILLING_PASSWORD", "one")
-	t.Setenv("OTHER_PASSWORD", "two")
+	sh := bareShell.with("BILLING_PASSWORD=one", "OTHER_PASSWORD=two")
 	for _, args := range []string{"apply -f " + file, "quota set --ip 10.0.0.7 connection_creation_rate=5", "user create other --password env:OTHER_PASSWORD"} {
-		if r := kvorum(t, append(strings.Fields(args), "-b", from)...); r.code != exit.OK {
+		if r := sh.kvorum(t, append(strings.Fields(args), "-b", from)...); r.code != exit.OK {
 			t.Fatalf("%s: %+v", args, r)
 		}
 	}
-	exported := kvorum(t, "export", "-b", from)
+	exported := sh.kvorum(t, "export", "-b", from)
 	if exported.code != exit.OK || strings.Contains(exported.stdout, "one\n") {
 		t.Fatalf("export: %+v", exported)
 	}
-	if r := kvorumReads(t, exported.stdout, "apply", "-f", "-", "-b", to); r.code != exit.OK {
+	if r := sh.kvorumReads(t, exported.stdout, "apply", "-f", "-", "-b", to); r.code != exit.OK {
 		t.Fatalf("apply: %+v", r)
 	}
 	for _, broker := range []string{from, to} {
-		if r := kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exit.OK || r.stdout != "nothing to change\n" {
+		if r := sh.kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exit.OK || r.stdout != "nothing to change\n" {
 			t.Errorf("diff: %+v", r)
 		}
 	}
-	if again := kvorum(t, "export", "-b", to); again.stdout != exported.stdout {
+	if again := sh.kvorum(t, "export", "-b", to); again.stdout != exported.stdout {
 		t.Errorf("the other cluster has\n%s\nwant\n%s", again.stdout, exported.stdout)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 // TestFeatures shows, lowers and raises feature levels with both `kvorum cluster features` and kafka-features.
 func TestFeatures(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	for _, c := range []struct {
 		words string
@@ -45,6 +46,7 @@ func TestFeatures(t *testing.T) {
 
 // TestFeatureTables checks that the subcommands that need no cluster print exactly what kafka-features prints in Apache Kafka 4.4.0.
 func TestFeatureTables(t *testing.T) {
+	t.Parallel()
 	for words, want := range map[string]string{
 		"version-mapping": "metadata.version=33 (4.4-IV2)\nkraft.version=1\ntransaction.version=2\ngroup.version=1\n" +
 			"eligible.leader.replicas.version=1\nshare.version=2\nstreams.version=1\n",

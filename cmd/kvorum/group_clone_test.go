@@ -14,6 +14,7 @@ import (
 
 // TestGroupClone clones groups onto the copy of a trimmed topic, whose offsets differ from the original's.
 func TestGroupClone(t *testing.T) {
+	t.Parallel()
 	here, there := kvorumtest.Start(t), kvorumtest.Start(t)
 	do := func(code int, want, at, words string) {
 		t.Helper()

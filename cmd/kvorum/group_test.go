@@ -19,6 +19,7 @@ import (
 // TestRebalanceReasonsAreShown puts a group of each protocol into a rebalance loop by repeatedly creating a new consumer. `group describe` must
 // show the reasons, and `cluster health` must identify the client.
 func TestRebalanceReasonsAreShown(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	broker := kvorumtest.Start(t)
@@ -68,6 +69,7 @@ func TestRebalanceReasonsAreShown(t *testing.T) {
 }
 
 func TestGroupDescribeWarnsOfUnknownLag(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Records: []*kgo.Record{{}}}))
 	mustRun(t, cluster.Bootstrap, "group seek billing --to start --topics orders")
 	mustRun(t, cluster.Bootstrap, "group describe billing")

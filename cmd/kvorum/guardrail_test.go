@@ -15,7 +15,6 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/config"
 )
 
 // guardrailStep is a command, the user that runs it on a secured cluster, and its expected outcome. In want, any run of spaces matches any other.
@@ -32,28 +31,19 @@ func runGuardrailSteps(t *testing.T, broker string, steps []guardrailStep) {
 		if s.user != "" {
 			args = append(args, "-X", "user="+s.user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
 		}
-		r := kvorumReads(t, "a record\n", args...)
+		r := passwordShell.kvorumReads(t, "a record\n", args...)
 		if got := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != s.code || !strings.Contains(got, s.want) {
 			t.Errorf("%s, as %q: got %+v, want exit status %d and %q", s.words, s.user, r, s.code, s.want)
 		}
 	}
 }
 
-// saslOptions configures a cluster whose clients authenticate as ops, alice or bob.
-func saslOptions(t *testing.T, more ...kvorumtest.Option) []kvorumtest.Option {
-	t.Setenv("PASSWORD", "secret")
-	return append(more,
-		kvorumtest.Property("listeners", "CLIENTS://"+freeAddress(t)+",PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
-		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
-		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"),
-		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" user_alice="secret" user_bob="secret";`))
-}
-
 // TestGuardrailsOnASecuredCluster checks that guardrails apply to each principal, and that rules and owners survive a restart and a backup.
 func TestGuardrailsOnASecuredCluster(t *testing.T) {
+	t.Parallel()
 	metrics, audit, backup := freeAddress(t), filepath.Join(t.TempDir(), "audit.log"), filepath.Join(t.TempDir(), "backup")
-	cluster := kvorumtest.StartCluster(t, 1, saslOptions(t,
-		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS;User:ops"),
+	cluster := kvorumtest.StartCluster(t, 1, saslClients(t, "PLAIN", []string{"alice", "bob"},
+		withAuthorizer, kvorumtest.Property("super.users", "User:ANONYMOUS;User:ops"),
 		kvorumtest.Property("kvorum.metrics.listener", metrics), kvorumtest.Property("kvorum.audit.file", audit))...)
 	runGuardrailSteps(t, cluster.Bootstrap, []guardrailStep{
 		{"ops", "acl create --allow User:alice --allow User:bob --operation all topic:* group:*", exit.OK, "created"},
@@ -115,7 +105,8 @@ func TestGuardrailsOnASecuredCluster(t *testing.T) {
 
 // TestGuardrailsApplyToAutomaticCreation checks that the controller sees the client's principal even if the cluster has no authorizer.
 func TestGuardrailsApplyToAutomaticCreation(t *testing.T) {
-	broker := kvorumtest.Start(t, saslOptions(t)...)
+	t.Parallel()
+	broker := kvorumtest.Start(t, saslClients(t, "PLAIN", []string{"alice"})...)
 	runGuardrailSteps(t, broker, []guardrailStep{{"ops", "guardrail set teams --principal alice --allow-name {user}.*", exit.OK, "created"}})
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()))
 	if err != nil {
@@ -123,7 +114,7 @@ func TestGuardrailsApplyToAutomaticCreation(t *testing.T) {
 	}
 	defer client.Close()
 	req := &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("alice.a")}, {Topic: new("bob.a")}}}
-	for created := false; !created; { // Both topics are in one CreateTopics request, so the second is decided when the first exists.
+	for created := false; !created; time.Sleep(pollInterval) { // Both topics are in one CreateTopics request, so the second is decided when the first exists.
 		resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
 		if err != nil {
 			t.Fatal(err)
@@ -140,6 +131,7 @@ func TestGuardrailsApplyToAutomaticCreation(t *testing.T) {
 
 // TestApplyGuardrails checks the order of guardrail and topic changes in one run, and that an export can be applied to an empty cluster.
 func TestApplyGuardrails(t *testing.T) {
+	t.Parallel()
 	broker, dir := kvorumtest.Start(t), t.TempDir()
 	file := func(name, text string) string {
 		clitest.WriteFile(t, filepath.Join(dir, name), text)
@@ -180,6 +172,7 @@ func TestApplyGuardrails(t *testing.T) {
 
 // TestDiffReportsALowerReplicationFactor checks a change for which Kafka's protocol has no validate-only request.
 func TestDiffReportsALowerReplicationFactor(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "topics.yaml")
 	clitest.WriteFile(t, file, "topics: {orders: {replicas: 1}}")
 	runGuardrailSteps(t, kvorumtest.StartCluster(t, 2).Bootstrap, []guardrailStep{
@@ -191,6 +184,7 @@ func TestDiffReportsALowerReplicationFactor(t *testing.T) {
 
 // TestGuardrailsLetShareGroupsCreateTheirTopics checks that a broker creates the share state topic and a dead-letter topic, which both violate a rule.
 func TestGuardrailsLetShareGroupsCreateTheirTopics(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{{Value: []byte("poison")}}}),
 		kvorumtest.Property("errors.deadletterqueue.auto.create.topics.enable", "true"))
 	mustRun(t, broker, "guardrail set strict --except-topics jobs --allow-name app.* --min-replication-factor 3")

@@ -7,7 +7,7 @@
 //   - internal/cmd has one package per command group. Each parses flags, calls package admin and prints the result.
 //   - internal/compat has the replacements for the Apache Kafka tools.
 //
-// The other packages under internal are shared by the commands. Start with cli, connect and output.
+// The other packages under internal are shared by the commands. Start with cli, connect, env and output.
 package main
 
 import (
@@ -49,6 +49,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/version"
 	"kvorum/cmd/kvorum/internal/compat"
 	"kvorum/cmd/kvorum/internal/completion"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/redact"
@@ -60,13 +61,13 @@ func main() {
 	// A dependency redirects package log to its own format. This restores one format for all libraries that use a default logger.
 	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), redact.Text))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, compat.ProgramArgs(os.Args), os.Stdin, os.Stdout, os.Stderr)
+	code := run(ctx, compat.ProgramArgs(os.Args), os.Environ(), os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
 }
 
-// run executes one command until it finishes or ctx is done, and returns the exit status.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+// run executes one command until it finishes or ctx is done, and returns the exit status. vars holds the command's environment variables.
+func run(ctx context.Context, args []string, vars env.Vars, stdin io.Reader, stdout, stderr io.Writer) int {
 	root := rootFor(args)
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
 		completion.Register(root) // only on demand, to keep other commands' startup fast
@@ -74,7 +75,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	cmd, err := execute(ctx, root, args)
+	cmd, err := execute(env.NewContext(ctx, vars), root, args)
 	err = cli.ExplainFlagSets(err)
 	var unhealthy exit.UnhealthyError
 	var failed admin.Failures

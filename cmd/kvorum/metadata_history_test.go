@@ -19,6 +19,7 @@ import (
 // TestMetadataHistory checks that the history from a running controller matches each of its checkpoints, and that it records the principal of
 // each change.
 func TestMetadataHistory(t *testing.T) {
+	t.Parallel()
 	dir, at := t.TempDir(), freeAddress(t)
 	broker := kvorumtest.Start(t, kvorumtest.Property("metadata.log.dir", dir), kvorumtest.Property("listeners",
 		"PLAINTEXT://127.0.0.1:0,CONTROLLER://"+at), kvorumtest.Property("metadata.log.max.record.bytes.between.snapshots", "2000"))

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // TestBrokerConfig checks what `migrate broker-config` prints, writes and refuses.
 func TestBrokerConfig(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "server.properties"), filepath.Join(dir, "kraft.properties")
 	const text = "# a comment\nbroker.id=1\nzookeeper.connect=zk:2181\nsecurity.providers=com.example.Provider\n"
@@ -56,30 +56,31 @@ func TestBrokerConfig(t *testing.T) {
 // TestMigrateUsesProfileAndCredentials checks that the migrate commands take the controllers and credentials of a secured cluster from a profile, and
 // accept the same options as other commands. Nothing listens on the addresses, so the error shows which address was used.
 func TestMigrateUsesProfileAndCredentials(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profiles.Variable, "")
+	t.Parallel()
+	sh := newShell(t)
+	down := freeAddresses(t, 3)
 	login := filepath.Join(t.TempDir(), "client.properties")
 	const text = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=L required username=\"a\" password=\"b\";\n"
 	if err := os.WriteFile(login, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := kvorum(t, "profile", "create", "closed", "--brokers", "127.0.0.1:1", "--controllers", "127.0.0.1:2",
+	if r := sh.kvorum(t, "profile", "create", "closed", "--brokers", down[0], "--controllers", down[1],
 		"--command-config", login, "--controller-config", login); r.code != exit.OK {
 		t.Fatalf("%+v", r)
 	}
 	for _, c := range []struct{ args, want string }{
-		{"status", "127.0.0.1:2"},
-		{"start --execute", "127.0.0.1:2"},
-		{"rollback --bootstrap-controller 127.0.0.1:3 --command-config " + login, "127.0.0.1:3"},
-		{"kraft plan", "127.0.0.1:2"},
-		{"kraft plan --bootstrap-controller 127.0.0.1:3 --controller-config " + login, "127.0.0.1:3"},
+		{"status", down[1]},
+		{"start --execute", down[1]},
+		{"rollback --bootstrap-controller " + down[2] + " --command-config " + login, down[2]},
+		{"kraft plan", down[1]},
+		{"kraft plan --bootstrap-controller " + down[2] + " --controller-config " + login, down[2]},
 		{"kraft plan --controller-config " + login + " -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "environment variable is not set"}, // for the brokers
 		{"kraft plan --controller-config=", "--controller-config must not be empty"},
 		{"finalize --command-config=", "--command-config must not be empty"},
 		{"resume -X user=a -X pass=env:KVORUM_NO_SUCH_VARIABLE", "environment variable is not set"},
 		{"kraft verify nowhere -X sasl.mechanism=GUESS -X user=a -X pass=file:" + login, "sasl.mechanism=GUESS"},
 	} {
-		if r := kvorum(t, append([]string{"migrate"}, strings.Fields(c.args)...)...); r.code == exit.OK || !strings.Contains(r.stderr, c.want) {
+		if r := sh.kvorum(t, append([]string{"migrate"}, strings.Fields(c.args)...)...); r.code == exit.OK || !strings.Contains(r.stderr, c.want) {
 			t.Errorf("kvorum migrate %s: got %+v, want %q", c.args, r, c.want)
 		}
 	}

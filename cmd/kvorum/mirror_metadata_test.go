@@ -36,6 +36,7 @@ func wantWithoutSecret(t *testing.T, what, output string, want ...string) {
 
 // TestMirrorMetadata checks the features that read or change a mirror's metadata without managing mirrors. The mirror is paused, so it needs no source.
 func TestMirrorMetadata(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	read := func(pattern string) string {

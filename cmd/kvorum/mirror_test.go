@@ -25,7 +25,7 @@ type site struct {
 // startSite starts a cluster with an authorizer. Its clients are not super users.
 func startSite(t *testing.T, topics ...kvorumtest.Topic) site {
 	s := site{t, kvorumtest.Start(t, kvorumtest.Topics(topics...),
-		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		withAuthorizer,
 		kvorumtest.Property("allow.everyone.if.no.acl.found", "true"))}
 	s.expect(exit.OK, "acl create --allow User:* --operation all topic:*")
 	return s
@@ -301,6 +301,7 @@ func TestMirrorPromotionSurvivesFaults(t *testing.T) {
 }
 
 func TestMirrorUsageErrors(t *testing.T) {
+	t.Parallel()
 	for line, text := range map[string]string{
 		"create m --topics a":                                 "--source or --source-profile",
 		"create m --source h:1":                               "--topics '.*'",

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -20,13 +19,13 @@ func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
 	t.Setenv("WORD", "console-tool-secret")
 	file := filepath.Join(t.TempDir(), "client.properties")
 	text := "config.providers=env\nconfig.providers.env.class=" + config.EnvironmentProvider + "\n"
-	brokers := kvorumtest.StartCluster(t, 1)
+	broker, topic := sharedBroker(t), uniqueName("a")
 	for tool, property := range map[string]string{"producer": "acks=${env:WORD}", "consumer": "auto.offset.reset=${env:WORD}"} {
 		for line, argument := range map[string]string{property: "client.id=a", "": property} {
 			if err := os.WriteFile(file, []byte(text+line), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			r := kvorum(t, "compat", "kafka-console-"+tool, "--bootstrap-server", brokers.Bootstrap, "--topic", "a", "--command-config", file,
+			r := kvorum(t, "compat", "kafka-console-"+tool, "--bootstrap-server", broker, "--topic", topic, "--command-config", file,
 				"--command-property", argument)
 			if !strings.Contains(r.stderr, "[hidden]") || strings.Contains(r.stdout+r.stderr, "console-tool-secret") {
 				t.Errorf("%s with %s: got %+v", tool, argument, r)

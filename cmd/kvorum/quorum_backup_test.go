@@ -16,6 +16,7 @@ import (
 // TestRestore checks that restore creates the missing items of a backup, and that a second run creates nothing. The backup contains Apache Kafka
 // metadata.
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	const checkpoint = "00000000000000000267-0000000001.checkpoint"
 	m, err := metadata.Open(filepath.Join("../../metadatalog/image/testdata/golden/4.3.1-main", checkpoint))
 	if err != nil {
@@ -73,13 +74,13 @@ func TestRestore(t *testing.T) {
 }
 
 func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
+	t.Parallel()
 	broker, dir := kvorumtest.Start(t), t.TempDir()
 	before, after := filepath.Join(dir, "before"), filepath.Join(dir, "after")
 	done(t, "quorum", "backup", before, "-b", broker)
 	done(t, "topic", "create", "orders", "-b", broker)
-	t.Setenv("PASSWORD", "secret")
-	done(t, "user", "create", "alice", "--password=env:PASSWORD", "-b", broker)
-	done(t, "quorum", "backup", after, "-b", broker)
+	passwordShell.done(t, "user", "create", "alice", "--password=env:PASSWORD", "-b", broker)
+	passwordShell.done(t, "quorum", "backup", after, "-b", broker)
 	b, state, err := metadata.ReadBackup(after)
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +89,8 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 		t.Errorf("the backup counts %d users for %d credentials, want 1 for 2", b.Users, credentials)
 	}
 	for _, args := range [][]string{{before, after}, {before, filepath.Join(after, b.File)}, {before}} {
-		if r := kvorum(t, append([]string{"metadata", "diff", "-b", broker}, args...)...); r.code != exit.OK || !strings.Contains(r.stdout, "+ /topics/orders") {
+		if r := passwordShell.kvorum(t, append([]string{"metadata", "diff", "-b", broker}, args...)...); r.code != exit.OK ||
+			!strings.Contains(r.stdout, "+ /topics/orders") {
 			t.Errorf("diff %v: %+v", args, r)
 		}
 	}
@@ -96,6 +98,7 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 
 // A backup has the text of a config as it was set, and DescribeConfigs returns the normalized value.
 func TestRestoreComparesConfigsByValue(t *testing.T) {
+	t.Parallel()
 	broker, dir := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{
 		Name: "orders", Configs: map[string]string{"cleanup.policy": "compact, delete", "min.cleanable.dirty.ratio": "0.10"},
 	})), filepath.Join(t.TempDir(), "backup")

@@ -15,6 +15,7 @@ import (
 
 // TestRestoreReportsChangedResources checks that a resource is reported as the same only while it matches the backup.
 func TestRestoreReportsChangedResources(t *testing.T) {
+	t.Parallel()
 	m, err := metadata.Open("../../metadatalog/image/testdata/golden/4.3.1-main/00000000000000000267-0000000001.checkpoint")
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ This page is generated from the output of ` + "`--help`" + ` by ` + "`go test ./
 const referenceWidth = 140
 
 func TestCommandReferenceIsCurrent(t *testing.T) {
+	t.Parallel()
 	const file = "../../docs/reference/commands.md"
 	want := commandReference(rootCommand())
 	if *updateReference {

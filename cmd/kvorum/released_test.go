@@ -56,6 +56,7 @@ func released(t *testing.T, name string, timeout time.Duration, list func() []st
 
 // TestReleasedCommandsExist checks that all released commands and flags still exist.
 func TestReleasedCommandsExist(t *testing.T) {
+	t.Parallel()
 	released(t, "commands.txt", 0, func() []string { return commandLines(wholeCommand()) })
 }
 
@@ -88,6 +89,7 @@ func commandLines(c *cobra.Command) []string {
 
 // TestReleasedConfigsExist checks that every released config can still be set in the same scopes.
 func TestReleasedConfigsExist(t *testing.T) {
+	t.Parallel()
 	released(t, "keys.txt", 0, func() []string {
 		var lines []string
 		for where, scope := range map[string]config.Scope{
@@ -104,6 +106,7 @@ func TestReleasedConfigsExist(t *testing.T) {
 
 // TestReleasedMetricsExist checks that all released metrics, labels and HTTP paths still exist.
 func TestReleasedMetricsExist(t *testing.T) {
+	t.Parallel()
 	at := freeAddress(t)
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("kvorum.metrics.listener", at), kvorumtest.Property("kvorum.metrics.partitions.enable", "true"))

@@ -14,6 +14,7 @@ import (
 )
 
 func TestStorageReplay(t *testing.T) {
+	t.Parallel()
 	running, crashed := filepath.Join(t.TempDir(), "node"), filepath.Join(t.TempDir(), "copy")
 	broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(running)))
 	run := func(code int, want string, args ...string) string {

@@ -17,7 +17,8 @@ import (
 
 // TestChangesToAClusterAreGuarded runs each command as a dry run, declines it, and then runs it in each way that applies the change.
 func TestChangesToAClusterAreGuarded(t *testing.T) {
-	broker := kvorumtest.Start(t, kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+	t.Parallel()
+	broker := kvorumtest.Start(t, withAuthorizer,
 		kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	at := func(line string) []string { return append(words(line), "-b", broker) }
 	var info struct {
@@ -128,7 +129,7 @@ func filesIn(t *testing.T, dir string) map[string]string {
 
 func TestDryRunsWriteNoFiles(t *testing.T) {
 	dir := t.TempDir()
-	t.Setenv("XDG_CONFIG_HOME", dir)
+	sh := bareShell.with("HOME=" + dir)
 	t.Chdir(dir)
 	clitest.WriteFile(t, "old.properties", "broker.id=1\nzookeeper.connect=zk:2181\n")
 	for _, c := range []struct {
@@ -140,13 +141,13 @@ func TestDryRunsWriteNoFiles(t *testing.T) {
 		{"migrate broker-config old.properties --to kvorum --controllers c:9093 --out new.properties", true},
 	} {
 		before := filesIn(t, dir)
-		if out := done(t, words(c.line+" --dry-run -o json")...); !json.Valid([]byte(out)) || !maps.Equal(before, filesIn(t, dir)) {
+		if out := sh.done(t, words(c.line+" --dry-run -o json")...); !json.Valid([]byte(out)) || !maps.Equal(before, filesIn(t, dir)) {
 			t.Errorf("the dry run of %s changed a file or printed invalid JSON: %s", c.line, out)
 		}
-		if done(t, words(c.line)...); maps.Equal(before, filesIn(t, dir)) {
+		if sh.done(t, words(c.line)...); maps.Equal(before, filesIn(t, dir)) {
 			t.Errorf("%s changed no file", c.line)
 		}
-		if r := kvorum(t, words(c.line+" --dry-run")...); (r.code == exit.Failure) != c.once {
+		if r := sh.kvorum(t, words(c.line+" --dry-run")...); (r.code == exit.Failure) != c.once {
 			t.Errorf("the dry run after %s: %+v", c.line, r)
 		}
 	}

@@ -9,14 +9,13 @@ import (
 	"syscall"
 	"testing"
 
-	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/internal/testterminal"
 )
 
 // TestScriptThatInheritsATerminal runs shell scripts with a controlling terminal whose user declines every prompt.
 func TestScriptThatInheritsATerminal(t *testing.T) {
-	broker := kvorumtest.Start(t)
+	broker, topic := sharedBroker(t), uniqueName("orders")
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -27,10 +26,10 @@ func TestScriptThatInheritsATerminal(t *testing.T) {
 		cli.NoPromptVariable + `=1 "$@"`: false,
 		`set -m; "$@" & wait $!`:         false, // a background process group, as under timeout(1)
 	} {
-		done(t, "topic", "create", "orders", "--if-not-exists", "-b", broker)
+		done(t, "topic", "create", topic, "--if-not-exists", "-b", broker)
 		shown := testterminal.Use(t, "n", func(terminal *os.File) {
-			shell := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", binary, "topic", "delete", "orders", "-b", broker)
-			shell.Env, shell.SysProcAttr = append(os.Environ(), "KVORUM_TEST_MAIN=1"), &syscall.SysProcAttr{Setsid: true, Setctty: true}
+			shell := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", binary, "topic", "delete", topic, "-b", broker)
+			shell.Env, shell.SysProcAttr = bareShell.with("KVORUM_TEST_MAIN=1").vars, &syscall.SysProcAttr{Setsid: true, Setctty: true}
 			shell.Stdin, shell.Stdout, shell.Stderr = terminal, terminal, terminal
 			err = shell.Run()
 		})

@@ -37,7 +37,6 @@ func TestSecretsAreNotWorldReadable(t *testing.T) {
 
 func TestConvertedConfigKeepsItsModeUnlessItGainsPasswords(t *testing.T) {
 	t.Chdir(t.TempDir())
-	t.Setenv("KAFKA_OPTS", "")
 	clitest.WriteFile(t, "in", "broker.id=1\nzookeeper.connect=zk:2181\n")
 	clitest.WriteFile(t, "jaas", `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b"; };`)
 	if err := os.Chmod("in", 0o644); err != nil {

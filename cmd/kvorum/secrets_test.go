@@ -1,16 +1,13 @@
 package main
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,15 +23,14 @@ import (
 
 	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
-	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
-	"kvorum/node"
 )
 
 // leakCheck holds the secrets that the test gives to a cluster, and all output that could leak them.
 type leakCheck struct {
 	t       *testing.T
+	sh      shell
 	mu      sync.Mutex
 	secrets map[string]string // maps each secret to its description
 	read    strings.Builder
@@ -57,7 +53,7 @@ func (p *leakCheck) Write(text []byte) (int, error) {
 // runCommand runs a command and collects its output.
 func (p *leakCheck) runCommand(code int, words ...string) {
 	p.t.Helper()
-	r := kvorum(p.t, words...)
+	r := p.sh.kvorum(p.t, words...)
 	fmt.Fprintln(p, r.stdout, r.stderr)
 	if r.code != code {
 		p.t.Errorf("%s: got exit status %d, want %d: %s%s", strings.Join(words[:min(2, len(words))], " "), r.code, code, r.stdout, r.stderr)
@@ -88,7 +84,7 @@ func (p *leakCheck) check() {
 // TestSecretsAreNotLeaked checks that passwords, keys and stored credentials appear in no log, audit file, metric, response, dump or error of a secured
 // node or of the commands that connect to it.
 func TestSecretsAreNotLeaked(t *testing.T) {
-	p := &leakCheck{t: t, secrets: map[string]string{}}
+	p := &leakCheck{t: t, sh: bareShell, secrets: map[string]string{}}
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.ToSlash(filepath.Join(dir, name)) }
 	authority := testcert.New(t, "authority")
@@ -136,7 +132,7 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 		p.runCommand(exit.OK, as("compat", "kafka-configs", "--describe", "--entity-type", "users")...)
 		p.runCommand(exit.OK, as("compat", "kafka-topics", "--create", "--topic", "orders")...)
 		p.token(broker, kgo.DialTLSConfig(&tls.Config{RootCAs: authority.Pool()}), kgo.SASL(saslplain.Auth{User: "ops", Pass: ops}.AsMechanism()))
-		t.Setenv("KVORUM_TEST_PASSWORD", p.secret("a wrong password"))
+		p.sh = p.sh.with("KVORUM_TEST_PASSWORD=" + p.secret("a wrong password"))
 		p.runCommand(exit.Failure, "topic", "list", "-b", broker, "-X", "tls.ca="+at("ca.pem"), "-X", "sasl.mechanism=PLAIN",
 			"-X", "user=ops", "-X", "pass=env:KVORUM_TEST_PASSWORD")
 	})
@@ -166,38 +162,12 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 // withRunningNode runs a node with debug logging, calls do, and then collects the responses of the node's HTTP endpoints.
 func (p *leakCheck) withRunningNode(config string, do func(broker string)) {
 	p.t.Helper()
-	cfg, err := configfile.ReadNode(config)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(p.t.Context())
-	defer cancel()
-	serving, ended := make(chan node.Serving, 1), make(chan error, 1)
-	go func() {
-		ended <- node.Run(ctx, cfg, node.Options{
-			Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug})), ShutdownTimeout: time.Second,
-			Ready: func(s node.Serving) { serving <- s },
-		})
-	}()
-	select {
-	case s := <-serving:
-		do(s.Client.String())
-		for _, path := range []string{"/metrics", "/health", "/ready"} {
-			response, err := http.Get("http://" + s.HTTP.String() + path)
-			if err != nil {
-				p.t.Fatal(err)
-			}
-			if _, err := io.Copy(p, response.Body); err != nil {
-				p.t.Error(err)
-			}
-			_ = response.Body.Close()
-		}
-		cancel()
-		if err := <-ended; err != nil {
-			p.t.Error(err)
-		}
-	case err := <-ended:
-		p.t.Fatalf("the node exited: %v", err)
+	at, stop := startNode(p.t, config, slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	defer stop()
+	do(at.Client.String())
+	for _, path := range []string{"/metrics", "/health", "/ready"} {
+		_, text := fetched(p.t, "http://"+at.HTTP.String()+path)
+		fmt.Fprintln(p, text)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 // TestCommandsOverTLS administers a cluster that requires client certificates, with each way of specifying a certificate.
 func TestCommandsOverTLS(t *testing.T) {
+	t.Parallel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
 		path := filepath.Join(dir, name)
@@ -34,8 +35,7 @@ func TestCommandsOverTLS(t *testing.T) {
 		kvorumtest.Property("ssl.truststore.location", trusted), kvorumtest.Property("ssl.client.auth", "required"),
 	)
 	config := file("client.properties", fmt.Appendf(nil, "security.protocol=SSL\nssl.truststore.location=%s\nssl.keystore.location=%s\n", trusted, keys))
-	t.Setenv("HOME", dir)
-	t.Setenv("XDG_CONFIG_HOME", dir)
+	sh := newShell(t)
 	options := []string{"-X", "tls.ca=" + trusted, "-X", "tls.cert=" + keys, "-X", "tls.key=" + keys}
 	for _, c := range []struct {
 		words []string
@@ -54,7 +54,7 @@ func TestCommandsOverTLS(t *testing.T) {
 		{[]string{"topic", "list", "-b", broker, "-X", "tls.ca=" + trusted}, "", "no broker is reachable"},
 		{[]string{"topic", "list", "-b", broker, "-X", "tls.enabled=true"}, "", "the certificate of 127.0.0.1 is not trusted"},
 	} {
-		r := kvorum(t, c.words...)
+		r := sh.kvorum(t, c.words...)
 		if c.fails != "" {
 			if r.code == exit.OK || !strings.Contains(r.stderr, c.fails) {
 				t.Errorf("%s: got %+v, want an error with %q", strings.Join(c.words, " "), r, c.fails)
@@ -68,14 +68,9 @@ func TestCommandsOverTLS(t *testing.T) {
 // TestCommandsAuthenticateWithSASL authenticates with each SASL mechanism, as users from the configuration and from the metadata log. An unknown user
 // or the wrong mechanism must be rejected.
 func TestCommandsAuthenticateWithSASL(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
-		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
-		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"),
-		kvorumtest.Property("connection.failed.authentication.delay.ms", "1"),
-		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" ;`),
-	)
-	t.Setenv("PASSWORD", "secret")
+	t.Parallel()
+	broker := kvorumtest.Start(t, saslClients(t, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", nil,
+		kvorumtest.Property("connection.failed.authentication.delay.ms", "1"))...)
 	as := func(user, mechanism string) []string {
 		return []string{"-b", broker, "-X", "user=" + user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=" + mechanism}
 	}
@@ -95,18 +90,19 @@ func TestCommandsAuthenticateWithSASL(t *testing.T) {
 		{append([]string{"topic", "list"}, as("Ops", "plain")...), true},
 		{[]string{"topic", "list", "-b", broker}, true},
 	} {
-		if r := kvorum(t, c.words...); (r.code != exit.OK) != c.fails || strings.Contains(r.stderr, "=secret") {
+		if r := passwordShell.kvorum(t, c.words...); (r.code != exit.OK) != c.fails || strings.Contains(r.stderr, "=secret") {
 			t.Errorf("%s: %+v", strings.Join(c.words, " "), r)
 		}
 	}
 	want := "authentication failed at " + broker + " (Authentication failed: Invalid username or password): check the username"
-	if r := kvorum(t, append([]string{"topic", "list"}, as("unknown", "plain")...)...); !strings.Contains(r.stderr, want) {
+	if r := passwordShell.kvorum(t, append([]string{"topic", "list"}, as("unknown", "plain")...)...); !strings.Contains(r.stderr, want) {
 		t.Errorf("an unknown user: got %+v, want %q", r, want)
 	}
 }
 
 // TestEmptyOptions checks that empty options, which usually come from unset shell variables, are rejected before any request is sent.
 func TestEmptyOptions(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ words, want string }{
 		{"topic list -X tls.ca=", `-X "tls.ca=" has no value`},
 		{"topic list --command-config=", "--command-config must not be empty"},

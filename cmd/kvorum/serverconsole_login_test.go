@@ -91,6 +91,7 @@ func tokensAt(t *testing.T, address, keys, trusted string) int {
 // TestConsoleWithoutPasswords checks that a node's console authenticates users by client certificate and by OIDC, and that the authorizer decides
 // what each user can do.
 func TestConsoleWithoutPasswords(t *testing.T) {
+	t.Parallel()
 	authority, provider, dir := testcert.New(t, "people"), testoauth.New(t, time.Hour), t.TempDir()
 	keys, trusted := filepath.Join(dir, "node.pem"), filepath.Join(dir, "ca.pem")
 	clitest.WriteFile(t, keys, string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour))))

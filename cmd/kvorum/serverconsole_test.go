@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"net/http"
@@ -9,12 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"kvorum/cmd/kvorum/internal/clitest"
-	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/node"
 )
 
@@ -31,29 +27,7 @@ func runConsole(t *testing.T, lines ...string) node.Serving {
 		"--add-scram", "SCRAM-SHA-512=[name=anna,password=anna]"); r.code != exit.OK {
 		t.Fatalf("format: %+v", r)
 	}
-	cfg, err := configfile.ReadNode(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	serving, ended := make(chan node.Serving, 1), make(chan error, 1)
-	go func() {
-		ended <- node.Run(ctx, cfg, node.Options{
-			Logger: slog.New(slog.DiscardHandler), ShutdownTimeout: time.Second, Ready: func(s node.Serving) { serving <- s }, Console: server.NewConsole,
-		})
-	}()
-	var at node.Serving
-	select {
-	case at = <-serving:
-	case err := <-ended:
-		t.Fatalf("the node exited: %v", err)
-	}
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
+	at, _ := startNode(t, file, slog.DiscardHandler)
 	return at
 }
 
@@ -89,6 +63,7 @@ func consoleNode(t *testing.T, lines ...string) func(method, path, user string) 
 // TestConsoleOfANode checks authorization in a node's console. In an unsecured cluster, any visitor can see everything and change nothing. In a
 // secured cluster, each user is limited by their own ACLs, although the node itself and any client of the inter-broker listener are super users.
 func TestConsoleOfANode(t *testing.T) {
+	t.Parallel()
 	type try struct {
 		method, path, user string
 		status             int
@@ -124,6 +99,7 @@ func TestConsoleOfANode(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			request := consoleNode(t, c.lines...)
 			for _, try := range c.tries {
 				if status, text := request(try.method, try.path, try.user); status != try.status || !strings.Contains(text, try.contains) {

@@ -32,14 +32,14 @@ func TestSecureNodes(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "admin.properties")); !os.IsNotExist(err) {
 		t.Errorf("the dry run wrote a file: %v", err)
 	}
-	t.Setenv("ORDERS", "from a variable")
-	if r := kvorum(t, append(words, "--add-scram", "SCRAM-SHA-256=[name=orders,password=env:ORDERS]")...); r.code != exit.OK ||
+	sh := bareShell.with("ORDERS=from a variable")
+	if r := sh.kvorum(t, append(words, "--add-scram", "SCRAM-SHA-256=[name=orders,password=env:ORDERS]")...); r.code != exit.OK ||
 		!strings.Contains(r.stdout, "kvorum server --config server.properties") {
 		t.Fatalf("format: %+v", r)
 	}
 	for i, place := range places {
 		t.Chdir(place) // the paths in the file are relative
-		node, err := configfile.ReadNode("server.properties")
+		node, err := configfile.ReadNode(nil, "server.properties")
 		if err != nil {
 			t.Errorf("node %d: %v", i+1, err)
 			continue
@@ -59,6 +59,7 @@ func TestSecureNodes(t *testing.T) {
 
 // TestSecureReplicationDefaults checks that every node gets the replication defaults if there are enough brokers for them.
 func TestSecureReplicationDefaults(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	runTLS(t, "init", "--dir", dir)
 	runTLS(t, "issue", "--dir", dir, "--node", "1@127.0.0.1", "--broker", "2@127.0.0.1,3@127.0.0.1")

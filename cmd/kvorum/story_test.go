@@ -13,7 +13,6 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // TestCommandsPrintAsRecorded runs the commands of each file in testdata/stories against a separate node and compares their output. The first line of
@@ -21,14 +20,15 @@ import (
 // FILES stand for the node's address, its log directory and a temporary directory, and TIME stands for a current timestamp. Use -rewrite to update
 // the expected output.
 func TestCommandsPrintAsRecorded(t *testing.T) {
+	t.Parallel()
 	datadriven.Walk(t, filepath.Join("testdata", "stories"), func(t *testing.T, path string) {
-		t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-		t.Setenv(profiles.Variable, "")
+		t.Parallel()
+		sh := newShell(t)
 		data, files := filepath.Join(t.TempDir(), "data"), t.TempDir()
 		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)), retainsDeleted)
 		in := strings.NewReplacer("BROKER", broker, "DATA", data, "FILES", files)
 		out := strings.NewReplacer(broker, "BROKER", data, "DATA", files, "FILES")
-		if r := kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exit.OK {
+		if r := sh.kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exit.OK {
 			t.Fatalf("profile: %+v", r)
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -44,7 +44,7 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 			if more {
 				input += "\n"
 			}
-			r := kvorumReads(t, input, words(in.Replace(line))...)
+			r := sh.kvorumReads(t, input, words(in.Replace(line))...)
 			text := r.stdout
 			if r.stderr != "" {
 				text += "stderr: " + r.stderr

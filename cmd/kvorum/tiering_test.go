@@ -9,15 +9,16 @@ import (
 )
 
 func TestLocalRetentionWithoutTieringWarns(t *testing.T) {
+	t.Parallel()
 	const warning = "warning: local.retention.ms has no effect without remote.storage.enable=true\n"
-	broker := kvorumtest.Start(t)
-	mustRun(t, broker, "topic create plain")
+	broker, topic := sharedBroker(t), uniqueName("plain")
+	mustRun(t, broker, "topic create "+topic)
 	for command, want := range map[string]string{
 		"create new --dry-run -c local.retention.ms=1000":                                warning,
 		"create new --dry-run -c local.retention.ms=1000 -c remote.storage.enable=false": warning,
 		"create new --dry-run -c local.retention.ms=-2":                                  "",
-		"alter-config plain --set local.retention.ms=1000":                               warning,
-		"alter-config plain --set local.retention.ms=-2":                                 "",
+		"alter-config " + topic + " --set local.retention.ms=1000":                       warning,
+		"alter-config " + topic + " --set local.retention.ms=-2":                         "",
 	} {
 		if r := kvorum(t, append(strings.Fields("topic "+command), "-b", broker)...); r.code != exit.OK || r.stderr != want {
 			t.Errorf("%s: %+v", command, r)
@@ -26,6 +27,7 @@ func TestLocalRetentionWithoutTieringWarns(t *testing.T) {
 }
 
 func TestFinalizeExplainsItsEffect(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	if out := mustRun(t, broker, "cluster restore finalize --dry-run"); strings.Contains(out, "is finalized") {
 		t.Errorf("the dry run printed:\n%s", out)

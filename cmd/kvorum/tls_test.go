@@ -19,6 +19,7 @@ import (
 // TestCertificatesOfACluster creates CAs and certificates. It checks that each file has the format that its config expects, that only the owner can
 // read private keys, and that existing files are not overwritten.
 func TestCertificatesOfACluster(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	created := runTLS(t, "init", "--dir", dir)
 	if len(created) != 4 {
@@ -100,6 +101,7 @@ func signedBy(t *testing.T, c *x509.Certificate, file string) bool {
 
 // TestTLSRejectsInvalidRequests checks that invalid requests are rejected with a reason and leave no files behind.
 func TestTLSRejectsInvalidRequests(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	runTLS(t, "init", "--dir", dir)
 	for words, want := range map[string]string{

@@ -15,18 +15,12 @@ import (
 
 // TestTokenCommands checks that a token authenticates as its owner until it expires, and that only the create command prints its password.
 func TestTokenCommands(t *testing.T) {
-	broker := kvorumtest.Start(t,
-		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
-		kvorumtest.Property("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
-		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
-		kvorumtest.Property("connection.failed.authentication.delay.ms", "1"),
-		kvorumtest.Property("listener.name.clients.plain.sasl.jaas.config", `PlainLoginModule required user_ops="secret" user_guest="secret";`),
-		kvorumtest.Property("delegation.token.secret.key", "a secret of all nodes"),
-	)
-	t.Setenv("PASSWORD", "secret")
+	t.Parallel()
+	broker := kvorumtest.Start(t, saslClients(t, "PLAIN,SCRAM-SHA-256", []string{"guest"},
+		kvorumtest.Property("connection.failed.authentication.delay.ms", "1"), kvorumtest.Property("delegation.token.secret.key", "a secret of all nodes"))...)
 	as := func(user, words string) cmdResult {
 		t.Helper()
-		return kvorum(t, append(strings.Fields(words), "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")...)
+		return passwordShell.kvorum(t, append(strings.Fields(words), "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")...)
 	}
 	asOps := func(words string) cmdResult { return as("ops", words) }
 	r := asOps("token create --renewer User:other -o json")
@@ -43,18 +37,19 @@ func TestTokenCommands(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token.properties")
 	clitest.WriteFile(t, file, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
 		"sasl.jaas.config=M required username=\"%s\" password=\"%s\" tokenauth=true;\n", created.ID, created.Password))
-	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exit.OK {
+	if r := passwordShell.kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exit.OK {
 		t.Errorf("authenticate with the token: %+v", r)
 	}
-	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exit.Failure || !strings.Contains(r.stderr, "not with a token") {
+	if r := passwordShell.kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exit.Failure ||
+		!strings.Contains(r.stderr, "not with a token") {
 		t.Errorf("list tokens while authenticated with a token: %+v", r)
 	}
 	if r := as("guest", "token expire "+created.ID); r.code != exit.Failure || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
 		t.Errorf("expire another user's token: %+v", r)
 	}
 	before := asOps("token list -o json").stdout
-	decline(t, "Expire delegation token "+created.ID+" on cluster ", "token", "expire", created.ID, "-b", broker, "-X", "user=ops", "-X", "pass=env:PASSWORD",
-		"-X", "sasl.mechanism=plain")
+	passwordShell.decline(t, "Expire delegation token "+created.ID+" on cluster ", "token", "expire", created.ID, "-b", broker,
+		"-X", "user=ops", "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
 	for _, c := range []struct {
 		words string
 		code  int
@@ -74,7 +69,7 @@ func TestTokenCommands(t *testing.T) {
 			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)
 		}
 	}
-	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code == exit.OK {
+	if r := passwordShell.kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code == exit.OK {
 		t.Errorf("authenticate with an expired token: %+v", r)
 	}
 }

@@ -11,6 +11,7 @@ import (
 // TestRecordsOfAShareGroup checks that a record printed by one member is not delivered again, and that the records it did not print go to the next
 // member.
 func TestRecordsOfAShareGroup(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Partitions: 1}))
 	do := func(words string) string {
 		t.Helper()

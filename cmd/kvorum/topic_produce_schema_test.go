@@ -16,6 +16,7 @@ const orderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","typ
 
 // TestProduceBySchema produces JSON encoded with registry schemas, and consumes it as other clients would.
 func TestProduceBySchema(t *testing.T) {
+	t.Parallel()
 	broker, registry := kvorumtest.Start(t), srfake.New()
 	t.Cleanup(registry.Close)
 	file := filepath.Join(t.TempDir(), "order.avsc")
@@ -74,15 +75,17 @@ func TestProduceBySchema(t *testing.T) {
 
 // TestProducePreservesBinaryValues checks values that start like a UTF-16 byte order mark or contain a line ending.
 func TestProducePreservesBinaryValues(t *testing.T) {
-	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "bytes"}))
+	t.Parallel()
+	broker, topic := sharedBroker(t), uniqueName("bytes")
+	mustRun(t, broker, "topic create "+topic)
 	for _, c := range []struct{ format, input string }{
 		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\r\x00\n\x00"},
 	} {
-		if r := kvorumReads(t, c.input, "topic", "produce", "bytes", "-f", c.format, "-b", broker); r.code != exit.OK {
+		if r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker); r.code != exit.OK {
 			t.Errorf("%s: %+v", c.format, r)
 		}
 	}
-	r := kvorum(t, "topic", "consume", "bytes", "-o", ":end", "-f", "%v{hex} ", "-b", broker)
+	r := kvorum(t, "topic", "consume", topic, "-o", ":end", "-f", "%v{hex} ", "-b", broker)
 	if want := "fffeffff 610d0a62 fffe0a 61 "; r.stdout != want {
 		t.Errorf("got %+v, want %q", r, want)
 	}

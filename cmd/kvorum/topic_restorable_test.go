@@ -10,11 +10,9 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 )
 
-// retainsDeleted makes a broker retain deleted topics no matter how full the test machine's disk is.
-var retainsDeleted = kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")
-
 // TestDeleteReportsWhetherTopicIsRestorable checks the forecast of every command that deletes topics, before anything is deleted.
 func TestDeleteReportsWhetherTopicIsRestorable(t *testing.T) {
+	t.Parallel()
 	for want, option := range map[string]kvorumtest.Option{
 		"can be restored for 24h0m0s after deletion":     retainsDeleted,
 		"cannot be restored after deletion: broker ":     kvorumtest.Property("kvorum.topic.restore.window.ms", "0"),

@@ -11,8 +11,9 @@ import (
 // TestRestoredTopicKeepsShareGroupPositions checks that a share group receives exactly the records that it had not acknowledged before the topic was
 // deleted.
 func TestRestoredTopicKeepsShareGroupPositions(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs"}),
-		kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"), kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"),
+		kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"), retainsDeleted,
 		kvorumtest.Property("share.coordinator.state.topic.replication.factor", "1"), kvorumtest.Property("share.coordinator.state.topic.min.isr", "1"))
 	do := func(input, words string) string {
 		t.Helper()

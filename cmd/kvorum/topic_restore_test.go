@@ -11,8 +11,9 @@ import (
 // TestRestoreDeletedTopic checks that a topic is restored with its records, configs and committed offsets, even after another topic has been
 // created under its name.
 func TestRestoreDeletedTopic(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"),
-		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"))
+		retainsDeleted)
 	do := func(want string, words string) string {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", broker)...)

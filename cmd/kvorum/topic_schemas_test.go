@@ -17,6 +17,7 @@ import (
 
 // TestConsumeBySchema consumes records whose schema is in the registry, and a record whose schema is not.
 func TestConsumeBySchema(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, _, _ := r.BasicAuth(); r.URL.Path != "/schemas/ids/258" || user != "reader" {

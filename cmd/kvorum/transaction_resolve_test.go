@@ -22,6 +22,7 @@ import (
 // TestUnknownTransaction corrupts the latest state record of a transaction in its only replica. The producer is blocked until an operator resolves
 // the transaction. The partition that the lost record added then has a hanging transaction, which find-hanging must report.
 func TestUnknownTransaction(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	brokers := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}, kvorumtest.Topic{Name: "b"}),
 		kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))
@@ -40,7 +41,7 @@ func TestUnknownTransaction(t *testing.T) {
 	if err := brokers.Start(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	for listed := []admin.ListedTransaction{}; len(listed) == 0; {
+	for listed := []admin.ListedTransaction{}; len(listed) == 0; time.Sleep(pollInterval) {
 		r := kvorum(t, "transaction", "list", "--states", "unknown", "-o", "json", "-b", brokers.Bootstrap)
 		if err := json.Unmarshal([]byte(r.stdout), &listed); ctx.Err() != nil {
 			t.Fatalf("no transaction reached state Unknown: %+v, %v", r, err)

@@ -33,6 +33,7 @@ func begin(t *testing.T, broker, id, topic string, ago time.Duration) *kgo.Clien
 }
 
 func TestTransactionCommands(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}))
 	if output := mustRun(t, broker, "transaction find-hanging"); output != "no hanging transactions found\n" {
 		t.Errorf("without transactions: %q", output)
@@ -88,6 +89,7 @@ func TestTransactionCommands(t *testing.T) {
 
 // TestHangingTransaction checks the case in which a coordinator has lost the state of a transaction, which then stays open forever.
 func TestHangingTransaction(t *testing.T) {
+	t.Parallel()
 	brokers := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}))
 	begin(t, brokers.Bootstrap, "lost", "a", time.Hour).Close()
 	deleteTransactionState(t, brokers.Bootstrap, "lost")

@@ -56,6 +56,7 @@ func checkSafety(c *cobra.Command) error {
 }
 
 func TestEveryCommandFollowsTheSafetyRule(t *testing.T) {
+	t.Parallel()
 	commands := nativeCommands()
 	for _, c := range commands {
 		if err := checkSafety(c); err != nil {
@@ -101,6 +102,7 @@ func shorthandOf(c *cobra.Command, name string) string {
 }
 
 func TestEveryCommandPrintsJSON(t *testing.T) {
+	t.Parallel()
 	checkAllBut(t, "-o json", map[string]string{
 		"server": "has no result, and --log-format selects JSON logs", "dev": "like server", "console": "runs until it is stopped",
 		"topic consume": "-o is --offset, which also accepts json",
@@ -112,6 +114,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 }
 
 func TestEveryOnlineCommandHasBrokersFlag(t *testing.T) {
+	t.Parallel()
 	connectionFlags := []string{"timeout", "profile", "command-config", "bootstrap-server", "bootstrap-controller", "zookeeper"}
 	checkAllBut(t, "-b", map[string]string{
 		"migrate restore":            "the whole cluster is stopped",
@@ -143,6 +146,7 @@ func TestHelpFitsTheWidthAndExamplesAreValidShell(t *testing.T) {
 }
 
 func TestTopLevelHelpIsGrouped(t *testing.T) {
+	t.Parallel()
 	want(t, done(t, "--help"), "run `kvorum dev`", "Getting started:\n", "Security:\n  acl ")
 	for _, c := range rootCommand().Commands() {
 		if c.GroupID == "" && c.Name() != "version" && c.Name() != "compat" {
@@ -151,7 +155,23 @@ func TestTopLevelHelpIsGrouped(t *testing.T) {
 	}
 }
 
+// TestPartialTreesMatchTheWholeTree checks that a command is the same whether or not the other top-level commands are built.
+func TestPartialTreesMatchTheWholeTree(t *testing.T) {
+	t.Parallel()
+	root := rootCommand()
+	if len(root.Commands()) != len(topLevel) {
+		t.Errorf("the help lists %d of %d top-level commands", len(root.Commands()), len(topLevel))
+	}
+	for _, whole := range root.Commands() {
+		partial, _, err := rootFor([]string{whole.Name()}).Find([]string{whole.Name()})
+		if err != nil || topLevel[whole.Name()] == nil || commandReference(partial) != commandReference(whole) {
+			t.Errorf("%s differs from the command in the whole tree: %v", whole.Name(), err)
+		}
+	}
+}
+
 func TestAliases(t *testing.T) {
+	t.Parallel()
 	root := rootCommand()
 	for typed, meant := range map[string]string{
 		"topic ls": "list", "topic rm": "delete", "topic get": "describe", "group rm": "delete", "cluster config get": "describe", "acl get": "list",
@@ -164,6 +184,7 @@ func TestAliases(t *testing.T) {
 }
 
 func TestSuggestionsNeverChangeAnything(t *testing.T) {
+	t.Parallel()
 	for _, c := range allCommands(rootCommand())[1:] {
 		changes := cli.EffectOf(c) == cli.Changes || cli.EffectOf(c) == cli.Irreversible
 		err := c.Parent().Args(c.Parent(), []string{c.Name() + "x"})
@@ -194,7 +215,7 @@ func TestLinkWithToolNameRunsTheTool(t *testing.T) {
 		t.Fatal(err)
 	}
 	tool := exec.CommandContext(t.Context(), link, "version-mapping")
-	tool.Env = append(os.Environ(), "KVORUM_TEST_MAIN=1")
+	tool.Env = bareShell.with("KVORUM_TEST_MAIN=1").vars
 	direct := kvorum(t, "compat", "kafka-features", "version-mapping")
 	if out, err := tool.Output(); err != nil || direct.code != exit.OK || string(out) != direct.stdout {
 		t.Errorf("the link printed %q (%v), want %+v", out, err, direct)

@@ -16,6 +16,7 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 	fresh, _ := clitest.ControllerConfig(t)
 	typo, _ := clitest.ControllerConfig(t, "log.dir.s=x")
 	done, dir := formatted(t)
+	down := freeAddress(t)
 	otherNode := filepath.Join(t.TempDir(), "server.properties")
 	text, err := os.ReadFile(done)
 	if err != nil {
@@ -56,7 +57,7 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 		{"prefix of several flags", []string{"topic", "clone", "orders", "--to", "b:9092"}, "did you mean --to-brokers or --to-command-config or --to-profile?"},
 		{"nothing to change", []string{"topic", "alter-config", "orders"}, "nothing to change: use --set KEY=VALUE or --delete KEY"},
 		{"config without value", []string{"topic", "create", "orders", "-c", "retention.ms"}, `invalid argument "retention.ms": expected KEY=VALUE`},
-		{"unreachable brokers", []string{"topic", "list", "-b", "127.0.0.1:1", "--timeout", "1s"}, "127.0.0.1:1"},
+		{"unreachable brokers", []string{"topic", "list", "-b", down, "--timeout", "1s"}, down},
 		{"unknown output", []string{"quorum", "status", "-o", "xml"}, `invalid --output "xml": must be table, json or yaml`},
 		{"unknown output for storage format", format("--standalone", "-o", "xml"), `invalid --output "xml": must be table, json or yaml`},
 		{"log level", []string{"server", "-c", done, "--log-level", "loud"}, "invalid --log-level: must be debug, info, warn or error"},
@@ -107,6 +108,7 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 
 // TestUnhealthy checks cases that exit with status 2, where the command is valid but finds a problem.
 func TestUnhealthy(t *testing.T) {
+	t.Parallel()
 	other, err := net.Listen("tcp", "127.0.0.1:0") // not a controller
 	if err != nil {
 		t.Fatal(err)

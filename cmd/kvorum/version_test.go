@@ -12,6 +12,7 @@ import (
 
 // TestVersion checks that the command and the flag print the same version, and that neither needs another argument.
 func TestVersion(t *testing.T) {
+	t.Parallel()
 	r := kvorum(t, "version", "-o", "json")
 	var b version.Build
 	if err := json.Unmarshal([]byte(r.stdout), &b); err != nil || r.code != exit.OK {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -27,7 +28,7 @@ func Prompts(cmd *cobra.Command) bool {
 			return false
 		}
 	}
-	if disabled, _ := strconv.ParseBool(os.Getenv(NoPromptVariable)); disabled { // An invalid value keeps the prompt.
+	if disabled, _ := strconv.ParseBool(env.Of(cmd).Get(NoPromptVariable)); disabled { // An invalid value keeps the prompt.
 		return false
 	}
 	stdin, isFile := cmd.InOrStdin().(*os.File)

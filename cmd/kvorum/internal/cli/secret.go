@@ -8,19 +8,20 @@ import (
 
 	"golang.org/x/term"
 
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 // ReadSecret resolves the value of a sensitive option from file:PATH or env:NAME, or prompts for it if the value is empty. It accepts a literal value
 // with a warning, because every user of the machine can see it in the process list.
-func ReadSecret(stderr io.Writer, option, value string) (string, error) {
+func ReadSecret(vars env.Vars, stderr io.Writer, option, value string) (string, error) {
 	if path, ok := strings.CutPrefix(value, "file:"); ok {
 		content, err := os.ReadFile(path)
 		return strings.TrimRight(string(content), "\r\n"), err
 	}
 	if variable, ok := strings.CutPrefix(value, "env:"); ok {
-		content, set := os.LookupEnv(variable)
+		content, set := vars.Lookup(variable)
 		if !set {
 			return "", fmt.Errorf("%s=env:%s: environment variable is not set", option, variable)
 		}

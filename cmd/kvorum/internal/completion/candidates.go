@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
@@ -99,8 +100,8 @@ func brokerIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	})
 }
 
-func profileNames(context.Context, *cobra.Command) ([]string, error) {
-	all, err := profiles.Read()
+func profileNames(_ context.Context, cmd *cobra.Command) ([]string, error) {
+	all, err := profiles.Read(env.Of(cmd))
 	if err != nil {
 		return nil, err
 	}

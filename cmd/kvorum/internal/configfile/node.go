@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/config"
@@ -23,16 +24,18 @@ type Settings struct {
 	Node        *config.Node
 	Environment config.Environment
 	Overrides   config.Properties
+	// JavaOptions is the value of KAFKA_OPTS.
+	JavaOptions string
 }
 
 // ReadNode reads a node's configuration without overrides. path may be empty.
-func ReadNode(path string) (*config.Node, error) {
-	s, err := ReadSettings(path, nil)
+func ReadNode(vars env.Vars, path string) (*config.Node, error) {
+	s, err := ReadSettings(vars, path, nil)
 	return s.Node, err
 }
 
-// ReadSettings reads a node's configuration from the file at path, if any, the process environment, and the KEY=VALUE overrides.
-func ReadSettings(path string, overrides []string) (s Settings, err error) {
+// ReadSettings reads a node's configuration from the file at path, if any, the environment variables, and the KEY=VALUE overrides.
+func ReadSettings(vars env.Vars, path string, overrides []string) (s Settings, err error) {
 	for _, text := range overrides {
 		property, err := config.ParseOverride(text)
 		if err != nil {
@@ -40,7 +43,8 @@ func ReadSettings(path string, overrides []string) (s Settings, err error) {
 		}
 		s.Overrides = s.Overrides.With(config.Properties{property})
 	}
-	variables, storesErr := withStores(os.Environ(), secretsDir)
+	s.JavaOptions = JavaOptions(vars)
+	variables, storesErr := withStores(slices.Clone(vars), secretsDir)
 	var envErr error
 	s.Environment, envErr = config.ReadEnvironment(variables)
 	invalid := errors.Join(envErr, storesErr)
@@ -61,7 +65,7 @@ func ReadSettings(path string, overrides []string) (s Settings, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.Node, err = external.LoadNode(file.With(s.Environment.Properties).With(s.Overrides).WithListeners(), JavaOptions())
+	s.Node, err = external.LoadNode(file.With(s.Environment.Properties).With(s.Overrides).WithListeners(), s.JavaOptions)
 	if err == nil {
 		redact.Register(s.File, s.Node.Resolver)
 	}

@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/env"
 )
 
 func TestConfigPrecedence(t *testing.T) {
 	file, dir := clitest.ControllerConfig(t, "num.partitions=2", "default.replication.factor=1", "min.insync.replicas=1")
-	t.Setenv("KAFKA_NUM_PARTITIONS", "3")
-	t.Setenv("KAFKA_DEFAULT_REPLICATION_FACTOR", "2")
-	s, err := ReadSettings(file, []string{"num.partitions=4"})
+	s, err := ReadSettings(env.Vars{"KAFKA_NUM_PARTITIONS=3", "KAFKA_DEFAULT_REPLICATION_FACTOR=2"}, file, []string{"num.partitions=4"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,8 +24,8 @@ func TestConfigPrecedence(t *testing.T) {
 
 func TestConfigErrorsNameTheirSource(t *testing.T) {
 	file, _ := clitest.ControllerConfig(t, "num.partitions=some")
-	t.Setenv("KAFKA_BACKGROUND_THREADS", "many")
-	_, err := ReadSettings(file, []string{"log.retention.hours=long"})
+	vars := env.Vars{"KAFKA_BACKGROUND_THREADS=many"}
+	_, err := ReadSettings(vars, file, []string{"log.retention.hours=long"})
 	if err == nil {
 		t.Fatal("three invalid values were accepted")
 	}
@@ -35,12 +34,12 @@ func TestConfigErrorsNameTheirSource(t *testing.T) {
 			t.Errorf("%q not found in the error:\n%v", want, err)
 		}
 	}
-	if _, err = ReadSettings("", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
+	if _, err = ReadSettings(vars, "", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
 		!strings.Contains(err.Error(), "KAFKA_BACKGROUND_THREADS") {
 		t.Errorf("without a file: %v", err)
 	}
-	t.Setenv("KAFKA_BACKGROUND_THREADS", "10")
-	if _, err = ReadSettings("", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
+	vars = env.Vars{"KAFKA_BACKGROUND_THREADS=10"}
+	if _, err = ReadSettings(vars, "", nil); err == nil || strings.Contains(err.Error(), "process.roles") ||
 		!strings.Contains(err.Error(), "KAFKA_PROCESS_ROLES is not set") {
 		t.Errorf("without a file, the missing config is not named by its variable: %v", err)
 	}
@@ -81,15 +80,15 @@ func TestContainerKeystoreVariables(t *testing.T) {
 	dir := t.TempDir()
 	clitest.WriteFile(t, filepath.Join(dir, "keys.jks"), "")
 	clitest.WriteFile(t, filepath.Join(dir, "password"), "secret\n")
-	env := []string{"KAFKA_SSL_KEYSTORE_FILENAME=keys.jks", "KAFKA_SSL_KEYSTORE_CREDENTIALS=password", "KAFKA_SSL_KEY_CREDENTIALS=gone",
+	variables := []string{"KAFKA_SSL_KEYSTORE_FILENAME=keys.jks", "KAFKA_SSL_KEYSTORE_CREDENTIALS=password", "KAFKA_SSL_KEY_CREDENTIALS=gone",
 		"KAFKA_SSL_KEY_PASSWORD=own", "KAFKA_SSL_TRUSTSTORE_FILENAME=gone.jks", "KAFKA_SSL_TRUSTSTORE_CREDENTIALS="}
-	if all, err := withStores(env, dir); err != nil || len(all) != len(env) {
+	if all, err := withStores(variables, dir); err != nil || len(all) != len(variables) {
 		t.Errorf("for a node without TLS, got %q, %v", all, err)
 	}
-	env = append(env, "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://localhost:9092")
-	all, err := withStores(env, dir)
+	variables = append(variables, "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://localhost:9092")
+	all, err := withStores(variables, dir)
 	want := "KAFKA_SSL_KEYSTORE_LOCATION=" + filepath.Join(dir, "keys.jks") + " KAFKA_SSL_KEYSTORE_PASSWORD=secret"
-	if added := strings.Join(all[len(env):], " "); added != want {
+	if added := strings.Join(all[len(variables):], " "); added != want {
 		t.Errorf("added %s, want %s", added, want)
 	}
 	if err == nil || !strings.HasPrefix(err.Error(), "KAFKA_SSL_TRUSTSTORE_FILENAME: open "+dir) || strings.Contains(err.Error(), "\n") ||

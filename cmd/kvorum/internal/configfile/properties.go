@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/config"
 	"kvorum/config/external"
@@ -15,7 +15,7 @@ import (
 )
 
 // JavaOptions returns the JVM options that Apache Kafka's scripts would use. They can name a JAAS file.
-func JavaOptions() string { return os.Getenv("KAFKA_OPTS") }
+func JavaOptions(vars env.Vars) string { return vars.Get("KAFKA_OPTS") }
 
 // ResolvedProperties reads a client properties file, if there is one, applies the overrides, and resolves the placeholders in both.
 func ResolvedProperties(file string, overrides map[string]string) (all config.Properties, err error) {

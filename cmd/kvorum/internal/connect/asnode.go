@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config"
 	"kvorum/listener"
@@ -33,7 +34,7 @@ func LocalNode(cmd *cobra.Command) (*config.Node, error) {
 	if file == containerConfig {
 		file = ""
 	}
-	cfg, err := configfile.ReadNode(file)
+	cfg, err := configfile.ReadNode(env.Of(cmd), file)
 	if err != nil {
 		return nil, fmt.Errorf("--as-node[=FILE]: %w", err)
 	}
@@ -61,7 +62,7 @@ func (f *BrokerFlags) localNodeAccess(cmd *cobra.Command, pick func(*config.Node
 			return admin.Access{}, err
 		}
 	}
-	security, err := Security(cfg.Peers[l.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, l.Name))
+	security, err := Security(env.Of(cmd), cfg.Peers[l.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, l.Name))
 	return admin.Access{Brokers: []string{at.String()}, Timeout: f.Timeout, Security: security}, err
 }
 

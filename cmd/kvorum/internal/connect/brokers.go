@@ -19,6 +19,7 @@ import (
 	"kvorum/admin/schemas"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
 )
@@ -121,7 +122,7 @@ func (f *BrokerFlags) Metrics(cmd *cobra.Command, given []string) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	p, err := profiles.Load(a.Profile)
+	p, err := profiles.Load(env.Of(cmd), a.Profile)
 	return p.Metrics, err
 }
 
@@ -143,7 +144,7 @@ func (f *BrokerFlags) Access(cmd *cobra.Command) (admin.Access, error) {
 		return admin.Access{}, err
 	}
 	if a.Brokers == "" || a.Profile != "" {
-		p, err := profiles.Load(a.Profile)
+		p, err := profiles.Load(env.Of(cmd), a.Profile)
 		if err != nil {
 			return admin.Access{}, err
 		}
@@ -211,18 +212,18 @@ func (f *BrokerFlags) WithCluster(cmd *cobra.Command, do func(context.Context, *
 	}
 	c, err := admin.Connect(cmd.Context(), a)
 	if err != nil {
-		return f.withProfileHint(err)
+		return f.withProfileHint(cmd, err)
 	}
 	defer c.Close()
 	return advice.Explain(c.Explain(cmd.Context(), do(cmd.Context(), c)))
 }
 
 // withProfileHint adds a hint to a connection error if --brokers kept the command from using the credentials of the current profile.
-func (f *BrokerFlags) withProfileHint(err error) error {
+func (f *BrokerFlags) withProfileHint(cmd *cobra.Command, err error) error {
 	if f.Brokers == "" || f.profile != "" || f.CommandConfig != "" || len(f.options) > 0 {
 		return err
 	}
-	if p, failed := profiles.Load(""); failed != nil || p.CommandConfig == "" {
+	if p, failed := profiles.Load(env.Of(cmd), ""); failed != nil || p.CommandConfig == "" {
 		return err
 	}
 	return fmt.Errorf("%w; -b does not use the profile's credentials, so add --profile or --command-config if the listener requires TLS or SASL", err)
@@ -234,7 +235,7 @@ func (f *BrokerFlags) ProfileMetrics(cmd *cobra.Command) ([]string, error) {
 	if err != nil || f.Brokers+a.Brokers != "" && a.Profile == "" {
 		return nil, err
 	}
-	p, err := profiles.Load(a.Profile)
+	p, err := profiles.Load(env.Of(cmd), a.Profile)
 	return p.Metrics, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/profiles"
@@ -108,7 +109,7 @@ func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (r
 	brokers, named := cmp.Or(f.Brokers, a.Brokers), cmd.Flags().Changed("bootstrap-controller")
 	onNode := cmd.Flags().Changed("config")
 	if !named && !onNode && brokers == "" || a.Profile != "" {
-		if p, err = profiles.Load(a.Profile); err != nil {
+		if p, err = profiles.Load(env.Of(cmd), a.Profile); err != nil {
 			return r, err
 		}
 	}
@@ -132,7 +133,7 @@ func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (r
 	})
 	switch {
 	case onNode:
-		err = f.asNode(&r.Controllers, named, controllerConfig+toControllers != "" || len(a.Security) > 0)
+		err = f.asNode(cmd, &r.Controllers, named, controllerConfig+toControllers != "" || len(a.Security) > 0)
 	case named:
 	case brokers != "":
 		err = r.throughBrokers(strings.Split(brokers, ","), p.Controllers)
@@ -161,8 +162,8 @@ func (r *Routes) throughBrokers(brokers, fallback []string) error {
 }
 
 // asNode reads the addresses and credentials that no other flag specifies from the node's server.properties.
-func (f *ControllerFlags) asNode(access *admin.Access, hasAddresses, hasCredentials bool) error {
-	cfg, err := configfile.ReadNode(f.nodeFile)
+func (f *ControllerFlags) asNode(cmd *cobra.Command, access *admin.Access, hasAddresses, hasCredentials bool) error {
+	cfg, err := configfile.ReadNode(env.Of(cmd), f.nodeFile)
 	if err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (f *ControllerFlags) asNode(access *admin.Access, hasAddresses, hasCredenti
 		access.Brokers = ConfiguredControllers(cfg)
 	}
 	if !hasCredentials {
-		access.Security, err = NodeSecurity(cfg)
+		access.Security, err = NodeSecurity(env.Of(cmd), cfg)
 	}
 	return err
 }
@@ -189,8 +190,8 @@ func ConfiguredControllers(cfg *config.Node) (addresses []string) {
 }
 
 // NodeSecurity returns the TLS and SASL settings with which a node connects to the controllers.
-func NodeSecurity(cfg *config.Node) (*login.Settings, error) {
-	return Security(cfg.Peers[cfg.ControllerListener.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, cfg.ControllerListener.Name))
+func NodeSecurity(vars env.Vars, cfg *config.Node) (*login.Settings, error) {
+	return Security(vars, cfg.Peers[cfg.ControllerListener.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, cfg.ControllerListener.Name))
 }
 
 // ControllerSecurity returns the security settings for the controllers. It uses the given file, or the profile's file if the brokers also come from the
@@ -204,7 +205,7 @@ func (f *BrokerFlags) ControllerSecurity(cmd *cobra.Command, brokers *admin.Acce
 		return nil, err
 	}
 	if a.Profile != "" || f.Brokers == "" && a.Brokers == "" {
-		p, err := profiles.Load(a.Profile)
+		p, err := profiles.Load(env.Of(cmd), a.Profile)
 		if err != nil {
 			return nil, err
 		}

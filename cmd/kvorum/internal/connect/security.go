@@ -11,6 +11,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config/external"
 	"kvorum/internal/kafka"
@@ -35,7 +36,7 @@ func (o SecurityOptions) Settings(cmd *cobra.Command, file string) (*login.Setti
 // fromProperties is like Settings, for properties that have already been read from file.
 func (o SecurityOptions) fromProperties(cmd *cobra.Command, properties map[string]string, file string) (*login.Settings, error) {
 	if len(o) == 0 {
-		return Security(properties, file)
+		return Security(env.Of(cmd), properties, file)
 	}
 	merged := maps.Clone(properties)
 	if merged == nil {
@@ -44,12 +45,12 @@ func (o SecurityOptions) fromProperties(cmd *cobra.Command, properties map[strin
 	if err := o.applyTo(cmd, merged); err != nil {
 		return nil, err
 	}
-	return Security(merged, "-X")
+	return Security(env.Of(cmd), merged, "-X")
 }
 
 // Security converts client properties to security settings. from names their source in errors.
-func Security(properties map[string]string, from string) (*login.Settings, error) {
-	properties, err := external.WithClientJAAS(properties, configfile.JavaOptions())
+func Security(vars env.Vars, properties map[string]string, from string) (*login.Settings, error) {
+	properties, err := external.WithClientJAAS(properties, configfile.JavaOptions(vars))
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func (o SecurityOptions) login(cmd *cobra.Command, p map[string]string) error {
 		}
 		return nil // the user name and password come from the file
 	}
-	password, err := cli.ReadSecret(cmd.ErrOrStderr(), "-X pass", o["pass"])
+	password, err := cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "-X pass", o["pass"])
 	if err != nil {
 		return err
 	}

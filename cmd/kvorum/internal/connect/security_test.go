@@ -8,13 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/env"
 )
 
 // TestSecurityOptions checks the conversion of -X options to Apache Kafka client properties.
 func TestSecurityOptions(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
 	clitest.WriteFile(t, password, "from a \"file\"\n")
-	t.Setenv("KVORUM_TEST_PASSWORD", "from a variable")
 	for _, c := range []struct {
 		options string // separated by spaces
 		before  string // security.protocol in the file
@@ -42,6 +42,7 @@ func TestSecurityOptions(t *testing.T) {
 		cmd := &cobra.Command{}
 		new(BrokerFlags).Add(cmd)
 		cmd.SetErr(&output)
+		cmd.SetContext(env.NewContext(t.Context(), env.Vars{"KVORUM_TEST_PASSWORD=from a variable"}))
 		err := o.applyTo(cmd, p)
 		_, secret, _ := strings.Cut(strings.TrimSuffix(p["sasl.jaas.config"], ";"), " password=")
 		got := strings.TrimSpace(p["security.protocol"] + " " + p["sasl.mechanism"])

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
 )
@@ -55,7 +56,7 @@ func (t *TargetFlags) access(cmd *cobra.Command, flags *BrokerFlags) (admin.Acce
 	}
 	brokers, file := t.brokers, t.commandConfig
 	if t.profile != "" {
-		p, err := profiles.Load(t.profile)
+		p, err := profiles.Load(env.Of(cmd), t.profile)
 		if err != nil {
 			return admin.Access{}, err
 		}

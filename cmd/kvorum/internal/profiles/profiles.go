@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"kvorum/cmd/kvorum/internal/env"
 )
 
 // Variable is the environment variable that selects a profile.
@@ -30,12 +32,14 @@ type Profile struct {
 type File struct {
 	Current  string             `json:"current,omitempty" yaml:"current,omitempty"`
 	Profiles map[string]Profile `json:"profiles" yaml:"profiles"`
+
+	vars env.Vars // locate the file and select a profile
 }
 
 // Write replaces the file atomically, so that a concurrent command never reads a partial file. It does not fsync, so the old file may reappear after
 // a power loss.
 func (p *File) Write() error {
-	path, err := Path()
+	path, err := Path(p.vars)
 	if err != nil {
 		return err
 	}
@@ -68,7 +72,7 @@ func (p *File) named(name string) (Profile, error) {
 // Select returns the profile that a command uses: the named profile, or the one in the environment variable, or the current profile. It returns an
 // empty profile if none is selected.
 func (p *File) Select(name string) (string, Profile, error) {
-	for _, n := range []string{name, os.Getenv(Variable), p.Current} {
+	for _, n := range []string{name, p.vars.Get(Variable), p.Current} {
 		if n != "" {
 			found, err := p.named(n)
 			return n, found, err
@@ -95,8 +99,8 @@ func (p *File) Delete(name string) error {
 }
 
 // Path returns the path of profiles.yaml.
-func Path() (string, error) {
-	dir, err := os.UserConfigDir()
+func Path(vars env.Vars) (string, error) {
+	dir, err := vars.ConfigDir()
 	if err != nil {
 		return "", fmt.Errorf("find the user's configuration directory: %w", err)
 	}
@@ -105,9 +109,9 @@ func Path() (string, error) {
 
 // Read reads profiles.yaml. It returns no profiles if the file does not exist, or if there is no configuration directory, because services
 // and containers often have no $HOME.
-func Read() (*File, error) {
-	p := &File{Profiles: map[string]Profile{}}
-	path, err := Path()
+func Read(vars env.Vars) (*File, error) {
+	p := &File{Profiles: map[string]Profile{}, vars: vars}
+	path, err := Path(vars)
 	if err != nil {
 		return p, nil
 	}
@@ -135,8 +139,8 @@ func Read() (*File, error) {
 }
 
 // Load reads profiles.yaml and returns the profile that File.Select selects for name.
-func Load(name string) (Profile, error) {
-	p, err := Read()
+func Load(vars env.Vars, name string) (Profile, error) {
+	p, err := Read(vars)
 	if err != nil {
 		return Profile{}, err
 	}

@@ -36,7 +36,7 @@ func logSettings(s *configfile.Settings, logger *slog.Logger) {
 	}
 	for _, v := range s.Environment.Ignored {
 		switch {
-		case v.Name == "KAFKA_OPTS" && jaas.FileOf(configfile.JavaOptions()) != "": // logExternalSources reports the JAAS file
+		case v.Name == "KAFKA_OPTS" && jaas.FileOf(s.JavaOptions) != "": // logExternalSources reports the JAAS file
 		case v.Reason != "":
 			logger.Warn("ignoring environment variable", "variable", v.Name, "reason", v.Reason)
 		case v.Suggestion != "":
@@ -45,20 +45,20 @@ func logSettings(s *configfile.Settings, logger *slog.Logger) {
 			logger.Info("ignoring environment variable", "variable", v.Name)
 		}
 	}
-	logExternalSources(logger, s.Node)
+	logExternalSources(logger, s)
 	warnOfIgnoredConfigs(logger, s.Node)
 }
 
 // logExternalSources logs the node's JAAS file, and the static configs that look like placeholders but are used literally.
-func logExternalSources(logger *slog.Logger, cfg *config.Node) {
-	path := jaas.FileOf(configfile.JavaOptions())
-	if _, err := external.ReadJAAS(path, configfile.JavaOptions()); err != nil {
+func logExternalSources(logger *slog.Logger, s *configfile.Settings) {
+	path := jaas.FileOf(s.JavaOptions)
+	if _, err := external.ReadJAAS(path, s.JavaOptions); err != nil {
 		logger.Warn("ignoring the JAAS file in KAFKA_OPTS", "error", err)
 	} else if path != "" {
 		logger.Info("loaded the JAAS file in KAFKA_OPTS", "file", path)
 	}
-	for _, name := range slices.Sorted(maps.Keys(cfg.Static)) {
-		if config.HasPlaceholder(cfg.Static[name]) {
+	for _, name := range slices.Sorted(maps.Keys(s.Node.Static)) {
+		if config.HasPlaceholder(s.Node.Static[name]) {
 			logger.Warn("using ${...} as literal text, because config.providers declares no such provider", "key", name)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/cmd/version"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/config"
@@ -99,12 +100,12 @@ func DevCommand() *cobra.Command {
 func (f *devFlags) run(cmd *cobra.Command, logger *slog.Logger) (err error) {
 	switch {
 	case f.ephemeral:
-		if f.dir, err = os.MkdirTemp("", "kvorum-dev-"); err != nil {
+		if f.dir, err = os.MkdirTemp(env.Of(cmd).TempDir(), "kvorum-dev-"); err != nil {
 			return fmt.Errorf("create a temporary directory: %w", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(f.dir)) }()
 	case f.dir == "":
-		if f.dir, err = dataDirectory(); err != nil {
+		if f.dir, err = dataDirectory(env.Of(cmd)); err != nil {
 			return err
 		}
 	}
@@ -170,10 +171,10 @@ func (f *devFlags) banner(cfg *config.Node, s node.Serving) []string {
 }
 
 // dataDirectory returns the default data directory of `kvorum dev`.
-func dataDirectory() (string, error) {
-	base := os.Getenv("XDG_DATA_HOME")
+func dataDirectory(vars env.Vars) (string, error) {
+	base := vars.Get("XDG_DATA_HOME")
 	if base == "" {
-		home, err := os.UserHomeDir()
+		home, err := vars.HomeDir()
 		if err != nil {
 			return "", fmt.Errorf("find the user's data directory: %w: use --dir or --ephemeral", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -17,8 +18,7 @@ import (
 func TestFirstStart(t *testing.T) {
 	first := func(t *testing.T, file, cluster string) error {
 		t.Helper()
-		t.Setenv("CLUSTER_ID", cluster)
-		s, err := configfile.ReadSettings(file, nil)
+		s, err := configfile.ReadSettings(env.Vars{"CLUSTER_ID=" + cluster}, file, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,10 +58,9 @@ func TestFirstStart(t *testing.T) {
 func TestInterruptedFirstStart(t *testing.T) {
 	base := filepath.ToSlash(t.TempDir())
 	file, _ := clitest.ControllerConfig(t, "log.dirs="+base+"/a,"+base+"/b")
-	t.Setenv("CLUSTER_ID", clitest.ClusterID)
 	start := func() error {
 		t.Helper()
-		s, err := configfile.ReadSettings(file, nil)
+		s, err := configfile.ReadSettings(env.Vars{"CLUSTER_ID=" + clitest.ClusterID}, file, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +111,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 // programs.
 func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 	file, dir := clitest.ControllerConfig(t)
-	s, err := configfile.ReadSettings(file, nil)
+	s, err := configfile.ReadSettings(nil, file, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,10 +119,8 @@ func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 	if err := formatOnFirstStart(&s, discard()); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("CLUSTER_ID", "production-7")
-	t.Setenv("KAFKA_NODE_IP", "192.0.2.1")
-	t.Setenv("KAFKA_RETENTION_MS", "1000")
-	if s, err = configfile.ReadSettings(file, nil); err != nil {
+	vars := env.Vars{"CLUSTER_ID=production-7", "KAFKA_NODE_IP=192.0.2.1", "KAFKA_RETENTION_MS=1000"}
+	if s, err = configfile.ReadSettings(vars, file, nil); err != nil {
 		t.Fatalf("the node does not start: %v", err)
 	}
 	var log strings.Builder
@@ -137,7 +134,7 @@ func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 			t.Errorf("%q not found in the log:\n%s", want, &log)
 		}
 	}
-	if _, err := configfile.ReadSettings("", nil); err == nil || !strings.Contains(err.Error(), "did you mean KAFKA_NODE_ID?") {
+	if _, err := configfile.ReadSettings(vars, "", nil); err == nil || !strings.Contains(err.Error(), "did you mean KAFKA_NODE_ID?") {
 		t.Errorf("without a file: %v", err)
 	}
 }
@@ -162,7 +159,7 @@ func TestFirstVoters(t *testing.T) {
 	const raft = "kvorum.raft.voters=1@127.0.1.1:1,2@127.0.1.2:1,3@127.0.1.3:1\nkvorum.raft.listener=127.0.1.1:1\n"
 	voters := func(lines string) (string, error) {
 		file, _ := clitest.ControllerConfig(t, raft+lines)
-		node, err := configfile.ReadNode(file)
+		node, err := configfile.ReadNode(nil, file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func TestJSONLogsCoverEveryLineAndHideSecrets(t *testing.T) {
 	clitest.WriteFile(t, values, "host="+secret+"\n")
 	file, _ := clitest.ControllerConfig(t, "config.providers=file", "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider",
 		"kvorum.metrics.listener=${file:"+values+":host}:9644")
-	cfg, err := configfile.ReadNode(file)
+	cfg, err := configfile.ReadNode(nil, file)
 	if err != nil {
 		t.Fatal(err)
 	}

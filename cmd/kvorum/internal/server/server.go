@@ -12,6 +12,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/cmd/version"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config/external"
 	"kvorum/node"
@@ -61,7 +62,7 @@ func Command() *cobra.Command {
 }
 
 func (f *serverFlags) run(ctx context.Context, logger *slog.Logger) error {
-	s, err := configfile.ReadSettings(f.config, f.overrides)
+	s, err := configfile.ReadSettings(env.FromContext(ctx), f.config, f.overrides)
 	if err != nil {
 		return err
 	}

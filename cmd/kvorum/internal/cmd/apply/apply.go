@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -148,7 +148,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	}
 	d.executor = admin.Declaring{Cluster: c, Plan: plan}
 	if passwords {
-		d.executor.Password = declaredPassword
+		d.executor.Password = func(u declared.UserChange) (string, error) { return declaredPassword(env.Of(cmd), u) }
 	}
 	if err := d.executor.Check(ctx); err != nil {
 		return plan, withFilePositions(plan, err)
@@ -175,15 +175,15 @@ func withFilePositions(plan *declared.Plan, err error) error {
 }
 
 // declaredPassword reads a user's password from the file or environment variable that the declaration specifies.
-func declaredPassword(u declared.UserChange) (string, error) {
+func declaredPassword(vars env.Vars, u declared.UserChange) (string, error) {
 	if path, ok := strings.CutPrefix(u.Password, "file:"); ok {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(filepath.Dir(u.At.File), path)
 		}
-		return cli.ReadSecret(nil, "password", "file:"+path)
+		return cli.ReadSecret(vars, nil, "password", "file:"+path)
 	}
 	name := strings.TrimPrefix(u.Password, "env:")
-	if password := os.Getenv(name); password != "" {
+	if password := vars.Get(name); password != "" {
 		return password, nil
 	}
 	return "", fmt.Errorf("%s:%d: user %s needs a password, but the environment variable %s is empty or not set", u.At.File, u.At.Line, u.Name, name)

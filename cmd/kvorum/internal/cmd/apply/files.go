@@ -15,6 +15,7 @@ import (
 
 	"kvorum/admin/declared"
 	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/textfile"
@@ -49,7 +50,7 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 			return nil, fmt.Errorf("%s is empty, so --prune would delete the resources that it should declare: restore or remove the file", s.Name)
 		}
 	}
-	want, err := declared.Read(sources, os.LookupEnv)
+	want, err := declared.Read(sources, env.Of(cmd).Lookup)
 	if err != nil {
 		return nil, err
 	}

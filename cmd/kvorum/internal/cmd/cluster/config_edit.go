@@ -18,6 +18,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/textfile"
 )
@@ -39,7 +40,7 @@ func configEditCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				path, err := writeConfigs(before, hidden, brokerName(broker))
+				path, err := writeConfigs(env.Of(cmd).TempDir(), before, hidden, brokerName(broker))
 				if err != nil {
 					return err
 				}
@@ -143,8 +144,8 @@ var (
 	unescaped = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r")
 )
 
-func writeConfigs(set map[string]string, hidden []string, of string) (path string, err error) {
-	file, err := os.CreateTemp("", "kvorum-configs-*.properties")
+func writeConfigs(dir string, set map[string]string, hidden []string, of string) (path string, err error) {
+	file, err := os.CreateTemp(dir, "kvorum-configs-*.properties")
 	if err != nil {
 		return "", err
 	}
@@ -187,12 +188,14 @@ func readConfigs(path string) (map[string]string, error) {
 
 // openEditor opens a file in the user's editor and waits for the editor to exit. As in git, the environment variables hold a command line.
 func openEditor(ctx context.Context, path string) error {
-	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
+	vars := env.FromContext(ctx)
+	editor := cmp.Or(vars.Get("VISUAL"), vars.Get("EDITOR"), "vi")
 	command := exec.CommandContext(ctx, "sh", "-c", editor+` "$1"`, editor, path)
 	if runtime.GOOS == "windows" {
 		words := append(strings.Fields(editor), path)
 		command = exec.CommandContext(ctx, words[0], words[1:]...)
 	}
+	command.Env = vars
 	command.Stdin, command.Stdout, command.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := command.Run(); err != nil {
 		return fmt.Errorf("no changes made: editor %q failed: %w", editor, err)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -43,7 +43,14 @@ func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 func addLocalBrokerFlag(cmd *cobra.Command, broker *int32, required bool) {
 	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: the node.id of --as-node, or $"+nodeVariable+")")
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // Cobra checks the required flags after this hook.
-		if cmd.Flags().Changed("broker") || showsAll(cmd) || !cmd.Flags().Changed(connect.AsNodeFlag) {
+		if cmd.Flags().Changed("broker") || showsAll(cmd) {
+			return nil
+		}
+		if !cmd.Flags().Changed(connect.AsNodeFlag) {
+			if id, err := strconv.ParseInt(env.Of(cmd).Get(nodeVariable), 10, 32); err == nil {
+				*broker = int32(id)
+				delete(cmd.Flag("broker").Annotations, cobra.BashCompOneRequiredFlag) // The flag is no longer required.
+			}
 			return nil
 		}
 		cfg, err := connect.LocalNode(cmd)
@@ -52,9 +59,7 @@ func addLocalBrokerFlag(cmd *cobra.Command, broker *int32, required bool) {
 		}
 		return cmd.Flags().Set("broker", strconv.Itoa(int(cfg.ID)))
 	}
-	if id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32); err == nil {
-		*broker = int32(id)
-	} else if required {
+	if required {
 		cli.Must(cmd.MarkFlagRequired("broker"))
 	}
 }

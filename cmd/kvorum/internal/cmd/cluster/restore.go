@@ -19,6 +19,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -105,7 +106,7 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 	}
 	location := from
 	if f.configFile != "" || !f.dryRun {
-		if location, err = f.configure(n, from); err != nil {
+		if location, err = f.configure(cmd, n, from); err != nil {
 			return err
 		}
 	}
@@ -121,8 +122,8 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 }
 
 // configure reads the node's configuration into n. It returns the new cluster's location, which has the credentials for the bucket.
-func (f *restoreFlags) configure(n *restore.Node, from config.RemoteStore) (to config.RemoteStore, err error) {
-	if n.Config, err = configfile.ReadNode(f.configFile); err != nil {
+func (f *restoreFlags) configure(cmd *cobra.Command, n *restore.Node, from config.RemoteStore) (to config.RemoteStore, err error) {
+	if n.Config, err = configfile.ReadNode(env.Of(cmd), f.configFile); err != nil {
 		return to, err
 	}
 	switch broker := n.Config.Broker; {

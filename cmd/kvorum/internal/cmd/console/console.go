@@ -15,6 +15,7 @@ import (
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/profiles"
@@ -108,7 +109,7 @@ func profileName(cmd *cobra.Command, flags *connect.BrokerFlags) (string, error)
 	if err != nil || flags.Brokers+options.Brokers != "" {
 		return "", err
 	}
-	all, err := profiles.Read()
+	all, err := profiles.Read(env.Of(cmd))
 	if err != nil {
 		return "", err
 	}

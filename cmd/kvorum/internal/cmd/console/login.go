@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config"
 	"kvorum/security/login"
@@ -64,7 +65,7 @@ func (l *loginFlags) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
 		return nil, exit.UsageError("--oauth-parameter: " + err.Error())
 	}
 	if l.provider.Secret != "" {
-		if l.provider.Secret, err = cli.ReadSecret(cmd.ErrOrStderr(), "--oauth-secret", l.provider.Secret); err != nil {
+		if l.provider.Secret, err = cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "--oauth-secret", l.provider.Secret); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"kvorum/cmd/kvorum/internal/env"
 )
 
 const (
@@ -97,7 +99,8 @@ func (a *api) getNamespaced(ctx context.Context, group, resource, name string, o
 
 // get decodes the object at path. It reads the token for each request, because the kubelet rotates it.
 func (a *api) get(ctx context.Context, path string, object any) error {
-	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
+	vars := env.FromContext(ctx)
+	host, port := vars.Get("KUBERNETES_SERVICE_HOST"), vars.Get("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return permanentError{errors.New("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set: run this command in a pod")}
 	}

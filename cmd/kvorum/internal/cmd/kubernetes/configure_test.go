@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,7 +27,7 @@ var configureObjects = map[string]string{
 }
 
 // configureArgs returns the arguments that all cases share, and the directory for the files.
-func configureArgs(t *testing.T) (args, dir string, ca *authority.Pair) {
+func configureArgs(t *testing.T) (pod context.Context, args, dir string, ca *authority.Pair) {
 	t.Helper()
 	input, dir := t.TempDir(), t.TempDir()
 	ca, err := authority.New("test", time.Now(), 1000*time.Hour)
@@ -43,7 +44,8 @@ func configureArgs(t *testing.T) (args, dir string, ca *authority.Pair) {
 		clitest.WriteFile(t, filepath.Join(input, name), text)
 	}
 	args = "configure --domain nodes --controllers 3 --ca IN --raft-ca IN --broker-template IN/broker --controller-template IN/controller"
-	return strings.ReplaceAll(args, "IN", input) + " --dir " + dir + serveAPI(t, configureObjects) + " ", dir, ca
+	pod, credentials := serveAPI(t, configureObjects)
+	return pod, strings.ReplaceAll(args, "IN", input) + " --dir " + dir + credentials + " ", dir, ca
 }
 
 func TestConfigureWritesPropertiesAndCertificates(t *testing.T) {
@@ -57,8 +59,8 @@ func TestConfigureWritesPropertiesAndCertificates(t *testing.T) {
 		{"--pod b-100 --external-host b.example.com --external-port 443", "broker=b-100.nodes,b.example.com:443\nnode.id=100\n", "b.example.com"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
-			args, dir, ca := configureArgs(t)
-			if _, err := run(t, args+c.args); err != nil {
+			pod, args, dir, ca := configureArgs(t)
+			if _, err := run(pod, t, args+c.args); err != nil {
 				t.Fatal(err)
 			}
 			if got, err := os.ReadFile(filepath.Join(dir, "server.properties")); string(got) != c.properties {
@@ -85,8 +87,9 @@ func TestConfigureWritesPropertiesAndCertificates(t *testing.T) {
 }
 
 func TestConfigureWritesNothingInADryRunOrAfterAnError(t *testing.T) {
-	args, dir, _ := configureArgs(t)
-	if out, err := run(t, args+"--pod b-7 --dry-run -o json"); err != nil || !strings.Contains(out, `"node_id": 7`) {
+	t.Parallel()
+	pod, args, dir, _ := configureArgs(t)
+	if out, err := run(pod, t, args+"--pod b-7 --dry-run -o json"); err != nil || !strings.Contains(out, `"node_id": 7`) {
 		t.Errorf("the dry run printed %q: %v", out, err)
 	}
 	for more, want := range map[string]string{
@@ -97,7 +100,7 @@ func TestConfigureWritesNothingInADryRunOrAfterAnError(t *testing.T) {
 		"--pod b-3 --node n --service pending --max-wait 1s": "timed out after 1s",
 		"--pod b-3 --ca " + dir:                              "tls.key",
 	} {
-		if _, err := run(t, args+more); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := run(pod, t, args+more); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", more, err, want)
 		}
 	}

@@ -20,26 +20,29 @@ var fourBrokers = map[string]string{
 }
 
 func TestDrainDoesNotConnectUnlessABrokerIsRemoved(t *testing.T) {
-	flags := serveAPI(t, fourBrokers) + " -b invalid"
+	pod, flags := serveAPI(t, fourBrokers)
+	flags += " -b invalid"
 	for _, args := range []string{"--statefulset b --replicas 4 --selector layout=old", "--statefulset b --replicas 5", "--statefulset new --replicas 1"} {
-		if out, err := run(t, "drain "+args+flags); err != nil || out != "no broker to drain\n" {
+		if out, err := run(pod, t, "drain "+args+flags); err != nil || out != "no broker to drain\n" {
 			t.Errorf("%s printed %q: %v", args, out, err)
 		}
 	}
-	if _, err := run(t, "drain --statefulset b --replicas 4 --selector layout=new"+flags); err == nil || !strings.Contains(err.Error(), `from "old" to "new"`) {
+	_, err := run(pod, t, "drain --statefulset b --replicas 4 --selector layout=new"+flags)
+	if err == nil || !strings.Contains(err.Error(), `from "old" to "new"`) {
 		t.Errorf("a changed layout returned %v", err)
 	}
 }
 
 func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 4, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 8, Replicas: 2}))
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	drain := "drain --statefulset b -b " + cluster.Bootstrap + serveAPI(t, fourBrokers)
+	pod, credentials := serveAPI(t, fourBrokers)
+	drain := "drain --statefulset b -b " + cluster.Bootstrap + credentials
 	finish := "finish-scaling --statefulset b --first-id 1 --replicas 4 -b " + cluster.Bootstrap
 	// leaving counts the replicas on brokers 3 and 4.
 	leaving := func() int {
@@ -71,13 +74,13 @@ func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 	}
 	must := func(args string) {
 		t.Helper()
-		if _, err := run(t, args); err != nil {
+		if _, err := run(pod, t, args); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	before := leaving()
-	if _, err := run(t, drain+" --replicas 1"); err == nil || !strings.Contains(err.Error(), "orders") {
+	if _, err := run(pod, t, drain+" --replicas 1"); err == nil || !strings.Contains(err.Error(), "orders") {
 		t.Fatalf("a drain below the replication factor returned %v", err)
 	}
 	must(drain + " --replicas 2 --dry-run")
@@ -124,6 +127,7 @@ func TestOnlyPodsBeyondTheStatefulSetAreUnregistered(t *testing.T) {
 }
 
 func TestDrainHoldsTheBalancerUntilItEnds(t *testing.T) {
+	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.balancer.mode", "auto"))
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{broker}, Timeout: time.Minute})
 	if err != nil {

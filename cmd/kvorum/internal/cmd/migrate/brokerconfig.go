@@ -15,6 +15,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config/external"
@@ -90,8 +91,8 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output.Printer, name st
 	}
 	if f.Target == brokerconfig.Kvorum {
 		f.Providers, f.CheckFiles = external.NewProvider, node.CheckListenerFiles
-		f.jaasFile = cmp.Or(f.jaasFile, jaas.FileOf(configfile.JavaOptions()))
-		if f.JAAS, err = external.ReadJAAS(f.jaasFile, configfile.JavaOptions()); err != nil {
+		f.jaasFile = cmp.Or(f.jaasFile, jaas.FileOf(configfile.JavaOptions(env.Of(cmd))))
+		if f.JAAS, err = external.ReadJAAS(f.jaasFile, configfile.JavaOptions(env.Of(cmd))); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -109,7 +109,7 @@ func (f *migrateFlags) load(cmd *cobra.Command) error {
 		return err
 	}
 	f.ZooKeeper, f.PasswordSecret = cmp.Or(f.ZooKeeper, z.Connect, defaultZooKeeper), z.Secret
-	if f.Entrance, err = zk.ReadSecurity(&z, os.Getenv("KAFKA_OPTS")); err != nil {
+	if f.Entrance, err = zk.ReadSecurity(&z, configfile.JavaOptions(env.Of(cmd))); err != nil {
 		return err
 	}
 	if f.secretFile != "" {

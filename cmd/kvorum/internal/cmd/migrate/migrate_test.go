@@ -3,6 +3,7 @@ package migrate
 import (
 	"bytes"
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -107,9 +108,14 @@ func TestMigrateFiles(t *testing.T) {
 
 // TestPlanWithoutZooKeeper checks that the error names the address if ZooKeeper is unreachable.
 func TestPlanWithoutZooKeeper(t *testing.T) {
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = closed.Close()
 	f := migrateFlags{}
-	f.ZooKeeper, f.Timeout = "127.0.0.1:1", 1
-	if _, err := f.Plan(context.Background()); err == nil || !strings.Contains(err.Error(), "127.0.0.1:1") {
+	f.ZooKeeper, f.Timeout = closed.Addr().String(), 1
+	if _, err := f.Plan(context.Background()); err == nil || !strings.Contains(err.Error(), f.ZooKeeper) {
 		t.Errorf("plan without ZooKeeper: %v", err)
 	}
 }

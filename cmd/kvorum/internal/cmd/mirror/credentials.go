@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/config"
 	"kvorum/config/external"
 	"kvorum/config/jaas"
@@ -34,7 +35,7 @@ func readCredentials(cmd *cobra.Command, file string, keepPlaceholders bool) (mi
 	}
 	properties, err := read(file)
 	if err == nil {
-		properties, err = external.WithClientJAAS(properties, configfile.JavaOptions())
+		properties, err = external.WithClientJAAS(properties, configfile.JavaOptions(env.Of(cmd)))
 	}
 	if err != nil {
 		return nil, err

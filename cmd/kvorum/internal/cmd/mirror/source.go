@@ -12,6 +12,7 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/mirrors"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
 )
@@ -48,7 +49,7 @@ func (f *sourceFlags) resolve(cmd *cobra.Command) (brokers []string, file string
 	if f.profile == "" {
 		return f.brokers, f.file, nil
 	}
-	p, err := profiles.Load(f.profile)
+	p, err := profiles.Load(env.Of(cmd), f.profile)
 	if brokers = f.brokers; len(brokers) == 0 {
 		brokers = p.Brokers
 	}

@@ -13,6 +13,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/profiles"
 )
@@ -34,7 +35,7 @@ func Command() *cobra.Command {
 func changeProfile(cmd *cobra.Command, would, done string, change func(all *profiles.File, name string) error) *cobra.Command {
 	var dryRun bool
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		all, err := profiles.Read()
+		all, err := profiles.Read(env.Of(cmd))
 		if err != nil {
 			return err
 		}
@@ -94,7 +95,7 @@ func listCommand() *cobra.Command {
 		Use: "list", Short: "List profiles", Args: cobra.NoArgs,
 		Example: "  kvorum profile list\n  kvorum profile list -o yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := profiles.Read()
+			all, err := profiles.Read(env.Of(cmd))
 			if err != nil {
 				return err
 			}
@@ -134,7 +135,7 @@ func printCommand() *cobra.Command {
 		Use: "print [NAME]", Short: "Show a profile, by default the current one", Args: cobra.MaximumNArgs(1),
 		Example: "  kvorum profile print\n  kvorum profile print prod -o yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := profiles.Read()
+			all, err := profiles.Read(env.Of(cmd))
 			if err != nil {
 				return err
 			}

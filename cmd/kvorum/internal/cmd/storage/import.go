@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
@@ -15,7 +16,7 @@ import (
 
 // runImport implements `kvorum storage format --import`.
 func (f *formatFlags) runImport(cmd *cobra.Command, out *output.Printer) error {
-	node, err := configfile.ReadNode(f.configFile)
+	node, err := configfile.ReadNode(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}

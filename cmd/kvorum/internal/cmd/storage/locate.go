@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/kafka"
@@ -28,11 +29,11 @@ func (f *dirFlags) add(cmd *cobra.Command) {
 	cmd.MarkFlagsOneRequired("config", "dir")
 }
 
-func (f *dirFlags) logDirs() ([]string, error) {
+func (f *dirFlags) logDirs(cmd *cobra.Command) ([]string, error) {
 	if f.config == "" {
 		return f.dirs, nil
 	}
-	node, err := configfile.ReadNode(f.config)
+	node, err := configfile.ReadNode(env.Of(cmd), f.config)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func locateCommand() *cobra.Command {
 			"  kvorum storage locate --topic orders --partition 0 --offset 1234 --dir /var/lib/kvorum/data -o json\n" +
 			"  kvorum storage locate --topic-id 4L6g3nShT-eMCtK--X86sw --partition 0 --offset 0 --dir /var/lib/kvorum/data",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			logDirs, err := dirs.logDirs()
+			logDirs, err := dirs.logDirs(cmd)
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -46,7 +47,7 @@ func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  kvorum storage remote verify file:///mnt/history -o json\n" +
 			"  kvorum storage remote verify /etc/kvorum/server.properties --checksums",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			location, keys, err := locateBucket(args[0], options.Checksums)
+			location, keys, err := locateBucket(cmd, args[0], options.Checksums)
 			if err != nil {
 				return err
 			}
@@ -72,12 +73,12 @@ func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // locateBucket resolves a URL or a broker's configuration file. It reads the private keys only if they are needed.
-func locateBucket(source string, withKeys bool) (config.RemoteStore, object.Keyring, error) {
+func locateBucket(cmd *cobra.Command, source string, withKeys bool) (config.RemoteStore, object.Keyring, error) {
 	if strings.Contains(source, "://") {
 		location, err := config.ParseRemoteStoreURL(source)
 		return location, nil, err
 	}
-	node, err := configfile.ReadNode(source)
+	node, err := configfile.ReadNode(env.Of(cmd), source)
 	if err != nil {
 		return config.RemoteStore{}, nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 	"kvorum/metadatalog"
@@ -65,7 +66,7 @@ func replaceCommand() *cobra.Command {
 }
 
 func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
-	cfg, err := configfile.ReadNode(f.configFile)
+	cfg, err := configfile.ReadNode(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	if replace.Bootstrap == "" {
 		replace.Bootstrap = otherControllers(cfg)
 	}
-	if replace.Security, err = connect.NodeSecurity(cfg); err != nil {
+	if replace.Security, err = connect.NodeSecurity(env.Of(cmd), cfg); err != nil {
 		return err
 	}
 	if err := checkNotMember(cfg); err != nil {

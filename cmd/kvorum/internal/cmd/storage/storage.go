@@ -18,6 +18,7 @@ import (
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -142,7 +143,7 @@ func (f *formatFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	if len(f.secure) > 0 {
 		return f.runSecure(cmd, out)
 	}
-	cfg, err := configfile.ReadNode(f.configFile)
+	cfg, err := configfile.ReadNode(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}
@@ -184,7 +185,7 @@ func withPassword(cmd *cobra.Command, text string) (string, error) {
 	if at == nil {
 		return text, nil
 	}
-	password, err := cli.ReadSecret(cmd.ErrOrStderr(), "password", text[at[4]:at[5]])
+	password, err := cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "password", text[at[4]:at[5]])
 	if err == nil && strings.ContainsAny(password, ",]") {
 		err = errors.New("an --add-scram password cannot contain a comma or a ]: choose another password, and change it after the cluster has started")
 	}
@@ -358,7 +359,7 @@ func infoCommand() *cobra.Command {
 		Use: "info -c server.properties", Short: "Show the format status and IDs of a node's log directories", Args: cobra.NoArgs,
 		Example: "  kvorum storage info -c server.properties\n  kvorum storage info -c server.properties -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := configfile.ReadNode(configFile)
+			cfg, err := configfile.ReadNode(env.Of(cmd), configFile)
 			if err != nil {
 				return err
 			}

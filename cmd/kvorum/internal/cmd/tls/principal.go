@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/security/login"
@@ -39,13 +40,13 @@ func principalCommand() *cobra.Command {
 				return exit.UsageError("invalid --rules: " + err.Error())
 			}
 			if password != "" {
-				if password, err = cli.ReadSecret(cmd.ErrOrStderr(), "--password", password); err != nil {
+				if password, err = cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "--password", password); err != nil {
 					return err
 				}
 			}
 			if keyPassword == "" {
 				keyPassword = password
-			} else if keyPassword, err = cli.ReadSecret(cmd.ErrOrStderr(), "--key-password", keyPassword); err != nil {
+			} else if keyPassword, err = cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "--key-password", keyPassword); err != nil {
 				return err
 			}
 			found, err := principalsInFile(args[0], password, keyPassword, rules)

@@ -14,6 +14,7 @@ import (
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -71,7 +72,7 @@ func (n *newPassword) obtain(cmd *cobra.Command, user string) (string, error) {
 	case cmd.Flags().Changed("password") && n.password == "":
 		return "", exit.UsageError("--password must not be empty") // probably an unset shell variable
 	case n.password != "":
-		return cli.ReadSecret(cmd.ErrOrStderr(), "--password", n.password)
+		return cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "--password", n.password)
 	case n.dryRun:
 		return "", nil
 	}

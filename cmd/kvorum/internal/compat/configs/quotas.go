@@ -15,6 +15,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -263,7 +264,7 @@ func (t *configsTool) alterCredentials(ctx context.Context, stderr io.Writer, ch
 			remove = append(remove, kadm.DeleteSCRAM{User: t.entityName, Mechanism: mechanism})
 			continue
 		}
-		one, err := t.credential(stderr, c.Name, *c.Value)
+		one, err := t.credential(env.FromContext(ctx), stderr, c.Name, *c.Value)
 		if err != nil {
 			return err
 		}
@@ -282,7 +283,7 @@ func (t *configsTool) alterCredentials(ctx context.Context, stderr io.Writer, ch
 }
 
 // credential parses [iterations=N,]password=TEXT, where TEXT may be file:PATH or env:NAME.
-func (t *configsTool) credential(stderr io.Writer, mechanism, text string) (kadm.UpsertSCRAM, error) {
+func (t *configsTool) credential(vars env.Vars, stderr io.Writer, mechanism, text string) (kadm.UpsertSCRAM, error) {
 	one := kadm.UpsertSCRAM{User: t.entityName, Mechanism: mechanisms[mechanism], Iterations: scramIterations}
 	if count, rest, ok := strings.Cut(strings.TrimPrefix(text, "iterations="), ","); ok && strings.HasPrefix(text, "iterations=") {
 		n, err := strconv.ParseInt(count, 10, 32)
@@ -302,7 +303,7 @@ func (t *configsTool) credential(stderr io.Writer, mechanism, text string) (kadm
 		return one, exit.UsageError("The password of " + mechanism + " is empty")
 	}
 	var err error
-	one.Password, err = cli.ReadSecret(stderr, "password", one.Password)
+	one.Password, err = cli.ReadSecret(vars, stderr, "password", one.Password)
 	return one, err
 }
 

@@ -15,6 +15,7 @@ import (
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/tool"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/metadatalog/image"
 )
@@ -80,7 +81,7 @@ func (t *featuresTool) command(name, short string, run func(context.Context, *co
 func apacheError(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
-	access, err := t.to.Access()
+	access, err := t.to.Access(env.Of(cmd))
 	if err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 		if len(levels) == 0 {
 			return apacheError("You must specify at least one feature to %s", name)
 		}
-		access, err := t.to.Access()
+		access, err := t.to.Access(env.Of(cmd))
 		if err != nil {
 			return err
 		}

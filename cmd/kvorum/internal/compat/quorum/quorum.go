@@ -20,6 +20,7 @@ import (
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/kafka"
@@ -70,7 +71,7 @@ func (t *quorumTool) addController() *cobra.Command {
 			if t.CommandConfig == "" {
 				return exit.UsageError("You must supply the configuration file of the controller you are adding when using add-controller.")
 			}
-			change, endpoints, err := controllerOf(t.CommandConfig)
+			change, endpoints, err := controllerOf(env.Of(cmd), t.CommandConfig)
 			if err != nil {
 				return err
 			}
@@ -91,8 +92,8 @@ func (t *quorumTool) addController() *cobra.Command {
 }
 
 // controllerOf reads a controller's identity and endpoints from its server.properties file and metadata directory.
-func controllerOf(file string) (change *admin.VoterChange, endpoints []string, err error) {
-	cfg, err := configfile.ReadNode(file)
+func controllerOf(vars env.Vars, file string) (change *admin.VoterChange, endpoints []string, err error) {
+	cfg, err := configfile.ReadNode(vars, file)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -175,7 +176,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 		return err
 	}
 	if !dryRun {
-		access, err := t.Access()
+		access, err := t.Access(env.Of(cmd))
 		if err == nil {
 			ctx, cancel := context.WithTimeout(cmd.Context(), tool.Timeout)
 			defer cancel()
@@ -192,7 +193,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 
 // change sends a voter change to the quorum.
 func (t *quorumTool) change(ctx context.Context, change *admin.VoterChange) error {
-	access, err := t.Access()
+	access, err := t.Access(env.FromContext(ctx))
 	if err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (t *quorumTool) change(ctx context.Context, change *admin.VoterChange) erro
 }
 
 func (t *quorumTool) describe(ctx context.Context, cmd *cobra.Command) error {
-	access, err := t.Access()
+	access, err := t.Access(env.FromContext(ctx))
 	switch {
 	case err != nil:
 		return err

@@ -16,6 +16,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -127,7 +128,7 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 
 // runChange renews or expires a token by its HMAC. The methods of admin take a token ID, and require permission to describe the token.
 func (t *tokensTool) runChange(ctx context.Context, cmd *cobra.Command) error {
-	hmac, err := cli.ReadSecret(cmd.ErrOrStderr(), "--hmac", t.hmac)
+	hmac, err := cli.ReadSecret(env.Of(cmd), cmd.ErrOrStderr(), "--hmac", t.hmac)
 	if err != nil {
 		return err
 	}

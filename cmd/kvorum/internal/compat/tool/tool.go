@@ -20,6 +20,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 )
 
@@ -67,7 +68,7 @@ func (t *Base) Command(name, short, instead, example string, run func(context.Co
 				defer cancel()
 			}
 			t.Access = admin.Access{Brokers: strings.Split(t.bootstrap, ","), Timeout: Timeout}
-			if t.Access.Security, err = connect.Security(t.Properties, t.CommandConfig); err != nil {
+			if t.Access.Security, err = connect.Security(env.Of(cmd), t.Properties, t.CommandConfig); err != nil {
 				return err
 			}
 			if t.Client, _, err = t.Access.Open(ctx); err != nil {
