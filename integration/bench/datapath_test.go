@@ -90,7 +90,7 @@ func (c securedCluster) processes() []running {
 
 func (c securedCluster) openTopic(t *testing.T, w dataWorkload) dataTopic {
 	t.Helper()
-	admin, topic := kadm.NewClient(c.Client()), name()
+	admin, topic := kadm.NewClient(c.NewClient()), name()
 	if _, err := admin.CreateTopic(t.Context(), w.partitions, 3, w.configs(), topic); err != nil {
 		t.Fatal(err)
 	}

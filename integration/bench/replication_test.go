@@ -88,14 +88,9 @@ func (c *testCluster) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.
 // client returns a client with short retry and metadata refresh intervals, so that the client adds little to a failover time.
 func (c *testCluster) client(t *testing.T, more ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.clients...), kgo.MetadataMinAge(10 * time.Millisecond),
+	return cluster.NewClient(t, append([]kgo.Opt{kgo.SeedBrokers(c.clients...), kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.ProducerLinger(0),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond })}, more...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
 }
 
 // awaitISR waits until every replica of the topic is in sync.

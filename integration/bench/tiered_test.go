@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/remote/object"
 	"kvorum/integration/kit/cluster"
@@ -74,7 +73,7 @@ func startTiered(t *testing.T, s side, store *tiering.Store, more map[string]str
 		b.Start(t)
 		b.WaitReady(t.Context(), t)
 	}
-	c.Client = tiering.Connect(t, kgo.SeedBrokers(c.clients...))
+	c.Client = tiering.Connect(t, c.clients)
 	c.Create("steady", nil, c.ids[0])
 	return c
 }
@@ -104,7 +103,7 @@ func awaitLocalBytes(p tiering.Partition, bytes int) {
 func (c *tieredCluster) remove(t *testing.T, p tiering.Partition) {
 	t.Helper()
 	removeAndWait(t, c.clients[0], p.Topic)
-	c.Await("the deletion of the objects", func(ctx context.Context) error {
+	c.Eventually("the deletion of the objects", func(ctx context.Context) error {
 		for o, err := range c.store.List(ctx, tiering.Prefix+p.Topic+"-") {
 			return errors.Join(err, errors.New(o.Key+" remains"))
 		}
@@ -289,9 +288,9 @@ func (c *tieredCluster) firstRemoteRecord(t *testing.T, p tiering.Partition, off
 		return err
 	}
 	last := p.Offset(tiering.Latest) - 1
-	c.Await("a local record", func(ctx context.Context) error { return fetch(ctx, last) })
+	c.Eventually("a local record", func(ctx context.Context) error { return fetch(ctx, last) })
 	awaitIdleMachine(t)
 	started := time.Now()
-	c.Await("a remote record", func(ctx context.Context) error { return fetch(ctx, offset) })
+	c.Eventually("a remote record", func(ctx context.Context) error { return fetch(ctx, offset) })
 	return time.Since(started)
 }

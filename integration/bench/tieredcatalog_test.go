@@ -27,7 +27,7 @@ func TestTieredCatalog(t *testing.T) {
 		perPartition = 10_000
 	}
 	c := startTiered(t, kvorum, tiering.NewDirectory(t), map[string]string{"remote.log.manager.task.interval.ms": "30000"}) // the default
-	producer := c.Open(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := c.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	var partitions []tiering.Partition
 	for range catalogPartitions {
 		p := c.Create(name(), map[string]string{"remote.storage.enable": "true"}, c.ids[0])
@@ -54,7 +54,7 @@ func (c *tieredCluster) addSegments(t *testing.T, producer *kgo.Client, p tierin
 	if err != nil {
 		t.Fatal(err)
 	}
-	topics, err := c.Admin.ListTopics(t.Context(), catalog.Topic)
+	topics, err := c.Admin().ListTopics(t.Context(), catalog.Topic)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func adviseOnNewBrokers(b *testbed) {
 		return err
 	})
 	s := b.awaitEvaluations(3)
-	b.check(b.layout().movedSince(before))
+	b.NoError(b.layout().movedSince(before))
 	b.await("no throttles", b.nothingLeftBehind)
 	if blame := b.kvorum("metadata blame / --all"); s.Mode != balancer.ModeAdvise || strings.Contains(blame, balancer.Principal) {
 		b.t.Fatalf("the balancer wrote metadata in mode %s:\n%s", s.Mode, blame)
@@ -99,7 +99,7 @@ func failOverMidPlan(b *testbed) {
 	if after := b.awaitEvaluations(5); after.Controller == before.Controller && after.Counters.MovesStarted != before.Counters.MovesStarted {
 		b.t.Errorf("moves started after the cluster had converged: %+v", after.Recent)
 	}
-	b.check(b.layout().movedSince(l))
+	b.NoError(b.layout().movedSince(l))
 }
 
 func loseBroker(b *testbed) {
@@ -111,7 +111,7 @@ func loseBroker(b *testbed) {
 		})
 	})
 	b.awaitEvaluations(2)
-	b.check(b.layout().movedSince(before))
+	b.NoError(b.layout().movedSince(before))
 	b.configure("broker.down.ms=500")
 	b.forget(lost)
 	b.converge(b.even)

@@ -127,7 +127,7 @@ func (r *run) createHotTopic() {
 	for p := range assignment {
 		assignment[p] = []int32{int32(p%3 + 1), int32((p+1)%3 + 1), int32((p+2)%3 + 1)}
 	}
-	r.check(cluster.CreateAssignedTopic(r.t.Context(), r.client(), hotTopic, assignment))
+	r.NoError(cluster.CreateAssignedTopic(r.t.Context(), r.NewClient(), hotTopic, assignment))
 	w := r.newWorkload(hotTopic, hotPartitions)
 	w.run(hotPartitions, hotRecordBytes, hotConsumers)
 	r.workloads = append(r.workloads, w)
@@ -205,7 +205,7 @@ func (r *run) play() (o outcome) {
 	}
 	o.bound = balancetest.LowerBound(model, r.end)
 	if r.end.Bytes > 0 {
-		r.check(evenAmong(r.brokerIDs(), "bytes", o.layout.sum(func(p kadm.PartitionDetail, _ int32) float64 { return float64(sizes[nameOf(p)]) })))
+		r.NoError(evenAmong(r.brokerIDs(), "bytes", o.layout.sum(func(p kadm.PartitionDetail, _ int32) float64 { return float64(sizes[nameOf(p)]) })))
 	}
 	return o
 }

@@ -45,7 +45,7 @@ func (r *run) rest(o outcome) {
 		if s := r.awaitEvaluations(1); s.Plan.TotalMoves > 0 || len(s.Moving) > 0 {
 			r.t.Fatalf("%v after convergence, the balancer plans %+v and moves %+v", time.Since(o.converged), s.Plan, s.Moving)
 		}
-		r.check(r.layout().movedSince(o.layout))
+		r.NoError(r.layout().movedSince(o.layout))
 	}
 	r.converge(func(l layout) error { return r.goal(r, l) })
 }

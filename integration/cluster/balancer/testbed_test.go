@@ -44,6 +44,7 @@ type testbed struct {
 
 func formatTestbed(t testing.TB) *testbed {
 	b := &testbed{Deployment: cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil), t: t, interval: time.Minute}
+	b.Options = []kgo.Opt{kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond)} // The Java client refreshes its metadata as quickly.
 	for id := int32(4); id <= 6; id++ {
 		b.spares = append(b.spares, b.FormatBroker(t.Context(), id))
 	}
@@ -53,21 +54,16 @@ func formatTestbed(t testing.TB) *testbed {
 // start starts the three combined nodes and connects to them.
 func (b *testbed) start() {
 	b.Start(b.t.Context())
-	b.metadata = b.client()
+	b.metadata = b.NewClient()
 	b.admin = kadm.NewClient(b.metadata)
 	security, err := login.FromProperties(b.Properties("admin.properties"))
-	b.check(err)
+	b.NoError(err)
 	b.balancer = balancing.New(admin.NewCluster(b.metadata, admin.Access{Timeout: requestTimeout, Security: security}))
 }
 
 // startSpares starts brokers 4 to 6, and waits until they are unfenced.
 func (b *testbed) startSpares() {
-	for _, n := range b.spares {
-		n.Start(b.t)
-	}
-	for _, n := range b.spares {
-		n.WaitReady(b.Context(b.t.Context()), b.t)
-	}
+	cluster.StartReady(b.Context(b.t.Context()), b.t, b.spares...)
 	b.Nodes = slices.Concat(b.Nodes, b.spares)
 	b.Brokers = b.Nodes
 }
@@ -83,18 +79,6 @@ func (b *testbed) brokerIDs() (ids []int32) {
 		ids = append(ids, n.ID)
 	}
 	return ids
-}
-
-// client returns a client that refreshes its metadata as quickly as the Java client does.
-func (b *testbed) client(options ...kgo.Opt) *kgo.Client {
-	return b.Client(append(options, kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond))...)
-}
-
-func (b *testbed) check(err error) {
-	b.t.Helper()
-	if err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 // kvorum runs a command that must succeed, and returns its output.

@@ -41,7 +41,7 @@ type sample struct {
 
 // newWorkload returns an idle workload for an existing topic.
 func (b *testbed) newWorkload(topic string, partitions int32) *workload {
-	return &workload{b: b, topic: topic, partitions: partitions, history: history.New(), producer: b.client(
+	return &workload{b: b, topic: topic, partitions: partitions, history: history.New(), producer: b.NewClient(
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1))}
 }
 
@@ -82,7 +82,7 @@ func (w *workload) flush() {
 	err := w.producer.Flush(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.b.check(errors.Join(err, w.failure))
+	w.b.NoError(errors.Join(err, w.failure))
 }
 
 // run produces records at a fixed rate, whatever their latency, and starts consumers that each read all new records.
@@ -94,7 +94,7 @@ func (w *workload) run(recordsPerSecond, recordBytes, consumers int) {
 		running.Wait()
 	}
 	for range consumers {
-		consumer := w.b.client(kgo.ConsumeTopics(w.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+		consumer := w.b.NewClient(kgo.ConsumeTopics(w.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 		running.Go(func() {
 			for ctx.Err() == nil {
 				consumer.PollFetches(ctx)
@@ -125,7 +125,7 @@ func (w *workload) verify() {
 	ends.Each(func(end kadm.ListedOffset) { total += int(end.Offset) })
 	ctx, cancel := context.WithTimeout(w.b.t.Context(), waitTimeout)
 	defer cancel()
-	consumer, stored := w.b.client(kgo.ConsumeTopics(w.topic), kgo.FetchMaxWait(100*time.Millisecond)), map[history.Position]string{}
+	consumer, stored := w.b.NewClient(kgo.ConsumeTopics(w.topic), kgo.FetchMaxWait(100*time.Millisecond)), map[history.Position]string{}
 	for len(stored) < total && ctx.Err() == nil {
 		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			stored[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)

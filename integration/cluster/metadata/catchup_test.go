@@ -2,11 +2,8 @@ package metadata
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,9 +21,6 @@ import (
 
 // offlineRecords is the number of metadata records that are written while a broker is offline.
 const offlineRecords = 50_000
-
-// timeout limits each wait for a condition.
-const timeout = 2 * time.Minute
 
 // TestBrokerCatchesUpByLog stops a broker, writes 50,000 metadata records, and restarts the broker. The broker must catch up from the log alone and
 // serve the latest metadata.
@@ -44,13 +37,7 @@ func TestBrokerCatchesUpByLog(t *testing.T) {
 func TestBrokerCatchesUpBySnapshot(t *testing.T) {
 	small := map[string]string{"metadata.log.max.record.bytes.between.snapshots": "100000", "metadata.max.retention.bytes": "200000"}
 	runCatchUp(t, small, func(t *testing.T, metrics string) {
-		deadline := time.Now().Add(timeout)
-		for metric(t, metrics, "kafka_raft_log_start_offset") < offlineRecords/2 {
-			if time.Now().After(deadline) {
-				t.Fatalf("log start offset is still %d", metric(t, metrics, "kafka_raft_log_start_offset"))
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
+		cluster.WaitUntil(t, "the controller truncates its log", func() bool { return metric(t, metrics, "kafka_raft_log_start_offset") >= offlineRecords/2 })
 	})
 }
 
@@ -93,8 +80,7 @@ func runCatchUp(t *testing.T, properties map[string]string, whileOffline func(t 
 			broker.Stop(t)
 			writeRecords(ctx, t, q.Addresses[0], offlineRecords)
 			whileOffline(t, metrics)
-			broker.Start(t)
-			broker.WaitReady(ctx, t)
+			cluster.StartReady(ctx, t, broker)
 			createTopic(ctx, t, q.Addresses[0], "after")
 			waitForTopics(ctx, t, broker.address, "before", "after")
 			if truncated := properties != nil; truncated != hasFetched(t, snapshots(t, broker)) {
@@ -127,14 +113,9 @@ func TestBrokerStartsFromItsOwnSnapshot(t *testing.T) {
 		"metadata.max.retention.bytes": "200000"})
 	createTopic(ctx, t, q.Addresses[0], "before")
 	writeRecords(ctx, t, q.Addresses[0], offlineRecords)
-	for deadline := time.Now().Add(timeout); !hasFetched(t, snapshots(t, broker)); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %d records the broker's snapshots are %v", offlineRecords, snapshots(t, broker))
-		}
-	}
+	cluster.WaitUntil(t, "the broker has a late snapshot", func() bool { return hasFetched(t, snapshots(t, broker)) })
 	broker.Kill()
-	broker.Start(t)
-	broker.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, broker)
 	createTopic(ctx, t, q.Addresses[0], "after")
 	waitForTopics(ctx, t, broker.address, "before", "after")
 	broker.Stop(t)
@@ -149,33 +130,21 @@ func TestBrokerWithoutItsMetadata(t *testing.T) {
 	broker := kvorum(ctx, t, q, nil)
 	createTopic(ctx, t, q.Addresses[0], "before")
 	waitForTopics(ctx, t, broker.address, "before")
-	c := client(t, broker.address)
+	c := cluster.NewClient(t, kgo.SeedBrokers(broker.address))
 	const records = 20
 	for i := range records {
-		if err := c.ProduceSync(ctx, &kgo.Record{Topic: "before", Value: fmt.Append(nil, i)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		cluster.Produce(ctx, t, c, &kgo.Record{Topic: "before", Value: fmt.Append(nil, i)})
 	}
 	broker.Stop(t)
 	if err := os.RemoveAll(metadataDir(broker)); err != nil {
 		t.Fatal(err)
 	}
-	broker.Start(t)
-	broker.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, broker)
 	createTopic(ctx, t, q.Addresses[0], "after")
 	waitForTopics(ctx, t, broker.address, "before", "after")
-	reader, err := kgo.NewClient(kgo.SeedBrokers(broker.address), kgo.ConsumeTopics("before"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	reader := cluster.NewClient(t, kgo.SeedBrokers(broker.address), kgo.ConsumeTopics("before"))
 	defer reader.Close()
-	for read := 0; read < records; {
-		fetches := reader.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("after %d records: %v", read, err)
-		}
-		read += fetches.NumRecords()
-	}
+	cluster.Consume(ctx, t, reader, records)
 	broker.Stop(t)
 }
 
@@ -197,7 +166,7 @@ func hasFetched(t *testing.T, snapshots []string) bool {
 func writeRecords(ctx context.Context, t *testing.T, controller string, n int) {
 	t.Helper()
 	const each = 1000
-	client := client(t, controller)
+	client := cluster.NewClient(t, kgo.SeedBrokers(controller))
 	for round := range n / each {
 		req := kmsg.NewPtrAlterClientQuotasRequest()
 		for i := range each {
@@ -221,82 +190,36 @@ func writeRecords(ctx context.Context, t *testing.T, controller string, n int) {
 
 func createTopic(ctx context.Context, t *testing.T, controller, name string) {
 	t.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 10_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 3, 1
-	req.Topics = append(req.Topics, topic)
-	client := client(t, controller)
-	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
-		resp, err := client.SeedBrokers()[0].Request(ctx, req)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
-		}
-		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-			return
-		}
-		if time.Now().After(deadline) { // a broker that was paused needs time to come back
-			t.Fatalf("create topic %s: %v", name, err)
-		}
-	}
+	cluster.TopicSpec{Name: name, Partitions: 3, Replicas: 1}.CreateAt(ctx, t, controller)
 }
 
 // waitForTopics waits until a broker's metadata includes the topics. The broker has fetched their records before the creation was acknowledged, and
 // publishes them shortly afterward.
 func waitForTopics(ctx context.Context, t *testing.T, broker string, names ...string) {
 	t.Helper()
-	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = &name
-		req.Topics = append(req.Topics, topic)
-	}
-	client := client(t, broker)
-	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
-		resp, err := client.SeedBrokers()[0].Request(ctx, req)
-		if err == nil {
-			for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
-				if topic.ErrorCode != 0 || len(topic.Partitions) != 3 {
-					err = fmt.Errorf("topic %s: error %d and %d partitions", *topic.Topic, topic.ErrorCode, len(topic.Partitions))
-				}
+		cluster.Eventually(ctx, t, "the broker knows the topic "+name, func(ctx context.Context) error {
+			partitions, err := cluster.PartitionsAt(ctx, broker, name)
+			if err == nil && len(partitions) != 3 {
+				err = fmt.Errorf("it has %d partitions", len(partitions))
 			}
-		}
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("metadata after the broker caught up: %v", err)
-		}
+			return err
+		})
 	}
-}
-
-func client(t *testing.T, address string) *kgo.Client {
-	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(address))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
 }
 
 // metric returns the value of one controller metric.
 func metric(t *testing.T, address, name string) int64 {
 	t.Helper()
-	resp, err := http.Get("http://" + address + "/metrics")
+	_, text, err := cluster.Get(t.Context(), address, "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(text)
+	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(text)
 	if found == nil {
 		t.Fatalf("metric %s not found in\n%s", name, text)
 	}
-	v, err := strconv.ParseFloat(string(found[1]), 64)
+	v, err := strconv.ParseFloat(found[1], 64)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -29,18 +27,7 @@ const (
 // alive.
 var longTimeouts = map[string]string{"kvorum.metadata.propagation.max.wait.ms": "10000", "broker.session.timeout.ms": "60000"}
 
-func rounds(t *testing.T) int {
-	t.Helper()
-	text := os.Getenv("KVORUM_ROUNDS")
-	if text == "" {
-		text = "20"
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 {
-		t.Fatalf("invalid KVORUM_ROUNDS=%q: must be a positive integer", text)
-	}
-	return n * roundsEach
-}
+func rounds(t *testing.T) int { return cluster.EnvInt(t, "KVORUM_ROUNDS", 20) * roundsEach }
 
 // TestChangesAreImmediatelyVisible runs three controllers and three brokers as separate processes. When one broker acknowledges a change, every
 // broker must already know it. The changes are topic creation, a config change, added partitions, a quota change and topic deletion. The test never
@@ -56,7 +43,7 @@ func TestChangesAreImmediatelyVisible(t *testing.T) {
 func TestChangesAreImmediatelyVisibleOnCombinedNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	visible(ctx, t, cluster.StartKvorumCombined(ctx, t, brokers, longTimeouts), rounds(t)/3)
+	visible(ctx, t, cluster.StartCombined(ctx, t, brokers, longTimeouts).Nodes, rounds(t)/3)
 }
 
 func visible(ctx context.Context, t *testing.T, nodes []*cluster.Node, n int) {

@@ -22,8 +22,7 @@ func TestRollingRestartAfterSnapshot(t *testing.T) {
 		for round := range 2 {
 			n.AwaitSnapshot(ctx, t)
 			n.Stop(t)
-			n.Start(t)
-			n.WaitReady(d.Context(ctx), t)
+			cluster.StartReady(d.Context(ctx), t, n)
 			d.AwaitHealthy(ctx)
 			d.Must(ctx, fmt.Sprintf("kvorum topic create after-%d-%d", n.ID, round))
 		}

@@ -7,20 +7,18 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"kvorum/integration/kit/cluster"
 )
 
 // TestAutoJoin checks that a controller with controller.quorum.auto.join.enable=true adds itself as a voter, and can be removed again.
 func TestAutoJoin(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, ReleaseVersion: "4.4"})}
-	s.q.Active(ctx, t)
+	s := startQuorum(ctx, t, 1, "4.4")
+	s.Quorum.Active(ctx, t)
 	s.node(0).Properties["controller.quorum.auto.join.enable"] = "true" // Nodes that join later inherit this config.
-	s.q.Join(ctx, t, 2)
+	s.Quorum.Join(ctx, t, 2)
 	start := time.Now()
-	s.wait("the new controller is a voter", func() bool { return slices.Equal(s.voters(), []int32{1, 2}) })
+	s.WaitUntil("the new controller is a voter", func() bool { return slices.Equal(s.voters(), []int32{1, 2}) })
 	t.Logf("the controller became a voter after %v", time.Since(start).Round(time.Millisecond))
 	s.decommission(2)
 	s.node(0).Stop(t)
@@ -36,9 +34,9 @@ func TestAutoJoinReplacesALostDisk(t *testing.T) {
 	lost.Kill()
 	s.loseDisk(lost)
 	lost.Properties["controller.quorum.auto.join.enable"] = "true"
-	lost.Format(ctx, t, s.q.ClusterID, "--no-initial-controllers")
+	lost.Format(ctx, t, s.Quorum.ClusterID, "--no-initial-controllers")
 	lost.Start(t)
-	s.wait("the new directory is a voter", func() bool {
+	s.WaitUntil("the new directory is a voter", func() bool {
 		status, err := s.describeQuorum()
 		return err == nil && status.directory(lost.ID) != old && status.directory(lost.ID) != ""
 	})
@@ -47,7 +45,7 @@ func TestAutoJoinReplacesALostDisk(t *testing.T) {
 }
 
 // decommission removes a controller from the quorum and stops it permanently. A second removal then unregisters it.
-func (s *testCluster) decommission(id int32) {
+func (s *operator) decommission(id int32) {
 	s.t.Helper()
 	remove := s.changeCommand("remove", id)
 	if out, code := s.run(remove...); code != 0 || !strings.Contains(out, "removed: safe to stop") {
@@ -60,7 +58,7 @@ func (s *testCluster) decommission(id int32) {
 	gone.WaitReady(s.ctx, s.t)
 	s.expectFailure([]string{"is still running"}, remove...)
 	gone.Stop(s.t)
-	s.wait("the quorum notices that the controller has stopped", func() bool {
+	s.WaitUntil("the quorum notices that the controller has stopped", func() bool {
 		out, code := s.run(append(remove, "--dry-run")...)
 		return code == 0 && strings.Contains(out, "would be removed and unregistered")
 	})

@@ -5,10 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
@@ -20,16 +16,15 @@ func TestBrokersAcceptTheVoterSet(t *testing.T) {
 	driver := kits[0].StartDriver(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "3.9"})}
-	brokers := s.q.Brokers(ctx, t, driver, nil, kits...)
+	s := startQuorum(ctx, t, 3, "3.9")
+	brokers := s.Quorum.Brokers(ctx, t, driver, nil, kits...)
 	for _, lost := range []*cluster.Node{s.node(0), s.node(1)} {
 		before := s.status(lost.ID)
 		lost.Kill()
 		s.loseDisk(lost)
 		now := s.replace(lost, before)
-		lost.Start(t)
-		lost.WaitReady(ctx, t)
-		s.wait("the new directory is a healthy voter", func() bool {
+		cluster.StartReady(ctx, t, lost)
+		s.WaitUntil("the new directory is a healthy voter", func() bool {
 			q, err := s.describeQuorum()
 			return err == nil && q.directory(lost.ID) == now
 		})
@@ -48,33 +43,22 @@ func TestBrokersAcceptTheVoterSet(t *testing.T) {
 	for _, b := range brokers {
 		b.Stop(t)
 	}
-	for _, c := range s.q.Controllers {
+	for _, c := range s.Quorum.Controllers {
 		c.Stop(t)
 	}
 }
 
 // seenByAll creates a topic and waits until every broker knows it.
-func (s *testCluster) seenByAll(name string, brokers []*peer.Node) {
+func (s *operator) seenByAll(name string, brokers []*peer.Node) {
 	s.t.Helper()
 	s.create(name)
 	for _, b := range brokers {
-		s.wait(b.String()+" has applied the metadata after the voter set change", func() bool { return b.Running() && s.hasTopic(b.Listener, name) })
+		s.WaitUntil(b.String()+" has applied the metadata after the voter set change", func() bool { return b.Running() && s.hasTopic(b.Listener, name) })
 	}
 }
 
 // hasTopic reports whether a broker's metadata includes a topic.
-func (s *testCluster) hasTopic(broker, topic string) (found bool) {
-	err := peer.Request(s.ctx, broker, func(ctx context.Context, b *kgo.Broker) error {
-		req := kmsg.NewPtrMetadataRequest()
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = &topic
-		req.Topics = append(req.Topics, t)
-		resp, err := req.RequestWith(ctx, b)
-		if err == nil && len(resp.Topics) == 1 {
-			err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-			found = err == nil
-		}
-		return err
-	})
-	return err == nil && found
+func (s *operator) hasTopic(broker, topic string) bool {
+	_, err := cluster.PartitionsAt(s.ctx, broker, topic)
+	return err == nil
 }

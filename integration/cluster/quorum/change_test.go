@@ -3,9 +3,7 @@ package quorum
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,18 +18,14 @@ import (
 // Kafka's tool.
 func TestAddAndRemoveControllers(t *testing.T) {
 	rounds, size, kit := 1, 3, (*peer.Kit)(nil)
-	if text := os.Getenv("KVORUM_ROUNDS"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 {
-			t.Fatalf("invalid KVORUM_ROUNDS=%q: must be a positive integer", text)
-		}
+	if n := cluster.EnvInt(t, "KVORUM_ROUNDS", 0); n > 0 {
 		rounds, size, kit = n, 5, peer.Require(t, peer.V43)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(9+rounds)*time.Minute)
 	defer cancel()
-	first := cluster.StartKvorumCombined(ctx, t, 1, nil)[0]
-	s := &testCluster{t: t, ctx: ctx, q: &cluster.Quorum{Addresses: []string{first.Address}, Controllers: []cluster.Controller{first}}}
-	s.q.ClusterID = s.status(1).ClusterID
+	s := newOperator(ctx, t, cluster.StartCombined(ctx, t, 1, nil))
+	first := s.Nodes[0]
+	s.healthy()
 	s.expectFailure([]string{"start it first"}, s.changeCommand("add", 2)...)
 	s.expectFailure([]string{"is the only voter"}, s.changeCommand("remove", 1)...)
 	ids, brokers := []int32{1}, []string{first.Client}
@@ -41,8 +35,8 @@ func TestAddAndRemoveControllers(t *testing.T) {
 	l := s.startLoad(ids, brokers)
 	awaitProgress := func() {
 		t.Helper()
-		s.awaitProgress("topics are created", &l.created, time.Now())
-		s.awaitProgress("records are written", &l.written, time.Now())
+		s.awaitProgress("topics are created", &l.Created, time.Now())
+		s.awaitProgress("records are written", &l.Written, time.Now())
 	}
 	awaitProgress()
 
@@ -66,7 +60,7 @@ func TestAddAndRemoveControllers(t *testing.T) {
 		for voters := s.voters(); len(voters) > 1; voters = s.voters() {
 			id := voters[testseeds.Shared.IntN(len(voters))]
 			if turn%3 == 0 { // Remove the active controller, so that another one must take over.
-				id = s.node(s.q.Active(ctx, t)).ID
+				id = s.node(s.Quorum.Active(ctx, t)).ID
 			}
 			change("remove", id)
 		}
@@ -74,17 +68,16 @@ func TestAddAndRemoveControllers(t *testing.T) {
 
 	last := s.node(int(s.voters()[0]) - 1)
 	last.Kill()
-	last.Start(t)
-	last.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, last)
 	awaitProgress()
-	l.finish()
-	l.check(ctx, t, brokers)
-	made, _, records := l.history.Counts()
+	l.Finish()
+	l.Check(ctx, t, brokers)
+	made, _, records := l.History.Counts()
 	t.Logf("%d topics created, %d records acknowledged", made, records)
-	if n := l.failed.Load(); n > 0 {
+	if n := l.Failed.Load(); n > 0 {
 		t.Errorf("%d records failed", n)
 	}
-	for _, c := range s.q.Controllers {
+	for _, c := range s.Quorum.Controllers {
 		if c != last {
 			c.Stop(t)
 		}
@@ -93,9 +86,9 @@ func TestAddAndRemoveControllers(t *testing.T) {
 }
 
 // voters waits until the quorum is healthy and returns the IDs of its voters.
-func (s *testCluster) voters() (ids []int32) {
+func (s *operator) voters() (ids []int32) {
 	s.t.Helper()
-	s.wait("the quorum is healthy", func() bool {
+	s.WaitUntil("the quorum is healthy", func() bool {
 		q, err := s.describeQuorum()
 		ids = nil
 		for _, v := range q.Voters {
@@ -107,10 +100,10 @@ func (s *testCluster) voters() (ids []int32) {
 }
 
 // join starts a node and waits until it is an observer of the quorum.
-func (s *testCluster) join(id int32) *cluster.Node {
+func (s *operator) join(id int32) *cluster.Node {
 	s.t.Helper()
-	n := s.q.Join(s.ctx, s.t, id)
-	s.wait(n.String()+" is an observer", func() bool {
+	n := s.Quorum.Join(s.ctx, s.t, id)
+	s.WaitUntil(n.String()+" is an observer", func() bool {
 		_, code := s.run(append(s.changeCommand("add", id), "--dry-run")...)
 		return code == 0
 	})
@@ -118,20 +111,20 @@ func (s *testCluster) join(id int32) *cluster.Node {
 }
 
 // changeCommand returns the arguments of the command that adds or removes a voter.
-func (s *testCluster) changeCommand(verb string, id int32) []string {
-	return []string{"quorum", verb, fmt.Sprint(id), "--bootstrap-controller", strings.Join(s.q.Addresses, ",")}
+func (s *operator) changeCommand(verb string, id int32) []string {
+	return []string{"quorum", verb, fmt.Sprint(id), "--bootstrap-controller", strings.Join(s.Quorum.Addresses, ",")}
 }
 
 // changeWhileOneDies adds or removes a controller with kvorum's command or Apache Kafka's tool. At a random time during the change, it kills and
 // restarts a node: the affected controller, the active controller or a random one.
-func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, turn int) {
+func (s *operator) changeWhileOneDies(kit *peer.Kit, verb string, id int32, turn int) {
 	s.t.Helper()
 	victim := s.node(int(id) - 1)
 	switch turn % 3 {
 	case 1:
-		victim = s.node(s.q.Active(s.ctx, s.t))
+		victim = s.node(s.Quorum.Active(s.ctx, s.t))
 	case 2:
-		victim = s.node(testseeds.Shared.IntN(len(s.q.Controllers)))
+		victim = s.node(testseeds.Shared.IntN(len(s.Quorum.Controllers)))
 	}
 	var wait func() (string, int)
 	if kit == nil {
@@ -154,9 +147,9 @@ func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, t
 }
 
 // launchTool is like launch, but changes the quorum with kafka-metadata-quorum.
-func (s *testCluster) launchTool(kit *peer.Kit, verb string, n *cluster.Node) func() (string, int) {
+func (s *operator) launchTool(kit *peer.Kit, verb string, n *cluster.Node) func() (string, int) {
 	s.t.Helper()
-	args := []string{"--bootstrap-controller", strings.Join(s.q.Addresses, ",")}
+	args := []string{"--bootstrap-controller", strings.Join(s.Quorum.Addresses, ",")}
 	if verb == "add" {
 		args = append(args, "--command-config", n.PropertiesFile(), "add-controller")
 	} else {

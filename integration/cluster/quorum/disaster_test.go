@@ -22,7 +22,7 @@ type disaster struct {
 	*cluster.Deployment
 	t       *testing.T
 	ctx     context.Context
-	records int // envInt of records acknowledged in cluster.Topic
+	records int // number of records acknowledged in cluster.Topic
 }
 
 // startDisaster starts the reference cluster.
@@ -32,11 +32,17 @@ func startDisaster(t *testing.T) *disaster {
 	return d
 }
 
-func formatDisaster(t *testing.T) *disaster {
+func formatDisaster(t *testing.T) *disaster { return newDisaster(t, cluster.FormatReference) }
+
+func formatSeparateDisaster(t *testing.T) *disaster {
+	return newDisaster(t, cluster.FormatSixProcessesAt)
+}
+
+func newDisaster(t *testing.T, format func(context.Context, testing.TB, string, []cluster.Place) *cluster.Deployment) *disaster {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	return &disaster{Deployment: cluster.FormatReference(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
+	return &disaster{Deployment: format(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
 }
 
 // startRetainingDeleted starts the cluster with brokers that retain deleted topics however full the test machine's disk is.
@@ -120,9 +126,7 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d.Must(d.ctx, "kvorum topic create later --partitions 1")
 	d.Nodes[0].Stop(t)
 	d.produce()
-	for _, n := range d.Nodes[1:] {
-		n.Kill()
-	}
+	cluster.Kill(d.Nodes[1:]...)
 	for _, n := range d.Nodes {
 		d.remove(n.DataDir(), nodedir.MetadataDir)
 	}
@@ -132,9 +136,7 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d.checkRecords()
 
 	d.produce()
-	for _, n := range d.Nodes {
-		n.Kill()
-	}
+	cluster.Kill(d.Nodes...)
 	for _, n := range d.Nodes {
 		d.remove(n.DataDir(), nodedir.MetadataDir)
 	}
@@ -169,24 +171,18 @@ func TestMetadataLogsDeletedWhileNodesRun(t *testing.T) {
 	if out, err := d.Run(d.ctx, "kvorum topic create ghost --timeout 1s"); err == nil {
 		t.Errorf("controllers without a metadata log acknowledged a change: %s", out)
 	}
-	for _, n := range d.Nodes {
-		n.Kill()
-	}
+	cluster.Kill(d.Nodes...)
 	d.recover("node-1/data node-2/data node-3/data")
 	d.checkRecords()
 }
 
 // TestControllersRestoredFromAnOldCopy follows the remedy that the health check prints.
 func TestControllersRestoredFromAnOldCopy(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
+	d := formatSeparateDisaster(t)
+	ctx := d.ctx
 	d.Start(ctx)
 	restart := func(between func(dir string) error) {
-		for _, n := range d.Controllers {
-			n.Kill()
-		}
+		cluster.Kill(d.Controllers...)
 		for _, n := range d.Controllers {
 			if err := between(n.DataDir()); err != nil {
 				t.Fatal(err)
@@ -211,18 +207,14 @@ func TestControllersRestoredFromAnOldCopy(t *testing.T) {
 
 // TestRecoveryElectsLeadersWithoutALostBroker recovers from two stopped brokers. The third led partitions and never returns.
 func TestRecoveryElectsLeadersWithoutALostBroker(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(cancel)
-	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
+	d := formatSeparateDisaster(t)
+	ctx := d.ctx
 	d.Start(ctx)
 	d.produce()
 	for _, n := range d.Controllers { // Kill the controllers first, so that they cannot elect new leaders.
 		n.Kill()
 	}
-	for _, n := range d.Brokers {
-		n.Kill()
-	}
+	cluster.Kill(d.Brokers...)
 	for _, n := range d.Controllers[1:] {
 		d.remove(n.DataDir())
 	}

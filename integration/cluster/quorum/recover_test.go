@@ -19,7 +19,6 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/retentionhold"
 )
 
@@ -36,11 +35,11 @@ func TestAllControllersLostWithApacheBrokers(t *testing.T) {
 
 // recoveryTest is a cluster that repeatedly loses all controllers.
 type recoveryTest struct {
-	*testCluster
+	*operator
 	kvorum    []*cluster.Node
 	apache    []*peer.Node
 	addresses []string // addresses of all brokers
-	load      *load
+	load      *cluster.Load
 	round     int
 	random    *rand.Rand
 	killed    time.Time     // when the controllers were killed
@@ -53,14 +52,14 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rounds)*10*time.Minute)
 	defer cancel()
 	l := &recoveryTest{
-		testCluster: &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})},
-		random:      rand.New(rand.NewPCG(uint64(seed), 5)),
+		operator: startQuorum(ctx, t, 3, "4.3-IV0"),
+		random:   rand.New(rand.NewPCG(uint64(seed), 5)),
 	}
 	var ids []int32
 	if len(apache) > 0 {
-		l.apache = l.q.Brokers(ctx, t, apache[0].StartDriver(t), nil, apache...)
+		l.apache = l.Quorum.Brokers(ctx, t, apache[0].StartDriver(t), nil, apache...)
 	}
-	l.kvorum = l.q.StartKvorumBrokers(ctx, t, 3-min(1, len(apache)), nil)
+	l.kvorum = l.Quorum.StartKvorumBrokers(ctx, t, 3-min(1, len(apache)), nil)
 	for _, b := range l.kvorum {
 		ids, l.addresses = append(ids, b.ID), append(l.addresses, b.Client)
 	}
@@ -68,7 +67,7 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 		ids, l.addresses = append(ids, b.ID), append(l.addresses, b.Listener)
 	}
 	l.load = l.startLoad(ids, l.addresses)
-	l.awaitProgress("a topic is created", &l.load.created, time.Now())
+	l.awaitProgress("a topic is created", &l.load.Created, time.Now())
 	faults := []fault{l.concurrentRecoveries, l.controllerSurvives, l.commandIsKilled, l.brokerDies}
 	if len(apache) == 0 { // Apache Kafka brokers would follow the old controllers.
 		faults = slices.Insert(faults, 1, l.oldControllersComeBack)
@@ -76,9 +75,9 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 	for n := range rounds {
 		l.lose(n, faults[(n+seed-1)%len(faults)])
 	}
-	l.load.finish()
-	l.load.check(ctx, t, l.addresses)
-	created, deleted, records := l.load.history.Counts()
+	l.load.Finish()
+	l.load.Check(ctx, t, l.addresses)
+	created, deleted, records := l.load.History.Counts()
 	t.Logf("lost all controllers %d times with seed %d: %d topics created, %d deleted, %d records acknowledged, nothing lost",
 		rounds, seed, created, deleted, records)
 }
@@ -117,12 +116,10 @@ func (l *recoveryTest) lose(n int, inject fault) {
 	l.t.Helper()
 	time.Sleep(time.Duration(l.random.IntN(500)) * time.Millisecond) // Vary the time of the loss.
 	l.killed = time.Now()
-	for i := range l.q.Controllers {
-		l.node(i).Kill()
-	}
+	cluster.Kill(l.Quorum.Controllers...)
 	l.gone = filepath.Join(l.t.TempDir(), "gone")
 	l.removeDisks(l.gone)
-	l.awaitProgress("records are acknowledged without controllers", &l.load.written, time.Now())
+	l.awaitProgress("records are acknowledged without controllers", &l.load.Written, time.Now())
 
 	copies := []string{"--brokers=" + l.kvorum[0].Client}
 	for _, b := range l.apache { // They may have later metadata than the kvorum brokers, but cannot report it.
@@ -142,22 +139,21 @@ func (l *recoveryTest) lose(n int, inject fault) {
 	for _, dir := range done.Written {
 		imports = append(imports, "--import", dir)
 	}
-	for i := range l.q.Controllers {
-		l.node(i).Format(l.ctx, l.t, l.q.ClusterID, imports...)
+	for i := range l.Quorum.Controllers {
+		l.node(i).Format(l.ctx, l.t, l.Quorum.ClusterID, imports...)
 	}
 	start := time.Now()
 	l.startControllers()
-	l.awaitProgress("topics are created again", &l.load.created, start)
-	l.awaitProgress("records are acknowledged under the new controllers", &l.load.written, time.Now())
+	l.awaitProgress("topics are created again", &l.load.Created, start)
+	l.awaitProgress("records are acknowledged under the new controllers", &l.load.Written, time.Now())
 	l.t.Logf("round %d: topic creation resumed %v after the controllers were lost, %v after the new ones started", n,
 		time.Since(l.killed).Round(time.Millisecond), time.Since(start).Round(time.Millisecond))
 	l.compare(done)
 	if l.dead != nil {
-		l.dead.Start(l.t)
-		l.dead.WaitReady(l.ctx, l.t)
+		cluster.StartReady(l.ctx, l.t, l.dead)
 	}
 	for _, address := range l.addresses {
-		l.wait(address+" is still serving", func() bool { return l.hasTopic(address, recordsTopic) })
+		l.WaitUntil(address+" is still serving", func() bool { return l.hasTopic(address, recordsTopic) })
 	}
 	if err := os.RemoveAll(l.gone); err != nil {
 		l.t.Fatal(err)
@@ -167,16 +163,16 @@ func (l *recoveryTest) lose(n int, inject fault) {
 // startControllers starts the new controllers, and sometimes kills and restarts one while they form the quorum.
 func (l *recoveryTest) startControllers() {
 	l.t.Helper()
-	for _, c := range l.q.Controllers {
+	for _, c := range l.Quorum.Controllers {
 		c.Start(l.t)
 	}
 	if l.random.IntN(2) == 0 {
 		time.Sleep(time.Duration(l.random.IntN(500)) * time.Millisecond)
-		dies := l.node(l.random.IntN(len(l.q.Controllers)))
+		dies := l.node(l.random.IntN(len(l.Quorum.Controllers)))
 		dies.Kill()
 		dies.Start(l.t)
 	}
-	for _, c := range l.q.Controllers {
+	for _, c := range l.Quorum.Controllers {
 		c.WaitReady(l.ctx, l.t)
 	}
 }
@@ -184,7 +180,7 @@ func (l *recoveryTest) startControllers() {
 // removeDisks moves the controllers' log directories into the directory to, where the controllers cannot find them.
 func (l *recoveryTest) removeDisks(to string) {
 	l.t.Helper()
-	for i := range l.q.Controllers {
+	for i := range l.Quorum.Controllers {
 		if err := os.MkdirAll(to, 0o755); err != nil {
 			l.t.Fatal(err)
 		}
@@ -223,7 +219,7 @@ func (l *recoveryTest) compare(p plan) {
 	}
 	holds := "/configs/controller/" + retentionhold.Resource().Name + "/"
 	lost := 0
-	for i := range l.q.Controllers {
+	for i := range l.Quorum.Controllers {
 		old := filepath.Join(l.gone, fmt.Sprint(i))
 		if _, err := os.Stat(old); err != nil {
 			continue // This controller survived.
@@ -279,7 +275,7 @@ func (l *recoveryTest) stateAt(dir string, at kafka.Offset) *admin.State {
 func (l *recoveryTest) concurrentRecoveries(to string, copies []string) []string {
 	first := filepath.Join(l.t.TempDir(), "first")
 	l.recover("execute", append(copies, "--to", first, "--dry-run")...)
-	l.decline("Replace the controller quorum of cluster "+l.q.ClusterID, append([]string{"quorum", "recover", "execute", "--to", first}, copies...)...)
+	l.decline("Replace the controller quorum of cluster "+l.Quorum.ClusterID, append([]string{"quorum", "recover", "execute", "--to", first}, copies...)...)
 	if _, err := os.Stat(first); !os.IsNotExist(err) {
 		l.t.Errorf("the dry run or the declined recovery left %s: %v", first, err)
 	}
@@ -297,7 +293,7 @@ func (l *recoveryTest) concurrentRecoveries(to string, copies []string) []string
 
 // controllerSurvives gives one controller its disk back, and the controller keeps using that directory.
 func (l *recoveryTest) controllerSurvives(_ string, copies []string) []string {
-	i := l.random.IntN(len(l.q.Controllers))
+	i := l.random.IntN(len(l.Quorum.Controllers))
 	if err := os.Rename(filepath.Join(l.gone, fmt.Sprint(i)), l.node(i).DataDir()); err != nil {
 		l.t.Fatal(err)
 	}
@@ -308,18 +304,16 @@ func (l *recoveryTest) controllerSurvives(_ string, copies []string) []string {
 // not follow them.
 func (l *recoveryTest) oldControllersComeBack(to string, copies []string) []string {
 	l.recover("execute", append(copies, "--to", to)...)
-	for i := range l.q.Controllers {
+	for i := range l.Quorum.Controllers {
 		if err := os.Rename(filepath.Join(l.gone, fmt.Sprint(i)), l.node(i).DataDir()); err != nil {
 			l.t.Fatal(err)
 		}
 	}
-	l.q.Start(l.ctx, l.t)
+	l.Quorum.Start(l.ctx, l.t)
 	if err := l.tryCreate("ghost"); err != nil {
 		l.t.Errorf("the old controllers have a majority but cannot create a topic: %v", err)
 	}
-	for i := range l.q.Controllers {
-		l.node(i).Kill()
-	}
+	cluster.Kill(l.Quorum.Controllers...)
 	for _, address := range l.addresses {
 		if l.hasTopic(address, "ghost") {
 			l.t.Errorf("%s followed the old controllers", address)
@@ -347,8 +341,7 @@ func (l *recoveryTest) brokerDies(to string, copies []string) []string {
 	l.recover("execute", append(copies, "--to", to)...)
 	b := l.kvorum[0]
 	b.Kill()
-	b.Start(l.t)
-	b.WaitReady(l.ctx, l.t)
+	cluster.StartReady(l.ctx, l.t, b)
 	return copies
 }
 
@@ -356,26 +349,13 @@ func (l *recoveryTest) brokerDies(to string, copies []string) []string {
 func TestCombinedNodesLost(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // Commands without --brokers would otherwise use the user's profile.
-	nodes := cluster.StartKvorumCombined(ctx, t, 3, nil)
-	s := &testCluster{t: t, ctx: ctx, q: &cluster.Quorum{}}
-	var ids []int32
-	var clients []string
-	for _, n := range nodes {
-		s.q.Controllers, s.q.Addresses = append(s.q.Controllers, n), append(s.q.Addresses, n.Address)
-		ids, clients = append(ids, n.ID), append(clients, n.Client)
-	}
-	meta, err := nodedir.ReadMeta(nodes[0].DataDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := newOperator(ctx, t, cluster.StartCombined(ctx, t, 3, nil))
+	nodes, ids, clients := s.Nodes, []int32{1, 2, 3}, s.Bootstrap()
 	l := s.startLoad(ids, clients)
-	s.awaitProgress("a topic is created", &l.created, time.Now())
-	s.awaitProgress("a record is written", &l.written, time.Now())
-	l.finish()
-	for _, n := range nodes {
-		n.Kill()
-	}
+	s.awaitProgress("a topic is created", &l.Created, time.Now())
+	s.awaitProgress("a record is written", &l.Written, time.Now())
+	l.Finish()
+	cluster.Kill(nodes...)
 	left := nodes[1]
 	for _, n := range nodes {
 		if n != left {
@@ -389,9 +369,9 @@ func TestCombinedNodesLost(t *testing.T) {
 		t.Fatalf("recovery: exit status %d\n%s", code, out)
 	}
 	for _, n := range nodes {
-		n.Format(ctx, t, meta.ClusterID, "--import", filepath.Join(to, "1"), "--import", filepath.Join(to, "2"), "--import", filepath.Join(to, "3"))
+		n.Format(ctx, t, s.Quorum.ClusterID, "--import", filepath.Join(to, "1"), "--import", filepath.Join(to, "2"), "--import", filepath.Join(to, "3"))
 	}
-	s.q.Start(ctx, t)
+	s.Quorum.Start(ctx, t)
 	s.healthy()
-	l.check(ctx, t, clients)
+	l.Check(ctx, t, clients)
 }

@@ -1,11 +1,9 @@
 package quorum
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/metadatalog/nodedir"
@@ -42,8 +40,7 @@ func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
 	d.Must(d.ctx, "kvorum quorum backup backup")
 
 	added := d.FormatBroker(d.ctx, 4)
-	added.Start(t)
-	added.WaitReady(d.Context(d.ctx), t)
+	cluster.StartReady(d.Context(d.ctx), t, added)
 	d.move("single", "3")
 	d.move("far", "4")
 	d.move("pair", "3,4")
@@ -76,10 +73,8 @@ func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
 
 // TestRecoveryFromAnOlderCopyKeepsLaterAssignments selects a backup although the running brokers have later metadata.
 func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(cancel)
-	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
+	d := formatSeparateDisaster(t)
+	ctx := d.ctx
 	d.startRetainingDeleted()
 	d.Must(ctx, "kvorum topic create moved grown deleted --partitions 1 --replicas 2")
 	d.move("moved", "4,5")

@@ -13,51 +13,52 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testterminal"
 )
 
 // waitTimeout limits each wait for an operation that normally takes a second or two.
 const waitTimeout = 2 * time.Minute
 
-// testCluster is a quorum of controllers, optionally with a broker.
-type testCluster struct {
-	t      *testing.T
-	ctx    context.Context
-	q      *cluster.Quorum
-	broker *broker.Broker
+// operator runs the commands that change the quorum of a cluster, and checks their results.
+type operator struct {
+	*cluster.Deployment
+	t   *testing.T
+	ctx context.Context
 }
 
-// startCluster starts three controllers and a broker, which stops when the test ends.
-func startCluster(ctx context.Context, t *testing.T) *testCluster {
-	t.Helper()
-	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})}
-	s.startBroker(s.q.Addresses)
+func newOperator(ctx context.Context, t *testing.T, d *cluster.Deployment) *operator {
+	s := &operator{Deployment: d, t: t, ctx: ctx}
+	d.Report = func() string {
+		q, err := s.describeQuorum()
+		return fmt.Sprintf("quorum status: %+v, %v", q, err)
+	}
 	return s
 }
 
-// startBroker starts a broker with the given addresses for controllers 1, 2, 3 and so on.
-func (s *testCluster) startBroker(controllers []string) {
-	s.t.Helper()
-	s.q.Active(s.ctx, s.t)
-	var err error
-	s.broker, err = broker.Start(s.ctx, broker.Config{ID: 11, ClusterID: s.q.ClusterID, Controllers: controllers,
-		Address: loopback.Address(s.t)})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(s.broker.Close)
+// startQuorum starts controllers with a release version, which may be empty.
+func startQuorum(ctx context.Context, t *testing.T, size int, release string) *operator {
+	t.Helper()
+	return newOperator(ctx, t, cluster.StartKvorum(ctx, t, cluster.Options{Size: size, ReleaseVersion: release}).Deployment(t))
+}
+
+// startCluster starts three controllers and a broker, which stops when the test ends.
+func startCluster(ctx context.Context, t *testing.T) *operator {
+	t.Helper()
+	s := startQuorum(ctx, t, 3, "4.3-IV0")
+	s.Quorum.Active(ctx, t)
+	b, err := broker.Start(ctx, broker.Config{ID: 11, ClusterID: s.Quorum.ClusterID, Controllers: s.Quorum.Addresses, Address: loopback.Address(t)})
+	s.NoError(err)
+	t.Cleanup(b.Close)
 	select {
-	case <-s.broker.Unfenced():
-	case <-s.ctx.Done():
-		s.t.Fatal(s.broker.Err())
+	case <-b.Unfenced():
+	case <-ctx.Done():
+		t.Fatal(b.Err())
 	}
+	return s
 }
 
 // TestLostDisk loses the disk of the active controller out of three, replaces it, and then kills each of the other controllers in turn. The quorum
@@ -71,7 +72,7 @@ func TestLostDisk(t *testing.T) {
 	}
 	s.healthy()
 
-	lost := s.node(s.q.Active(ctx, t))
+	lost := s.node(s.Quorum.Active(ctx, t))
 	before := s.status(lost.ID)
 	s.refuseRunning(lost)
 	lost.Kill()
@@ -81,17 +82,16 @@ func TestLostDisk(t *testing.T) {
 	s.loseDisk(lost)
 
 	now := s.replace(lost, before)
-	lost.Start(t)
-	lost.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, lost)
 	start := time.Now()
-	s.wait("the new directory is a healthy voter", func() bool {
+	s.WaitUntil("the new directory is a healthy voter", func() bool {
 		st, err := s.describeQuorum()
 		return err == nil && st.directory(lost.ID) == now
 	})
 	t.Logf("caught up and in the voter set %v after it was ready", time.Since(start).Round(time.Millisecond))
 
 	// Any two of the three controllers form a majority, and each controller restarts although its own list of controllers still has the lost directory.
-	for i := range s.q.Controllers {
+	for i := range s.Quorum.Controllers {
 		n := s.node(i)
 		if n == lost {
 			continue
@@ -99,15 +99,14 @@ func TestLostDisk(t *testing.T) {
 		n.Kill()
 		s.create(fmt.Sprintf("without-%d", n.ID))
 		s.exists("before-0", "before-19", "while-away", fmt.Sprintf("without-%d", n.ID))
-		n.Start(t)
-		n.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, n)
 		s.healthy()
 	}
 	s.replaceReformatted(s.node(int(lost.ID)%3), before)
 	if st, err := s.describeQuorum(); err != nil || st.directory(lost.ID) != now {
 		t.Errorf("final quorum status: got %+v, %v; want directory %s for controller %d", st, err, now, lost.ID)
 	}
-	for _, c := range s.q.Controllers {
+	for _, c := range s.Quorum.Controllers {
 		c.Stop(t)
 	}
 }
@@ -124,8 +123,7 @@ func TestControllerWithOldDirectoryExits(t *testing.T) {
 	if err := os.CopyFS(old, os.DirFS(n.DataDir())); err != nil {
 		t.Fatal(err)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	for i := range 20 {
 		s.create(fmt.Sprintf("since-%d", i))
 	}
@@ -139,11 +137,10 @@ func TestControllerWithOldDirectoryExits(t *testing.T) {
 	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
 		t.Fatalf("replace-controller: exit status %d\n%s", code, out)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	s.healthy()
 	s.exists("since-0", "since-19")
-	for _, c := range s.q.Controllers {
+	for _, c := range s.Quorum.Controllers {
 		c.Stop(t)
 	}
 }
@@ -151,7 +148,7 @@ func TestControllerWithOldDirectoryExits(t *testing.T) {
 // expectExitOnOldCopy starts a controller on an old copy of its directory, and checks that it exits with an explanation. The active controller knows
 // only what this controller has acknowledged to it, not to an earlier leader. If an election has just happened, as on a busy machine, the copy is
 // caught up instead, so the function retries.
-func (s *testCluster) expectExitOnOldCopy(n *cluster.Node, old string) {
+func (s *operator) expectExitOnOldCopy(n *cluster.Node, old string) {
 	s.t.Helper()
 	for range 5 {
 		if err := errors.Join(os.RemoveAll(n.DataDir()), os.CopyFS(n.DataDir(), os.DirFS(old))); err != nil {
@@ -176,7 +173,7 @@ func (s *testCluster) expectExitOnOldCopy(n *cluster.Node, old string) {
 
 // replaceReformatted loses another disk and reformats it with the original list of initial controllers. That list has this controller's old directory
 // ID, and the directory of a controller that has since been replaced. replace-controller must handle this state.
-func (s *testCluster) replaceReformatted(n *cluster.Node, first quorumStatus) {
+func (s *operator) replaceReformatted(n *cluster.Node, first quorumStatus) {
 	s.t.Helper()
 	n.Kill()
 	s.loseDisk(n)
@@ -184,25 +181,25 @@ func (s *testCluster) replaceReformatted(n *cluster.Node, first quorumStatus) {
 	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
 		s.t.Fatalf("replace-controller on a formatted disk: exit status %d\n%s", code, out)
 	}
-	n.Start(s.t)
-	n.WaitReady(s.ctx, s.t)
+	cluster.StartReady(s.ctx, s.t, n)
 	s.healthy()
 	s.exists("before-0", "while-away")
 }
 
-func (s *testCluster) node(i int) *cluster.Node { return s.q.Controllers[i].(*cluster.Node) }
+func (s *operator) node(i int) *cluster.Node { return s.Quorum.Controllers[i].(*cluster.Node) }
 
 // run runs a kvorum command and returns its output and exit status.
-func (s *testCluster) run(args ...string) (string, int) {
+func (s *operator) run(args ...string) (string, int) {
 	s.t.Helper()
 	return s.launch(args...)()
 }
 
 // launch starts a kvorum command. The returned function waits for the command and returns its output and exit status.
-func (s *testCluster) launch(args ...string) func() (string, int) {
+func (s *operator) launch(args ...string) func() (string, int) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 	cmd := exec.CommandContext(ctx, s.node(0).Binary, args...)
+	cmd.Env = append(os.Environ(), "HOME="+s.Dir, "XDG_CONFIG_HOME=") // Commands without --brokers would otherwise use the user's profile.
 	var out, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Start(); err != nil {
@@ -224,7 +221,7 @@ func (s *testCluster) launch(args ...string) func() (string, int) {
 }
 
 // expectFailure runs a command that must fail and print each of the words.
-func (s *testCluster) expectFailure(words []string, args ...string) {
+func (s *operator) expectFailure(words []string, args ...string) {
 	s.t.Helper()
 	out, code := s.run(args...)
 	for _, w := range words {
@@ -254,9 +251,9 @@ func (q quorumStatus) directory(id int32) string {
 }
 
 // describeQuorum returns the quorum's status, or an error if the quorum is not healthy.
-func (s *testCluster) describeQuorum() (q quorumStatus, err error) {
+func (s *operator) describeQuorum() (q quorumStatus, err error) {
 	s.t.Helper()
-	out, code := s.run("quorum", "status", "--bootstrap-controller", strings.Join(s.q.Addresses, ","), "-o", "json")
+	out, code := s.run("quorum", "status", "--bootstrap-controller", strings.Join(s.Quorum.Addresses, ","), "-o", "json")
 	if code != 0 {
 		return q, fmt.Errorf("exit status %d: %s", code, out)
 	}
@@ -264,9 +261,9 @@ func (s *testCluster) describeQuorum() (q quorumStatus, err error) {
 }
 
 // status waits until the quorum is healthy and includes controller id, and returns its status.
-func (s *testCluster) status(id int32) (q quorumStatus) {
+func (s *operator) status(id int32) (q quorumStatus) {
 	s.t.Helper()
-	s.wait("the quorum is healthy", func() (ok bool) {
+	s.WaitUntil("the quorum is healthy", func() (ok bool) {
 		var err error
 		q, err = s.describeQuorum()
 		return err == nil && q.directory(id) != ""
@@ -274,37 +271,15 @@ func (s *testCluster) status(id int32) (q quorumStatus) {
 	return q
 }
 
-func (s *testCluster) healthy() { s.t.Helper(); s.status(1) }
-
-func (s *testCluster) wait(what string, done func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			q, err := s.describeQuorum()
-			s.t.Fatalf("timed out after %v waiting until %s; quorum status: %+v, %v", waitTimeout, what, q, err)
-		}
-	}
-}
+func (s *operator) healthy() { s.t.Helper(); s.status(1) }
 
 // tryCreate sends CreateTopics to the active controller and returns the topic's error.
-func (s *testCluster) tryCreate(name string) error {
+func (s *operator) tryCreate(name string) error {
 	s.t.Helper()
 	for s.ctx.Err() == nil {
-		var code int16
-		err := peer.Request(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
-			req := kmsg.NewPtrCreateTopicsRequest()
-			topic := kmsg.NewCreateTopicsRequestTopic()
-			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 2, 1
-			req.Topics = append(req.Topics, topic)
-			resp, err := req.RequestWith(ctx, b)
-			if err == nil {
-				code = resp.Topics[0].ErrorCode
-			}
+		err := cluster.TopicSpec{Name: name, Partitions: 2, Replicas: 1}.RequestAt(s.ctx, s.Quorum.Addresses[s.Quorum.Active(s.ctx, s.t)])
+		if _, responded := errors.AsType[*kerr.Error](err); err == nil || responded && !errors.Is(err, kerr.NotController) && !errors.Is(err, kerr.RequestTimedOut) {
 			return err
-		})
-		topicErr := kerr.ErrorForCode(code)
-		if err == nil && topicErr != kerr.NotController && topicErr != kerr.RequestTimedOut {
-			return topicErr
 		}
 		time.Sleep(50 * time.Millisecond) // The active controller is changing.
 	}
@@ -312,30 +287,30 @@ func (s *testCluster) tryCreate(name string) error {
 }
 
 // create creates a topic. TOPIC_ALREADY_EXISTS is accepted, because the response to an earlier attempt may have been lost.
-func (s *testCluster) create(name string) {
+func (s *operator) create(name string) {
 	s.t.Helper()
-	if err := s.tryCreate(name); err != nil && err != kerr.TopicAlreadyExists {
+	if err := s.tryCreate(name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		s.t.Fatalf("create topic %s: %v", name, err)
 	}
 }
 
-func (s *testCluster) exists(names ...string) {
+func (s *operator) exists(names ...string) {
 	s.t.Helper()
 	for _, name := range names {
-		if err := s.tryCreate(name); err != kerr.TopicAlreadyExists {
+		if err := s.tryCreate(name); !errors.Is(err, kerr.TopicAlreadyExists) {
 			s.t.Errorf("topic %s is lost: creating it again returned %v, want TOPIC_ALREADY_EXISTS", name, err)
 		}
 	}
 }
 
 // decline runs a command on a terminal, and declines the question that it must ask.
-func (s *testCluster) decline(question string, args ...string) {
+func (s *operator) decline(question string, args ...string) {
 	s.t.Helper()
 	testterminal.Decline(s.ctx, s.t, question, s.node(0).Binary, args...)
 }
 
 // loseDisk deletes a node's log directory and checks that the node then fails to start.
-func (s *testCluster) loseDisk(n *cluster.Node) {
+func (s *operator) loseDisk(n *cluster.Node) {
 	s.t.Helper()
 	if err := os.RemoveAll(n.DataDir()); err != nil {
 		s.t.Fatal(err)
@@ -344,7 +319,7 @@ func (s *testCluster) loseDisk(n *cluster.Node) {
 }
 
 // refuseRunning checks that a running controller cannot be replaced, either in its own directory or in a new one.
-func (s *testCluster) refuseRunning(n *cluster.Node) {
+func (s *operator) refuseRunning(n *cluster.Node) {
 	s.t.Helper()
 	s.expectFailure([]string{"is already a member of the quorum"}, "storage", "replace-controller", "-c", n.PropertiesFile())
 	text, err := os.ReadFile(n.PropertiesFile())
@@ -364,18 +339,18 @@ func (s *testCluster) refuseRunning(n *cluster.Node) {
 
 // refuseReformatted formats the lost disk with the original initial controllers. The server must fail to start on it, and name the replace-controller
 // command.
-func (s *testCluster) refuseReformatted(n *cluster.Node, q quorumStatus) {
+func (s *operator) refuseReformatted(n *cluster.Node, q quorumStatus) {
 	s.t.Helper()
 	var voters []string
 	for _, v := range q.Voters {
 		voters = append(voters, fmt.Sprintf("%d@%s:%s", v.ID, v.Address, v.DirectoryID))
 	}
-	n.Format(s.ctx, s.t, s.q.ClusterID, "--initial-controllers", strings.Join(voters, ","), "--release-version", "4.3-IV0")
+	n.Format(s.ctx, s.t, s.Quorum.ClusterID, "--initial-controllers", strings.Join(voters, ","), "--release-version", "4.3-IV0")
 	s.expectFailure([]string{"kvorum storage replace-controller"}, "server", "--config", n.PropertiesFile())
 }
 
 // replace runs `kvorum storage replace-controller` and returns the new directory ID.
-func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
+func (s *operator) replace(n *cluster.Node, before quorumStatus) string {
 	s.t.Helper()
 	var plan struct {
 		Old      string `json:"old_directory_id"`
@@ -389,9 +364,9 @@ func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
 		plan.Replaced {
 		s.t.Fatalf("dry run: exit status %d, %v\n%s", code, err, out)
 	}
-	s.decline(fmt.Sprintf("directory %s of controller %d with %s in cluster %s?", plan.Old, n.ID, n.DataDir(), s.q.ClusterID), command...)
-	s.decline(fmt.Sprintf("Remove controller %d from the quorum of cluster %s?", n.ID, s.q.ClusterID),
-		"quorum", "remove", fmt.Sprint(n.ID), "--bootstrap-controller", strings.Join(s.q.Addresses, ","))
+	s.decline(fmt.Sprintf("directory %s of controller %d with %s in cluster %s?", plan.Old, n.ID, n.DataDir(), s.Quorum.ClusterID), command...)
+	s.decline(fmt.Sprintf("Remove controller %d from the quorum of cluster %s?", n.ID, s.Quorum.ClusterID),
+		"quorum", "remove", fmt.Sprint(n.ID), "--bootstrap-controller", strings.Join(s.Quorum.Addresses, ","))
 	if _, err := os.Stat(n.DataDir()); !os.IsNotExist(err) {
 		s.t.Errorf("the dry run or the declined command left %s: %v", n.DataDir(), err)
 	}

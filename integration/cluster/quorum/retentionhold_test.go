@@ -1,12 +1,10 @@
 package quorum
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"kvorum/admin/retentionholds"
 	"kvorum/integration/kit/cluster"
@@ -48,10 +46,8 @@ func (d *disaster) heldTopics() map[string]retentionholds.Topic {
 
 // TestRecoveryHoldsRetentionAndCompaction recovers from a backup whose configs would remove the records that were written after it.
 func TestRecoveryHoldsRetentionAndCompaction(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(cancel)
-	d := &disaster{Deployment: cluster.FormatReference(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
+	d := formatDisaster(t)
+	ctx := d.ctx
 	for _, n := range d.Nodes {
 		n.AddProperties(t, map[string]string{"log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0", "log.cleaner.backoff.ms": "200"})
 	}
@@ -71,9 +67,7 @@ func TestRecoveryHoldsRetentionAndCompaction(t *testing.T) {
 	}
 	d.AwaitHealthy(ctx)
 	d.awaitRetention("created-after-recovery")
-	for _, n := range d.Nodes {
-		n.Kill()
-	}
+	cluster.Kill(d.Nodes...)
 	for _, n := range d.Nodes {
 		n.Start(t)
 	}

@@ -2,20 +2,17 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
 
@@ -25,16 +22,16 @@ func TestRecoverySpeed(t *testing.T) {
 	wanted := envInt(t, "KVORUM_PARTITIONS")
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})}
-	brokers := s.q.StartKvorumBrokers(ctx, t, 2, nil)
+	s := startQuorum(ctx, t, 3, "")
+	brokers := s.Quorum.StartKvorumBrokers(ctx, t, 2, nil)
 	const each = 5000
 	for n := range (wanted + each - 1) / each {
 		s.createMany(fmt.Sprintf("many-%d", n), min(each, wanted-n*each))
 	}
 	for _, b := range brokers {
-		s.wait(b.String()+" sees the last topic", func() bool { return s.hasTopic(b.Client, fmt.Sprintf("many-%d", (wanted-1)/each)) })
+		s.WaitUntil(b.String()+" sees the last topic", func() bool { return s.hasTopic(b.Client, fmt.Sprintf("many-%d", (wanted-1)/each)) })
 	}
-	for i := range s.q.Controllers {
+	for i := range s.Quorum.Controllers {
 		s.node(i).Kill()
 		if err := os.RemoveAll(s.node(i).DataDir()); err != nil {
 			t.Fatal(err)
@@ -57,30 +54,20 @@ func TestRecoverySpeed(t *testing.T) {
 	step("from execute to the first new topic", func() {
 		step("execute", func() { command("execute", "--to", to) })
 		step("format", func() {
-			for i := range s.q.Controllers {
-				s.node(i).Format(ctx, t, s.q.ClusterID, "--import", filepath.Join(to, "1"), "--import", filepath.Join(to, "2"), "--import", filepath.Join(to, "3"))
+			for i := range s.Quorum.Controllers {
+				s.node(i).Format(ctx, t, s.Quorum.ClusterID, "--import", filepath.Join(to, "1"), "--import", filepath.Join(to, "2"), "--import", filepath.Join(to, "3"))
 			}
 		})
-		step("start", func() { s.q.Start(ctx, t) })
+		step("start", func() { s.Quorum.Start(ctx, t) })
 		step("create a topic", func() { s.create("after") })
 	})
 }
 
 // createMany creates a topic with the given number of partitions and replication factor 1.
-func (s *testCluster) createMany(name string, partitions int) {
+func (s *operator) createMany(name string, partitions int) {
 	s.t.Helper()
-	s.wait("topic "+name+" exists", func() bool {
-		err := peer.Request(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
-			req := kmsg.NewPtrCreateTopicsRequest()
-			topic := kmsg.NewCreateTopicsRequestTopic()
-			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, int32(partitions), 1
-			req.Topics = append(req.Topics, topic)
-			resp, err := req.RequestWith(ctx, b)
-			if err == nil {
-				err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-			}
-			return err
-		})
-		return err == nil || strings.Contains(err.Error(), kerr.TopicAlreadyExists.Message)
+	s.WaitUntil("topic "+name+" exists", func() bool {
+		err := cluster.TopicSpec{Name: name, Partitions: int32(partitions), Replicas: 1}.RequestAt(s.ctx, s.Quorum.Addresses[s.Quorum.Active(s.ctx, s.t)])
+		return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
 	})
 }

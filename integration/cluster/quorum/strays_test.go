@@ -113,7 +113,7 @@ func TestTopicsCreatedAfterTheBackupAreAdopted(t *testing.T) {
 
 	d.wantOutput("kvorum topic adopt later", "0 1,2,3 3 3 20", "1 2,3,1 3 0 0")
 	d.wantOutput("kvorum topic describe later", "retention.ms -1", "cleanup.policy delete")
-	if topics, err := kadm.NewClient(d.Client()).ListTopics(d.ctx, "later"); err != nil || kafka.TopicID(topics["later"].ID) != before[0].TopicID {
+	if topics, err := kadm.NewClient(d.NewClient()).ListTopics(d.ctx, "later"); err != nil || kafka.TopicID(topics["later"].ID) != before[0].TopicID {
 		t.Errorf("got topic ID %v, want %s: %v", topics["later"].ID, before[0].TopicID, err)
 	}
 	d.Must(d.ctx, "echo 21 | kvorum topic produce later --partition 0")

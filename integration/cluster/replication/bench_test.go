@@ -18,20 +18,11 @@ import (
 func benchCluster(b *testing.B, options ...kgo.Opt) *kgo.Client {
 	b.Helper()
 	ctx := context.Background()
-	q := cluster.StartKvorum(ctx, b, cluster.Options{Size: 3})
-	seeds, _ := addresses(q.StartKvorumBrokers(ctx, b, 3, nil))
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("t")}, options...)...)
-	if err != nil {
+	c := cluster.StartSeparate(ctx, b, cluster.Options{Size: 3}, 3, nil).NewClient(append(options, kgo.DefaultProduceTopic("t"))...)
+	if _, err := kadm.NewClient(c).CreateTopic(ctx, 6, 3, cluster.MinISR(2), "t"); err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(c.Close)
-	min := "2"
-	if _, err := kadm.NewClient(c).CreateTopic(ctx, 6, 3, map[string]*string{"min.insync.replicas": &min}, "t"); err != nil {
-		b.Fatal(err)
-	}
-	if err := c.ProduceSync(ctx, &kgo.Record{Value: []byte("first")}).FirstErr(); err != nil {
-		b.Fatal(err)
-	}
+	cluster.Produce(ctx, b, c, &kgo.Record{Value: []byte("first")})
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -27,11 +28,9 @@ func TestBusyMachineFencesNoBroker(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), length+30*time.Minute)
 	defer cancel()
-	d := startFencingCluster(ctx, t, nil)
-	d.start(ctx, t, 3)
-	d.topic(ctx, t)
+	d := startFencing(ctx, t, nil)
 	d.awaitMonitored(ctx, t)
-	writer := newClient(t, kgo.SeedBrokers(d.seeds...), kgo.DefaultProduceTopic("t"))
+	writer := d.NewClient(kgo.DefaultProduceTopic("t"))
 	for range busyProcesses {
 		spin := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
 		if err := spin.Start(); err != nil {
@@ -41,12 +40,10 @@ func TestBusyMachineFencesNoBroker(t *testing.T) {
 	}
 	records := 0
 	for started := time.Now(); time.Since(started) < length; time.Sleep(10 * time.Millisecond) {
-		if err := writer.ProduceSync(ctx, &kgo.Record{Value: []byte("record")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		cluster.Produce(ctx, t, writer, &kgo.Record{Value: []byte("record")})
 		records++
 	}
-	hung, died, expired := logged(t, d.Quorum, hanging), logged(t, d.Quorum, onDeath), logged(t, d.Quorum, bySession)
+	hung, died, expired := d.logged(t, hanging), d.logged(t, onDeath), d.logged(t, bySession)
 	if hung+died+expired > 0 {
 		t.Errorf("live brokers were fenced: %d as hanging, %d as dead, %d for an expired session", hung, died, expired)
 	}

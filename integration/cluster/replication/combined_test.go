@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,37 +18,29 @@ import (
 func TestCombinedNodesWithoutMajority(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	nodes := cluster.StartKvorumCombined(ctx, t, 5, nil)
-	seeds, _ := addresses(nodes)
-	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
+	d := cluster.StartCombined(ctx, t, 5, nil)
+	d.Options = quick
+	nodes, admin := d.Nodes, d.Admin()
 	const topic, partitions = "t", 1
-	min := "2"
-	create(ctx, t, admin, partitions, 2, map[string]*string{"min.insync.replicas": &min}, topic)
-	awaitISR(ctx, t, admin, topic, 2)
+	cluster.CreateTopic(ctx, t, admin, partitions, 2, cluster.MinISR(2), topic)
+	cluster.AwaitISR(ctx, t, admin, topic, 2)
 	topics, err := admin.ListTopics(ctx, topic)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var with, without []*cluster.Node
 	for _, n := range nodes {
-		for _, id := range topics[topic].Partitions[0].Replicas {
-			if id == n.ID {
-				with = append(with, n)
-			}
-		}
-	}
-	for _, n := range nodes {
-		if n != with[0] && n != with[1] {
+		if slices.Contains(topics[topic].Partitions[0].Replicas, n.ID) {
+			with = append(with, n)
+		} else {
 			without = append(without, n)
 		}
 	}
-	ours, dirs := addresses(with)
+	ours, dirs := cluster.Bootstrap(with), cluster.DataDirs(with...)
 	p := startProducer(t, ours, topic, partitions)
 	p.more(ctx, 100)
 	for range rounds(t, 1) {
-		for _, n := range nodes {
-			n.Kill()
-		}
+		cluster.Kill(nodes...)
 		start := time.Now()
 		for _, n := range with {
 			n.Start(t)
@@ -59,7 +52,7 @@ func TestCombinedNodesWithoutMajority(t *testing.T) {
 		for _, n := range without {
 			n.Start(t)
 		}
-		create(ctx, t, admin, 1, 2, nil, "after")
+		cluster.CreateTopic(ctx, t, admin, 1, 2, nil, "after")
 		p.more(ctx, 100)
 	}
 	p.finish(ctx, ours)

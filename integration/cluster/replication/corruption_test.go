@@ -23,21 +23,20 @@ func TestCorruptReplicasAreRepaired(t *testing.T) {
 	defer cancel()
 	l := startLoad(ctx, t, 1)
 	l.producer.more(ctx, 2000)
-	b := l.brokers[1]
+	b := l.Brokers[1]
 	b.Stop(t)
 	l.producer.more(ctx, 200)
 	corruptSegment(t, b, 0, func(log []byte) { copy(log[8:], "\xff\xff\xff\xff") }) // the length field of the first batch
 	corruptSegment(t, b, 1, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	l.producer.more(ctx, 200)
-	reader := newClient(t, kgo.SeedBrokers(l.seeds...))
+	reader := l.NewClient()
 	for partition := range int32(2) {
-		await(ctx, t, fmt.Sprintf("the first records of partition %d on %s", partition, b), func(ctx context.Context) error {
+		cluster.Eventually(ctx, t, fmt.Sprintf("the first records of partition %d on %s", partition, b), func(ctx context.Context) error {
 			return readFirst(ctx, reader, b.ID, partition)
 		})
 	}
-	l.awaitISR(ctx, t, 3)
+	cluster.AwaitISR(ctx, t, l.Admin(), loadTopic, 3)
 	l.finish(ctx, t)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/loopback"
 	"kvorum/internal/testtier"
 )
 
@@ -73,60 +71,31 @@ func fillUp(t *testing.T, b *cluster.Node) (free func()) {
 	}
 }
 
-// watch gives a formatted node a metrics listener for health checks, and returns its address.
-func watch(t *testing.T, n *cluster.Node) (address string) {
-	t.Helper()
-	address = loopback.Address(t)
-	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = fmt.Fprintf(f, "kvorum.metrics.listener=%s\n", address)
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address
-}
-
 // awaitHealth waits until `kvorum cluster health` exits with status code and the node's /ready returns status ready. The health output, /ready and
 // the metrics must all agree on whether the node's disk is full.
 func awaitHealth(ctx context.Context, t *testing.T, n *cluster.Node, at string, code, ready int) {
 	t.Helper()
-	await(ctx, t, fmt.Sprintf("cluster health %d and /ready %d", code, ready), func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, fmt.Sprintf("cluster health %d and /ready %d", code, ready), func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, n.Binary, "cluster", "health", "--brokers", n.Client)
 		out, _ := cmd.CombinedOutput() // The exit status is checked below.
 		named := strings.Contains(string(out), fmt.Sprintf("broker %d is low on disk space", n.ID)) && strings.Contains(string(out), n.DataDir())
 		if cmd.ProcessState.ExitCode() != code || named != (code != 0) {
 			return fmt.Errorf("cluster health: %d\n%s", cmd.ProcessState.ExitCode(), out)
 		}
-		status, body, err := httpGet(ctx, "http://"+at+"/ready")
+		status, body, err := cluster.Get(ctx, at, "/ready")
 		if err == nil && (status != ready || strings.Contains(body, "the disk of "+n.DataDir()+" is ") != (ready != 200)) {
 			err = fmt.Errorf("/ready: %d %s", status, body)
 		}
 		if err != nil {
 			return err
 		}
-		_, body, err = httpGet(ctx, "http://"+at+"/metrics")
+		_, body, err = cluster.Get(ctx, at, "/metrics")
 		if enough := strings.Contains(body, fmt.Sprintf("kvorum_disk_state{directory=%q} 0\n", n.DataDir())); err == nil &&
 			enough != (ready == 200) {
 			err = fmt.Errorf("kvorum_disk_state reports enough disk space: %t", enough)
 		}
 		return err
 	})
-}
-
-func httpGet(ctx context.Context, url string) (status int, body string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, "", err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, "", err
-	}
-	defer resp.Body.Close()
-	all, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, string(all), err
 }
 
 // expectStorageError produces to a partition whose leader has a full disk, and returns how long the rejection took.
@@ -152,30 +121,19 @@ func TestFullDisk(t *testing.T) {
 	brokers := q.FormatKvorumBrokers(ctx, t, 3, map[string]string{"replica.lag.time.max.ms": "2000"})
 	small := brokers[0]
 	smallDisk(t, small, 64)
-	at := watch(t, small)
+	at := small.EnableMetrics(t)
 	q.RunKvorumBrokers(ctx, t, brokers)
 	t.Cleanup(small.Kill) // Kill the broker before its disk is unmounted.
-	seeds, dirs := addresses(brokers)
+	seeds, dirs := cluster.Bootstrap(brokers), cluster.DataDirs(brokers...)
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	const topic, partitions = "t", 6
-	min := "2"
-	create(ctx, t, admin, partitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
-	awaitISR(ctx, t, admin, topic, 3)
+	createReplicated(ctx, t, admin, topic, partitions)
 	p := startProducer(t, seeds, topic, partitions)
 	for range rounds(t, 1) {
 		p.more(ctx, 300)
 		free := fillUp(t, small)
-		await(ctx, t, "the broker leaves the ISR of the partitions that it follows", func(ctx context.Context) error {
-			topics, err := admin.ListTopics(ctx, topic)
-			if err != nil {
-				return err
-			}
-			for _, part := range topics[topic].Partitions.Sorted() {
-				if part.Leader != small.ID && slices.Contains(part.ISR, small.ID) {
-					return fmt.Errorf("partition %d: leader %d, ISR %v", part.Partition, part.Leader, part.ISR)
-				}
-			}
-			return nil
+		cluster.AwaitPartitions(ctx, t, admin, topic, "the broker leaves the ISR of the partitions that it follows", func(p kadm.PartitionDetail) bool {
+			return p.Leader == small.ID || !slices.Contains(p.ISR, small.ID)
 		})
 		awaitHealth(ctx, t, small, at, 2, http.StatusServiceUnavailable)
 		topics, err := admin.ListTopics(ctx, topic)
@@ -189,7 +147,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		commit(ctx, t, admin, topic)
 		free()
-		awaitISR(ctx, t, admin, topic, 3)
+		cluster.AwaitISR(ctx, t, admin, topic, 3)
 		awaitHealth(ctx, t, small, at, 0, http.StatusOK)
 		if !small.Running() {
 			t.Fatal("the broker with the full disk has exited")
@@ -205,7 +163,7 @@ func commit(ctx context.Context, t *testing.T, admin *kadm.Client, topic string)
 	t.Helper()
 	for n := range 12 {
 		group := fmt.Sprint("group-", n)
-		await(ctx, t, "offsets of "+group, func(ctx context.Context) error {
+		cluster.Eventually(ctx, t, "offsets of "+group, func(ctx context.Context) error {
 			var offsets kadm.Offsets
 			offsets.AddOffset(topic, 0, int64(n), -1)
 			return admin.CommitAllOffsets(ctx, group, offsets)
@@ -221,13 +179,13 @@ func TestFullCombinedNode(t *testing.T) {
 	single := cluster.FormatSingleKvorum(ctx, t, map[string]string{"log.segment.bytes": "1048576"})
 	node := single.Server.(*cluster.Node)
 	smallDisk(t, node, 96)
-	at := watch(t, node)
+	at := node.EnableMetrics(t)
 	single.StartReady(ctx, t)
 	t.Cleanup(node.Kill) // Kill the node before its disk is unmounted.
 	seeds := []string{single.Bootstrap}
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	for _, topic := range []string{"kept", "filler"} {
-		create(ctx, t, admin, 1, 1, nil, topic)
+		cluster.CreateTopic(ctx, t, admin, 1, 1, nil, topic)
 	}
 	kept := startProducer(t, seeds, "kept", 1)
 	kept.more(ctx, 100)
@@ -240,8 +198,8 @@ func TestFullCombinedNode(t *testing.T) {
 	if ends, err := admin.ListEndOffsets(ctx, "filler"); err != nil || ends["filler"][0].Offset < filled {
 		t.Errorf("%d records were acknowledged, but the end offsets are %v: %v", filled, ends, err)
 	}
-	create(ctx, t, admin, 1, 1, nil, "made") // The disk is still full.
-	await(ctx, t, "a topic is deleted while the disk is full", func(ctx context.Context) error {
+	cluster.CreateTopic(ctx, t, admin, 1, 1, nil, "made") // The disk is still full.
+	cluster.Eventually(ctx, t, "a topic is deleted while the disk is full", func(ctx context.Context) error {
 		_, err := admin.DeleteTopic(ctx, "filler")
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // group is a consumer in the group g that commits what it has consumed until it is stopped. The test fails on a fetch error that the client does not
@@ -30,7 +32,7 @@ func startGroup(t *testing.T, seeds []string, topic string) *group {
 	ctx, cancel := context.WithCancel(t.Context())
 	g := &group{t: t, stop: cancel}
 	g.client = newClient(t, kgo.SeedBrokers(seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.RequestTimeoutOverhead(10*time.Second), kgo.RetryTimeout(waitTimeout))
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.RequestTimeoutOverhead(10*time.Second), kgo.RetryTimeout(cluster.WaitTimeout))
 	g.work.Go(func() { g.run(ctx) })
 	return g
 }
@@ -77,7 +79,7 @@ func (g *group) done() int {
 func (g *group) more(ctx context.Context, n int) {
 	g.t.Helper()
 	from := g.done()
-	await(ctx, g.t, "more commits", func(context.Context) error {
+	cluster.Eventually(ctx, g.t, "more commits", func(context.Context) error {
 		if now := g.done(); now < from+n && !g.t.Failed() {
 			return fmt.Errorf("%d of %d more commits succeeded", now-from, n)
 		}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // TestLostDiskIsReplicatedAgain replaces a broker's disk under load with an empty one that is formatted for the same broker ID. The broker must be
@@ -14,15 +16,14 @@ func TestLostDiskIsReplicatedAgain(t *testing.T) {
 	defer cancel()
 	l := startLoad(ctx, t, 1)
 	l.producer.more(ctx, 300)
-	b := l.brokers[0]
+	b := l.Brokers[0]
 	b.Kill()
 	if err := os.RemoveAll(b.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	b.Format(ctx, t, l.clusterID)
-	b.Start(t)
-	b.WaitReady(ctx, t)
-	l.awaitISR(ctx, t, 3)
+	b.Format(ctx, t, l.Quorum.ClusterID)
+	cluster.StartReady(ctx, t, b)
+	cluster.AwaitISR(ctx, t, l.Admin(), loadTopic, 3)
 	l.producer.more(ctx, 300)
 	l.finish(ctx, t)
 }

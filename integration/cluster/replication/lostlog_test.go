@@ -11,44 +11,22 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 )
 
-// lossyCluster is the reference cluster with one single-partition topic per fault.
-type lossyCluster struct {
-	*cluster.Deployment
-	t *testing.T
-}
-
 // lossRecords is the number of 100 KB records that fill four segments.
 const lossRecords = 35
 
-func (c lossyCluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// create creates a topic with the given replicas and fills it.
-func (c lossyCluster) create(ctx context.Context, topic string, replicas ...int32) {
-	client := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
+// createFilled creates a topic with the given replicas and fills it.
+func createFilled(ctx context.Context, d *cluster.Deployment, topic string, replicas ...int32) {
+	client := d.NewClient(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
 	defer client.Close()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{
-		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
-		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "segment.bytes", Value: new("1048576")}},
-	}}
-	resp, err := req.RequestWith(ctx, client)
-	c.must(err)
-	c.must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	configs := map[string]*string{"segment.bytes": new("1048576")}
+	d.NoError(cluster.TopicSpec{Name: topic, Assignment: [][]int32{replicas}, Configs: configs}.Request(ctx, client))
 	for range lossRecords {
-		c.must(client.ProduceSync(ctx, kgo.SliceRecord(make([]byte, 100_000))).FirstErr())
+		d.NoError(client.ProduceSync(ctx, kgo.SliceRecord(make([]byte, 100_000))).FirstErr())
 	}
 }
 
@@ -71,23 +49,23 @@ func logBytes(n *cluster.Node, topic string) (sum int64) {
 }
 
 // awaitComplete waits until all three replicas are in sync and have every record.
-func (c lossyCluster) awaitComplete(ctx context.Context, topic string) {
-	c.t.Helper()
-	admin := kadm.NewClient(c.Client(kgo.MetadataMinAge(50 * time.Millisecond)))
-	c.must(cluster.Until(ctx, time.Minute, func(ctx context.Context) error {
+func awaitComplete(ctx context.Context, t *testing.T, d *cluster.Deployment, topic string) {
+	t.Helper()
+	admin := kadm.NewClient(d.NewClient(kgo.MetadataMinAge(50 * time.Millisecond)))
+	d.NoError(cluster.Until(ctx, time.Minute, func(ctx context.Context) error {
 		topics, err := admin.ListTopics(ctx, topic)
 		if isr := topics[topic].Partitions[0].ISR; err != nil || len(isr) != 3 {
 			return fmt.Errorf("%s has the ISR %v: %v", topic, isr, err)
 		}
-		for _, n := range c.Brokers {
+		for _, n := range d.Brokers {
 			if size := logBytes(n, topic); size < lossRecords*100_000 {
 				return fmt.Errorf("%s has %d bytes of %s", n, size, topic)
 			}
 		}
 		return nil
 	}))
-	if keys := c.Must(ctx, "kvorum topic consume "+topic+` -o :end -f '%o\n'`); len(strings.Fields(keys)) != lossRecords {
-		c.t.Errorf("%s has the offsets %s, want %d records", topic, strings.Fields(keys), lossRecords)
+	if keys := d.Must(ctx, "kvorum topic consume "+topic+` -o :end -f '%o\n'`); len(strings.Fields(keys)) != lossRecords {
+		t.Errorf("%s has the offsets %s, want %d records", topic, strings.Fields(keys), lossRecords)
 	}
 }
 
@@ -103,21 +81,21 @@ var logFaults = map[string]func(n *cluster.Node, topic string) error{
 func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	c := lossyCluster{cluster.StartReference(ctx, t), t}
-	victim := c.Brokers[0]
+	d := cluster.StartReference(ctx, t)
+	victim := d.Brokers[0]
 	restart := func(stop func(*cluster.Node), suffix string, replicas ...int32) (topics []string) {
-		c.AwaitHealthy(ctx)
+		d.AwaitHealthy(ctx)
 		for fault := range logFaults {
 			topics = append(topics, fault+suffix)
-			c.create(ctx, fault+suffix, replicas...)
+			createFilled(ctx, d, fault+suffix, replicas...)
 		}
-		for _, n := range slices.Backward(c.Nodes) {
+		for _, n := range slices.Backward(d.Nodes) {
 			stop(n)
 		}
 		for fault, damage := range logFaults {
-			c.must(damage(victim, fault+suffix))
+			d.NoError(damage(victim, fault+suffix))
 		}
-		for _, n := range c.Nodes {
+		for _, n := range d.Nodes {
 			n.Start(t)
 		}
 		return topics
@@ -125,7 +103,7 @@ func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
 
 	// The leader is killed before any checkpoint names the partitions.
 	for _, topic := range restart((*cluster.Node).Kill, "-killed", 1, 2, 3) {
-		c.awaitComplete(ctx, topic)
+		awaitComplete(ctx, t, d, topic)
 	}
 	if strays, _ := filepath.Glob(filepath.Join(victim.DataDir(), "middle-killed-0.*-stray", "*.log")); len(strays) != 3 {
 		t.Errorf("the incomplete log was not retained: %v", strays)
@@ -133,17 +111,17 @@ func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
 
 	// The follower stops last, so it is eligible for the next election.
 	for _, topic := range restart(func(n *cluster.Node) { n.Stop(t) }, "-stopped", 2, 3, 1) {
-		c.awaitComplete(ctx, topic)
+		awaitComplete(ctx, t, d, topic)
 	}
 
 	// The directories are removed while the leader runs.
-	c.AwaitHealthy(ctx)
-	c.create(ctx, "running", 1, 2, 3)
-	c.create(ctx, "single", 1)
-	c.must(os.RemoveAll(partitionDir(victim, "running")))
-	c.must(os.RemoveAll(partitionDir(victim, "single")))
-	c.awaitComplete(ctx, "running")
-	c.must(c.Client(kgo.DefaultProduceTopic("single")).ProduceSync(ctx, kgo.StringRecord("online again")).FirstErr())
-	c.Await(ctx, "kvorum cluster health", "have lost records (single-0")
-	c.AwaitHealthy(ctx)
+	d.AwaitHealthy(ctx)
+	createFilled(ctx, d, "running", 1, 2, 3)
+	createFilled(ctx, d, "single", 1)
+	d.NoError(os.RemoveAll(partitionDir(victim, "running")))
+	d.NoError(os.RemoveAll(partitionDir(victim, "single")))
+	awaitComplete(ctx, t, d, "running")
+	d.NoError(d.NewClient(kgo.DefaultProduceTopic("single")).ProduceSync(ctx, kgo.StringRecord("online again")).FirstErr())
+	d.Await(ctx, "kvorum cluster health", "have lost records (single-0")
+	d.AwaitHealthy(ctx)
 }

@@ -11,13 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
 // maintenance is the JSON output of `kvorum cluster maintenance`.
@@ -35,14 +29,10 @@ func TestMaintenance(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	// These configs prevent automatic leader changes, and delay each response until all brokers have the change.
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{
-		"broker.session.timeout.ms": longSession, "kvorum.metadata.propagation.max.wait.ms": "10000",
-	}})
-	brokers := q.StartKvorumBrokers(ctx, t, 3, nil)
-	seeds, _ := addresses(brokers)
-	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
+	d := startCluster(ctx, t, 1, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.metadata.propagation.max.wait.ms": "10000"}, 3, nil)
+	brokers, seeds, admin := d.Brokers, d.Bootstrap(), d.Admin()
 	const topic, partitions = "t", 12
-	create(ctx, t, admin, partitions, 3, nil, topic)
+	cluster.CreateTopic(ctx, t, admin, partitions, 3, nil, topic)
 	awaitISRBy(ctx, t, seeds[1], topic, 3)
 	// Always use the same broker, so that the results are consistent over time.
 	run := func(wantCode int, words ...string) (m maintenance) {
@@ -82,8 +72,7 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("after maintenance start: %+v", after)
 	}
 	brokers[0].Stop(t)
-	brokers[0].Start(t)
-	brokers[0].WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, brokers[0])
 	awaitISRBy(ctx, t, seeds[1], topic, 3)
 	if m := run(0, "status", "--broker", id); m.Leads != 0 {
 		t.Errorf("the broker leads partitions after its restart: %+v", m)
@@ -94,7 +83,7 @@ func TestMaintenance(t *testing.T) {
 	if m := run(2, "status", "--broker", id); m.Leads != 4 {
 		t.Errorf("status after maintenance stop: %+v", m)
 	}
-	create(ctx, t, admin, 3, 1, nil, "single")
+	cluster.CreateTopic(ctx, t, admin, 3, 1, nil, "single")
 	awaitISRBy(ctx, t, seeds[1], "single", 1)
 	if m := run(2, "start", "--broker", id); len(m.Alone) != 1 || m.Leads != 1 ||
 		!slices.ContainsFunc(m.Alone, func(p string) bool { return strings.HasPrefix(p, "single-") }) {
@@ -102,23 +91,16 @@ func TestMaintenance(t *testing.T) {
 	}
 }
 
-// awaitISRBy is like awaitISR, but uses the metadata of one specific broker.
+// awaitISRBy is like cluster.AwaitISR, but uses the metadata of one specific broker.
 func awaitISRBy(ctx context.Context, t *testing.T, address, topic string, size int) {
 	t.Helper()
-	await(ctx, t, fmt.Sprintf("%s to report an ISR of %d for %s", address, size, topic), func(ctx context.Context) error {
-		return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
-			req := kmsg.NewPtrMetadataRequest()
-			req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-			resp, err := req.RequestWith(ctx, b)
-			if err != nil {
-				return err
+	cluster.Eventually(ctx, t, fmt.Sprintf("%s to report an ISR of %d for %s", address, size, topic), func(ctx context.Context) error {
+		partitions, err := cluster.PartitionsAt(ctx, address, topic)
+		for _, p := range partitions {
+			if len(p.ISR) != size || p.Leader < 0 {
+				return fmt.Errorf("partition %d: leader %d, ISR %v of %v", p.Partition, p.Leader, p.ISR, p.Replicas)
 			}
-			for _, p := range resp.Topics[0].Partitions {
-				if len(p.ISR) != size || p.Leader < 0 {
-					return fmt.Errorf("partition %d: leader %d, ISR %v of %v", p.Partition, p.Leader, p.ISR, p.Replicas)
-				}
-			}
-			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-		})
+		}
+		return err
 	})
 }

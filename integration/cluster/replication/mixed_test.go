@@ -17,20 +17,11 @@ import (
 func lead(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, partitions int, order []int32) {
 	t.Helper()
 	reassign(ctx, t, admin, topic, partitions, order)
-	await(ctx, t, fmt.Sprintf("election of broker %d", order[0]), func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, fmt.Sprintf("election of broker %d", order[0]), func(ctx context.Context) error {
 		if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
 			return err
 		}
-		topics, err := admin.ListTopics(ctx, topic)
-		if err != nil {
-			return err
-		}
-		for _, p := range topics[topic].Partitions.Sorted() {
-			if p.Leader != order[0] {
-				return fmt.Errorf("partition %d is led by broker %d, with ISR %v", p.Partition, p.Leader, p.ISR)
-			}
-		}
-		return nil
+		return cluster.CheckPartitions(ctx, admin, topic, func(p kadm.PartitionDetail) bool { return p.Leader == order[0] })
 	})
 }
 
@@ -58,9 +49,7 @@ func mixed(t *testing.T, kit *peer.Kit, release string) {
 	dirs := []string{ours[0].DataDir(), ours[1].DataDir(), apache.DataDir()}
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	const topic, partitions = "t", 3
-	min := "2"
-	create(ctx, t, admin, partitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
-	awaitISR(ctx, t, admin, topic, 3)
+	createReplicated(ctx, t, admin, topic, partitions)
 	x := startTransactions(ctx, t, apache.ID, admin, seeds, "x")
 	p := startProducer(t, seeds, topic, partitions)
 	orders := [][]int32{
@@ -82,8 +71,8 @@ func mixed(t *testing.T, kit *peer.Kit, release string) {
 			x.plain(ctx)
 		}
 		x.check(ctx, order[0])
-		awaitISR(ctx, t, admin, topic, 3)
-		awaitISR(ctx, t, admin, "x", 3)
+		cluster.AwaitISR(ctx, t, admin, topic, 3)
+		cluster.AwaitISR(ctx, t, admin, "x", 3)
 		p.more(ctx, 200)
 		t.Logf("move %d: broker %d leads, %d records", move, order[0], p.written())
 	}

@@ -40,13 +40,13 @@ func balanceOntoApache(ctx context.Context, t *testing.T, apache *peer.Node, our
 	check(cluster.CreateAssignedTopic(ctx, client, topic, assignment))
 	check(client.ProduceSync(ctx, records...).FirstErr())
 
-	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{ours[0].Client}, Timeout: waitTimeout})
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{ours[0].Client}, Timeout: cluster.WaitTimeout})
 	check(err)
 	defer c.Close()
 	configure := func(configs map[string]string) { check(c.AlterBrokerConfigs(ctx, -1, configs, nil, false)) }
 	// The brokers share the machine's disk, which may be fuller than the default threshold allows.
 	configure(map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "100", "kvorum.balancer.disk.threshold.percent": "99"})
-	await(ctx, t, "the Apache Kafka broker to have its share", func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, "the Apache Kafka broker to have its share", func(ctx context.Context) error {
 		s, err := balancing.New(c).Status(ctx, 0)
 		if err != nil {
 			return err
@@ -59,7 +59,7 @@ func balanceOntoApache(ctx context.Context, t *testing.T, apache *peer.Node, our
 		return nil
 	})
 	configure(map[string]string{"kvorum.balancer.mode": "advise"})
-	awaitISR(ctx, t, kadm.NewClient(client), topic, 2)
+	cluster.AwaitISR(ctx, t, kadm.NewClient(client), topic, 2)
 	consumer := newClient(t, kgo.SeedBrokers(apache.Listener), kgo.ConsumeTopics(topic))
 	defer consumer.Close()
 	for read := 0; read < partitions; {

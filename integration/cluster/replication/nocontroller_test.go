@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/loopback"
 )
 
 // minOutage returns the minimum time for which the load runs without controllers: KVORUM_ALONE (for example 10m), or 10 seconds by default.
@@ -44,29 +42,22 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})
 	brokers := q.FormatKvorumBrokers(ctx, t, 4, map[string]string{"offsets.topic.num.partitions": "3"})
 	corrupt, fresh, brokers := brokers[2], brokers[3], brokers[:3]
-	metrics := loopback.Addresses(t, 2)
-	corrupt.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics[0]})
-	fresh.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics[1]})
+	metrics := []string{corrupt.EnableMetrics(t), fresh.EnableMetrics(t)}
 	q.RunKvorumBrokers(ctx, t, brokers)
-	seeds, dirs := addresses(brokers)
+	seeds, dirs := cluster.Bootstrap(brokers), cluster.DataDirs(brokers...)
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	const topic, partitions = "t", 6
-	min := "2"
-	create(ctx, t, admin, partitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
-	awaitISR(ctx, t, admin, topic, 3)
+	createReplicated(ctx, t, admin, topic, partitions)
 	p := startProducer(t, seeds, topic, partitions)
 	g := startGroup(t, seeds, topic)
 	p.more(ctx, 300)
 	g.more(ctx, 5)
-	awaitISR(ctx, t, admin, "__consumer_offsets", 3)
-	create(ctx, t, admin, 3, 3, map[string]*string{"min.insync.replicas": &min}, "transactions")
-	awaitISR(ctx, t, admin, "transactions", 3)
+	cluster.AwaitISR(ctx, t, admin, "__consumer_offsets", 3)
+	createReplicated(ctx, t, admin, "transactions", 3)
 	x := startTransactors(ctx, t, seeds, "transactions")
-	awaitISR(ctx, t, admin, "__transaction_state", 3)
+	cluster.AwaitISR(ctx, t, admin, "__transaction_state", 3)
 
-	for _, c := range q.Controllers {
-		c.Kill()
-	}
+	cluster.Kill(q.Controllers...)
 	gone, minimum := time.Now(), minOutage(t)
 	checkCreateTopicFails(ctx, t, admin)
 	for round := 0; round < rounds(t, 1) || time.Since(gone) < minimum; round++ {
@@ -104,20 +95,20 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 		c.Start(t)
 	}
 	back := time.Now()
-	create(ctx, t, admin, 1, 3, nil, "after")
+	cluster.CreateTopic(ctx, t, admin, 1, 3, nil, "after")
 	created := time.Since(back)
-	awaitISR(ctx, t, admin, topic, 3)
-	awaitISR(ctx, t, admin, "after", 3)
+	cluster.AwaitISR(ctx, t, admin, topic, 3)
+	cluster.AwaitISR(ctx, t, admin, "after", 3)
 	inSync := time.Since(back)
 	for _, address := range metrics {
-		await(ctx, t, "the brokers that had to wait are ready", func(ctx context.Context) error {
-			if code, text := get(ctx, address, "/ready"); code != http.StatusOK {
-				return fmt.Errorf("%d %s", code, text)
+		cluster.Eventually(ctx, t, "the brokers that had to wait are ready", func(ctx context.Context) error {
+			if code, text, err := cluster.Get(ctx, address, "/ready"); code != http.StatusOK {
+				return errors.Join(fmt.Errorf("%d %s", code, text), err)
 			}
 			return nil
 		})
 	}
-	if n := logged(t, q, bySession); n > 0 {
+	if n := cluster.Logged(t, bySession, q.Nodes()...); n > 0 {
 		t.Errorf("%d brokers were fenced because their session expired: a restarted broker waited for the session of its previous process", n)
 	}
 	t.Logf("time from the controllers' start: topic created %v, all replicas in sync %v, waiting brokers ready %v",
@@ -130,24 +121,9 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
 }
 
-// get sends a GET request to a node's HTTP listener and returns the status and body.
-func get(ctx context.Context, address, path string) (int, string) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
-	if err != nil {
-		return 0, err.Error()
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, fmt.Sprint(string(text), err)
-}
-
 // unanswered returns the metric lines that count requests to which no controller responded.
 func unanswered(ctx context.Context, address string) string {
-	_, text := get(ctx, address, "/metrics")
+	_, text, _ := cluster.Get(ctx, address, "/metrics") // The lines are only logged.
 	var found []string
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "kvorum_broker_controller_requests_unanswered_total") {
@@ -160,10 +136,10 @@ func unanswered(ctx context.Context, address string) string {
 // stayFenced waits until a started broker reports on /ready why it cannot serve without a controller.
 func stayFenced(ctx context.Context, t *testing.T, b *cluster.Node, metrics, why string) {
 	t.Helper()
-	await(ctx, t, b.String()+" reports why it is not serving", func(ctx context.Context) error {
-		code, text := get(ctx, metrics, "/ready")
+	cluster.Eventually(ctx, t, b.String()+" reports why it is not serving", func(ctx context.Context) error {
+		code, text, err := cluster.Get(ctx, metrics, "/ready")
 		if code != http.StatusServiceUnavailable || !strings.Contains(text, why) {
-			return fmt.Errorf("%d %s", code, text)
+			return errors.Join(fmt.Errorf("%d %s", code, text), err)
 		}
 		return nil
 	})
@@ -177,7 +153,7 @@ func restartWithoutController(ctx context.Context, t *testing.T, b *cluster.Node
 	c := newClient(t, kgo.SeedBrokers(b.Client))
 	admin := kadm.NewClient(c)
 	var served time.Duration
-	await(ctx, t, b.String()+" serves without a controller", func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, b.String()+" serves without a controller", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		topics, err := admin.ListTopics(ctx, topic)
@@ -230,7 +206,7 @@ func checkCreateTopicFails(ctx context.Context, t *testing.T, admin *kadm.Client
 	t.Helper()
 	admin.SetTimeoutMillis(1000)
 	defer admin.SetTimeoutMillis(15_000)
-	await(ctx, t, "a CreateTopics response without controllers", func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, "a CreateTopics response without controllers", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 		_, err := admin.CreateTopic(ctx, 1, 3, nil, "never")

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/loopback"
 )
 
 // TestLaggingBrokerCatchesUpFromPeers kills a broker, changes the metadata, and then kills all controllers. The restarted broker must fetch the missed metadata
@@ -24,26 +23,24 @@ func TestLaggingBrokerCatchesUpFromPeers(t *testing.T) {
 func testLaggingBroker(t *testing.T, fence string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.broker.fence.on.death": fence})
-	brokers := d.FormatKvorumBrokers(ctx, t, 3, nil)
+	d := startController(ctx, t, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.broker.fence.on.death": fence})
+	brokers := d.Quorum.FormatKvorumBrokers(ctx, t, 3, nil)
 	late := brokers[2]
-	metrics := loopback.Address(t)
-	late.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics})
-	d.RunKvorumBrokers(ctx, t, brokers)
-	d.brokers = brokers
-	d.seeds, _ = addresses(brokers)
-	d.topic(ctx, t)
-	p := startProducer(t, d.seeds, "t", 6)
+	metrics := late.EnableMetrics(t)
+	d.Quorum.RunKvorumBrokers(ctx, t, brokers)
+	d.Brokers = brokers
+	createReplicated(ctx, t, d.Admin(), "t", 6)
+	p := startProducer(t, d.Bootstrap(), "t", 6)
 	p.more(ctx, 100)
 	if fence == "true" {
 		d.awaitMonitored(ctx, t)
 	}
 	late.Kill()
-	admin := d.admin(t, 0)
+	admin := d.admin(0)
 	if fence == "true" {
 		awaitFenced(ctx, t, admin, "t", late.ID)
 	}
-	create(ctx, t, admin, 3, 2, nil, "later") // The killed broker misses this change.
+	cluster.CreateTopic(ctx, t, admin, 3, 2, nil, "later") // The killed broker misses this change.
 	d.Controllers[0].Kill()
 	late.Start(t)
 	if fence == "true" {
@@ -53,9 +50,9 @@ func testLaggingBroker(t *testing.T, fence string) {
 		p.more(ctx, 100)
 	}
 	d.Controllers[0].Start(t)
-	awaitISR(ctx, t, admin, "t", 3)
+	cluster.AwaitISR(ctx, t, admin, "t", 3)
 	p.more(ctx, 100)
-	p.finish(ctx, d.seeds)
+	p.finish(ctx, d.Bootstrap())
 }
 
 // awaitTopic waits until a broker is serving and its metadata includes a topic.
@@ -63,7 +60,7 @@ func awaitTopic(ctx context.Context, t *testing.T, b *cluster.Node, topic string
 	t.Helper()
 	start := time.Now()
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(b.Client)))
-	await(ctx, t, fmt.Sprintf("%s serves and knows %s", b, topic), func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, fmt.Sprintf("%s serves and knows %s", b, topic), func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		topics, err := admin.ListTopics(ctx, topic)

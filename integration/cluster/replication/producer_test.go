@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // producer is an idempotent acks=all producer that writes numbers to all partitions of a topic until it is stopped. It has one record in flight per
@@ -79,7 +81,7 @@ func (p *producer) written() int {
 func (p *producer) more(ctx context.Context, n int) {
 	p.t.Helper()
 	from := p.written()
-	await(ctx, p.t, "more records", func(context.Context) error {
+	cluster.Eventually(ctx, p.t, "more records", func(context.Context) error {
 		if now := p.written(); now < from+n && !p.t.Failed() {
 			return fmt.Errorf("%d of %d more records are acknowledged", now-from, n)
 		}
@@ -96,7 +98,7 @@ func (p *producer) finish(ctx context.Context, seeds []string) {
 	p.t.Logf("%d records acknowledged, maximum latency %v", p.written(), p.gap.Round(time.Millisecond))
 	c := newClient(p.t, kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(p.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	got := make([][]string, len(p.sent))
-	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.WaitTimeout)
 	defer cancel()
 	for !p.readAll(got) {
 		fetches := c.PollFetches(ctx)

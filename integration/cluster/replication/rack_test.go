@@ -39,15 +39,12 @@ func TestNearestReplica(t *testing.T) {
 	for i, b := range brokers {
 		racks = append(racks, fmt.Sprintf("rack-%d", i))
 		b.AddProperties(t, map[string]string{"broker.rack": racks[i]})
-		b.Start(t)
 	}
-	for _, b := range brokers {
-		b.WaitReady(ctx, t)
-	}
-	seeds, _ := addresses(brokers)
+	cluster.StartReady(ctx, t, brokers...)
+	seeds := cluster.Bootstrap(brokers)
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
-	create(ctx, t, admin, 1, 3, nil, "t")
-	awaitISR(ctx, t, admin, "t", 3)
+	cluster.CreateTopic(ctx, t, admin, 1, 3, nil, "t")
+	cluster.AwaitISR(ctx, t, admin, "t", 3)
 	topics, err := admin.ListTopics(ctx, "t")
 	if err != nil {
 		t.Fatal(err)
@@ -69,13 +66,7 @@ func TestNearestReplica(t *testing.T) {
 		from := &fetchedFrom{bytes: map[int32]int{}}
 		consumer := newClient(t, kgo.SeedBrokers(seeds...), kgo.ConsumeTopics("t"), kgo.Rack(rack), kgo.WithHooks(from),
 			kgo.FetchMaxPartitionBytes(100*size))
-		for n := 0; n < records; {
-			fetches := consumer.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				t.Fatal(err)
-			}
-			n += fetches.NumRecords()
-		}
+		cluster.Consume(ctx, t, consumer, records)
 		consumer.Close()
 		want := leader
 		if i := slices.Index(racks, rack); i >= 0 {

@@ -53,7 +53,7 @@ func TestReassignmentOnApacheKafka(t *testing.T) {
 	// An Apache Kafka broker applies a change shortly after the response, so retry.
 	status := func(words ...string) {
 		t.Helper()
-		await(ctx, t, "the status", func(context.Context) error { return run(0, "status", words...) })
+		cluster.Eventually(ctx, t, "the status", func(context.Context) error { return run(0, "status", words...) })
 	}
 	expect(1, "move t-0=12,12", "is listed twice")
 	expect(0, "move t-0=12 --throttle 1000 --no-wait", "7.6 MiB", "reassignments started")

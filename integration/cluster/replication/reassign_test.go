@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
 )
@@ -24,7 +23,7 @@ func reassign(ctx context.Context, t *testing.T, admin *kadm.Client, topic strin
 	for p := range partitions {
 		req.Assign(topic, int32(p), replicas)
 	}
-	await(ctx, t, "reassignment", func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, "reassignment", func(ctx context.Context) error {
 		response, err := admin.AlterPartitionAssignments(ctx, req)
 		return errors.Join(err, response.Error())
 	})
@@ -34,24 +33,15 @@ func reassign(ctx context.Context, t *testing.T, admin *kadm.Client, topic strin
 func move(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, partitions int, replicas []int32) {
 	t.Helper()
 	reassign(ctx, t, admin, topic, partitions, replicas)
-	await(ctx, t, fmt.Sprintf("replicas %v", replicas), func(ctx context.Context) error {
-		topics, err := admin.ListTopics(ctx, topic)
-		if err != nil {
-			return err
-		}
-		for _, p := range topics[topic].Partitions.Sorted() {
-			if !slices.Equal(p.Replicas, replicas) || len(p.ISR) != len(replicas) {
-				return fmt.Errorf("partition %d: ISR %v of %v", p.Partition, p.ISR, p.Replicas)
-			}
-		}
-		return nil
+	cluster.AwaitPartitions(ctx, t, admin, topic, fmt.Sprintf("replicas %v", replicas), func(p kadm.PartitionDetail) bool {
+		return slices.Equal(p.Replicas, replicas) && len(p.ISR) == len(replicas)
 	})
 }
 
 // awaitGone waits until a broker has deleted its replicas.
 func awaitGone(ctx context.Context, t *testing.T, b *cluster.Node, topic string, partitions int) {
 	t.Helper()
-	await(ctx, t, fmt.Sprintf("no replica on %s", b), func(context.Context) error {
+	cluster.Eventually(ctx, t, fmt.Sprintf("no replica on %s", b), func(context.Context) error {
 		for p := range partitions {
 			dir := filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, p))
 			if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
@@ -70,13 +60,11 @@ func awaitGone(ctx context.Context, t *testing.T, b *cluster.Node, topic string,
 func TestReassignment(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	brokers := q.StartKvorumBrokers(ctx, t, 3, nil)
-	seeds, _ := addresses(brokers)
-	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
+	d := startCluster(ctx, t, 1, nil, 3, nil)
+	brokers, seeds, admin := d.Brokers, d.Bootstrap(), d.Admin()
 	const topic, partitions = "t", 2
 	assignment := func(round int) []int32 { return []int32{brokers[round%3].ID, brokers[(round+1)%3].ID} }
-	create(ctx, t, admin, partitions, 2, nil, topic)
+	cluster.CreateTopic(ctx, t, admin, partitions, 2, nil, topic)
 	p := startProducer(t, seeds, topic, partitions)
 	last := rounds(t, 3) - 1
 	for round := range last + 1 {
@@ -98,7 +86,7 @@ func TestReassignment(t *testing.T) {
 	slices.Reverse(order)
 	lead(ctx, t, admin, topic, partitions, order)
 	var starts kadm.ListedOffsets
-	await(ctx, t, "the log start offsets from the new leaders", func(ctx context.Context) (err error) {
+	cluster.Eventually(ctx, t, "the log start offsets from the new leaders", func(ctx context.Context) (err error) {
 		starts, err = admin.ListStartOffsets(ctx, topic)
 		return errors.Join(err, starts.Error())
 	})

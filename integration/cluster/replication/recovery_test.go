@@ -9,12 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
 // TestLongestLogLeads gives every replica of a partition an unclean shutdown, so that none is certain to have all committed records. The first
@@ -37,13 +34,13 @@ func TestLongestLogLeads(t *testing.T) {
 			}
 		}
 	}
-	awaitISR(ctx, t, admin, "t", 3)
+	cluster.AwaitISR(ctx, t, admin, "t", 3)
 	write(0, 20)
 	behind.Kill()
-	awaitISR(ctx, t, admin, "t", 2)
+	cluster.AwaitISR(ctx, t, admin, "t", 2)
 	write(20, 60)
 	complete.Kill()
-	awaitISR(ctx, t, admin, "t", 1)
+	cluster.AwaitISR(ctx, t, admin, "t", 1)
 	last.Kill()
 
 	for _, b := range brokers {
@@ -55,30 +52,16 @@ func TestLongestLogLeads(t *testing.T) {
 	for _, b := range brokers {
 		b.Start(t)
 	}
-	await(ctx, t, "a leader", func(ctx context.Context) error {
-		topics, err := admin.ListTopics(ctx, "t")
-		if err == nil && topics["t"].Partitions[0].Leader < 0 {
-			err = fmt.Errorf("%+v", topics["t"])
-		}
-		return err
-	})
-	awaitISR(ctx, t, admin, "t", 3)
+	cluster.AwaitISR(ctx, t, admin, "t", 3)
 	reader := newClient(t, kgo.SeedBrokers(last.Client), kgo.ConsumeTopics("t"))
-	reading, stop := context.WithTimeout(ctx, waitTimeout)
+	reading, stop := context.WithTimeout(ctx, cluster.WaitTimeout)
 	defer stop()
-	for n := 0; n < 60; {
-		fetches := reader.PollFetches(reading)
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("record %d: %v", n, err)
+	for n, r := range cluster.Consume(reading, t, reader, 60) {
+		if string(r.Value) != fmt.Sprint(n) {
+			t.Fatalf("record %d is %s", n, r.Value)
 		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			if string(r.Value) != fmt.Sprint(n) {
-				t.Fatalf("record %d is %s", n, r.Value)
-			}
-			n++
-		})
 	}
-	if n := logged(t, q, "elected the replica with the best log"); n != 1 {
+	if n := cluster.Logged(t, "elected the replica with the best log", q.Nodes()...); n != 1 {
 		t.Errorf("got %d unclean recoveries, want 1", n)
 	}
 }
@@ -86,21 +69,7 @@ func TestLongestLogLeads(t *testing.T) {
 // createOn creates a single-partition topic with the given replicas. min.insync.replicas is 2, or 1 for a single replica.
 func createOn(ctx context.Context, t *testing.T, address, name string, replicas ...int32) {
 	t.Helper()
-	topic, minimum := kmsg.NewCreateTopicsRequestTopic(), fmt.Sprint(min(2, len(replicas)))
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
-	topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
-	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &minimum}}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, topic)
-	await(ctx, t, "topic "+name+" to be created", func(ctx context.Context) error {
-		return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
-			resp, err := req.RequestWith(ctx, b)
-			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // The response to an earlier attempt was lost.
-				return err
-			}
-			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-		})
-	})
+	cluster.TopicSpec{Name: name, Assignment: [][]int32{replicas}, Configs: cluster.MinISR(min(2, len(replicas)))}.CreateAt(ctx, t, address)
 }
 
 // halve truncates a segment to half its size, as a power loss can do to a log that was not fsynced.

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"hash"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -37,7 +35,7 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	brokers := q.StartKvorumBrokers(ctx, t, 3, map[string]string{
 		"kvorum.topic.restore.window.ms": "3600000", "kvorum.topic.restore.min.free.percent": "0",
 	})
-	seeds, dirs := addresses(brokers)
+	seeds, dirs := cluster.Bootstrap(brokers), cluster.DataDirs(brokers...)
 	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	admin := kadm.NewClient(client)
 	kvorum := func(words string) {
@@ -46,8 +44,8 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 			t.Fatalf("kvorum %s: %v\n%s", words, err, out)
 		}
 	}
-	create(ctx, t, admin, restoredPartitions, 3, nil, restoredTopic)
-	awaitISR(ctx, t, admin, restoredTopic, 3)
+	cluster.CreateTopic(ctx, t, admin, restoredPartitions, 3, nil, restoredTopic)
+	cluster.AwaitISR(ctx, t, admin, restoredTopic, 3)
 	fillRestored(ctx, t, client)
 	before := contents(ctx, t, seeds)
 	committed := kadm.Offsets{}
@@ -61,34 +59,33 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	if _, err := admin.DeleteTopic(ctx, restoredTopic); err != nil {
 		t.Fatal(err)
 	}
-	await(ctx, t, "the broker to rename the deleted logs", func(context.Context) error {
+	cluster.Eventually(ctx, t, "the broker to rename the deleted logs", func(context.Context) error {
 		if aside, err := filepath.Glob(filepath.Join(dirs[0], restoredTopic+"-*-delete")); err != nil || len(aside) < restoredPartitions {
 			return fmt.Errorf("%d of %d: %v", len(aside), restoredPartitions, err)
 		}
 		return nil
 	})
 	brokers[0].Kill()
-	create(ctx, t, admin, 1, 2, nil, restoredTopic)
+	cluster.CreateTopic(ctx, t, admin, 1, 2, nil, restoredTopic)
 	for _, b := range brokers[1:] {
 		b.Stop(t)
 	}
 	controller := q.Controllers[0]
 	controller.Stop(t)
-	controller.Start(t)
-	controller.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, controller)
 	q.RunKvorumBrokers(ctx, t, brokers)
 
 	start := time.Now()
 	kvorum("topic restore " + restoredTopic + " --replace")
 	t.Logf("restored after %v", time.Since(start).Round(time.Millisecond))
-	awaitISR(ctx, t, admin, restoredTopic, 3)
+	cluster.AwaitISR(ctx, t, admin, restoredTopic, 3)
 	t.Logf("all replicas are in sync after %v", time.Since(start).Round(time.Millisecond))
 	if after := contents(ctx, t, seeds); after != before {
 		t.Errorf("the content hash changed from %s to %s", before, after)
 	}
 	t.Logf("all records read after %v", time.Since(start).Round(time.Millisecond))
 	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, restoredTopic, restoredPartitions))
-	await(ctx, t, "the group's offsets", func(ctx context.Context) error {
+	cluster.Eventually(ctx, t, "the group's offsets", func(ctx context.Context) error {
 		found, err := admin.FetchOffsets(ctx, "readers")
 		for p := range int32(restoredPartitions) {
 			if o, _ := found.Lookup(restoredTopic, p); err == nil && o.At != int64(p+1) {
@@ -99,7 +96,7 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	})
 
 	kvorum("topic delete --purge " + restoredTopic)
-	await(ctx, t, "the partition directories to be removed", func(context.Context) error {
+	cluster.Eventually(ctx, t, "the partition directories to be removed", func(context.Context) error {
 		for _, dir := range dirs {
 			if left, err := filepath.Glob(filepath.Join(dir, restoredTopic+"-[1-9]*")); err != nil || len(left) > 0 {
 				return fmt.Errorf("remaining: %v: %v", left, err)
@@ -112,13 +109,7 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 // fillRestored writes random records to all partitions.
 func fillRestored(ctx context.Context, t *testing.T, client *kgo.Client) {
 	t.Helper()
-	size := restoredMiB
-	if text := os.Getenv("KVORUM_RESTORED_MIB"); text != "" {
-		var err error
-		if size, err = strconv.Atoi(text); err != nil {
-			t.Fatal(err)
-		}
-	}
+	size := cluster.EnvInt(t, "KVORUM_RESTORED_MIB", restoredMiB)
 	random := rand.NewChaCha8([32]byte{7})
 	for range size {
 		records := make([]*kgo.Record, 0, 64)
@@ -127,9 +118,7 @@ func fillRestored(ctx context.Context, t *testing.T, client *kgo.Client) {
 			_, _ = random.Read(value) // Read never fails.
 			records = append(records, &kgo.Record{Topic: restoredTopic, Partition: int32(i % restoredPartitions), Value: value})
 		}
-		if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		cluster.Produce(ctx, t, client, records...)
 	}
 }
 

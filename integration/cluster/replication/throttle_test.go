@@ -18,11 +18,9 @@ func TestThrottledReassignment(t *testing.T) {
 	ctx := t.Context()
 	// Delay each response until all brokers have applied the throttle, even if a broker stalls.
 	properties := map[string]string{"kvorum.metadata.propagation.max.wait.ms": "10000"}
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: properties})
-	brokers := q.StartKvorumBrokers(ctx, t, 3, nil)
-	seeds, dirs := addresses(brokers)
-	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	d := startCluster(ctx, t, 1, properties, 3, nil)
+	brokers, dirs := d.Brokers, cluster.DataDirs(d.Brokers...)
+	client := d.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	admin := kadm.NewClient(client)
 	from, to := brokers[0], brokers[1]
 	for _, side := range []struct {
@@ -46,7 +44,7 @@ func TestThrottledReassignment(t *testing.T) {
 			t.Fatalf("%s throttled: replicas %v, in sync %v", side.name, p.Replicas, p.ISR)
 		}
 		alterBroker(ctx, t, admin, side.broker.ID, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: rate})
-		awaitISR(ctx, t, admin, topic, 2)
+		cluster.AwaitISR(ctx, t, admin, topic, 2)
 		t.Logf("%d bytes are identical on both replicas", cluster.SameBytes(ctx, t, dirs[:2], topic, 1))
 	}
 }
@@ -55,15 +53,13 @@ func TestThrottledReassignment(t *testing.T) {
 // first one through.
 func fill(ctx context.Context, t *testing.T, client *kgo.Client, admin *kadm.Client, topic string, broker int32) {
 	t.Helper()
-	create(ctx, t, admin, 1, 1, nil, topic)
+	cluster.CreateTopic(ctx, t, admin, 1, 1, nil, topic)
 	move(ctx, t, admin, topic, 1, []int32{broker})
 	var records []*kgo.Record
 	for range 80 {
 		records = append(records, &kgo.Record{Topic: topic, Value: make([]byte, 100_000)})
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(ctx, t, client, records...)
 }
 
 func alterTopic(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, change kadm.AlterConfig) {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // transactions writes transactions to a single-partition topic. The transaction coordinator is the Apache Kafka broker. The kvorum brokers replicate
@@ -33,8 +35,8 @@ func startTransactions(ctx context.Context, t *testing.T, coordinator int32, adm
 	topic string) *transactions {
 	t.Helper()
 	createOn(ctx, t, seeds[0], "__transaction_state", coordinator)
-	create(ctx, t, admin, 1, int16(len(seeds)), nil, topic)
-	awaitISR(ctx, t, admin, topic, len(seeds))
+	cluster.CreateTopic(ctx, t, admin, 1, int16(len(seeds)), nil, topic)
+	cluster.AwaitISR(ctx, t, admin, topic, len(seeds))
 	return &transactions{t: t, seeds: seeds, topic: topic,
 		client: newClient(t, kgo.SeedBrokers(seeds...), kgo.TransactionalID("mover"), kgo.TransactionTimeout(5*time.Minute),
 			kgo.DefaultProduceTopic(topic))}
@@ -43,13 +45,11 @@ func startTransactions(ctx context.Context, t *testing.T, coordinator int32, adm
 // begin writes the records of a transaction and leaves the transaction open. The Apache Kafka broker must be the partition's leader.
 func (x *transactions) begin(ctx context.Context) (values []string) {
 	x.t.Helper()
-	await(ctx, x.t, "begin a transaction", func(context.Context) error { return x.client.BeginTransaction() })
+	cluster.Eventually(ctx, x.t, "begin a transaction", func(context.Context) error { return x.client.BeginTransaction() })
 	for range 10 {
 		value := fmt.Sprint(x.n)
 		x.n++
-		if err := x.client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
-			x.t.Fatal(err)
-		}
+		cluster.Produce(ctx, x.t, x.client, kgo.StringRecord(value))
 		values = append(values, value)
 	}
 	x.all = append(x.all, values...)
@@ -74,9 +74,7 @@ func (x *transactions) plain(ctx context.Context) {
 	x.n++
 	client := newClient(x.t, kgo.SeedBrokers(x.seeds...), kgo.DefaultProduceTopic(x.topic))
 	defer client.Close()
-	if err := client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
-		x.t.Fatal(err)
-	}
+	cluster.Produce(ctx, x.t, client, kgo.StringRecord(value))
 	x.all, x.committed = append(x.all, value), append(x.committed, value)
 }
 
@@ -90,7 +88,7 @@ func (x *transactions) check(ctx context.Context, leader int32) {
 		client := newClient(x.t, kgo.SeedBrokers(x.seeds...), kgo.ConsumeTopics(x.topic), kgo.FetchIsolationLevel(c.level),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
 		var got []string
-		await(ctx, x.t, fmt.Sprintf("%s records from broker %d", name, leader), func(ctx context.Context) error {
+		cluster.Eventually(ctx, x.t, fmt.Sprintf("%s records from broker %d", name, leader), func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Second) // timeout of one poll
 			defer cancel()
 			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })

@@ -22,13 +22,12 @@ import (
 func TestUnreadableLogDelaysTheElection(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{"broker.session.timeout.ms": "4000"}})
-	brokers := q.StartKvorumBrokers(ctx, t, 3, nil)
+	brokers := startCluster(ctx, t, 1, map[string]string{"broker.session.timeout.ms": "4000"}, 3, nil).Brokers
 	corrupt, behind, best := brokers[0], brokers[1], brokers[2]
 	client := newClient(t, kgo.SeedBrokers(best.Client), kgo.DefaultProduceTopic(loadTopic), kgo.ProducerLinger(0))
 	admin := kadm.NewClient(client)
 	createOn(ctx, t, best.Client, loadTopic, corrupt.ID, behind.ID, best.ID)
-	awaitISR(ctx, t, admin, loadTopic, 3)
+	cluster.AwaitISR(ctx, t, admin, loadTopic, 3)
 	const records = 20
 	for n := range records {
 		if err := client.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(n))).FirstErr(); err != nil {
@@ -36,9 +35,8 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 		}
 	}
 	corrupt.Stop(t) // A clean shutdown moves the recovery point past the records.
-	corrupt.Start(t)
-	corrupt.WaitReady(ctx, t)
-	awaitISR(ctx, t, admin, loadTopic, 3)
+	cluster.StartReady(ctx, t, corrupt)
+	cluster.AwaitISR(ctx, t, admin, loadTopic, 3)
 	for _, b := range brokers {
 		b.Kill()
 		if err := os.Remove(filepath.Join(b.DataDir(), "kvorum-incarnation")); err != nil {
@@ -56,7 +54,7 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 		out, err := exec.CommandContext(ctx, binary, append(strings.Fields(command), "-b", best.Client)...).CombinedOutput()
 		return strings.Join(strings.Fields(string(out)), " "), err
 	}
-	await(ctx, t, "health to explain the delay", func(context.Context) error {
+	cluster.Eventually(ctx, t, "health to explain the delay", func(context.Context) error {
 		out, _ := run("cluster health") // It exits with status 2.
 		for _, want := range []string{"corrupt and cannot be opened", fmt.Sprintf("Only if broker %d cannot open its log", corrupt.ID), elect} {
 			if !strings.Contains(out, want) {
@@ -68,9 +66,9 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 	if out, err := run(elect); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	awaitISR(ctx, t, admin, loadTopic, 3)
-	await(ctx, t, "the corrupt replica to be repaired", func(ctx context.Context) error { return readFirst(ctx, client, corrupt.ID, 0) })
-	await(ctx, t, "every record to be committed", func(ctx context.Context) error {
+	cluster.AwaitISR(ctx, t, admin, loadTopic, 3)
+	cluster.Eventually(ctx, t, "the corrupt replica to be repaired", func(ctx context.Context) error { return readFirst(ctx, client, corrupt.ID, 0) })
+	cluster.Eventually(ctx, t, "every record to be committed", func(ctx context.Context) error {
 		ends, err := admin.ListEndOffsets(ctx, loadTopic)
 		if end, _ := ends.Lookup(loadTopic, 0); err == nil && end.Offset != records {
 			err = fmt.Errorf("the end offset is %+v, want %d", end, records)

@@ -131,10 +131,7 @@ func (w *securedCluster) segment(broker string) author {
 // createUsers creates the authors as SCRAM users, with ACLs that allow them to create topics.
 func (w *securedCluster) createUsers(broker string, authors []author) {
 	w.Helper()
-	client, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(broker))...)
-	if err != nil {
-		w.Fatal(err)
-	}
+	client := cluster.NewClient(w, append(w.security.Client(), kgo.SeedBrokers(broker))...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	var users []kadm.UpsertSCRAM

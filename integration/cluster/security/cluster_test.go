@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/manual"
-	"kvorum/integration/kit/process"
 	"kvorum/security/login"
 )
 
@@ -25,11 +23,10 @@ const waitTimeout = 2 * time.Minute
 // testCluster is a secured three-node cluster, created with the first commands in docs/operate/security.md.
 type testCluster struct {
 	*testing.T
-	*cluster.Shell
+	*cluster.Deployment
 	binary    string
 	hosts     []string // node addresses, as listed in the certificates
 	firstPort int
-	nodes     []*process.Process
 	// connectFlags holds the connection flags for kvorum commands.
 	connectFlags string
 }
@@ -52,7 +49,13 @@ func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
 	c := &testCluster{T: t, binary: cluster.Binary(t)}
 	c.hosts, c.firstPort = loopback.Hosts(t, 3)
-	c.Shell = cluster.NewShell(t, c.binary, c.hosts, c.firstPort)
+	c.Deployment = cluster.NewDeployment(t, cluster.NewShell(t, c.binary, c.hosts, c.firstPort))
+	for i := range c.hosts {
+		c.Nodes = append(c.Nodes, &cluster.Node{
+			ID: int32(i + 1), Binary: c.binary, Dir: filepath.Join(c.Dir, fmt.Sprint("node-", i+1)), Arguments: []string{"server", "--config", "server.properties"},
+		})
+	}
+	c.Controllers, c.Brokers = c.Nodes, c.Nodes
 	return c
 }
 
@@ -80,40 +83,10 @@ func (c *testCluster) all(port int) string {
 // start starts the nodes and waits until the cluster is healthy.
 func (c *testCluster) start(ctx context.Context) {
 	c.Helper()
-	c.nodes = make([]*process.Process, len(c.hosts))
-	for i := range c.hosts {
-		c.startNode(i)
+	for _, n := range c.Nodes {
+		n.Start(c.T)
 	}
-	c.healthy(ctx)
-}
-
-// startNode starts node i with its directory as the working directory.
-func (c *testCluster) startNode(i int) {
-	c.Helper()
-	c.nodes[i] = process.Start(c.T, process.Spec{
-		Name: fmt.Sprint("node ", i+1), Path: c.binary, Dir: c.nodeDir(i), Args: []string{"server", "--config", "server.properties"},
-		Log: filepath.Join(c.nodeDir(i), "server.log"),
-	})
-}
-
-// nodeDir returns the directory of node i.
-func (c *testCluster) nodeDir(i int) string { return filepath.Join(c.Dir, fmt.Sprint("node-", i+1)) }
-
-// healthy waits until `kvorum cluster health` passes and lists all brokers.
-func (c *testCluster) healthy(ctx context.Context) {
-	c.Helper()
-	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
-	defer cancel()
-	for {
-		out, err := c.Shell.Run(ctx, "kvorum cluster health "+c.connectFlags)
-		if err == nil && strings.Contains(out, "brokers 1,2,3") {
-			return
-		}
-		if i := slices.IndexFunc(c.nodes, func(p *process.Process) bool { return !p.Running() }); i >= 0 || ctx.Err() != nil {
-			c.Fatalf("the cluster did not become healthy: %v\n%s", err, out)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	c.AwaitHealthy(ctx, c.connectFlags)
 }
 
 // client connects to the given port of the first node with the given client properties.

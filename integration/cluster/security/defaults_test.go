@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // TestReplicationDefaults checks that the replication defaults of `storage format --secure` apply to created, auto-created and
@@ -26,9 +28,7 @@ func TestReplicationDefaults(t *testing.T) {
 	if err := client.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
-	if err := client.ProduceSync(ctx, &kgo.Record{Topic: "created"}, &kgo.Record{Topic: "single"}, &kgo.Record{Topic: "automatic"}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(ctx, t, client, &kgo.Record{Topic: "created"}, &kgo.Record{Topic: "single"}, &kgo.Record{Topic: "automatic"})
 	if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}

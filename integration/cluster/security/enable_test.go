@@ -101,9 +101,9 @@ func (c *testCluster) formatUnsecured(ctx context.Context) map[string]string {
 	clusterID := id()
 	for i := range c.hosts {
 		c.configure(i, settings)
-		c.Must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.nodeDir(i)))
+		c.Must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.Nodes[i].Dir))
 		c.Must(ctx, fmt.Sprintf("env -C %s %s storage format -c server.properties -t %s --initial-controllers %s",
-			c.nodeDir(i), c.binary, clusterID, strings.Join(voters, ",")))
+			c.Nodes[i].Dir, c.binary, clusterID, strings.Join(voters, ",")))
 	}
 	return settings
 }
@@ -115,7 +115,7 @@ func (c *testCluster) configure(i int, settings map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		text += key + "=" + c.Localize(strings.ReplaceAll(settings[key], "HOST", c.hosts[i])) + "\n"
 	}
-	if err := os.WriteFile(filepath.Join(c.nodeDir(i), "server.properties"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(c.Nodes[i].Dir, "server.properties"), []byte(text), 0o600); err != nil {
 		c.Fatal(err)
 	}
 }
@@ -131,12 +131,10 @@ func (c *testCluster) roll(ctx context.Context, settings map[string]string, line
 	for i := range c.hosts {
 		c.configure(i, settings)
 		start := time.Now()
-		if err := c.nodes[i].Stop(waitTimeout); err != nil {
-			c.Fatalf("stop node %d: %v", i+1, err)
-		}
+		c.Nodes[i].Stop(c.T)
 		stopped := time.Now()
-		c.startNode(i)
-		c.healthy(ctx)
+		c.Nodes[i].Start(c.T)
+		c.AwaitHealthy(ctx, c.connectFlags)
 		c.Logf("node %d: %v to stop, %v until the cluster was healthy", i+1, stopped.Sub(start), time.Since(stopped))
 	}
 }

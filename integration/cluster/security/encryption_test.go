@@ -15,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // These values are written to the secured cluster and must not appear in its network traffic.
@@ -56,7 +58,7 @@ func (c *testCluster) tap(w *sniffer) {
 	c.Helper()
 	listeners := regexp.MustCompile(`(?m)^(listeners|kvorum\.raft\.listener)=.*$`)
 	for i, host := range c.hosts {
-		path := filepath.Join(c.nodeDir(i), "server.properties")
+		path := filepath.Join(c.Nodes[i].Dir, "server.properties")
 		text, err := os.ReadFile(path)
 		if err != nil {
 			c.Fatal(err)
@@ -92,16 +94,8 @@ func (c *testCluster) writeAndRead(ctx context.Context) {
 	for range 1000 {
 		records = append(records, kgo.StringRecord(value))
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		c.Fatal(err)
-	}
-	for read := 0; read < len(records); {
-		fetched := client.PollFetches(ctx)
-		if err := fetched.Err(); err != nil {
-			c.Fatalf("after %d records: %v", read, err)
-		}
-		read += fetched.NumRecords()
-	}
+	cluster.Produce(ctx, c.T, client, records...)
+	cluster.Consume(ctx, c.T, client, len(records))
 }
 
 // checkRejections connects to each port without the credentials that it requires.
@@ -186,12 +180,8 @@ func (c *testCluster) checkSniffer(w *sniffer, text string) {
 	if _, err := conn.Write([]byte(text)); err != nil {
 		c.Fatal(err)
 	}
-	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		if found, _ := w.has(text); found {
-			return
-		}
-		if time.Since(start) > waitTimeout {
-			c.Fatal("the sniffer did not detect plaintext")
-		}
-	}
+	c.WaitUntil("the sniffer detects plaintext", func() bool {
+		found, _ := w.has(text)
+		return found
+	})
 }

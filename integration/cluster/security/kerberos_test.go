@@ -177,12 +177,7 @@ func (r *realm) console(ctx context.Context, name string) error {
 // franz returns a new franz-go client that reuses the cached tickets.
 func (r *realm) franz() *kgo.Client {
 	r.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.brokers...), kgo.DefaultProduceTopic(topic)}, r.client...)...)
-	if err != nil {
-		r.Fatal(err)
-	}
-	r.Cleanup(client.Close)
-	return client
+	return cluster.NewClient(r.T, append([]kgo.Opt{kgo.SeedBrokers(r.brokers...), kgo.DefaultProduceTopic(topic)}, r.client...)...)
 }
 
 func (r *realm) sarama(_ context.Context, name string) error {

@@ -93,13 +93,13 @@ func TestWrongCertificates(t *testing.T) {
 	w.checkRaftRejectsListenerCertificates()
 	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, len(cases), w.security.Properties())
 	for i, b := range brokers {
-		setProperty(t, b, cases[i].key, cases[i].value)
+		b.AddProperties(t, map[string]string{cases[i].key: cases[i].value})
 		b.Start(t)
 	}
 	controller := w.controller.Process().Log()
 	for i, b := range brokers {
 		for log, want := range map[string]string{b.Process().Log(): cases[i].broker, controller: cases[i].controller} {
-			until(t, fmt.Sprintf("%s contains %q", log, want), func() bool { return lines(t, log, want) > 0 })
+			cluster.WaitUntil(t, fmt.Sprintf("%s contains %q", log, want), func() bool { return lines(t, log, want) > 0 })
 		}
 	}
 	time.Sleep(3 * time.Second) // The brokers retry many times during this period.
@@ -110,19 +110,6 @@ func TestWrongCertificates(t *testing.T) {
 				t.Errorf("%s has %d occurrences of %q", log, n, want)
 			}
 		}
-	}
-}
-
-// setProperty appends a config to a node's server.properties. The last value of a config takes effect.
-func setProperty(t *testing.T, n *cluster.Node, key, value string) {
-	t.Helper()
-	file, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = fmt.Fprintf(file, "%s=%s\n", key, value)
-		file.Close()
-	}
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

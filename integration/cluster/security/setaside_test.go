@@ -22,7 +22,7 @@ func TestSetAsideRecords(t *testing.T) {
 	d := cluster.StartReference(ctx, t)
 	d.Must(ctx, "kvorum topic create payments --partitions 1 --replicas 2 -c min.insync.replicas=1")
 	d.Must(ctx, "seq 1 10 | kvorum topic produce payments")
-	topics, err := kadm.NewClient(d.Client()).ListTopics(ctx, "payments")
+	topics, err := kadm.NewClient(d.NewClient()).ListTopics(ctx, "payments")
 	if err != nil {
 		t.Fatal(err)
 	}

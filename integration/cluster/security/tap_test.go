@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
@@ -76,32 +77,27 @@ func (p *tap) pass(from, to net.Conn) {
 func TestNoPlaintextOnTheWire(t *testing.T) {
 	w := formatCluster(t)
 	taps := []*tap{newTap(t, w.controller.Address)}
-	setProperty(t, w.controller, "advertised.listeners", "CONTROLLER://"+taps[0].Addr().String())
+	w.controller.AddProperties(t, map[string]string{"advertised.listeners": "CONTROLLER://" + taps[0].Addr().String()})
 	w.quorum.Start(w.ctx, t)
 	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, 2, w.security.Properties())
 	for _, b := range brokers {
 		p := newTap(t, b.Client)
 		taps = append(taps, p)
-		setProperty(t, b, "advertised.listeners", "PLAINTEXT://"+p.Addr().String())
+		b.AddProperties(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + p.Addr().String()})
 	}
 	w.quorum.RunKvorumBrokers(w.ctx, t, brokers)
 
-	client, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(taps[1].Addr().String()), kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1),
+	client := cluster.NewClient(t, append(w.security.Client(), kgo.SeedBrokers(taps[1].Addr().String()), kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics(planted[0]), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer client.Close()
-	create(w.ctx, t, client, 2, 2, planted[0])
+	cluster.CreateTopic(w.ctx, t, kadm.NewClient(client), 2, 2, nil, planted[0])
 	for partition := range int32(2) { // Each broker leads one partition and follows the other.
 		record := &kgo.Record{Topic: planted[0], Partition: partition, Value: []byte(planted[1])}
-		if err := client.ProduceSync(w.ctx, record).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		cluster.Produce(w.ctx, t, client, record)
 	}
 	read := 0
-	until(t, "the records are read", func() bool {
+	cluster.WaitUntil(t, "the records are read", func() bool {
 		client.PollFetches(w.ctx).EachRecord(func(r *kgo.Record) { read++ })
 		return read >= 2
 	})
@@ -124,5 +120,5 @@ func (p *tap) checkDetectsPlaintext(t *testing.T) {
 	if _, err := conn.Write([]byte("x" + planted[1])); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the tap detects plaintext", func() bool { return p.read.Load() != nil })
+	cluster.WaitUntil(t, "the tap detects plaintext", func() bool { return p.read.Load() != nil })
 }

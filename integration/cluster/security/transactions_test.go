@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
 
@@ -29,13 +30,10 @@ func TestTransactions(t *testing.T) {
 // sent between brokers. The user may write only to this topic and use only one transactional ID.
 func (w *securedCluster) checkTransactions(user string, seeds ...string) {
 	w.Helper()
-	super, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(user), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	super := cluster.NewClient(w, append(w.security.Client(), kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(user), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.AlwaysRetryEOF())...)
-	if err != nil {
-		w.Fatal(err)
-	}
 	defer super.Close()
-	create(w.ctx, w.T, super, partitions, 3, user)
+	cluster.CreateTopic(w.ctx, w.T, kadm.NewClient(super), partitions, 3, nil, user)
 	admin := kadm.NewClient(super)
 	created, err := admin.AlterUserSCRAMs(w.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: user}})
 	if err = errors.Join(err, created.Error()); err != nil {
@@ -58,7 +56,7 @@ func (w *securedCluster) checkTransactions(user string, seeds ...string) {
 		return c
 	}
 	for _, seed := range seeds { // Apache Kafka brokers apply ACLs after a short delay.
-		until(w.T, seed+" has the ACLs of "+user, func() bool {
+		cluster.WaitUntil(w.T, seed+" has the ACLs of "+user, func() bool {
 			c := client(kgo.SeedBrokers(seed))
 			defer c.Close()
 			req := kmsg.NewPtrFindCoordinatorRequest()
@@ -79,9 +77,7 @@ func (w *securedCluster) checkTransactions(user string, seeds ...string) {
 	write := func(value string, end kgo.TransactionEndTry) {
 		w.Helper()
 		for p := range int32(partitions) {
-			if err := c.ProduceSync(w.ctx, &kgo.Record{Topic: user, Partition: p, Value: []byte(value)}).FirstErr(); err != nil {
-				w.Fatal(err)
-			}
+			cluster.Produce(w.ctx, w, c, &kgo.Record{Topic: user, Partition: p, Value: []byte(value)})
 		}
 		if err := c.EndTransaction(w.ctx, end); err != nil {
 			w.Fatal(err)
@@ -93,7 +89,7 @@ func (w *securedCluster) checkTransactions(user string, seeds ...string) {
 	}
 	write("committed", kgo.TryCommit)
 	var read []string
-	until(w.T, "committed records of "+user, func() bool {
+	cluster.WaitUntil(w.T, "committed records of "+user, func() bool {
 		super.PollFetches(w.ctx).EachRecord(func(r *kgo.Record) { read = append(read, string(r.Value)) })
 		return len(read) >= partitions
 	})

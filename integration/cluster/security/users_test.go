@@ -18,12 +18,8 @@ func TestAuthenticationWithoutController(t *testing.T) {
 	properties["kvorum.serve.without.quorum.logins.max.ms"] = "2000"
 	b := w.quorum.StartKvorumBrokers(w.ctx, t, 1, properties)[0]
 	client := func(user, password string) *kgo.Client {
-		c, err := kgo.NewClient(kgo.SeedBrokers(b.Client), kgo.DialTLSConfig(w.security.TLS), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(c.Close)
-		return c
+		login := scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+		return cluster.NewClient(t, kgo.SeedBrokers(b.Client), kgo.DialTLSConfig(w.security.TLS), kgo.SASL(login))
 	}
 	authenticate := func(user, password string) error { return client(user, password).Ping(w.ctx) }
 	const user, password = "orders", "secret"
@@ -36,14 +32,14 @@ func TestAuthenticationWithoutController(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.controller.Kill()
-	until(t, "the user is rejected and the log gives the reason", func() bool {
+	cluster.WaitUntil(t, "the user is rejected and the log gives the reason", func() bool {
 		return authenticate(user, password) != nil && lines(t, b.Process().Log(), "this broker's SCRAM credentials and delegation tokens are stale") > 0
 	})
 	if err := authenticate(cluster.SecuredUser, cluster.SecuredPassword); err != nil {
 		t.Errorf("the super user was rejected: %v", err)
 	}
 	w.controller.Start(t)
-	until(t, "the user is accepted again", func() bool { return authenticate(user, password) == nil })
+	cluster.WaitUntil(t, "the user is accepted again", func() bool { return authenticate(user, password) == nil })
 	for _, n := range []*cluster.Node{b, w.controller} {
 		if log := n.Process().Log(); lines(t, log, cluster.SecuredPassword) > 0 {
 			t.Errorf("%s contains a password", log)

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
 )
@@ -64,31 +62,17 @@ func start(t *testing.T, brokers int) *fixture {
 // in returns the same cluster with a client for another test.
 func (f *fixture) in(t *testing.T) *fixture {
 	other := *f
-	other.t, other.Client = t, tiering.Connect(t, kgo.SeedBrokers(f.bootstrap()...))
+	other.t, other.Client = t, tiering.Connect(t, cluster.Bootstrap(f.brokers))
 	return &other
 }
 
-func (f *fixture) bootstrap() (addresses []string) {
-	for _, b := range f.brokers {
-		addresses = append(addresses, b.Client)
-	}
-	return addresses
-}
-
 func (f *fixture) broker(id int32) *cluster.Node { return f.brokers[id-first] }
-
-// startAgain starts a node that has exited, and waits until it is ready.
-func (f *fixture) startAgain(n cluster.Controller) {
-	f.t.Helper()
-	n.Start(f.t)
-	n.WaitReady(f.t.Context(), f.t)
-}
 
 // shell returns a shell with a profile for the cluster.
 func (f *fixture) shell() *cluster.Shell {
 	f.t.Helper()
 	s := cluster.NewShell(f.t, cluster.Binary(f.t), nil, 9091)
-	s.Must(f.t.Context(), "kvorum profile create test -b "+strings.Join(f.bootstrap(), ","))
+	s.Must(f.t.Context(), "kvorum profile create test -b "+strings.Join(f.Bootstrap(), ","))
 	return s
 }
 
@@ -105,10 +89,10 @@ func (f *fixture) history(name string, segments int, replicas ...int32) *tiering
 func (f *fixture) localSegments(broker int32, topic *tiering.Topic) (bases []int64) {
 	f.t.Helper()
 	files, err := filepath.Glob(filepath.Join(f.broker(broker).DataDir()+"*", topic.String(), "*.log"))
-	f.must(err)
+	f.NoError(err)
 	for _, file := range files {
 		base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(file), ".log"), 10, 64)
-		f.must(err)
+		f.NoError(err)
 		bases = append(bases, base)
 	}
 	return bases
@@ -117,7 +101,7 @@ func (f *fixture) localSegments(broker int32, topic *tiering.Topic) (bases []int
 // awaitOnlyTail waits until a replica has deleted its first segment and all other sealed segments that the leader has copied.
 func (f *fixture) awaitOnlyTail(broker int32, topic *tiering.Topic) {
 	f.t.Helper()
-	f.Await(fmt.Sprintf("broker %d to delete its copied segments", broker), func(context.Context) error {
+	f.Eventually(fmt.Sprintf("broker %d to delete its copied segments", broker), func(context.Context) error {
 		if bases := f.localSegments(broker, topic); len(bases) == 0 || len(bases) > 2 || bases[0] == 0 {
 			return fmt.Errorf("it has the segments %v", bases)
 		}
@@ -137,15 +121,8 @@ func (f *fixture) wantOffset(topic *tiering.Topic, timestamp, want int64) {
 func (f *fixture) hide(path string) (restore func()) {
 	f.t.Helper()
 	hidden := filepath.Join(f.t.TempDir(), "hidden")
-	f.must(os.Rename(path, hidden))
-	return func() { f.must(os.Rename(hidden, path)) }
-}
-
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	f.NoError(os.Rename(path, hidden))
+	return func() { f.NoError(os.Rename(hidden, path)) }
 }
 
 // TestStories runs the stories that can share a cluster. Each broker has its own rack and two log directories.
@@ -156,7 +133,9 @@ func TestStories(t *testing.T) {
 		"transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "log.cleaner.backoff.ms": "100",
 	})
 	for _, b := range f.brokers {
-		f.must(os.RemoveAll(b.DataDir()))
+		if err := os.RemoveAll(b.DataDir()); err != nil {
+			t.Fatal(err)
+		}
 		b.Properties["broker.rack"], b.Properties["log.dirs"] = rack(b.ID), b.DataDir()+","+otherDirectory(b)
 		b.Format(t.Context(), t, f.quorum.ClusterID)
 	}

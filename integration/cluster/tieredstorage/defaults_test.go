@@ -27,8 +27,7 @@ func TestManualWithDefaultSettings(t *testing.T) {
 	for _, n := range d.Nodes {
 		n.AddProperties(t, map[string]string{"kvorum.remote.storage.url": url})
 		n.Stop(t)
-		n.Start(t)
-		n.WaitReady(d.Context(ctx), t)
+		cluster.StartReady(d.Context(ctx), t, n)
 		d.Await(ctx, "kvorum cluster health", "brokers 1,2,3")
 	}
 	// The README's topic takes the place of the manual's existing topic.
@@ -36,16 +35,14 @@ func TestManualWithDefaultSettings(t *testing.T) {
 		d.Must(ctx, strings.ReplaceAll(c.Line, "payments", cluster.Topic))
 	}
 
-	client := tiering.Connect(t, append([]kgo.Opt{kgo.SeedBrokers(d.Bootstrap()...)}, d.Security...)...)
-	producer := client.Open(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client := tiering.Connect(t, d.Bootstrap(), d.Security...)
+	producer := client.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	value := func(offset int64) string { return fmt.Sprintf("%0*d", tiering.RecordBytes, offset) }
 	topics := []string{created, cluster.Topic}
 	for _, topic := range topics {
 		for offset := range int64(records) {
 			r := &kgo.Record{Topic: topic, Value: []byte(value(offset)), Timestamp: time.Now().Add(-2 * time.Hour)}
-			if err := producer.ProduceSync(ctx, r).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			cluster.Produce(ctx, t, producer, r)
 		}
 	}
 
@@ -64,7 +61,7 @@ func TestManualWithDefaultSettings(t *testing.T) {
 		}
 		p.AwaitOffset(tiering.EarliestLocal, "leave zero", func(start int64) bool { return start > 0 })
 		consumer, next := p.Consumer(0), int64(0)
-		client.Await("all records of "+topic, func(ctx context.Context) error {
+		client.Eventually("all records of "+topic, func(ctx context.Context) error {
 			fetches := consumer.PollFetches(ctx)
 			for r := range fetches.RecordsAll() {
 				if r.Offset != next || string(r.Value) != value(next) {

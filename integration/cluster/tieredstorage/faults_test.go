@@ -42,7 +42,7 @@ func TestBucketOutage(t *testing.T) {
 	topic.AwaitTiered()
 	topic.Verify(0)
 	f.AwaitSegments(f.store, topic.Topic, nil)
-	f.Await("a healthy cluster", func(ctx context.Context) error {
+	f.Eventually("a healthy cluster", func(ctx context.Context) error {
 		_, err := shell.Run(ctx, "kvorum cluster health")
 		return err
 	})
@@ -74,7 +74,7 @@ func TestLostBucket(t *testing.T) {
 		t.Fatalf("the lost segments of %s are not reported: %v\n%s", topic, err, out)
 	}
 	f.SetConfigs(other.Topic, disable)
-	f.Await("the lost segments to be deleted", func(ctx context.Context) error {
+	f.Eventually("the lost segments to be deleted", func(ctx context.Context) error {
 		_, err := verify(ctx)
 		return err
 	})
@@ -86,7 +86,7 @@ func TestLostBucket(t *testing.T) {
 // awaitUnhealthy waits until `kvorum cluster health` exits with status 2 and mentions a text.
 func (f *fixture) awaitUnhealthy(shell *cluster.Shell, text string) {
 	f.t.Helper()
-	f.Await("health to report "+text, func(ctx context.Context) error {
+	f.Eventually("health to report "+text, func(ctx context.Context) error {
 		out, err := shell.Run(ctx, "kvorum cluster health")
 		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 2 || !strings.Contains(out, text) {
 			return fmt.Errorf("it printed:\n%s", out)
@@ -121,10 +121,10 @@ func TestFaultyObjects(t *testing.T) {
 			faulty := f.AwaitSegments(f.store, name, nil)[1]
 			path := filepath.Join(f.store.Root, faulty.Key(c.kind))
 			data, err := os.ReadFile(path)
-			f.must(err)
+			f.NoError(err)
 			restore := f.hide(path)
 			if c.change != nil {
-				f.must(os.WriteFile(path, c.change(data), 0o644))
+				f.NoError(os.WriteFile(path, c.change(data), 0o644))
 			}
 			f.awaitRetriable(first, topic, int64(faulty.Start))
 			topic.Expect(topic.Consumer(0), topic.Records[:faulty.Start])
@@ -146,7 +146,7 @@ func TestWithoutControllers(t *testing.T) {
 	controller, b := f.quorum.Controllers[0], f.broker(first)
 	controller.Kill()
 	b.Kill()
-	f.startAgain(b)
+	cluster.StartReady(f.t.Context(), f.t, b)
 
 	for range 4 {
 		topic.Produce(segment)
@@ -154,7 +154,7 @@ func TestWithoutControllers(t *testing.T) {
 	}
 	f.wantOffset(topic, tiering.Earliest, 0)
 
-	f.startAgain(controller)
+	cluster.StartReady(f.t.Context(), f.t, controller)
 	topic.AwaitTiered()
 	start := topic.AwaitOffset(tiering.Earliest, "follow retention.bytes", func(start int64) bool { return len(topic.From(start)) < 5*segment })
 	f.AwaitSegments(f.store, topic.Topic, tiering.AtOrAfter(start))

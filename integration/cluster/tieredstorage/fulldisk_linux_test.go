@@ -18,7 +18,9 @@ func TestFullDisk(t *testing.T) {
 	}
 	f := format(t, 1, nil)
 	disk.MoveTo(t, f.broker(first))
-	f.must(os.WriteFile(filepath.Join(f.broker(first).DataDir(), "filler"), make([]byte, 96<<20), 0o644))
+	if err := os.WriteFile(filepath.Join(f.broker(first).DataDir(), "filler"), make([]byte, 96<<20), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	f = f.run()
 	topic := f.CreateTopic("large", map[string]string{"local.retention.bytes": "-2"}, first)
 	restore, produced := f.hide(f.store.Root), make(chan error, 1)
@@ -31,7 +33,7 @@ func TestFullDisk(t *testing.T) {
 	}()
 	f.awaitUnhealthy(f.shell(), "is low on disk space")
 	restore()
-	f.must(<-produced)
+	f.NoError(<-produced)
 	f.wantOffset(topic, tiering.Earliest, 0)
 	topic.Verify(0)
 }

@@ -100,10 +100,10 @@ func (f *fixture) shareGroup() {
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
 	}}
-	response, err := request.RequestWith(f.t.Context(), f.Open())
-	f.must(err)
-	f.must(kerr.ErrorForCode(response.Resources[0].ErrorCode))
-	topic.Expect(f.Open(kgo.ConsumeTopics(topic.Topic), kgo.ShareGroup("workers")), topic.Records)
+	response, err := request.RequestWith(f.t.Context(), f.NewClient())
+	f.NoError(err)
+	f.NoError(kerr.ErrorForCode(response.Resources[0].ErrorCode))
+	topic.Expect(f.NewClient(kgo.ConsumeTopics(topic.Topic), kgo.ShareGroup("workers")), topic.Records)
 }
 
 // listOffsets checks every kind of ListOffsets request. The largest timestamp is in a remote segment, where Apache Kafka does not find it.
@@ -129,7 +129,7 @@ func (f *fixture) listOffsets() {
 		f.wantOffset(topic, timestamp, want)
 	}
 	described, _, err := topic.Describe(f.t.Context())
-	f.must(err)
+	f.NoError(err)
 	for timestamp, want := range map[int64]int32{
 		tiering.Earliest: 0, topic.Records[7].TimestampMs: 0, tiering.EarliestLocal: described.LeaderEpoch, tiering.LatestTiered: described.LeaderEpoch,
 	} {
@@ -179,7 +179,7 @@ func (f *fixture) fetch(ctx context.Context, broker int32, topic *tiering.Topic,
 // awaitRetriable waits until a fetch of an unreadable offset fails. It must return no records and no error that makes a consumer stop or reset.
 func (f *fixture) awaitRetriable(broker int32, topic *tiering.Topic, offset int64) {
 	f.t.Helper()
-	f.Await("a retriable error", func(ctx context.Context) error {
+	f.Eventually("a retriable error", func(ctx context.Context) error {
 		size, err := f.fetch(ctx, broker, topic, offset)
 		var protocol *kerr.Error
 		if errors.As(err, &protocol) && protocol.Retriable {

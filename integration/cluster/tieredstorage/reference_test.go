@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"kvorum/broker/remote/object"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
@@ -28,7 +26,7 @@ func TestLastCopyOnTheReferenceCluster(t *testing.T) {
 	d.Start(ctx)
 	connect := func(t *testing.T) *tiering.Client {
 		t.Parallel()
-		return tiering.Connect(t, append([]kgo.Opt{kgo.SeedBrokers(d.Bootstrap()...)}, d.Security...)...)
+		return tiering.Connect(t, d.Bootstrap(), d.Security...)
 	}
 	t.Run("MissingObjectIsUploadedAgain", func(t *testing.T) { missingObjectIsUploadedAgain(t, connect(t), d, store) })
 	t.Run("ShortReplicaIsElectedWhileDisabling", func(t *testing.T) { shortReplicaIsElectedWhileDisabling(connect(t), d, store) })
@@ -49,7 +47,7 @@ func missingObjectIsUploadedAgain(t *testing.T, c *tiering.Client, d *cluster.De
 		t.Fatal(err)
 	}
 	c.SetConfigs(topic.Topic, map[string]string{"local.retention.bytes": "1"})
-	c.Await("all replicas to delete their sealed segments", func(context.Context) error {
+	c.Eventually("all replicas to delete their sealed segments", func(context.Context) error {
 		for _, n := range d.Nodes {
 			if files, _ := filepath.Glob(filepath.Join(n.DataDir(), topic.String(), "*.log")); len(files) != 1 {
 				return fmt.Errorf("%s has %v", n, files)
@@ -75,7 +73,7 @@ func shortReplicaIsElectedWhileDisabling(c *tiering.Client, d *cluster.Deploymen
 	c.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
 	topic.Reassign(2, 1)
 	topic.AwaitOffset(tiering.EarliestLocal, "show a short leader", func(start int64) bool { return start > 0 })
-	c.Await("the leader to name the longer replica", func(context.Context) error {
+	c.Eventually("the leader to name the longer replica", func(context.Context) error {
 		if log, err := os.ReadFile(filepath.Join(d.Nodes[1].Dir, "server.log")); !strings.Contains(string(log), "broker 1 has them") {
 			return errors.Join(errors.New("its log does not"), err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
 )
 
@@ -75,7 +76,7 @@ func (f *fixture) disableWithShortReplica() {
 
 	f.SetConfigs(topic.Topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
 	f.AwaitSegments(f.store, topic.Topic, tiering.None)
-	f.Await("the follower to copy the earlier records", func(context.Context) error {
+	f.Eventually("the follower to copy the earlier records", func(context.Context) error {
 		if bases := f.localSegments(third, topic); len(bases) == 0 || bases[0] != 0 {
 			return fmt.Errorf("it has the segments %v", bases)
 		}
@@ -98,11 +99,11 @@ func (f *fixture) logDirectoryMove() {
 	topic, b := f.history("moved", 3, third), f.broker(third)
 	topic.DeleteRecords(5)
 	for _, target := range []string{otherDirectory(b), b.DataDir(), otherDirectory(b)} {
-		f.Await("the replica to move to "+target, func(ctx context.Context) error {
+		f.Eventually("the replica to move to "+target, func(ctx context.Context) error {
 			if _, err := os.Stat(filepath.Join(target, topic.String())); err == nil {
 				return nil
 			}
-			responses, err := f.Admin.AlterBrokerReplicaLogDirs(ctx, third, kadm.AlterReplicaLogDirsReq{target: {topic.Topic: {0: {}}}})
+			responses, err := f.Admin().AlterBrokerReplicaLogDirs(ctx, third, kadm.AlterReplicaLogDirsReq{target: {topic.Topic: {0: {}}}})
 			return errors.Join(errors.New("the target has no replica"), err, responses[topic.Topic][0].Err)
 		})
 		f.wantOffset(topic, tiering.Earliest, 5)
@@ -135,14 +136,14 @@ func TestKillAfterDeleteRecords(t *testing.T) {
 	f := start(t, 1)
 	topic, b := f.history("trimmed", 2, first), f.broker(first)
 	b.Stop(t)
-	f.startAgain(b)
+	cluster.StartReady(f.t.Context(), f.t, b)
 	topic.Produce(3 * segment)
 	topic.AwaitTiered()
 
 	const logStart = 2*segment + 10
 	topic.DeleteRecords(logStart)
 	b.Kill()
-	f.startAgain(b)
+	cluster.StartReady(f.t.Context(), f.t, b)
 	f.wantOffset(topic, tiering.Earliest, logStart)
 	f.wantOffset(topic, 0, logStart)
 	f.wantOffset(topic, topic.Records[logStart+segment].TimestampMs, logStart+segment)
@@ -164,7 +165,7 @@ func TestUncleanElection(t *testing.T) {
 	topic.Verify(0) // This fills the first leader's cache with the history that will be lost.
 
 	f.broker(first).Stop(t)
-	f.startAgain(f.broker(second))
+	cluster.StartReady(f.t.Context(), f.t, f.broker(second))
 	topic.Elect(kadm.ElectLiveReplica, second)
 	topic.Records = topic.Records[:common]
 	topic.Produce(4 * segment)
@@ -172,7 +173,7 @@ func TestUncleanElection(t *testing.T) {
 	topic.Verify(0)
 	f.wantOffset(topic, topic.Records[common+segment].TimestampMs, int64(common+segment))
 
-	f.startAgain(f.broker(first))
+	cluster.StartReady(f.t.Context(), f.t, f.broker(first))
 	topic.Reassign(first, second)
 	f.wantOffset(topic, tiering.Earliest, 0)
 	topic.Verify(0)

@@ -113,7 +113,7 @@ func (f *fixture) disableAndEnable() {
 func (f *fixture) deleteAndRestoreTopic() {
 	topic, shell := f.history("deleted", 3, second, first), f.shell()
 	shell.Must(f.t.Context(), "kvorum topic delete "+topic.Topic)
-	f.Await("the brokers to retain the deleted logs", func(context.Context) error {
+	f.Eventually("the brokers to retain the deleted logs", func(context.Context) error {
 		if len(f.localSegments(first, topic))+len(f.localSegments(second, topic)) > 0 {
 			return errors.New("a replica is still open")
 		}

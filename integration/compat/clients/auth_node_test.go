@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kvorum/config"
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testoauth"
@@ -79,7 +80,7 @@ func setUpAuthCases(ctx context.Context, t *testing.T, provider *testoauth.Provi
 	c.configure(node.Server.(interface{ PropertiesFile() string }).PropertiesFile(),
 		fmt.Sprintf("PLAINTEXT://%s,CONTROLLER://%s", node.Bootstrap, node.ControllerListener))
 	node.StartReady(ctx, t)
-	super := c.admin(kgo.SeedBrokers(node.Bootstrap))
+	super := cluster.Connect(t, []string{node.Bootstrap}).Admin()
 	c.grant(ctx, super)
 	cases, topics := map[string][]authCase{}, []string{forbidden}
 	for _, client := range all {
@@ -182,34 +183,11 @@ func (c *securedNode) authCase(name, listener, login string) authCase {
 	return e
 }
 
-// admin returns an admin client for the test's own use.
-func (c *securedNode) admin(options ...kgo.Opt) *kadm.Client {
-	c.Helper()
-	client, err := kgo.NewClient(options...)
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.Cleanup(client.Close)
-	return kadm.NewClient(client)
-}
-
 // user returns an admin client that authenticates as the user with a password.
 func (c *securedNode) user() *kadm.Client {
 	c.Helper()
 	login := scram.Auth{User: loginUser, Pass: loginPassword}.AsSha512Mechanism()
-	return c.admin(kgo.SeedBrokers(c.at[versions[1].listener]), kgo.DialTLSConfig(c.clientTLS), kgo.SASL(login))
-}
-
-// retry calls do until it succeeds. An Apache Kafka node can reject a request until it has applied the latest metadata changes.
-func (c *securedNode) retry(ctx context.Context, do func() error) {
-	c.Helper()
-	for err := do(); err != nil; err = do() {
-		select {
-		case <-ctx.Done():
-			c.Fatal(err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	return cluster.Connect(c.T, []string{c.at[versions[1].listener]}, kgo.DialTLSConfig(c.clientTLS), kgo.SASL(login)).Admin()
 }
 
 // grant creates the user, its ACLs and a delegation token.
@@ -238,7 +216,8 @@ func (c *securedNode) grant(ctx context.Context, super *kadm.Client) {
 		}
 	}
 	user := c.user()
-	c.retry(ctx, func() (err error) {
+	// An Apache Kafka node can reject a request until it has applied the latest metadata changes.
+	cluster.Eventually(ctx, c.T, "a delegation token", func(ctx context.Context) (err error) {
 		c.token, err = user.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}) // the maximum lifetime that the broker allows
 		return err
 	})
@@ -255,7 +234,7 @@ func (c *securedNode) create(ctx context.Context, super *kadm.Client, topics []s
 		c.Fatal(err)
 	}
 	user := c.user()
-	c.retry(ctx, func() error {
+	cluster.Eventually(ctx, c.T, "the user sees the topics", func(ctx context.Context) error {
 		listed, err := user.ListTopics(ctx, topics...)
 		if err == nil {
 			err = listed.Error()

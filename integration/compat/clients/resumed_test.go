@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -26,10 +27,7 @@ func TestCommitResumedTransaction(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			j := job{node.Bootstrap, "resumed-" + name[len(name)-1:], "", nil}
 			options := []kgo.Opt{kgo.SeedBrokers(j.bootstrap), kgo.MaxVersions(protocol)}
-			begins, err := kgo.NewClient(append(options, kgo.TransactionalID(j.topic), kgo.DefaultProduceTopic(j.topic))...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			begins := cluster.NewClient(t, append(options, kgo.TransactionalID(j.topic), kgo.DefaultProduceTopic(j.topic))...)
 			defer begins.Close()
 			if err := errors.Join(create(ctx, j), begins.BeginTransaction(), begins.ProduceSync(ctx, kgo.StringRecord("prepared")).FirstErr()); err != nil {
 				t.Fatal(err)
@@ -38,10 +36,7 @@ func TestCommitResumedTransaction(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			resumes, err := kgo.NewClient(options...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			resumes := cluster.NewClient(t, options...)
 			defer resumes.Close()
 			commit := kmsg.NewPtrEndTxnRequest()
 			commit.TransactionalID, commit.ProducerID, commit.ProducerEpoch, commit.Commit = j.topic, id, epoch, true

@@ -24,19 +24,13 @@ func TestShareConsumers(t *testing.T) {
 	kit := peer.Require(t, peer.V44)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	nodes := cluster.StartKvorumCombined(ctx, t, 3, map[string]string{
+	d := cluster.StartCombined(ctx, t, 3, map[string]string{
 		"share.coordinator.state.topic.replication.factor": "3",
 		"share.coordinator.state.topic.num.partitions":     "6", "share.coordinator.state.topic.min.isr": "2",
 	})
-	var bootstrap []string
-	for _, n := range nodes {
-		bootstrap = append(bootstrap, n.Client)
-	}
-	producer, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic("jobs"),
+	nodes, bootstrap := d.Nodes, d.Bootstrap()
+	producer := cluster.NewClient(t, kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic("jobs"),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer producer.Close()
 	if _, err := kadm.NewClient(producer).CreateTopic(ctx, 6, 3, nil, "jobs"); err != nil {
 		t.Fatal(err)

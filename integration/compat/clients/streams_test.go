@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
@@ -33,17 +34,12 @@ func countByStreams(t *testing.T, protocol string) {
 	if err := errors.Join(create(ctx, in), create(ctx, out)); err != nil {
 		t.Fatal(err)
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap), kgo.DefaultProduceTopic("in"), kgo.ConsumeTopics("out"),
+	client := cluster.NewClient(t, kgo.SeedBrokers(node.Bootstrap), kgo.DefaultProduceTopic("in"), kgo.ConsumeTopics("out"),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer client.Close()
 	write := func(n int) {
 		for i := range n {
-			if err := client.ProduceSync(ctx, kgo.KeyStringRecord(fmt.Sprint("key-", i%keys), "x")).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			cluster.Produce(ctx, t, client, kgo.KeyStringRecord(fmt.Sprint("key-", i%keys), "x"))
 		}
 	}
 	peer.StartStreams(t, peer.V43, program(t, "Streams.java"), node.Bootstrap, "in", "out", t.TempDir(), protocol)

@@ -15,11 +15,11 @@ func (w *fixture) authors(q *cluster.Quorum) {
 		topic := fmt.Sprintf("/topics/each-%d", i)
 		out, err := exec.CommandContext(w.ctx, cluster.Binary(w), "metadata", "blame", topic, "-o", "json", "--bootstrap-controller",
 			strings.Join(q.Addresses, ",")).Output()
-		w.must(err)
+		w.NoError(err)
 		var changes []struct {
 			Author *struct{ Principal, Client, Forwarder, Request string }
 		}
-		w.must(json.Unmarshal(out, &changes))
+		w.NoError(json.Unmarshal(out, &changes))
 		if len(changes) != 1+len(w.nodes) {
 			w.Errorf("%s created through %s: unexpected number of changes %d", topic, by.name, len(changes))
 		}

@@ -20,16 +20,16 @@ const scenarioRecords = 30
 
 // createByFranz creates a topic with franz-go and prints the outcome.
 func (s *scenario) createByFranz(topic string, partitions int32) {
-	_, err := s.admin.CreateTopic(s.ctx, partitions, 3, nil, topic)
-	s.must(err)
-	_, err = s.admin.CreateTopic(s.ctx, partitions, 3, nil, topic)
+	_, err := s.Admin().CreateTopic(s.ctx, partitions, 3, nil, topic)
+	s.NoError(err)
+	_, err = s.Admin().CreateTopic(s.ctx, partitions, 3, nil, topic)
 	s.printf("franz-go creates %s: ok; again: %v", topic, err)
 }
 
 // deleteByFranz deletes a topic with franz-go.
 func (s *scenario) deleteByFranz(topic string) {
-	_, err := s.admin.DeleteTopic(s.ctx, topic)
-	s.must(err)
+	_, err := s.Admin().DeleteTopic(s.ctx, topic)
+	s.NoError(err)
 	s.printf("franz-go deletes %s: ok", topic)
 }
 
@@ -38,10 +38,10 @@ func (s *scenario) createBySegment(topic string, partitions int) {
 	client := &segment.Client{Addr: segment.TCP(s.bootstrap...), Timeout: scenarioTimeout}
 	req := &segment.CreateTopicsRequest{Topics: []segment.TopicConfig{{Topic: topic, NumPartitions: partitions, ReplicationFactor: 3}}}
 	resp, err := client.CreateTopics(s.ctx, req)
-	s.must(err)
-	s.must(resp.Errors[topic])
+	s.NoError(err)
+	s.NoError(resp.Errors[topic])
 	resp, err = client.CreateTopics(s.ctx, req)
-	s.must(err)
+	s.NoError(err)
 	s.printf("kafka-go creates %s: ok; again: %v", topic, errors.Is(resp.Errors[topic], segment.TopicAlreadyExists))
 }
 
@@ -51,7 +51,7 @@ func (s *scenario) stepClients() {
 	s.java("produce", peer.Args{"topic": "java", "prefix": "transaction", "count": scenarioRecords,
 		"properties": map[string]string{"transactional.id": "tx"}})
 	var consumed struct{ Values []string }
-	s.must(s.do("consume", peer.Args{
+	s.NoError(s.do("consume", peer.Args{
 		"topic": "java", "group": "java-group", "count": 2 * scenarioRecords,
 		"properties": map[string]string{"isolation.level": "read_committed"},
 	}, &consumed))
@@ -86,21 +86,21 @@ func (s *scenario) franz() {
 	ctx, cancel := context.WithTimeout(s.ctx, scenarioTimeout)
 	defer cancel()
 	producer, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap...), kgo.DefaultProduceTopic("franz"))
-	s.must(err)
+	s.NoError(err)
 	defer producer.Close()
 	for _, value := range named("franz") {
-		s.must(producer.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
+		s.NoError(producer.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
 	}
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap...), kgo.ConsumerGroup("franz-group"), kgo.ConsumeTopics("franz"))
-	s.must(err)
+	s.NoError(err)
 	defer consumer.Close()
 	var values []string
 	for len(values) < scenarioRecords {
 		fetches := consumer.PollFetches(ctx)
-		s.must(fetches.Err())
+		s.NoError(fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	}
-	s.must(consumer.CommitUncommittedOffsets(ctx))
+	s.NoError(consumer.CommitUncommittedOffsets(ctx))
 	s.consumed("franz-go", values, named("franz"))
 }
 
@@ -114,15 +114,15 @@ func (s *scenario) segment() {
 	for _, value := range named("segment") {
 		messages = append(messages, segment.Message{Value: []byte(value)})
 	}
-	s.must(writer.WriteMessages(ctx, messages...))
-	s.must(writer.Close())
+	s.NoError(writer.WriteMessages(ctx, messages...))
+	s.NoError(writer.Close())
 	reader := segment.NewReader(segment.ReaderConfig{Brokers: s.bootstrap, Topic: "segment", GroupID: "segment-group",
 		StartOffset: segment.FirstOffset, MaxWait: 100 * time.Millisecond})
-	defer func(c io.Closer) { s.must(c.Close()) }(reader)
+	defer func(c io.Closer) { s.NoError(c.Close()) }(reader)
 	var values []string
 	for len(values) < scenarioRecords {
 		m, err := reader.ReadMessage(ctx)
-		s.must(err)
+		s.NoError(err)
 		values = append(values, string(m.Value))
 	}
 	s.consumed("kafka-go", values, named("segment"))

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,46 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 )
-
-// brokerID is the node ID of the kvorum broker. Controllers and Apache Kafka brokers have lower IDs.
-const brokerID = 77
-
-// startBroker formats a kvorum broker and starts it against a quorum.
-func startBroker(ctx context.Context, t *testing.T, q *cluster.Quorum) *cluster.Node {
-	t.Helper()
-	address := loopback.Address(t)
-	n := &cluster.Node{
-		ID: brokerID, Binary: cluster.Binary(t), Dir: filepath.Join(t.TempDir(), "broker"), Client: address,
-		Properties: map[string]string{
-			"process.roles":                       "broker",
-			"node.id":                             fmt.Sprint(brokerID),
-			"controller.quorum.bootstrap.servers": strings.Join(q.Addresses, ","),
-			"controller.listener.names":           "CONTROLLER",
-			"listeners":                           "PLAINTEXT://" + address,
-			"listener.security.protocol.map":      "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-			"inter.broker.listener.name":          "PLAINTEXT",
-			"offsets.topic.replication.factor":    "1",
-			"offsets.topic.num.partitions":        "4",
-			"group.initial.rebalance.delay.ms":    "0",
-		},
-	}
-	n.Format(ctx, t, q.ClusterID)
-	n.Start(t)
-	n.WaitReady(ctx, t)
-	return n
-}
 
 // use creates a topic on the only broker, produces to it, and consumes it in a group.
 func use(ctx context.Context, t *testing.T, address, topic string) {
 	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
+	c := cluster.NewClient(t, kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
 		kgo.ConsumerGroup("g-"+topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer c.Close()
 	req := kadm.NewClient(c)
 	// When the response arrives, this broker knows the topic and leads it. A controller election can lose the first response, and the client's retry
@@ -63,17 +29,9 @@ func use(ctx context.Context, t *testing.T, address, topic string) {
 	}
 	const records = 30
 	for i := range records {
-		if err := c.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		cluster.Produce(ctx, t, c, kgo.StringRecord(fmt.Sprint(i)))
 	}
-	for read := 0; read < records; {
-		fetches := c.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			t.Fatal(err)
-		}
-		read += fetches.NumRecords()
-	}
+	cluster.Consume(ctx, t, c, records)
 	if err := c.CommitUncommittedOffsets(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -85,13 +43,12 @@ func TestJoinKvorum(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})
-	b := startBroker(ctx, t, q)
+	b := q.StartKvorumBrokers(ctx, t, 1, nil)[0]
 	use(ctx, t, b.Client, "before")
 	q.Controllers[q.Active(ctx, t)].Kill()
 	use(ctx, t, b.Client, "after")
 	b.Stop(t)
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	use(ctx, t, b.Client, "again")
 	b.Stop(t)
 }
@@ -103,11 +60,10 @@ func TestJoinApache(t *testing.T) {
 	defer cancel()
 	driver := kit.StartDriver(t)
 	q := cluster.StartApache(ctx, t, kit, driver, cluster.Options{Size: 1})
-	b := startBroker(ctx, t, q)
+	b := q.StartKvorumBrokers(ctx, t, 1, nil)[0]
 	use(ctx, t, b.Client, "before")
 	b.Stop(t)
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	use(ctx, t, b.Client, "again")
 	b.Stop(t)
 }

@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
@@ -35,13 +33,25 @@ type node struct {
 	id            int32
 }
 
-// fixture is the cluster and its clients.
+// fixture is a cluster with brokers of both implementations, and the Java client.
 type fixture struct {
 	*testing.T
+	*cluster.Clients
 	ctx    context.Context
 	driver *peer.Driver
 	nodes  []node
-	admin  *kadm.Client
+}
+
+// connect sets the brokers of the fixture, with the Apache Kafka brokers first.
+func (w *fixture) connect(apache []*peer.Node, kvorum []*cluster.Node) {
+	var bootstrap []string
+	for _, b := range apache {
+		w.nodes, bootstrap = append(w.nodes, node{b.String(), b.Listener, b.ID}), append(bootstrap, b.Listener)
+	}
+	for _, b := range kvorum {
+		w.nodes, bootstrap = append(w.nodes, node{b.String(), b.Client, b.ID}), append(bootstrap, b.Client)
+	}
+	w.Clients = cluster.Connect(w.T, bootstrap, kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(50*time.Millisecond))
 }
 
 // TestMixed runs one broker of each implementation. It places partitions on each broker alone and on all three, has each broker coordinate groups,
@@ -53,14 +63,9 @@ func TestMixed(t *testing.T) {
 	w := &fixture{T: t, ctx: ctx, driver: kits[1].StartDriver(t)}
 	// A 3.9 broker needs feature levels that it supports.
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "3.9-IV0"})
-	for _, b := range q.Brokers(ctx, t, w.driver, stateTopics, kits...) {
-		w.nodes = append(w.nodes, node{b.String(), b.Listener, b.ID})
-	}
-	for _, b := range q.StartKvorumBrokers(ctx, t, 1, stateTopics) {
-		w.nodes = append(w.nodes, node{b.String(), b.Client, b.ID})
-	}
+	w.connect(q.Brokers(ctx, t, w.driver, stateTopics, kits...), q.StartKvorumBrokers(ctx, t, 1, stateTopics))
 	for _, n := range w.nodes {
-		w.until(n.name+" to list all brokers", func() error {
+		w.Eventually(n.name+" to list all brokers", func(context.Context) error {
 			ids, err := peer.Brokers(ctx, n.address)
 			if err == nil && len(ids) != len(w.nodes) {
 				err = fmt.Errorf("it lists %v", ids)
@@ -68,8 +73,6 @@ func TestMixed(t *testing.T) {
 			return err
 		})
 	}
-	client := w.client(w.addresses())
-	w.admin = kadm.NewClient(client)
 	w.topics()
 	w.authors(q)
 	w.groups()
@@ -78,63 +81,10 @@ func TestMixed(t *testing.T) {
 	w.transactions(olderClients)
 }
 
-func (w *fixture) addresses() (all []string) {
-	for _, n := range w.nodes {
-		all = append(all, n.address)
-	}
-	return all
-}
-
-func (w *fixture) client(seeds []string, options ...kgo.Opt) *kgo.Client {
-	w.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(50 * time.Millisecond)},
-		options...)...)
-	w.must(err)
-	w.Cleanup(c.Close)
-	return c
-}
-
-func (w *fixture) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
-
-// until repeats a check until it succeeds.
-func (w *fixture) until(what string, check func() error) {
-	w.Helper()
-	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			w.Fatalf("waiting for %s: timed out after %v: %v", what, timeout, err)
-		}
-	}
-}
-
 // create creates a topic through the given broker, with partition i on the brokers in replicas[i].
 func (w *fixture) create(by node, name string, replicas ...[]int32) {
 	w.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
-	for i, on := range replicas {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
-			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: on})
-	}
-	req.Topics = append(req.Topics, topic)
-	w.until("topic "+name+" through "+by.name, func() error {
-		return peer.Request(w.ctx, by.address, func(ctx context.Context, b *kgo.Broker) error {
-			resp, err := req.RequestWith(ctx, b)
-			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // the response to an earlier attempt was lost
-				return err
-			}
-			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-		})
-	})
+	cluster.TopicSpec{Name: name, Assignment: replicas}.CreateAt(w.ctx, w.T, by.address)
 }
 
 // topics creates a topic through each broker, with one partition on every broker. franz-go produces to the topic and the Java client consumes it,
@@ -144,9 +94,9 @@ func (w *fixture) topics() {
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
 		w.create(by, topic, []int32{w.nodes[0].id}, []int32{w.nodes[1].id}, []int32{w.nodes[2].id})
-		want := w.write(w.client([]string{by.address}, kgo.RecordPartitioner(kgo.RoundRobinPartitioner())), topic)
+		want := w.write(w.NewClient(kgo.SeedBrokers(by.address), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())), topic)
 		var read struct{ Values []string }
-		w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": by.address, "topic": topic, "group": "java-" + topic, "count": len(want)},
+		w.NoError(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": by.address, "topic": topic, "group": "java-" + topic, "count": len(want)},
 			&read))
 		w.checkValues(topic+" through "+by.name, read.Values, want)
 	}
@@ -158,7 +108,7 @@ func (w *fixture) write(c *kgo.Client, topic string) (values []string) {
 	w.Helper()
 	for i := range records {
 		value := fmt.Sprintf("%s-%d", topic, i)
-		w.must(c.ProduceSync(w.ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
+		w.NoError(c.ProduceSync(w.ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
 		values = append(values, value)
 	}
 	return values
@@ -186,8 +136,8 @@ func (w *fixture) groups() {
 		}
 		group := fmt.Sprintf("group-%d", i)
 		var at int32
-		w.until("the coordinator of "+group, func() error {
-			found := w.admin.FindGroupCoordinators(w.ctx, group)[group]
+		w.Eventually("the coordinator of "+group, func(context.Context) error {
+			found := w.Admin().FindGroupCoordinators(w.ctx, group)[group]
 			at = found.NodeID
 			return found.Err
 		})
@@ -206,11 +156,11 @@ func (w *fixture) group(name string) {
 	const topic = "each-0"
 	var members []*kgo.Client
 	for range 2 {
-		members = append(members, w.client(w.addresses(), kgo.ConsumerGroup(name), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
+		members = append(members, w.NewClient(kgo.ConsumerGroup(name), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond), kgo.HeartbeatInterval(100*time.Millisecond)))
 	}
 	seen := map[string]bool{}
-	w.until("all records for "+name, func() error {
+	w.Eventually("all records for "+name, func(context.Context) error {
 		for _, m := range members {
 			ctx, cancel := context.WithTimeout(w.ctx, 200*time.Millisecond)
 			fetches := m.PollFetches(ctx)
@@ -221,7 +171,7 @@ func (w *fixture) group(name string) {
 				return err
 			}
 		}
-		if sum, err := w.committed(w.admin, name); len(seen) < records || sum != records {
+		if sum, err := w.committed(w.Admin(), name); len(seen) < records || sum != records {
 			return fmt.Errorf("consumed %d of %d records, committed %d: %w", len(seen), records, sum, err)
 		}
 		return nil
@@ -230,7 +180,7 @@ func (w *fixture) group(name string) {
 		m.Close()
 	}
 	for _, n := range w.nodes {
-		if sum, err := w.committed(kadm.NewClient(w.client([]string{n.address})), name); err != nil || sum != records {
+		if sum, err := w.committed(kadm.NewClient(w.NewClient(kgo.SeedBrokers(n.address))), name); err != nil || sum != records {
 			w.Errorf("%s reports that %s committed %d of %d records: %v", n.name, name, sum, records, err)
 		}
 	}
@@ -248,17 +198,17 @@ func (w *fixture) changes() {
 	start := time.Now()
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
-		admin := kadm.NewClient(w.client([]string{by.address}))
+		admin := kadm.NewClient(w.NewClient(kgo.SeedBrokers(by.address)))
 		// The client sends controller requests to any broker, in this case the bootstrap broker.
 		results, err := admin.CreatePartitions(w.ctx, 1, topic)
-		w.must(errors.Join(err, results.Error()))
+		w.NoError(errors.Join(err, results.Error()))
 		altered, err := admin.AlterTopicConfigs(w.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("7777777")}}, topic)
-		w.must(err)
+		w.NoError(err)
 		for _, a := range altered {
-			w.must(a.Err)
+			w.NoError(a.Err)
 		}
 		for _, other := range w.nodes {
-			w.until(other.name+" to report the changes made through "+by.name, func() error {
+			w.Eventually(other.name+" to report the changes made through "+by.name, func(context.Context) error {
 				out, err := w.driver.Tool(w.ctx, peer.Topics, "--bootstrap-server", other.address, "--describe", "--topic", topic)
 				if err == nil && (!strings.Contains(out.Stdout, "PartitionCount: 4") || !strings.Contains(out.Stdout, "retention.ms=7777777")) {
 					err = errors.New(out.String())
@@ -275,19 +225,11 @@ func (w *fixture) replicas() {
 	start := time.Now()
 	a, b, c := w.nodes[0].id, w.nodes[1].id, w.nodes[2].id
 	w.create(w.nodes[2], "all", []int32{a, b, c}, []int32{b, c, a}, []int32{c, a, b})
-	writer := w.client(w.addresses(), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	writer := w.NewClient(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	want := w.write(writer, "all")
-	w.until("every replica in sync", func() error {
-		topics, err := w.admin.ListTopics(w.ctx, "all")
-		for _, p := range topics["all"].Partitions {
-			if len(p.ISR) != len(w.nodes) {
-				err = errors.Join(err, fmt.Errorf("partition %d has ISR %v", p.Partition, p.ISR))
-			}
-		}
-		return err
-	})
+	cluster.AwaitISR(w.ctx, w.T, w.Admin(), "all", len(w.nodes))
 	var read struct{ Values []string }
-	w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[2].address, "topic": "all", "group": "java-all", "count": len(want)},
+	w.NoError(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[2].address, "topic": "all", "group": "java-all", "count": len(want)},
 		&read))
 	w.checkValues("the topic on all brokers", read.Values, want)
 	w.Logf("a topic on all brokers: %v", time.Since(start).Round(time.Millisecond))

@@ -3,18 +3,14 @@ package mixedcluster
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
@@ -31,16 +27,13 @@ func TestParkedFetchesWithApacheBrokers(t *testing.T) {
 	defer cancel()
 	w := &fixture{T: t, ctx: ctx, driver: kits[1].StartDriver(t)}
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, ReleaseVersion: "3.9-IV0"})
-	var dataDirs []string
-	for _, b := range q.Brokers(ctx, t, w.driver, nil, kits...) {
-		w.nodes, dataDirs = append(w.nodes, node{b.String(), b.Listener, b.ID}), append(dataDirs, b.DataDir())
-	}
-	brokers, metrics := q.FormatKvorumBrokers(ctx, t, kvorumBrokers, nil), loopback.Addresses(t, kvorumBrokers)
-	for i, b := range brokers {
-		b.AddProperties(t, map[string]string{"kvorum.metrics.listener": metrics[i]})
-		w.nodes, dataDirs = append(w.nodes, node{b.String(), b.Client, b.ID}), append(dataDirs, b.DataDir())
+	apache, brokers := q.Brokers(ctx, t, w.driver, nil, kits...), q.FormatKvorumBrokers(ctx, t, kvorumBrokers, nil)
+	var metrics []string
+	for _, b := range brokers {
+		metrics = append(metrics, b.EnableMetrics(t))
 	}
 	q.RunKvorumBrokers(ctx, t, brokers)
+	w.connect(apache, brokers)
 
 	// Each partition is on all brokers, and has its own leader.
 	var assignment [][]int32
@@ -52,29 +45,28 @@ func TestParkedFetchesWithApacheBrokers(t *testing.T) {
 		assignment = append(assignment, replicas)
 	}
 	w.create(w.nodes[0], topic, assignment...)
-	client := w.client(w.addresses(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	w.admin = kadm.NewClient(client)
+	client := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	writeEach := func() {
 		for p := range assignment {
-			w.must(client.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: int32(p), Value: []byte("value")}).FirstErr())
+			w.NoError(client.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: int32(p), Value: []byte("value")}).FirstErr())
 		}
 	}
 	writeEach()
 	for deadline := time.Now().Add(idlePeriod); time.Now().Before(deadline); time.Sleep(time.Second) {
 		w.checkInSync(topic)
 	}
-	w.until("parked fetches", func() error { return w.anyParked(metrics) })
+	w.Eventually("parked fetches", func(context.Context) error { return w.anyParked(metrics) })
 
 	writeEach()
 	w.checkInSync(topic)
-	cluster.SameBytes(ctx, t, dataDirs, topic, len(assignment))
+	cluster.SameBytes(ctx, t, slices.Concat(cluster.DataDirs(apache...), cluster.DataDirs(brokers...)), topic, len(assignment))
 }
 
 // checkInSync checks that every partition of a topic has its first leader and a complete ISR. A replica that has rejoined would be listed out of order.
 func (w *fixture) checkInSync(topic string) {
 	w.Helper()
-	topics, err := w.admin.ListTopics(w.ctx, topic)
-	w.must(err)
+	topics, err := w.Admin().ListTopics(w.ctx, topic)
+	w.NoError(err)
 	if len(topics[topic].Partitions) != len(w.nodes) {
 		w.Fatalf("topic %s has %d partitions, want %d: %v", topic, len(topics[topic].Partitions), len(w.nodes), topics[topic].Err)
 	}
@@ -88,15 +80,9 @@ func (w *fixture) checkInSync(topic string) {
 // anyParked returns an error unless one of the brokers with these metrics addresses has a peer with which all fetches are parked.
 func (w *fixture) anyParked(addresses []string) error {
 	const metric = "\nkvorum_broker_parked_peers "
-	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: timeout}
 	for _, address := range addresses {
-		resp, err := web.Get("http://" + address + "/metrics")
-		if err != nil {
-			return err
-		}
-		text, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		if _, value, found := strings.Cut(string(text), metric); err != nil || found && !strings.HasPrefix(value, "0") {
+		_, text, err := cluster.Get(w.ctx, address, "/metrics")
+		if _, value, found := strings.Cut(text, metric); err != nil || found && !strings.HasPrefix(value, "0") {
 			return err
 		}
 	}

@@ -13,9 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
@@ -73,10 +70,7 @@ func TestClientOutputMatchesApacheKafka(t *testing.T) {
 				for _, b := range s.brokers {
 					s.bootstrap = append(s.bootstrap, b.Listener)
 				}
-				client, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap...))
-				s.must(err)
-				defer client.Close()
-				s.admin = kadm.NewClient(client)
+				s.Clients = cluster.Connect(t, slices.Clone(s.bootstrap))
 				t.Logf("the cluster is ready after %v", time.Since(start).Round(time.Millisecond))
 				s.runSteps()
 				s.compare(impl, filepath.Join("testdata", mix.name+".txt"))
@@ -88,12 +82,12 @@ func TestClientOutputMatchesApacheKafka(t *testing.T) {
 // scenario is one run of the test: a cluster, its clients, and the transcript.
 type scenario struct {
 	*testing.T
+	*cluster.Clients
 	ctx        context.Context
 	driver     *peer.Driver
-	admin      *kadm.Client
 	quorum     *cluster.Quorum
 	brokers    []*peer.Node
-	bootstrap  []string
+	bootstrap  []string // the running brokers
 	transcript strings.Builder
 }
 
@@ -128,12 +122,12 @@ func (s *scenario) compare(impl, file string) {
 	s.Helper()
 	got := s.transcript.String()
 	if *update && impl == "apache" {
-		s.must(os.MkdirAll(filepath.Dir(file), 0o755))
-		s.must(os.WriteFile(file, []byte(got), 0o644))
+		s.NoError(os.MkdirAll(filepath.Dir(file), 0o755))
+		s.NoError(os.WriteFile(file, []byte(got), 0o644))
 		return
 	}
 	text, err := os.ReadFile(file)
-	s.must(err)
+	s.NoError(err)
 	want := sections(string(text))
 	for i, section := range sections(got) {
 		recorded := "nothing"
@@ -147,13 +141,6 @@ func (s *scenario) compare(impl, file string) {
 }
 
 func sections(text string) []string { return strings.Split(text, "=== ")[1:] }
-
-func (s *scenario) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
 
 // printf adds a normalized line to the transcript.
 func (s *scenario) printf(format string, args ...any) {
@@ -194,7 +181,7 @@ func asPrinted(text string) string { return text }
 func (s *scenario) toolBy(arrange func(string) string, tool peer.Tool, args ...string) {
 	s.Helper()
 	out, err := s.driver.Tool(s.ctx, tool, args...)
-	s.must(err)
+	s.NoError(err)
 	s.printf("$ %s %s", tool, strings.Join(args, " "))
 	s.printf("%s", strings.TrimRight(arrange(out.Stdout), "\n"))
 	if stderr := strings.TrimSpace(out.Stderr); stderr != "" || out.Exit != 0 {
@@ -211,7 +198,7 @@ func (s *scenario) java(op string, args peer.Args) {
 	if errors.As(err, &e) {
 		outcome = e.Error()
 	} else {
-		s.must(err)
+		s.NoError(err)
 	}
 	s.printf("java %s %s: %s", op, describe(args), outcome)
 }
@@ -238,15 +225,11 @@ func describe(args peer.Args) string {
 // until polls until ready reports true.
 func (s *scenario) until(what string, ready func() (bool, error)) {
 	s.Helper()
-	deadline := time.Now().Add(scenarioTimeout)
-	for {
+	s.Eventually(what, func(context.Context) error {
 		ok, err := ready()
-		if ok && err == nil {
-			return
+		if err == nil && !ok {
+			err = errors.New("the condition is false")
 		}
-		if time.Now().After(deadline) {
-			s.Fatalf("timed out after %v waiting for %s: %v", scenarioTimeout, what, err)
-		}
-		time.Sleep(20 * time.Millisecond) // poll interval
-	}
+		return err
+	})
 }

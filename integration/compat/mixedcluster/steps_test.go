@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
 )
@@ -22,7 +23,7 @@ func (s *scenario) stepQuorum() {
 	var responses []string
 	for _, address := range s.quorum.Addresses {
 		top, partition, err := peer.DescribeQuorum(s.ctx, address)
-		s.must(err)
+		s.NoError(err)
 		responses = append(responses, fmt.Sprintf("answer %v, partition %v", top, partition))
 	}
 	slices.Sort(responses)
@@ -32,7 +33,7 @@ func (s *scenario) stepQuorum() {
 		Cluster string
 		Nodes   []int
 	}
-	s.must(s.do("describe-cluster", nil, &d))
+	s.NoError(s.do("describe-cluster", nil, &d))
 	s.printf("java describe-cluster: the formatted id %v, nodes %v", d.Cluster == s.quorum.ClusterID, d.Nodes)
 }
 
@@ -191,13 +192,13 @@ func (s *scenario) stepReassign() {
 	}
 	file := filepath.Join(s.TempDir(), "reassign.json")
 	plan := `{"version":1,"partitions":[{"topic":"java","partition":0,"replicas":[13,11,12]}]}`
-	s.must(os.WriteFile(file, []byte(plan), 0o644))
+	s.NoError(os.WriteFile(file, []byte(plan), 0o644))
 	bootstrap := strings.Join(s.bootstrap, ",")
 	hide := func(text string) string { return strings.ReplaceAll(text, file, "FILE") }
 	run := func(args ...string) peer.Output {
 		out, err := s.driver.Tool(s.ctx, peer.Reassign,
 			append([]string{"--bootstrap-server", bootstrap, "--reassignment-json-file", file}, args...)...)
-		s.must(err)
+		s.NoError(err)
 		return out
 	}
 	out := run("--execute")
@@ -213,10 +214,10 @@ func (s *scenario) stepReassign() {
 // stepElect elects the preferred leader, and checks that a second election is reported as not needed.
 func (s *scenario) stepElect() {
 	d, err := s.topic("java")
-	s.must(err)
+	s.NoError(err)
 	s.printf("the replicas of java-0 are %v", d.Partitions[0].Replicas)
 	if d.Partitions[0].Leader != 13 {
-		s.must(s.do("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 0}, nil))
+		s.NoError(s.do("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 0}, nil))
 	}
 	s.awaitPartition("java", 13, 11, 12, 13)
 	s.java("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 0})
@@ -235,12 +236,11 @@ func (s *scenario) stepBroker() {
 	s.awaitPartition("java", 11, 11, 12)
 	s.tool(peer.Topics, "--describe", "--topic", "java")
 	s.java("produce", peer.Args{"topic": "java", "prefix": "without-13", "count": 20})
-	last.Start(s.T)
-	last.WaitReady(s.ctx, s.T)
+	cluster.StartReady(s.ctx, s.T, last)
 	s.bootstrap = append(s.bootstrap, last.Listener)
 	s.awaitPartition("java", 0, 11, 12, 13)
 	var d struct{ Nodes []int }
-	s.must(s.do("describe-cluster", nil, &d))
+	s.NoError(s.do("describe-cluster", nil, &d))
 	s.printf("java describe-cluster: nodes %v", d.Nodes)
 }
 

@@ -78,12 +78,11 @@ func shareStore(t *testing.T, version peer.Version, metadataVersion string) {
 			if b.Running() {
 				b.Stop(t)
 			}
-			b.Start(t)
-			b.WaitReady(ctx, t)
+			cluster.StartReady(ctx, t, b)
 		}
 		t.Run(c.name, func(t *testing.T) {
 			s := &sharedStore{t: t, store: store, format: c.format, apache: apache.ID, kvorum: kvorum.ID}
-			s.Client = tiering.Connect(t, kgo.SeedBrokers(apache.Listener, kvorum.Client))
+			s.Client = tiering.Connect(t, []string{apache.Listener, kvorum.Client})
 			s.handOver(s.CreateTopic(c.name, nil, s.apache))
 			if c.changes == nil {
 				s.serveEmptiedSegments()

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
@@ -30,12 +28,12 @@ func TestTieredTopicIsNotOpened(t *testing.T) {
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "unused",
 	}})
 	broker := q.StartKvorumBrokers(ctx, t, 1, nil)[0]
-	w.admin = kadm.NewClient(w.client([]string{broker.Client}))
-	_, err := w.admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
-	w.must(err)
+	w.connect(nil, []*cluster.Node{broker})
+	_, err := w.Admin().CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
+	w.NoError(err)
 
-	w.until("the partition to have no leader", func() error {
-		topics, err := w.admin.ListTopics(ctx, "tiered")
+	w.Eventually("the partition to have no leader", func(context.Context) error {
+		topics, err := w.Admin().ListTopics(ctx, "tiered")
 		if p, ok := topics["tiered"].Partitions[0]; err == nil && (!ok || p.Leader >= 0) {
 			err = fmt.Errorf("the topic is %+v", topics["tiered"])
 		}
@@ -45,10 +43,10 @@ func TestTieredTopicIsNotOpened(t *testing.T) {
 		t.Errorf("the broker has created a directory for the partition (%v)", err)
 	}
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker.Client}, Timeout: timeout})
-	w.must(err)
+	w.NoError(err)
 	defer c.Close()
 	health, err := c.Health(ctx)
-	w.must(err)
+	w.NoError(err)
 	if !slices.ContainsFunc(health.Findings, func(f admin.Finding) bool { return f.Kind == string(problem.UnsupportedPartition) }) {
 		t.Errorf("health does not explain why the partition is offline: %+v", health.Findings)
 	}

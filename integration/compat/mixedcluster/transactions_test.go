@@ -27,13 +27,7 @@ func TestTransactions(t *testing.T) {
 	defer cancel()
 	w := &fixture{T: t, ctx: ctx, driver: kit.StartDriver(t)}
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	for _, b := range q.Brokers(ctx, t, w.driver, stateTopics, kit) {
-		w.nodes = append(w.nodes, node{b.String(), b.Listener, b.ID})
-	}
-	for _, b := range q.StartKvorumBrokers(ctx, t, 2, stateTopics) {
-		w.nodes = append(w.nodes, node{b.String(), b.Client, b.ID})
-	}
-	w.admin = kadm.NewClient(w.client(w.addresses()))
+	w.connect(q.Brokers(ctx, t, w.driver, stateTopics, kit), q.StartKvorumBrokers(ctx, t, 2, stateTopics))
 	w.transactions()
 }
 
@@ -45,11 +39,13 @@ func (w *fixture) transactions(options ...kgo.Opt) {
 	var want []string
 	offsets := map[string]int64{}
 	for _, t := range w.nodes {
-		id := w.coordinated("transaction", t, func(ids ...string) kadm.FindCoordinatorResponses { return w.admin.FindTxnCoordinators(w.ctx, ids...) })
-		c := w.client(w.addresses(), append(options, kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		id := w.coordinated("transaction", t, func(ids ...string) kadm.FindCoordinatorResponses { return w.Admin().FindTxnCoordinators(w.ctx, ids...) })
+		c := w.NewClient(append(options, kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		for _, g := range w.nodes {
 			group := w.coordinated("offsets-"+t.name, g,
-				func(ids ...string) kadm.FindCoordinatorResponses { return w.admin.FindGroupCoordinators(w.ctx, ids...) })
+				func(ids ...string) kadm.FindCoordinatorResponses {
+					return w.Admin().FindGroupCoordinators(w.ctx, ids...)
+				})
 			name := fmt.Sprintf("%s with a group on %s", t.name, g.name)
 			w.transaction(c, "aborted by "+name, id, group, 99, kgo.TryAbort)
 			offsets[group] = int64(len(offsets)) + 1
@@ -59,18 +55,18 @@ func (w *fixture) transactions(options ...kgo.Opt) {
 	}
 	want = append(want, w.coordinatorsMove(options)...)
 	var read struct{ Values []string }
-	w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[1].address, "topic": "copied", "group": "java-copied", "count": len(want),
+	w.NoError(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[1].address, "topic": "copied", "group": "java-copied", "count": len(want),
 		"properties": map[string]string{"isolation.level": "read_committed"}}, &read))
 	w.checkValues("committed records", read.Values, want)
 	for group, at := range offsets {
-		found, err := w.admin.FetchOffsets(kadm.RequireStable(w.ctx), group)
+		found, err := w.Admin().FetchOffsets(kadm.RequireStable(w.ctx), group)
 		if o, _ := found.Lookup("copied", 0); err != nil || o.At != at {
 			w.Errorf("%s has committed %d, want %d: %v", group, o.At, at, err)
 		}
 	}
-	w.until("no transaction to be open", func() error {
-		stable, err := w.admin.ListCommittedOffsets(w.ctx, "copied")
-		ends, failed := w.admin.ListEndOffsets(w.ctx, "copied")
+	w.Eventually("no transaction to be open", func(context.Context) error {
+		stable, err := w.Admin().ListCommittedOffsets(w.ctx, "copied")
+		ends, failed := w.Admin().ListEndOffsets(w.ctx, "copied")
 		stable.Each(func(o kadm.ListedOffset) {
 			if end, _ := ends.Lookup(o.Topic, o.Partition); end.Offset != o.Offset {
 				err = errors.Join(err, fmt.Errorf("partition %d has end offset %d and last stable offset %d", o.Partition, end.Offset, o.Offset))
@@ -88,7 +84,7 @@ func (w *fixture) coordinated(prefix string, by node, find func(...string) kadm.
 	for i := range names {
 		names[i] = fmt.Sprintf("%s-%d", prefix, i)
 	}
-	w.until("an ID that "+by.name+" coordinates", func() error {
+	w.Eventually("an ID that "+by.name+" coordinates", func(context.Context) error {
 		var failed error
 		for id, found := range find(names...) {
 			if failed = errors.Join(failed, found.Err); found.Err == nil && found.NodeID == by.id {
@@ -104,12 +100,12 @@ func (w *fixture) coordinated(prefix string, by node, find func(...string) kadm.
 // transaction runs a transaction that produces a record to each partition and commits an offset for a group.
 func (w *fixture) transaction(c *kgo.Client, value, id, group string, at int64, how kgo.TransactionEndTry) {
 	w.Helper()
-	w.must(c.BeginTransaction())
+	w.NoError(c.BeginTransaction())
 	for p := range int32(3) {
-		w.must(c.ProduceSync(w.ctx, &kgo.Record{Topic: "copied", Partition: p, Value: []byte(value)}).FirstErr())
+		w.NoError(c.ProduceSync(w.ctx, &kgo.Record{Topic: "copied", Partition: p, Value: []byte(value)}).FirstErr())
 	}
-	w.must(commitOffset(w.ctx, c, id, group, at))
-	w.must(c.EndTransaction(w.ctx, how))
+	w.NoError(commitOffset(w.ctx, c, id, group, at))
+	w.NoError(c.EndTransaction(w.ctx, how))
 }
 
 // commitOffset commits a group's offset in the client's transaction, as a producer that is not a member of the group would.
@@ -149,7 +145,7 @@ func commitOffset(ctx context.Context, c *kgo.Client, id, group string, at int64
 // coordinatorsMove makes each broker in turn the coordinator of all transactions, and returns the values that a producer committed during the moves.
 func (w *fixture) coordinatorsMove(options []kgo.Opt) (committed []string) {
 	w.Helper()
-	c := w.client(w.addresses(), append(options, kgo.TransactionalID("continuous"), kgo.DefaultProduceTopic("copied"))...)
+	c := w.NewClient(append(options, kgo.TransactionalID("continuous"), kgo.DefaultProduceTopic("copied"))...)
 	ctx, stop := context.WithCancel(w.ctx)
 	defer stop()
 	var ended sync.WaitGroup
@@ -172,8 +168,8 @@ func (w *fixture) coordinatorsMove(options []kgo.Opt) (committed []string) {
 			}
 		}
 	})
-	partitions, err := w.admin.ListTopics(w.ctx, kafka.TransactionsTopic)
-	w.must(err)
+	partitions, err := w.Admin().ListTopics(w.ctx, kafka.TransactionsTopic)
+	w.NoError(err)
 	for i := range w.nodes {
 		order := []int32{w.nodes[i].id, w.nodes[(i+1)%3].id, w.nodes[(i+2)%3].id}
 		var to kadm.AlterPartitionAssignmentsReq
@@ -182,13 +178,13 @@ func (w *fixture) coordinatorsMove(options []kgo.Opt) (committed []string) {
 			to.Assign(kafka.TransactionsTopic, p, order)
 			all.Add(kafka.TransactionsTopic, p)
 		}
-		moved, err := w.admin.AlterPartitionAssignments(w.ctx, to)
-		w.must(errors.Join(err, moved.Error()))
-		w.until("all coordinators on "+w.nodes[i].name, func() error {
-			if _, err := w.admin.ElectLeaders(w.ctx, kadm.ElectPreferredReplica, all); err != nil {
+		moved, err := w.Admin().AlterPartitionAssignments(w.ctx, to)
+		w.NoError(errors.Join(err, moved.Error()))
+		w.Eventually("all coordinators on "+w.nodes[i].name, func(context.Context) error {
+			if _, err := w.Admin().ElectLeaders(w.ctx, kadm.ElectPreferredReplica, all); err != nil {
 				return err
 			}
-			now, err := w.admin.ListTopics(w.ctx, kafka.TransactionsTopic)
+			now, err := w.Admin().ListTopics(w.ctx, kafka.TransactionsTopic)
 			for _, p := range now[kafka.TransactionsTopic].Partitions {
 				if p.Leader != order[0] {
 					err = errors.Join(err, fmt.Errorf("partition %d is led by %d", p.Partition, p.Leader))
@@ -199,7 +195,7 @@ func (w *fixture) coordinatorsMove(options []kgo.Opt) (committed []string) {
 		mu.Lock()
 		before := len(committed)
 		mu.Unlock()
-		w.until("commits on "+w.nodes[i].name, func() error {
+		w.Eventually("commits on "+w.nodes[i].name, func(context.Context) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if len(committed) < before+3 && !w.Failed() {

@@ -30,16 +30,11 @@ func TestShareGroupsToolMatchesApacheKafka(t *testing.T) {
 		"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
 	})
 	node.StartReady(ctx, t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(node.Bootstrap), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer client.Close()
 	for partition := range int32(2) {
 		for range 3 {
-			if err := client.ProduceSync(ctx, &kgo.Record{Topic: "jobs", Partition: partition, Value: []byte("x")}).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			cluster.Produce(ctx, t, client, &kgo.Record{Topic: "jobs", Partition: partition, Value: []byte("x")})
 		}
 	}
 	const theirs, ours = "jobs-1", "jobs-2"

@@ -1,18 +1,17 @@
 package upstream
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -22,8 +21,8 @@ const minPassed = 480
 // TestApacheKafka runs all of Apache Kafka's published @ClusterTest methods, as subtests named CLASS/METHOD.
 func TestApacheKafka(t *testing.T) {
 	testtier.Soak(t)
-	s := newApacheSuite(t, setting(t, "KVORUM_PARALLEL", 4))
-	s.attempts = setting(t, "KVORUM_ATTEMPTS", 1)
+	s := newApacheSuite(t, cluster.EnvInt(t, "KVORUM_PARALLEL", 4))
+	s.attempts = cluster.EnvInt(t, "KVORUM_ATTEMPTS", 1)
 	s.run(t, slices.Sorted(maps.Keys(s.selectors)))
 	if s.methods == len(s.selectors) && s.passed < minPassed {
 		t.Errorf("%d cases passed, want at least %d", s.passed, minPassed)
@@ -37,16 +36,6 @@ func TestApacheKafkaSample(t *testing.T) {
 		t.Fatal(err)
 	}
 	newApacheSuite(t, 2).run(t, strings.Fields(string(text)))
-}
-
-// setting returns the positive number in an environment variable.
-func setting(t *testing.T, name string, fallback int) int {
-	t.Helper()
-	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(fallback)))
-	if err != nil || n < 1 {
-		t.Fatalf("invalid %s=%s: must be a positive integer", name, os.Getenv(name))
-	}
-	return n
 }
 
 // caseResult is the result of a test method on one cluster configuration. Failure is empty if the case passed.

@@ -91,11 +91,7 @@ func TestReplicated(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	s := &replicated
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: s.brokers})
-	var seeds []string
-	for _, b := range q.StartKvorumBrokers(ctx, t, s.brokers, s.properties) {
-		seeds = append(seeds, b.Client)
-	}
+	seeds := cluster.StartSeparate(ctx, t, cluster.Options{Size: s.brokers}, s.brokers, s.properties).Bootstrap()
 	s.compare(t, s.run(ctx, t, strings.Join(seeds, ",")))
 }
 

@@ -37,7 +37,7 @@ func TestPausedNodeDoesNotApplyOldRetention(t *testing.T) {
 	values := b.fill(1000, time.Now())
 	b.faulty.Pause()
 	checkIsDue := time.After(checkInterval())
-	b.await("the retention is raised", func(ctx context.Context) error {
+	b.Eventually("the retention is raised", func(ctx context.Context) error {
 		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1 --timeout 3s --command-config admin.properties -b "+b.Nodes[0].Client)
 		return err
 	})
@@ -70,14 +70,14 @@ func TestOneFastClockExpiresNothing(t *testing.T) {
 func (b *testbed) awaitRetentionCheck(n *cluster.Node) {
 	b.t.Helper()
 	name := fmt.Sprintf("probe-%d-%d", n.ID, time.Now().UnixNano())
-	client := b.Client()
+	client := b.NewClient()
 	defer client.Close()
 	if err := cluster.CreateAssignedTopic(b.ctx, client, name, [][]int32{{n.ID}}); err != nil {
 		b.t.Fatal(err)
 	}
 	b.Must(b.ctx, "kvorum topic alter-config "+name+" --set retention.bytes=0")
 	b.Must(b.ctx, "echo x | kvorum topic produce "+name)
-	b.await("retention has run", func(ctx context.Context) error {
+	b.Eventually("retention has run", func(ctx context.Context) error {
 		_, err := b.On(n).Run(ctx, fmt.Sprintf("test ! -e data/%s-0/%020d.log", name, 0))
 		return err
 	})

@@ -14,23 +14,17 @@ import (
 func TestLongAbsenceRevivesNoRecords(t *testing.T) {
 	b := format(t, cluster.Binary(t)).start("-c cleanup.policy=compact -c delete.retention.ms=100 -c segment.ms=100 -c min.cleanable.dirty.ratio=0.001")
 	record := func(key, value string) *kgo.Record { return kgo.KeyStringRecord(key, value) }
-	plain, transactional := b.Client(), b.Client(kgo.TransactionalID("payments"), kgo.TransactionTimeout(patience()))
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	plain, transactional := b.NewClient(), b.NewClient(kgo.TransactionalID("payments"), kgo.TransactionTimeout(patience()))
 	b.produce(plain, record("customer", "deleted"))
-	must(transactional.BeginTransaction())
+	b.NoError(transactional.BeginTransaction())
 	b.produce(transactional, record("payment", "aborted"))
 	b.faulty.Stop(t)
 
 	b.produce(plain, &kgo.Record{Key: []byte("customer")})
-	must(transactional.EndTransaction(b.ctx, kgo.TryAbort))
-	must(transactional.BeginTransaction()) // The producer's last batch would keep the abort marker in the log.
+	b.NoError(transactional.EndTransaction(b.ctx, kgo.TryAbort))
+	b.NoError(transactional.BeginTransaction()) // The producer's last batch would keep the abort marker in the log.
 	b.produce(transactional, record("receipt", "committed"))
-	must(transactional.EndTransaction(b.ctx, kgo.TryCommit))
+	b.NoError(transactional.EndTransaction(b.ctx, kgo.TryCommit))
 	// The committed record and its marker are all that may remain, apart from the filler that makes the segments roll.
 	remains := func(ctx context.Context) error {
 		records, err := b.read(ctx)
@@ -45,12 +39,12 @@ func TestLongAbsenceRevivesNoRecords(t *testing.T) {
 		}
 		return err
 	}
-	b.await("the tombstone and the abort marker are gone", func(ctx context.Context) error {
+	b.Eventually("the tombstone and the abort marker are gone", func(ctx context.Context) error {
 		b.produce(plain, record("filler", "x"))
 		return remains(ctx)
 	})
 
 	b.faulty.Start(t)
 	b.electFaulty()
-	b.await("node 3 serves the same records", remains)
+	b.Eventually("node 3 serves the same records", remains)
 }

@@ -21,7 +21,7 @@ func TestIsolatedNodeWaitsForAConfirmation(t *testing.T) {
 	values := b.fill(1000, time.Now().Add(-time.Hour))
 	b.On(b.faulty).Await(b.ctx, "cat data/replication-offset-checkpoint", topic+" 0 1000") // Retention spares what is not known to be committed.
 	b.faulty.Kill()
-	b.await("the retention is raised", func(ctx context.Context) error {
+	b.Eventually("the retention is raised", func(ctx context.Context) error {
 		_, err := b.Run(ctx, "kvorum topic alter-config "+topic+" --set retention.ms=-1")
 		return err
 	})
@@ -30,7 +30,7 @@ func TestIsolatedNodeWaitsForAConfirmation(t *testing.T) {
 	}
 	b.faulty.AddProperties(t, map[string]string{"log.initial.task.delay.ms": "500"})
 	b.faulty.Start(t)
-	b.await("node 3 reports that retention waits", func(context.Context) error { return b.logged("retention and compaction wait for a controller") })
+	b.Eventually("node 3 reports that retention waits", func(context.Context) error { return b.logged("retention and compaction wait for a controller") })
 	for _, n := range b.Nodes[:2] {
 		n.Resume()
 	}
@@ -43,7 +43,7 @@ func TestOutdatedDefaultRetentionStaysOnItsNode(t *testing.T) {
 	b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "1"})
 	b.start("")
 	values := b.fill(1000, time.Now().Add(-2*time.Hour))
-	b.await("node 3 has applied its retention", func(context.Context) error { return b.logged("deleted segments due to retention") })
+	b.Eventually("node 3 has applied its retention", func(context.Context) error { return b.logged("deleted segments due to retention") })
 	b.Await(b.ctx, "kvorum cluster health", "its default retention is shorter")
 	b.restartFaulty(func() { b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "168"}) })
 	b.awaitRepair()
@@ -53,7 +53,7 @@ func TestOutdatedDefaultRetentionStaysOnItsNode(t *testing.T) {
 // awaitRepair waits until node 3 has the same records on disk as the other nodes.
 func (b *testbed) awaitRepair() {
 	b.t.Helper()
-	cluster.SameBytes(b.ctx, b.t, []string{b.Nodes[0].DataDir(), b.Nodes[1].DataDir(), b.faulty.DataDir()}, topic, 1)
+	cluster.SameBytes(b.ctx, b.t, cluster.DataDirs(b.Nodes...), topic, 1)
 }
 
 func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
@@ -77,7 +77,7 @@ func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
 				}
 			})
 			if onlyCheckpoint {
-				b.await("node 3 has fetched the records again", func(ctx context.Context) error {
+				b.Eventually("node 3 has fetched the records again", func(ctx context.Context) error {
 					_, _ = b.Run(ctx, "kvorum partitions elect") // As the leader, it must first give up the leadership.
 					return b.logged("repaired a replica that lacks its earliest records")
 				})
@@ -93,9 +93,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	values := b.fill(1000, time.Now())[600:]
 	b.faulty.Stop(t)
 	b.Must(b.ctx, "kvorum topic trim "+topic+" --offset 600")
-	for _, n := range b.Nodes[:2] {
-		n.Kill()
-	}
+	cluster.Kill(b.Nodes[:2]...)
 	for _, n := range b.Nodes {
 		n.Start(t)
 	}

@@ -42,6 +42,7 @@ type testbed struct {
 func format(t *testing.T, binary string) *testbed {
 	t.Parallel()
 	d := cluster.FormatReference(t.Context(), t, binary, nil)
+	d.Timeout = patience()
 	if !testtier.Soaking() {
 		interval := fmt.Sprint(checkInterval().Milliseconds())
 		for _, n := range d.Nodes {
@@ -60,20 +61,13 @@ func (b *testbed) start(options string) *testbed {
 	return b
 }
 
-func (b *testbed) await(what string, check func(context.Context) error) {
-	b.t.Helper()
-	if err := cluster.Until(b.ctx, patience(), check); err != nil {
-		b.t.Fatalf("waiting until %s: %v", what, err)
-	}
-}
-
 // electFaulty waits until the cluster is healthy and node 3 leads the partition.
 func (b *testbed) electFaulty() {
 	b.t.Helper()
 	b.AwaitHealthy(b.ctx)
-	b.await("node 3 is the leader", func(ctx context.Context) error {
+	b.Eventually("node 3 is the leader", func(ctx context.Context) error {
 		_, elected := b.Run(ctx, "kvorum partitions elect")
-		client := b.Client()
+		client := b.NewClient()
 		defer client.Close()
 		topics, err := kadm.NewClient(client).ListTopics(ctx, topic)
 		if leader := topics[topic].Partitions[0].Leader; err != nil || leader != b.faulty.ID {
@@ -97,8 +91,7 @@ func (b *testbed) restartFaulty(change func()) {
 	b.t.Helper()
 	b.faulty.Stop(b.t)
 	change()
-	b.faulty.Start(b.t)
-	b.faulty.WaitReady(b.Context(b.ctx), b.t)
+	cluster.StartReady(b.Context(b.ctx), b.t, b.faulty)
 }
 
 func (b *testbed) produce(client *kgo.Client, records ...*kgo.Record) {
@@ -108,9 +101,7 @@ func (b *testbed) produce(client *kgo.Client, records ...*kgo.Record) {
 	for _, r := range records {
 		r.Topic = topic
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		b.t.Fatal(err)
-	}
+	cluster.Produce(ctx, b.t, client, records...)
 }
 
 // fill produces n records with a timestamp, and returns their values.
@@ -121,7 +112,7 @@ func (b *testbed) fill(n int, at time.Time) (values []string) {
 		values = append(values, fmt.Sprint("record-", i))
 		records = append(records, &kgo.Record{Value: []byte(values[i]), Timestamp: at})
 	}
-	b.produce(b.Client(), records...)
+	b.produce(b.NewClient(), records...)
 	return values
 }
 
@@ -129,7 +120,7 @@ func (b *testbed) fill(n int, at time.Time) (values []string) {
 func (b *testbed) read(ctx context.Context) (records []*kgo.Record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	client := b.Client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	client := b.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	starts, err1 := admin.ListStartOffsets(ctx, topic)
@@ -152,7 +143,7 @@ func (b *testbed) read(ctx context.Context) (records []*kgo.Record, err error) {
 // awaitValues waits until a consumer receives exactly the given values.
 func (b *testbed) awaitValues(want []string) {
 	b.t.Helper()
-	b.await("a consumer receives the expected records", func(ctx context.Context) error {
+	b.Eventually("a consumer receives the expected records", func(ctx context.Context) error {
 		records, err := b.read(ctx)
 		if err == nil && !slices.EqualFunc(records, want, func(r *kgo.Record, value string) bool { return string(r.Value) == value }) {
 			err = fmt.Errorf("got %d records, want %d", len(records), len(want))

@@ -137,9 +137,7 @@ func (r *round) stopAll() {
 		for _, n := range r.Nodes {
 			n.Process().Signal(syscall.SIGKILL)
 		}
-		for _, n := range r.Nodes {
-			n.Kill()
-		}
+		cluster.Kill(r.Nodes...)
 	case r.random.IntN(3) == 0:
 		r.logf("stopping all nodes concurrently")
 		var stopping sync.WaitGroup
@@ -204,7 +202,7 @@ func (r *round) returnAll() {
 			n.Start(r.t)
 			r.returned[n] = true
 		}
-		r.operator.await(n.String()+" listens", func(context.Context) error { return listens(n) })
+		r.operator.Eventually(n.String()+" listens", func(context.Context) error { return listens(n) })
 		time.Sleep(time.Duration(r.random.Int64N(int64(electionWindow))))
 	}
 }
@@ -239,7 +237,7 @@ func (r *round) hasQuorum() bool {
 // await waits for a condition, and repairs the victim as soon as that is needed and possible.
 func (r *round) await(what string, condition func(context.Context) error) {
 	r.t.Helper()
-	r.operator.await(what, func(ctx context.Context) error {
+	r.operator.Eventually(what, func(ctx context.Context) error {
 		if err := r.repairVictim(); err != nil {
 			return err
 		}

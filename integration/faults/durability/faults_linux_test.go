@@ -31,7 +31,7 @@ func (r *round) prepareFault() (damage func()) {
 		name := r.choosePartition(n)
 		return func() {
 			r.logf("%s loses the directory %s", n, name)
-			r.check(os.RemoveAll(filepath.Join(n.DataDir(), name)))
+			r.NoError(os.RemoveAll(filepath.Join(n.DataDir(), name)))
 		}
 	}
 	return func() {}
@@ -42,7 +42,7 @@ func (r *round) backUp(n *cluster.Node) {
 	if r.random.IntN(2) == 0 {
 		r.logf("copying the disk of %s after a clean shutdown", n)
 		n.Stop(r.t)
-		r.check(copyDisk(n))
+		r.NoError(copyDisk(n))
 		n.Start(r.t)
 		r.AwaitHealthy(r.ctx)
 		return
@@ -57,7 +57,7 @@ func (r *round) backUp(n *cluster.Node) {
 // loseUnsynced discards a random part of the writes that a node has not fsynced. The node then starts as if after a reboot.
 func (r *round) loseUnsynced(n *cluster.Node) {
 	_, err := powerloss.Lose(r.journals[n], r.random)
-	r.check(err)
+	r.NoError(err)
 }
 
 // truncateLogs truncates each partition's last segment at a random byte. After a clean shutdown, this models a disk that acknowledged an fsync
@@ -70,8 +70,8 @@ func (r *round) truncateLogs(n *cluster.Node) {
 		}
 		last := segments[len(segments)-1]
 		info, err := os.Stat(last)
-		r.check(err)
-		r.check(os.Truncate(last, r.random.Int64N(max(1, info.Size()))))
+		r.NoError(err)
+		r.NoError(os.Truncate(last, r.random.Int64N(max(1, info.Size()))))
 	}
 }
 
@@ -81,8 +81,8 @@ func (r *round) choosePartition(n *cluster.Node) string {
 	if n.Client == "" {
 		return metadataLogDir
 	}
-	topics, err := r.admin.ListTopicsWithInternal(r.ctx, cluster.Topic, offsetsTopic)
-	r.check(err)
+	topics, err := r.Admin().ListTopicsWithInternal(r.ctx, cluster.Topic, offsetsTopic)
+	r.NoError(err)
 	var all, led []string
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		name := fmt.Sprint(p.Topic, "-", p.Partition)

@@ -75,7 +75,7 @@ func (l *load) pause() {
 // Each partition has its own producer: a client that detects a legitimate loss changes its epoch,
 // and would then duplicate the batches that it has in flight to other partitions.
 func (l *load) produce(ctx context.Context, partition int) {
-	client := l.client(kgo.ProducerLinger(0), kgo.MaxBufferedRecords(20), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client := l.NewClient(kgo.ProducerLinger(0), kgo.MaxBufferedRecords(20), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer client.Close()
 	for n := 0; ctx.Err() == nil; n++ {
 		client.Produce(ctx, l.record(partition, fmt.Sprintf("p%d-%d", partition, n)), l.noteResult)
@@ -104,7 +104,7 @@ func (l *load) commit(ctx context.Context, group int) error {
 	name, next := groupName(group), l.committed[group].Load()+1
 	var offsets kadm.Offsets
 	offsets.Add(kadm.Offset{Topic: cluster.Topic, At: next, LeaderEpoch: -1, Metadata: commitMetadata(name, next)})
-	err := l.admin.CommitAllOffsets(ctx, name, offsets)
+	err := l.Admin().CommitAllOffsets(ctx, name, offsets)
 	if err == nil {
 		l.committed[group].Store(next)
 	}
@@ -129,7 +129,7 @@ func (l *load) awaitGrowth(what string, counters []atomic.Int64) {
 	for i := range counters {
 		before[i] = counters[i].Load()
 	}
-	l.await(what, func(context.Context) error {
+	l.Eventually(what, func(context.Context) error {
 		l.busyUntil.Store(time.Now().Add(busyPeriod).UnixMilli())
 		for i := range counters {
 			if now := counters[i].Load(); now < before[i]+progress {
@@ -153,7 +153,7 @@ func (l *load) crash(disks []map[history.Position]string, commits map[string]int
 func (l *load) verify() (forks map[int32]int64) {
 	l.t.Helper()
 	var records map[history.Position]string
-	l.await("all records are read", func(ctx context.Context) (err error) {
+	l.Eventually("all records are read", func(ctx context.Context) (err error) {
 		records, err = l.readAll(ctx)
 		return err
 	})
@@ -162,8 +162,8 @@ func (l *load) verify() (forks map[int32]int64) {
 	}
 	for group := range groups {
 		var offsets kadm.OffsetResponses
-		l.await("the committed offsets are read", func(ctx context.Context) (err error) {
-			offsets, err = l.admin.FetchOffsets(ctx, groupName(group))
+		l.Eventually("the committed offsets are read", func(ctx context.Context) (err error) {
+			offsets, err = l.Admin().FetchOffsets(ctx, groupName(group))
 			return errors.Join(err, offsets.Error())
 		})
 		if got, _ := offsets.Lookup(cluster.Topic, 0); got.At < l.committed[group].Load() {
@@ -180,11 +180,11 @@ func (l *load) verify() (forks map[int32]int64) {
 func (l *load) readAll(ctx context.Context) (map[history.Position]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	ends, err := l.admin.ListEndOffsets(ctx, cluster.Topic)
+	ends, err := l.Admin().ListEndOffsets(ctx, cluster.Topic)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return nil, err
 	}
-	client := l.client(kgo.ConsumeTopics(cluster.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
+	client := l.NewClient(kgo.ConsumeTopics(cluster.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
 	records := map[history.Position]string{}
 	for partition, end := range ends[cluster.Topic] {
@@ -211,9 +211,9 @@ func (l *load) verifyWritable(brokers []*cluster.Node) {
 	for partition := range cluster.TopicPartitions {
 		records = append(records, l.record(partition, fmt.Sprint("last-", partition)))
 	}
-	l.check(l.client().ProduceSync(ctx, records...).FirstErr())
+	l.NoError(l.NewClient().ProduceSync(ctx, records...).FirstErr())
 	for group := range groups {
-		l.await("a group commits", func(ctx context.Context) error { return l.commit(ctx, group) })
+		l.Eventually("a group commits", func(ctx context.Context) error { return l.commit(ctx, group) })
 	}
 	l.verifyReplicasAreEqual(brokers)
 }
@@ -221,9 +221,6 @@ func (l *load) verifyWritable(brokers []*cluster.Node) {
 // verifyReplicasAreEqual waits until the brokers' logs of the topic are identical. The load must be stopped.
 func (l *load) verifyReplicasAreEqual(brokers []*cluster.Node) {
 	l.t.Helper()
-	var dirs []string
-	for _, b := range brokers {
-		dirs = append(dirs, b.DataDir())
-	}
+	dirs := cluster.DataDirs(brokers...)
 	cluster.SameBytes(l.ctx, l.t, dirs, cluster.Topic, cluster.TopicPartitions)
 }

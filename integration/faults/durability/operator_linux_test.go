@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -45,7 +44,6 @@ type operator struct {
 	*cluster.Deployment
 	t           *testing.T
 	ctx         context.Context
-	admin       *kadm.Client
 	page        manual.Page
 	connections map[*cluster.Node]*kgo.Broker // They are reused because authentication is expensive.
 	// placeholders maps the page's upper-case placeholders to their values.
@@ -54,42 +52,20 @@ type operator struct {
 
 func newOperator(t *testing.T, d *cluster.Deployment) *operator {
 	o := &operator{Deployment: d, t: t, ctx: d.Context(t.Context()), page: manual.Read(t, repairPage)}
-	o.admin, o.connections = kadm.NewClient(o.client()), map[*cluster.Node]*kgo.Broker{}
+	o.connections, o.Timeout = map[*cluster.Node]*kgo.Broker{}, waitTimeout
+	o.Options = []kgo.Opt{ // Clients retry quickly, so that tests wait only for the cluster.
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.AlwaysRetryEOF(), kgo.AllowIdempotentProduceCancellation(),
+		kgo.MetadataMinAge(200 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }),
+	}
+	o.Report = func() string {
+		health, _ := o.Run(o.ctx, "kvorum cluster health --timeout 5s") // The output includes any error.
+		return "kvorum cluster health:\n" + health
+	}
 	for _, b := range d.Brokers {
-		o.connections[b] = o.client(kgo.SeedBrokers(b.Client)).SeedBrokers()[0]
+		o.connections[b] = o.NewClient(kgo.SeedBrokers(b.Client)).SeedBrokers()[0]
 	}
 	o.placeholders = map[string]string{"CLUSTER_ID": d.On(d.Nodes[0]).Properties("data/meta.properties")["cluster.id"]}
 	return o
-}
-
-// client returns a client that retries quickly, so that tests wait only for the cluster.
-func (o *operator) client(options ...kgo.Opt) *kgo.Client {
-	return o.Client(append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.AlwaysRetryEOF(), kgo.AllowIdempotentProduceCancellation(),
-		kgo.MetadataMinAge(200*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }))...)
-}
-
-func (o *operator) check(err error) {
-	o.t.Helper()
-	if err != nil {
-		o.t.Fatal(err)
-	}
-}
-
-// await waits until a condition returns no error. If it times out, the failure includes the output of `kvorum cluster health`.
-func (o *operator) await(what string, condition func(context.Context) error) {
-	o.t.Helper()
-	var last error
-	err := cluster.Until(o.ctx, waitTimeout, func(ctx context.Context) error {
-		err := condition(ctx)
-		if ctx.Err() == nil || last == nil { // The error of an interrupted attempt explains nothing.
-			last = err
-		}
-		return err
-	})
-	if err != nil {
-		health, _ := o.Run(o.ctx, "kvorum cluster health --timeout 5s") // The output includes any error.
-		o.t.Fatalf("timed out waiting until %s: %v\nkvorum cluster health:\n%s", what, last, health)
-	}
 }
 
 // metadata returns one broker's view of the cluster.
@@ -155,7 +131,7 @@ func idsOf(nodes []*cluster.Node) (ids []int32) {
 // emptyDisk replaces the log directory of a stopped node with an empty one.
 func (o *operator) emptyDisk(n *cluster.Node) {
 	o.t.Helper()
-	o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
+	o.NoError(errors.Join(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
 }
 
 func backupOf(n *cluster.Node) string { return filepath.Join(n.Dir, "backup") }
@@ -168,14 +144,14 @@ func copyDisk(n *cluster.Node) error {
 // restoreDisk replaces the log directory of a stopped node with the copy that copyDisk made.
 func (o *operator) restoreDisk(n *cluster.Node) {
 	o.t.Helper()
-	o.check(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backupOf(n), n.DataDir())))
+	o.NoError(errors.Join(os.RemoveAll(n.DataDir()), os.Rename(backupOf(n), n.DataDir())))
 }
 
 func metadataLogOf(n *cluster.Node) string { return filepath.Join(n.DataDir(), metadataLogDir) }
 
 func (o *operator) removeMetadataLog(n *cluster.Node) {
 	o.t.Helper()
-	o.check(os.RemoveAll(metadataLogOf(n)))
+	o.NoError(os.RemoveAll(metadataLogOf(n)))
 }
 
 // onNode reports whether a command of the page runs in a node's directory. All others use the profile.

@@ -87,7 +87,7 @@ func (p *procedure) start(d *cluster.Deployment) {
 func (p *procedure) quiesce() {
 	p.stopProducers()
 	p.stopCommits()
-	p.await("all replicas are in sync", func(ctx context.Context) error { return p.inSync(ctx, p.Brokers) })
+	p.Eventually("all replicas are in sync", func(ctx context.Context) error { return p.inSync(ctx, p.Brokers) })
 	p.verifyReplicasAreEqual(p.Brokers)
 }
 
@@ -127,7 +127,7 @@ func (p *procedure) once(nodes ...*cluster.Node) (output string) {
 		}
 		for _, n := range places {
 			out, err := p.run(c, n)
-			p.check(err)
+			p.NoError(err)
 			output += out
 		}
 	}
@@ -138,7 +138,7 @@ func (p *procedure) once(nodes ...*cluster.Node) (output string) {
 func (p *procedure) repeat(n *cluster.Node) {
 	p.t.Helper()
 	for _, c := range p.next() {
-		p.await(c.Line+" succeeds", func(context.Context) error {
+		p.Eventually(c.Line+" succeeds", func(context.Context) error {
 			_, err := p.run(c, n)
 			return err
 		})
@@ -158,7 +158,7 @@ func (p *procedure) releaseHolds() {
 // awaitProblem waits until `kvorum cluster health` exits with status 2, which is what leads an operator to the page.
 func (p *procedure) awaitProblem() {
 	p.t.Helper()
-	p.await("health reports a problem", func(ctx context.Context) error {
+	p.Eventually("health reports a problem", func(ctx context.Context) error {
 		_, err := p.Run(ctx, "kvorum cluster health")
 		return wantProblem(err)
 	})
@@ -212,17 +212,17 @@ func (p *procedure) recordsAreCorrupt() {
 	p.quiesce()
 	n := p.Nodes[0]
 	p.Must(p.ctx, "kvorum partitions elect")
-	topics, err := p.admin.ListTopics(p.ctx, cluster.Topic)
-	p.check(err)
+	topics, err := p.Admin().ListTopics(p.ctx, cluster.Topic)
+	p.NoError(err)
 	partitions := topics[cluster.Topic].Partitions.Sorted()
 	led := slices.IndexFunc(partitions, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
 	if led < 0 {
 		p.t.Fatalf("%s leads no partition: %v", n, partitions)
 	}
 	segment, err := os.OpenFile(glob(p.t, n.DataDir(), fmt.Sprintf("%s-%d/*.log", cluster.Topic, led))[0], os.O_WRONLY, 0)
-	p.check(err)
+	p.NoError(err)
 	_, err = segment.WriteAt([]byte{0xff, 0xff, 0xff, 0xff}, 8) // The length of the first batch.
-	p.check(errors.Join(err, segment.Close()))
+	p.NoError(errors.Join(err, segment.Close()))
 	if out, err := p.Run(p.ctx, fmt.Sprintf("kvorum topic consume %s -p %d -o :end", cluster.Topic, led)); err == nil {
 		p.t.Fatalf("a consumer does not notice the corrupt batch:\n%s", out)
 	}
@@ -282,7 +282,7 @@ func (p *procedure) noControllerIsActive() {
 	p.Await(p.ctx, "kvorum cluster health --timeout 5s", "no controller is active")
 	for _, c := range p.next() {
 		out, err := p.run(c, p.Nodes[0])
-		p.check(wantProblem(err))
+		p.NoError(wantProblem(err))
 		if !strings.Contains(out, "connection refused") {
 			p.t.Errorf("%s does not report the stopped controllers:\n%s", c.Line, out)
 		}
@@ -321,7 +321,7 @@ func (p *procedure) recoverFromBrokers() {
 	p.loseDisks(p.Controllers...)
 	p.once()
 	// The controllers' directories share a parent, so one copy is next to each of them.
-	p.check(os.CopyFS(filepath.Join(p.Controllers[0].Dir, "..", "new"), os.DirFS(filepath.Join(p.Dir, "new"))))
+	p.NoError(os.CopyFS(filepath.Join(p.Controllers[0].Dir, "..", "new"), os.DirFS(filepath.Join(p.Dir, "new"))))
 	p.once(p.Controllers...)
 	p.repeat(nil)
 	p.releaseHolds()

@@ -19,7 +19,7 @@ import (
 var activeController = regexp.MustCompile(`(?m)^\d+ +leader `)
 
 func (o *operator) awaitActiveController(n *cluster.Node) {
-	o.await("a controller is active", func(ctx context.Context) error {
+	o.Eventually("a controller is active", func(ctx context.Context) error {
 		// The exit status is 2 while a voter is down.
 		if out, _ := o.On(n).Run(ctx, "kvorum quorum status -c server.properties"); !activeController.MatchString(out) {
 			return errors.New(out)
@@ -31,15 +31,13 @@ func (o *operator) awaitActiveController(n *cluster.Node) {
 func (p *procedure) controllerWasMoved() {
 	p.start(p.reference())
 	moved, down := p.Nodes[0], p.Nodes[2]
-	for _, n := range p.Nodes {
-		n.Kill()
-	}
-	p.check(copyDisk(moved))
+	cluster.Kill(p.Nodes...)
+	p.NoError(copyDisk(moved))
 	p.restoreDisk(moved)
 	moved.Start(p.t)
 	p.Nodes[1].Start(p.t)
 	for _, c := range p.next() {
-		p.await("the status names the missing controller", func(context.Context) error {
+		p.Eventually("the status names the missing controller", func(context.Context) error {
 			out, err := p.run(c, moved)
 			if !strings.Contains(out, "controller 1 is a copy, so it does not vote until controllers [3] are running") {
 				return errors.New(out)
@@ -58,7 +56,7 @@ func (p *procedure) forgetCommits() (restored, intact, lagging *cluster.Node) {
 	p.start(p.reference())
 	restored, intact, lagging = p.Nodes[0], p.Nodes[1], p.Nodes[2]
 	restored.Stop(p.t)
-	p.check(copyDisk(restored))
+	p.NoError(copyDisk(restored))
 	restored.Start(p.t)
 	p.AwaitHealthy(p.ctx)
 	lagging.Stop(p.t)
@@ -78,7 +76,7 @@ func TestRestoredNodeReturnsFirst(t *testing.T) {
 	restored, intact, lagging := p.forgetCommits()
 	restored.Start(t)
 	lagging.Start(t)
-	p.await("the restored node waits for the intact one", func(ctx context.Context) error {
+	p.Eventually("the restored node waits for the intact one", func(ctx context.Context) error {
 		if out, _ := p.On(restored).Run(ctx, "kvorum quorum status -c server.properties"); !strings.Contains(out, "until controllers [2] are running") {
 			return errors.New(out)
 		}
@@ -95,14 +93,14 @@ func TestDivergedControllersAreRecovered(t *testing.T) {
 	p := &procedure{t: t}
 	restored, intact, lagging := p.forgetCommits()
 	// Without this file, the copy is as undetectable as a snapshot of the block device.
-	p.check(os.Remove(filepath.Join(metadataLogOf(restored), raft.InodeFile)))
+	p.NoError(os.Remove(filepath.Join(metadataLogOf(restored), raft.InodeFile)))
 	restored.Start(t)
 	lagging.Start(t)
 	p.awaitActiveController(restored)
 	intact.Start(t)
 	// Either side can win the next election. The other side then detects that its log has diverged.
 	p.awaitExit("The controllers have diverged", p.Nodes...)
-	p.await("health reports the fork", func(ctx context.Context) error {
+	p.Eventually("health reports the fork", func(ctx context.Context) error {
 		running := slices.DeleteFunc(slices.Clone(p.Nodes), func(n *cluster.Node) bool { return !n.Running() })
 		if len(running) < 2 {
 			return nil // Without a quorum, no election is possible, and the broker may not serve.
@@ -125,7 +123,7 @@ func TestAllMetadataLogsAreRestored(t *testing.T) {
 	oldLog := func(n *cluster.Node) string { return filepath.Join(n.Dir, "old") }
 	for _, n := range p.Nodes {
 		n.Stop(t)
-		p.check(os.CopyFS(oldLog(n), os.DirFS(metadataLogOf(n))))
+		p.NoError(os.CopyFS(oldLog(n), os.DirFS(metadataLogOf(n))))
 		n.Start(t)
 		p.AwaitHealthy(p.ctx)
 	}
@@ -137,7 +135,7 @@ func TestAllMetadataLogsAreRestored(t *testing.T) {
 	}
 	for _, n := range p.Nodes {
 		p.removeMetadataLog(n)
-		p.check(os.Rename(oldLog(n), metadataLogOf(n)))
+		p.NoError(os.Rename(oldLog(n), metadataLogOf(n)))
 		n.Start(t)
 		p.awaitExit("restored from an old copy", n)
 	}
@@ -146,7 +144,7 @@ func TestAllMetadataLogsAreRestored(t *testing.T) {
 
 // awaitExit waits until one of the nodes has exited with an error that contains text.
 func (o *operator) awaitExit(text string, nodes ...*cluster.Node) {
-	o.await("a node exits", func(context.Context) error {
+	o.Eventually("a node exits", func(context.Context) error {
 		if slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !n.Running() && strings.Contains(n.Process().Tail(), text) }) {
 			return nil
 		}
@@ -156,10 +154,8 @@ func (o *operator) awaitExit(text string, nodes ...*cluster.Node) {
 
 // recoverWithLogOf follows "All nodes have lost their metadata", with the metadata log of one node as the backup.
 func (p *procedure) recoverWithLogOf(source *cluster.Node) {
-	for _, n := range p.Nodes {
-		n.Kill()
-	}
-	p.check(os.Rename(metadataLogOf(source), filepath.Join(p.Dir, "backup")))
+	cluster.Kill(p.Nodes...)
+	p.NoError(os.Rename(metadataLogOf(source), filepath.Join(p.Dir, "backup")))
 	for _, n := range p.Nodes {
 		p.removeMetadataLog(n)
 	}

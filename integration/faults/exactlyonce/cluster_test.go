@@ -31,15 +31,14 @@ const (
 
 // testCluster is a cluster whose nodes are killed and restarted.
 type testCluster struct {
-	t         *testing.T
-	ctx       context.Context
-	kit       *peer.Kit // the Apache Kafka release that provides the applications
-	nodes     []cluster.Server
-	bootstrap []string
-	client    *kgo.Client
-	admin     *kadm.Client
-	random    *rand.Rand
-	topics    []string // topics that contain transactions
+	*cluster.Clients
+	t      *testing.T
+	ctx    context.Context
+	kit    *peer.Kit // the Apache Kafka release that provides the applications
+	nodes  []cluster.Server
+	client *kgo.Client
+	random *rand.Rand
+	topics []string // topics that contain transactions
 }
 
 // start starts three combined kvorum nodes, or one Apache Kafka node if KVORUM_BROKER=apache. A killed Apache Kafka node can leave a hanging
@@ -51,14 +50,24 @@ func start(t *testing.T) *testCluster {
 	if os.Getenv("KVORUM_BROKER") == "apache" {
 		s := cluster.FormatSingleApache(w.ctx, t, w.kit, w.kit.StartDriver(t), nil)
 		s.StartReady(w.ctx, t)
-		w.nodes, w.bootstrap = []cluster.Server{s}, []string{s.Bootstrap}
+		w.nodes, w.Clients = []cluster.Server{s}, cluster.Connect(t, []string{s.Bootstrap})
 	} else {
-		for _, n := range cluster.StartKvorumCombined(w.ctx, t, nodes, nil) {
-			w.nodes, w.bootstrap = append(w.nodes, n), append(w.bootstrap, n.Client)
+		d := cluster.StartCombined(w.ctx, t, nodes, nil)
+		for _, n := range d.Nodes {
+			w.nodes = append(w.nodes, n)
 		}
+		w.Clients = d.Clients
 	}
-	w.client = w.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	w.admin = kadm.NewClient(w.client)
+	w.Options = []kgo.Opt{ // short timeouts for unavailable nodes
+		kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
+	}
+	w.Report = func() string {
+		ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
+		defer cancel()
+		return fmt.Sprint("open transactions: ", w.checkStable(ctx))
+	}
+	w.client = w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	return w
 }
 
@@ -70,33 +79,11 @@ func rounds(t *testing.T) int {
 	return envInt(t, "KVORUM_SECURED_ROUNDS", max(1, envInt(t, "KVORUM_ROUNDS", 20)/10))
 }
 
-// connect returns a client with short timeouts for unavailable nodes. The client is closed when the test ends.
-func (w *testCluster) connect(options ...kgo.Opt) *kgo.Client {
-	w.t.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(w.bootstrap...), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
-	}, options...)...)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(client.Close)
-	return client
-}
-
 // create creates a topic that tolerates the loss of one node.
 func (w *testCluster) create(topic string, partitions int32) {
 	w.t.Helper()
 	w.topics = append(w.topics, topic)
-	replicas := int16(len(w.nodes))
-	inSync := fmt.Sprint(max(1, replicas-1))
-	w.await("the topic "+topic+" exists", func(ctx context.Context) error {
-		_, err := w.admin.CreateTopic(ctx, partitions, replicas, map[string]*string{"min.insync.replicas": &inSync}, topic)
-		if errors.Is(err, kerr.TopicAlreadyExists) {
-			return nil
-		}
-		return err
-	})
+	cluster.CreateTopic(w.ctx, w.t, w.Admin(), partitions, int16(len(w.nodes)), cluster.MinISR(max(1, len(w.nodes)-1)), topic)
 }
 
 // kill kills a random node and restarts it after a short delay.
@@ -105,24 +92,13 @@ func (w *testCluster) kill() {
 	n := w.nodes[w.random.IntN(len(w.nodes))]
 	n.Kill()
 	time.Sleep(time.Duration(w.random.Int64N(int64(maxDowntime))))
-	n.Start(w.t)
-	n.WaitReady(w.ctx, w.t)
-}
-
-// await waits until the condition returns no error.
-func (w *testCluster) await(what string, condition func(context.Context) error) {
-	w.t.Helper()
-	if err := cluster.Until(w.ctx, waitTimeout, condition); err != nil {
-		ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
-		defer cancel()
-		w.t.Fatalf("timed out after %v waiting until %s: %v\nopen transactions: %v", waitTimeout, what, err, w.checkStable(ctx))
-	}
+	cluster.StartReady(w.ctx, w.t, n)
 }
 
 // follow checks a topic's numbers continuously with a read_committed consumer.
 func (w *testCluster) follow(topic string) *numbers {
 	w.t.Helper()
-	client := w.connect(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
 	ctx, cancel := context.WithCancel(w.ctx)
 	var n numbers
 	var running sync.WaitGroup
@@ -143,7 +119,7 @@ func (w *testCluster) read(topic string, observe func(*kgo.Record)) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
 	defer cancel()
-	ends, err := w.admin.ListEndOffsets(ctx, topic)
+	ends, err := w.Admin().ListEndOffsets(ctx, topic)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		w.t.Fatal(err)
 	}
@@ -154,7 +130,7 @@ func (w *testCluster) read(topic string, observe func(*kgo.Record)) {
 		}
 	})
 	// The last record of a partition may be a transaction marker.
-	client := w.connect(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	for len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -174,23 +150,23 @@ func (w *testCluster) read(topic string, observe func(*kgo.Record)) {
 // settle aborts the transactions that killed applications left open, as their restarted instances would, and waits until no transaction is open.
 func (w *testCluster) settle() {
 	w.t.Helper()
-	w.await("all transactions have ended", func(ctx context.Context) error {
-		listed, err := w.admin.ListTransactions(ctx, nil, nil)
+	w.Eventually("all transactions have ended", func(ctx context.Context) error {
+		listed, err := w.Admin().ListTransactions(ctx, nil, nil)
 		for id := range listed {
 			err = errors.Join(err, w.fence(ctx, id))
 		}
 		return err
 	})
-	w.await("every last stable offset has reached the end offset", w.checkStable)
+	w.Eventually("every last stable offset has reached the end offset", w.checkStable)
 }
 
 // checkStable returns an error for each partition whose last stable offset is below its end offset.
 func (w *testCluster) checkStable(ctx context.Context) error {
-	ends, err := w.admin.ListEndOffsets(ctx, w.topics...)
+	ends, err := w.Admin().ListEndOffsets(ctx, w.topics...)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return err
 	}
-	stable, err := w.admin.ListCommittedOffsets(ctx, w.topics...)
+	stable, err := w.Admin().ListCommittedOffsets(ctx, w.topics...)
 	err = errors.Join(err, stable.Error())
 	stable.Each(func(o kadm.ListedOffset) {
 		if end, _ := ends.Lookup(o.Topic, o.Partition); o.Offset != end.Offset {

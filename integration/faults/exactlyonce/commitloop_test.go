@@ -28,7 +28,7 @@ func TestCommitLoop(t *testing.T) {
 		{"flush", total / producers, 0, 0},
 	} {
 		w.create(c.mode, 1)
-		input := fmt.Sprintln(strings.Join(w.bootstrap, ","), c.mode, c.mode, producers, c.each)
+		input := fmt.Sprintln(strings.Join(w.Bootstrap(), ","), c.mode, c.mode, producers, c.each)
 		out, err := kit.Program(w.ctx, "programs/CommitLoop.java", strings.NewReader(input))
 		if err != nil {
 			t.Fatal(err)

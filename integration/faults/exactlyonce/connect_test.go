@@ -107,7 +107,7 @@ func (s *source) configure() {
 	s.t.Helper()
 	replicas := fmt.Sprint(len(s.nodes))
 	p := map[string]string{
-		"bootstrap.servers": strings.Join(s.bootstrap, ","), "group.id": "connect", "listeners": "http://" + s.rest,
+		"bootstrap.servers": strings.Join(s.Bootstrap(), ","), "group.id": "connect", "listeners": "http://" + s.rest,
 		"exactly.once.source.support": "enabled",
 		"key.converter":               "org.apache.kafka.connect.storage.StringConverter",
 		"value.converter":             "org.apache.kafka.connect.storage.StringConverter",
@@ -144,7 +144,7 @@ func (s *source) create() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.await("Kafka Connect accepts the connector", func(ctx context.Context) error {
+	s.Eventually("Kafka Connect accepts the connector", func(ctx context.Context) error {
 		_, err := s.request(ctx, http.MethodPut, "/connectors/lines/config", config)
 		return err
 	})
@@ -176,7 +176,7 @@ func (s *source) request(ctx context.Context, method, path string, body []byte) 
 func (s *source) awaitLines(live *numbers) {
 	s.t.Helper()
 	now := s.written.Load()
-	s.await("new lines arrive", func(ctx context.Context) error {
+	s.Eventually("new lines arrive", func(ctx context.Context) error {
 		if live.upTo(0) > now {
 			return nil
 		}

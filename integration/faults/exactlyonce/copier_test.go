@@ -103,7 +103,7 @@ func (in *input) awaitCopies(all []*copierGroup) {
 	in.t.Helper()
 	for _, c := range all {
 		var before map[int32]int64
-		in.await("the copiers "+c.name+" make progress", func(ctx context.Context) error {
+		in.Eventually("the copiers "+c.name+" make progress", func(ctx context.Context) error {
 			for _, c := range all {
 				c.restart()
 			}
@@ -135,7 +135,7 @@ func (w *testCluster) copy(name string, partitions []int32, copiers int, options
 	for i := range copiers {
 		id := fmt.Sprintf("%s-%d", name, i)
 		c.copiers = append(c.copiers, &copier{name: id, log: filepath.Join(w.t.TempDir(), id+".log"), args: append([]string{
-			"--broker-list", strings.Join(w.bootstrap, ","), "--transactional-id", id, "--consumer-group", name, "--input-topic", inputTopic,
+			"--broker-list", strings.Join(w.Bootstrap(), ","), "--transactional-id", id, "--consumer-group", name, "--input-topic", inputTopic,
 			"--input-partition", fmt.Sprint(i), "--output-topic", name, "--transaction-size", "20", "--enable-random-aborts",
 		}, options...)})
 	}
@@ -162,7 +162,7 @@ func (c *copierGroup) restart() {
 
 // offsets returns the group's committed offsets.
 func (c *copierGroup) offsets(ctx context.Context) (map[int32]int64, error) {
-	fetched, err := c.admin.FetchOffsets(ctx, c.name)
+	fetched, err := c.Admin().FetchOffsets(ctx, c.name)
 	at := map[int32]int64{}
 	fetched.Each(func(o kadm.OffsetResponse) { at[o.Partition] = max(0, o.At) })
 	return at, errors.Join(err, fetched.Error())
@@ -172,7 +172,7 @@ func (c *copierGroup) offsets(ctx context.Context) (map[int32]int64, error) {
 func (c *copierGroup) check() (copies int64) {
 	c.t.Helper()
 	var offsets map[int32]int64
-	c.await("the offsets of "+c.name+" are fetched", func(ctx context.Context) (err error) {
+	c.Eventually("the offsets of "+c.name+" are fetched", func(ctx context.Context) (err error) {
 		offsets, err = c.offsets(ctx)
 		return err
 	})

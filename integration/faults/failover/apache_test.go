@@ -22,12 +22,7 @@ func (b *testbed) startApache(places []cluster.Place) {
 		b.machines = append(b.machines, &machine{server: n, id: n.ID, client: n.Listener})
 	}
 	b.prepareMachines()
-	for _, m := range b.machines {
-		m.Start(b.t)
-	}
-	for _, m := range b.machines {
-		m.WaitReady(b.t.Context(), b.t)
-	}
+	cluster.StartReady(b.t.Context(), b.t, b.machines...)
 }
 
 func (b *testbed) formatApache(places []cluster.Place) (nodes []*peer.Node) {

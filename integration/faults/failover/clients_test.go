@@ -85,7 +85,7 @@ func (a application) start(b *testbed) []*probe {
 		}
 	}
 	// A random group ID varies the coordinator between rounds.
-	args := []string{scratchTopic, fmt.Sprint(replicas), cluster.Topic, fmt.Sprint("group", rand.Int()), "bootstrap.servers=" + strings.Join(b.bootstrap(), ",")}
+	args := []string{scratchTopic, fmt.Sprint(replicas), cluster.Topic, fmt.Sprint("group", rand.Int()), "bootstrap.servers=" + strings.Join(b.Bootstrap(), ",")}
 	args = append(args, strings.Fields(a.configs)...)
 	for name, value := range a.security(b) {
 		args = append(args, name+"="+value)

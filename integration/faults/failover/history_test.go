@@ -33,10 +33,7 @@ func (b *testbed) checkHistory() (records int) {
 	for _, v := range violations[:min(len(violations), 20)] {
 		b.t.Error(v)
 	}
-	var dirs []string
-	for _, m := range b.brokers {
-		dirs = append(dirs, m.DataDir())
-	}
+	dirs := cluster.DataDirs(b.brokers...)
 	cluster.SameBytes(ctx, b.t, dirs, cluster.Topic, cluster.TopicPartitions)
 	_, _, records = b.load.records.Counts()
 	transactions, _ := b.load.transactions.Counts()
@@ -81,7 +78,7 @@ func (b *testbed) readCommitted(ctx context.Context, topic string) map[history.P
 		listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
 		return errors.Join(err, listed.Error())
 	})
-	client := b.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
+	client := b.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond))
 	for len(ends) > 0 {
 		fetches := client.PollFetches(ctx)

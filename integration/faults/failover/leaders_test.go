@@ -43,7 +43,7 @@ type leaders struct {
 // watchLeaders polls the brokers until the test ends. It returns when the internal topics are known.
 func (b *testbed) watchLeaders() *leaders {
 	l := &leaders{states: partitionStates{}}
-	for _, broker := range b.client().SeedBrokers() {
+	for _, broker := range b.NewClient().SeedBrokers() {
 		b.background(func(ctx context.Context) { l.poll(ctx, broker) })
 	}
 	b.await("the internal topics are in the metadata", func(context.Context, *kgo.Client) error {

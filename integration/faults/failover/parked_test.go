@@ -5,8 +5,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -34,10 +32,7 @@ func TestFailoverWithParkedFetches(t *testing.T) {
 		n.AddProperties(t, map[string]string{"broker.rack": fmt.Sprint(i / 3), "kvorum.metrics.listener": hosts.Address(i) + ":9404"})
 	}
 	q.RunKvorumBrokers(ctx, t, nodes)
-	client, err := kgo.NewClient(kgo.SeedBrokers(nodes[3].Client), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(nodes[3].Client), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
 	defer client.Close()
 	var assignment [][]int32 // every broker follows every other broker
 	for step := range 2 {
@@ -74,15 +69,9 @@ func TestFailoverWithParkedFetches(t *testing.T) {
 // awaitParkedPeers waits until a broker's metrics show the given number of peers with which all fetches are parked.
 func awaitParkedPeers(t *testing.T, address string, n int) {
 	t.Helper()
-	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
-	err := cluster.Until(t.Context(), time.Minute, func(context.Context) error {
-		resp, err := web.Get("http://" + address + "/metrics")
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		if want := fmt.Sprintf("\nkvorum_broker_parked_peers %d\n", n); err == nil && !strings.Contains(string(text), want) {
+	err := cluster.Until(t.Context(), time.Minute, func(ctx context.Context) error {
+		_, text, err := cluster.Get(ctx, address, "/metrics")
+		if want := fmt.Sprintf("\nkvorum_broker_parked_peers %d\n", n); err == nil && !strings.Contains(text, want) {
 			err = fmt.Errorf("the metrics at %s lack %q", address, want)
 		}
 		return err

@@ -34,7 +34,7 @@ func (b *testbed) newRouter(p *probe, options ...kgo.Opt) *router {
 	// The request versions of Kafka 4.0 identify topics by name, and add partitions to a transaction implicitly (KIP-890).
 	options = append(options, kgo.MaxVersions(kversion.V4_0_0()), kgo.ProduceRequestTimeout(produceTimeout), kgo.RequestTimeoutOverhead(attemptTimeout))
 	r := &router{leaders: b.leaders, brokers: map[int32]*kgo.Broker{}, probe: p}
-	for i, broker := range b.client(options...).SeedBrokers() {
+	for i, broker := range b.NewClient(options...).SeedBrokers() {
 		r.brokers[b.brokers[i].id] = broker
 	}
 	return r

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -57,6 +56,7 @@ type machine struct {
 
 // testbed is a running cluster under a light load. Only the goroutine of its test may inject faults.
 type testbed struct {
+	*cluster.Clients
 	t       *testing.T
 	network *network.Network
 	relay   *network.Relay // nil until a link is impaired
@@ -64,7 +64,6 @@ type testbed struct {
 	machines, controllers, brokers []*machine
 
 	deployment *cluster.Deployment // nil for Apache Kafka
-	security   []kgo.Opt
 	leaders    *leaders
 	load       *load
 	events     []string
@@ -108,7 +107,6 @@ func (b *testbed) startKvorum(binary string, places []cluster.Place) {
 		format = cluster.FormatSixProcessesAt
 	}
 	b.deployment = format(b.t.Context(), b.t, binary, places)
-	b.security = b.deployment.Security
 	for _, n := range b.deployment.Nodes {
 		b.machines = append(b.machines, &machine{server: n, id: n.ID, client: n.Client})
 	}
@@ -116,30 +114,20 @@ func (b *testbed) startKvorum(binary string, places []cluster.Place) {
 	b.deployment.Start(b.t.Context())
 }
 
-// prepareMachines assigns the roles, hosts and disks of the formatted nodes.
+// prepareMachines assigns the roles, hosts and disks of the formatted nodes, and sets up the clients.
 func (b *testbed) prepareMachines() {
 	b.controllers, b.brokers = b.machines[:replicas], b.machines[len(b.machines)-replicas:]
 	for i, m := range b.machines {
 		m.host, m.image = i, disk.MountImage(b.t, m.DataDir())
 	}
 	b.t.Cleanup(b.saveLogs)
-}
-
-func (b *testbed) bootstrap() (addresses []string) {
+	var bootstrap []string // Tests rely on the seed brokers being in the order of b.brokers.
 	for _, m := range b.brokers {
-		addresses = append(addresses, m.client)
+		bootstrap = append(bootstrap, m.client)
 	}
-	return addresses
-}
-
-// client returns a client that is closed when the test ends. Its seed brokers are in the order of b.brokers.
-func (b *testbed) client(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(b.bootstrap()...)}, b.security, options)...)
-	if err != nil {
-		b.t.Fatal(err)
+	if b.Clients = cluster.Connect(b.t, bootstrap); b.deployment != nil {
+		b.Security = b.deployment.Security
 	}
-	b.t.Cleanup(client.Close)
-	return client
 }
 
 // background runs a function whose context is canceled when the test ends.
@@ -149,19 +137,16 @@ func (b *testbed) background(run func(context.Context)) {
 	b.t.Cleanup(running.Wait)
 }
 
-// await polls a condition with a new client, and fails the test after recoveryTimeout.
+// await is like Eventually, but passes a new client and limits each attempt.
 func (b *testbed) await(what string, check func(context.Context, *kgo.Client) error) {
 	b.t.Helper()
-	client := b.client(kgo.MetadataMinAge(50 * time.Millisecond))
+	client := b.NewClient(kgo.MetadataMinAge(50 * time.Millisecond))
 	defer client.Close()
-	err := cluster.Until(b.t.Context(), recoveryTimeout, func(context.Context) error {
+	b.Eventually(what, func(context.Context) error {
 		ctx, cancel := context.WithTimeout(b.t.Context(), 5*time.Second)
 		defer cancel()
 		return check(ctx, client)
 	})
-	if err != nil {
-		b.t.Fatalf("timed out after %v waiting until %s: %v", recoveryTimeout, what, err)
-	}
 }
 
 // active returns the machine of the active controller.

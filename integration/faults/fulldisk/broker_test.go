@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"testing"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
-	"kvorum/integration/kit/loopback"
 )
 
 // TestBrokerWithFullDisk fills a broker's disk completely, so that its copy of the metadata log cannot advance. The broker must keep running, exit on SIGTERM,
@@ -17,10 +17,10 @@ func TestBrokerWithFullDisk(t *testing.T) {
 		return
 	}
 	s := startCluster(t, 1)
-	s.add(s.quorum.FormatKvorumBrokers(s.ctx, t, 1, nil)[0], loopback.Address(t))
+	s.add(s.quorum.FormatKvorumBrokers(s.ctx, t, 1, nil)[0])
 	broker := s.nodes[1]
 	s.alter()
-	s.wait("the broker is ready", waitTimeout, func() bool { return s.ready(1).status == http.StatusOK })
+	cluster.WaitUntil(s.t, "the broker is ready", func() bool { return s.ready(1).status == http.StatusOK })
 	s.disks[1].Fill()
 	s.alterMany(100) // more than fits into the broker's existing files
 	s.awaitFull(1)
@@ -32,7 +32,7 @@ func TestBrokerWithFullDisk(t *testing.T) {
 	s.awaitFull(1)
 	s.checkLogRate(1)
 	s.disks[1].Free()
-	s.wait("the broker has caught up and is ready", waitTimeout, func() bool {
+	cluster.WaitUntil(s.t, "the broker has caught up and is ready", func() bool {
 		h, controller := s.ready(1), s.ready(0)
 		return h.status == http.StatusOK && h.Broker.Offset >= controller.Controller.Offset-10
 	})

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,11 +21,10 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
-	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 )
 
-// waitTimeout limits each wait for an operation that normally takes seconds.
+// waitTimeout limits the wait for a node to exit.
 const waitTimeout = 2 * time.Minute
 
 // testCluster is a quorum in which each node has its own small disk.
@@ -46,36 +44,17 @@ func startCluster(t *testing.T, size int) *testCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
 	t.Cleanup(cancel)
 	s := &testCluster{t: t, ctx: ctx, began: time.Now(), quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: size})}
-	health := loopback.Addresses(t, size)
-	for i, c := range s.quorum.Controllers {
-		s.add(c.(*cluster.Node), health[i])
+	for _, n := range s.quorum.Nodes() {
+		s.add(n)
 	}
 	return s
 }
 
 // add moves a formatted node to its own small disk and starts it.
-func (s *testCluster) add(n *cluster.Node, health string) {
+func (s *testCluster) add(n *cluster.Node) {
 	s.t.Helper()
-	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	if _, err := fmt.Fprintf(f, "kvorum.metrics.listener=%s\n", health); err != nil {
-		s.t.Fatal(err)
-	}
-	_ = f.Close()
-	s.nodes, s.disks, s.health = append(s.nodes, n), append(s.disks, disk.MoveTo(s.t, n)), append(s.health, health)
+	s.nodes, s.health, s.disks = append(s.nodes, n), append(s.health, n.EnableMetrics(s.t)), append(s.disks, disk.MoveTo(s.t, n))
 	n.Start(s.t)
-}
-
-// wait polls until the condition is true.
-func (s *testCluster) wait(what string, limit time.Duration, condition func() bool) {
-	s.t.Helper()
-	for start := time.Now(); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(start) > limit || s.ctx.Err() != nil {
-			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
-		}
-	}
 }
 
 // active returns the index of the controller that reports itself as leader, or -1 if there is none. It skips the index except.
@@ -97,7 +76,7 @@ func (s *testCluster) active(except int) int {
 // awaitActive waits until a controller other than except is active, and returns its index.
 func (s *testCluster) awaitActive(except int) (leader int) {
 	s.t.Helper()
-	s.wait("a controller is active", waitTimeout, func() bool { leader = s.active(except); return leader >= 0 })
+	cluster.WaitUntil(s.t, "a controller is active", func() bool { leader = s.active(except); return leader >= 0 })
 	return leader
 }
 
@@ -108,7 +87,7 @@ const parts = 5
 func (s *testCluster) alter() {
 	s.t.Helper()
 	value := fmt.Sprintf("n%d,%s", s.changes, strings.Repeat("m", 30_000))
-	s.wait("a change is acknowledged", waitTimeout, func() bool {
+	cluster.WaitUntil(s.t, "a change is acknowledged", func() bool {
 		for _, n := range s.nodes {
 			if n.Running() && s.alterAt(n.Address, fmt.Sprint("c", s.changes), value) == nil {
 				return true
@@ -173,17 +152,8 @@ type readiness struct {
 }
 
 func (s *testCluster) ready(i int) (h readiness) {
-	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+s.health[i]+"/ready", nil)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return h
-	}
-	defer resp.Body.Close()
-	h.status = resp.StatusCode
-	if text, err := io.ReadAll(resp.Body); err != nil || json.Unmarshal(text, &h) != nil {
+	status, text, err := cluster.Get(s.ctx, s.health[i], "/ready")
+	if h.status = status; status != 0 && (err != nil || json.Unmarshal([]byte(text), &h) != nil) {
 		s.t.Errorf("/ready of %s: %q, %v", s.nodes[i], text, err)
 	}
 	return h
@@ -192,7 +162,7 @@ func (s *testCluster) ready(i int) (h readiness) {
 // awaitFull waits until node i reports its full disk on /ready.
 func (s *testCluster) awaitFull(i int) {
 	s.t.Helper()
-	s.wait("/ready reports the full disk", waitTimeout, func() bool {
+	cluster.WaitUntil(s.t, "/ready reports the full disk", func() bool {
 		h := s.ready(i)
 		return h.status == http.StatusServiceUnavailable && strings.Contains(strings.Join(h.Reasons, "\n"), "the disk of "+s.nodes[i].DataDir())
 	})
@@ -240,14 +210,14 @@ func fillOne(t *testing.T, active bool) {
 	for range 100 { // more than fits into the full controller's existing files
 		s.alter()
 	}
-	s.wait("a controller with free disk space is active", waitTimeout, func() bool { leads := s.active(-1); return leads >= 0 && leads != full })
+	cluster.WaitUntil(s.t, "a controller with free disk space is active", func() bool { leads := s.active(-1); return leads >= 0 && leads != full })
 	s.awaitFull(full)
 	s.checkLogRate(full)
 	if !s.nodes[full].Running() {
 		t.Fatalf("the controller with the full disk has exited:\n%s", s.nodes[full].Process().Tail())
 	}
 	s.disks[full].Free()
-	s.wait("the controller has caught up and is ready", waitTimeout, func() bool {
+	cluster.WaitUntil(s.t, "the controller has caught up and is ready", func() bool {
 		h, other := s.ready(full), s.ready((full+1)%3)
 		return h.status == http.StatusOK && h.Controller.Offset >= other.Controller.Offset-10
 	})
@@ -266,7 +236,7 @@ func (s *testCluster) checkChanges() {
 		req.Resources = append(req.Resources, r)
 	}
 	held := map[string]string{}
-	s.wait("DescribeConfigs succeeds", waitTimeout, func() bool {
+	cluster.WaitUntil(s.t, "DescribeConfigs succeeds", func() bool {
 		return peer.Request(s.ctx, s.nodes[s.awaitActive(-1)].Address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil {

@@ -74,7 +74,7 @@ func (c *clockTestbed) startStamping() {
 	c.stamping = c.connect(kgo.DefaultProduceTopic(stampedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics(stampedTopic), kgo.FetchMaxWait(100*time.Millisecond))
 	admin, own := kadm.NewClient(c.stamping), "LogAppendTime"
-	create(c.ctx, c.t, admin, numBrokers, numBrokers, map[string]*string{"message.timestamp.type": &own}, stampedTopic)
+	cluster.CreateTopic(c.ctx, c.t, admin, numBrokers, numBrokers, map[string]*string{"message.timestamp.type": &own}, stampedTopic)
 	for deadline := time.Now().Add(recoveryTimeout); len(c.leads) != numBrokers; time.Sleep(20 * time.Millisecond) { // poll interval
 		topics, err := admin.ListTopics(c.ctx, stampedTopic)
 		if err != nil {
@@ -110,10 +110,7 @@ func (c *clockTestbed) startMember() {
 // connect returns a client. The caller must close it while the nodes are running, so that a consumer can leave its group.
 func (c *clockTestbed) connect(options ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	client, err := c.load.client(options...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	client := cluster.NewClient(c.t, c.load.options(options...)...)
 	return client
 }
 
@@ -169,8 +166,7 @@ func (c *clockTestbed) startWithWrongClock(by time.Duration) {
 	c.inject("kill", fmt.Sprintf("%s, started with its clock off by %v, then corrected", c.nodes[node], by), func() {
 		c.nodes[node].Kill()
 		c.set(node, by)
-		c.nodes[node].Start(c.t)
-		c.nodes[node].WaitReady(c.ctx, c.t)
+		cluster.StartReady(c.ctx, c.t, c.nodes[node])
 		if c.load.waitAfter(time.Now()) < 0 {
 			c.t.Fatalf("no record and commit were acknowledged within %v\n%s", recoveryTimeout, c.report())
 		}

@@ -28,11 +28,8 @@ type combined struct {
 // startCombined starts an unsecured cluster with additional broker configs.
 func startCombined(ctx context.Context, t *testing.T, properties map[string]string) combined {
 	t.Helper()
-	c := combined{nodes: cluster.StartKvorumCombined(ctx, t, groupNodes, properties)}
-	for _, n := range c.nodes {
-		c.bootstrap = append(c.bootstrap, n.Client)
-	}
-	return c
+	d := cluster.StartCombined(ctx, t, groupNodes, properties)
+	return combined{clientConfig{bootstrap: d.Bootstrap()}, d.Nodes}
 }
 
 // startCombinedReference starts the reference cluster. Clients authenticate as its admin user.

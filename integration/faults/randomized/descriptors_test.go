@@ -32,11 +32,8 @@ func TestLowFileDescriptorLimit(t *testing.T) {
 	node := s.Server.(*cluster.Node)
 	node.Wrap = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d; exec "$@"`, fewDescriptors), "sh"}
 	s.StartReady(ctx, t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("wide"),
+	client := cluster.NewClient(t, kgo.SeedBrokers(s.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("wide"),
 		kgo.UnknownTopicRetries(-1), kgo.ConnIdleTimeout(descriptorsTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer client.Close()
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, manyPartitions, 1, nil, "wide"); err != nil {
 		t.Fatal(err)
@@ -83,18 +80,13 @@ func produceOneEach(ctx context.Context, t *testing.T, client *kgo.Client) {
 	for p := range records {
 		records[p] = &kgo.Record{Partition: int32(p), Value: fmt.Appendf(nil, "of %d", p)}
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(ctx, t, client, records...)
 }
 
 // readEach checks that each partition has exactly want records.
 func readEach(ctx context.Context, t *testing.T, bootstrap string, want int) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	got := make([]int, manyPartitions)
 	for whole := 0; whole < manyPartitions; {

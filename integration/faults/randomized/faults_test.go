@@ -68,8 +68,7 @@ func (s *testbed) killOne() {
 	s.inject("kill", n.String(), func() {
 		n.Kill()
 		time.Sleep(away)
-		n.Start(s.t)
-		n.WaitReady(s.ctx, s.t)
+		cluster.StartReady(s.ctx, s.t, n)
 	})
 }
 
@@ -161,8 +160,7 @@ func (s *testbed) roll() {
 			s.awaitInSync()
 			s.inject("restart", n.String(), func() {
 				n.Stop(t)
-				n.Start(t)
-				n.WaitReady(s.ctx, t)
+				cluster.StartReady(s.ctx, t, n)
 			})
 		}
 	}

@@ -33,13 +33,10 @@ func TestFailedFsyncTakesDirectoryOffline(t *testing.T) {
 	node.Server.(*cluster.Node).Wrap = []string{"env", "KVORUM_POWERLOSS=" + journal}
 	node.StartReady(ctx, t)
 	load := newNodeLoad(ctx, []string{node.Bootstrap})
-	client, err := load.client()
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, load.options()...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	create(ctx, t, admin, count, 1, flushEachRecord, recordsTopic)
+	cluster.CreateTopic(ctx, t, admin, count, 1, flushEachRecord, recordsTopic)
 	w := &directWriter{address: node.Bootstrap, history: load.history}
 	awaitWrites := func() {
 		for partition := range int32(count) {
@@ -89,7 +86,7 @@ func TestFailedFsyncTakesDirectoryOffline(t *testing.T) {
 	}
 	node.StartReady(ctx, t)
 	awaitWrites()
-	for _, v := range load.history.CheckRecords(new(traffic).observe(ctx, t, node.Bootstrap).Records) {
+	for _, v := range load.history.CheckRecords(readRecords(ctx, t, node.Bootstrap)) {
 		t.Error(v)
 	}
 }

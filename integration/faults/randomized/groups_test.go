@@ -113,9 +113,8 @@ func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g 
 		random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 848))}
 	client := g.client()
 	g.adminClient, g.admin = client, kadm.NewClient(client)
-	min := fmt.Sprint(max(1, replicas-1))
 	for _, topic := range topics {
-		create(g.ctx, t, g.admin, jobsPartitions, int16(replicas), map[string]*string{"min.insync.replicas": &min}, topic)
+		cluster.CreateTopic(g.ctx, t, g.admin, jobsPartitions, int16(replicas), cluster.MinISR(max(1, replicas-1)), topic)
 	}
 	writing, g.stopProducing = context.WithCancel(g.ctx)
 	working, g.stopConsuming = context.WithCancel(g.ctx)
@@ -184,14 +183,12 @@ func (g *groups) fault(nodes []*cluster.Node, n *cluster.Node) string {
 		return "pause"
 	case 1:
 		n.Stop(g.t)
-		n.Start(g.t)
-		n.WaitReady(g.ctx, g.t)
+		cluster.StartReady(g.ctx, g.t, n)
 		return "restart"
 	default:
 		n.Kill()
 		time.Sleep(away)
-		n.Start(g.t)
-		n.WaitReady(g.ctx, g.t)
+		cluster.StartReady(g.ctx, g.t, n)
 		return "kill"
 	}
 }
@@ -215,9 +212,7 @@ func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
 // await waits until the condition returns no error.
 func (g *groups) await(what string, is func(context.Context) error) {
 	g.t.Helper()
-	if err := cluster.Until(g.ctx, recoveryTimeout, is); err != nil {
-		g.t.Fatalf("timed out after %v waiting until %s: %v", recoveryTimeout, what, err)
-	}
+	cluster.Eventually(g.ctx, g.t, what, is)
 }
 
 // progress returns a condition that holds once all groups have committed every record that existed when the condition was first checked.

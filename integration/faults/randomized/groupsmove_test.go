@@ -66,12 +66,10 @@ func (p *pair) change(t *testing.T, move func(to int32), verify func(where strin
 		}
 		p.apacheBroker.Stop(t)
 		same := p.SameBroker(t, p.apacheBroker, p.properties)
-		same.Start(t)
-		same.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, same)
 		verify("a kvorum broker on Apache Kafka's directory")
 		same.Kill()
-		p.apacheBroker.Start(t)
-		p.apacheBroker.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, p.apacheBroker)
 		verify("the Apache Kafka broker back on its directory")
 	}
 }

@@ -25,7 +25,7 @@ func TestKillActive(t *testing.T) {
 	run(t, func(w *killTest, _ int) {
 		active := w.quorum.Active(w.ctx, t)
 		w.kill(active)
-		w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
+		w.awaitAcksAfter(w.killed)
 		w.failovers = append(w.failovers, time.Since(w.killed))
 		w.start(active)
 	})
@@ -37,7 +37,7 @@ func TestKillEach(t *testing.T) {
 	run(t, func(w *killTest, _ int) {
 		for victim := range w.quorum.Controllers {
 			w.kill(victim)
-			w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
+			w.awaitAcksAfter(w.killed)
 			w.failovers = append(w.failovers, time.Since(w.killed))
 			w.start(victim)
 		}
@@ -50,7 +50,7 @@ func TestKillAll(t *testing.T) {
 		all := w.random.Perm(len(w.quorum.Controllers))
 		w.kill(all...)
 		w.start(all...)
-		w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
+		w.awaitAcksAfter(w.killed)
 		w.failovers = append(w.failovers, time.Since(w.killed))
 	})
 }
@@ -61,7 +61,7 @@ type killTest struct {
 	ctx       context.Context
 	random    *rand.Rand
 	quorum    *cluster.Quorum
-	tr        *traffic
+	tr        *cluster.Load
 	killed    time.Time       // start time of the last kill
 	failovers []time.Duration // time from each kill to the next acknowledged operations
 }
@@ -105,7 +105,7 @@ func run(t *testing.T, round func(w *killTest, n int)) {
 		bootstrap = append(bootstrap, b.Listener)
 	}
 	w.tr = startTraffic(t, bootstrap)
-	w.tr.awaitAcksAfter(t, time.Now(), recoveryTimeout)
+	w.awaitAcksAfter(time.Now())
 	for n := range rounds {
 		round(w, n)
 		for _, b := range brokers {
@@ -115,39 +115,15 @@ func run(t *testing.T, round func(w *killTest, n int)) {
 		}
 		time.Sleep(time.Duration(w.random.IntN(200)) * time.Millisecond) // Vary the timing of the kills.
 	}
-	w.tr.awaitAcksAfter(t, time.Now(), recoveryTimeout)
-	w.tr.finish()
-	w.check(bootstrap)
+	w.awaitAcksAfter(time.Now())
+	w.tr.Finish()
+	w.tr.Check(w.ctx, t, bootstrap)
 	w.report(rounds, seed)
-}
-
-// check compares the history with each broker's view. A broker may briefly lag behind the last operations, so check rereads its view until there are
-// no violations or the deadline passes.
-func (w *killTest) check(bootstrap []string) {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.ctx, 2*recoveryTimeout)
-	defer cancel()
-	for _, broker := range bootstrap {
-		deadline := time.Now().Add(recoveryTimeout / 3)
-		for {
-			violations := w.tr.history.Check(w.tr.observe(ctx, w.t, broker))
-			if len(violations) == 0 {
-				break
-			}
-			if time.Now().After(deadline) {
-				for _, v := range violations {
-					w.t.Errorf("%s: %s", broker, v)
-				}
-				break
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-	}
 }
 
 // report logs the counts.
 func (w *killTest) report(rounds, seed int) {
-	created, deleted, records := w.tr.history.Counts()
+	created, deleted, records := w.tr.History.Counts()
 	slices.Sort(w.failovers)
 	w.t.Logf("%d rounds from seed %d: %d topics created, %d deleted, %d records acknowledged; "+
 		"from a kill to the next acknowledged creation and record: p50 %v, worst %v",

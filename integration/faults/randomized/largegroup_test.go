@@ -30,15 +30,12 @@ func TestLargeGroup(t *testing.T) {
 	defer cancel()
 	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{"offsets.topic.num.partitions": "1"})
 	node.StartReady(ctx, t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(node.Bootstrap))
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	group := &crowd.Group{Address: node.Bootstrap, ID: "crowd", Retry: true, Topics: []string{"first", "second", "third"}}
 	grow := func(topic string) {
-		create(ctx, t, admin, largeGroupMembers, 1, nil, topic)
+		cluster.CreateTopic(ctx, t, admin, largeGroupMembers, 1, nil, topic)
 		group.Partitions += largeGroupMembers
 	}
 	grow("first")

@@ -147,12 +147,9 @@ func newNodeLoad(ctx context.Context, bootstrap []string) *nodeLoad {
 func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *nodeLoad {
 	t.Helper()
 	l := newNodeLoad(ctx, bootstrap)
-	client, err := l.client()
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, l.options()...)
 	defer client.Close()
-	create(ctx, t, kadm.NewClient(client), partitions, int16(len(bootstrap)), nil, recordsTopic)
+	cluster.CreateTopic(ctx, t, kadm.NewClient(client), partitions, int16(len(bootstrap)), nil, recordsTopic)
 	ctx, l.stop = context.WithCancel(ctx)
 	t.Cleanup(l.finish)
 	for p := range producers {
@@ -303,28 +300,21 @@ func (l *nodeLoad) violations(ctx context.Context, t *testing.T) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	client, err := l.client()
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, l.options()...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	var listed kadm.ListedOffsets
 	var offsets kadm.OffsetResponses
-	for err = errors.New("no attempt yet"); err != nil; time.Sleep(20 * time.Millisecond) { // A leader may still be changing.
+	cluster.Eventually(ctx, t, "the final offsets are fetched", func(ctx context.Context) (err error) { // A leader may still be changing.
 		listed, err = admin.ListEndOffsets(ctx, recordsTopic)
-		if err = errors.Join(err, listed.Error()); err == nil {
-			offsets, err = admin.FetchOffsets(ctx, nodeGroup)
-			err = errors.Join(err, offsets.Error())
+		if err = errors.Join(err, listed.Error()); err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			t.Fatal(err)
-		}
-	}
+		offsets, err = admin.FetchOffsets(ctx, nodeGroup)
+		return errors.Join(err, offsets.Error())
+	})
 	ends, committed := map[int32]int64{}, map[int32]int64{}
 	listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
 	offsets.Each(func(o kadm.OffsetResponse) { committed[o.Partition] = o.At })
-	tr := &traffic{history: l.history}
-	observed := tr.observe(ctx, t, l.bootstrap[0])
-	return slices.Concat(l.history.CheckRecords(observed.Records), l.group.Check(committed, ends))
+	return slices.Concat(l.history.CheckRecords(readRecords(ctx, t, l.bootstrap[0])), l.group.Check(committed, ends))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 )
@@ -42,16 +43,12 @@ func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
 	ctx, cancel := context.WithTimeout(peer.WithClientOptions(t.Context(), c.security...), 2*recoveryTimeout)
 	defer cancel()
 	load := &nodeLoad{bootstrap: c.bootstrap, auth: c.security}
-	client, err := load.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, load.options(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	min := "2"
 	topics := []string{"by-librdkafka", "by-franz-go"}
 	for _, topic := range topics {
-		create(ctx, t, admin, pipelinedPartitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
+		cluster.CreateTopic(ctx, t, admin, pipelinedPartitions, 3, cluster.MinISR(2), topic)
 	}
 	written := make([]func() int, len(topics))
 	written[0] = produceWithLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
@@ -65,8 +62,7 @@ func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
 		leader := c.nodes[found[topics[round%len(topics)]].Partitions[0].Leader-1]
 		leader.Kill()
 		time.Sleep(time.Second)
-		leader.Start(t)
-		leader.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, leader)
 	}
 	for i, topic := range topics {
 		wantNumbers(ctx, t, load, topic, written[i]())
@@ -134,10 +130,7 @@ func produceWithFranz(ctx context.Context, t *testing.T, client *kgo.Client, top
 // wantNumbers checks that each partition of a topic holds exactly the numbers from 0 to count-1.
 func wantNumbers(ctx context.Context, t *testing.T, load *nodeLoad, topic string, count int) {
 	t.Helper()
-	client, err := load.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, load.options(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	defer client.Close()
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
 	if err != nil {

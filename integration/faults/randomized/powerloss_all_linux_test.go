@@ -59,10 +59,7 @@ func TestReferencePowerLossOfAll(t *testing.T) {
 	}
 	o.counters.check()
 	o.awaitInSync()
-	var dirs []string
-	for _, n := range o.nodes {
-		dirs = append(dirs, n.DataDir())
-	}
+	dirs := cluster.DataDirs(o.nodes...)
 	cluster.SameBytes(o.ctx, t, dirs, wideTopicName, widePartitions)
 	cluster.SameBytes(o.ctx, t, dirs, copiesTopic, partitions)
 	o.reportLosses(o.losses)
@@ -80,7 +77,7 @@ func (o *outages) createFlushedTopics() {
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	for _, topic := range []string{recordsTopic, ordersTopic, copiesTopic} {
-		create(o.ctx, o.t, admin, partitions, numBrokers, flushEachRecord, topic)
+		cluster.CreateTopic(o.ctx, o.t, admin, partitions, numBrokers, flushEachRecord, topic)
 	}
 	err := cluster.Until(o.ctx, recoveryTimeout, func(ctx context.Context) error {
 		// Looking up a coordinator creates its topic.
@@ -157,8 +154,7 @@ func (o *outages) forceTruncation() {
 	})
 	stop := o.wide.start() // It returns when the other nodes have taken over.
 	stop()
-	n.Start(o.t)
-	n.WaitReady(o.ctx, o.t)
+	cluster.StartReady(o.ctx, o.t, n)
 	o.awaitInSync()
 }
 

@@ -198,10 +198,7 @@ func TestPowerLossDetectsPlantedBug(t *testing.T) {
 
 // writeToEachPartition adds one acknowledged record to each partition and to the history.
 func (p *powerTestbed) writeToEachPartition(round int) {
-	client, err := p.load.client(kgo.DefaultProduceTopic(recordsTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	client := cluster.NewClient(p.t, p.load.options(kgo.DefaultProduceTopic(recordsTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(p.ctx, recoveryTimeout)
 	defer cancel()

@@ -23,10 +23,7 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 	node := cluster.FormatSingleOf(t.Context(), t, cluster.PlantedBinary(t), nil)
 	node.Server.(*cluster.Node).Wrap = []string{"env", "KVORUM_POWERLOSS=" + journal}
 	node.StartReady(t.Context(), t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(node.Bootstrap))
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	random := rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 7))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -49,11 +48,7 @@ func (s *testbed) renew() {
 		next := s.secured.Renew(s.t, "first") // Apache Kafka brokers reject a new certificate with a different subject.
 		s.reloadApacheKeyStores()
 		for host, address := range s.addresses {
-			for deadline := time.Now().Add(recoveryTimeout); !s.presents(address, next); time.Sleep(100 * time.Millisecond) { // poll interval
-				if time.Now().After(deadline) {
-					s.t.Fatalf("%s does not present its new certificate after %v", s.nodes[host], recoveryTimeout)
-				}
-			}
+			cluster.WaitUntil(s.t, s.nodes[host].String()+" presents its new certificate", func() bool { return s.presents(address, next) })
 		}
 		if after := s.load.writes.count(); after > before {
 			s.t.Errorf("%d writes failed while certificates were renewed\n%s", after-before, s.report())
@@ -82,9 +77,7 @@ func (s *testbed) reloadApacheKeyStores() {
 		if !ok {
 			continue
 		}
-		if err := cluster.Until(s.ctx, recoveryTimeout, func(ctx context.Context) error { return s.setKeyStore(ctx, apache) }); err != nil {
-			s.t.Fatalf("renew the certificate of %s: %v", n, err)
-		}
+		cluster.Eventually(s.ctx, s.t, "renew the certificate of "+n.String(), func(ctx context.Context) error { return s.setKeyStore(ctx, apache) })
 	}
 }
 

@@ -22,13 +22,10 @@ func TestStaleLeaderDoesNotResetConsumer(t *testing.T) {
 	d := cluster.StartReference(ctx, t)
 	ctx, nodes := d.Context(ctx), d.Nodes
 	load := &nodeLoad{bootstrap: d.Bootstrap(), auth: d.Security}
-	client, err := load.client(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, load.options(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	create(ctx, t, admin, 1, 3, nil, ordersTopic)
+	cluster.CreateTopic(ctx, t, admin, 1, 3, nil, ordersTopic)
 	write := func() int64 {
 		t.Helper()
 		r, err := client.ProduceSync(ctx, kgo.StringRecord("order")).First()
@@ -48,11 +45,8 @@ func TestStaleLeaderDoesNotResetConsumer(t *testing.T) {
 	for range 10 { // The first record may still have reached the paused leader.
 		next = write() + 1
 	}
-	for _, n := range nodes {
-		n.Kill()
-	}
-	stale.Start(t)
-	stale.WaitReady(ctx, t)
+	cluster.Kill(nodes...)
+	cluster.StartReady(ctx, t, stale)
 	if err := fetchOne(ctx, stale.Client, topics[ordersTopic].ID, next); !errors.Is(err, kerr.NotLeaderForPartition) {
 		t.Errorf("fetch from the stale leader %s at offset %d: got %v, want NOT_LEADER_OR_FOLLOWER", stale, next, err)
 	}

@@ -236,10 +236,7 @@ func (s *testbed) validate() {
 	s.load.finish()
 	s.awaitInSync()
 	s.load.check(s.ctx, s.t)
-	var dirs []string
-	for _, b := range s.nodes[s.firstBroker():] {
-		dirs = append(dirs, b.DataDir())
-	}
+	dirs := cluster.DataDirs(s.nodes[s.firstBroker():]...)
 	total := cluster.SameBytes(s.ctx, s.t, dirs, recordsTopic, partitions)
 	s.t.Logf("%s%d bytes are identical on all replicas", s.report(), total)
 }

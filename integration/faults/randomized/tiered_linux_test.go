@@ -116,11 +116,11 @@ func startTieredTestbed(t *testing.T) *tieredTestbed {
 	base.startDeployment(d)
 	base.startLoad()
 	s := &tieredTestbed{copiers: startCopiers(base), store: store, proxy: proxy, replayed: map[history.Position]string{}}
-	s.client = tiering.Connect(t, base.load.options()...)
+	s.client = tiering.Connect(t, base.load.bootstrap, base.load.options()...)
 	s.transport = &http.Transport{}
 	t.Cleanup(s.transport.CloseIdleConnections)
 	s.bulk = s.client.CreateTopic(bulkTopic, map[string]string{"segment.bytes": fmt.Sprint(bulkSegmentBytes)}, 1, 2, 3)
-	create(s.ctx, t, s.admin, partitions, numBrokers, map[string]*string{"retention.ms": new("4000")}, expiringTopic)
+	cluster.CreateTopic(s.ctx, t, s.admin, partitions, numBrokers, map[string]*string{"retention.ms": new("4000")}, expiringTopic)
 	for _, topic := range tieredTopics {
 		s.client.SetConfigs(topic, map[string]string{"remote.storage.enable": "true", "segment.ms": "1500", "local.retention.ms": "1500"})
 	}
@@ -209,8 +209,7 @@ func (s *tieredTestbed) killNode(host int) (string, func()) {
 	n := s.nodes[host]
 	return "kill " + n.String(), func() {
 		n.Kill()
-		n.Start(s.t)
-		n.WaitReady(s.ctx, s.t)
+		cluster.StartReady(s.ctx, s.t, n)
 	}
 }
 
@@ -326,7 +325,7 @@ func (s *tieredTestbed) checkReplayed() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.ctx, recoveryTimeout)
 	defer cancel()
-	final := (&traffic{}).observe(ctx, s.t, s.addresses[0]).Records
+	final := readRecords(ctx, s.t, s.addresses[0])
 	for at, value := range s.replayed {
 		if final[at] != value {
 			s.t.Fatalf("%+v held %q during the faults, and now holds %q", at, value, final[at])

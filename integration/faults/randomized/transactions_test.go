@@ -60,7 +60,7 @@ func startCopiers(s *testbed) *copiers {
 	client := c.client()
 	c.admin = kadm.NewClient(client)
 	for _, topic := range []string{ordersTopic, copiesTopic} {
-		create(s.ctx, s.t, c.admin, partitions, numBrokers, nil, topic)
+		cluster.CreateTopic(s.ctx, s.t, c.admin, partitions, numBrokers, nil, topic)
 	}
 	ordering, stopProducing := context.WithCancel(s.ctx)
 	working, stopConsuming := context.WithCancel(s.ctx)

@@ -50,7 +50,7 @@ func newWideTopic(s *testbed) *wideTopic {
 func (w *wideTopic) create() {
 	configs := map[string]*string{"segment.bytes": new("1048576"), "segment.ms": new("3000")}
 	maps.Copy(configs, flushEachRecord)
-	create(w.ctx, w.t, w.admin, widePartitions, numBrokers, configs, wideTopicName)
+	cluster.CreateTopic(w.ctx, w.t, w.admin, widePartitions, numBrokers, configs, wideTopicName)
 	w.history = history.New()
 	w.incarnations++
 }

@@ -90,9 +90,9 @@ func waitForAll(ctx context.Context, t testing.TB, brokers []*Node) {
 	}
 }
 
-// StartKvorumCombined formats and starts n combined kvorum nodes, with IDs starting at 1, and waits until each one sees all the others. The
+// StartCombined formats and starts n combined kvorum nodes, with IDs starting at 1, and waits until each one sees all the others. The
 // properties are added to each server.properties.
-func StartKvorumCombined(ctx context.Context, t testing.TB, n int, properties map[string]string) []*Node {
+func StartCombined(ctx context.Context, t testing.TB, n int, properties map[string]string) *Deployment {
 	t.Helper()
 	clients := loopback.Addresses(t, n)
 	q := formatKvorum(ctx, t, Options{Size: n, Properties: properties}, func(i int, p map[string]string) string {
@@ -108,13 +108,6 @@ func StartKvorumCombined(ctx context.Context, t testing.TB, n int, properties ma
 		p["group.initial.rebalance.delay.ms"] = "0"
 		return clients[i]
 	})
-	var nodes []*Node
-	for _, c := range q.Controllers {
-		nodes = append(nodes, c.(*Node))
-	}
-	for _, b := range nodes {
-		b.Start(t)
-	}
-	waitForAll(ctx, t, nodes)
-	return nodes
+	q.RunKvorumBrokers(ctx, t, q.Nodes())
+	return q.Deployment(t, q.Nodes()...)
 }

@@ -28,16 +28,46 @@ const (
 // dialTimeout keeps clients from waiting long for a node that a test has paused or cut off.
 const dialTimeout = 2 * time.Second
 
-// Deployment is a cluster as users run it, with no settings added for tests, and the operator's
-// shell. After Start, the shell has a profile for the cluster and Topic exists.
+// Deployment is a cluster of kvorum nodes, with its clients and the operator's shell. The Format functions return a cluster as users run it, with no
+// settings added for tests. After Start, the shell has a profile for that cluster and Topic exists. Other deployments have neither.
 type Deployment struct {
 	*Shell
+	*Clients
 	// Nodes are all processes, in the order of their IDs. A combined node is in both Controllers and Brokers.
 	Nodes, Controllers, Brokers []*Node
-	// Security is the TLS and SASL options of the admin user. It is empty for an unsecured cluster.
-	Security []kgo.Opt
+	// Quorum is the quorum of Controllers. It is nil for the reference cluster.
+	Quorum *Quorum
 
+	t          testing.TB
 	afterStart []manual.Command
+}
+
+// NewDeployment returns a deployment without nodes. Its clients connect to the nodes that are in Brokers when the client is created.
+func NewDeployment(t testing.TB, shell *Shell) *Deployment {
+	d := &Deployment{Shell: shell, Clients: Connect(t, nil), t: t}
+	d.bootstrap = func() []string { return Bootstrap(d.Brokers) }
+	return d
+}
+
+// Deployment returns the deployment of a kvorum quorum and its brokers, which may be the controllers themselves.
+func (q *Quorum) Deployment(t testing.TB, brokers ...*Node) *Deployment {
+	t.Helper()
+	controllers := q.Nodes()
+	d := NewDeployment(t, NewShell(t, controllers[0].Binary, nil, documentedFirstPort))
+	d.Quorum, d.Controllers, d.Brokers, d.Nodes = q, controllers, brokers, slices.Clone(controllers)
+	for _, b := range brokers {
+		if !slices.Contains(controllers, b) {
+			d.Nodes = append(d.Nodes, b)
+		}
+	}
+	return d
+}
+
+// StartSeparate starts a quorum and then the given number of brokers. The properties are added to the server.properties of each broker.
+func StartSeparate(ctx context.Context, t testing.TB, o Options, brokers int, properties map[string]string) *Deployment {
+	t.Helper()
+	q := StartKvorum(ctx, t, o)
+	return q.Deployment(t, q.StartKvorumBrokers(ctx, t, brokers, properties)...)
 }
 
 // StartReference formats and starts the reference cluster with the binary of this tree.
@@ -59,7 +89,8 @@ func FormatReference(ctx context.Context, t testing.TB, binary string, places []
 	}
 	o := Options{Size: 3, Places: places}
 	hosts, firstPort := o.hosts(t)
-	d := &Deployment{Shell: NewShell(t, binary, hosts, firstPort), afterStart: blocks[2].Commands}
+	d := NewDeployment(t, NewShell(t, binary, hosts, firstPort))
+	d.afterStart = blocks[2].Commands
 	for _, c := range blocks[0].Commands {
 		switch {
 		case strings.HasPrefix(c.Line, "go build "): // The shell has the binary already.
@@ -113,10 +144,7 @@ func FormatSixProcessesAt(ctx context.Context, t testing.TB, binary string, plac
 	t.Helper()
 	o := Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease, Places: places}
 	q := FormatKvorum(ctx, t, o)
-	d := &Deployment{Shell: NewShell(t, binary, nil, documentedFirstPort)}
-	for _, c := range q.Controllers {
-		d.Controllers = append(d.Controllers, c.(*Node))
-	}
+	d := q.Deployment(t)
 	for i, address := range o.addresses(t, o.Size, 3, clientPort) {
 		id := int32(len(d.Controllers) + i + 1)
 		b := &Node{ID: id, Binary: binary, Dir: filepath.Join(d.Dir, fmt.Sprint("broker-", id)), Client: address, Properties: q.brokerProperties(id, address)}
@@ -156,8 +184,8 @@ func (d *Deployment) Connect(ctx context.Context) {
 
 const healthCommand = "kvorum cluster health"
 
-// AwaitHealthy waits until `kvorum cluster health` exits with status 0 and names every broker.
-func (d *Deployment) AwaitHealthy(ctx context.Context) {
+// AwaitHealthy waits until `kvorum cluster health` exits with status 0 and names every broker. A shell without a profile needs connection flags.
+func (d *Deployment) AwaitHealthy(ctx context.Context, flags ...string) {
 	d.t.Helper()
 	var ids []string
 	for _, b := range d.Brokers {
@@ -169,7 +197,7 @@ func (d *Deployment) AwaitHealthy(ctx context.Context) {
 				d.t.Fatalf("%s has exited: %v", n, n.Process().Err())
 			}
 		}
-		out, err := d.Run(ctx, healthCommand)
+		out, err := d.Run(ctx, healthCommand+" "+strings.Join(flags, " "))
 		if err == nil && !strings.Contains(out, "brokers "+strings.Join(ids, ",")) {
 			err = fmt.Errorf("a broker is missing:\n%s", out)
 		}
@@ -180,27 +208,7 @@ func (d *Deployment) AwaitHealthy(ctx context.Context) {
 	}
 }
 
-// Bootstrap returns the client listener of each broker.
-func (d *Deployment) Bootstrap() []string {
-	var addresses []string
-	for _, b := range d.Brokers {
-		addresses = append(addresses, b.Client)
-	}
-	return addresses
-}
-
 // Context returns a context in which Node.WaitReady and peer.Request authenticate as the admin user.
 func (d *Deployment) Context(ctx context.Context) context.Context {
 	return peer.WithClientOptions(ctx, d.Security...)
-}
-
-// Client returns a client of the admin user. It is closed when the test ends.
-func (d *Deployment) Client(options ...kgo.Opt) *kgo.Client {
-	d.t.Helper()
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(d.Bootstrap()...)}, d.Security, options)...)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.t.Cleanup(client.Close)
-	return client
 }

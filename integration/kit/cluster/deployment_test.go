@@ -13,7 +13,7 @@ func TestDeploymentsServeClientsAndCommands(t *testing.T) {
 		"six processes": FormatSixProcesses(t.Context(), t, Binary(t)),
 	} {
 		d.Start(t.Context())
-		if err := d.Client(kgo.DefaultProduceTopic(Topic)).ProduceSync(t.Context(), kgo.StringRecord("hello")).FirstErr(); err != nil {
+		if err := d.NewClient(kgo.DefaultProduceTopic(Topic)).ProduceSync(t.Context(), kgo.StringRecord("hello")).FirstErr(); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if out := d.Must(t.Context(), "kvorum topic consume "+Topic+" -o :end"); !strings.Contains(out, "hello") {

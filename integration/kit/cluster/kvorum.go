@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/testrepo"
@@ -205,19 +207,7 @@ func (n *Node) PropertiesFile() string { return filepath.Join(n.Dir, "server.pro
 // except for "--standalone" and "--no-initial-controllers", which take no value.
 func (n *Node) Format(ctx context.Context, t testing.TB, clusterID string, options ...string) {
 	t.Helper()
-	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	var text strings.Builder
-	if n.Properties["log.dirs"] == "" {
-		fmt.Fprintf(&text, "log.dirs=%s\n", n.DataDir())
-	}
-	for _, key := range slices.Sorted(maps.Keys(n.Properties)) {
-		fmt.Fprintf(&text, "%s=%s\n", key, n.Properties[key])
-	}
-	if err := os.WriteFile(n.PropertiesFile(), []byte(text.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	n.writeProperties(t, n.Properties)
 	args := []string{"storage", "format", "-t", clusterID, "-c", n.PropertiesFile()}
 	for pair := range slices.Chunk(options, 2) {
 		switch {
@@ -230,6 +220,19 @@ func (n *Node) Format(ctx context.Context, t testing.TB, clusterID string, optio
 	if out, err := exec.CommandContext(ctx, n.Binary, args...).CombinedOutput(); err != nil {
 		t.Fatalf("format %s: %v\n%s", n, err, out)
 	}
+}
+
+// writeProperties creates server.properties. The log directory is DataDir, unless the properties set log.dirs.
+func (n *Node) writeProperties(t testing.TB, properties map[string]string) {
+	t.Helper()
+	var text []byte
+	if properties["log.dirs"] == "" {
+		text = fmt.Appendf(nil, "log.dirs=%s\n", n.DataDir())
+	}
+	if err := errors.Join(os.MkdirAll(n.Dir, 0o755), os.WriteFile(n.PropertiesFile(), text, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	n.AddProperties(t, properties)
 }
 
 // AddProperties appends configs to the server.properties of a formatted node. They override earlier values, and take effect at the next start.
@@ -245,6 +248,14 @@ func (n *Node) AddProperties(t testing.TB, properties map[string]string) {
 	if err := os.WriteFile(n.PropertiesFile(), text, 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// EnableMetrics gives a formatted node an HTTP listener for metrics and health checks, and returns its address.
+func (n *Node) EnableMetrics(t testing.TB) (address string) {
+	t.Helper()
+	address = loopback.Address(t)
+	n.AddProperties(t, map[string]string{"kvorum.metrics.listener": address})
+	return address
 }
 
 // Start starts `kvorum server`. Use WaitReady to wait until it serves requests.
@@ -323,3 +334,24 @@ func (n *Node) Pause() { n.proc.Signal(syscall.SIGSTOP) }
 
 // Resume resumes a paused node.
 func (n *Node) Resume() { n.proc.Signal(syscall.SIGCONT) }
+
+// Bootstrap returns the client listener of each broker.
+func Bootstrap(brokers []*Node) (addresses []string) {
+	for _, b := range brokers {
+		addresses = append(addresses, b.Client)
+	}
+	return addresses
+}
+
+// Logged counts the occurrences of text in the logs of started nodes.
+func Logged(t testing.TB, text string, nodes ...*Node) (count int) {
+	t.Helper()
+	for _, n := range nodes {
+		log, err := os.ReadFile(n.proc.Log())
+		if err != nil {
+			t.Fatal(err)
+		}
+		count += bytes.Count(log, []byte(text))
+	}
+	return count
+}

@@ -16,6 +16,14 @@ import (
 // convergeTimeout is how long replicas may take to become identical.
 const convergeTimeout = 2 * time.Minute
 
+// DataDirs returns the log directory of each node.
+func DataDirs[N interface{ DataDir() string }](nodes ...N) (dirs []string) {
+	for _, n := range nodes {
+		dirs = append(dirs, n.DataDir())
+	}
+	return dirs
+}
+
 // SameBytes waits until the logs of a topic's partitions are byte-identical in all data directories, and returns their total size in one directory.
 // The caller must not produce during the wait, so that each log end offset equals the high watermark.
 func SameBytes(ctx context.Context, t testing.TB, dataDirs []string, topic string, partitions int) (total int) {

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"testing"
@@ -22,15 +24,56 @@ func EnvInt(t *testing.T, name string, fallback int) int {
 	return n
 }
 
-// Until polls check until it returns nil or the timeout expires. It returns the last result of check.
+// WaitTimeout limits a wait for something that normally takes seconds. It allows for a busy machine.
+const WaitTimeout = 3 * time.Minute
+
+// Until polls check until it returns nil or the timeout expires. It then returns the last error that the timeout itself did not cause, if there is one.
 func Until(ctx context.Context, timeout time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	var last error
 	for {
 		err := check(ctx)
-		if err == nil || ctx.Err() != nil {
-			return err
+		if err == nil {
+			return nil
 		}
+		if ctx.Err() != nil {
+			return cmp.Or(last, err)
+		}
+		last = err
 		time.Sleep(50 * time.Millisecond) // poll interval
+	}
+}
+
+// Eventually polls check until it returns nil, and ends the test if that takes longer than WaitTimeout.
+func Eventually(ctx context.Context, t testing.TB, what string, check func(context.Context) error) {
+	t.Helper()
+	eventually(ctx, t, WaitTimeout, what, check, nil)
+}
+
+// WaitUntil is like Eventually, for a condition that reports no error.
+func WaitUntil(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	Eventually(t.Context(), t, what, asCheck(done))
+}
+
+func eventually(ctx context.Context, t testing.TB, timeout time.Duration, what string, check func(context.Context) error, report func() string) {
+	t.Helper()
+	start := time.Now()
+	if err := Until(ctx, timeout, check); err != nil {
+		t.Errorf("%s: timed out after %v: %v", what, time.Since(start).Round(time.Second), err)
+		if report != nil {
+			t.Log(report())
+		}
+		t.FailNow()
+	}
+}
+
+func asCheck(done func() bool) func(context.Context) error {
+	return func(context.Context) error {
+		if done() {
+			return nil
+		}
+		return errors.New("the condition is false")
 	}
 }

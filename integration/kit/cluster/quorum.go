@@ -148,11 +148,32 @@ func FormatApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driv
 // Start starts all controllers and waits until they are ready.
 func (q *Quorum) Start(ctx context.Context, t testing.TB) {
 	t.Helper()
+	StartReady(ctx, t, q.Controllers...)
+}
+
+// Nodes returns the controllers of a kvorum quorum.
+func (q *Quorum) Nodes() (nodes []*Node) {
 	for _, c := range q.Controllers {
-		c.Start(t)
+		nodes = append(nodes, c.(*Node))
 	}
-	for _, c := range q.Controllers {
-		c.WaitReady(ctx, t)
+	return nodes
+}
+
+// StartReady starts all the nodes, and then waits until each is ready.
+func StartReady[N Controller](ctx context.Context, t testing.TB, nodes ...N) {
+	t.Helper()
+	for _, n := range nodes {
+		n.Start(t)
+	}
+	for _, n := range nodes {
+		n.WaitReady(ctx, t)
+	}
+}
+
+// Kill kills the nodes in the given order.
+func Kill[N Controller](nodes ...N) {
+	for _, n := range nodes {
+		n.Kill()
 	}
 }
 

@@ -50,7 +50,7 @@ func (c *Client) Segments(ctx context.Context, topic string) ([]Segment, error) 
 
 // readCatalog visits all records of the catalog's topic.
 func (c *Client) readCatalog(ctx context.Context, visit func(core.Record)) error {
-	ends, err := c.Admin.ListEndOffsets(ctx, kafka.RemoteMetadataTopic)
+	ends, err := c.Admin().ListEndOffsets(ctx, kafka.RemoteMetadataTopic)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return fmt.Errorf("list the end offsets of %s: %w", kafka.RemoteMetadataTopic, err)
 	}
@@ -60,7 +60,7 @@ func (c *Client) readCatalog(ctx context.Context, visit func(core.Record)) error
 			unread[end.Partition] = end.Offset
 		}
 	})
-	consumer := c.Open(kgo.ConsumeTopics(kafka.RemoteMetadataTopic))
+	consumer := c.NewClient(kgo.ConsumeTopics(kafka.RemoteMetadataTopic))
 	defer consumer.Close()
 	for len(unread) > 0 {
 		fetches := consumer.PollFetches(ctx)
@@ -84,7 +84,7 @@ func (c *Client) readCatalog(ctx context.Context, visit func(core.Record)) error
 // belongs to a segment in the catalog, every finished segment has all its objects, and no deletion is pending.
 func (c *Client) AwaitSegments(store *Store, topic string, condition func([]Segment) error) (segments []Segment) {
 	c.t.Helper()
-	c.Await("the remote segments of "+topic, func(ctx context.Context) (err error) {
+	c.Eventually("the remote segments of "+topic, func(ctx context.Context) (err error) {
 		if segments, err = c.Segments(ctx, topic); err != nil {
 			return err
 		}

@@ -29,7 +29,7 @@ func (c *Client) Create(topic string, configs map[string]string, replicas ...int
 	for name, value := range configs {
 		request.Topics[0].Configs = append(request.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
-	c.Await("the creation of "+topic, func(ctx context.Context) error {
+	c.Eventually("the creation of "+topic, func(ctx context.Context) error {
 		response, err := request.RequestWith(ctx, c.client)
 		if err != nil {
 			return err
@@ -69,7 +69,7 @@ func (p Partition) Describe(ctx context.Context) (kmsg.MetadataResponseTopicPart
 // AwaitISR waits until the partition has a leader and exactly the given in-sync replicas.
 func (p Partition) AwaitISR(want ...int32) {
 	p.t.Helper()
-	p.Await(fmt.Sprintf("the ISR of %s to be %v", p, want), func(ctx context.Context) error {
+	p.Eventually(fmt.Sprintf("the ISR of %s to be %v", p, want), func(ctx context.Context) error {
 		d, _, err := p.Describe(ctx)
 		if err == nil && (d.Leader < 0 || !slices.Equal(slices.Sorted(slices.Values(d.ISR)), slices.Sorted(slices.Values(want)))) {
 			err = fmt.Errorf("leader %d, ISR %v, replicas %v", d.Leader, d.ISR, d.Replicas)
@@ -81,8 +81,8 @@ func (p Partition) AwaitISR(want ...int32) {
 // Reassign moves the partition to the given brokers, waits until all of them are in sync, and makes the first one the leader.
 func (p Partition) Reassign(replicas ...int32) {
 	p.t.Helper()
-	p.Await("the reassignment of "+p.String(), func(ctx context.Context) error {
-		responses, err := p.Admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{p.Topic: {p.Index: replicas}})
+	p.Eventually("the reassignment of "+p.String(), func(ctx context.Context) error {
+		responses, err := p.Admin().AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{p.Topic: {p.Index: replicas}})
 		return errors.Join(err, responses.Error())
 	})
 	p.AwaitISR(replicas...)
@@ -92,12 +92,12 @@ func (p Partition) Reassign(replicas ...int32) {
 // Elect requests elections until the given broker leads the partition.
 func (p Partition) Elect(how kadm.ElectLeadersHow, leader int32) {
 	p.t.Helper()
-	p.Await(fmt.Sprintf("broker %d to lead %s", leader, p), func(ctx context.Context) error {
+	p.Eventually(fmt.Sprintf("broker %d to lead %s", leader, p), func(ctx context.Context) error {
 		d, _, err := p.Describe(ctx)
 		if err != nil || d.Leader == leader {
 			return err
 		}
-		results, err := p.Admin.ElectLeaders(ctx, how, kadm.TopicsSet{p.Topic: {p.Index: {}}})
+		results, err := p.Admin().ElectLeaders(ctx, how, kadm.TopicsSet{p.Topic: {p.Index: {}}})
 		return errors.Join(fmt.Errorf("leader %d, ISR %v", d.Leader, d.ISR), err, results[p.Topic][p.Index].Err)
 	})
 }
@@ -107,8 +107,8 @@ func (p Partition) DeleteRecords(before int64) {
 	p.t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(p.Topic, p.Index, before, -1)
-	p.Await("DeleteRecords on "+p.String(), func(ctx context.Context) error {
-		responses, err := p.Admin.DeleteRecords(ctx, offsets)
+	p.Eventually("DeleteRecords on "+p.String(), func(ctx context.Context) error {
+		responses, err := p.Admin().DeleteRecords(ctx, offsets)
 		return errors.Join(err, responses.Error())
 	})
 }
@@ -146,7 +146,7 @@ func (p Partition) Offset(timestamp int64) int64 {
 // AwaitOffset waits until the result of ListOffset meets a condition, and returns it.
 func (p Partition) AwaitOffset(timestamp int64, condition string, met func(offset int64) bool) (offset int64) {
 	p.t.Helper()
-	p.Await(fmt.Sprintf("the offset of %s for timestamp %d to %s", p, timestamp, condition), func(ctx context.Context) error {
+	p.Eventually(fmt.Sprintf("the offset of %s for timestamp %d to %s", p, timestamp, condition), func(ctx context.Context) error {
 		result, err := p.ListOffset(ctx, timestamp)
 		if offset = result.Offset; err == nil && !met(offset) {
 			err = fmt.Errorf("it is %d", offset)

@@ -65,7 +65,7 @@ func (c *Client) CreateTopic(name string, configs map[string]string, replicas ..
 
 // openProducer limits batches to three records, so that segments are almost full and have many index entries.
 func (p *Topic) openProducer(options ...kgo.Opt) *kgo.Client {
-	return p.Open(append(options, kgo.DefaultProduceTopic(p.Topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	return p.NewClient(append(options, kgo.DefaultProduceTopic(p.Topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(4*RecordBytes), kgo.ProducerLinger(0))...)
 }
 
@@ -133,7 +133,7 @@ func (p *Topic) Begin(n int) *Transaction {
 	p.t.Helper()
 	id := fmt.Sprintf("%s-%d", p.Topic, p.serial)
 	x := &Transaction{topic: p, producer: p.openProducer(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))}
-	p.Await("a transaction to begin", func(context.Context) error { return x.producer.BeginTransaction() })
+	p.Eventually("a transaction to begin", func(context.Context) error { return x.producer.BeginTransaction() })
 	x.Produce(n)
 	return x
 }
@@ -189,7 +189,7 @@ func (p *Topic) Verify(from int64, options ...kgo.Opt) {
 // Consumer returns a consumer that starts at an offset, and that reports OFFSET_OUT_OF_RANGE instead of resetting its position.
 func (p Partition) Consumer(from int64, options ...kgo.Opt) *kgo.Client {
 	p.t.Helper()
-	return p.Open(append(options, kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+	return p.NewClient(append(options, kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{p.Topic: {p.Index: kgo.NewOffset().At(from)}}))...)
 }
 

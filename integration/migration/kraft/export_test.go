@@ -60,8 +60,7 @@ func TestExport(t *testing.T) {
 			for _, v := range run.readers {
 				readByTools(ctx, t, peer.Require(t, v), filepath.Join(apache.DataDir(), "__cluster_metadata-0"))
 			}
-			apache.Start(t)
-			apache.WaitReady(ctx, t)
+			cluster.StartReady(ctx, t, apache)
 			awaitServing(ctx, t, broker, apache.Controller)
 		})
 	}
@@ -147,8 +146,7 @@ func TestImport(t *testing.T) {
 	if out, err := n.run(format...); err != nil {
 		t.Fatalf("import: %v\n%s", err, out)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	awaitServing(ctx, t, broker, q.Addresses...)
 	after := topicIDs(ctx, t, broker.Listener)
 	if !maps.Equal(before, after) {
@@ -195,13 +193,11 @@ func TestImportStatic(t *testing.T) {
 		!strings.Contains(out, "kraft.version 0") {
 		t.Fatalf("import: %v\n%s", err, out)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	awaitServing(ctx, t, broker, q.Addresses...)
 	// After a restart, the broker must be able to load the records that the import wrote.
 	broker.Stop(t)
-	broker.Start(t)
-	broker.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, broker)
 	after := topicIDs(ctx, t, broker.Listener)
 	if !maps.Equal(before, after) {
 		t.Errorf("topics changed from %v to %v", before, after)
@@ -245,7 +241,7 @@ func awaitServing(ctx context.Context, t *testing.T, broker *peer.Node, controll
 	if !broker.Running() {
 		t.Fatalf("the broker exited:\n%s", broker.Process().Tail())
 	}
-	client := admin(t, broker.Listener)
+	client := cluster.Connect(t, []string{broker.Listener}).Admin()
 	for ctx.Err() == nil {
 		topics, err := client.ListTopics(ctx)
 		if err == nil && allLed(topics) {
@@ -266,16 +262,6 @@ func allLed(topics kadm.TopicDetails) bool {
 		}
 	}
 	return len(topics) > 20
-}
-
-func admin(t testing.TB, address string) *kadm.Client {
-	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return kadm.NewClient(client)
 }
 
 func createTopic(ctx context.Context, address, name string) error {
@@ -309,10 +295,7 @@ func createTopics(ctx context.Context, t *testing.T, address, prefix string, cou
 
 func produce(ctx context.Context, t *testing.T, address, topic string) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic))
 	defer client.Close()
 	if err := client.ProduceSync(ctx, kgo.StringRecord("still here")).FirstErr(); err != nil {
 		t.Error(err)
@@ -324,7 +307,7 @@ func topicIDs(ctx context.Context, t *testing.T, address string) map[string]stri
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	client := admin(t, address)
+	client := cluster.Connect(t, []string{address}).Admin()
 	for {
 		topics, err := client.ListTopics(ctx)
 		if ctx.Err() != nil {

@@ -49,9 +49,7 @@ func TestExportOfKilledControllers(t *testing.T) {
 			t.Fatalf("change %d: %v", done, err)
 		}
 	}
-	for _, c := range q.Controllers {
-		c.Kill()
-	}
+	cluster.Kill(q.Controllers...)
 
 	longest, end := "", kafka.Offset(0)
 	rejected := 0

@@ -37,8 +37,7 @@ func TestMovesInTurns(t *testing.T) {
 		{"Apache Kafka 3.9.2", &old, true},
 		{"kvorum", ours, false},
 	} {
-		next.broker.Start(t)
-		next.broker.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, next.broker)
 		if i == 0 {
 			w.throttle("1")
 			for n := range 8 { // more data than one fetch moves

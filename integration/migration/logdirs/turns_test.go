@@ -53,8 +53,7 @@ func TestBrokerImplementationsTakeTurns(t *testing.T) {
 		{"kvorum", ours, false},
 	} {
 		start := time.Now()
-		next.broker.Start(t)
-		next.broker.WaitReady(ctx, t)
+		cluster.StartReady(ctx, t, next.broker)
 		w.check(next.name)
 		w.write(i)
 		w.check(next.name)

@@ -32,7 +32,7 @@ func (s *site) produceAs(id int64, epoch int16, topic string, partition int32, v
 	}).AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[lengthAt:], uint32(len(raw)-leaderEpochAt))
 	binary.BigEndian.PutUint32(raw[magicAt+1:], crc32.Checksum(raw[attributesAt:], crc32.MakeTable(crc32.Castagnoli)))
-	s.await(fmt.Sprintf("a write of producer %d to %s-%d", id, topic, partition), func(ctx context.Context) error {
+	s.Eventually(fmt.Sprintf("a write of producer %d to %s-%d", id, topic, partition), func(ctx context.Context) error {
 		d, err := s.describe(ctx, topic)
 		if err != nil {
 			return err
@@ -60,11 +60,11 @@ type collisions struct {
 // producers, it would drop the idempotent producer's first batch as a duplicate, and would fence the transactional producer.
 func prepareCollisions(source, destination *site, topic string) *collisions {
 	source.t.Helper()
-	c := &collisions{destination: destination, topic: topic, idempotent: destination.open(), transactional: destination.open(transactional()...)}
+	c := &collisions{destination: destination, topic: topic, idempotent: destination.NewClient(), transactional: destination.NewClient(transactional()...)}
 	for producer, epochsAhead := range map[*kgo.Client]int16{c.idempotent: 0, c.transactional: 5} {
 		var id int64
 		var epoch int16
-		destination.await("a producer ID", func(ctx context.Context) (err error) {
+		destination.Eventually("a producer ID", func(ctx context.Context) (err error) {
 			id, epoch, err = producer.ProducerID(ctx)
 			return err
 		})
@@ -90,7 +90,7 @@ func (c *collisions) check() {
 		return &kgo.Record{Topic: c.topic, Partition: collisionPartition, Value: []byte(value)}
 	}
 	s.produce(c.idempotent, record("new idempotent producer"))
-	s.await("a transaction to begin", func(context.Context) error { return c.transactional.BeginTransaction() })
+	s.Eventually("a transaction to begin", func(context.Context) error { return c.transactional.BeginTransaction() })
 	s.produce(c.transactional, record("new transactional producer"))
 	s.end(c.transactional, kgo.TryCommit)
 	s.settledLogs(c.topic)

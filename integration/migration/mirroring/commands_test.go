@@ -52,7 +52,7 @@ func (l *link) expect(want int, subcommand string, flags ...string) string {
 // repeat runs a subcommand until it succeeds.
 func (l *link) repeat(subcommand string, flags ...string) {
 	l.destination.t.Helper()
-	l.destination.await(subcommand+" to succeed", func(ctx context.Context) error {
+	l.destination.Eventually(subcommand+" to succeed", func(ctx context.Context) error {
 		_, err := l.destination.shell.Run(ctx, l.line(subcommand, flags...))
 		return err
 	})
@@ -90,7 +90,7 @@ func (l *link) status(ctx context.Context) (*mirrors.Mirror, error) {
 // awaitStatus waits until the status of a topic's partitions meets a condition, and returns that status.
 func (l *link) awaitStatus(topic, condition string, met func([]mirrors.Partition) bool) (partitions []mirrors.Partition) {
 	l.destination.t.Helper()
-	l.destination.await(fmt.Sprintf("the status of %s to show %s", topic, condition), func(ctx context.Context) error {
+	l.destination.Eventually(fmt.Sprintf("the status of %s to show %s", topic, condition), func(ctx context.Context) error {
 		m, err := l.status(ctx)
 		if err != nil {
 			return err

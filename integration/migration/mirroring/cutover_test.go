@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/mirrors"
+	"kvorum/integration/kit/cluster"
 )
 
 // step is the event in a promotion or failover at which a process is killed.
@@ -103,7 +104,7 @@ func (r *round) failOver(c cutover) (open *kgo.Client) {
 		source = r.expected(r.source.logs(r.topic))
 	}
 	if c.sourceDown {
-		kill(r.source.brokers...)
+		cluster.Kill(r.source.brokers...)
 	}
 	r.interrupt(c, "failover")
 	stops := r.awaitStatus(r.topic, "the recovery points", func(partitions []mirrors.Partition) bool {
@@ -151,7 +152,7 @@ func (r *round) interrupt(c cutover, subcommand string) {
 	case oneNode:
 		node.Kill()
 	case allNodes:
-		kill(r.destination.brokers...)
+		cluster.Kill(r.destination.brokers...)
 	}
 	r.destination.recover()
 	if <-exited != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/mirrors"
+	"kvorum/integration/kit/cluster"
 	"kvorum/protocol/mirror"
 )
 
@@ -31,7 +32,7 @@ var faults = []struct {
 
 func (r *round) killSource() {
 	r.underLoad(func() {
-		kill(r.source.brokers...)
+		cluster.Kill(r.source.brokers...)
 		r.awaitState(r.topic, roundPartitions, mirror.StateRetrying)
 		r.source.recover()
 	})
@@ -54,9 +55,9 @@ func (r *round) throttle() {
 	user := mirrorUser
 	alter := func(op kadm.AlterClientQuotaOp) {
 		op.Key = "consumer_byte_rate"
-		r.source.await("the quota of "+user, func(ctx context.Context) error {
+		r.source.Eventually("the quota of "+user, func(ctx context.Context) error {
 			entry := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &user}}, Ops: []kadm.AlterClientQuotaOp{op}}
-			results, err := r.source.admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+			results, err := r.source.Admin().AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
 			if err != nil {
 				return err
 			}
@@ -89,8 +90,8 @@ func (r *round) electUncleanly() {
 	stale := r.random.IntN(len(s.ids))
 	current := (stale + 1) % len(s.ids)
 	s.setConfigs(r.topic, map[string]string{"min.insync.replicas": "1"})
-	s.await("the reassignment of partition 0", func(ctx context.Context) error {
-		responses, err := s.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{r.topic: {0: {s.ids[current], s.ids[stale]}}})
+	s.Eventually("the reassignment of partition 0", func(ctx context.Context) error {
+		responses, err := s.Admin().AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{r.topic: {0: {s.ids[current], s.ids[stale]}}})
 		d, describeErr := s.describe(ctx, r.topic)
 		if replicas := d.Partitions[0].Replicas; len(replicas) != 2 {
 			err = errors.Join(err, fmt.Errorf("the replicas are %v", replicas))
@@ -98,7 +99,7 @@ func (r *round) electUncleanly() {
 		return errors.Join(err, describeErr, responses.Error())
 	})
 	write := func(n int) {
-		producer := s.open()
+		producer := s.NewClient()
 		for range n {
 			s.produce(producer, newRecords(r.topic, 1)[0])
 		}
@@ -113,8 +114,8 @@ func (r *round) electUncleanly() {
 	}
 	s.brokers[current].Kill()
 	s.start(s.brokers[stale])
-	s.await("an unclean election", func(ctx context.Context) error {
-		_, err := s.admin.ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{r.topic: {0: {}}})
+	s.Eventually("an unclean election", func(ctx context.Context) error {
+		_, err := s.Admin().ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{r.topic: {0: {}}})
 		d, describeErr := s.describe(ctx, r.topic)
 		if leader := d.Partitions[0].Leader; leader != s.ids[stale] {
 			return errors.Join(fmt.Errorf("the leader is %d", leader), err, describeErr)

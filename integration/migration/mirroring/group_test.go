@@ -25,7 +25,7 @@ func newGroup(name, topic string) *group {
 func (g *group) consume(s *site) {
 	s.t.Helper()
 	const perPartition = 5
-	member, ctx := s.open(kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(g.topic), kgo.DisableAutoCommit()), s.context()
+	member, ctx := s.NewClient(kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(g.topic), kgo.DisableAutoCommit()), s.context()
 	defer member.Close()
 	var consumed []*kgo.Record
 	counts := map[int32]int{}
@@ -46,7 +46,7 @@ func (g *group) consume(s *site) {
 			consumed = append(consumed, r)
 		}
 	}
-	s.await("the commit of "+g.name, func(ctx context.Context) error { return member.CommitRecords(ctx, consumed...) })
+	s.Eventually("the commit of "+g.name, func(ctx context.Context) error { return member.CommitRecords(ctx, consumed...) })
 }
 
 // commitAt commits an offset in each loaded partition without a member, which is faster than consume.
@@ -57,14 +57,14 @@ func (g *group) commitAt(s *site, offset int64) {
 		g.next[p] = offset
 		offsets.AddOffset(g.topic, p, offset, -1)
 	}
-	s.await("the commit of "+g.name, func(ctx context.Context) error { return s.admin.CommitAllOffsets(ctx, g.name, offsets) })
+	s.Eventually("the commit of "+g.name, func(ctx context.Context) error { return s.Admin().CommitAllOffsets(ctx, g.name, offsets) })
 }
 
 // awaitOffsets waits until a cluster has the offsets that the group committed last.
 func (g *group) awaitOffsets(s *site) {
 	s.t.Helper()
-	s.await("the offsets of "+g.name, func(ctx context.Context) error {
-		offsets, err := s.admin.FetchOffsets(ctx, g.name)
+	s.Eventually("the offsets of "+g.name, func(ctx context.Context) error {
+		offsets, err := s.Admin().FetchOffsets(ctx, g.name)
 		for p, want := range g.next {
 			if got, _ := offsets.Lookup(g.topic, p); got.At != want {
 				err = errors.Join(err, fmt.Errorf("partition %d has offset %d, want %d", p, got.At, want))

@@ -50,7 +50,7 @@ func (s *site) produce(client *kgo.Client, records ...*kgo.Record) {
 // write writes n records to each loaded partition, with a new producer.
 func (s *site) write(topic string, n int, options ...kgo.Opt) {
 	s.t.Helper()
-	producer := s.open(options...)
+	producer := s.NewClient(options...)
 	defer producer.Close()
 	s.produce(producer, newRecords(topic, n)...)
 }
@@ -62,8 +62,8 @@ func transactional() []kgo.Opt {
 // begin writes a record to each loaded partition in a transaction, and returns the producer with that transaction open.
 func (s *site) begin(topic string) *kgo.Client {
 	s.t.Helper()
-	producer := s.open(transactional()...)
-	s.await("a transaction to begin", func(context.Context) error { return producer.BeginTransaction() })
+	producer := s.NewClient(transactional()...)
+	s.Eventually("a transaction to begin", func(context.Context) error { return producer.BeginTransaction() })
 	s.produce(producer, newRecords(topic, 1)...)
 	return producer
 }
@@ -79,7 +79,7 @@ func (s *site) end(producer *kgo.Client, how kgo.TransactionEndTry) {
 // settledLogs is like logs, but waits until no transaction is open.
 func (s *site) settledLogs(topic string) (logs []partitionLog) {
 	s.t.Helper()
-	s.await("the transactions in "+topic+" to end", func(ctx context.Context) (err error) {
+	s.Eventually("the transactions in "+topic+" to end", func(ctx context.Context) (err error) {
 		logs, err = s.tryLogs(ctx, topic)
 		for p, log := range logs {
 			if open := log.openTransactions(); len(open) > 0 {
@@ -159,8 +159,8 @@ func (l *load) stop() {
 // ends returns the high watermark of each partition.
 func (s *site) ends(topic string) (ends map[int32]kadm.ListedOffset) {
 	s.t.Helper()
-	s.await("the end offsets of "+topic, func(ctx context.Context) error {
-		listed, err := s.admin.ListEndOffsets(ctx, topic)
+	s.Eventually("the end offsets of "+topic, func(ctx context.Context) error {
+		listed, err := s.Admin().ListEndOffsets(ctx, topic)
 		if ends = listed[topic]; len(ends) == 0 {
 			return errors.Join(errors.New("the topic does not exist"), err)
 		}
@@ -172,7 +172,7 @@ func (s *site) ends(topic string) (ends map[int32]kadm.ListedOffset) {
 // awaitBeyond waits until each loaded partition has a record at or after the given offset.
 func (s *site) awaitBeyond(topic string, offsets map[int32]kadm.ListedOffset) {
 	s.t.Helper()
-	s.await("new records in "+topic, func(context.Context) error {
+	s.Eventually("new records in "+topic, func(context.Context) error {
 		ends := s.ends(topic)
 		for p := range int32(loadedPartitions) {
 			if ends[p].Offset <= offsets[p].Offset {

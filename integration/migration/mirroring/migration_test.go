@@ -95,7 +95,7 @@ func (m *migration) fillCompacted() {
 		s.produce(s.client, newRecords(profilesTopic, loadKeys/2-1)...)
 	}
 	s.produce(s.client, &kgo.Record{Topic: profilesTopic, Key: []byte("0")})
-	s.await("the compaction of "+profilesTopic, func(ctx context.Context) error {
+	s.Eventually("the compaction of "+profilesTopic, func(ctx context.Context) error {
 		seen := map[string]bool{}
 		for _, r := range slices.Concat(s.readUntil(s.appendSentinels(profilesTopic, loadedPartitions))...) { // The sentinels roll the active segments.
 			key := fmt.Sprint(r.Partition, " ", string(r.Key))
@@ -115,12 +115,12 @@ func (m *migration) fillTiered() {
 	s.createTopic(archiveTopic, 1, map[string]string{
 		"remote.storage.enable": "true", "segment.bytes": fmt.Sprint(tiering.SegmentBytes), "local.retention.bytes": "1",
 	})
-	producer := s.open(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	producer := s.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for i := range 3 * tiering.SegmentRecords {
 		s.produce(producer, &kgo.Record{Topic: archiveTopic, Value: slices.Repeat([]byte{byte(i)}, tiering.RecordBytes)})
 	}
-	s.await("the local segments of "+archiveTopic+" to be deleted", func(ctx context.Context) error {
-		starts, err := s.admin.ListLocalLogStartOffsets(ctx, archiveTopic)
+	s.Eventually("the local segments of "+archiveTopic+" to be deleted", func(ctx context.Context) error {
+		starts, err := s.Admin().ListLocalLogStartOffsets(ctx, archiveTopic)
 		if start := starts[archiveTopic][0]; err == nil && start.Offset < tiering.SegmentRecords {
 			return errors.Join(fmt.Errorf("the local log starts at offset %d", start.Offset), start.Err)
 		}
@@ -135,7 +135,7 @@ func (m *migration) pattern() string {
 // grantWhatThePreflightLists gives the mirror's principal a consumer's ACLs, and then the only other ACL that it needs.
 func (m *migration) grantWhatThePreflightLists() {
 	m.source.allowConsuming()
-	m.destination.await("the preflight to list a missing permission", func(ctx context.Context) error {
+	m.destination.Eventually("the preflight to list a missing permission", func(ctx context.Context) error {
 		out, status := m.run(ctx, "create", m.selecting(m.pattern()))
 		if status != statusProblem || !strings.Contains(out, "DESCRIBE_CONFIGS") {
 			return fmt.Errorf("exit status %d:\n%s", status, out)
@@ -150,7 +150,7 @@ func (m *migration) startLoad() {
 	m.destination.awaitLogs(profilesTopic, m.compacted, checkIdentical)
 	m.load = m.source.newLoad().idempotent(eventsTopic).idempotent(sessionsTopic).transactional(paymentsTopic).transactional(paymentsTopic)
 	m.awaitProgress()
-	writer := m.destination.open()
+	writer := m.destination.NewClient()
 	err := writer.ProduceSync(m.destination.context(), &kgo.Record{Topic: eventsTopic}).FirstErr()
 	if rejection := (*kerr.Error)(nil); !errors.As(err, &rejection) || rejection.Retriable {
 		m.t.Fatalf("a write to a mirror topic returns %v, want an error that is not retriable", err)
@@ -190,7 +190,7 @@ func (m *migration) runWithKills() {
 	m.group.consume(m.source)
 
 	m.t.Log("killing all brokers of both clusters")
-	kill(slices.Concat(m.source.brokers, m.destination.brokers)...)
+	cluster.Kill(slices.Concat(m.source.brokers, m.destination.brokers)...)
 	m.destination.recover()
 	m.source.recover()
 	m.awaitProgress()
@@ -213,7 +213,7 @@ func (m *migration) finish() {
 	collisions := prepareCollisions(m.source, m.destination, paymentsTopic)
 	open := m.source.begin(paymentsTopic)
 	m.load.stop()
-	m.destination.await("the promotion to be refused", func(ctx context.Context) error { // On a busy machine, the timeout can end the first check.
+	m.destination.Eventually("the promotion to be refused", func(ctx context.Context) error { // On a busy machine, the timeout can end the first check.
 		out, status := m.run(ctx, "promote", "--yes", "--timeout 2s")
 		if status == 0 {
 			m.t.Fatalf("the mirror was promoted with an open transaction:\n%s", out)

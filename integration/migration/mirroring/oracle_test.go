@@ -138,7 +138,7 @@ func eachPartition(source, destination []partitionLog, check func(source, destin
 // logs returns the batches of each partition of a topic, from the log start offset to the high watermark.
 func (s *site) logs(topic string) (logs []partitionLog) {
 	s.t.Helper()
-	s.await("the batches of "+topic, func(ctx context.Context) (err error) {
+	s.Eventually("the batches of "+topic, func(ctx context.Context) (err error) {
 		logs, err = s.tryLogs(ctx, topic)
 		return err
 	})
@@ -150,8 +150,8 @@ func (s *site) tryLogs(ctx context.Context, topic string) ([]partitionLog, error
 	if err != nil {
 		return nil, err
 	}
-	starts, startErr := s.admin.ListStartOffsets(ctx, topic)
-	ends, endErr := s.admin.ListEndOffsets(ctx, topic)
+	starts, startErr := s.Admin().ListStartOffsets(ctx, topic)
+	ends, endErr := s.Admin().ListEndOffsets(ctx, topic)
 	if err := errors.Join(startErr, endErr, starts.Error(), ends.Error()); err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (s *site) fetch(ctx context.Context, broker int32, topic kmsg.FetchRequestT
 // awaitLogs waits until a check accepts each partition of a topic.
 func (s *site) awaitLogs(topic string, source []partitionLog, check func(source, destination partitionLog) error) {
 	s.t.Helper()
-	s.await("the batches of "+topic+" to match the source", func(ctx context.Context) error {
+	s.Eventually("the batches of "+topic+" to match the source", func(ctx context.Context) error {
 		logs, err := s.tryLogs(ctx, topic)
 		if err != nil {
 			return err
@@ -220,7 +220,7 @@ func (s *site) awaitLogs(topic string, source []partitionLog, check func(source,
 // appendSentinels appends a record to each partition of a topic, and returns those records. Their producer has no ID that could collide with another.
 func (s *site) appendSentinels(topic string, partitions int) (sentinels []*kgo.Record) {
 	s.t.Helper()
-	producer := s.open(kgo.DisableIdempotentWrite())
+	producer := s.NewClient(kgo.DisableIdempotentWrite())
 	defer producer.Close()
 	for p := range int32(partitions) {
 		unique := fmt.Append(nil, "sentinel ", serials.Add(1))
@@ -234,7 +234,7 @@ func (s *site) appendSentinels(topic string, partitions int) (sentinels []*kgo.R
 func (s *site) readUntil(sentinels []*kgo.Record, options ...kgo.Opt) [][]*kgo.Record {
 	s.t.Helper()
 	topic := sentinels[0].Topic
-	consumer, ctx := s.open(append(options, kgo.ConsumeTopics(topic))...), s.context()
+	consumer, ctx := s.NewClient(append(options, kgo.ConsumeTopics(topic))...), s.context()
 	defer consumer.Close()
 	records, finished := make([][]*kgo.Record, len(sentinels)), map[int32]bool{}
 	for len(finished) < len(sentinels) {

@@ -24,6 +24,7 @@ const timeout = 2 * time.Minute
 
 // site is a running cluster of either implementation, as seen by one test.
 type site struct {
+	*cluster.Clients
 	t *testing.T
 	// owner is the test that started the cluster. Restarted nodes belong to it, so that they outlive a subtest.
 	owner   *testing.T
@@ -44,7 +45,6 @@ type site struct {
 	zooKeeper *peer.ZooKeeper
 
 	client *kgo.Client
-	admin  *kadm.Client
 }
 
 // deploy adds configs to a formatted kvorum cluster and starts it.
@@ -75,8 +75,9 @@ func startReference(t *testing.T, name string, properties map[string]string) *si
 func (s *site) in(t *testing.T) *site {
 	other := *s
 	other.t = t
-	other.client = other.open()
-	other.admin = kadm.NewClient(other.client)
+	other.Clients = cluster.Connect(t, s.bootstrap, s.options()...)
+	other.Timeout, other.Report = timeout, func() string { return "the cluster is the " + s.name }
+	other.client = other.NewClient()
 	return &other
 }
 
@@ -88,38 +89,11 @@ func (s *site) options(more ...kgo.Opt) []kgo.Opt {
 	}, s.security, more)
 }
 
-// open returns a client that is closed when the test ends.
-func (s *site) open(more ...kgo.Opt) *kgo.Client {
-	s.t.Helper()
-	client, err := kgo.NewClient(s.options(more...)...)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(client.Close)
-	return client
-}
-
 // context returns a context that expires after timeout.
 func (s *site) context() context.Context {
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	s.t.Cleanup(cancel)
 	return ctx
-}
-
-// await repeats check until it succeeds. A failure reports the last error that the timeout did not cause.
-func (s *site) await(what string, check func(context.Context) error) {
-	s.t.Helper()
-	var last error
-	err := cluster.Until(s.t.Context(), timeout, func(ctx context.Context) error {
-		err := check(ctx)
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		return err
-	})
-	if err != nil {
-		s.t.Fatalf("%s: timed out waiting for %s: %v", s.name, what, last)
-	}
 }
 
 // createTopic creates a topic with a replica on every broker.
@@ -129,20 +103,14 @@ func (s *site) createTopic(topic string, partitions int32, configs map[string]st
 	for name, value := range configs {
 		values[name] = &value
 	}
-	s.await("the creation of "+topic, func(ctx context.Context) error {
-		_, err := s.admin.CreateTopic(ctx, partitions, int16(len(s.brokers)), values, topic)
-		if errors.Is(err, kerr.TopicAlreadyExists) { // The response to an earlier attempt was lost.
-			return nil
-		}
-		return err
-	})
+	cluster.CreateTopic(s.t.Context(), s.t, s.Admin(), partitions, int16(len(s.brokers)), values, topic)
 	s.awaitReplicas(topic)
 }
 
 func (s *site) deleteTopic(topic string) {
 	s.t.Helper()
-	s.await("the deletion of "+topic, func(ctx context.Context) error {
-		_, err := s.admin.DeleteTopic(ctx, topic)
+	s.Eventually("the deletion of "+topic, func(ctx context.Context) error {
+		_, err := s.Admin().DeleteTopic(ctx, topic)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil
 		}
@@ -156,8 +124,8 @@ func (s *site) setConfigs(topic string, configs map[string]string) {
 	for name, value := range configs {
 		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
 	}
-	s.await("the configs of "+topic, func(ctx context.Context) error {
-		responses, err := s.admin.AlterTopicConfigs(ctx, changes, topic)
+	s.Eventually("the configs of "+topic, func(ctx context.Context) error {
+		responses, err := s.Admin().AlterTopicConfigs(ctx, changes, topic)
 		if err != nil {
 			return err
 		}
@@ -171,7 +139,7 @@ func (s *site) awaitConfig(topic, name, want string) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{name}}}
 	for _, id := range s.ids {
-		s.await(fmt.Sprintf("%s=%s on broker %d", name, want, id), func(ctx context.Context) error {
+		s.Eventually(fmt.Sprintf("%s=%s on broker %d", name, want, id), func(ctx context.Context) error {
 			response, err := request.RequestWith(ctx, s.client.Broker(int(id)))
 			if err != nil {
 				return err
@@ -186,7 +154,7 @@ func (s *site) awaitConfig(topic, name, want string) {
 
 // describe returns the metadata of a topic.
 func (s *site) describe(ctx context.Context, topic string) (kadm.TopicDetail, error) {
-	topics, err := s.admin.ListTopics(ctx, topic)
+	topics, err := s.Admin().ListTopics(ctx, topic)
 	if err != nil {
 		return kadm.TopicDetail{}, err
 	}
@@ -199,8 +167,8 @@ func (s *site) describe(ctx context.Context, topic string) (kadm.TopicDetail, er
 // awaitReplicas waits until all replicas of the topics are in sync. Without topics, it waits for all topics, including the internal ones.
 func (s *site) awaitReplicas(topics ...string) {
 	s.t.Helper()
-	s.await("all replicas to be in sync", func(ctx context.Context) error {
-		details, err := s.admin.ListTopicsWithInternal(ctx, topics...)
+	s.Eventually("all replicas to be in sync", func(ctx context.Context) error {
+		details, err := s.Admin().ListTopicsWithInternal(ctx, topics...)
 		details.EachPartition(func(p kadm.PartitionDetail) {
 			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
 				err = fmt.Errorf("%s-%d has leader %d and ISR %v", p.Topic, p.Partition, p.Leader, p.ISR)
@@ -213,7 +181,7 @@ func (s *site) awaitReplicas(topics ...string) {
 // leader returns the broker that leads a partition.
 func (s *site) leader(topic string, partition int32) (leader cluster.Server) {
 	s.t.Helper()
-	s.await(fmt.Sprintf("a leader of %s-%d", topic, partition), func(ctx context.Context) error {
+	s.Eventually(fmt.Sprintf("a leader of %s-%d", topic, partition), func(ctx context.Context) error {
 		d, err := s.describe(ctx, topic)
 		i := slices.Index(s.ids, d.Partitions[partition].Leader)
 		if err != nil || i < 0 || !s.brokers[i].Running() {
@@ -242,7 +210,7 @@ func (s *site) start(brokers ...cluster.Server) {
 // awaitUnregistered waits until the ZooKeeper session of a killed broker has expired. The broker would fail to start before that.
 func (s *site) awaitUnregistered(id int32) {
 	s.t.Helper()
-	s.await(fmt.Sprintf("the session of broker %d to expire", id), func(ctx context.Context) error {
+	s.Eventually(fmt.Sprintf("the session of broker %d to expire", id), func(ctx context.Context) error {
 		ephemerals, err := s.zooKeeper.Command(ctx, "dump")
 		if strings.Contains(ephemerals, fmt.Sprintf("/brokers/ids/%d\n", id)) {
 			return errors.New("the broker is still registered")
@@ -256,10 +224,4 @@ func (s *site) recover() {
 	s.t.Helper()
 	s.start(slices.DeleteFunc(slices.Clone(s.brokers), cluster.Server.Running)...)
 	s.awaitReplicas()
-}
-
-func kill(brokers ...cluster.Server) {
-	for _, b := range brokers {
-		b.Kill()
-	}
 }

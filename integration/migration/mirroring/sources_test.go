@@ -121,9 +121,9 @@ func (s *site) trustedCA() string {
 // issuePassword sets the password of mirrorUser, and returns the path of a properties file with that password.
 func (s *site) issuePassword(password, ca string) string {
 	s.t.Helper()
-	s.await("the password of "+mirrorUser, func(ctx context.Context) error {
+	s.Eventually("the password of "+mirrorUser, func(ctx context.Context) error {
 		user := kadm.UpsertSCRAM{User: mirrorUser, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}
-		altered, err := s.admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{user})
+		altered, err := s.Admin().AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{user})
 		return errors.Join(err, altered.Error())
 	})
 	text := fmt.Sprintf("security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n"+
@@ -151,8 +151,8 @@ func (s *site) allowDescribingConfigs() {
 
 func (s *site) allow(acls *kadm.ACLBuilder) {
 	s.t.Helper()
-	s.await("the ACLs of "+mirrorUser, func(ctx context.Context) error {
-		results, err := s.admin.CreateACLs(ctx, acls.ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:"+mirrorUser))
+	s.Eventually("the ACLs of "+mirrorUser, func(ctx context.Context) error {
+		results, err := s.Admin().CreateACLs(ctx, acls.ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:"+mirrorUser))
 		for _, result := range results {
 			err = errors.Join(err, result.Err)
 		}

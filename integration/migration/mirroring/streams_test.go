@@ -64,7 +64,7 @@ func (w *wordCount) feed(s *site) {
 // awaitCounts waits until the committed output covers all input. The counts of each word must be 1, 2, 3 and so on, without a gap or a repetition.
 func (w *wordCount) awaitCounts(s *site) {
 	s.t.Helper()
-	consumer, ctx := s.open(kgo.ConsumeTopics(countsTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted())), s.context()
+	consumer, ctx := s.NewClient(kgo.ConsumeTopics(countsTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted())), s.context()
 	defer consumer.Close()
 	for counts := map[string]int{}; !maps.Equal(counts, w.written); {
 		fetches := consumer.PollFetches(ctx)
@@ -83,7 +83,7 @@ func (w *wordCount) awaitCounts(s *site) {
 // awaitUncommittedOutput feeds the application and returns as soon as it has written output, which it commits only later.
 func (w *wordCount) awaitUncommittedOutput(s *site) {
 	s.t.Helper()
-	consumer, ctx := s.open(kgo.ConsumeTopics(countsTopic)), s.context()
+	consumer, ctx := s.NewClient(kgo.ConsumeTopics(countsTopic)), s.context()
 	defer consumer.Close()
 	before := s.ends(countsTopic)
 	w.feed(s)
@@ -100,8 +100,8 @@ func (w *wordCount) awaitUncommittedOutput(s *site) {
 // awaitLeft waits until the session of the stopped application has expired.
 func (w *wordCount) awaitLeft(s *site) {
 	s.t.Helper()
-	s.await("the application to leave its group", func(ctx context.Context) error {
-		groups, err := s.admin.DescribeGroups(ctx, "wordcount")
+	s.Eventually("the application to leave its group", func(ctx context.Context) error {
+		groups, err := s.Admin().DescribeGroups(ctx, "wordcount")
 		if state := groups["wordcount"].State; err == nil && state != "Empty" {
 			err = fmt.Errorf("the group is in the state %q", state)
 		}

@@ -21,7 +21,7 @@ const (
 // rollWithBalancer is like roll, with a balancer that evaluates many times during each restart. The balancer must write nothing in the default mode.
 // After the upgrade, it must balance the cluster in auto mode.
 func (r *releaseCluster) rollWithBalancer() {
-	r.check(cluster.CreateAssignedTopic(r.ctx, r.producer, skewedTopic, slices.Repeat([][]int32{{r.Brokers[0].ID}}, skewedPartitions)))
+	r.NoError(cluster.CreateAssignedTopic(r.ctx, r.producer, skewedTopic, slices.Repeat([][]int32{{r.Brokers[0].ID}}, skewedPartitions)))
 	for _, n := range r.Controllers {
 		// The brokers share the machine's disk, which may be fuller than the default threshold allows.
 		n.AddProperties(r.t, map[string]string{"kvorum.balancer.interval.ms": "100", "kvorum.balancer.disk.threshold.percent": "99"})
@@ -34,7 +34,7 @@ func (r *releaseCluster) rollWithBalancer() {
 	}
 	r.Must(r.ctx, "kvorum cluster config set kvorum.balancer.mode=auto")
 	r.Await(r.ctx, blame, balancer.Principal)
-	r.check(cluster.Until(r.ctx, waitTimeout, func(ctx context.Context) error {
+	r.NoError(cluster.Until(r.ctx, waitTimeout, func(ctx context.Context) error {
 		topics, err := kadm.NewClient(r.producer).ListTopics(ctx, skewedTopic)
 		leaders := map[int32]int{}
 		topics.EachPartition(func(p kadm.PartitionDetail) { leaders[p.Leader]++ })

@@ -28,6 +28,7 @@ func TestDowngradeOfATieredCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
 	r := &releaseCluster{Deployment: cluster.FormatReference(ctx, t, previous, nil), t: t, ctx: ctx}
+	r.Options = reconnecting
 	first, bucket := r.Nodes[0], t.TempDir()
 	r.On(first).Must(ctx, "cp server.properties untiered.properties")
 	for _, n := range r.Nodes {
@@ -42,9 +43,9 @@ func TestDowngradeOfATieredCluster(t *testing.T) {
 	written := 0
 	writeAndRead := func() {
 		t.Helper()
-		producer := r.client(kgo.DefaultProduceTopic("history"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		producer := r.NewClient(kgo.DefaultProduceTopic("history"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 		for range 20 {
-			r.check(producer.ProduceSync(ctx, kgo.StringRecord(fmt.Sprintf("%01000d", written))).FirstErr())
+			r.NoError(producer.ProduceSync(ctx, kgo.StringRecord(fmt.Sprintf("%01000d", written))).FirstErr())
 			written++
 		}
 		if got := r.consume("history", written); got[0].Offset != 0 {
@@ -52,7 +53,7 @@ func TestDowngradeOfATieredCluster(t *testing.T) {
 		}
 	}
 	writeAndRead()
-	r.check(cluster.Until(ctx, waitTimeout, func(context.Context) error {
+	r.NoError(cluster.Until(ctx, waitTimeout, func(context.Context) error {
 		if _, err := os.Stat(filepath.Join(first.Dir, "data", "history-0", "00000000000000000000.log")); err == nil {
 			return errors.New("the first segment is still local")
 		}
@@ -62,8 +63,7 @@ func TestDowngradeOfATieredCluster(t *testing.T) {
 		for _, n := range nodes {
 			n.Stop(t)
 			n.Binary = binary
-			n.Start(t)
-			n.WaitReady(r.Context(ctx), t)
+			cluster.StartReady(r.Context(ctx), t, n)
 		}
 		r.AwaitHealthy(ctx)
 	}
@@ -115,9 +115,8 @@ func TestApacheKafkaTakesBackATieredTopic(t *testing.T) {
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: properties})
 	apache := q.FormatBrokers(ctx, t, kit.StartDriver(t), properties, kit)[0]
 	ours := q.SameBroker(t, apache, properties)
-	ours.Start(t)
-	ours.WaitReady(ctx, t)
-	client := tiering.Connect(t, kgo.SeedBrokers(ours.Client))
+	cluster.StartReady(ctx, t, ours)
+	client := tiering.Connect(t, []string{ours.Client})
 	topic := client.CreateTopic("history", nil, ours.ID)
 	topic.Produce(3 * tiering.SegmentRecords)
 	topic.AwaitTiered()
@@ -125,10 +124,9 @@ func TestApacheKafkaTakesBackATieredTopic(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(apache.DataDir(), wal.PinFile)); err != nil {
 		t.Fatalf("the log directory is not marked: %v", err)
 	}
-	apache.Start(t)
-	apache.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, apache)
 	// Apache Kafka responds with UNKNOWN_SERVER_ERROR until it has loaded the remote log metadata.
-	client.Await("Apache Kafka to serve a remote record", func(ctx context.Context) error {
+	client.Eventually("Apache Kafka to serve a remote record", func(ctx context.Context) error {
 		results, err := client.Fetch(ctx, apache.ID, tiering.Position{Partition: topic.Partition})
 		if err == nil && len(results[0].RecordBatches) == 0 {
 			err = fmt.Errorf("got no record, and error code %d", results[0].ErrorCode)

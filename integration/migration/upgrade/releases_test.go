@@ -68,45 +68,38 @@ type releaseCluster struct {
 	transactional bool // Whether the release supports transactions.
 }
 
+// reconnecting makes a client follow a restart quickly.
+var reconnecting = []kgo.Opt{kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond)}
+
 func startRelease(t *testing.T, binary string) *releaseCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	t.Cleanup(cancel)
 	r := &releaseCluster{Deployment: cluster.FormatSixProcesses(ctx, t, binary), t: t, ctx: ctx, history: history.New()}
+	r.Options = reconnecting
 	r.Start(ctx)
-	r.producer = r.client(kgo.DefaultProduceTopic(cluster.Topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+	r.producer = r.NewClient(kgo.DefaultProduceTopic(cluster.Topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
 	admin := kadm.NewClient(r.producer)
 	_, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "segment.bytes", Value: new(segmentBytes)}}, cluster.Topic)
-	r.check(err)
+	r.NoError(err)
 	// A second segment gives each partition a closed one, with its indexes and a producer snapshot.
 	for segments := 0; segments < 2*cluster.TopicPartitions; {
 		r.write()
 		found, err := filepath.Glob(filepath.Join(r.Brokers[0].DataDir(), cluster.Topic+"-*", "*.log"))
-		r.check(err)
+		r.NoError(err)
 		segments = len(found)
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset(cluster.Topic, 0, committedOffset, -1)
-	r.check(cluster.Until(ctx, waitTimeout, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
+	r.NoError(cluster.Until(ctx, waitTimeout, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
 	if r.transactional = supportsAPI(ctx, t, r.Brokers[0].Client, kmsg.EndTxn); r.transactional {
 		_, err := admin.CreateTopic(ctx, 1, 3, nil, transactionsTopic)
-		r.check(err)
+		r.NoError(err)
 		r.transact("aborted", kgo.TryAbort)
 		r.transact("committed", kgo.TryCommit)
 	}
 	r.AwaitHealthy(ctx)
 	return r
-}
-
-func (r *releaseCluster) check(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
-
-func (r *releaseCluster) client(options ...kgo.Opt) *kgo.Client {
-	return r.Client(append(options, kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond))...)
 }
 
 // write produces about 300 KB to each partition. The keys provide the size.
@@ -119,7 +112,7 @@ func (r *releaseCluster) write() {
 		r.history.Sent(value)
 		records = append(records, kgo.KeyStringRecord(strings.Repeat("k", 30_000), value))
 	}
-	r.check(r.producer.ProduceSync(r.ctx, records...).FirstErr())
+	r.NoError(r.producer.ProduceSync(r.ctx, records...).FirstErr())
 	for _, record := range records {
 		r.history.Acked(string(record.Value), history.Position{Partition: record.Partition, Offset: record.Offset})
 	}
@@ -127,10 +120,10 @@ func (r *releaseCluster) write() {
 
 func (r *releaseCluster) transact(value string, end kgo.TransactionEndTry) {
 	r.t.Helper()
-	client := r.client(kgo.TransactionalID("writer"), kgo.DefaultProduceTopic(transactionsTopic))
-	r.check(client.BeginTransaction())
-	r.check(client.ProduceSync(r.ctx, kgo.StringRecord(value)).FirstErr())
-	r.check(client.EndTransaction(r.ctx, end))
+	client := r.NewClient(kgo.TransactionalID("writer"), kgo.DefaultProduceTopic(transactionsTopic))
+	r.NoError(client.BeginTransaction())
+	r.NoError(client.ProduceSync(r.ctx, kgo.StringRecord(value)).FirstErr())
+	r.NoError(client.EndTransaction(r.ctx, end))
 }
 
 // roll upgrades the controllers and then the brokers, one at a time, and writes after each.
@@ -165,7 +158,7 @@ func (r *releaseCluster) verify() {
 		r.t.Errorf("%d violations, such as %s", len(violations), violations[0])
 	}
 	var offsets kadm.OffsetResponses
-	r.check(cluster.Until(r.ctx, waitTimeout, func(ctx context.Context) (err error) {
+	r.NoError(cluster.Until(r.ctx, waitTimeout, func(ctx context.Context) (err error) {
 		offsets, err = kadm.NewClient(r.producer).FetchOffsets(ctx, group)
 		return errors.Join(err, offsets.Error())
 	}))
@@ -181,23 +174,12 @@ func (r *releaseCluster) verify() {
 			r.t.Errorf("the committed records are %s and %s", got[0].Value, got[1].Value)
 		}
 	}
-	var dirs []string
-	for _, b := range r.Brokers {
-		dirs = append(dirs, b.DataDir())
-	}
-	cluster.SameBytes(r.ctx, r.t, dirs, cluster.Topic, cluster.TopicPartitions)
+	cluster.SameBytes(r.ctx, r.t, cluster.DataDirs(r.Brokers...), cluster.Topic, cluster.TopicPartitions)
 }
 
 // consume reads at least n committed records from the start of a topic.
-func (r *releaseCluster) consume(topic string, n int) (records []*kgo.Record) {
+func (r *releaseCluster) consume(topic string, n int) []*kgo.Record {
 	r.t.Helper()
-	client := r.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
-	for len(records) < n {
-		fetches := client.PollFetches(r.ctx)
-		if err := fetches.Err(); err != nil {
-			r.t.Fatalf("read %d of %d records of %s: %v", len(records), n, topic, err)
-		}
-		records = append(records, fetches.Records()...)
-	}
-	return records
+	client := r.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	return cluster.Consume(r.ctx, r.t, client, n)
 }

@@ -30,20 +30,13 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	c := q.Controllers[0].(*cluster.Node)
 	c.Stop(t)
 	c.Binary = after
-	c.Start(t)
-	c.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, c)
 
 	served := supportsAPI(ctx, t, brokers[0].Client, kmsg.EndTxn)
 	t.Logf("%s serves transactions: %t", commit, served)
-	var seeds []string
-	for _, b := range brokers {
-		seeds = append(seeds, b.Client)
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("t"), kgo.AlwaysRetryEOF(),
+	seeds := cluster.Bootstrap(brokers)
+	client := cluster.NewClient(t, kgo.SeedBrokers(seeds...), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("t"), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer client.Close()
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 3, 3, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -72,12 +65,10 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 		b.Stop(t)
 		b.Binary = after
 		q.RunKvorumBrokers(ctx, t, []*cluster.Node{b})
-		for ids := 0; ids < len(brokers); time.Sleep(10 * time.Millisecond) {
+		cluster.WaitUntil(t, b.String()+" knows all brokers", func() bool {
 			known, err := peer.Brokers(ctx, b.Client)
-			if ids = len(known); ctx.Err() != nil {
-				t.Fatalf("%v knows only the brokers %v: %v", b, known, err)
-			}
-		}
+			return err == nil && len(known) >= len(brokers)
+		})
 		if !served && i < len(brokers)-1 {
 			if code := findCoordinator(ctx, t, b.Client); code != kerr.CoordinatorNotAvailable.Code {
 				t.Errorf("%v returned a coordinator before all brokers support transactions: error code %d", b, code)

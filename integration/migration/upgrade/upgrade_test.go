@@ -35,8 +35,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		acked, start := tr.acked.Load(), time.Now()
 		n.Stop(t)
 		n.Binary = to
-		n.Start(t)
-		n.WaitReady(t.Context(), t)
+		cluster.StartReady(t.Context(), t, n)
 		tr.awaitAcksAfter(t, time.Now())
 		t.Logf("%s restarted in %v, with %d operations acknowledged in that time", n, time.Since(start).Round(time.Millisecond), tr.acked.Load()-acked)
 	}
@@ -110,8 +109,7 @@ func checkOldBinaryExits(t *testing.T, n *cluster.Node, binary string) {
 		t.Errorf("the old binary exited without advising an upgrade:\n%s", output)
 	}
 	n.Binary = now
-	n.Start(t)
-	n.WaitReady(t.Context(), t)
+	cluster.StartReady(t.Context(), t, n)
 }
 
 // startBrokers starts three brokers that register, heartbeat and fetch.

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/storage/wal"
@@ -71,9 +70,9 @@ const flushedTopic, flushedPartitions = "flushed", 12
 
 // handover passes the log directories of a broker from this version to a broker that does not know the write-ahead log.
 type handover struct {
+	*cluster.Clients
 	t       *testing.T
 	dirs    []string // The last directory holds the topic.
-	address string
 	history *history.History
 	written int
 }
@@ -97,15 +96,15 @@ func (h *handover) properties() map[string]string {
 func (h *handover) check(ours *cluster.Node, other cluster.Server, message string) {
 	t, last := h.t, h.dirs[len(h.dirs)-1]
 	journal := filepath.Join(t.TempDir(), "journal")
-	h.address, ours.Binary = ours.Client, cluster.PlantedBinary(t)
+	h.Clients, ours.Binary = cluster.Connect(t, []string{ours.Client}, reconnecting...), cluster.PlantedBinary(t)
 	ours.Wrap = []string{"env", "KVORUM_POWERLOSS=" + journal, "KAFKA_CORDONED_LOG_DIRS=" + strings.Join(h.dirs[:len(h.dirs)-1], ",")}
-	h.start(ours)
-	_, err := kadm.NewClient(h.client()).CreateTopic(t.Context(), flushedPartitions, 1, map[string]*string{"flush.messages": new("1")}, flushedTopic)
-	h.must(err)
+	cluster.StartReady(t.Context(), t, ours)
+	_, err := h.Admin().CreateTopic(t.Context(), flushedPartitions, 1, map[string]*string{"flush.messages": new("1")}, flushedTopic)
+	h.NoError(err)
 	h.write()
 	ours.Kill()
 	_, err = powerloss.Lose(journal, rand.New(rand.NewPCG(1, 1)))
-	h.must(err)
+	h.NoError(err)
 
 	before := h.checksums(last)
 	h.checkRejects(other, message)
@@ -118,30 +117,10 @@ func (h *handover) check(ours *cluster.Node, other cluster.Server, message strin
 	h.checkServes(other)
 
 	ours.Binary, ours.Wrap = cluster.Binary(t), nil
-	h.start(ours)
+	cluster.StartReady(t.Context(), t, ours)
 	h.write()
 	ours.Stop(t)
 	h.checkServes(other)
-}
-
-func (h *handover) must(err error) {
-	h.t.Helper()
-	if err != nil {
-		h.t.Fatal(err)
-	}
-}
-
-func (h *handover) start(s cluster.Server) {
-	h.t.Helper()
-	s.Start(h.t)
-	s.WaitReady(h.t.Context(), h.t)
-}
-
-func (h *handover) client(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(h.address), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond))...)
-	h.must(err)
-	h.t.Cleanup(client.Close)
-	return client
 }
 
 // write sends several batches to each partition, because the first batch of a log does not use the write-ahead log.
@@ -149,7 +128,7 @@ func (h *handover) write() {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), waitTimeout)
 	defer cancel()
-	client := h.client(kgo.DefaultProduceTopic(flushedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.AllowIdempotentProduceCancellation())
+	client := h.NewClient(kgo.DefaultProduceTopic(flushedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.AllowIdempotentProduceCancellation())
 	defer client.Close()
 	for range 5 {
 		var records []*kgo.Record
@@ -159,7 +138,7 @@ func (h *handover) write() {
 			h.history.Sent(value)
 			records = append(records, &kgo.Record{Partition: partition, Value: []byte(value)})
 		}
-		h.must(client.ProduceSync(ctx, records...).FirstErr())
+		h.NoError(client.ProduceSync(ctx, records...).FirstErr())
 		for _, r := range records {
 			h.history.Acked(string(r.Value), history.Position{Partition: r.Partition, Offset: r.Offset})
 		}
@@ -175,11 +154,11 @@ func (h *handover) write() {
 func (h *handover) checksums(dir string) map[string]string {
 	logs, err1 := filepath.Glob(filepath.Join(dir, flushedTopic+"-*", "*"))
 	wals, err2 := filepath.Glob(filepath.Join(dir, wal.DirName, "*"))
-	h.must(errors.Join(err1, err2))
+	h.NoError(errors.Join(err1, err2))
 	sums := map[string]string{}
 	for _, path := range append(logs, wals...) {
 		content, err := os.ReadFile(path)
-		h.must(err)
+		h.NoError(err)
 		sums[path] = fmt.Sprintf("%.4x", sha256.Sum256(content))
 	}
 	return sums
@@ -194,7 +173,7 @@ func (h *handover) checkRejects(s cluster.Server, message string) {
 		h.t.Fatalf("%s is running although a log directory has a write-ahead log", s)
 	}
 	log, err := os.ReadFile(s.Process().Log())
-	h.must(err)
+	h.NoError(err)
 	if s.Process().Err() == nil || !strings.Contains(string(log), message) {
 		h.t.Fatalf("%s exited with %v, want a failure with the message %q", s, s.Process().Err(), message)
 	}
@@ -202,11 +181,11 @@ func (h *handover) checkRejects(s cluster.Server, message string) {
 
 func (h *handover) checkServes(s cluster.Server) {
 	h.t.Helper()
-	h.start(s)
+	cluster.StartReady(h.t.Context(), h.t, s)
 	defer s.Stop(h.t)
 	ctx, cancel := context.WithTimeout(h.t.Context(), waitTimeout)
 	defer cancel()
-	client := h.client(kgo.ConsumeTopics(flushedTopic), kgo.FetchMaxWait(100*time.Millisecond))
+	client := h.NewClient(kgo.ConsumeTopics(flushedTopic), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
 	records := map[history.Position]string{}
 	for len(records) < h.written {

@@ -203,12 +203,7 @@ func (m *kraftMigration) toKvorum() {
 	if len(digests) != 1 || digests[""] {
 		m.t.Errorf("the controllers' import digests are %v, want one digest", digests)
 	}
-	for _, n := range m.kvorums {
-		n.Start(m.t)
-	}
-	for _, n := range m.kvorums {
-		n.WaitReady(m.controllerCtx, m.t)
-	}
+	cluster.StartReady(m.controllerCtx, m.t, m.kvorums...)
 	m.phase("switched to kvorum controllers", start)
 }
 
@@ -227,12 +222,7 @@ func (m *kraftMigration) toApache() {
 		}
 		m.must("metadata", "export", from, "--to", dir, "--node-id", fmt.Sprint(m.apache(i).ID))
 	}
-	for _, n := range m.q.Controllers {
-		n.Start(m.t)
-	}
-	for _, n := range m.q.Controllers {
-		n.WaitReady(m.controllerCtx, m.t)
-	}
+	cluster.StartReady(m.controllerCtx, m.t, m.q.Controllers...)
 	m.phase("switched to Apache Kafka controllers", start)
 	m.verify(from)
 }

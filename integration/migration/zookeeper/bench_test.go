@@ -173,8 +173,7 @@ func (b *benchmark) run() figures {
 	b.end()
 	b.roll(adm, "rolling restart in KRaft mode, no migration", func(i int) {
 		b.c.Brokers[i].Stop(b.t)
-		b.c.Brokers[i].Start(b.t)
-		b.c.Brokers[i].WaitReady(b.ctx, b.t)
+		cluster.StartReady(b.ctx, b.t, b.c.Brokers[i])
 	})
 	b.p.end()
 	b.w.check(b.ctx, b.t, b.c, "load")
@@ -271,8 +270,7 @@ func (b *benchmark) failovers() {
 		active.Kill()
 		b.add("active controller killed to dual write", b.written("killed").Sub(start))
 		b.recordGaps("active controller killed", start)
-		active.Start(b.t)
-		active.WaitReady(b.ctx, b.t)
+		cluster.StartReady(b.ctx, b.t, active)
 		waitUntil(b.t, "the restarted controller to catch up", func() bool { // the next election needs it
 			status, err := admin.Quorum(b.ctx, strings.Join(b.q.Addresses, ","), timeout)
 			return err == nil && !slices.ContainsFunc(status.Voters, func(v admin.QuorumReplica) bool { return v.Lag != 0 })
@@ -309,9 +307,7 @@ func (b *benchmark) rollBackManually() {
 	must(err)
 	b.w.gap()
 	start := time.Now()
-	for _, n := range b.q.Controllers {
-		n.Kill()
-	}
+	cluster.Kill(b.q.Controllers...)
 	_, err = raw.Set("/kafka"+znode.ControllerEpochPath, []byte("1000"), -1)
 	must(err)
 	must(raw.Delete("/kafka"+znode.ControllerPath, -1))

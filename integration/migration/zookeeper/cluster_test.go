@@ -2,7 +2,6 @@ package zookeeper
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
@@ -79,12 +77,7 @@ func (c *Cluster) Client(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	for _, b := range c.Brokers {
 		seeds = append(seeds, b.Listener)
 	}
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF()}, c.ClientOpts, opts)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
+	return cluster.NewClient(t, slices.Concat([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF()}, c.ClientOpts, opts)...)
 }
 
 // Filled counts what Fill has created in a cluster.
@@ -129,10 +122,7 @@ func (f *filler) topics(n, brokers int) {
 		if i%3 == 1 {
 			configs = nil
 		}
-		waitUntil(f.t, "topic "+topicName(i)+" to be created", func() bool { // a paused broker may be temporarily unregistered
-			_, err := f.adm.CreateTopic(f.ctx, 3, int16(min(3, brokers)), configs, topicName(i))
-			return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
-		})
+		cluster.CreateTopic(f.ctx, f.t, f.adm, 3, int16(min(3, brokers)), configs, topicName(i))
 		f.done.Topics++
 		f.done.Partitions += 3
 		f.done.TopicConfigs += len(configs)

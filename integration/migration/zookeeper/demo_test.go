@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/screen"
 	"kvorum/internal/testtier"
@@ -228,8 +229,7 @@ func (d *demo) kill() {
 	d.status("dual write", inState(driver.DualWrite))
 	d.done(start, "dual write resumed")
 	d.topic(fmt.Sprintf("made-after-kill-%d", d.topics))
-	active.Start(d.t)
-	active.WaitReady(d.ctx, d.t)
+	cluster.StartReady(d.ctx, d.t, active)
 }
 
 func (d *demo) rollBack() {

@@ -1,7 +1,6 @@
 package zookeeper
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,14 +12,10 @@ import (
 	"time"
 
 	client "github.com/go-zookeeper/zk"
-
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/testtier"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
@@ -237,17 +232,7 @@ func (f *faults) brokerTakesTheClaim() {
 func (f *faults) write() {
 	f.t.Helper()
 	waitUntil(f.t, "the quorum to commit a change", func() bool {
-		err := peer.Request(f.ctx, f.q.Addresses[f.q.Active(f.ctx, f.t)], func(ctx context.Context, b *kgo.Broker) error {
-			req := kmsg.NewPtrCreateTopicsRequest()
-			topic := kmsg.NewCreateTopicsRequestTopic()
-			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "unwritten", 1, 2
-			req.Topics = append(req.Topics, topic)
-			resp, err := b.Request(ctx, req)
-			if err != nil {
-				return err
-			}
-			return kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
-		})
+		err := cluster.TopicSpec{Name: "unwritten", Partitions: 1, Replicas: 2}.RequestAt(f.ctx, f.q.Addresses[f.q.Active(f.ctx, f.t)])
 		return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
@@ -74,8 +75,7 @@ func startKerberosCluster(t *testing.T) (context.Context, *kerberosCluster) {
 	}
 	maps.Copy(b.Properties, c.node)
 	b.Configure(t)
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	c.Brokers = append(c.Brokers, b)
 	return ctx, c
 }

@@ -149,8 +149,7 @@ func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 	b.Stop(t)
 	stopped := time.Now()
 	nextStep(ctx, t, b, brokerconfig.ApacheKRaft)
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	t.Logf("%v stopped in %v and started in KRaft mode in %v", b, stopped.Sub(start).Round(time.Millisecond),
 		time.Since(stopped).Round(time.Millisecond))
 	c.awaitInSync(ctx, t)
@@ -305,8 +304,7 @@ func restartWithoutMigration(ctx context.Context, t *testing.T, q *cluster.Quoru
 	if err := os.WriteFile(n.PropertiesFile(), []byte(strings.Join(kept, "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 }
 
 // verify stops the controllers, the active controller last, and compares that controller's log with ZooKeeper. It then restarts the controllers.

@@ -86,8 +86,7 @@ func (c *Cluster) TakeOver(ctx context.Context, t testing.TB, i int) *cluster.No
 	b.Stop(t)
 	nextStep(ctx, t, b, brokerconfig.Kvorum)
 	n := &cluster.Node{ID: b.ID, Binary: cluster.Binary(t), Dir: b.Dir, Client: b.Listener}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	c.KvorumBrokers = append(c.KvorumBrokers, n)
 	return n
 }

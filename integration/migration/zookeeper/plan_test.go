@@ -158,8 +158,7 @@ func checkOldFormatBlocks(ctx context.Context, t *testing.T, c *Cluster, preflig
 	if err := os.WriteFile(filepath.Join(old, "00000000000000000000.log"), messageV1("k", "v", time.Now().UnixMilli()), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 	c.awaitInSync(ctx, t)
 	stops := func(exit int, args ...string) []string {
 		t.Helper()

@@ -220,8 +220,7 @@ func (b *rollbackRun) dualWrite() {
 	if s, err := b.z.ReadClusterState(b.ctx); err != nil || znode.Decode(s).Controller.Value.KRaftEpoch >= 0 {
 		b.t.Errorf("ZooKeeper was claimed before the start command: %v", err)
 	}
-	active.Start(b.t)
-	active.WaitReady(b.ctx, b.t)
+	cluster.StartReady(b.ctx, b.t, active)
 	b.t.Logf("start: %s", b.must(start...))
 	b.status("dual write", inState(driver.DualWrite))
 }
@@ -356,8 +355,7 @@ func (b *rollbackRun) raiseEpoch() {
 		active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
 		active.Kill()
 		b.q.Active(b.ctx, b.t)
-		active.Start(b.t)
-		active.WaitReady(b.ctx, b.t)
+		cluster.StartReady(b.ctx, b.t, active)
 	}
 }
 
@@ -390,8 +388,7 @@ func (b *rollbackRun) restore() {
 	createTopic(b.ctx, b.t, adm, "after-the-end")
 	inSync(b.ctx, b.t, adm)
 	b.c.TakeOver(b.ctx, b.t, 2).Stop(b.t)
-	b.c.KvorumBrokers[0].Start(b.t)
-	b.c.KvorumBrokers[0].WaitReady(b.ctx, b.t)
+	cluster.StartReady(b.ctx, b.t, b.c.KvorumBrokers[0])
 	inSync(b.ctx, b.t, adm)
 	for _, n := range b.c.Brokers[:2] {
 		n.Stop(b.t)
@@ -434,8 +431,7 @@ func (c *Cluster) inZooKeeperMode(ctx context.Context, t testing.TB, i int) {
 	b := c.Brokers[i]
 	b.Stop(t)
 	b.Configure(t)
-	b.Start(t)
-	b.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, b)
 }
 
 func waitUntil(t testing.TB, what string, done func() bool) {

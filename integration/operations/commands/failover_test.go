@@ -21,7 +21,7 @@ func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)
-	admin := kadm.NewClient(d.Client())
+	admin := kadm.NewClient(d.NewClient())
 	// The active controller's broker is the slowest to be fenced, because a new controller has to be elected first.
 	victim := d.Nodes[0]
 	for _, n := range d.Nodes {
@@ -34,7 +34,7 @@ func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
 	for _, group := range groups {
 		d.Must(ctx, "kvorum group seek "+group+" --to start --topics "+cluster.Topic)
 	}
-	if _, _, err := d.Client(kgo.TransactionalID(id)).ProducerID(ctx); err != nil {
+	if _, _, err := d.NewClient(kgo.TransactionalID(id)).ProducerID(ctx); err != nil {
 		t.Fatal(err)
 	}
 	d.AwaitHealthy(ctx)

@@ -102,10 +102,7 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 	spare := brokers[3]
 	brokers = brokers[:3]
 	q.RunKvorumBrokers(ctx, t, brokers)
-	var addresses []string
-	for _, b := range brokers {
-		addresses = append(addresses, b.Client)
-	}
+	addresses := cluster.Bootstrap(brokers)
 	o := &operator{T: t, binary: cluster.Binary(t), brokers: strings.Join(addresses, ","), controllers: strings.Join(q.Addresses, ",")}
 
 	o.expect(0, "topic create copied --partitions 3 --replicas 3")

@@ -17,14 +17,9 @@ func TestConsoleWithApacheKafka(t *testing.T) {
 	kit := peer.Require(t, peer.V44)
 	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), nil)
 	node.StartReady(t.Context(), t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap), kgo.AllowAutoTopicCreation())
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := cluster.NewClient(t, kgo.SeedBrokers(node.Bootstrap), kgo.AllowAutoTopicCreation())
 	defer client.Close()
-	if err := client.ProduceSync(t.Context(), order(1, "orders")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(t.Context(), t, client, order(1, "orders"))
 	var offsets kadm.Offsets
 	offsets.AddOffset("orders", 0, 0, -1)
 	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 //go:embed testdata/audit.js
@@ -41,9 +43,7 @@ func (s *shop) injectMarkup() {
 	s.Helper()
 	text := []byte(markup)
 	r := &kgo.Record{Topic: "orders", Key: text, Value: text, Headers: []kgo.RecordHeader{{Key: markup, Value: text}}}
-	if err := s.client.ProduceSync(s.ctx, r).FirstErr(); err != nil {
-		s.Fatal(err)
-	}
+	cluster.Produce(s.ctx, s, s.client, r)
 	var offsets kadm.Offsets
 	offsets.AddOffset("payments", 0, 0, -1)
 	if err := s.admin.CommitAllOffsets(s.ctx, markup, offsets); err != nil {

@@ -62,10 +62,7 @@ func BenchmarkLargeCluster(b *testing.B) {
 	b.Run("plaintext", func(b *testing.B) {
 		node := cluster.FormatSingleKvorum(b.Context(), b, nil)
 		node.StartReady(b.Context(), b)
-		client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
-		if err != nil {
-			b.Fatal(err)
-		}
+		client := cluster.NewClient(b, kgo.SeedBrokers(node.Bootstrap))
 		defer client.Close()
 		fillCluster(b, client)
 		measurePages(b, browser, &shop{TB: b, ctx: b.Context(), brokers: []*cluster.Node{node.Server.(*cluster.Node)}})

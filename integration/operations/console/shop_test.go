@@ -78,7 +78,7 @@ func addLine(t testing.TB, file, line string) {
 // newClient returns a client of the shop cluster with the given client ID.
 func (s *shop) newClient(id string, o ...kgo.Opt) *kgo.Client {
 	s.Helper()
-	return s.deployment.Client(append(o, kgo.ClientID(id))...)
+	return s.deployment.NewClient(append(o, kgo.ClientID(id))...)
 }
 
 // populate creates the topics, users, ACLs and quotas.

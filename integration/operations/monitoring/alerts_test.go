@@ -21,7 +21,6 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
-	"kvorum/integration/kit/loopback"
 )
 
 // testCluster is a cluster of three controllers and three brokers, each with its own disk, that Prometheus scrapes.
@@ -42,13 +41,13 @@ func startCluster(ctx context.Context, t *testing.T) *testCluster {
 	t.Helper()
 	s := &testCluster{quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: 3})}
 	s.brokers = s.quorum.FormatKvorumBrokers(ctx, t, 3, nil)
-	for _, c := range s.quorum.Controllers {
-		disk.MoveTo(t, c.(*cluster.Node))
-		s.watch(t, c.(*cluster.Node))
+	s.seeds = cluster.Bootstrap(s.brokers)
+	for _, c := range s.quorum.Nodes() {
+		disk.MoveTo(t, c)
+		s.targets = append(s.targets, c.EnableMetrics(t))
 	}
 	for _, b := range s.brokers {
-		s.disks, s.seeds = append(s.disks, disk.MoveTo(t, b)), append(s.seeds, b.Client)
-		s.watch(t, b)
+		s.disks, s.targets = append(s.disks, disk.MoveTo(t, b)), append(s.targets, b.EnableMetrics(t))
 	}
 	s.quorum.Start(ctx, t)
 	s.quorum.RunKvorumBrokers(ctx, t, s.brokers)
@@ -65,14 +64,6 @@ func startCluster(ctx context.Context, t *testing.T) *testCluster {
 	}
 	s.prometheus = startPrometheus(ctx, t, s.targets)
 	return s
-}
-
-// watch gives a formatted node a metrics listener and adds it to the scrape targets.
-func (s *testCluster) watch(t *testing.T, n *cluster.Node) {
-	t.Helper()
-	address := loopback.Address(t)
-	set(t, n, "kvorum.metrics.listener="+address)
-	s.targets = append(s.targets, address)
 }
 
 // run runs a kvorum command against the cluster. A failure may be temporary, so it is only logged.
@@ -134,12 +125,9 @@ func (s *testCluster) controllersDie() {
 		active := s.quorum.Controllers[s.quorum.Active(s.ctx, s.T)]
 		active.Kill()
 		s.quorum.Active(s.ctx, s.T)
-		active.Start(s.T)
-		active.WaitReady(s.ctx, s.T)
+		cluster.StartReady(s.ctx, s.T, active)
 	}, "KvorumManyElections")
-	for _, c := range s.quorum.Controllers[1:] {
-		c.Kill()
-	}
+	cluster.Kill(s.quorum.Controllers[1:]...)
 	s.fires(nil, "KvorumNoActiveController", "KvorumBrokerWithoutController", "KvorumNodeDown")
 	for _, c := range s.quorum.Controllers[1:] {
 		c.Start(s.T)
@@ -193,7 +181,7 @@ func (s *testCluster) foreignNodeAppears() {
 	properties["log.dirs"] = filepath.Join(s.TempDir(), "good") + "," + failing
 	foreign := cluster.FormatSingleKvorum(s.ctx, s.T, properties)
 	own := s.targets
-	s.watch(s.T, foreign.Server.(*cluster.Node))
+	s.targets = append(s.targets, foreign.Server.(*cluster.Node).EnableMetrics(s.T))
 	certify := secure(s.T, foreign)
 	s.scrape(s.targets)
 	foreign.StartReady(s.ctx, s.T)

@@ -3,7 +3,6 @@ package monitoring
 import (
 	"context"
 	"crypto/x509/pkix"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -145,19 +144,6 @@ func TestQueriedMetricsAreExported(t *testing.T) {
 	}
 }
 
-// set appends lines to the server.properties of a formatted node.
-func set(t *testing.T, n *cluster.Node, lines ...string) {
-	t.Helper()
-	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = fmt.Fprintln(f, strings.Join(lines, "\n"))
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // secure adds a TLS listener to a formatted node, with a certificate that expires in an hour. The returned function replaces the certificate with one
 // that has the given lifetime.
 func secure(t *testing.T, n *cluster.Single) (certify func(life time.Duration)) {
@@ -169,9 +155,10 @@ func secure(t *testing.T, n *cluster.Single) (certify func(life time.Duration)) 
 		}
 	}
 	certify(time.Hour)
-	set(t, n.Server.(*cluster.Node), "ssl.keystore.location="+keys,
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURE:SSL",
-		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s,SECURE://%s", n.Bootstrap, n.ControllerListener, loopback.Address(t)))
+	n.Server.(*cluster.Node).AddProperties(t, map[string]string{
+		"ssl.keystore.location": keys, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURE:SSL",
+		"listeners": fmt.Sprintf("PLAINTEXT://%s,CONTROLLER://%s,SECURE://%s", n.Bootstrap, n.ControllerListener, loopback.Address(t)),
+	})
 	return certify
 }
 
@@ -179,12 +166,7 @@ const topic = "orders"
 
 func client(t testing.TB, bootstrap string, o ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append(o, kgo.SeedBrokers(bootstrap), kgo.AllowAutoTopicCreation())...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	return cluster.NewClient(t, append(o, kgo.SeedBrokers(bootstrap), kgo.AllowAutoTopicCreation())...)
 }
 
 // reader returns a client that both produces and consumes in a group.
@@ -197,9 +179,7 @@ func reader(t *testing.T, bootstrap string) *kgo.Client {
 // produceAndConsume produces a record to partition 0, polls briefly and commits the offsets.
 func produceAndConsume(ctx context.Context, t *testing.T, c *kgo.Client) {
 	t.Helper()
-	if err := c.ProduceSync(ctx, &kgo.Record{Value: []byte("an order")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(ctx, t, c, &kgo.Record{Value: []byte("an order")})
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	c.PollFetches(ctx)

@@ -80,7 +80,7 @@ func TestTelemetryRequests(t *testing.T) {
 	}
 
 	node.Stop(t)
-	set(t, node.Server.(*cluster.Node), "kvorum.telemetry.enable=false")
+	node.Server.(*cluster.Node).AddProperties(t, map[string]string{"kvorum.telemetry.enable": "false"})
 	node.StartReady(ctx, t)
 	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client(t, node.Bootstrap))
 	if err != nil || slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {

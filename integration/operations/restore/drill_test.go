@@ -22,7 +22,7 @@ func TestDrillAgainstARunningSource(t *testing.T) {
 	source.Start(ctx)
 	source.Must(ctx, "kvorum topic create "+events+" --partitions 1 --replicas 3"+tiered)
 	source.Must(ctx, "kvorum topic create "+settings+" --partitions 1 --replicas 3 -c cleanup.policy=compact")
-	client := source.Client(uncompressed)
+	client := source.NewClient(uncompressed)
 	written, compacted := produce(t, client, events, "event", 20), produce(t, client, settings, "setting", 5)
 	from := "kvorum cluster restore --from " + o.url("prod")
 	o.awaitPlan(from+" --dry-run", func(p plan.Summary) bool {
@@ -44,8 +44,7 @@ func TestDrillAgainstARunningSource(t *testing.T) {
 	segments := o.segments("prod")
 
 	drill.AddProperties(t, o.properties("prod"))
-	drill.Start(t)
-	drill.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, drill)
 	expect(t, plaintext(t, single.Bootstrap)(kgo.ConsumeTopics(settings)), compacted)
 	o.Must(ctx, "kvorum topic trim "+events+" --offset end")
 	awaitUnhealthy(t, o.Shell, "the configured location belongs to cluster "+printed.Source.ID)
@@ -53,11 +52,10 @@ func TestDrillAgainstARunningSource(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(o.bucket, "prod", "kvorum", printed.Target.ID)); err == nil || o.segments("prod") != segments {
 		t.Fatalf("the drill has written under the source's prefix, or left %d of its %d segments", o.segments("prod"), segments)
 	}
-	expect(t, source.Client(kgo.ConsumeTopics(events)), written)
+	expect(t, source.NewClient(kgo.ConsumeTopics(events)), written)
 
 	drill.AddProperties(t, o.properties("drill"))
-	drill.Start(t)
-	drill.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, drill)
 	o.Must(ctx, o.commands("Finalize the restore", 0)[0])
 	awaitUnhealthy(t, source.Shell, "was restored from this cluster and finalized")
 }

@@ -30,8 +30,7 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 	}
 	single := cluster.FormatSingleKvorum(ctx, t, properties("prod"))
 	source := single.Server.(*cluster.Node)
-	source.Start(t)
-	source.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, source)
 	o.Must(ctx, "kvorum topic create -b "+single.Bootstrap+" "+events+" --partitions 1 --replicas 1"+tiered)
 	o.Must(ctx, "kvorum topic create -b "+single.Bootstrap+" "+settings+" --partitions 1 --replicas 1 -c cleanup.policy=compact")
 	client := plaintext(t, single.Bootstrap)(uncompressed)
@@ -64,11 +63,11 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 		o.Must(ctx, line(n)+" --key backup-private.pem --to "+o.url("prod-2"))
 	}
 	d.Start(ctx)
-	expect(t, d.Client(kgo.ConsumeTopics(events)), between(records, 0, int64(topic(printed, events).Partitions[0].End)))
-	expect(t, d.Client(kgo.ConsumeTopics(settings)), compacted)
-	produce(t, d.Client(), events, "second", 1)
-	next := produce(t, d.Client(), settings, "later-setting", 1)
-	expect(t, d.Client(workers...), next)
+	expect(t, d.NewClient(kgo.ConsumeTopics(events)), between(records, 0, int64(topic(printed, events).Partitions[0].End)))
+	expect(t, d.NewClient(kgo.ConsumeTopics(settings)), compacted)
+	produce(t, d.NewClient(), events, "second", 1)
+	next := produce(t, d.NewClient(), settings, "later-setting", 1)
+	expect(t, d.NewClient(workers...), next)
 }
 
 // acceptFromStart makes the share group "workers" accept the first n records of its topic.

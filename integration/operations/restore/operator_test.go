@@ -116,9 +116,7 @@ func topic(s plan.Summary, name string) plan.TopicSummary {
 // destroy kills the nodes and deletes their disks.
 func destroy(t *testing.T, nodes ...*cluster.Node) {
 	t.Helper()
-	for _, n := range nodes {
-		n.Kill()
-	}
+	cluster.Kill(nodes...)
 	for _, n := range nodes {
 		for _, dir := range logDirs {
 			check(t, os.RemoveAll(filepath.Join(n.Dir, dir)))
@@ -168,12 +166,7 @@ func rejects(t *testing.T, sh *cluster.Shell, line, message string) {
 
 // plaintext returns a function that opens clients of an unsecured cluster.
 func plaintext(t *testing.T, address string) func(...kgo.Opt) *kgo.Client {
-	return func(options ...kgo.Opt) *kgo.Client {
-		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(address))...)
-		check(t, err)
-		t.Cleanup(client.Close)
-		return client
-	}
+	return cluster.Connect(t, []string{address}).NewClient
 }
 
 // entry is the part of a record that a restore must preserve.

@@ -63,7 +63,7 @@ func (s *story) fill(d *cluster.Deployment) {
 	d.Must(ctx, "kvorum topic create "+settings+" --partitions 1 --replicas 3 -c cleanup.policy=compact")
 	d.Must(ctx, "PASSWORD="+password+" kvorum user create billing --password=env:PASSWORD --mechanism SCRAM-SHA-512")
 	d.Must(ctx, "kvorum acl create --allow User:billing --consume topic:"+events+" group:billing")
-	client := d.Client(uncompressed)
+	client := d.NewClient(uncompressed)
 	produce(t, client, cluster.Topic, "untiered", 3)
 	s.settings = produce(t, client, settings, "setting", 5)
 	s.committed = produce(t, client, events, "first", 40)
@@ -71,7 +71,7 @@ func (s *story) fill(d *cluster.Deployment) {
 	s.committed = between(s.committed, deletedBefore, math.MaxInt64)
 
 	// The transaction spans segments, and its commit marker stays in the active segment.
-	transactional := d.Client(uncompressed, kgo.TransactionalID("payments"))
+	transactional := d.NewClient(uncompressed, kgo.TransactionalID("payments"))
 	check(t, transactional.BeginTransaction())
 	s.undecided = produce(t, transactional, events, "undecided", 17)
 	check(t, transactional.EndTransaction(ctx, kgo.TryCommit))
@@ -152,12 +152,12 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 // verify checks the records up to the recovery point, and that groups, users and producers continue.
 func (s *story) verify(d *cluster.Deployment, end int64) {
 	t, ctx := s.t, s.t.Context()
-	expect(t, d.Client(kgo.ConsumeTopics(events)), between(slices.Concat(s.committed, s.undecided), 0, end))
-	expect(t, d.Client(kgo.ConsumeTopics(settings)), s.settings)
+	expect(t, d.NewClient(kgo.ConsumeTopics(events)), between(slices.Concat(s.committed, s.undecided), 0, end))
+	expect(t, d.NewClient(kgo.ConsumeTopics(settings)), s.settings)
 
-	client := d.Client(uncompressed)
+	client := d.NewClient(uncompressed)
 	s.settings = append(s.settings, produce(t, client, settings, "later-setting", 2)...)
-	transactional := d.Client(uncompressed, kgo.TransactionalID("payments"))
+	transactional := d.NewClient(uncompressed, kgo.TransactionalID("payments"))
 	check(t, transactional.BeginTransaction())
 	later := produce(t, transactional, events, "second", 3)
 	check(t, transactional.EndTransaction(ctx, kgo.TryCommit))
@@ -166,7 +166,7 @@ func (s *story) verify(d *cluster.Deployment, end int64) {
 		t.Errorf("the first new record has offset %d, want %d, after the abort marker", later[0].offset, end+1)
 	}
 	s.committed = append(s.committed, later...)
-	expect(t, d.Client(kgo.ConsumeTopics(events), readCommitted), s.committed)
+	expect(t, d.NewClient(kgo.ConsumeTopics(events), readCommitted), s.committed)
 
 	// The restored user takes only the TLS dialer from the admin's options.
 	billing, err := kgo.NewClient(kgo.SeedBrokers(d.Bootstrap()...), d.Security[1], kgo.SASL(scram.Auth{User: "billing", Pass: password}.AsSha512Mechanism()),
@@ -199,8 +199,7 @@ func (s *story) restoreAgain(d *cluster.Deployment) {
 	if users := printed.MissingSecrets.Users; !slices.Equal(users, []string{"admin", "billing"}) {
 		t.Errorf("without the key, the plan lists the missing users %q", users)
 	}
-	n.Start(t)
-	n.WaitReady(ctx, t)
+	cluster.StartReady(ctx, t, n)
 	connect := plaintext(t, single.Bootstrap)
 	end := int64(topic(printed, events).Partitions[0].End)
 	expect(t, connect(kgo.ConsumeTopics(events), readCommitted), between(s.committed, 0, end))
