@@ -106,6 +106,7 @@ func snapshots(t *testing.T, b node) []string {
 // TestBrokerStartsFromItsOwnSnapshot checks that a kvorum broker that has taken snapshots and truncated its metadata log restarts from its local
 // state after it is killed.
 func TestBrokerStartsFromItsOwnSnapshot(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
@@ -124,6 +125,7 @@ func TestBrokerStartsFromItsOwnSnapshot(t *testing.T) {
 // TestBrokerWithoutItsMetadata deletes the metadata log of a kvorum broker and keeps its partition logs. The broker must fetch the metadata again and
 // serve its existing records.
 func TestBrokerWithoutItsMetadata(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})

@@ -11,6 +11,7 @@ import (
 
 // TestAutoJoin checks that a controller with controller.quorum.auto.join.enable=true adds itself as a voter, and can be removed again.
 func TestAutoJoin(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	s := startQuorum(ctx, t, 1, "4.4")
@@ -26,6 +27,7 @@ func TestAutoJoin(t *testing.T) {
 
 // TestAutoJoinReplacesALostDisk reformats a voter. The new directory must replace the old one in the quorum without an operator.
 func TestAutoJoinReplacesALostDisk(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	s := startCluster(ctx, t)

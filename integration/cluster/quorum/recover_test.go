@@ -26,7 +26,10 @@ import (
 // must keep serving without a restart, and nothing acknowledged may be lost. In about half of the rounds, a broker is lost too.
 //
 // KVORUM_RECOVERIES sets the number of rounds, and KVORUM_SEED determines the timing. Each round injects a different additional fault.
-func TestAllControllersLost(t *testing.T) { loseControllers(t) }
+func TestAllControllersLost(t *testing.T) {
+	t.Parallel()
+	loseControllers(t)
+}
 
 // TestAllControllersLostWithApacheBrokers is like TestAllControllersLost, but the cluster has both Apache Kafka and kvorum brokers.
 func TestAllControllersLostWithApacheBrokers(t *testing.T) {
@@ -347,6 +350,7 @@ func (l *recoveryTest) brokerDies(to string, copies []string) []string {
 
 // TestCombinedNodesLost loses two of three combined nodes. The survivor keeps its partitions, and the other nodes replicate them from it.
 func TestCombinedNodesLost(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	s := newOperator(ctx, t, cluster.StartCombined(ctx, t, 3, nil))

@@ -64,6 +64,7 @@ func startCluster(ctx context.Context, t *testing.T) *operator {
 // TestLostDisk loses the disk of the active controller out of three, replaces it, and then kills each of the other controllers in turn. The quorum
 // must stay available.
 func TestLostDisk(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	s := startCluster(ctx, t)

@@ -16,6 +16,7 @@ import (
 // controllers, they must serve the topic from the metadata on their own disks. When the other nodes return, nothing may be lost and topic creation
 // must work again.
 func TestCombinedNodesWithoutMajority(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := cluster.StartCombined(ctx, t, 5, nil)

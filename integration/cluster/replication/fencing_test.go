@@ -99,6 +99,7 @@ func (d *fencing) admin(broker int) *kadm.Client {
 // TestKilledBrokerIsFencedImmediately kills brokers whose sessions outlast the test. Their partitions must get new leaders because the controller proves
 // that the process is dead. A restarted broker must rejoin the ISR immediately, whether or not it was fenced first.
 func TestKilledBrokerIsFencedImmediately(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startFencing(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
@@ -127,6 +128,7 @@ func TestKilledBrokerIsFencedImmediately(t *testing.T) {
 // TestKilledBrokerIsFencedBeforeFirstHeartbeat makes heartbeats so rare that a restarted controller receives none before a broker is killed. The
 // controller's own connection to the broker must suffice to detect the death.
 func TestKilledBrokerIsFencedBeforeFirstHeartbeat(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startController(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
@@ -151,6 +153,7 @@ func TestPausedBrokerIsNotProvenDead(t *testing.T) {
 // TestHangingBrokerIsFenced checks that the partitions of a hanging broker get new leaders long before its session expires. When the broker resumes,
 // it must rejoin the ISR with nothing lost.
 func TestHangingBrokerIsFenced(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startFencing(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
@@ -175,6 +178,7 @@ func TestFencingOnDeathIsOff(t *testing.T) {
 }
 
 func fencedBySession(t *testing.T, properties map[string]string, fault func(*cluster.Node)) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startFencing(ctx, t, properties)

@@ -79,6 +79,7 @@ var logFaults = map[string]func(n *cluster.Node, topic string) error{
 }
 
 func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)

@@ -26,6 +26,7 @@ type maintenance struct {
 // TestMaintenance uses the command line to move leadership away from one of three brokers, restarts the broker, and gives it its share of leaders
 // back.
 func TestMaintenance(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	// These configs prevent automatic leader changes, and delay each response until all brokers have the change.

@@ -12,6 +12,7 @@ import (
 
 // TestPausedControllerFencesNoBroker checks that a controller that was paused does not fence brokers, which kept sending heartbeats.
 func TestPausedControllerFencesNoBroker(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startController(ctx, t, map[string]string{"broker.session.timeout.ms": "6000", "kvorum.broker.hang.timeout.ms": "0"})
@@ -28,6 +29,7 @@ func TestPausedControllerFencesNoBroker(t *testing.T) {
 // TestPausedControllerRequestIsRedirected checks that a request forwarded to a paused controller is redirected to the next active controller,
 // although the connection to the paused controller stays open.
 func TestPausedControllerRequestIsRedirected(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startCluster(ctx, t, 3, nil, 1, nil)

@@ -15,12 +15,14 @@ import (
 // TestLaggingBrokerCatchesUpFromPeers kills a broker, changes the metadata, and then kills all controllers. The restarted broker must fetch the missed metadata
 // from the other brokers and serve from it. If that metadata shows that the broker was fenced, the broker must not serve.
 func TestLaggingBrokerCatchesUpFromPeers(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, fence string }{{"unfenced", "false"}, {"fenced", "true"}} {
 		t.Run(c.name, func(t *testing.T) { testLaggingBroker(t, c.fence) })
 	}
 }
 
 func testLaggingBroker(t *testing.T, fence string) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startController(ctx, t, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.broker.fence.on.death": fence})

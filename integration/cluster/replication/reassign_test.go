@@ -58,6 +58,7 @@ func awaitGone(ctx context.Context, t *testing.T, b *cluster.Node, topic string,
 // TestReassignment moves the leaders and followers of two-replica partitions among three brokers under load. No record may be lost, removed brokers
 // must delete their replicas, and the final replicas must be identical. Deleted records must stay deleted when the other replica becomes the leader.
 func TestReassignment(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	d := startCluster(ctx, t, 1, nil, 3, nil)

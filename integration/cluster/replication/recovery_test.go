@@ -17,6 +17,7 @@ import (
 // TestLongestLogLeads gives every replica of a partition an unclean shutdown, so that none is certain to have all committed records. The first
 // replica was lagging, the last leader has lost the end of its log, and the last replica has every record. The last replica must be elected.
 func TestLongestLogLeads(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{

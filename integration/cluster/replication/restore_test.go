@@ -29,6 +29,7 @@ const (
 // broker, restarts every node, and restores the topic. All replicas must be in sync immediately, and the records and the group's offsets must be
 // unchanged. Purging the topic must remove all of its data.
 func TestDeletedTopicIsRestored(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})

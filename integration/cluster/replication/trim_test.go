@@ -270,6 +270,7 @@ func (w *trimming) without(b *cluster.Node, topic string, do func()) {
 // removed. This includes a replica that was down at the time, and one whose log ends before the leader's log start offset and must restart there
 // (OFFSET_OUT_OF_RANGE). The test takes 6 s.
 func TestTrimmedReplicas(t *testing.T) {
+	t.Parallel()
 	w := startTrimming(t)
 	late := w.Brokers[2]
 	w.create("deleted")

@@ -20,6 +20,7 @@ import (
 // TestUnreadableLogDelaysTheElection restarts every broker after a power loss, one of them with a log that cannot be opened. `kvorum cluster health`
 // must name the cause and a command that elects an intact replica, from which the corrupt one is repaired.
 func TestUnreadableLogDelaysTheElection(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	brokers := startCluster(ctx, t, 1, map[string]string{"broker.session.timeout.ms": "4000"}, 3, nil).Brokers

@@ -14,6 +14,7 @@ import (
 // TestReplicationDefaults checks that the replication defaults of `storage format --secure` apply to created, auto-created and
 // internal topics, and that a topic with one replica still accepts writes with acks=all.
 func TestReplicationDefaults(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	c := formatSecured(ctx, t)

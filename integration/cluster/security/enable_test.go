@@ -42,6 +42,7 @@ func steps(t *testing.T) (all []string) {
 // TestEnableSecurityOnRunningCluster enables TLS and authentication on a running cluster by following the manual. Clients produce and consume
 // throughout, first on the plaintext port and then on the secured port, and no request may fail permanently.
 func TestEnableSecurityOnRunningCluster(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()
 	rounds := steps(t)

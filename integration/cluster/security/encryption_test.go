@@ -28,6 +28,7 @@ const (
 // TestSecuredClusterEncryptsAndAuthenticates creates a secured cluster with the manual's commands and routes all node and client traffic through a
 // sniffer. No topic name, record or password may appear in the traffic, and every port must reject clients without valid credentials.
 func TestSecuredClusterEncryptsAndAuthenticates(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	defer cancel()
 	c := formatSecured(ctx, t)

@@ -15,6 +15,7 @@ import (
 // TestCommandsThroughTheProfile runs the commands that need the controllers on the README's cluster, where the
 // administrator's credentials are valid only on the brokers' client listener.
 func TestCommandsThroughTheProfile(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	d := cluster.StartReference(ctx, t)
 	if out := d.Must(ctx, "kvorum cluster health"); out != "healthy: 6 partitions, brokers 1,2,3\n" {

@@ -78,6 +78,7 @@ func (w *securedCluster) checkRaftRejectsListenerCertificates() {
 // TestWrongCertificates checks that when a broker cannot connect to the controller because of its TLS configs, both the broker and the controller log
 // the reason. The brokers retry continuously, but neither side may flood its log. It also checks that the Raft port rejects listener certificates.
 func TestWrongCertificates(t *testing.T) {
+	t.Parallel()
 	w, other := startCluster(t), cluster.NewSecured(t)
 	expired := filepath.Join(t.TempDir(), "over.pem")
 	pair := w.security.CA.Issue(t, pkix.Name{CommonName: "over"}, -time.Hour)

@@ -17,6 +17,7 @@ import (
 // TestSetAsideRecords loses acknowledged records by an unclean election on the reference cluster. It then finds, exports
 // and deletes them through the profile, and checks the ACLs that these commands require.
 func TestSetAsideRecords(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)

@@ -75,6 +75,7 @@ func (p *tap) pass(from, to net.Conn) {
 
 // TestNoPlaintextOnTheWire checks that the traffic between clients, brokers and controllers contains no record, topic name or password in plaintext.
 func TestNoPlaintextOnTheWire(t *testing.T) {
+	t.Parallel()
 	w := formatCluster(t)
 	taps := []*tap{newTap(t, w.controller.Address)}
 	w.controller.AddProperties(t, map[string]string{"advertised.listeners": "CONTROLLER://" + taps[0].Addr().String()})

@@ -13,6 +13,7 @@ import (
 // TestAuthenticationWithoutController checks authentication while no controller is reachable. A broker accepts SCRAM users only for
 // kvorum.serve.without.quorum.logins.max.ms, but always accepts super users. When a controller returns, the broker accepts all users again.
 func TestAuthenticationWithoutController(t *testing.T) {
+	t.Parallel()
 	w := startCluster(t)
 	properties := w.security.Properties()
 	properties["kvorum.serve.without.quorum.logins.max.ms"] = "2000"

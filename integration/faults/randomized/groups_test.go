@@ -66,6 +66,7 @@ func TestGroups(t *testing.T) {
 // TestReferenceGroups is TestGroups on the reference cluster. A consumer that crashes keeps its
 // partitions for the default session timeout of 45 s, so each Java consumer crashes only once.
 func TestReferenceGroups(t *testing.T) {
+	t.Parallel()
 	peer.Require(t, peer.V44)
 	runGroupFaults(t, startCombinedReference(t.Context(), t), 1)
 }

@@ -34,6 +34,7 @@ const (
 // TestKillNode repeatedly kills a single-node cluster under idempotent producers and a consumer group whose members join and leave. It checks that no
 // acknowledged record is lost, duplicated or reordered. KVORUM_BROKER=apache uses an Apache Kafka node instead of kvorum, to validate the harness.
 func TestKillNode(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	rounds, seed := number(t, "KVORUM_ROUNDS", nodeKills), number(t, "KVORUM_SEED", 1)
 	random := rand.New(rand.NewPCG(uint64(seed), 1))

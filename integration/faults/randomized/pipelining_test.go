@@ -35,6 +35,7 @@ func TestPipelinedProducers(t *testing.T) {
 
 // TestReferencePipelinedProducers is TestPipelinedProducers on the reference cluster.
 func TestReferencePipelinedProducers(t *testing.T) {
+	t.Parallel()
 	python := peer.Python(t)
 	killLeadersOfPipelinedProducers(t, python, startCombinedReference(t.Context(), t))
 }

@@ -126,6 +126,7 @@ func TestPowerLoss(t *testing.T) {
 
 // TestReferencePowerLoss cuts the power of one node of the reference cluster at a time, and kills up to two others with it.
 func TestReferencePowerLoss(t *testing.T) {
+	t.Parallel()
 	loss := func(p *powerTestbed) { p.cutPower(p.random.Perm(len(p.nodes))[:1+p.random.IntN(len(p.nodes))], 1) }
 	startPowerTestbed(t, testbedOptions{reference: true}, "", "").losePower(slices.Repeat([]func(*powerTestbed){loss}, max(2, securedRounds(t)/4)))
 }

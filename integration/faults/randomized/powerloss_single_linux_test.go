@@ -19,6 +19,7 @@ import (
 // TestPowerLossOfTheOnlyNode repeatedly cuts the power of a single-node cluster right after it has acknowledged a topic creation. Its broker has
 // acted on metadata records that were durable only in the Raft log, and none of them may be lost. It takes 5 s.
 func TestPowerLossOfTheOnlyNode(t *testing.T) {
+	t.Parallel()
 	journal := filepath.Join(t.TempDir(), "journal")
 	node := cluster.FormatSingleOf(t.Context(), t, cluster.PlantedBinary(t), nil)
 	node.Server.(*cluster.Node).Wrap = []string{"env", "KVORUM_POWERLOSS=" + journal}

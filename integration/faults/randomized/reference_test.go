@@ -5,6 +5,7 @@ import "testing"
 // TestReferenceFaults runs the faults of TestRandomFaults on the reference cluster, under the load of both
 // TestRandomFaults and TestTransactionsUnderFaults.
 func TestReferenceFaults(t *testing.T) {
+	t.Parallel()
 	c := startCopiers(startTestbed(t, testbedOptions{reference: true}))
 	c.play(securedRounds(t))
 	c.finish()

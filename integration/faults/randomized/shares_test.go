@@ -52,6 +52,7 @@ func TestShares(t *testing.T) {
 
 // TestReferenceShares is TestShares on the reference cluster.
 func TestReferenceShares(t *testing.T) {
+	t.Parallel()
 	peer.Require(t, peer.V44)
 	runShareFaults(t, startCombinedReference(t.Context(), t), defaultDeliveries)
 }

@@ -17,6 +17,7 @@ import (
 // TestStaleLeaderDoesNotResetConsumer pauses a leader while a new leader is elected and accepts records. It then kills all nodes and restarts only the
 // stale leader. A consumer whose offset is beyond that leader's log must not get OFFSET_OUT_OF_RANGE, because it would reset its offset.
 func TestStaleLeaderDoesNotResetConsumer(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTimeout)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)

@@ -39,6 +39,7 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 				"crash":           func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
 			} {
 				t.Run(name, func(t *testing.T) {
+					t.Parallel() // The next release is built only after these subtests have finished.
 					r := startRelease(t, binary)
 					upgrade(r)
 					r.Install(cluster.Binary(t))

@@ -261,6 +261,7 @@ func (l *metadataLog) runController(t *testing.T, r *run.Runner, d *crashInjecto
 // in dual write. The next controller must complete the migration with exactly one metadata copy, and ZooKeeper must end up with all changes. The
 // first controller does not know that it was replaced, and must no longer be able to write.
 func TestControllerDiesAnywhere(t *testing.T) {
+	t.Parallel()
 	z := startZooKeeper(t.Context(), t)
 	server, _, _ := strings.Cut(z.connect, "/")
 	migrate := func(t *testing.T, at crashPoint) *crashInjector {

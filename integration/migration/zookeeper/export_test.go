@@ -18,6 +18,7 @@ import (
 // TestExport checks that an export file contains every znode unchanged, including binary data, that it records the metadata offset, and that an
 // existing file is never overwritten.
 func TestExport(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	direct := z.open(ctx, t)

@@ -73,6 +73,7 @@ func (z *bareZooKeeper) open(ctx context.Context, t *testing.T) *zk.Client {
 
 // TestFence checks what a claim writes to ZooKeeper, and that it fences other controllers.
 func TestFence(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	first, second := z.open(ctx, t), z.open(ctx, t)
@@ -159,6 +160,7 @@ func TestFence(t *testing.T) {
 // TestManyPartitions writes an image with many partitions to ZooKeeper, reads it back, and checks that the conversion yields the same image. It uses
 // 2,000 partitions by default. Set KVORUM_MIGRATION_PARTITIONS=100000 for the size that kvorum supports.
 func TestManyPartitions(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	count := 2000
 	if text := os.Getenv("KVORUM_MIGRATION_PARTITIONS"); text != "" {

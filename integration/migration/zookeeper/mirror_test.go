@@ -242,6 +242,7 @@ func apply(ctx context.Context, t *testing.T, m *mirror.Mirror, im *image.Image)
 // TestMirror tests dual write to a real ZooKeeper with changes of every kind, external changes to znodes, a controller failover, and a deposed
 // controller.
 func TestMirror(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	c := z.open(ctx, t)
@@ -296,6 +297,7 @@ func TestMirror(t *testing.T) {
 // TestMirrorComparesWithWhatWasRead checks that the first reconciliation after the copy uses the znodes that the copy read. It reads ZooKeeper again
 // only if a znode has changed since then.
 func TestMirrorComparesWithWhatWasRead(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	c := z.open(ctx, t)
@@ -410,6 +412,7 @@ func sessions(ctx context.Context, t *testing.T, address string) []string {
 // TestMirrorSkipsUnstorableZNodes checks that the Mirror reports and skips a znode that is too large for the server or for one request, and a name
 // that is not a valid znode name. These must not block other writes.
 func TestMirrorSkipsUnstorableZNodes(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	c := z.open(ctx, t)

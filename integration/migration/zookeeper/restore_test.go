@@ -38,6 +38,7 @@ func checkpointed(t *testing.T, im *image.Image) string {
 // TestRestore checks that `kvorum migrate restore` updates ZooKeeper to match the metadata log after a finalized migration. It restores both from
 // ZooKeeper's remaining content and from the export taken at finalization.
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	z.create(t, "/cluster", "")

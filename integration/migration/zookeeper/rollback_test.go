@@ -61,6 +61,7 @@ func (l *metadataLog) rollBack(t *testing.T, r *run.Runner) error {
 // TestRollBack rolls back from each phase before finalization. Each time, it then migrates again with new controllers, which must pick up the changes
 // that the brokers made in between.
 func TestRollBack(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	direct := z.open(ctx, t)
@@ -238,6 +239,7 @@ func TestRollBack(t *testing.T) {
 // TestControllerDiesInARollback crashes the controller before and after each write of a rollback. The next controller must find either the migration
 // still in progress or ZooKeeper returned to the brokers, never a state in which neither is in control.
 func TestControllerDiesInARollback(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	server, _, _ := strings.Cut(z.connect, "/")

@@ -286,6 +286,7 @@ func compare(ctx context.Context, t testing.TB, z *zk.Client, im *image.Image) {
 // TestWholeMigrationByRunners migrates the recorded cluster with runners and a real ZooKeeper. It covers the copy, dual write, a failover, a
 // temporary ZooKeeper outage, a competing controller and the operator's recovery from it, and finalization.
 func TestWholeMigrationByRunners(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	loadRecorded(t, z, "before")
@@ -378,6 +379,7 @@ func checkOnlyControllerChanged(ctx context.Context, t *testing.T, z *zk.Client,
 // TestRunnerRejectsUnsafeClaim checks that the runner leaves the existing controller in place if the cluster cannot be migrated, and that the status
 // reports the reason.
 func TestRunnerRejectsUnsafeClaim(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	loadRecorded(t, z, "before")

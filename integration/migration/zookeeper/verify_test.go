@@ -16,6 +16,7 @@ import (
 
 // TestVerify checks that `kvorum migrate verify` finds no differences in what a Mirror has written, and that it detects later external changes.
 func TestVerify(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	m := claimed(ctx, t, z.open(ctx, t), 3001, 5)

@@ -12,6 +12,7 @@ import (
 
 // TestCommandsWithApacheKafka covers the commands for which Apache Kafka responds differently than kvorum.
 func TestCommandsWithApacheKafka(t *testing.T) {
+	t.Parallel()
 	kit := peer.Require(t, peer.V44)
 	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), map[string]string{
 		"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",

@@ -54,6 +54,7 @@ quotas: [{user: <default>, delete: true}, {ip: 10.0.0.7, delete: true}]
 
 // TestApplyTwice checks that the diff is empty after a file is applied, both for that file and for an export of the cluster.
 func TestApplyTwice(t *testing.T) {
+	t.Parallel()
 	properties := map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS"}
 	t.Run("kvorum", func(t *testing.T) {
 		retaining := maps.Clone(properties)

@@ -92,6 +92,7 @@ func squeeze(text string) string {
 // TestCommandsDuringAnOutage pauses a broker, kills all controllers and then a broker, and restarts the controllers. It checks the output of the
 // commands at each step.
 func TestCommandsDuringAnOutage(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	// The long session timeout keeps a hanging broker's session alive while the commands report on it.

@@ -16,6 +16,7 @@ import (
 
 // TestTieredStorageCommands describes a tiered topic, verifies its bucket before and after damaging it, and deletes the topic.
 func TestTieredStorageCommands(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	must := func(err error) {

@@ -79,6 +79,7 @@ func (s *testCluster) run(command string) {
 
 // TestAlerts triggers each alert and then removes its cause.
 func TestAlerts(t *testing.T) {
+	t.Parallel()
 	requirePrometheus(t)
 	if !disk.InMountNamespace(t) {
 		return

@@ -108,6 +108,7 @@ func missing(q query, present map[string]labels) (missing []string) {
 
 // TestQueriedMetricsAreExported checks that a node exports every metric and label that the alerts and the dashboard query.
 func TestQueriedMetricsAreExported(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	defer cancel()
 	_, rules := alerts(t)

@@ -23,6 +23,7 @@ func (q query) mirrored() bool { return strings.Contains(q.expr, "kvorum_mirror_
 
 // TestMirrorMonitoring breaks a real mirror, and checks the panels, the alerts, the health findings and their remedies.
 func TestMirrorMonitoring(t *testing.T) {
+	t.Parallel()
 	requirePrometheus(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()

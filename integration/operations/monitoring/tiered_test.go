@@ -25,6 +25,7 @@ func (q query) tiered() bool { return tieredMetric.MatchString(q.expr) }
 
 // TestTieredStorageAlerts checks that the panels of tiered storage have data, and triggers each of its alerts.
 func TestTieredStorageAlerts(t *testing.T) {
+	t.Parallel()
 	requirePrometheus(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()
