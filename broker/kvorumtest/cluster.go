@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -114,11 +113,15 @@ func (c *Cluster) Close() error {
 		return nil
 	}
 	c.closed = true
-	err := c.stopped
-	for _, m := range slices.Backward(c.members) {
-		err = errors.Join(err, m.end())
+	// Each controlled shutdown waits for a heartbeat of the other brokers, so the brokers that are not the controller stop concurrently.
+	errs := make([]error, len(c.members))
+	var stopping sync.WaitGroup
+	for i := 1; i < len(c.members); i++ {
+		stopping.Go(func() { errs[i] = c.members[i].end() })
 	}
-	if err = errors.Join(err, os.RemoveAll(c.dir)); err != nil {
+	stopping.Wait()
+	errs[0] = c.members[0].end()
+	if err := errors.Join(c.stopped, errors.Join(errs...), os.RemoveAll(c.dir)); err != nil {
 		return fmt.Errorf("kvorumtest: %w", err)
 	}
 	return nil
