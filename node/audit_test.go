@@ -18,6 +18,7 @@ import (
 
 // TestAuditFile checks that a real node records allowed and denied client operations, with topic names, in its audit file.
 func TestAuditFile(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	path := filepath.Join(t.TempDir(), "audit", "audit.jsonl")
@@ -69,6 +70,7 @@ func recordEvent(t *testing.T, seen map[string]bool, line []byte) {
 
 // TestAuditTopic checks that the audit topic receives events from before it was created, and that writing or reading it generates no further events.
 func TestAuditTopic(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t, "kvorum.audit.topic=audit", "kvorum.audit.events=management,produce,consume"))

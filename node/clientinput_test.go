@@ -54,6 +54,7 @@ func runLogged(t *testing.T, cfg *config.Node) (at node.Serving, stop func() str
 }
 
 func TestGroupIDsStayTextInMetricsAndLogs(t *testing.T) {
+	t.Parallel()
 	const group, escaped = "b\xfcro\n\x1b[2J", `b\xfcro\n\x1b[2J`
 	at, stop := runLogged(t, combined(t, "kvorum.metrics.listener=127.0.0.1:0"))
 	produce(t.Context(), t, at.Client.String(), 0, 1)
@@ -72,6 +73,7 @@ func TestGroupIDsStayTextInMetricsAndLogs(t *testing.T) {
 }
 
 func TestRejectedAutoCreationDoesNotFloodTheLog(t *testing.T) {
+	t.Parallel()
 	start := time.Now()
 	at, stop := runLogged(t, combined(t, "default.replication.factor=3"))
 	broker := client(t, at.Client.String()).SeedBrokers()[0]
@@ -90,6 +92,7 @@ func TestRejectedAutoCreationDoesNotFloodTheLog(t *testing.T) {
 }
 
 func TestOnlyAnOperatorsMarkersAreAudited(t *testing.T) {
+	t.Parallel()
 	at, stop := runLogged(t, combined(t))
 	produce(t.Context(), t, at.Client.String(), 0, 1)
 	for _, id := range []string{"broker-2-transactions", "broker-3-txn-marker-sender", "operator"} {
@@ -105,6 +108,7 @@ func TestOnlyAnOperatorsMarkersAreAudited(t *testing.T) {
 	}
 }
 
+// This test is not parallel. If the machine is low on disk space, the broker retains the deleted topic only briefly.
 func TestDeletedTopicsRequireTopicPermissions(t *testing.T) {
 	ctx := t.Context()
 	at, stop := runLogged(t, combined(t, "authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true"))

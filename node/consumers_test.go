@@ -19,6 +19,7 @@ func readOrders(ctx context.Context, t *testing.T, address, name string, seen ch
 	c := client(t, address, append([]kgo.Opt{
 		kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.ClientID(name),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(100 * time.Millisecond),
+		kgo.MetadataMinAge(100 * time.Millisecond), kgo.FetchMaxWait(100 * time.Millisecond), // A new assignment waits for the fetch in flight.
 	}, o...)...)
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -77,11 +78,12 @@ func awaitAssignment(ctx context.Context, t *testing.T, c *kgo.Client, partition
 // TestConsumersOfBothProtocols migrates a running group from the classic protocol to the consumer protocol (KIP-848) and back, with a node restart in
 // between. Each record must be consumed exactly once.
 func TestConsumersOfBothProtocols(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	cfg := combined(t, "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.heartbeat.interval.ms=100")
 	address, stop := run(t, cfg)
-	c := client(t, address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c := client(t, address, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
 	if _, err := createTopic(ctx, t, c, "orders", 4); err != nil {
 		t.Fatal(err)
 	}

@@ -80,6 +80,7 @@ var dashboardSeries = map[string][]string{
 
 // TestDashboards checks that the node exports every series that public dashboards query, without duplicates.
 func TestDashboards(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)

@@ -19,6 +19,7 @@ import (
 
 // TestDecommissionedCombinedNodeRemainsController decommissions the broker of the only voter, and restarts the node with both roles.
 func TestDecommissionedCombinedNodeRemainsController(t *testing.T) {
+	t.Parallel()
 	cfg := combined(t, "kvorum.balancer.interval.ms=50", "broker.heartbeat.interval.ms=50")
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
 	at, stop := runNode(t, cfg)

@@ -55,6 +55,7 @@ func awaitRejecting(ctx context.Context, t *testing.T, address string, want bool
 // TestDynamicConfigs checks that a dynamic connection limit applies with Apache Kafka's precedence and can be removed, and that updates of static
 // configs are rejected.
 func TestDynamicConfigs(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t))
@@ -109,6 +110,7 @@ func TestDynamicConfigs(t *testing.T) {
 
 // TestStaticHostNameOverride checks that a static per-host limit can use a host name, and that it applies to the host's address.
 func TestStaticHostNameOverride(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	address, stop := run(t, combined(t, "max.connections.per.ip=0", "max.connections.per.ip.overrides=localhost:1000"))

@@ -12,6 +12,7 @@ import (
 
 // TestControllerListenerConnectionLimit checks that a per-listener connection limit also applies to controller listeners.
 func TestControllerListenerConnectionLimit(t *testing.T) {
+	t.Parallel()
 	const limit = 5 // the node's broker uses some of them
 	at, _ := runNode(t, combined(t, "listener.name.controller.max.connections=5"))
 	served, closeAll := connections(t, at.Controller)
@@ -52,6 +53,7 @@ func connections(t *testing.T, to net.Addr) (served func(within time.Duration) b
 
 // TestConnectionRateQuota checks that both brokers and controllers reject an IP address that exceeds its connection rate quota.
 func TestConnectionRateQuota(t *testing.T) {
+	t.Parallel()
 	at, _ := runNode(t, combined(t))
 	operator := client(t, at.Client.String())
 	setQuotaOf(t.Context(), t, operator, "connection_creation_rate", 1, "ip", "127.0.0.1")

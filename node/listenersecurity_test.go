@@ -19,6 +19,7 @@ import (
 // TestDynamicListenerSecurity checks that certificate and password updates for a listener apply by the time of the response, including a changed file
 // that is set again under the same path. An update that would lock out the brokers must be rejected.
 func TestDynamicListenerSecurity(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()

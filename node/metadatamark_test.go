@@ -15,12 +15,14 @@ import (
 )
 
 func TestCombinedNodeRejectsAnOldCopyOfItsMetadataLog(t *testing.T) {
+	t.Parallel()
 	cfg := combined(t)
 	checkRestoreIsRejected(t, cfg, filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir))
 }
 
 // The restored volume has an old mark, and the mark in the first log directory can be neither read nor written.
 func TestCombinedNodeRejectsAnOldCopyOfItsMetadataVolume(t *testing.T) {
+	t.Parallel()
 	failed := t.TempDir()
 	cfg := combined(t, "metadata.log.dir="+filepath.Join(t.TempDir(), "metadata"), "log.dirs="+failed+","+t.TempDir())
 	if err := os.Mkdir(filepath.Join(failed, "kvorum-metadata-mark.tmp"), 0o755); err != nil {

@@ -45,6 +45,7 @@ func tryGet(ctx context.Context, at net.Addr, path string) (status int, text str
 
 // TestMetricsAndHealth checks that client activity on a combined node appears in the metrics of all its components.
 func TestMetricsAndHealth(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)
@@ -112,6 +113,7 @@ func TestMetricsAndHealth(t *testing.T) {
 
 // TestNotReady checks that a broker that cannot reach a controller is alive and reports why it is not ready.
 func TestNotReady(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	unresponsive, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds

@@ -19,13 +19,17 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/node"
 	"kvorum/quorum/controller"
 )
 
-func TestMain(m *testing.M) { testleak.Main(m) }
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	testleak.Main(m)
+}
 
 // testTimeout is a generous limit for operations that are normally fast, to allow for slow machines.
 const testTimeout = time.Minute
@@ -129,6 +133,7 @@ func client(t *testing.T, address string, o ...kgo.Opt) *kgo.Client {
 
 // TestNodeServes checks that a combined node serves produce and group consume requests, and that records and offsets survive a restart.
 func TestNodeServes(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t)
@@ -183,6 +188,7 @@ func consume(ctx context.Context, t *testing.T, address string, from, to int) {
 
 // TestPortInUse checks that a node fails to start if its port is in use, and releases what it had opened.
 func TestPortInUse(t *testing.T) {
+	t.Parallel()
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,7 @@ func exchange(ctx context.Context, t *testing.T, at net.Addr, req kmsg.Request) 
 }
 
 func TestDescribeProblemsOnBothRoles(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	at, _ := runNode(t, combined(t))

@@ -64,8 +64,10 @@ func createTopic(ctx context.Context, t *testing.T, c *kgo.Client, name string, 
 }
 
 // TestByteRateQuotas checks that quotas set on a running node throttle clients without causing errors. The number of records needed depends on
-// timing: the rate is measured over ten seconds, so four records sent back to back exceed it.
+// timing: the rate is measured over ten seconds, so four records sent back to back exceed it. They exceed it by little, because a consumer that is
+// more than a second over its quota has to wait for the whole window to pass.
 func TestByteRateQuotas(t *testing.T) {
+	t.Parallel()
 	const window = 11 * time.Second
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
@@ -80,7 +82,7 @@ func TestByteRateQuotas(t *testing.T) {
 	produced := 0
 	write := func(c *kgo.Client) {
 		t.Helper()
-		if err := c.ProduceSync(ctx, kgo.StringRecord(strings.Repeat("x", 28_000))).FirstErr(); err != nil {
+		if err := c.ProduceSync(ctx, kgo.StringRecord(strings.Repeat("x", 26_000))).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		produced++
@@ -112,6 +114,7 @@ func TestByteRateQuotas(t *testing.T) {
 
 // TestControllerMutationQuota checks that a client that has created too many partitions is temporarily unable to create more.
 func TestControllerMutationQuota(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	address, _ := run(t, combined(t))

@@ -49,6 +49,7 @@ func throttled(ctx context.Context, t *testing.T, address, id string, o ...kgo.O
 // TestUserQuotas checks that the quota of a user, identified by certificate subject or SASL name, overrides a client ID quota, and that a quota for
 // the user and client ID together overrides both.
 func TestUserQuotas(t *testing.T) {
+	t.Parallel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
 		path := filepath.Join(dir, name)

@@ -17,6 +17,7 @@ import (
 // TestHTTPReflectsControllerWhenReady checks that when Ready is called on a controller-only node, the HTTP listener already reports the controller
 // and any ZooKeeper migration.
 func TestHTTPReflectsControllerWhenReady(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // a ZooKeeper server that never responds
 	if err != nil {
 		t.Fatal(err)

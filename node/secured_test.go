@@ -22,6 +22,7 @@ import (
 // TestSecuredNode checks that a node with TLS and SASL on every connection, including from its broker to its controller, serves authenticated
 // clients. Its metrics require a client certificate.
 func TestSecuredNode(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()

@@ -15,6 +15,7 @@ import (
 )
 
 func TestDeletedMetadataLogIsReportedOverHTTP(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cfg := combined(t)

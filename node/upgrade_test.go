@@ -14,6 +14,7 @@ import (
 // TestUpgradeRegistersLogDirectories checks that a broker that registered before metadata.version supported directory IDs reports its directories and
 // replica assignments after the upgrade, without a restart. The controller needs them to move leadership off a failed directory.
 func TestUpgradeRegistersLogDirectories(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	at, stop := runNode(t, combinedAt(t, image.MV36IV2))

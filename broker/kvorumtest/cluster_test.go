@@ -40,6 +40,7 @@ func ExampleNew() {
 
 // TestInvalidInitialTopics checks that the startup error names the invalid topic.
 func TestInvalidInitialTopics(t *testing.T) {
+	t.Parallel()
 	for want, topic := range map[string]kvorumtest.Topic{
 		`"two words"`:                   {Name: "two words"},
 		`"replicas"`:                    {Name: "replicas", Replicas: 2},
@@ -58,10 +59,12 @@ func TestInvalidInitialTopics(t *testing.T) {
 
 // TestRestartBroker checks that a restarted broker keeps its address and records, both for a plain broker and for the controller.
 func TestRestartBroker(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "words", Replicas: 2}))
-	c, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.DefaultProduceTopic("words"), kgo.ConsumeTopics("words"))
+	c, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.DefaultProduceTopic("words"), kgo.ConsumeTopics("words"),
+		kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

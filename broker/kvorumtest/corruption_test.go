@@ -18,6 +18,7 @@ import (
 // TestCorruptCoordinatorFailsOver corrupts the log of a transaction coordinator and forces a reload. Another broker must take over, and the corrupt
 // replica must be repaired so that it can lead again. Producers must see no error.
 func TestCorruptCoordinatorFailsOver(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	dirs := map[int32]string{1: t.TempDir(), 2: t.TempDir(), 3: t.TempDir()}

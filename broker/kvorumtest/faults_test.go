@@ -16,6 +16,7 @@ import (
 
 // TestFaults checks that clients either recover from injected faults or report them. The subtests share one cluster, and each has its own topic.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name string
 		run  func(*faultTest)

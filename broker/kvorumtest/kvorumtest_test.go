@@ -11,12 +11,17 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
 )
 
-func TestMain(m *testing.M) { testleak.Main(m) }
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	testleak.Main(m)
+}
 
 // TestTwoNodesInOneProcess checks that two nodes in one process are independent, by producing and consuming a record on each.
 func TestTwoNodesInOneProcess(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, value := range []string{"one", "two"} {
@@ -42,10 +47,11 @@ func TestTwoNodesInOneProcess(t *testing.T) {
 
 // TestStartCluster checks that a topic can be replicated to three brokers and remains writable when one of them stops.
 func TestStartCluster(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 3, kvorumtest.PropertyOf(2, "broker.rack", "b"))
-	c, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.DefaultProduceTopic("words"))
+	c, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.DefaultProduceTopic("words"), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 // TestTopicCreatedDuringRollingRestart checks that a cleanly stopped broker is assigned a replica, and joins the ISR after its restart.
 func TestTopicCreatedDuringRollingRestart(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "old", Partitions: 3, Replicas: 3}))

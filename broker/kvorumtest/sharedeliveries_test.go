@@ -46,6 +46,7 @@ func configure(ctx context.Context, t *testing.T, client *kgo.Client, group stri
 // TestShareConsumers checks that three consumers receive all records of a topic during a rolling restart of brokers 2 and 3, even though one record
 // fails on every consumer.
 func TestShareConsumers(t *testing.T) {
+	t.Parallel()
 	const records, partitions = 3000, 6
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -123,6 +124,7 @@ func TestShareConsumers(t *testing.T) {
 // TestDeadLetters checks that rejected records and records that reach the delivery limit are written to the group's dead-letter topic, which is
 // created automatically.
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	jobs := kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{

@@ -71,6 +71,7 @@ func (m *shareMember) partitions() (n int) {
 // TestShareGroups checks that members share the partitions of a topic across coordinator failovers, and that admin requests can describe and alter
 // the group's offsets.
 func TestShareGroups(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	orders := kvorumtest.Topic{Name: "orders", Partitions: 4, Replicas: 3}

@@ -19,6 +19,7 @@ const copied = 60 // number of records
 // TestExactlyOnce copies records in transactions, using several transactional IDs with coordinators on different brokers. Some transactions are
 // aborted, and the brokers are restarted in between. Each record must be copied exactly once.
 func TestExactlyOnce(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	in := kvorumtest.Topic{Name: "in", Partitions: 3, Replicas: 3}
@@ -97,6 +98,7 @@ func copySome(ctx context.Context, bootstrap, id string, left int) (n int, err e
 // TestCommitWithoutALeader commits a transaction while the only replica of one partition is down. The records in the other partitions become visible
 // immediately, and the remaining record when its broker restarts. The producer can then start the next transaction.
 func TestCommitWithoutALeader(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cluster := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "t", Partitions: 3}),
