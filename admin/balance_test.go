@@ -12,6 +12,7 @@ import (
 )
 
 func TestPlanBalanceHonorsTopicConfigs(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, c := startThreeBrokers(ctx, t,

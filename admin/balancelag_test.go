@@ -38,6 +38,7 @@ func (l *stallingLog) Handle(_ context.Context, r slog.Record) error {
 
 // During a reassignment, a partition has its old and its new replicas. Broker 2 still reports both when the controller no longer lists the reassignment.
 func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
+	t.Parallel()
 	for name, plan := range map[string]func(context.Context, *admin.Cluster) ([]int32, error){
 		"balance": func(ctx context.Context, c *admin.Cluster) ([]int32, error) {
 			p, err := c.PlanBalance(ctx, admin.Balance{Without: []int32{1}})

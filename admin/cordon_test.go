@@ -11,6 +11,7 @@ import (
 )
 
 func TestCordonedBrokerKeepsItsReplicasAndReceivesNone(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, c := startThreeBrokers(ctx, t, kvorumtest.Topics(kvorumtest.Topic{Name: "old", Partitions: 3, Replicas: 3}))

@@ -12,6 +12,7 @@ import (
 )
 
 func TestErrorCodesMatchAtTheReleasedImportPath(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1)
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 20 * time.Second})
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 // TestCachedCoordinatorIsReplaced checks that a long-lived client, such as the console, finds the new coordinator after the cached one has stopped.
 func TestCachedCoordinatorIsReplaced(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Replicas: 2}),
 		kvorumtest.Property("offsets.topic.replication.factor", "2"))
@@ -46,6 +47,7 @@ func TestCachedCoordinatorIsReplaced(t *testing.T) {
 // TestCoordinatorErrorIsNotAMissingGroup checks that a failed ConsumerGroupDescribe request is retried or reported. The client tries each kind of group
 // in turn, and must not conclude from such a failure that the group has another kind.
 func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	cluster := startWithConsumerGroup(t)
 	c := connectTo(t, cluster)
@@ -66,6 +68,7 @@ func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
 // TestUnavailableCoordinatorDoesNotHideOtherGroups checks that the wait for a failover leaves enough of the timeout to describe the other groups, and
 // that the error shows the cause.
 func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
+	t.Parallel()
 	cluster := startWithConsumerGroup(t)
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 10 * time.Second})
 	if err != nil {
@@ -91,6 +94,7 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 
 // TestLagIsCompletedDuringFailover checks a group whose partition has no leader at first, as when one broker was its leader and another group's coordinator.
 func TestLagIsCompletedDuringFailover(t *testing.T) {
+	t.Parallel()
 	cluster := startWithConsumerGroup(t)
 	c := connectTo(t, cluster)
 	if _, err := c.DescribeGroups(t.Context(), "billing"); err != nil { // The client caches this group's coordinator.

@@ -13,6 +13,7 @@ import (
 
 // TestDescribeConsumerGroup checks that a KIP-848 group is described like a classic group, and that its offsets cannot be reset while it has members.
 func TestDescribeConsumerGroup(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)

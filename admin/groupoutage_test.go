@@ -19,6 +19,7 @@ import (
 // TestDescribeGroupsInAnOutage checks that an offline partition and a deleted topic do not hide the rest of a group's description, for either group
 // protocol (KAFKA-19435, KAFKA-17218).
 func TestDescribeGroupsInAnOutage(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	topics := []kvorumtest.Topic{{Name: "orders", Partitions: 2, Replicas: 1}, {Name: "gone", Partitions: 2, Replicas: 1}}

@@ -20,6 +20,7 @@ import (
 // TestSummariesAndTotalsAgreeWithDescriptions covers every group type, with members that have committed nothing. A total over committed offsets alone
 // would be 0, while each group's description shows lag.
 func TestSummariesAndTotalsAgreeWithDescriptions(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	orders := kvorumtest.Topic{Name: "orders", Partitions: 2, Records: []*kgo.Record{{Partition: 0}, {Partition: 1}, {Partition: 1}}}
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(orders), kvorumtest.Property("group.streams.initial.rebalance.delay.ms", "0"))
@@ -106,6 +107,7 @@ func startWithGroups(tb testing.TB, n int) (*kvorumtest.Cluster, *admin.Cluster)
 }
 
 func TestSummarizeGroups(t *testing.T) {
+	t.Parallel()
 	const groups = 60
 	cluster, c := startWithGroups(t, groups)
 	t.Run("requests are batched", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,23 +33,33 @@ func startThreeBrokers(ctx context.Context, t *testing.T, opts ...kvorumtest.Opt
 	return brokers, c
 }
 
-// fill creates a topic with two partitions on the given replicas and writes 4 MB to each. A follower needs four fetches for that, and a throttle lets
-// only the first one through.
-func fill(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, replicas ...int32) {
+// createOn creates a topic with two partitions on the given replicas.
+func createOn(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, replicas ...int32) {
 	t.Helper()
-	client, a := c.Admin()
+	_, a := c.Admin()
 	if _, err := a.CreateTopic(ctx, 2, int16(len(replicas)), nil, topic); err != nil {
 		t.Fatal(err)
 	}
 	finish(ctx, t, c, start(ctx, t, c, topic, 0, 0, replicas...))
 	finish(ctx, t, c, start(ctx, t, c, topic, 1, 0, replicas...))
-	noise := rand.NewChaCha8([32]byte{}) // incompressible
+}
+
+// noise returns 8 MB of incompressible record values, which must not be modified.
+var noise = sync.OnceValue(func() [][]byte {
+	data := make([]byte, 8_000_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // It never fails.
+	return slices.Collect(slices.Chunk(data, 100_000))
+})
+
+// fill is like createOn, and writes 4 MB to each partition. A follower needs four fetches for that, and a throttle lets only the first one through.
+func fill(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, replicas ...int32) {
+	t.Helper()
+	createOn(ctx, t, c, topic, replicas...)
 	var records []*kgo.Record
-	for n := range 80 {
-		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, n), Value: make([]byte, 100_000)}
-		noise.Read(r.Value)
-		records = append(records, r)
+	for n, value := range noise() {
+		records = append(records, &kgo.Record{Topic: topic, Key: fmt.Append(nil, n), Value: value})
 	}
+	client, _ := c.Admin()
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -143,6 +154,7 @@ func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.
 // TestThrottledMoves checks that a reassignment in progress is listed with its progress, that other reassignments start and end without removing its
 // throttle, that canceling restores the original replicas, and that no throttle remains at the end.
 func TestThrottledMoves(t *testing.T) {
+	t.Parallel()
 	ctx, _, c := twoTopics(t, 1, 2)
 	start(ctx, t, c, "a", 0, slowRate, 3, 2)
 	moving, err := c.MovesOf(ctx, []string{"a"})
@@ -235,6 +247,7 @@ func throttles(ctx context.Context, t *testing.T, c *admin.Cluster) []string {
 
 // TestReorderWhileMoving checks that maintenance and balancing fail instead of replacing a reassignment in progress.
 func TestReorderWhileMoving(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	_, c := startThreeBrokers(ctx, t)
@@ -254,6 +267,7 @@ func TestReorderWhileMoving(t *testing.T) {
 
 // TestDeadBroker checks that a dead broker's replicas are reassigned only on request, and that such a reassignment can be throttled.
 func TestDeadBroker(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	brokers, c := startThreeBrokers(ctx, t)
@@ -300,6 +314,7 @@ func TestDeadBroker(t *testing.T) {
 
 // TestUnreachableBroker checks that an unreachable but unfenced broker does not prevent planning for partitions on other brokers.
 func TestUnreachableBroker(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	_, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
@@ -328,6 +343,7 @@ func TestUnreachableBroker(t *testing.T) {
 
 // TestUnknownTopics checks that every call that takes topic names fails for an unknown topic instead of returning an empty plan.
 func TestUnknownTopics(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)

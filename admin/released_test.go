@@ -19,6 +19,7 @@ import (
 )
 
 func TestProgramForTheReleasedAPIRuns(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 // TestRetriesUnknownBroker checks that franz-go's error for a broker that is missing from its metadata is retried. The error is matched by its
 // text, which a later franz-go may change.
 func TestRetriesUnknownBroker(t *testing.T) {
+	t.Parallel()
 	bootstrap := kvorumtest.Start(t)
 	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{bootstrap}, Timeout: 10 * time.Second})
 	if err != nil {

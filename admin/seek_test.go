@@ -14,6 +14,7 @@ import (
 
 // TestSeekOfANewGroup checks that a new group gets its first offsets, and that an outdated plan changes nothing.
 func TestSeekOfANewGroup(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)
@@ -58,6 +59,7 @@ func TestSeekOfANewGroup(t *testing.T) {
 
 // TestHealthOfGroups checks that Health reports an offsets topic that cannot be created before any consumer needs it.
 func TestHealthOfGroups(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	broker := kvorumtest.Start(t, kvorumtest.Property("offsets.topic.replication.factor", "3"))

@@ -17,6 +17,7 @@ import (
 // TestSeekOfAShareGroup checks that accepted records are delivered again after an offset reset, even by a leader that has seen their acknowledgments
 // (KAFKA-20910).
 func TestSeekOfAShareGroup(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	jobs := kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")}}

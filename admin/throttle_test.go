@@ -15,10 +15,12 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/kafkatools"
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/testtier"
 )
 
 // TestWildcardThrottlesArePreserved checks that a throttled reassignment preserves a topic's * throttle lists and the brokers' existing rates.
 func TestWildcardThrottlesArePreserved(t *testing.T) {
+	t.Parallel()
 	ctx, _, c := twoTopics(t, 1, 2)
 	_, a := c.Admin()
 	set(ctx, t, c, map[string]string{"leader.replication.throttled.replicas": "*", "follower.replication.throttled.replicas": "*"}, "a")
@@ -57,6 +59,7 @@ func TestWildcardThrottlesArePreserved(t *testing.T) {
 
 // TestReplacedThrottlesCanBeRestored checks that ReplaceThrottles writes the same values as Apache Kafka's tool, even for a move that copies no data.
 func TestReplacedThrottlesCanBeRestored(t *testing.T) {
+	t.Parallel()
 	ctx, _, c := twoTopics(t, 1, 2)
 	const leaders, followers, rate = "a leader.replication.throttled.replicas=", "a follower.replication.throttled.replicas=",
 		"1 leader.replication.throttled.rate="
@@ -84,6 +87,7 @@ func TestReplacedThrottlesCanBeRestored(t *testing.T) {
 }
 
 func TestMoveKeepsItsThrottleIfTheRequestMayTakeEffect(t *testing.T) {
+	t.Parallel()
 	ctx, brokers, c := twoTopics(t, 1, 2)
 	moves := plan(ctx, t, c, "a", 0, 1, 3)
 	timeouts := brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.AlterPartitionAssignments}, Error: kerr.RequestTimedOut})
@@ -153,6 +157,7 @@ func set(ctx context.Context, t *testing.T, c *admin.Cluster, configs map[string
 // TestUnthrottledMoveAfterThrottledMove checks that an unthrottled reassignment gets no throttle, even if the same partition was throttled earlier and
 // other throttled reassignments are running.
 func TestUnthrottledMoveAfterThrottledMove(t *testing.T) {
+	t.Parallel()
 	ctx, _, c := twoTopics(t, 1, 2)
 	finish(ctx, t, c, start(ctx, t, c, "a", 0, 1<<40, 3, 2))
 	start(ctx, t, c, "b", 0, slowRate, 3, 2)
@@ -169,6 +174,7 @@ func TestUnthrottledMoveAfterThrottledMove(t *testing.T) {
 // TestThrottlesAfterKill checks that a second client can clean up the throttles of a killed one. It must restore the topic's own lists and remove the
 // rates, even if the topic was deleted.
 func TestThrottlesAfterKill(t *testing.T) {
+	t.Parallel()
 	ctx, brokers, c := twoTopics(t, 1, 2)
 	set(ctx, t, c, map[string]string{"leader.replication.throttled.replicas": "1:2,0:1", "follower.replication.throttled.replicas": "1:2"}, "a")
 	own := []string{"a leader.replication.throttled.replicas=1:2,0:1", "a follower.replication.throttled.replicas=1:2"}
@@ -206,6 +212,9 @@ func TestThrottlesAfterKill(t *testing.T) {
 
 // TestThrottleOfWideTopic throttles more reassignments of one topic than its configs can list.
 func TestThrottleOfWideTopic(t *testing.T) {
+	if !testtier.Race { // With the race detector, this test would starve the other clusters of CPU time.
+		t.Parallel()
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // takes 20 s under the race detector, and longer on a busy machine
 	defer cancel()
 	brokers, c := startThreeBrokers(ctx, t)
@@ -246,6 +255,7 @@ func TestThrottleOfWideTopic(t *testing.T) {
 // TestThrottleWithUnresponsiveBroker checks that Throttle fails for an unresponsive but unfenced broker, which could copy without a limit, and succeeds
 // once the broker is fenced.
 func TestThrottleWithUnresponsiveBroker(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	brokers, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))

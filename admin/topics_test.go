@@ -14,6 +14,7 @@ import (
 )
 
 func TestCreateTopics(t *testing.T) {
+	t.Parallel()
 	ctx, cluster := t.Context(), kvorumtest.StartCluster(t, 1)
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 20 * time.Second})
 	if err != nil {
@@ -67,6 +68,7 @@ func TestCreateTopics(t *testing.T) {
 }
 
 func TestTopicConfigsHaveDefaultsAndBatch(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	brokers := kvorumtest.Start(t, kvorumtest.Property("log.segment.bytes", "2097152"))
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers}, Timeout: 20 * time.Second})

@@ -14,6 +14,7 @@ import (
 // TestWatchGroup checks the events for a group's creation, its assignment changes and their causes, and that the watch ends when its context is
 // canceled.
 func TestWatchGroup(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)

@@ -54,6 +54,7 @@ func connected(ctx context.Context, t *testing.T) *conn.Cluster {
 
 // TestCompactedOffsetsAreAGap checks the detection of offset ranges that compaction has emptied.
 func TestCompactedOffsetsAreAGap(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)
@@ -82,6 +83,7 @@ func TestCompactedOffsetsAreAGap(t *testing.T) {
 
 // TestConsumeEndsIfRecordsAreDeleted deletes all records after the end offsets of a read have been resolved.
 func TestConsumeEndsIfRecordsAreDeleted(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := connected(ctx, t)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestWriteKeepsBatchesWithinTheDefaultLimit(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Topics(
 		kvorumtest.Topic{Name: "default"}, kvorumtest.Topic{Name: "large", Configs: map[string]string{"max.message.bytes": "2000000"}}))
 	c, err := conn.Connect(t.Context(), conn.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 30 * time.Second})
