@@ -75,6 +75,7 @@ func (p *apiClient) do(path string, form url.Values) web.Plan {
 }
 
 func TestActions(t *testing.T) {
+	t.Parallel()
 	c, s := open(t)
 	p := &apiClient{t, c, s}
 	// A broker may apply a change slightly later than the controllers.
@@ -125,6 +126,7 @@ func TestActions(t *testing.T) {
 }
 
 func TestStaleAndInvalidPlansAreRejected(t *testing.T) {
+	t.Parallel()
 	c, s := open(t)
 	p := &apiClient{t, c, s}
 	_, shown, _ := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}})
@@ -147,6 +149,7 @@ func TestStaleAndInvalidPlansAreRejected(t *testing.T) {
 
 // TestCrossSiteFormsAreRejected covers CSRF: a browser also sends its cookie with requests that other sites trigger.
 func TestCrossSiteFormsAreRejected(t *testing.T) {
+	t.Parallel()
 	c, s := open(t)
 	cookie := func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.cookie, Value: c.Token()}) }
 	own := c.tokenSession().formToken()

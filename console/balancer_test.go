@@ -13,6 +13,7 @@ import (
 )
 
 func TestBalancerPageFollowsAPlanToItsEnd(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 2, kvorumtest.Property("kvorum.balancer.interval.ms", "100"),
 		kvorumtest.Property("kvorum.balancer.disk.threshold.percent", "99")) // The machine's disk may be fairly full.
 	w.console.options.AllowChanges = true

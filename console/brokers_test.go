@@ -71,6 +71,7 @@ func awaitData[T any](w *watchedCluster, path string, done func(T) bool) T {
 }
 
 func TestBrokerPagesShowTrafficDisksAndFailures(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 2)
 	client := w.client()
 	_, err := kadm.NewClient(client).CreateTopic(t.Context(), 2, 2, nil, "orders")
@@ -112,6 +113,7 @@ func TestBrokerPagesShowTrafficDisksAndFailures(t *testing.T) {
 }
 
 func TestReassignmentsShowTheirProgress(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 2)
 	containsAll(t, w.page("/reassignments"), "No partitions are being reassigned", "data-follow")
 	w.brokers.Stop(2) // The new replica cannot catch up until its broker is back.
@@ -131,6 +133,7 @@ func TestReassignmentsShowTheirProgress(t *testing.T) {
 }
 
 func TestTransactionsMarkHangingOnes(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}),
 		kvorumtest.Property("transaction.state.log.num.partitions", "1"))
 	containsAll(t, w.page("/transactions"), "no transactional IDs", noAlert)

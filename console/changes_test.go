@@ -16,7 +16,8 @@ import (
 )
 
 func TestTimelineFilters(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	count := func(query string) (events int, older kafka.Offset) {
 		status, text := get(t, s, "/api/v1/quorum/changes?"+query, c.Token())
 		var tl timeline.Page
@@ -46,6 +47,7 @@ func TestTimelineFilters(t *testing.T) {
 }
 
 func TestTimelineShowsOldAndNewValues(t *testing.T) {
+	t.Parallel()
 	c, s := open(t)
 	cluster, err := admin.Connect(t.Context(), c.options.Access)
 	if err != nil {
@@ -72,6 +74,7 @@ func TestTimelineShowsOldAndNewValues(t *testing.T) {
 
 // TestTimelineTakesOldValuesFromSnapshot changes a config until the controller has deleted the record that first set it.
 func TestTimelineTakesOldValuesFromSnapshot(t *testing.T) {
+	t.Parallel()
 	brokers := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1}),
 		kvorumtest.Property("metadata.log.max.record.bytes.between.snapshots", "500"), kvorumtest.Property("metadata.max.retention.bytes", "1"))
 	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}})

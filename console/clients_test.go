@@ -2,8 +2,10 @@ package console
 
 import (
 	"html"
+	"iter"
 	"net/http"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,6 +28,7 @@ func (w *watchedCluster) clientPage(search string) string {
 }
 
 func TestClientPagesShowErrorsAndPushedMetrics(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1}))
 	cluster, err := admin.Connect(t.Context(), w.console.options.Access)
 	w.check(err)
@@ -35,7 +38,11 @@ func TestClientPagesShowErrorsAndPushedMetrics(t *testing.T) {
 	if _, err := kadm.NewClient(silent).CreateTopic(t.Context(), 1, 1, nil, "orders"); err == nil {
 		t.Fatal("the topic was created twice")
 	}
-	w.check(w.client(kgo.ClientID("pusher")).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	// franz-go omits the metrics that have not changed, so every push but the first would be empty without this gauge.
+	gauge := kgo.UserMetricsFn(func() iter.Seq[kgo.Metric] {
+		return slices.Values([]kgo.Metric{{Name: "org.apache.kafka.producer.record.queue.time.max", Type: kgo.MetricTypeGauge, ValueInt: 1}})
+	})
+	w.check(w.client(kgo.ClientID("pusher"), gauge).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 
 	awaitData(w, "/clients?q=pusher", func(l web.Rows[clients.Client]) bool { return l.Total == 1 && !l.Items[0].LastPushAt.IsZero() })
 	awaitData(w, "/clients?sort=-errors", func(l web.Rows[clients.Client]) bool { return l.Items[0].ClientID == "silent/"+xssPayload })

@@ -24,27 +24,56 @@ const xssPayload = `"><script>alert(1)</script>`
 // open starts a cluster with a topic, a record and a group, and a console.
 func open(t *testing.T) (*Console, *httptest.Server) {
 	t.Helper()
-	brokers := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}),
-		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")) // Deleted topics are retained however full the test machine's disk is.
-	client, err := kgo.NewClient(kgo.SeedBrokers(brokers), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
+	brokers := kvorumtest.Start(t, ordersOptions()...)
+	if err := writeOrders(t.Context(), brokers); err != nil {
 		t.Fatal(err)
 	}
-	defer client.Close()
-	record := kgo.Record{Topic: "orders", Partition: 2, Key: []byte{0xff, 1}, Value: []byte("paid " + xssPayload),
-		Headers: []kgo.RecordHeader{{Key: xssPayload, Value: []byte(xssPayload)}}}
-	if err := client.ProduceSync(t.Context(), &record, &kgo.Record{Topic: "orders", Value: []byte("open")}).FirstErr(); err != nil {
-		t.Fatal(err)
+	return openAt(t, brokers)
+}
+
+// openShared is like open, but the console's cluster is shared. The test must not change the cluster.
+func openShared(t *testing.T) (*Console, *httptest.Server) {
+	t.Helper()
+	shared.start.Do(func() {
+		if shared.cluster, shared.err = kvorumtest.New(t.Context(), 1, ordersOptions()...); shared.err == nil {
+			shared.err = writeOrders(t.Context(), shared.cluster.Bootstrap)
+		}
+	})
+	if shared.err != nil {
+		t.Fatal(shared.err)
 	}
-	var offsets kadm.Offsets
-	offsets.AddOffset("orders", 2, 0, -1)
-	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "a/b?"+xssPayload, offsets); err != nil {
-		t.Fatal(err)
-	}
+	return openAt(t, shared.cluster.Bootstrap)
+}
+
+func openAt(t *testing.T, brokers string) (*Console, *httptest.Server) {
 	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, AllowChanges: true})
 	s := httptest.NewServer(c)
 	t.Cleanup(s.Close)
 	return c, s
+}
+
+func ordersOptions() []kvorumtest.Option {
+	return []kvorumtest.Option{
+		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}),
+		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"), // Deleted topics are retained however full the test machine's disk is.
+	}
+}
+
+// writeOrders produces two records and commits the offset of a group.
+func writeOrders(ctx context.Context, brokers string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	record := kgo.Record{Topic: "orders", Partition: 2, Key: []byte{0xff, 1}, Value: []byte("paid " + xssPayload),
+		Headers: []kgo.RecordHeader{{Key: xssPayload, Value: []byte(xssPayload)}}}
+	if err := client.ProduceSync(ctx, &record, &kgo.Record{Topic: "orders", Value: []byte("open")}).FirstErr(); err != nil {
+		return err
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 2, 0, -1)
+	return kadm.NewClient(client).CommitAllOffsets(ctx, "a/b?"+xssPayload, offsets)
 }
 
 func get(t *testing.T, s *httptest.Server, path, bearer string) (int, string) {
@@ -99,7 +128,8 @@ func scripts(t *testing.T, page string) (n int) {
 }
 
 func TestPagesAndAPI(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	group := "/groups/a%2Fb%3F%22%3E%3Cscript%3Ealert%281%29%3C%2Fscript%3E"
 	for _, p := range []struct {
 		path, api string
@@ -133,7 +163,8 @@ func TestPagesAndAPI(t *testing.T) {
 }
 
 func TestUnsecuredClusterIsLabeled(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	if status, page := get(t, s, "/security", c.Token()); !strings.Contains(page, ">unsecured<") || strings.Contains(page, "No ACLs are defined") {
 		t.Errorf("%d %s", status, page)
 	}
@@ -143,7 +174,8 @@ func TestUnsecuredClusterIsLabeled(t *testing.T) {
 }
 
 func TestNotFoundAndBadRequest(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	for path, want := range map[string]int{
 		"/topics/nope": http.StatusNotFound, "/topics/nope/records": http.StatusNotFound, "/groups/nope": http.StatusNotFound,
 		"/topics?from=x": http.StatusBadRequest, "/topics/orders/records?from=x": http.StatusBadRequest,

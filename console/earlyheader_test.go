@@ -18,7 +18,8 @@ import (
 )
 
 func TestSlowPageSendsHeaderEarly(t *testing.T) {
-	c, _ := open(t)
+	t.Parallel()
+	c, _ := openShared(t)
 	seen := make(chan struct{})
 	slow := web.PageOf(web.Page{Under: "Topics", Title: web.Named("Slow")}, func(*web.Request) (string, error) {
 		<-seen
@@ -49,6 +50,7 @@ func TestSlowPageSendsHeaderEarly(t *testing.T) {
 }
 
 func TestClusterPageShowsFiguresWhileHealthIsPending(t *testing.T) {
+	t.Parallel()
 	cluster := kvorumtest.StartCluster(t, 1)
 	stalled := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListPartitionReassignments}, Delay: time.Hour}) // Only the health check sends it.
 	c := New(Options{Access: admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute}})

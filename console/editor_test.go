@@ -139,6 +139,7 @@ func overridesOf(t *testing.T, cluster *admin.Cluster, kind kmsg.ConfigResourceT
 }
 
 func TestTopicFormChangesOnlyEditedFields(t *testing.T) {
+	t.Parallel()
 	b, other, cluster := openAsOperator(t)
 	const path = "/topics/orders/configure"
 	other.do(path, url.Values{"configs": {"retention.ms=604800000\nsegment.ms=3600000\ncleanup.policy=\nflush.messages=5\nflush.ms=7"}})
@@ -159,6 +160,7 @@ func TestTopicFormChangesOnlyEditedFields(t *testing.T) {
 }
 
 func TestRiskyTopicChangesHaveWarnings(t *testing.T) {
+	t.Parallel()
 	b, _, _ := openAsOperator(t)
 	const internal, warning = "/topics/__consumer_offsets/change", "is an internal topic"
 	containsAll(t, b.openForm(internal, "/delete").submit(http.StatusOK), warning, "!0m0s")
@@ -167,6 +169,7 @@ func TestRiskyTopicChangesHaveWarnings(t *testing.T) {
 }
 
 func TestAppliedChangeIsConfirmedOnce(t *testing.T) {
+	t.Parallel()
 	b, _, _ := openAsOperator(t)
 	preview := b.openForm("/security/quota", quotasRoute).submit(http.StatusOK, "user", "bob", "config.request_percentage", "5")
 	containsAll(t, b.formIn(preview, quotasRoute).submit(http.StatusOK), "Done: </strong>Create a quota")
@@ -175,6 +178,7 @@ func TestAppliedChangeIsConfirmedOnce(t *testing.T) {
 }
 
 func TestInvalidInputIsShownNextToItsField(t *testing.T) {
+	t.Parallel()
 	b, _, _ := openAsOperator(t)
 	for _, c := range []struct{ page, action, field, value, problem string }{
 		{"/topics/orders/change", "/configure", "config.retention.ms", xssPayload, "Must be a duration"},
@@ -205,6 +209,7 @@ func TestInvalidInputIsShownNextToItsField(t *testing.T) {
 }
 
 func TestCreateFormShowsTheClustersDefaults(t *testing.T) {
+	t.Parallel()
 	b, _, cluster := openAsOperator(t)
 	containsAll(t, b.openForm("/brokers/1/change", "/configure").apply("config.log.retention.ms", "2 d"), "7 d (inherited)")
 	_, page := b.request(http.MethodGet, b.console+"/brokers/1/change", nil)
@@ -219,6 +224,7 @@ func TestCreateFormShowsTheClustersDefaults(t *testing.T) {
 }
 
 func TestBrokerFormNeverShowsOrOverwritesSecrets(t *testing.T) {
+	t.Parallel()
 	b, api, cluster := openAsOperator(t)
 	const name, secret = "plugin.api.key", "s3cr3t-value"
 	form := b.openForm("/brokers/1/change?add="+name, "/configure")

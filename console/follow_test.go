@@ -76,7 +76,8 @@ func served(t *testing.T, c *Console, p *web.Page) *httptest.Server {
 
 // TestOpenPagesReceiveUpdates checks that one refresh updates all tabs, and that no tab receives content that it already has.
 func TestOpenPagesReceiveUpdates(t *testing.T) {
-	c, _ := open(t)
+	t.Parallel()
+	c, _ := openShared(t)
 	var loads, value atomic.Int64
 	s := served(t, c, web.PageOf(web.Page{Under: "Topics", Live: web.Always, Title: web.Named("Numbers")}, func(*web.Request) (int64, error) {
 		loads.Add(1)

@@ -16,7 +16,8 @@ import (
 )
 
 func TestHeaderNamesTheCluster(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	get(t, s, "/", c.Token())
 	id, _ := c.identity.get()
 	if _, page := get(t, s, "/quorum", c.Token()); id == "" || !strings.Contains(page, ">"+id+"</strong>") {
@@ -53,6 +54,7 @@ func TestMigrationIsListedOnlyWhileRelevant(t *testing.T) {
 }
 
 func TestRestrictedViewerDoesNotHideMigration(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.sees("/topics")
 	if !u.server.Config.Handler.(*Console).identity.startAttempt(time.Now().Add(identifyRetry)) {
@@ -61,7 +63,8 @@ func TestRestrictedViewerDoesNotHideMigration(t *testing.T) {
 }
 
 func TestErrorPagesOfferNextStep(t *testing.T) {
-	c, s := open(t)
+	t.Parallel()
+	c, s := openShared(t)
 	for path, want := range map[string]string{"/nope": "Go to Cluster", "/topics/nope": "Go to Topics", "/quorum/changes?until=never": "Go back"} {
 		if _, page := get(t, s, path, c.Token()); !strings.Contains(page, want) || !strings.Contains(page, `role="alert"`) {
 			t.Errorf("%s has no alert or no button %q: %s", path, want, page)

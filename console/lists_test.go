@@ -90,6 +90,7 @@ func (f *listsFixture) decode(t *testing.T, path string, into any) {
 }
 
 func TestLists(t *testing.T) {
+	t.Parallel()
 	f := newListsFixture(t)
 	const totalLag = listedCount*(listedCount-1)/2 + 2 // The group that open creates has not consumed either record of orders.
 	t.Run("topics sort across pages", func(t *testing.T) {
@@ -164,6 +165,7 @@ func TestLists(t *testing.T) {
 }
 
 func TestGroupsAreAuthorizedAsTheUser(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	c := u.server.Config.Handler.(*Console)
 	boss, err := c.passwordSession("", "boss", "b")

@@ -37,7 +37,8 @@ func TestChartHistoryIsBounded(t *testing.T) {
 }
 
 func TestClusterTotals(t *testing.T) {
-	c, _ := open(t)
+	t.Parallel()
+	c, _ := openShared(t)
 	cluster, err := admin.Connect(t.Context(), c.options.Access)
 	if err != nil {
 		t.Fatal(err)

@@ -33,6 +33,7 @@ func startSecured(t *testing.T) *httptest.Server {
 }
 
 func TestUserPermissionsApply(t *testing.T) {
+	t.Parallel()
 	s := startSecured(t)
 	by := func(user, password string) func(*http.Request) {
 		return func(r *http.Request) { r.SetBasicAuth(user, password) }
@@ -59,6 +60,7 @@ func TestUserPermissionsApply(t *testing.T) {
 }
 
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	s := startSecured(t)
 	anonymous := func(*http.Request) {}
 	if status, page := get(t, s, "/topics", ""); status != http.StatusForbidden || !strings.Contains(page, `type="password"`) {
@@ -103,6 +105,7 @@ func TestLogin(t *testing.T) {
 
 // TestLoginInTwoTabs checks that the latest login wins if two tabs show the form.
 func TestLoginInTwoTabs(t *testing.T) {
+	t.Parallel()
 	s := startSecured(t)
 	v := newBrowser(t, s)
 	for _, user := range []string{"boss", "anna"} {
@@ -135,6 +138,7 @@ func (l *failingCredential) rejected(time.Time)  { l.wasRejected = true }
 
 // TestUnrenewableSession checks that a session that cannot be renewed serves no pages, but can log out.
 func TestUnrenewableSession(t *testing.T) {
+	t.Parallel()
 	c, credential := startSecured(t).Config.Handler.(*Console), &failingCredential{}
 	wrong, err := c.passwordSession("PLAIN", "anna", "wrong")
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestMirrorPagesFollowAMirrorToItsEnd(t *testing.T) {
+	t.Parallel()
 	source := watchCluster(t, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1}, kvorumtest.Topic{Name: "payments", Partitions: 1}))
 	w, atSource := watchCluster(t, 1), source.client()
 	containsAll(t, w.page("/mirrors"), "has no mirrors", noAlert)
@@ -88,6 +89,7 @@ func TestMirrorPagesFollowAMirrorToItsEnd(t *testing.T) {
 }
 
 func TestMirrorActionsNeedAlterOnTheCluster(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.applied(nil, mirrors.Alter(t.Context(), u.cluster, mirror.Change{
 		Action: mirror.Create, Mirror: "dr", Paused: true, Settings: &mirror.Settings{Source: []string{kvorumtest.Start(t)}, Topics: "payments"},

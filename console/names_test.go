@@ -15,6 +15,7 @@ import (
 
 // TestClientChosenNamesStayText also covers the JSON API, because operators read it in a terminal with curl.
 func TestClientChosenNamesStayText(t *testing.T) {
+	t.Parallel()
 	const name = "odd\xff\x1b[2J\u009b\x7f\u202e\r"
 	c, s := open(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.options.Access.Brokers...), kgo.ClientID(name))

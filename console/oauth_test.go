@@ -105,6 +105,7 @@ func (v *browser) logIn(user string) (int, string) {
 
 // TestOAuthLogin checks that the cluster authorizes each user by their token, for both browsers and API clients.
 func TestOAuthLogin(t *testing.T) {
+	t.Parallel()
 	p := testoauth.New(t, time.Hour)
 	s := startOAuth(t, p)
 	for user, want := range map[string]int{"boss": http.StatusOK, "anna": http.StatusForbidden} {
@@ -138,6 +139,7 @@ func TestOAuthLogin(t *testing.T) {
 
 // TestOAuthLoginFailures checks that a failed login shows the reason.
 func TestOAuthLoginFailures(t *testing.T) {
+	t.Parallel()
 	p := testoauth.New(t, time.Hour)
 	s := startOAuth(t, p)
 	if status, page := newBrowser(t, s).logIn(""); status != http.StatusForbidden || !strings.Contains(page, "no username given") {

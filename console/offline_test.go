@@ -7,6 +7,7 @@ import (
 )
 
 func TestPagesStateWhatAStoppedBrokerHides(t *testing.T) {
+	t.Parallel()
 	w := watchCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Replicas: 1}))
 	w.brokers.Stop(2)
 	awaitData(w, "/brokers", func(l brokerList) bool { return len(l.Brokers) == 2 && !l.Brokers[1].Answers() })

@@ -109,6 +109,7 @@ func (u *restrictedUser) submits(path, fields string, want int) {
 const noAlert = `!role="alert"`
 
 func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	for _, p := range pages {
 		path := strings.NewReplacer("{$}", "", "{topic}", "orders", "{group}", "idle", "{partition}", "0", "{offset}", "0",
@@ -172,6 +173,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 }
 
 func TestEachActionNeedsOnlyItsOwnPermission(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	orders := func() *kadm.ACLBuilder { return kadm.NewACLs().Topics("orders") }
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Topics("orders", "hidden"))
@@ -195,6 +197,7 @@ func TestEachActionNeedsOnlyItsOwnPermission(t *testing.T) {
 }
 
 func TestClusterActionsNeedTheirPermission(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	cluster := func() *kadm.ACLBuilder { return kadm.NewACLs().Clusters() }
 	u.allow(kadm.OpDescribe, cluster().Topics("orders"))

@@ -16,6 +16,7 @@ import (
 
 // TestProduceWithSchema produces JSON with a schema, and checks that the plan shows the value as a consumer would decode it.
 func TestProduceWithSchema(t *testing.T) {
+	t.Parallel()
 	c, s := open(t)
 	registry := srfake.New()
 	t.Cleanup(registry.Close)
@@ -54,6 +55,7 @@ func TestProduceWithSchema(t *testing.T) {
 }
 
 func TestKeylessRecordForCompactedTopicFailsBeforeThePreview(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.applied(u.boss.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact,delete")}, "customers"))
 	u.allow(kadm.OpAll, kadm.NewACLs().Topics("customers"))

@@ -46,6 +46,7 @@ const (
 )
 
 func TestRecordBrowser(t *testing.T) {
+	t.Parallel()
 	var events, large []*kgo.Record
 	base := time.Now().Add(-time.Hour)
 	for i := range eventCount {
@@ -328,6 +329,7 @@ func lastLine(r io.Reader) (last string) {
 }
 
 func TestRecordsAreReadAsTheLoggedInPrincipal(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Topics("hidden"))
 	u.allow(kadm.OpRead, kadm.NewACLs().Topics("orders"))

@@ -24,6 +24,7 @@ import (
 const aclsRoute, usersRoute, quotasRoute = "/security/acls", "/security/users", "/security/quotas"
 
 func TestDeletionRemovesOnlyThePreviewedACL(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
 	base := admin.ACL{ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeGroup, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral},
@@ -47,6 +48,7 @@ func TestDeletionRemovesOnlyThePreviewedACL(t *testing.T) {
 }
 
 func TestACLsAreCreatedAndChanged(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
 	has := func(want string) []admin.ACL {
@@ -75,6 +77,7 @@ func TestACLsAreCreatedAndChanged(t *testing.T) {
 }
 
 func TestPreviewsWarnOfLockouts(t *testing.T) {
+	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAll, kadm.NewACLs().Clusters())
 	own, err := u.cluster.ACLs(t.Context(), admin.ACL{})
@@ -102,6 +105,7 @@ func TestPreviewsWarnOfLockouts(t *testing.T) {
 }
 
 func TestPasswordsWorkAndAreNeverShown(t *testing.T) {
+	t.Parallel()
 	const node = `PlainLoginModule required username="node" password="n" user_node="n";`
 	brokers := kvorumtest.Start(t, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
 		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"), kvorumtest.Property("sasl.mechanism.inter.broker.protocol", "PLAIN"),
@@ -143,6 +147,7 @@ func TestPasswordsWorkAndAreNeverShown(t *testing.T) {
 }
 
 func TestQuotasAreCreatedChangedAndDeleted(t *testing.T) {
+	t.Parallel()
 	b, other, cluster := openAsOperator(t)
 	has := func(want string) {
 		t.Helper()

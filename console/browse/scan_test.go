@@ -25,6 +25,7 @@ import (
 )
 
 func TestScan(t *testing.T) {
+	t.Parallel()
 	logs := t.TempDir()
 	on := kvorumtest.StartCluster(t, 1, kvorumtest.Property("log.cleaner.backoff.ms", "20"), kvorumtest.Property("log.dirs", filepath.ToSlash(logs)))
 	for name, test := range map[string]func(*testing.T, *kvorumtest.Cluster){
@@ -394,6 +395,7 @@ func tailAccountsForEveryRecord(t *testing.T, on *kvorumtest.Cluster) {
 }
 
 func TestOfflinePartitionIsReportedAndSearchedLater(t *testing.T) {
+	t.Parallel()
 	on := kvorumtest.StartCluster(t, 2)
 	f := newFixture(t, on, "split", 2)
 	f.produce(&kgo.Record{Value: []byte("needle")}, &kgo.Record{Partition: 1, Value: []byte("needle")})
@@ -418,6 +420,7 @@ func TestOfflinePartitionIsReportedAndSearchedLater(t *testing.T) {
 }
 
 func TestTieredSegmentsAreSearched(t *testing.T) {
+	t.Parallel()
 	logs := t.TempDir()
 	on := kvorumtest.StartCluster(t, 1, kvorumtest.Property("log.dirs", filepath.ToSlash(logs)), kvorumtest.Property("remote.log.storage.system.enable", "true"),
 		kvorumtest.Property("kvorum.remote.storage.url", "file://"+filepath.ToSlash(t.TempDir())),
