@@ -16,10 +16,14 @@ import (
 	"kvorum/admin/mirrors"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
 	"kvorum/protocol/mirror"
 )
 
-func TestMain(m *testing.M) { testleak.Main(m) }
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	testleak.Main(m)
+}
 
 // clusters is shared by subtests, each of which has its own mirror, topics and groups.
 type clusters struct{ source, destination *side }
