@@ -26,6 +26,7 @@ func drainLastInSyncReplica(seed uint64) fault.Plan {
 // TestDecommissionWaitsForInSyncReplicas checks that the decommission of the last in-sync replica violates no invariant, and completes once the other
 // replicas can catch up.
 func TestDecommissionWaitsForInSyncReplicas(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(cluster.BrokerCount) {
 		plan := drainLastInSyncReplica(seed)
 		switch r := Run(seed, plan); {

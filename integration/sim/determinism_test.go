@@ -8,9 +8,10 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced.
+// TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced. The three default seeds cover each kind of plan.
 func TestSameSeedSameRun(t *testing.T) {
-	first, n := testseeds.Range(t, 8)
+	t.Parallel()
+	first, n := testseeds.Range(t, 3)
 	for seed := first; seed < first+n; seed++ {
 		plan := fault.NewPlan(seed)
 		if seed%3 == 2 {

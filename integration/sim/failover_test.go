@@ -18,6 +18,7 @@ func (s *simulation) runFor(ms int64) {
 // TestLastingFaultsSettle checks that every partition accepts writes again before replica.lag.time.max.ms has passed, and that leadership then stays put
 // although the fault continues and the leader balancing runs.
 func TestLastingFaultsSettle(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []fault.Kind{fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.AccuseFalsely} {
 		t.Run(kind.String(), func(t *testing.T) {
 			for victim := range cluster.BrokerCount {
@@ -48,6 +49,7 @@ func TestLastingFaultsSettle(t *testing.T) {
 
 // TestWrongSuspicionThenDiskLoss checks that with min.insync.replicas=1, two wrong suspicions in a row and the loss of any one disk lose no record.
 func TestWrongSuspicionThenDiskLoss(t *testing.T) {
+	t.Parallel()
 	for seed := range 3 * cluster.BrokerCount {
 		s := newSimulation(uint64(seed), fault.WithFullStops(uint64(seed), fault.Plan{FastFailover: true}))
 		s.begin()

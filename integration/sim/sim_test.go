@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"os"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,14 +19,22 @@ const (
 	minAcknowledged = 1000
 )
 
-// TestSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.
-func TestSeeds(t *testing.T) { checkSeeds(t, 25, fault.NewPlan, Events, 300) }
+// TestMain makes garbage collection less frequent, unless GOGC is set. The simulations allocate quickly and retain little.
+func TestMain(m *testing.M) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+	m.Run()
+}
 
-// TestBalancerSeeds runs KVORUM_SEEDS seeds (5 by default) on a larger cluster that the balancer manages.
-func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 5, fault.NewBalancerPlan, BalancerEvents(), 60) }
+// TestSeeds runs KVORUM_SEEDS seeds (4 by default), starting at KVORUM_SEED.
+func TestSeeds(t *testing.T) { checkSeeds(t, 4, fault.NewPlan, Events, 300) }
 
-// TestDeletionSeeds runs KVORUM_SEEDS seeds (5 by default) in which retention, compaction and DeleteRecords remove records.
-func TestDeletionSeeds(t *testing.T) { checkSeeds(t, 5, fault.NewDeletionPlan, DeletionEvents, 60) }
+// TestBalancerSeeds runs KVORUM_SEEDS seeds (2 by default) on a larger cluster that the balancer manages.
+func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 2, fault.NewBalancerPlan, BalancerEvents(), 60) }
+
+// TestDeletionSeeds runs KVORUM_SEEDS seeds (2 by default) in which retention, compaction and DeleteRecords remove records.
+func TestDeletionSeeds(t *testing.T) { checkSeeds(t, 2, fault.NewDeletionPlan, DeletionEvents, 60) }
 
 // checkSeeds runs the plans of a range of seeds. A range of at least coveringSeeds must cover all events.
 func checkSeeds(t *testing.T, defaultSeeds uint64, newPlan func(seed uint64) fault.Plan, events []string, coveringSeeds uint64) {

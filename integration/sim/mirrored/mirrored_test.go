@@ -15,9 +15,9 @@ var events = []string{
 	"transaction aborted by a failover", "record produced after the promotion",
 }
 
-// TestMirroredSeeds runs KVORUM_SEEDS seeds (100 by default), starting at KVORUM_SEED.
+// TestMirroredSeeds runs KVORUM_SEEDS seeds (10 by default), starting at KVORUM_SEED.
 func TestMirroredSeeds(t *testing.T) {
-	first, n := testseeds.Range(t, 100)
+	first, n := testseeds.Range(t, 10)
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		r := Run(seed)

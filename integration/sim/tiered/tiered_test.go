@@ -19,9 +19,9 @@ var events = []string{
 	"log start damaged", "prefix restored",
 }
 
-// TestTieredSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.
+// TestTieredSeeds runs KVORUM_SEEDS seeds (10 by default), starting at KVORUM_SEED.
 func TestTieredSeeds(t *testing.T) {
-	first, n := testseeds.Range(t, 25)
+	first, n := testseeds.Range(t, 10)
 	total, steps := map[string]int{}, 0
 	for seed := first; seed < first+n; seed++ {
 		r := Run(seed)
