@@ -85,6 +85,7 @@ func TestCreateTouchesNoFile(t *testing.T) {
 // then starts on each image and creates the partitions again, as it would from the cluster metadata. The logs must be usable and contain all flushed
 // records, or all written records if only the process crashed. No directory may have records without a topic ID.
 func TestNewLogsSurviveACrash(t *testing.T) {
+	t.Parallel()
 	mem := pebblevfs.NewCrashableMem()
 	var (
 		o                 Options

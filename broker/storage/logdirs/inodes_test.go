@@ -37,6 +37,7 @@ func (f *inodes) GetDiskUsage(string) (pebblevfs.DiskUsage, error) {
 // TestDiskWithoutInodes checks that new logs do not use the last inodes, that their directories are created once inodes are available, and that the
 // broker logs about one line per minute.
 func TestDiskWithoutInodes(t *testing.T) {
+	t.Parallel()
 	for name, counted := range map[string]int64{"inode count reported by the file system": 3200, "hidden quota": 0} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runOutOfInodes(t, counted) }) })
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kvorum/broker/storage"
@@ -24,19 +25,26 @@ import (
 // file system call, also during the replay of the write-ahead log, and usually tears the writes that were not fsynced. Each log must then have all its
 // acknowledged records, and no record that was truncated or that belongs to a deleted topic.
 func TestAcknowledgedRecordsSurvivePowerLoss(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	first, n := testseeds.Range(t, 20)
-	var losses, files int
-	for seed := first; seed < first+n; seed++ {
-		m := newCrashModel(t, seed)
-		if err := m.run(randomProcesses...); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+	var losses, files atomic.Int64
+	t.Cleanup(func() { // This runs after the parallel subtests.
+		t.Logf("%d seeds: %d power losses changed %d files", n, losses.Load(), files.Load())
+		if files.Load() == 0 && !t.Failed() {
+			t.Error("no file lost any data")
 		}
-		losses, files = losses+m.losses, files+m.changedFiles
-	}
-	t.Logf("%d seeds: %d power losses changed %d files", n, losses, files)
-	if files == 0 {
-		t.Error("no file lost any data")
+	})
+	for seed := first; seed < first+n; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			m := newCrashModel(t, seed)
+			if err := m.run(randomProcesses...); err != nil {
+				t.Fatal(err)
+			}
+			losses.Add(int64(m.losses))
+			files.Add(int64(m.changedFiles))
+		})
 	}
 }
 
@@ -95,6 +103,7 @@ func (m *crashModel) run(processes ...process) error {
 		if m.fs, err = powerloss.New(journal); err != nil {
 			m.t.Fatal(err)
 		}
+		m.fs.SyncJournalOnly()
 		if err = do(m); m.fs.Killed() {
 			m.note("killed in the middle")
 			err = nil

@@ -30,6 +30,7 @@ func script(topic string, names ...string) process {
 
 // TestPowerLossStories runs sequences of operations that few seeds of TestAcknowledgedRecordsSurvivePowerLoss reach. The seeds vary the power losses.
 func TestPowerLossStories(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	const add, flush, checkpoint = "append", "complete the flush", "checkpoint the offsets"
 	for name, processes := range map[string][]process{
@@ -55,6 +56,7 @@ func TestPowerLossStories(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			for seed := range uint64(16) {
 				if err := newCrashModel(t, seed).run(processes...); err != nil {
 					t.Fatalf("seed %d: %v", seed, err)

@@ -15,6 +15,7 @@ import (
 
 // TestRetainedLogs checks that the log of a deleted topic can be restored intact until it expires, even after a restart and under another name.
 func TestRetainedLogs(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		mem := vfs.FS(pebblevfs.NewMem())

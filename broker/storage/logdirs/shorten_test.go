@@ -17,6 +17,7 @@ import (
 // TestShortenOnLowDiskSpace uses a log with one segment of 100 records, each 10,000 bytes and ten seconds apart. Shortening must free what retention
 // and DeleteRecords no longer cover, and nothing else.
 func TestShortenOnLowDiskSpace(t *testing.T) {
+	t.Parallel()
 	const size = 10_000
 	for name, c := range map[string]struct {
 		enough   bool

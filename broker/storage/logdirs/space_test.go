@@ -119,6 +119,7 @@ func (l *lines) count(text string) int {
 // TestDiskFullForEachFileType fails the writes to one type of file at a time with ENOSPC. The directory must not fail, and the broker must log the
 // condition only once a minute. Once there is space again, all acknowledged records must be present and appends must succeed, without intervention.
 func TestDiskFullForEachFileType(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{
 		".log", ".index", ".timeindex", ".snapshot", "leader-epoch-checkpoint", "partition.metadata",
 		"recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint", "cleaner-offset-checkpoint",

@@ -25,6 +25,8 @@ type FS struct {
 	boot string // appended to the boot ID: the number of power losses so far
 	// longest is the argument of Freeze, or 0 if the disk never freezes.
 	longest time.Duration
+	// journalOnly is set by SyncJournalOnly.
+	journalOnly bool
 
 	mu       sync.Mutex
 	inodes   map[uint64]*inode
@@ -75,6 +77,18 @@ const (
 	inodesDir, savedDir   = "inodes", "saved"
 	namesName, lossesName = "names", "losses"
 )
+
+// SyncJournalOnly makes an fsync update the journal without waiting for the real disk. Lose undoes the same changes either way, because it consults only the
+// journal. Call SyncJournalOnly before using the file system.
+func (s *FS) SyncJournalOnly() { s.journalOnly = true }
+
+// syncDisk calls the real fsync, unless SyncJournalOnly was called.
+func (s *FS) syncDisk(sync func() error) error {
+	if s.journalOnly {
+		return nil
+	}
+	return sync()
+}
 
 // Unwrap returns the underlying file system.
 func (s *FS) Unwrap() vfs.FS { return s.FS }
@@ -224,7 +238,7 @@ func (f *file) sync(do func() error) error {
 	if err := f.fs.injectFailure(f.path); err != nil {
 		return err
 	}
-	return f.inode.sync(f.File, do)
+	return f.inode.sync(f.File, func() error { return f.fs.syncDisk(do) })
 }
 
 // SyncTo guarantees nothing, like the operating system's implementation.

@@ -168,7 +168,7 @@ func (d *directory) Sync() error {
 	d.fs.mu.Lock()
 	covered := d.fs.sequence
 	d.fs.mu.Unlock()
-	if err := d.File.Sync(); err != nil {
+	if err := d.fs.syncDisk(d.File.Sync); err != nil {
 		return err
 	}
 	d.fs.mu.Lock()
