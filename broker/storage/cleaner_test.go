@@ -203,6 +203,7 @@ func newCompacted(t testing.TB, fsys vfs.FS) *compacted {
 // TestCompactionAgainstTheOracle runs random sequences of appends, compactions and restarts. The log must contain the same records as the oracle,
 // with the same offsets, timestamps and producers.
 func TestCompactionAgainstTheOracle(t *testing.T) {
+	t.Parallel()
 	codecs := []batch.Compression{{}, batch.Gzip.Default(), batch.Snappy.Default(), batch.LZ4.Default(), batch.Zstd.Default()}
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCompacted(t, pebblevfs.NewMem())

@@ -23,6 +23,7 @@ import (
 // TestConcurrent runs appends, reads, flushes, high watermark updates and record deletions concurrently. A reader must receive complete batches in
 // order, at the requested offsets, unless the log start offset has passed its position. The test is most useful with the race detector.
 func TestConcurrent(t *testing.T) {
+	t.Parallel()
 	o := testOptions(t, vfs.Default, t.TempDir())
 	o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 20_000, 500
 	l := mustOpen(t, o)

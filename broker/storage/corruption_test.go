@@ -191,6 +191,7 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 // TestHugeBatch checks that the largest batch that a producer may send supports timestamp lookups and passes verification. A batch that decompresses to
 // more than the limit fails only the operations that read its records.
 func TestHugeBatch(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	for name, c := range map[string]struct {
 		batch []byte

@@ -210,6 +210,7 @@ func (x *crashSim) truncate(to kafka.Offset) {
 
 // TestCrashImages runs a log through its life cycle and recovers it from every image that a crash could leave.
 func TestCrashImages(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	x := newCrashSim(t)
 	x.open(false)

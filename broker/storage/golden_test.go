@@ -172,6 +172,7 @@ func withClean(o Options, clean bool) Options {
 // TestCorruptionIsNeverServed corrupts one thing at a time in a cleanly closed partition. Incorrect data must never be served. Either the file is
 // rebuilt from the segment, or Open or the read fails and reports the location.
 func TestCorruptionIsNeverServed(t *testing.T) {
+	t.Parallel()
 	flip := func(at int) func([]byte) []byte {
 		return func(b []byte) []byte { b[(at+len(b))%len(b)] ^= 0x41; return b }
 	}

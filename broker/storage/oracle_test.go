@@ -357,6 +357,7 @@ func TestAgainstOracle(t *testing.T) {
 }
 
 func TestAgainstOracleOnDisk(t *testing.T) {
+	t.Parallel()
 	dir, run := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		run++

@@ -38,6 +38,7 @@ func (x *crashSim) shorten(to kafka.Offset) {
 
 // TestCrashWhileASegmentIsShortened checks that every crash image contains the records to keep, and that an aborted transaction stays indexed.
 func TestCrashWhileASegmentIsShortened(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	x := newCrashSim(t)
 	x.o.Config.SegmentBytes = 1 << 20

@@ -50,6 +50,7 @@ func (x *tiered) atEveryCrashPoint(operation func(), check func(recovered *tiere
 }
 
 func TestCrashDuringLocalRetention(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	x := emptyTiered(t)
 	x.atEveryCrashPoint(func() { x.fill(); x.expireTo(20); x.expireTo(40) }, func(r *tiered, completed bool) {

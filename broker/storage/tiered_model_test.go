@@ -126,6 +126,7 @@ func (m *tieredModel) check(step int) {
 
 // TestTieredModel checks the log start offset, the leader epochs and the open transactions across random operations and crashes.
 func TestTieredModel(t *testing.T) {
+	t.Parallel()
 	testtier.Sequential(t)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
