@@ -24,6 +24,7 @@ func (f *fixture) segment(i int) (s core.Segment) {
 }
 
 func TestDamagedObjectIsReportedWithoutARead(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
@@ -54,6 +55,7 @@ func TestDamagedObjectIsReportedWithoutARead(t *testing.T) {
 }
 
 func TestFollowerReportsAMissingKey(t *testing.T) {
+	t.Parallel()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -75,6 +77,7 @@ func TestFollowerReportsAMissingKey(t *testing.T) {
 }
 
 func TestDefectEndsWithTheRepairOrTheRecords(t *testing.T) {
+	t.Parallel()
 	for _, trim := range []bool{false, true} {
 		withService(t, func(f *fixture) {
 			f.produce(2, 10)
@@ -99,6 +102,7 @@ func TestDefectEndsWithTheRepairOrTheRecords(t *testing.T) {
 }
 
 func TestAuditReportsNeitherADeletionNorAnOutage(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(1, 10)
 		f.expect(time.Second, 1)
@@ -119,6 +123,7 @@ func TestAuditReportsNeitherADeletionNorAnOutage(t *testing.T) {
 }
 
 func TestAuditRateIsFixed(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		var requests atomic.Int64
 		f.store.inject(func(_ context.Context, operation, key string) error {

@@ -24,6 +24,7 @@ func (f *fixture) onConfirm(catchUp func()) {
 }
 
 func TestOutdatedConfigDeletesNoRemoteSegment(t *testing.T) {
+	t.Parallel()
 	for name, outdated := range map[string]storage.LogConfig{"retention": topicConfig("retention.ms", "1"), "disabling": discarding()} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(f *fixture) {
@@ -40,6 +41,7 @@ func TestOutdatedConfigDeletesNoRemoteSegment(t *testing.T) {
 }
 
 func TestRemoteRetentionWaitsForTheControllerAndItsClock(t *testing.T) {
+	t.Parallel()
 	for name, confirm := range map[string]func() (int64, error){
 		"no response": func() (int64, error) { return 0, errors.New("timeout") },
 		"fast clock":  func() (int64, error) { return time.Now().Add(-time.Hour).UnixMilli(), nil },
@@ -61,6 +63,7 @@ func TestRemoteRetentionWaitsForTheControllerAndItsClock(t *testing.T) {
 }
 
 func TestSweepSparesATopicThatWasRestoredDuringAPause(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -71,6 +74,7 @@ func TestSweepSparesATopicThatWasRestoredDuringAPause(t *testing.T) {
 }
 
 func TestHoldSuspendsRetentionAndDisabling(t *testing.T) {
+	t.Parallel()
 	for name, config := range map[string]storage.LogConfig{"retention": topicConfig("retention.ms", "1"), "disabling": discarding()} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(f *fixture) {
@@ -91,6 +95,7 @@ func TestHoldSuspendsRetentionAndDisabling(t *testing.T) {
 }
 
 func TestDisablingRetainsTheSegmentsThatAReplicaNeeds(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)

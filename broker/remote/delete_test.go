@@ -16,6 +16,7 @@ import (
 )
 
 func TestUndeletableSegmentsDoNotBlockLaterOnes(t *testing.T) {
+	t.Parallel()
 	const undeletable, total = 2*deleteBatch + 10, 2*deleteBatch + 20
 	for _, topicDeleted := range []bool{false, true} {
 		withService(t, func(f *fixture) {

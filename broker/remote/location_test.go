@@ -53,6 +53,7 @@ func (f *fixture) expectLocalStart(want kafka.Offset) {
 }
 
 func TestLocationWithoutEarlierSegmentsReceivesNoUploads(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(probeInterval, 2)
@@ -69,6 +70,7 @@ func TestLocationWithoutEarlierSegmentsReceivesNoUploads(t *testing.T) {
 }
 
 func TestUploadsResumeOnceLostSegmentsAreGivenUp(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(probeInterval, 2)
@@ -86,6 +88,7 @@ func TestUploadsResumeOnceLostSegmentsAreGivenUp(t *testing.T) {
 }
 
 func TestOneIntactSegmentConfirmsTheLocation(t *testing.T) {
+	t.Parallel()
 	for _, lost := range [][]int{{0, 1, 2, 3, 4}, {1, 2, 3, 4, 5}} {
 		withService(t, func(f *fixture) {
 			f.produce(6, 10)
@@ -98,6 +101,7 @@ func TestOneIntactSegmentConfirmsTheLocation(t *testing.T) {
 }
 
 func TestUnreadableSegmentsPostponeUploads(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(probeInterval, 2)
@@ -116,6 +120,7 @@ func emptyAndReadOnly(_ context.Context, operation, _ string) error {
 
 // TestWrongLocationSuspendsAllDeletions checks that both tiers retain their segments until the location is confirmed, even if other errors hide the cause.
 func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
+	t.Parallel()
 	for name, next := range map[string]fault{
 		"unreadable segments": failing("get", string(object.ManifestObject), errOutage),
 		"outage":              func(context.Context, string, string) error { return errOutage },
@@ -148,6 +153,7 @@ func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
 }
 
 func TestLostLocationSuspendsLocalRetention(t *testing.T) {
+	t.Parallel()
 	for name, loss := range map[string]fault{
 		"deleted bucket":         func(context.Context, string, string) error { return bucket.ErrNoBucket },
 		"empty read-only bucket": emptyAndReadOnly,
@@ -176,6 +182,7 @@ func (f *fixture) restartWithSlowCatalog() {
 }
 
 func TestRestartAtAWrongLocationDeletesNothing(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(probeInterval, 4)
@@ -190,6 +197,7 @@ func TestRestartAtAWrongLocationDeletesNothing(t *testing.T) {
 }
 
 func TestOutageSuspendsLocalRetention(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(probeInterval, 4)
@@ -204,6 +212,7 @@ func TestOutageSuspendsLocalRetention(t *testing.T) {
 }
 
 func TestRetentionResumesInARestoredBucketThatIsFull(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(probeInterval, 4)
@@ -216,6 +225,7 @@ func TestRetentionResumesInARestoredBucketThatIsFull(t *testing.T) {
 }
 
 func TestOneMissingObjectDoesNotStopUploads(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(1, 10)
 		f.expect(probeInterval, 1)
@@ -226,6 +236,7 @@ func TestOneMissingObjectDoesNotStopUploads(t *testing.T) {
 }
 
 func TestRestoredPartitionHasTwoSamples(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.inheritSegment()
 		f.produce(6, 10)
@@ -247,6 +258,7 @@ func (offlineCatalog) Sync(ctx context.Context, _ core.Partition) error {
 }
 
 func TestIntactSegmentIsFoundDuringACatalogOutage(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(probeInterval, 4)

@@ -19,6 +19,7 @@ func shortDefault() storage.LogConfig {
 }
 
 func TestLongestDefaultRetentionAppliesToTheBucket(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -35,6 +36,7 @@ func TestLongestDefaultRetentionAppliesToTheBucket(t *testing.T) {
 }
 
 func TestDefaultRetentionWaitsOnlyForAKvorumBrokerThatIsDown(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		peer   core.Peer
 		config storage.LogConfig
@@ -58,6 +60,7 @@ func TestDefaultRetentionWaitsOnlyForAKvorumBrokerThatIsDown(t *testing.T) {
 }
 
 func TestReplicaIsAwaitedForALimitedTime(t *testing.T) {
+	t.Parallel()
 	replica := new(testReplica)
 	replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true})
 	p, now := &tracked{replica: replica}, time.Now()
@@ -75,6 +78,7 @@ func TestReplicaIsAwaitedForALimitedTime(t *testing.T) {
 }
 
 func TestWaitingForAReplicaRequestsNoConfirmation(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)

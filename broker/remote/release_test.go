@@ -17,6 +17,7 @@ import (
 )
 
 func TestDefectiveCopyIsUploadedAgainBeforeItsLocalSegmentIsDeleted(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(*fixture, object.Location) error{
 		"missing log": func(f *fixture, l object.Location) error { return f.store.Delete(f.Context(), l.Key(object.LogObject)) },
 		"missing manifest": func(f *fixture, l object.Location) error {
@@ -48,6 +49,7 @@ func TestDefectiveCopyIsUploadedAgainBeforeItsLocalSegmentIsDeleted(t *testing.T
 }
 
 func TestLossBeforeTheNextProbeDeletesNoLocalSegment(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(time.Second, 4)
@@ -57,6 +59,7 @@ func TestLossBeforeTheNextProbeDeletesNoLocalSegment(t *testing.T) {
 }
 
 func TestTieringEnabledOverLostSegmentsDeletesNoLocalSegment(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(4, 10)
 		f.expect(time.Second, 4)
@@ -72,6 +75,7 @@ func TestTieringEnabledOverLostSegmentsDeletesNoLocalSegment(t *testing.T) {
 }
 
 func TestUnverifiableCopyIsReported(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -96,6 +100,7 @@ func (f *fixture) withForeignSegment() *Service {
 }
 
 func TestBrokerWithoutSegmentsDetectsAWrongLocation(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		s := f.withForeignSegment()
 		f.catalog.loading.Store(true)
@@ -112,6 +117,7 @@ func TestBrokerWithoutSegmentsDetectsAWrongLocation(t *testing.T) {
 }
 
 func TestSweepConfirmsTheLocation(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		s := f.withForeignSegment()
 		s.prober.state.Store(&probeState{reachable: true}) // The probe ran before the catalog was loaded.
@@ -124,6 +130,7 @@ func TestSweepConfirmsTheLocation(t *testing.T) {
 }
 
 func TestUploadOfADefectiveCopyWaitsForTheBucket(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)

@@ -32,6 +32,7 @@ const settled = 65 * time.Second
 var errOutage = errors.New("connection refused")
 
 func TestSealedSegmentsAreCopiedAndReleased(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
@@ -44,6 +45,7 @@ func TestSealedSegmentsAreCopiedAndReleased(t *testing.T) {
 }
 
 func TestOutageIsReportedAndAddsNoRecords(t *testing.T) {
+	t.Parallel()
 	for kind, cause := range map[problem.Kind]error{
 		problem.RemoteStorageUnavailable: errOutage, problem.RemoteStorageDenied: fmt.Errorf("expired token: %w", bucket.ErrDenied),
 	} {
@@ -66,6 +68,7 @@ func TestOutageIsReportedAndAddsNoRecords(t *testing.T) {
 }
 
 func TestDeletionsMakeSpaceInAFullBucket(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
@@ -84,6 +87,7 @@ func TestDeletionsMakeSpaceInAFullBucket(t *testing.T) {
 }
 
 func TestHungBucketIsReported(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		released := make(chan struct{})
 		defer close(released)
@@ -94,6 +98,7 @@ func TestHungBucketIsReported(t *testing.T) {
 }
 
 func TestFailedUploadLeavesNoObjects(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.store.inject(failing("put", string(object.ManifestObject), errOutage))
 		f.produce(1, 10)
@@ -109,6 +114,7 @@ func TestFailedUploadLeavesNoObjects(t *testing.T) {
 }
 
 func TestRequestThatCompletesAfterItsFailureLeavesNoObject(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.store.inject(func(_ context.Context, operation, key string) error {
 			if operation != "put" || !strings.HasSuffix(key, string(object.LogObject)) {
@@ -124,6 +130,7 @@ func TestRequestThatCompletesAfterItsFailureLeavesNoObject(t *testing.T) {
 }
 
 func TestHungUploadIsReportedAndRepeated(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		released := make(chan struct{})
 		f.store.inject(func(ctx context.Context, operation, key string) error {
@@ -145,6 +152,7 @@ func TestHungUploadIsReportedAndRepeated(t *testing.T) {
 }
 
 func TestCopyWhoseFinishWasLostIsReplaced(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.catalog.lost.Store(core.CopyFinished, true)
 		f.produce(1, 10)
@@ -153,6 +161,7 @@ func TestCopyWhoseFinishWasLostIsReplaced(t *testing.T) {
 }
 
 func TestDeposedLeaderStopsItsUpload(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.store.inject(func(ctx context.Context, operation, key string) error {
 			if operation == "put" && strings.HasSuffix(key, string(object.IndexesObject)) {
@@ -174,6 +183,7 @@ func TestDeposedLeaderStopsItsUpload(t *testing.T) {
 }
 
 func TestRetentionNeedsACompleteCatalogAndConfirmedMetadata(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -195,6 +205,7 @@ func TestRetentionNeedsACompleteCatalogAndConfirmedMetadata(t *testing.T) {
 }
 
 func TestDeletionIsRetriedUntilItIsDone(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
@@ -210,6 +221,7 @@ func TestDeletionIsRetriedUntilItIsDone(t *testing.T) {
 }
 
 func TestDisablingDeletesAllSegments(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -233,6 +245,7 @@ func (f *fixture) inheritSegment() {
 }
 
 func TestInheritedSegmentsAreDeletedOnlyAfterConfirmation(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.inheritSegment()
 		f.replica.log.SetConfig(topicConfig("retention.ms", "1000"))
@@ -245,6 +258,7 @@ func TestInheritedSegmentsAreDeletedOnlyAfterConfirmation(t *testing.T) {
 }
 
 func TestDeletedTopicKeepsItsSegmentsForTheRestoreWindow(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -259,6 +273,7 @@ func TestDeletedTopicKeepsItsSegmentsForTheRestoreWindow(t *testing.T) {
 }
 
 func TestRestoredTopicKeepsItsSegments(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -272,6 +287,7 @@ func TestRestoredTopicKeepsItsSegments(t *testing.T) {
 }
 
 func TestTopicMissingFromASnapshotIsReportedAndNotDeleted(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
@@ -285,6 +301,7 @@ func TestTopicMissingFromASnapshotIsReportedAndNotDeleted(t *testing.T) {
 }
 
 func TestHoleInTheCatalogIsReported(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
@@ -301,6 +318,7 @@ func TestHoleInTheCatalogIsReported(t *testing.T) {
 }
 
 func TestCopyQuotaLimitsTheRate(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.service.Tune(config.RemoteTuning{CopierThreads: 1, CopyBytesPerSecond: 50_000})
 		f.produce(2, 900_000)
@@ -313,6 +331,7 @@ func TestCopyQuotaLimitsTheRate(t *testing.T) {
 }
 
 func TestBackupSharesTheCopyQuota(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.service.Tune(config.RemoteTuning{CopierThreads: 1, CopyBytesPerSecond: 50_000})
 		began := time.Now()

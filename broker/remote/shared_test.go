@@ -32,6 +32,7 @@ func (f *fixture) writeProbe(id kafka.BrokerID) {
 }
 
 func TestTwoBrokersWithTheSameMistakeUploadNothing(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.writeProbe(2)
 		f.addFollowers(2, kvorumFeatures)
@@ -49,6 +50,7 @@ func TestTwoBrokersWithTheSameMistakeUploadNothing(t *testing.T) {
 }
 
 func TestBrokerWithAnotherLocationUploadsNothing(t *testing.T) {
+	t.Parallel()
 	for _, segments := range []int{0, 2} { // An idle broker must also report the problem.
 		withService(t, func(f *fixture) {
 			f.expect(time.Second, 0)
@@ -67,6 +69,7 @@ func TestBrokerWithAnotherLocationUploadsNothing(t *testing.T) {
 }
 
 func TestApacheKafkaPeersNeedNoProbeObject(t *testing.T) {
+	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.addFollowers(3, nil)
 		f.produce(2, 10)

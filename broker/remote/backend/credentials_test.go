@@ -107,6 +107,7 @@ func TestUnusableCredentialsFileIsExplained(t *testing.T) {
 
 // TestRoleIsUsedOnlyForAWS inspects the chain without using it, because the role's provider would contact the cloud's metadata service.
 func TestRoleIsUsedOnlyForAWS(t *testing.T) {
+	t.Parallel()
 	for host, want := range map[string]bool{"127.0.0.1": false, "notamazonaws.com": false, "s3.amazonaws.com": true, "s3.eu-west-1.amazonaws.com": true} {
 		if got := slices.ContainsFunc(S3Config{}.providers(host), func(p provider) bool { return p.name == "the IAM role" }); got != want {
 			t.Errorf("%s: the chain contains the role: %v", host, got)
@@ -115,6 +116,7 @@ func TestRoleIsUsedOnlyForAWS(t *testing.T) {
 }
 
 func TestS3OverTLS(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		w.Header().Set("ETag", `"a"`)
@@ -134,6 +136,7 @@ func TestS3OverTLS(t *testing.T) {
 }
 
 func TestOpenToleratesMissingRoot(t *testing.T) {
+	t.Parallel()
 	root := filepath.Join(t.TempDir(), "root")
 	store, err := Open(config.RemoteStore{Directory: root})
 	check(t, err)

@@ -34,6 +34,7 @@ func pagedStore(t *testing.T, faulty string, failures int32) *S3 {
 }
 
 func TestFailedPageIsNotTheEndOfAListing(t *testing.T) {
+	t.Parallel()
 	for name, faulty := range map[string]string{
 		"an error document":    errorDocument,
 		"another document":     "<Status>busy</Status>",

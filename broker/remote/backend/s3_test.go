@@ -54,6 +54,7 @@ func serve(t *testing.T, handle func(w http.ResponseWriter, r *http.Request, rel
 const healthyResponseTime = 10 * time.Second
 
 func TestS3WithMinIO(t *testing.T) {
+	t.Parallel()
 	config := testConfig(testminio.Start(t))
 	direct := newS3(t, config)
 	uploads := func(key string) int {
@@ -176,6 +177,7 @@ func (w truncatingWriter) Write(p []byte) (int, error) {
 }
 
 func TestEveryS3OperationDetectsStall(t *testing.T) {
+	t.Parallel()
 	config := testConfig(serve(t, func(_ http.ResponseWriter, _ *http.Request, released <-chan struct{}) { <-released }))
 	config.StallTimeout = 20 * time.Millisecond
 	for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
@@ -208,6 +210,7 @@ func TestAttemptTimeoutRetriesTheRequest(t *testing.T) {
 }
 
 func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
+	t.Parallel()
 	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			t.Parallel()
@@ -225,6 +228,7 @@ func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
 }
 
 func TestExpiredTokenIsDeniedAndHidden(t *testing.T) {
+	t.Parallel()
 	config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
 		w.WriteHeader(http.StatusBadRequest)
 		fmt.Fprintf(w, "<Error><Code>ExpiredToken</Code><Message>%s expired</Message></Error>", r.Header.Get("X-Amz-Security-Token"))
@@ -236,6 +240,7 @@ func TestExpiredTokenIsDeniedAndHidden(t *testing.T) {
 }
 
 func TestInvalidS3ConfigIsRejected(t *testing.T) {
+	t.Parallel()
 	for i, change := range []func(*S3Config){
 		func(c *S3Config) { c.Bucket = "" },
 		func(c *S3Config) { c.Endpoint = "127.0.0.1:9000" },

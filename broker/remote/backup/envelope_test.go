@@ -28,6 +28,7 @@ func check(t testing.TB, err error) {
 }
 
 func TestEnvelope(t *testing.T) {
+	t.Parallel()
 	keys := []*rsa.PrivateKey{testKey()}
 	for _, key := range []*rsa.PublicKey{nil, &testKey().PublicKey} {
 		for _, content := range [][]byte{nil, []byte("a secret")} {

@@ -12,6 +12,7 @@ import (
 )
 
 func TestKeyFilesSavedOnWindows(t *testing.T) {
+	t.Parallel()
 	key, err := rsa.GenerateKey(rand.Reader, minKeyBits)
 	check(t, err)
 	save := func(label string, der []byte, err error) string {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestMirrorCredentialsAreBackedUpAsSecrets(t *testing.T) {
+	t.Parallel()
 	im, err := image.Fold(image.Empty(), 0, 1, 0, []record.Message{
 		mirrorstate.Mirrors.Put("old", mirror.Mirror{Principal: "User:ops"}),
 		statetable.ConfigRecord(mirrorstate.CredentialsResource, "old/sasl.jaas.config", "hunter2"),

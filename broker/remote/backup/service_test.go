@@ -157,6 +157,7 @@ func (w *world) backUpLogs(s *Service) (puts int) {
 }
 
 func TestOnlyNewRecordsAreUploaded(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := w.broker(1, 0)
 	for i, key := range []string{"a", "b", "c", "d"} {
@@ -181,6 +182,7 @@ func TestOnlyNewRecordsAreUploaded(t *testing.T) {
 }
 
 func TestLogIsUploadedAgainIfATombstoneMayBeGone(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := w.broker(1, 0)
 	w.write(0, "a")
@@ -193,6 +195,7 @@ func TestLogIsUploadedAgainIfATombstoneMayBeGone(t *testing.T) {
 }
 
 func TestFailuresAndDeposedLeadersLeaveTheLatestGenerationIntact(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	deposed := w.broker(1, 0)
 	w.write(0, "a")
@@ -227,6 +230,7 @@ func (w *world) latestMetadata() (*format.Metadata, []string) {
 }
 
 func TestSecretsAreEncryptedOrOmitted(t *testing.T) {
+	t.Parallel()
 	for _, key := range []*rsa.PublicKey{nil, &testKey().PublicKey} {
 		w := newWorld(t)
 		check(t, w.broker(1, 0, func(c *Config) { c.SecretsKey = key }).metadata.round(t.Context()))
@@ -246,6 +250,7 @@ func TestSecretsAreEncryptedOrOmitted(t *testing.T) {
 }
 
 func TestEverythingIsEncryptedIfSegmentsAre(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := w.broker(1, 0, func(c *Config) { c.DataKey = testKey() })
 	w.write(0, "a")
@@ -263,6 +268,7 @@ func TestEverythingIsEncryptedIfSegmentsAre(t *testing.T) {
 }
 
 func TestOneBrokerUploadsChangedMetadata(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	stale := w.broker(1, 0)
 	first := w.broker(1, 0, func(c *Config) { c.Image = func() *image.Image { return w.image } })
@@ -288,6 +294,7 @@ func TestOneBrokerUploadsChangedMetadata(t *testing.T) {
 }
 
 func TestReportRetainsPartitionsThatMovedAway(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.write(0, "a")
 	check(t, w.broker(1, 4).metadata.round(t.Context()))
@@ -300,6 +307,7 @@ func TestReportRetainsPartitionsThatMovedAway(t *testing.T) {
 }
 
 func TestProblems(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s, other := w.broker(1, 0), w.broker(1, 0, func(c *Config) { c.ClusterID = "other/cluster" })
 	expect := func(want ...problem.Kind) {
@@ -331,6 +339,7 @@ func TestProblems(t *testing.T) {
 }
 
 func TestClusterThatWasFormattedAgainLeavesTheBackupIntact(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		topic   string
 		records int // the length of the new metadata log
@@ -356,6 +365,7 @@ func TestClusterThatWasFormattedAgainLeavesTheBackupIntact(t *testing.T) {
 }
 
 func TestShareStateIsBackedUpAlthoughItIsNotCompacted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.openLog(kafka.ShareStateTopic, "delete")
 	w.write(0, "a")
@@ -366,6 +376,7 @@ func TestShareStateIsBackedUpAlthoughItIsNotCompacted(t *testing.T) {
 }
 
 func TestTransactionThatEndsDuringTheUpload(t *testing.T) {
+	t.Parallel()
 	for _, sealed := range []bool{false, true} {
 		w := newWorld(t)
 		b := batch.NewBuilder(batch.Compression{})
@@ -394,6 +405,7 @@ func TestTransactionThatEndsDuringTheUpload(t *testing.T) {
 }
 
 func TestMissingObjectOfAnIdlePartitionIsReplaced(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := w.broker(1, 0)
 	w.write(0, "a")
@@ -407,6 +419,7 @@ func TestMissingObjectOfAnIdlePartitionIsReplaced(t *testing.T) {
 }
 
 func TestNothingIsWrittenToAnotherLocation(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.write(0, "a")
@@ -423,6 +436,7 @@ func TestNothingIsWrittenToAnotherLocation(t *testing.T) {
 }
 
 func TestRecordsAreChargedBeforeTheirUpload(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.write(0, "a")
 	charged := 0

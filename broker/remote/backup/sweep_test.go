@@ -48,6 +48,7 @@ func (w *world) deleteTopic(s *Service, fromLog bool) {
 }
 
 func TestBackupOfADeletedTopicIsRemovedADayAfterTheDeletion(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	w.deleteTopic(s, true)
 	w.sweepAfter(s, sweepInterval/2, true)
@@ -63,6 +64,7 @@ func TestBackupOfADeletedTopicIsRemovedADayAfterTheDeletion(t *testing.T) {
 }
 
 func TestBackupOfATopicThatIsOnlyAbsentIsRetainedAndReported(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	w.deleteTopic(s, false)
 	w.sweepAfter(s, 100*sweepInterval, true)
@@ -72,6 +74,7 @@ func TestBackupOfATopicThatIsOnlyAbsentIsRetainedAndReported(t *testing.T) {
 }
 
 func TestPurgeRemovesTheBackupOfAnUnknownTopic(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	s.Purge(topicID) // The topic exists, so this is no evidence.
 	w.deleteTopic(s, false)
@@ -88,6 +91,7 @@ func TestPurgeRemovesTheBackupOfAnUnknownTopic(t *testing.T) {
 }
 
 func TestBackupThatIsUploadedAfterTheDeletionIsRemoved(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	leader, s := w.broker(2, 0), w.broker(1, 0, func(c *Config) { c.Image = func() *image.Image { return w.image } })
 	w.write(0, "a")
@@ -114,6 +118,7 @@ func (w *world) tier(at kafka.Offset) object.Location {
 }
 
 func TestBackupOfANewlyTieredTopicIsRetainedUntilSegmentsHaveItsRecords(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	w.stopCompacting()
 	w.sweepAfter(s, 2*sweepInterval, true)
@@ -126,6 +131,7 @@ func TestBackupOfANewlyTieredTopicIsRetainedUntilSegmentsHaveItsRecords(t *testi
 }
 
 func TestBackupOfAnUncompactedTopicIsRemovedWithItsRecords(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	w.stopCompacting()
 	for _, start := range []kafka.Offset{1, 2} {
@@ -135,6 +141,7 @@ func TestBackupOfAnUncompactedTopicIsRemovedWithItsRecords(t *testing.T) {
 }
 
 func TestNewLeaderRetainsTheOnlyCompleteGeneration(t *testing.T) {
+	t.Parallel()
 	w, _ := backedUp(t)
 	complete := w.latest("a", "b")
 	w.backUpLogs(w.broker(2, 1))
@@ -147,6 +154,7 @@ func TestNewLeaderRetainsTheOnlyCompleteGeneration(t *testing.T) {
 }
 
 func TestLeaderThatHasLostRecordsDoesNotReplaceTheirBackup(t *testing.T) {
+	t.Parallel()
 	w, s := backedUp(t)
 	check(t, w.log.TruncateFullyAndStartAt(5))
 	for i := range kafka.Offset(2 * format.KeptGenerations) {

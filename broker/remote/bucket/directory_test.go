@@ -29,6 +29,7 @@ func newDirectory(t *testing.T) (store *bucket.Directory, root string) {
 }
 
 func TestDirectoryConforms(t *testing.T) {
+	t.Parallel()
 	store, root := newDirectory(t)
 	buckettest.Conformance(t, store, func(key string) {
 		name := filepath.Join(root, key+".X"+bucket.UploadSuffix)
@@ -40,6 +41,7 @@ func TestDirectoryConforms(t *testing.T) {
 }
 
 func TestKeysCannotEscapeRoot(t *testing.T) {
+	t.Parallel()
 	store, root := newDirectory(t)
 	outside := t.TempDir()
 	check(t, os.Symlink(outside, filepath.Join(root, "link")))
@@ -53,6 +55,7 @@ func TestKeysCannotEscapeRoot(t *testing.T) {
 }
 
 func TestVanishedRootIsAnError(t *testing.T) {
+	t.Parallel()
 	for _, replaced := range []bool{false, true} {
 		store, root := newDirectory(t)
 		check(t, os.Rename(root, root+".away"))
@@ -68,6 +71,7 @@ func TestVanishedRootIsAnError(t *testing.T) {
 }
 
 func TestDeleteRemovesDirectoriesWithoutBreakingPut(t *testing.T) {
+	t.Parallel()
 	store, root := newDirectory(t)
 	var group sync.WaitGroup
 	for i := range 4 {
@@ -87,6 +91,7 @@ func TestDeleteRemovesDirectoriesWithoutBreakingPut(t *testing.T) {
 }
 
 func TestListingDoesNotOmitSymbolicLinks(t *testing.T) {
+	t.Parallel()
 	store, root := newDirectory(t)
 	buckettest.Put(t, store, "moved/0/a", nil)
 	buckettest.Put(t, store, "prod/b", nil)

@@ -27,6 +27,7 @@ func (f *fixture) makeEmpty(segment int, modifiedMs int64) {
 }
 
 func TestEmptySegmentOfApacheKafka(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.fill(3, 10, 100)
 	l := f.upload(object.Options{ChunkSize: 4000})

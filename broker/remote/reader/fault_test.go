@@ -93,6 +93,7 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 }
 
 func TestAnotherCopyReplacesAMissingSegment(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.fill(1, 20, 100)
 	f.upload(object.Options{ChunkSize: 1000})
@@ -116,6 +117,7 @@ func TestAnotherCopyReplacesAMissingSegment(t *testing.T) {
 }
 
 func TestMissingKey(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.fill(1, 2, 100)
 	l := f.upload(object.Options{ChunkSize: 1000, KeyID: "test", Keys: testKeys()})
@@ -128,6 +130,7 @@ func TestMissingKey(t *testing.T) {
 }
 
 func TestWrongIndexesDoNotChangeResults(t *testing.T) {
+	t.Parallel()
 	// change adds to the last four bytes of each entry, which are the position in the offset index and the offset in the time index.
 	change := func(index []byte, entrySize int, by uint32) {
 		for at := entrySize - 4; at < len(index); at += entrySize {
@@ -166,6 +169,7 @@ func TestWrongIndexesDoNotChangeResults(t *testing.T) {
 }
 
 func TestMarkersOverrideACorruptTransactionIndex(t *testing.T) {
+	t.Parallel()
 	// The transaction index ends the object. Its last entry ends with four numbers of 8 bytes: the producer, and the first, last and last stable offset.
 	for field, fromEnd := range map[string]int{"producer": 25, "first offset": 17, "last offset": 9} {
 		f := newFixture(t)
@@ -188,6 +192,7 @@ func TestMarkersOverrideACorruptTransactionIndex(t *testing.T) {
 }
 
 func TestHangingBucket(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(1, 5, 100)
@@ -217,6 +222,7 @@ func TestHangingBucket(t *testing.T) {
 
 // Records without their aborted transactions would look committed, so a read_committed fetch waits for the transaction index of the marker's segment.
 func TestHangingTransactionIndex(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.write(7, 0, 10, testNow, testNow)
@@ -257,6 +263,7 @@ func TestHangingTransactionIndex(t *testing.T) {
 
 // The catalog answers these searches, even while other searches occupy every slot.
 func TestSearchesAboveAllRemoteTimestampsNeedNoBucket(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(3, 5, 100)
@@ -285,6 +292,7 @@ func TestSearchesAboveAllRemoteTimestampsNeedNoBucket(t *testing.T) {
 }
 
 func TestHoleInTheCatalog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(3, 5, 100)

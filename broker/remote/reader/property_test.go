@@ -13,10 +13,14 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
 	"kvorum/protocol/batch"
 )
 
-func TestMain(m *testing.M) { testleak.Main(m) }
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	testleak.Main(m)
+}
 
 // writeRandomLog writes transactions, offset gaps, leader epochs and unordered timestamps. Some transactions end in the active segment.
 func writeRandomLog(t *rapid.T, f *fixture) {

@@ -42,6 +42,7 @@ func TestRoundTrips(t *testing.T) {
 }
 
 func TestConsumersTakeTurnsInASmallCache(t *testing.T) {
+	t.Parallel()
 	const consumers, chunkSize = 20, 20_000
 	for _, cacheBytes := range []int64{1, 6 * chunkSize} {
 		bubble(t, fmt.Sprint(cacheBytes), func(t *testing.T) {
@@ -75,6 +76,7 @@ func TestConsumersTakeTurnsInASmallCache(t *testing.T) {
 }
 
 func TestReadStopsWhereTheSegmentDiverges(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.write(1, 0, 10, testNow)
 	f.write(-1, 0, 10, testNow)
@@ -91,6 +93,7 @@ func TestReadStopsWhereTheSegmentDiverges(t *testing.T) {
 }
 
 func TestCommittedReadDoesNotWalkTheHistory(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.write(1, 0, 10, testNow)
 	f.roll()
@@ -108,6 +111,7 @@ func TestCommittedReadDoesNotWalkTheHistory(t *testing.T) {
 }
 
 func TestQuotaDelaysReads(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(1, 100, 1000)
@@ -129,6 +133,7 @@ func TestQuotaDelaysReads(t *testing.T) {
 // TestPeekLeavesTheRecordsToTheNextRead reads as a share group does. The wait for records must use up neither the quota nor a result that the cache is
 // too small to hold.
 func TestPeekLeavesTheRecordsToTheNextRead(t *testing.T) {
+	t.Parallel()
 	for _, cacheBytes := range []int64{1, 1 << 20} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
@@ -152,6 +157,7 @@ func TestPeekLeavesTheRecordsToTheNextRead(t *testing.T) {
 
 // TestEveryWaiterIsWoken exceeds the limits on background reads and on their waiters.
 func TestEveryWaiterIsWoken(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(3, 1, 100)

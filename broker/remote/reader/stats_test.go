@@ -13,6 +13,7 @@ import (
 )
 
 func TestFetchTimes(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(1, 5, 100)

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -68,16 +69,21 @@ func WantKeys(t *testing.T, store bucket.Store, prefix string, want ...string) {
 	}
 }
 
-// EveryOperation returns the error of each method for one key.
+// EveryOperation returns the error of each method for one key. The calls are concurrent, because the S3 client backs off for seconds before a call fails.
 func EveryOperation(ctx context.Context, store bucket.Store, key string) map[string]error {
-	errs := map[string]error{"put": store.Put(ctx, key, strings.NewReader("x"), 1), "list": nil}
-	_, errs["get"] = Get(ctx, store, key, 0, -1)
-	for _, err := range store.List(ctx, key) {
-		errs["list"] = err
-	}
-	errs["delete"] = store.Delete(ctx, key)
-	errs["abort"] = store.AbortUploads(ctx, key, time.Now())
-	return errs
+	var putErr, getErr, listErr, deleteErr, abortErr error
+	var calls sync.WaitGroup
+	calls.Go(func() { putErr = store.Put(ctx, key, strings.NewReader("x"), 1) })
+	calls.Go(func() { _, getErr = Get(ctx, store, key, 0, -1) })
+	calls.Go(func() {
+		for _, err := range store.List(ctx, key) {
+			listErr = err
+		}
+	})
+	calls.Go(func() { deleteErr = store.Delete(ctx, key) })
+	calls.Go(func() { abortErr = store.AbortUploads(ctx, key, time.Now()) })
+	calls.Wait()
+	return map[string]error{"put": putErr, "get": getErr, "list": listErr, "delete": deleteErr, "abort": abortErr}
 }
 
 // Conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.

@@ -1,0 +1,12 @@
+package backend
+
+import (
+	"testing"
+
+	"kvorum/internal/testparallel"
+)
+
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	m.Run()
+}
