@@ -101,6 +101,7 @@ func (h *logRecorder) of(words string) (out []string) {
 // TestInitialMembershipIsAtomic checks that the entries that add the initial members one by one are not treated as membership changes. Otherwise a
 // controller that sent a request between them would be told that it is not a member, and would fail to start.
 func TestInitialMembershipIsAtomic(t *testing.T) {
+	t.Parallel()
 	for range 10 {
 		c := newCluster(t, 5)
 		h := &logRecorder{Handler: testLogger(t).Handler()}

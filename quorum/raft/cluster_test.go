@@ -20,12 +20,17 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
+	"kvorum/internal/testtier"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 )
 
 func TestMain(m *testing.M) {
+	if !testtier.Race { // With the race detector, the tests are CPU-bound, and more of them at a time would approach their timeouts.
+		testparallel.Raise()
+	}
 	testleak.Main(m,
 		// Dragonboat and its Pebble version start this once per process.
 		goleak.IgnoreTopFunction("github.com/golang/glog.(*loggingT).flushDaemon"))

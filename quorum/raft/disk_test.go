@@ -95,6 +95,7 @@ func (c *testCluster) anotherLeads(except *testNode) {
 // TestFullLeader checks that a leader whose writes are blocked on a full disk gives up leadership immediately, is not reelected while the others
 // continue, and catches up afterward.
 func TestFullLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	disks := c.giveDisks()
 	c.start()
@@ -123,6 +124,7 @@ func TestFullLeader(t *testing.T) {
 // TestLowLeader checks that a leader that is low on disk space transfers leadership to a controller with more, and that a leader is still elected if
 // all are low.
 func TestLowLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	disks := c.giveDisks()
 	c.start()
@@ -141,6 +143,7 @@ func TestLowLeader(t *testing.T) {
 
 // TestAloneAndFull checks that a sole controller is not the leader while it cannot write, and resumes leadership automatically.
 func TestAloneAndFull(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	disks := c.giveDisks()
 	c.start()
@@ -194,6 +197,7 @@ func TestEligibilityFiltersMessages(t *testing.T) {
 // TestStartupWritesWaitForDiskSpace checks that files written at startup wait for disk space like the log does, and that other errors fail the
 // startup.
 func TestStartupWritesWaitForDiskSpace(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	disk := c.giveDisks()[0]
 	tries := 0

@@ -7,9 +7,9 @@ import (
 	"kvorum/internal/slowlink"
 )
 
-// A controller that is far behind catches up over a link so slow that one frame takes many times the stall timeout.
+// A controller that is far behind catches up over a link so slow that one frame takes many times the stall timeout. The test runs alone, because
+// the link falls below its rate on a busy CPU, and the leader then sends the entries several times.
 func TestSlowLinkCatchesUp(t *testing.T) {
-	t.Parallel()
 	const behind, rate, stall = 16, 4 << 20, time.Second // MiB, bytes per second
 	c := newCluster(t, 3)
 	var links []*slowlink.Link
