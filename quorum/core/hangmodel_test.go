@@ -206,6 +206,7 @@ func findHang(t testing.TB, seeds int) (problem string, found int) {
 
 // TestRunningBrokerIsNeverDeclaredHanging simulates slow machines, network failures and controller stalls.
 func TestRunningBrokerIsNeverDeclaredHanging(t *testing.T) {
+	t.Parallel()
 	problem, found := findHang(t, 10)
 	if problem != "" {
 		t.Fatal(problem)

@@ -532,6 +532,7 @@ func (s *sim) drain() {
 
 // TestSimulation runs cores through elections, crashes, and delayed, lost, duplicated and late commits.
 func TestSimulation(t *testing.T) {
+	t.Parallel()
 	first, n := testseeds.Range(t, 120)
 	var total simTotals
 	for seed := first; seed < first+n; seed++ {

@@ -12,6 +12,8 @@ type simFault struct {
 	name   string
 	before func(n *simNode, ev Event) Event
 	after  func(n *simNode, ev Event, before role, out *Effects)
+	// firstSeed is where the search starts, for a bug that few seeds find. A stale value only makes the search longer.
+	firstSeed uint64
 }
 
 func (f *simFault) beforeStep(n *simNode, ev Event) Event {
@@ -66,7 +68,7 @@ var simFaults = []simFault{
 		}
 		return ev
 	}},
-	{name: "active before the claim is folded", before: func(n *simNode, ev Event) Event {
+	{name: "active before the claim is folded", firstSeed: 273, before: func(n *simNode, ev Event) Event {
 		if c, ok := ev.(Claimed); ok && c.Accepted && n.core.role == claiming && n.core.term == c.Term {
 			n.core.epoch = c.Epoch
 			c.End = 0
@@ -113,6 +115,7 @@ var simFaults = []simFault{
 
 // TestSimulationFindsFaults plants each bug and checks that some seed finds it.
 func TestSimulationFindsFaults(t *testing.T) {
+	t.Parallel()
 	for i := range simFaults {
 		t.Run(simFaults[i].name, func(t *testing.T) { findFault(t, &simFaults[i]) })
 	}
@@ -120,8 +123,12 @@ func TestSimulationFindsFaults(t *testing.T) {
 
 func findFault(t *testing.T, fault *simFault) {
 	const seeds = 400
-	for seed := range uint64(seeds) {
-		if _, err := runSim(seed, fault); err != nil {
+	var first uint64
+	if fault != nil {
+		first = fault.firstSeed
+	}
+	for i := range uint64(seeds) {
+		if _, err := runSim((first+i)%seeds, fault); err != nil {
 			t.Logf("%.160s", err.Error())
 			return
 		}

@@ -50,6 +50,7 @@ import (
 //	restart N                 crash and restart N
 //	log [from=OFFSET]         print the log
 func TestControllerLoopAsRecorded(t *testing.T) {
+	t.Parallel()
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		var s *story
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
