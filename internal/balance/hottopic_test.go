@@ -43,6 +43,7 @@ func evenEndState(c balance.Cluster) balancetest.EndState {
 
 // TestIndivisibleHotTopicsCopyLittle has hot topics for which the greedy search alone copies at least a third more than necessary.
 func TestIndivisibleHotTopicsCopyLittle(t *testing.T) {
+	t.Parallel()
 	for _, h := range []hotTopic{{partitions: 6, produce: 1, fanOut: 10, racks: true}, {partitions: 9, produce: 1, fanOut: 10, racks: true}} {
 		c := h.cluster(0)
 		r := balance.Plan(c, balance.Options{})
@@ -55,6 +56,7 @@ func TestIndivisibleHotTopicsCopyLittle(t *testing.T) {
 
 // TestQuietReplicasStayIfTrafficCannotBeEven has eight hot partitions on six brokers, so two brokers must lead two each.
 func TestQuietReplicasStayIfTrafficCannotBeEven(t *testing.T) {
+	t.Parallel()
 	c := hotTopic{partitions: 8, produce: 3, fanOut: 10, skew: 1.5}.cluster(38)
 	if _, possible := balancetest.TightLowerBound(c, evenEndState(c)); possible {
 		t.Fatal("the bound does not rule out an even assignment")
@@ -84,6 +86,7 @@ func singleReplicas(ratesByBroker ...[]int64) balance.Cluster {
 
 // TestCostlyMovesMustReachTheTolerance lets the first broker give up one large partition with little traffic per byte.
 func TestCostlyMovesMustReachTheTolerance(t *testing.T) {
+	t.Parallel()
 	for busiest, wantMoves := range map[int64]int{110: 1, 160: 0} {
 		c := singleReplicas([]int64{20, busiest}, []int64{90})
 		c.Partitions[0].Bytes, c.Partitions[1].Excluded = 100*gib, true
@@ -95,6 +98,7 @@ func TestCostlyMovesMustReachTheTolerance(t *testing.T) {
 
 // TestErrorInOneRateStartsNoCopying has brokers that deviate by 11 % or 14 %, most of whose traffic comes from one partition.
 func TestErrorInOneRateStartsNoCopying(t *testing.T) {
+	t.Parallel()
 	for deviation, wantMoves := range map[int64]int{11: 0, 14: 1} {
 		idle := make([]int64, 20)
 		c := singleReplicas(slices.Concat(idle, []int64{10, 90 + deviation}), slices.Concat(idle, []int64{100 - deviation}))
@@ -111,6 +115,7 @@ func TestErrorInOneRateStartsNoCopying(t *testing.T) {
 
 // TestPlanThatCopiesDoesNotStopJustOutsideTheTolerance has brokers that deviate by 30 % and by 11 %, in a cluster that is too large for the annealing.
 func TestPlanThatCopiesDoesNotStopJustOutsideTheTolerance(t *testing.T) {
+	t.Parallel()
 	rates := slices.Concat([][]int64{{30, 100}, {70}, {10, 101}, {89}}, slices.Repeat([][]int64{{100}}, 130))
 	for i := range rates {
 		rates[i] = slices.Concat(rates[i], make([]int64, 20))

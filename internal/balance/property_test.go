@@ -98,6 +98,7 @@ func unsafeBecause(c balance.Cluster, p balance.Partition, m balance.Move) strin
 }
 
 func TestMovesAreSafe(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyCluster(t)
 		at, seen := indexOf(c), map[key]bool{}
@@ -126,6 +127,7 @@ func TestMovesAreSafe(t *testing.T) {
 
 // TestPlanIsDeterministic also checks that Plan does not modify its input.
 func TestPlanIsDeterministic(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyCluster(t)
 		input, first := fmt.Sprint(c), balance.Plan(c, balance.Options{})
@@ -142,6 +144,7 @@ func TestPlanIsDeterministic(t *testing.T) {
 
 // TestPlanConverges checks that a plan is followed by an empty one unless it is staged, and that stages end.
 func TestPlanConverges(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyCluster(t)
 		r := balance.Plan(c, balance.Options{})
@@ -161,6 +164,7 @@ func TestPlanConverges(t *testing.T) {
 
 // TestViolationsAreReported checks that each replica that remains on a lost or draining broker is counted in a finding.
 func TestViolationsAreReported(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyCluster(t)
 		r, stranded := balance.Plan(c, balance.Options{}), 0
@@ -184,6 +188,7 @@ func TestViolationsAreReported(t *testing.T) {
 
 // TestLowerGoalsKeepHigherGoals plans for the first goals only, and then for all. The second plan must not cause a finding for one of the first goals.
 func TestLowerGoalsKeepHigherGoals(t *testing.T) {
+	t.Parallel()
 	goals := []balance.Goal{balance.RackPlacement, balance.ReplicationFactor, balance.Drain, balance.DiskUsage, balance.ReplicaCount, balance.LeaderRacks,
 		balance.LeaderCount}
 	rapid.Check(t, func(t *rapid.T) {
@@ -224,6 +229,7 @@ func recordDepartures(moves []balance.Move, left map[key][]int32) {
 }
 
 func TestFormerBrokersAreAvoided(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c, left := anyCluster(t), map[key][]int32{}
 		c = executeSome(c, balance.Plan(c, balance.Options{}).Moves, rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "subset"), 0)), left)
@@ -242,6 +248,7 @@ func TestFormerBrokersAreAvoided(t *testing.T) {
 
 // TestExactCounts checks that replica counts differ by at most one, as do leader counts if all partitions have one replication factor.
 func TestExactCounts(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := balance.Cluster{Brokers: brokers(rapid.IntRange(1, 9).Draw(t, "brokers"))}
 		ids := []int32{1, 2, 3, 4, 5, 6, 7, 8, 9}[:rapid.IntRange(1, len(c.Brokers)).Draw(t, "occupied brokers")]
@@ -261,6 +268,7 @@ func TestExactCounts(t *testing.T) {
 }
 
 func TestPartitionsSpanAllPossibleRacks(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c, ids := balance.Cluster{Brokers: brokers(6)}, []int32{1, 2, 3, 4, 5, 6}
 		for i := range c.Brokers {
@@ -279,6 +287,7 @@ func TestPartitionsSpanAllPossibleRacks(t *testing.T) {
 
 // TestReplicaBytes checks that no further move would improve the balance by more than 5 % of the average.
 func TestReplicaBytes(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c, total := balance.Cluster{Brokers: brokers(4)}, int64(0)
 		for i := range rapid.IntRange(1, 40).Draw(t, "partitions") {

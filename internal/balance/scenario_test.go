@@ -56,18 +56,43 @@ func addHotTopic(c *balance.Cluster) {
 	c.Partitions = append(c.Partitions, withRates(striped("hot", partitions, 3), 10*rate/partitions)...)
 }
 
-// eachScenario runs the test on each disturbed cluster, with and without racks, with uniform and skewed sizes, and with several seeds.
-func eachScenario(t *testing.T, test func(t *testing.T, s scenario, c balance.Cluster, random *rand.Rand)) {
+// scenarioPlans holds the plans that every test of a disturbed cluster needs.
+type scenarioPlans struct {
+	initial []balance.Move // balances the cluster before the disturbance
+	first   balance.Result // responds to the disturbance
+}
+
+// knownPlans has the plans by subtest name and seed. Plan is deterministic and slow, so the tests share its results. It needs no lock, because the callers
+// of eachScenario do not run in parallel, and each subtest has its own inner map.
+var knownPlans = map[string]map[uint64]*scenarioPlans{}
+
+// eachScenario runs the test on each disturbed cluster, with and without racks, with uniform and skewed sizes, and with several seeds. The test receives the
+// cluster's plan, and must not modify it.
+func eachScenario(t *testing.T, test func(t *testing.T, s scenario, c balance.Cluster, r balance.Result, random *rand.Rand)) {
 	for _, s := range scenarios {
 		for _, racks := range [][]string{nil, {"a", "b", "c"}} {
 			for _, skew := range []float64{0, 1.5} {
-				t.Run(fmt.Sprintf("%s/%d racks/skew %v", s.name, len(racks), skew), func(t *testing.T) {
+				name := fmt.Sprintf("%s/%d racks/skew %v", s.name, len(racks), skew)
+				if knownPlans[name] == nil {
+					knownPlans[name] = map[uint64]*scenarioPlans{}
+				}
+				bySeed := knownPlans[name]
+				t.Run(name, func(t *testing.T) {
+					t.Parallel()
 					for seed := range uint64(5) {
 						random := rand.New(rand.NewPCG(seed, 0))
 						c := balance.Cluster{Brokers: brokers(s.brokers, racks...), Partitions: workload(random, 20, 12, s.brokers, skew)}
-						c = execute(c, balance.Plan(c, balance.Options{}).Moves)
+						plans, known := bySeed[seed]
+						if !known {
+							plans = &scenarioPlans{initial: balance.Plan(c, balance.Options{}).Moves}
+						}
+						c = execute(c, plans.initial)
 						s.disturb(&c)
-						test(t, s, c, random)
+						if !known {
+							plans.first = balance.Plan(c, balance.Options{})
+							bySeed[seed] = plans
+						}
+						test(t, s, c, plans.first, random)
 					}
 				})
 			}
@@ -77,8 +102,7 @@ func eachScenario(t *testing.T, test func(t *testing.T, s scenario, c balance.Cl
 
 // TestScenariosConverge checks that one plan brings each scenario within the tolerance, and copies little more than the lower bound.
 func TestScenariosConverge(t *testing.T) {
-	eachScenario(t, func(t *testing.T, s scenario, c balance.Cluster, _ *rand.Rand) {
-		r := balance.Plan(c, balance.Options{})
+	eachScenario(t, func(t *testing.T, s scenario, c balance.Cluster, r balance.Result, _ *rand.Rand) {
 		if bytes, bound := copied(r.Moves), balancetest.LowerBound(c, s.end); bytes < bound || float64(bytes) > maxOverBound*float64(bound) {
 			t.Errorf("the plan copies %d MiB, and the lower bound is %d MiB", bytes/mib, bound/mib)
 		}
@@ -132,22 +156,22 @@ func TestLargeHotPartitionsAreEvenedOut(t *testing.T) {
 
 // TestPartialPlansAreNotReversed executes random parts of successive plans, without telling the planner where the replicas came from.
 func TestPartialPlansAreNotReversed(t *testing.T) {
-	eachScenario(t, func(t *testing.T, _ scenario, c balance.Cluster, random *rand.Rand) {
-		left := map[key][]int32{}
-		for range 6 {
-			moves := balance.Plan(c, balance.Options{}).Moves
+	eachScenario(t, func(t *testing.T, _ scenario, c balance.Cluster, r balance.Result, random *rand.Rand) {
+		left, moves := map[key][]int32{}, r.Moves
+		for plans := 1; plans < 6 && len(moves) > 0; plans++ { // an empty plan changes nothing, so all later plans are empty too
+			c = executeSome(c, moves, random, left)
+			moves = balance.Plan(c, balance.Options{}).Moves
 			if m, found := sentBack(moves, left); found {
 				t.Fatalf("%+v sends a replica back", m)
 			}
-			c = executeSome(c, moves, random, left)
 		}
 	})
 }
 
 // TestNoiseAndGrowthCauseNoMoves follows each scenario's plan with rates that fluctuate by 5 % and partitions that grow by 4 % in all.
 func TestNoiseAndGrowthCauseNoMoves(t *testing.T) {
-	eachScenario(t, func(t *testing.T, _ scenario, c balance.Cluster, random *rand.Rand) {
-		c = execute(c, balance.Plan(c, balance.Options{}).Moves)
+	eachScenario(t, func(t *testing.T, _ scenario, c balance.Cluster, r balance.Result, random *rand.Rand) {
+		c = execute(c, r.Moves)
 		for range 20 {
 			grow(c, 0.002)
 			if moves := balance.Plan(jitter(c, random, 0.05), balance.Options{}).Moves; len(moves) > 0 {
