@@ -15,7 +15,7 @@ var (
 	link = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 	// mention matches a reference to a documentation page or heading in code, scripts and error messages.
 	mention = regexp.MustCompile(`\bdocs/[A-Za-z0-9_/-]+\.md\b(?:#[a-z0-9_-]+)?`)
-	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	heading = regexp.MustCompile(`^#+ +(.+)$`)
 )
 
 // Links checks every link between the repository's documents, including the heading, and every mention of a document in code and scripts. User-facing
@@ -50,6 +50,9 @@ func namesDocuments(file string) bool {
 func follow(root fs.FS, file, text string) []Violation {
 	var found []Violation
 	for i, line := range strings.Split(text, "\n") {
+		if !strings.Contains(line, "docs/") && !strings.Contains(line, "](") {
+			continue // The regular expressions are slow, and match no other line.
+		}
 		dead := func(target, why string) {
 			found = append(found, Violation{File: file, Line: i + 1, Rule: "links", Text: target + ": " + why})
 		}
@@ -90,8 +93,11 @@ func hasHeading(root fs.FS, page, anchor string) bool {
 	if err != nil {
 		return false
 	}
-	for _, m := range heading.FindAllStringSubmatch(string(text), -1) {
-		if anchorOf(m[1]) == anchor {
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if !strings.HasPrefix(line, "#") {
+			continue
+		}
+		if m := heading.FindStringSubmatch(line); m != nil && anchorOf(m[1]) == anchor {
 			return true
 		}
 	}
