@@ -38,8 +38,9 @@ func enlarge(v reflect.Value, count int) {
 		if count <= within {
 			within = 1
 		}
-		for i := range v.Len() {
-			enlarge(v.Index(i), within)
+		enlarge(v.Index(0), within)
+		for i := 1; i < count; i++ { // the elements are equal, so they share their nested lists
+			v.Index(i).Set(v.Index(0))
 		}
 	case reflect.String:
 		v.SetString("orders-europe-0001")
@@ -49,6 +50,7 @@ func enlarge(v reflect.Value, count int) {
 // TestLargeRequestsOfEachAPI checks that every API accepts the request that a cluster with 100,000 partitions or a group with 10,000 members would
 // send. Kafka has no limit below socket.request.max.bytes.
 func TestLargeRequestsOfEachAPI(t *testing.T) {
+	t.Parallel()
 	testtier.WithoutRace(t, "sending tens of megabytes to each API is too slow")
 	listeners := map[protocol.ListenerSet]*Listener{}
 	for _, kind := range []protocol.ListenerSet{protocol.Broker | protocol.InterBroker, protocol.Controller} {
@@ -58,6 +60,7 @@ func TestLargeRequestsOfEachAPI(t *testing.T) {
 		}
 		listeners[kind] = start(t, func(c *Config) { c.Handlers = h }, nil)
 	}
+	var frame []byte
 	for kind, l := range listeners {
 		c := dial(t, l)
 		for _, key := range protocol.NewHandlers[Handler](kind).Unbound() {
@@ -75,7 +78,7 @@ func TestLargeRequestsOfEachAPI(t *testing.T) {
 				topics.Version = 7
 				envelope.RequestData = protocol.AppendRequest(nil, 1, nil, topics)[4:]
 			}
-			frame := protocol.AppendRequest(nil, 1, nil, req)
+			frame = protocol.AppendRequest(frame[:0], 1, nil, req)
 			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			if _, err := c.Write(frame); err != nil {
 				t.Fatalf("%s of %d bytes: %v", key, len(frame), err)

@@ -16,11 +16,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/testleak"
+	"kvorum/internal/testparallel"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
-func TestMain(m *testing.M) { testleak.Main(m) }
+func TestMain(m *testing.M) {
+	testparallel.Raise()
+	testleak.Main(m)
+}
 
 // start runs a controller listener on loopback with the given handlers.
 func start(t testing.TB, change func(*Config), bind func(*protocol.Handlers[Handler])) *Listener {

@@ -21,6 +21,7 @@ import (
 // TestPipelines runs random handler and client behavior. Requests must start in order and only if earlier requests allow it, responses must arrive in
 // order, none may be lost, and connections must not leak. KVORUM_SEEDS=N runs N seeds, starting at KVORUM_SEED.
 func TestPipelines(t *testing.T) {
+	t.Parallel()
 	first, n := testseeds.Range(t, 100)
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("KVORUM_SEED=", seed), func(t *testing.T) {

@@ -101,6 +101,7 @@ func TestProduceQuotaMutes(t *testing.T) {
 
 // TestMuteEnds checks that a throttled client is served again after the throttle time.
 func TestMuteEnds(t *testing.T) {
+	t.Parallel()
 	l := start(t, func(c *Config) {
 		onBroker(func(h *protocol.Handlers[Handler]) {
 			h.BindVersions(protocol.KeyProduce, 3, 13, func(context.Context, *Request) (Response, error) {
@@ -267,6 +268,7 @@ func TestLimitOfOneAddress(t *testing.T) {
 
 // TestConnectionRate checks that accepting is delayed above the listener-level or broker-level connection rate, except for inter-broker connections.
 func TestConnectionRate(t *testing.T) {
+	t.Parallel()
 	slots := NewSlots()
 	slots.SetRate(2)
 	for name, set := range map[string]func(*Config){

@@ -78,6 +78,7 @@ func testUnauthenticatedAreEvicted(t *testing.T) {
 
 // TestHalfOpenHandshakes checks that thousands of stalled TLS handshakes do not lock out other clients.
 func TestHalfOpenHandshakes(t *testing.T) {
+	t.Parallel()
 	l, authority := startTLS(t, func(c *Config) { c.MaxConnections, c.AuthTimeout = 2000, time.Minute }, bindEcho)
 	for i := range 2000 {
 		if c := dial(t, l); i%2 == 0 {

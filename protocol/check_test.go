@@ -38,8 +38,8 @@ func measure(t *testing.T, a *API, v int16, body []byte) {
 	if err != nil {
 		t.Fatalf("%s version %d: %v (%x)", a.Name, v, err, body[:min(len(body), 40)])
 	}
-	allocated := uint64(1 << 63) // use the minimum of three runs, because the runtime also allocates
-	for range 3 {
+	allocated := uint64(1 << 63) // use the minimum of up to three runs, because the runtime also allocates
+	for run := 0; run < 3 && allocated > uint64(cost); run++ {
 		req := kmsg.RequestForKey(int16(a.Key))
 		req.SetVersion(v)
 		var before, after runtime.MemStats

@@ -3,7 +3,6 @@ package core
 import (
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -114,18 +113,24 @@ func (w *harness) advance(ms int64) []Effects {
 	var all []Effects
 	until := w.nowMs + ms
 	for {
-		due := slices.SortedFunc(maps.Keys(w.timers), func(a, b logcore.Timer) int {
+		var due []logcore.Timer
+		for timer, at := range w.timers {
+			if at <= until {
+				due = append(due, timer)
+			}
+		}
+		if len(due) == 0 {
+			break
+		}
+		next := slices.MinFunc(due, func(a, b logcore.Timer) int {
 			if d := w.timers[a] - w.timers[b]; d != 0 {
 				return int(d)
 			}
 			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
 		})
-		if len(due) == 0 || w.timers[due[0]] > until {
-			break
-		}
-		w.nowMs = max(w.nowMs, w.timers[due[0]])
-		delete(w.timers, due[0])
-		all = append(all, w.step(logcore.Fired{Timer: due[0]}))
+		w.nowMs = max(w.nowMs, w.timers[next])
+		delete(w.timers, next)
+		all = append(all, w.step(logcore.Fired{Timer: next}))
 	}
 	w.nowMs = until
 	return all
