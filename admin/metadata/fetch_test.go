@@ -54,7 +54,7 @@ func serveFetches(t *testing.T, respond func(kmsg.FetchRequestTopicPartition, *k
 		resp.Topics = append(resp.Topics, topic)
 		return listener.Reply(resp), nil
 	})
-	return conntest.ServeController(t, h)
+	return conntest.Serve(t, h)
 }
 
 // TestFetchFromANewLeader checks that a response without a high watermark is retried and not treated as an empty log.

@@ -240,7 +240,7 @@ func TestFetchHistory(t *testing.T) {
 	if err := os.Mkdir(to, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := FetchHistory(t.Context(), (Access{Brokers: []string{conntest.ServeController(t, h)}, Timeout: time.Minute}), to); err != nil {
+	if err := FetchHistory(t.Context(), (Access{Brokers: []string{conntest.Serve(t, h)}, Timeout: time.Minute}), to); err != nil {
 		t.Fatal(err)
 	}
 	got := openMetadata(t, to)

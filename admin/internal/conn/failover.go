@@ -44,9 +44,10 @@ func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Con
 	return resp, err
 }
 
-// coordinatorUnavailable reports whether err contains a network error, or a response that a coordinator failover causes.
+// coordinatorUnavailable reports whether err contains a network error, or a response that a coordinator failover causes. franz-go's retriable errors
+// include a coordinator that FindCoordinator has named, but that Metadata no longer lists.
 func coordinatorUnavailable(err error) bool {
-	return errors.As(err, new(*net.OpError)) ||
+	return errors.As(err, new(*net.OpError)) || kgo.IsRetryableBrokerErr(err) ||
 		errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.NotCoordinator) || errors.Is(err, kerr.CoordinatorLoadInProgress)
 }
 

@@ -1,4 +1,4 @@
-// Package conntest serves scripted controllers for the tests of admin.
+// Package conntest serves scripted brokers and controllers for the tests of admin.
 package conntest
 
 import (
@@ -10,10 +10,10 @@ import (
 	"kvorum/protocol"
 )
 
-// ServeController serves h on a controller listener until the test ends.
-func ServeController(t *testing.T, h *protocol.Handlers[listener.Handler]) (address string) {
+// Serve serves h until the test ends.
+func Serve(t *testing.T, h *protocol.Handlers[listener.Handler]) (address string) {
 	t.Helper()
-	l, err := listener.New(t.Context(), listener.Config{Name: "CONTROLLER", Addr: "127.0.0.1:0",
+	l, err := listener.New(t.Context(), listener.Config{Name: "SCRIPTED", Addr: "127.0.0.1:0",
 		Handlers: h, Budget: listener.NewBudget(listener.DefaultBudget), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func TestFullDisksWithoutALeader(t *testing.T) {
 			resp.Dirs = append(resp.Dirs, d)
 			return listener.Reply(resp), nil
 		})
-		addresses = append(addresses, conntest.ServeController(t, h))
+		addresses = append(addresses, conntest.Serve(t, h))
 	}
 	_, err := quorum.Describe(t.Context(), conn.Access{Brokers: addresses, Timeout: conn.ResponseTimeout})
 	full, healthy := addresses[0]+" (running, but low on disk space: 0 bytes of 500.0 GiB free", addresses[1]+" (running, but knows of no active controller)"

@@ -36,7 +36,7 @@ func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery)
 			return listener.Reply(protocol.ProblemsResponse(r.Request, problems)), nil
 		})
 	}
-	at, err := config.ParseEndpoint(conntest.ServeController(t, h))
+	at, err := config.ParseEndpoint(conntest.Serve(t, h))
 	if err != nil {
 		t.Fatal(err)
 	}
