@@ -208,6 +208,16 @@ func (d *Deployment) AwaitHealthy(ctx context.Context, flags ...string) {
 	}
 }
 
+// ActiveController waits until a controller reports that it is the leader, and returns it.
+func (d *Deployment) ActiveController(ctx context.Context) *Node {
+	d.t.Helper()
+	var q Quorum
+	for _, n := range d.Controllers {
+		q.Controllers, q.Addresses = append(q.Controllers, n), append(q.Addresses, n.Address)
+	}
+	return d.Controllers[q.Active(d.Context(ctx), d.t)]
+}
+
 // Context returns a context in which Node.WaitReady and peer.Request authenticate as the admin user.
 func (d *Deployment) Context(ctx context.Context) context.Context {
 	return peer.WithClientOptions(ctx, d.Security...)

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
 // TestCommandsWaitForCoordinatorFailover pauses a node of the reference cluster and immediately runs commands that need its group and transaction
@@ -23,12 +22,7 @@ func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
 	d := cluster.StartReference(ctx, t)
 	admin := kadm.NewClient(d.NewClient())
 	// The active controller's broker is the slowest to be fenced, because a new controller has to be elected first.
-	victim := d.Nodes[0]
-	for _, n := range d.Nodes {
-		if active, _ := peer.IsLeader(d.Context(ctx), n.Address); active { // The commands must succeed whichever node hangs.
-			victim = n
-		}
-	}
+	victim := d.ActiveController(ctx)
 
 	groups, id := keysOn(ctx, t, victim.ID, 2, admin.FindGroupCoordinators), keysOn(ctx, t, victim.ID, 1, admin.FindTxnCoordinators)[0]
 	for _, group := range groups {
