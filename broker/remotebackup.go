@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"kvorum/broker/remote/backend"
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
@@ -35,7 +35,7 @@ func (b *Broker) openBucket(location config.RemoteStore, objects object.Options)
 		return nil, err
 	}
 	restored := err == nil
-	store, err := backend.Open(location)
+	store, err := bucket.Open(location)
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ var confined = map[string][]string{
 	"github.com/segmentio/kafka-go":     {"admin"},
 	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit"},
 	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit"},
-	"github.com/minio/minio-go/v7":      {"broker/remote/backend"},
+	"github.com/minio/minio-go/v7":      {"broker/remote/bucket"},
 	"github.com/spf13/cobra":            {"cmd"},
 	"github.com/go-zookeeper/zk":        {"migration/zk"},
 	"github.com/jcmturner/gokrb5/v8":    {"internal/testkdc", "security/kerberos"},
@@ -69,10 +69,6 @@ var unreachable = []struct {
 	library string
 	remedy  string
 }{
-	{
-		[]string{"admin", "console", "broker/handler", "broker/mirroring", "broker/replica", "broker/share"},
-		"github.com/minio/minio-go/v7", "accept a bucket.Store, and let the broker or the command open it",
-	},
 	{
 		[]string{"admin/internal/conn", "admin/storage", "broker/storage", "internal/diskspace"},
 		"github.com/prometheus/client_golang", "return plain statistics, and let package broker or node export them",

@@ -26,7 +26,6 @@ import (
 
 // Options selects the bucket and the depth of a verification.
 type Options struct {
-	// Store is the bucket. Open in kvorum/broker/remote/backend returns the store at a location.
 	Store  bucket.Store
 	Prefix string
 	// Checksums downloads every segment and verifies its checksums. Keys decrypts the encrypted segments.

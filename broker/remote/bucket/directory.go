@@ -33,13 +33,10 @@ type Directory struct {
 
 var _ Store = (*Directory)(nil)
 
-// NewDirectory returns the store in a directory that may not exist yet. Operations fail until it does.
-func NewDirectory(root string) *Directory { return &Directory{root: root} }
-
 // OpenDirectory returns the store in an existing directory. It cannot tell an empty store from the mount point of a file system that is not mounted, so
 // root should be a subdirectory of the mount point.
 func OpenDirectory(root string) (*Directory, error) {
-	d := NewDirectory(root)
+	d := &Directory{root: root}
 	if err := d.checkRoot(); err != nil {
 		return nil, fmt.Errorf("open the remote storage directory %s: %w", root, err)
 	}
@@ -294,9 +291,7 @@ func missing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// ContextReader returns a reader that fails once ctx is canceled.
-func ContextReader(ctx context.Context, r io.Reader) io.Reader { return contextReader{ctx, r} }
-
+// contextReader fails once its context is canceled.
 type contextReader struct {
 	ctx    context.Context
 	reader io.Reader

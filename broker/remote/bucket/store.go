@@ -1,5 +1,5 @@
-// Package bucket defines the object store that holds remote segments, and implements it in a directory. It is the lowest layer of tiered storage, and
-// knows nothing about the content of an object. Package backend implements S3 and opens the configured store.
+// Package bucket provides the object stores that hold remote segments. It is the lowest layer of tiered storage, and knows nothing about the content of
+// an object.
 package bucket
 
 import (
@@ -8,6 +8,8 @@ import (
 	"io"
 	"iter"
 	"time"
+
+	"kvorum/config"
 )
 
 // Errors that callers distinguish with errors.Is. Any other error may be temporary.
@@ -48,4 +50,19 @@ type Store interface {
 	AbortUploads(ctx context.Context, prefix string, before time.Time) error
 	// Close releases idle connections.
 	Close() error
+}
+
+// Open returns the store at a location. It does not apply the location's prefix, which is part of the keys. It sends no request and accepts a missing
+// directory, so a broker can start while the store is unavailable.
+//
+// Programs call Open to get the Store of admin.RemoteVerify, so it must stay in this package although admin then links the S3 client.
+func Open(location config.RemoteStore) (Store, error) {
+	if location.Directory != "" {
+		return &Directory{root: location.Directory}, nil
+	}
+	store, err := OpenS3(S3Config{S3Store: location.S3})
+	if err != nil {
+		return nil, err
+	}
+	return store, nil
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/broker/remote/backend"
 	"kvorum/broker/remote/bucket"
 	"kvorum/config"
 	"kvorum/internal/testminio"
@@ -46,7 +45,7 @@ func NewDirectory(t testing.TB) *Store {
 func StartMinIO(t testing.TB) *Store {
 	t.Helper()
 	url := testminio.Start(t)
-	store, err := backend.OpenS3(backend.S3Config{S3Store: config.S3Store{
+	store, err := bucket.OpenS3(bucket.S3Config{S3Store: config.S3Store{
 		Bucket: testminio.Bucket, Region: testminio.Region, Endpoint: url, PathStyle: true,
 		AccessKeyID: testminio.AccessKeyID, SecretAccessKey: testminio.SecretAccessKey,
 	}})

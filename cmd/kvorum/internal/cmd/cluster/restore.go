@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin/metadata"
-	"kvorum/broker/remote/backend"
 	"kvorum/broker/remote/backup"
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/restore"
 	"kvorum/broker/remote/restore/plan"
@@ -110,7 +110,7 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	if source.Store, err = backend.Open(location); err != nil {
+	if source.Store, err = bucket.Open(location); err != nil {
 		return err
 	}
 	defer func() { _ = source.Store.Close() }() // Every write is durable when it returns.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
-	"kvorum/broker/remote/backend"
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -51,7 +51,7 @@ func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if options.Store, err = backend.Open(location); err != nil {
+			if options.Store, err = bucket.Open(location); err != nil {
 				return err
 			}
 			defer options.Store.Close()

@@ -1,4 +1,4 @@
-package backend
+package bucket
 
 import (
 	"errors"
@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/broker/remote/bucket"
-	"kvorum/broker/remote/bucket/buckettest"
 	"kvorum/config"
 	"kvorum/config/objectstore"
 )
@@ -75,7 +73,7 @@ func TestCredentialFilesAreReloaded(t *testing.T) {
 				check(t, os.WriteFile(path, []byte(text), 0o600))
 				now = now.Add(reloadInterval)
 			}
-			if err := store.Delete(t.Context(), "a"); !errors.Is(err, bucket.ErrDenied) || !strings.Contains(err.Error(), "found no credentials") {
+			if err := store.Delete(t.Context(), "a"); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "found no credentials") {
 				t.Errorf("got %v", err)
 			}
 			write(strings.Replace(format, "ID", "first", 1))
@@ -98,8 +96,7 @@ func TestUnusableCredentialsFileIsExplained(t *testing.T) {
 		check(t, os.WriteFile(path, []byte(text), 0o600))
 		store, _ := keyRecorder(t, path)
 		err := store.Delete(t.Context(), "a")
-		if !errors.Is(err, bucket.ErrDenied) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), want) ||
-			strings.Contains(err.Error(), "-secret") {
+		if !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "-secret") {
 			t.Errorf("%q: got %v, want an error with the path and %q", text, err, want)
 		}
 	}
@@ -130,9 +127,9 @@ func TestS3OverTLS(t *testing.T) {
 	}
 	trusting := newS3(t, c)
 	trusting.transport.TLSClientConfig.RootCAs = server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-	buckettest.Put(t, trusting, "a", buckettest.Content(10))
+	put(t, trusting, "a", content(10))
 	c.SkipCertificateCheck = true
-	buckettest.Put(t, newS3(t, c), "a", buckettest.Content(10))
+	put(t, newS3(t, c), "a", content(10))
 }
 
 func TestOpenToleratesMissingRoot(t *testing.T) {
@@ -140,14 +137,14 @@ func TestOpenToleratesMissingRoot(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "root")
 	store, err := Open(config.RemoteStore{Directory: root})
 	check(t, err)
-	for operation, err := range buckettest.EveryOperation(t.Context(), store, "a") {
-		if err == nil || errors.Is(err, bucket.ErrNotFound) {
+	for operation, err := range everyOperation(t.Context(), store, "a") {
+		if err == nil || errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: got %v", operation, err)
 		}
 	}
 	check(t, os.Mkdir(root, 0o700))
-	buckettest.Put(t, store, "a", buckettest.Content(10))
-	buckettest.WantContent(t, store, "a", buckettest.Content(10))
+	put(t, store, "a", content(10))
+	wantContent(t, store, "a", content(10))
 	if store, err := Open(objectstore.Location{}); err == nil || store != nil {
 		t.Errorf("an empty location gives %v, %v", store, err)
 	}

@@ -1,4 +1,4 @@
-package backend
+package bucket
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"kvorum/broker/remote/bucket"
 	"kvorum/config"
 	"kvorum/config/objectstore"
 	"kvorum/internal/textfile"
@@ -97,7 +96,7 @@ func (c *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (
 		}
 		reasons = append(reasons, fmt.Sprintf("%s (%s)", p.name, reason(p, err)))
 	}
-	return credentials.Value{}, fmt.Errorf("%w: found no credentials in %s", bucket.ErrDenied, strings.Join(reasons, " or "))
+	return credentials.Value{}, fmt.Errorf("%w: found no credentials in %s", ErrDenied, strings.Join(reasons, " or "))
 }
 
 // reason explains why a provider has no credentials. It omits the syntax errors of the shared credentials file, because they quote lines that may hold

@@ -1,13 +1,13 @@
-package backend
+package bucket
 
 import (
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"kvorum/broker/remote/bucket/buckettest"
 )
 
 const (
@@ -47,7 +47,7 @@ func TestFailedPageIsNotTheEndOfAListing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			buckettest.WantKeys(t, pagedStore(t, faulty, 1), "", "a", "b")
+			wantKeys(t, pagedStore(t, faulty, 1), "", "a", "b")
 		})
 	}
 	t.Run("every attempt fails", func(t *testing.T) {
@@ -68,9 +68,24 @@ func TestErrorDocumentWithStatus200FailsEveryOperation(t *testing.T) {
 		w.Header().Set("ETag", `"e"`)
 		io.WriteString(w, "<Error><Code>NoSuchBucket</Code></Error>")
 	})))
-	for operation, err := range buckettest.EveryOperation(t.Context(), store, "a") {
+	for operation, err := range everyOperation(t.Context(), store, "a") {
 		if err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
 			t.Errorf("%s: got %v", operation, err)
 		}
+	}
+}
+
+func TestListingDoesNotOmitSymbolicLinks(t *testing.T) {
+	store := newDirectory(t)
+	put(t, store, "moved/0/a", nil)
+	put(t, store, "prod/b", nil)
+	check(t, os.Symlink("../moved", filepath.Join(store.root, "prod", "topic")))
+	wantKeys(t, store, "prod/", "prod/b", "prod/topic/0/a")
+	check(t, os.RemoveAll(filepath.Join(store.root, "moved")))
+	var last error
+	for _, last = range store.List(t.Context(), "prod/") {
+	}
+	if last == nil {
+		t.Error("a dangling link was skipped")
 	}
 }

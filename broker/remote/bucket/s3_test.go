@@ -1,4 +1,4 @@
-package backend
+package bucket
 
 import (
 	"bytes"
@@ -16,18 +16,9 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"kvorum/broker/remote/bucket"
-	"kvorum/broker/remote/bucket/buckettest"
 	"kvorum/config/objectstore"
 	"kvorum/internal/testminio"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func testConfig(endpoint string) S3Config {
 	return S3Config{S3Store: objectstore.S3{
@@ -64,7 +55,7 @@ func TestS3WithMinIO(t *testing.T) {
 		}
 		return len(page.Uploads)
 	}
-	buckettest.Conformance(t, direct, func(key string) {
+	conformance(t, direct, func(key string) {
 		if _, err := direct.core.NewMultipartUpload(t.Context(), config.Bucket, key, minio.PutObjectOptions{}); err != nil {
 			t.Error(err)
 		}
@@ -73,7 +64,7 @@ func TestS3WithMinIO(t *testing.T) {
 	target, err := url.Parse(config.Endpoint)
 	check(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(target)
-	data := buckettest.Content(6 << 20)
+	data := content(6 << 20)
 	t.Run("503 is retried", func(t *testing.T) {
 		var requests atomic.Int32
 		config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
@@ -93,8 +84,8 @@ func TestS3WithMinIO(t *testing.T) {
 		config.StorageClass = "REDUCED_REDUNDANCY"
 		store := newS3(t, config)
 		for _, data := range [][]byte{data, data[:10]} {
-			buckettest.Put(t, store, "retried", data)
-			buckettest.WantContent(t, store, "retried", data)
+			put(t, store, "retried", data)
+			wantContent(t, store, "retried", data)
 		}
 	})
 	t.Run("lost response leaves no upload", func(t *testing.T) {
@@ -106,8 +97,8 @@ func TestS3WithMinIO(t *testing.T) {
 			}
 			proxy.ServeHTTP(w, r)
 		})))
-		buckettest.Put(t, store, "lost", data)
-		buckettest.WantContent(t, direct, "lost", data)
+		put(t, store, "lost", data)
+		wantContent(t, direct, "lost", data)
 		if n := uploads("lost"); n > 0 {
 			t.Errorf("%d incomplete uploads remain", n)
 		}
@@ -128,16 +119,16 @@ func TestS3WithMinIO(t *testing.T) {
 		if err := newS3(t, config).Put(t.Context(), "stalled", bytes.NewReader(data), -1); !errors.Is(err, errStalled) || !aborted.Load() {
 			t.Errorf("got %v, aborted: %v", err, aborted.Load())
 		}
-		buckettest.WantKeys(t, direct, "stalled")
+		wantKeys(t, direct, "stalled")
 	})
 	t.Run("stalled download fails", func(t *testing.T) {
 		t.Parallel()
-		buckettest.Put(t, direct, "download", data)
+		put(t, direct, "download", data)
 		config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, released <-chan struct{}) {
 			proxy.ServeHTTP(truncatingWriter{w, released}, r)
 		}))
 		config.StallTimeout = healthyResponseTime
-		if got, err := buckettest.Get(t.Context(), newS3(t, config), "download", 0, -1); !errors.Is(err, errStalled) || len(got) == 0 {
+		if got, err := get(t.Context(), newS3(t, config), "download", 0, -1); !errors.Is(err, errStalled) || len(got) == 0 {
 			t.Errorf("got %d bytes, %v", len(got), err)
 		}
 	})
@@ -145,8 +136,8 @@ func TestS3WithMinIO(t *testing.T) {
 		user, secret, token := config, config, config
 		user.AccessKeyID, secret.SecretAccessKey, token.SessionToken = "unknown", "wrong-secret", "token-secret"
 		for _, config := range []S3Config{user, secret, token} {
-			for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
-				if !errors.Is(err, bucket.ErrDenied) || strings.Contains(err.Error(), "-secret") {
+			for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
+				if !errors.Is(err, ErrDenied) || strings.Contains(err.Error(), "-secret") {
 					t.Errorf("%s: got %v", operation, err)
 				}
 			}
@@ -155,8 +146,8 @@ func TestS3WithMinIO(t *testing.T) {
 	t.Run("missing bucket", func(t *testing.T) {
 		config := config
 		config.Bucket = "absent"
-		for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
-			if !errors.Is(err, bucket.ErrNoBucket) || errors.Is(err, bucket.ErrNotFound) {
+		for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
+			if !errors.Is(err, ErrNoBucket) || errors.Is(err, ErrNotFound) {
 				t.Errorf("%s: got %v", operation, err)
 			}
 		}
@@ -180,7 +171,7 @@ func TestEveryS3OperationDetectsStall(t *testing.T) {
 	t.Parallel()
 	config := testConfig(serve(t, func(_ http.ResponseWriter, _ *http.Request, released <-chan struct{}) { <-released }))
 	config.StallTimeout = 20 * time.Millisecond
-	for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
+	for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
 		if !errors.Is(err, errStalled) {
 			t.Errorf("%s: got %v", operation, err)
 		}
@@ -190,7 +181,7 @@ func TestEveryS3OperationDetectsStall(t *testing.T) {
 func TestCallTimeoutSpansAttempts(t *testing.T) {
 	config := testConfig(serve(t, func(_ http.ResponseWriter, _ *http.Request, released <-chan struct{}) { <-released }))
 	config.AttemptTimeout, config.CallTimeout = 20*time.Millisecond, 50*time.Millisecond
-	for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
+	for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
 		if !errors.Is(err, errTimeout) || !strings.Contains(err.Error(), "s3.api.call.timeout") {
 			t.Errorf("%s: got %v", operation, err)
 		}
@@ -218,7 +209,7 @@ func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
 				w.WriteHeader(status)
 				io.WriteString(w, "<html><body>Maintenance</body></html>")
 			}))
-			for operation, err := range buckettest.EveryOperation(t.Context(), newS3(t, config), "a") {
+			for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
 				if err == nil || !strings.Contains(err.Error(), "not from an S3 service") {
 					t.Errorf("%s: got %v", operation, err)
 				}
@@ -234,7 +225,7 @@ func TestExpiredTokenIsDeniedAndHidden(t *testing.T) {
 		fmt.Fprintf(w, "<Error><Code>ExpiredToken</Code><Message>%s expired</Message></Error>", r.Header.Get("X-Amz-Security-Token"))
 	}))
 	config.SessionToken = "token-secret"
-	if err := newS3(t, config).Delete(t.Context(), "a"); !errors.Is(err, bucket.ErrDenied) || !strings.Contains(err.Error(), "[hidden] expired") {
+	if err := newS3(t, config).Delete(t.Context(), "a"); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "[hidden] expired") {
 		t.Errorf("got %v", err)
 	}
 }

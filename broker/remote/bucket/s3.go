@@ -1,4 +1,4 @@
-package backend
+package bucket
 
 import (
 	"bytes"
@@ -21,7 +21,6 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"kvorum/broker/remote/bucket"
 	"kvorum/config"
 )
 
@@ -49,7 +48,7 @@ type S3 struct {
 	credentials *credentialChain
 }
 
-var _ bucket.Store = (*S3)(nil)
+var _ Store = (*S3)(nil)
 
 // OpenS3 validates the configuration and returns the store. It sends no request, so a broker can start while the service is down.
 func OpenS3(config S3Config) (*S3, error) {
@@ -123,12 +122,12 @@ func (s *S3) describe(ctx context.Context, operation, key string, err error) err
 		err = fmt.Errorf("%s (status %d): %s", response.Code, response.StatusCode, message)
 		switch code := response.Code; {
 		case code == "NoSuchKey":
-			err = bucket.ErrNotFound
+			err = ErrNotFound
 		case code == "NoSuchBucket":
-			err = fmt.Errorf("%w: %w", bucket.ErrNoBucket, err)
+			err = fmt.Errorf("%w: %w", ErrNoBucket, err)
 		case code == "ExpiredToken", code == "InvalidToken", code == "InvalidTokenId", code == "TokenRefreshRequired",
 			response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
-			err = fmt.Errorf("%w: %w", bucket.ErrDenied, err)
+			err = fmt.Errorf("%w: %w", ErrDenied, err)
 		}
 	} else if cause := context.Cause(ctx); errors.Is(cause, errStalled) || errors.Is(cause, errTimeout) {
 		err = cause
@@ -140,7 +139,7 @@ func (s *S3) describe(ctx context.Context, operation, key string, err error) err
 func (s *S3) Put(ctx context.Context, key string, body io.Reader, sizeHint int64) error {
 	ctx, done := stallable(ctx)
 	defer done()
-	return s.describe(ctx, "put", key, s.put(ctx, key, bucket.ContextReader(ctx, body), sizeHint))
+	return s.describe(ctx, "put", key, s.put(ctx, key, contextReader{ctx, body}, sizeHint))
 }
 
 func (s *S3) put(ctx context.Context, key string, body io.Reader, sizeHint int64) (err error) {
@@ -173,7 +172,7 @@ func (s *S3) put(ctx context.Context, key string, body io.Reader, sizeHint int64
 		// An attempt whose response was lost has created another upload, which nothing would abort once this upload succeeds. Credentials that may not
 		// list uploads must not prevent the copy.
 		err := s.abortUploads(ctx, key, func(upload minio.ObjectMultipartInfo) bool { return upload.Key == key && upload.UploadID != id })
-		if err != nil && !errors.Is(err, bucket.ErrDenied) {
+		if err != nil && !errors.Is(err, ErrDenied) {
 			return err
 		}
 	}
@@ -270,8 +269,8 @@ func (d *download) Close() error {
 }
 
 // List implements Store.
-func (s *S3) List(ctx context.Context, prefix string) iter.Seq2[bucket.Object, error] {
-	return func(yield func(bucket.Object, error) bool) {
+func (s *S3) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
 		ctx, done := stallable(ctx)
 		defer done()
 		var err error
@@ -279,7 +278,7 @@ func (s *S3) List(ctx context.Context, prefix string) iter.Seq2[bucket.Object, e
 			if err = object.Err; err != nil {
 				break
 			}
-			if !yield(bucket.Object{Key: object.Key, Size: object.Size, Modified: object.LastModified}, nil) {
+			if !yield(Object{Key: object.Key, Size: object.Size, Modified: object.LastModified}, nil) {
 				return
 			}
 		}
@@ -288,7 +287,7 @@ func (s *S3) List(ctx context.Context, prefix string) iter.Seq2[bucket.Object, e
 			err = ctx.Err()
 		}
 		if err != nil {
-			yield(bucket.Object{}, s.describe(ctx, "list", prefix, err))
+			yield(Object{}, s.describe(ctx, "list", prefix, err))
 		}
 	}
 }

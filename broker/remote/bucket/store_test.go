@@ -1,5 +1,4 @@
-// Package buckettest checks that an implementation of bucket.Store follows its contract.
-package buckettest
+package bucket
 
 import (
 	"bytes"
@@ -14,8 +13,6 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
-
-	"kvorum/broker/remote/bucket"
 )
 
 func check(t *testing.T, err error) {
@@ -25,21 +22,18 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// Content returns the same pseudo-random bytes for every call with the same size.
-func Content(size int) []byte {
+func content(size int) []byte {
 	data := make([]byte, size)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	return data
 }
 
-// Put stores an object, and fails the test on an error.
-func Put(t *testing.T, store bucket.Store, key string, data []byte) {
+func put(t *testing.T, store Store, key string, data []byte) {
 	t.Helper()
 	check(t, store.Put(t.Context(), key, bytes.NewReader(data), int64(len(data))))
 }
 
-// Get reads a range of an object.
-func Get(ctx context.Context, store bucket.Store, key string, position, length int64) ([]byte, error) {
+func get(ctx context.Context, store Store, key string, position, length int64) ([]byte, error) {
 	body, err := store.Get(ctx, key, position, length)
 	if err != nil {
 		return nil, err
@@ -48,16 +42,14 @@ func Get(ctx context.Context, store bucket.Store, key string, position, length i
 	return io.ReadAll(body)
 }
 
-// WantContent fails the test unless an object has the given content.
-func WantContent(t *testing.T, store bucket.Store, key string, want []byte) {
+func wantContent(t *testing.T, store Store, key string, want []byte) {
 	t.Helper()
-	if got, err := Get(t.Context(), store, key, 0, -1); err != nil || !bytes.Equal(got, want) {
+	if got, err := get(t.Context(), store, key, 0, -1); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("get %s: %d bytes, %v; want the %d stored bytes", key, len(got), err, len(want))
 	}
 }
 
-// WantKeys fails the test unless the keys that start with prefix are the given ones, which must be sorted.
-func WantKeys(t *testing.T, store bucket.Store, prefix string, want ...string) {
+func wantKeys(t *testing.T, store Store, prefix string, want ...string) {
 	t.Helper()
 	var got []string
 	for object, err := range store.List(t.Context(), prefix) {
@@ -69,12 +61,12 @@ func WantKeys(t *testing.T, store bucket.Store, prefix string, want ...string) {
 	}
 }
 
-// EveryOperation returns the error of each method for one key. The calls are concurrent, because the S3 client backs off for seconds before a call fails.
-func EveryOperation(ctx context.Context, store bucket.Store, key string) map[string]error {
+// everyOperation returns the error of each method for one key. The calls are concurrent, because the S3 client backs off for seconds before a call fails.
+func everyOperation(ctx context.Context, store Store, key string) map[string]error {
 	var putErr, getErr, listErr, deleteErr, abortErr error
 	var calls sync.WaitGroup
 	calls.Go(func() { putErr = store.Put(ctx, key, strings.NewReader("x"), 1) })
-	calls.Go(func() { _, getErr = Get(ctx, store, key, 0, -1) })
+	calls.Go(func() { _, getErr = get(ctx, store, key, 0, -1) })
 	calls.Go(func() {
 		for _, err := range store.List(ctx, key) {
 			listErr = err
@@ -86,11 +78,11 @@ func EveryOperation(ctx context.Context, store bucket.Store, key string) map[str
 	return map[string]error{"put": putErr, "get": getErr, "list": listErr, "delete": deleteErr, "abort": abortErr}
 }
 
-// Conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.
-func Conformance(t *testing.T, store bucket.Store, interrupt func(key string), uploads func(key string) int) {
+// conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.
+func conformance(t *testing.T, store Store, interrupt func(key string), uploads func(key string) int) {
 	ctx := t.Context()
 	t.Run("ranges", func(t *testing.T) {
-		Put(t, store, "range/a b+c", []byte("0123456789"))
+		put(t, store, "range/a b+c", []byte("0123456789"))
 		for _, c := range []struct {
 			position, length int64
 			want             string
@@ -98,39 +90,39 @@ func Conformance(t *testing.T, store bucket.Store, interrupt func(key string), u
 			{0, -1, "0123456789"}, {0, 1, "0"}, {3, 4, "3456"}, {7, -1, "789"}, {7, 99, "789"}, {7, math.MaxInt64, "789"},
 			{0, 0, ""}, {3, 0, ""}, {10, 1, ""}, {99, -1, ""},
 		} {
-			if got, err := Get(ctx, store, "range/a b+c", c.position, c.length); err != nil || string(got) != c.want {
+			if got, err := get(ctx, store, "range/a b+c", c.position, c.length); err != nil || string(got) != c.want {
 				t.Errorf("%+v: got %q, %v", c, got, err)
 			}
 		}
-		if _, err := Get(ctx, store, "range/a b+c", -1, 1); err == nil {
+		if _, err := get(ctx, store, "range/a b+c", -1, 1); err == nil {
 			t.Error("a negative position was accepted")
 		}
 	})
 	t.Run("sizes and wrong hints", func(t *testing.T) {
 		for _, c := range [][2]int{{0, 0}, {0, 9}, {100, -1}, {100, 1 << 30}, {5 << 20, 5 << 20}, {11 << 20, 10}} {
-			data := Content(c[0])
+			data := content(c[0])
 			check(t, store.Put(ctx, "size/a", bytes.NewReader(data), int64(c[1])))
-			WantContent(t, store, "size/a", data)
+			wantContent(t, store, "size/a", data)
 		}
 	})
 	t.Run("missing object", func(t *testing.T) {
-		Put(t, store, "missing/a", nil)
+		put(t, store, "missing/a", nil)
 		check(t, store.Delete(ctx, "missing/a"))
 		check(t, store.Delete(ctx, "missing/a"))
 		for _, length := range []int64{-1, 0, 1} {
-			if _, err := Get(ctx, store, "missing/a", 0, length); !errors.Is(err, bucket.ErrNotFound) || !strings.Contains(err.Error(), "missing/a") {
+			if _, err := get(ctx, store, "missing/a", 0, length); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "missing/a") {
 				t.Errorf("length %d: got %v", length, err)
 			}
 		}
 	})
 	t.Run("list", func(t *testing.T) {
 		for _, key := range []string{"list/a/1", "list/a/2 +", "list/ab/c/1", "list/b"} {
-			Put(t, store, key, []byte("abc"))
+			put(t, store, key, []byte("abc"))
 		}
-		WantKeys(t, store, "list/a", "list/a/1", "list/a/2 +", "list/ab/c/1")
-		WantKeys(t, store, "list/a/", "list/a/1", "list/a/2 +")
-		WantKeys(t, store, "lis", "list/a/1", "list/a/2 +", "list/ab/c/1", "list/b")
-		WantKeys(t, store, "list/none/")
+		wantKeys(t, store, "list/a", "list/a/1", "list/a/2 +", "list/ab/c/1")
+		wantKeys(t, store, "list/a/", "list/a/1", "list/a/2 +")
+		wantKeys(t, store, "lis", "list/a/1", "list/a/2 +", "list/ab/c/1", "list/b")
+		wantKeys(t, store, "list/none/")
 		for object, err := range store.List(ctx, "list/") {
 			if err != nil || object.Size != 3 || object.Modified.IsZero() {
 				t.Errorf("got %+v, %v", object, err)
@@ -139,19 +131,19 @@ func Conformance(t *testing.T, store bucket.Store, interrupt func(key string), u
 		}
 	})
 	t.Run("failed put changes nothing", func(t *testing.T) {
-		Put(t, store, "failed/a", []byte("old"))
+		put(t, store, "failed/a", []byte("old"))
 		for _, size := range []int{10, 6 << 20} {
-			body := io.MultiReader(bytes.NewReader(Content(size)), iotest.ErrReader(io.ErrUnexpectedEOF))
+			body := io.MultiReader(bytes.NewReader(content(size)), iotest.ErrReader(io.ErrUnexpectedEOF))
 			if err := store.Put(ctx, "failed/a", body, int64(size)); !errors.Is(err, io.ErrUnexpectedEOF) || uploads("failed/a") != 0 {
 				t.Errorf("got %v and %d uploads", err, uploads("failed/a"))
 			}
-			WantContent(t, store, "failed/a", []byte("old"))
+			wantContent(t, store, "failed/a", []byte("old"))
 		}
 	})
 	t.Run("abort uploads", func(t *testing.T) {
 		interrupt("abort/a")
 		interrupt("abort/b")
-		WantKeys(t, store, "abort/")
+		wantKeys(t, store, "abort/")
 		check(t, store.AbortUploads(ctx, "abort/b", time.Now().Add(-time.Hour)))
 		check(t, store.AbortUploads(ctx, "abort/a", time.Now().Add(time.Hour)))
 		if a, b := uploads("abort/a"), uploads("abort/b"); a != 0 || b != 1 {
@@ -161,7 +153,7 @@ func Conformance(t *testing.T, store bucket.Store, interrupt func(key string), u
 	t.Run("canceled", func(t *testing.T) {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
-		for operation, err := range EveryOperation(canceled, store, "canceled") {
+		for operation, err := range everyOperation(canceled, store, "canceled") {
 			if !errors.Is(err, context.Canceled) {
 				t.Errorf("%s: got %v", operation, err)
 			}

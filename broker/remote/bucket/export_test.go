@@ -1,3 +1,0 @@
-package bucket
-
-const UploadSuffix = uploadSuffix
