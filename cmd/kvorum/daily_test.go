@@ -25,7 +25,7 @@ func prints(t *testing.T, code int, want string, args ...string) {
 
 // TestDailyQuestionsInAnOutage runs the listing commands before and after one of two brokers stops.
 func TestDailyQuestionsInAnOutage(t *testing.T) {
-	t.Parallel()
+	// The test is not parallel, because its timeout of one second also limits the connection.
 	records := []*kgo.Record{{Partition: 0}, {Partition: 1}}
 	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Property("offsets.topic.num.partitions", "2"),
 		kvorumtest.Property("offsets.topic.replication.factor", "2"),

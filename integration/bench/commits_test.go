@@ -92,7 +92,9 @@ func baselineBinary(t *testing.T) string {
 		return cluster.Binary(t)
 	}
 	binary, commit, err := cluster.BuildCommit(named)
-	cluster.CheckBuild(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Logf("baseline: %s", commit)
 	return binary
 }

@@ -71,7 +71,7 @@ func TestAddAndRemoveControllers(t *testing.T) {
 	cluster.StartReady(ctx, t, last)
 	awaitProgress()
 	l.Finish()
-	l.Check(ctx, t, brokers)
+	l.Check(ctx, t, brokers, waitTimeout)
 	made, _, records := l.History.Counts()
 	t.Logf("%d topics created, %d records acknowledged", made, records)
 	if n := l.Failed.Load(); n > 0 {

@@ -79,7 +79,7 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 		l.lose(n, faults[(n+seed-1)%len(faults)])
 	}
 	l.load.Finish()
-	l.load.Check(ctx, t, l.addresses)
+	l.load.Check(ctx, t, l.addresses, waitTimeout)
 	created, deleted, records := l.load.History.Counts()
 	t.Logf("lost all controllers %d times with seed %d: %d topics created, %d deleted, %d records acknowledged, nothing lost",
 		rounds, seed, created, deleted, records)
@@ -377,5 +377,5 @@ func TestCombinedNodesLost(t *testing.T) {
 	}
 	s.Quorum.Start(ctx, t)
 	s.healthy()
-	l.Check(ctx, t, clients)
+	l.Check(ctx, t, clients, waitTimeout)
 }

@@ -132,7 +132,9 @@ func (c *testCluster) roll(ctx context.Context, settings map[string]string, line
 	for i := range c.hosts {
 		c.configure(i, settings)
 		start := time.Now()
-		c.Nodes[i].Stop(c.T)
+		if err := c.Nodes[i].Process().Stop(waitTimeout); err != nil {
+			c.Fatal(err)
+		}
 		stopped := time.Now()
 		c.Nodes[i].Start(c.T)
 		c.AwaitHealthy(ctx, c.connectFlags)

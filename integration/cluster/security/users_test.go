@@ -29,9 +29,7 @@ func TestAuthenticationWithoutController(t *testing.T) {
 	if err != nil || created.Error() != nil {
 		t.Fatal(err, created.Error())
 	}
-	if err := authenticate(user, password); err != nil {
-		t.Fatal(err)
-	}
+	cluster.WaitUntil(t, "the user is accepted", func() bool { return authenticate(user, password) == nil })
 	w.controller.Kill()
 	cluster.WaitUntil(t, "the user is rejected and the log gives the reason", func() bool {
 		return authenticate(user, password) != nil && lines(t, b.Process().Log(), "this broker's SCRAM credentials and delegation tokens are stale") > 0

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock/jump"
+	"kvorum/internal/testtier"
 )
 
 // formatWithClocks is like format, and also returns a function that sets how far a node's wall clock is ahead.
@@ -50,31 +51,24 @@ func TestPausedNodeDoesNotApplyOldRetention(t *testing.T) {
 	b.verify(values)
 }
 
-// Two nodes' clocks are a month ahead in turn. A month exceeds the default retention, but not the lifetime of the certificates. Each turn takes two retention
-// checks, so the roles are spread over two concurrent clusters to keep the soak within its time limit.
+// Each node's clock is a month ahead in turn, so that the active controller's is wrong too. A month exceeds the default retention, but not the lifetime of
+// the certificates.
 func TestOneFastClockExpiresNothing(t *testing.T) {
-	t.Parallel()
-	for name, choose := range map[string]func(*testbed) []*cluster.Node{
-		"partition leader and follower": func(b *testbed) []*cluster.Node { return []*cluster.Node{b.faulty, b.Nodes[0]} },
-		"active and standby controller": func(b *testbed) []*cluster.Node {
-			active := b.ActiveController(b.ctx)
-			return []*cluster.Node{active, b.Nodes[(slices.Index(b.Nodes, active)+1)%len(b.Nodes)]}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			b, setClock := formatWithClocks(t)
-			b.start("")
-			values := b.fill(1000, time.Now())
-			for _, n := range choose(b) {
-				setClock(n, 30*24*time.Hour)
-				b.awaitRetentionCheck(n)
-				setClock(n, 0)
-				// The previous check is then complete. The controller also has the corrected clock, so that two clocks never appear to be wrong.
-				b.awaitRetentionCheck(n)
-			}
-			b.verify(values)
-		})
+	b, setClock := formatWithClocks(t)
+	b.start("")
+	values := b.fill(1000, time.Now())
+	nodes := b.Nodes
+	if testtier.Soaking() { // A turn takes ten minutes, so only two fit: the active controller, then the partition leader or else a follower.
+		nodes = slices.Compact([]*cluster.Node{b.ActiveController(b.ctx), b.faulty, b.Nodes[0]})[:2]
 	}
+	for _, n := range nodes {
+		setClock(n, 30*24*time.Hour)
+		b.awaitRetentionCheck(n)
+		setClock(n, 0)
+		// The previous check is then complete. The controller also has the corrected clock, so that two clocks never appear to be wrong.
+		b.awaitRetentionCheck(n)
+	}
+	b.verify(values)
 }
 
 // awaitRetentionCheck waits until a retention check that a node started after the call has selected the expired records of all logs and has received its

@@ -117,7 +117,14 @@ func run(t *testing.T, round func(w *killTest, n int)) {
 	}
 	w.awaitAcksAfter(time.Now())
 	w.tr.Finish()
-	w.tr.Check(w.ctx, t, bootstrap)
+	for _, broker := range bootstrap { // Check would repeat a failed read, but no broker has been stopped.
+		ctx, cancel := context.WithTimeout(w.ctx, 2*recoveryTimeout)
+		_, err := cluster.Observe(ctx, broker)
+		if cancel(); err != nil {
+			t.Fatalf("read the state of %s: %v", broker, err)
+		}
+	}
+	w.tr.Check(w.ctx, t, bootstrap, recoveryTimeout/3)
 	w.report(rounds, seed)
 }
 

@@ -109,11 +109,11 @@ func (l *Load) produce(ctx context.Context, n int) {
 	l.Written.Store(start.UnixNano())
 }
 
-// Check compares the history of a finished load with the state of each broker. It retries, because a broker may lag behind the last operations.
-func (l *Load) Check(ctx context.Context, t testing.TB, brokers []string) {
+// Check compares the history of a finished load with the state of each broker. A broker may lag behind the last operations for up to lag.
+func (l *Load) Check(ctx context.Context, t testing.TB, brokers []string, lag time.Duration) {
 	t.Helper()
 	for _, broker := range brokers {
-		Eventually(ctx, t, "the state of "+broker+" to match the history", func(ctx context.Context) error {
+		eventually(ctx, t, lag, "the state of "+broker+" to match the history", func(ctx context.Context) error {
 			observed, err := Observe(ctx, broker)
 			if err != nil {
 				return err
@@ -122,7 +122,7 @@ func (l *Load) Check(ctx context.Context, t testing.TB, brokers []string) {
 				return fmt.Errorf("%d violations, such as %v", len(violations), violations[:min(len(violations), 10)])
 			}
 			return nil
-		})
+		}, nil)
 	}
 }
 

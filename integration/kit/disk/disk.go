@@ -5,6 +5,7 @@
 package disk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -36,6 +37,9 @@ func InMountNamespace(t *testing.T) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if bytes.Contains(out, []byte("--- SKIP")) { // The rerun exits with status 0 after a skip.
+		t.Skip("the rerun in a mount namespace skipped a test")
+	}
 	return false
 }
 
@@ -54,7 +58,7 @@ func MoveTo(t testing.TB, n *cluster.Node) *Disk {
 }
 
 // MoveToSized is like MoveTo, for a Disk of the given size. Outside a mount namespace, it needs root.
-func MoveToSized(t testing.TB, n *cluster.Node, bytes int64) *Disk {
+func MoveToSized(t testing.TB, n *cluster.Node, size int64) *Disk {
 	t.Helper()
 	dir := n.DataDir()
 	if err := os.Rename(dir, dir+".formatted"); err != nil {
@@ -64,7 +68,7 @@ func MoveToSized(t testing.TB, n *cluster.Node, bytes int64) *Disk {
 		t.Fatal(err)
 	}
 	unmountAtExit(t, dir)
-	if err := syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); errors.Is(err, syscall.EPERM) {
+	if err := syscall.Mount("none", dir, "tmpfs", 0, fmt.Sprint("size=", size)); errors.Is(err, syscall.EPERM) {
 		testtier.Needs(t, "root, to mount a tmpfs", err)
 	} else if err != nil {
 		t.Fatal(err)

@@ -77,9 +77,8 @@ func (s *testCluster) run(command string) {
 	}
 }
 
-// TestAlerts triggers each alert and then removes its cause.
+// TestAlerts triggers each alert and then removes its cause. It is not parallel, because KvorumManyElections needs several elections within 30 seconds.
 func TestAlerts(t *testing.T) {
-	t.Parallel()
 	requirePrometheus(t)
 	if !disk.InMountNamespace(t) {
 		return
