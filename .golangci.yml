@@ -1,6 +1,9 @@
 # golangci-lint checks only the lines that changed after this commit. `.ci/run golangci` runs it; vet and staticcheck have their own stages.
 version: "2"
 
+run:
+  build-tags: [planted]
+
 linters:
   default: none
   enable: [bodyclose, errcheck, errorlint]

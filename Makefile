@@ -158,8 +158,9 @@ fuzz:
 ci:
 	.ci/run
 
+# Runs the ten batches that a release needs. For one batch, or for some of its parts, call .ci/soak.
 soak:
-	.ci/soak
+	for batch in $$(seq 10); do .ci/soak --batch $$batch || exit; done
 
 # Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
 demo-migration:

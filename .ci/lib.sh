@@ -83,9 +83,13 @@ install() {
 install_conda() {
   local name missing=
   for name in $2; do command -v "$name" > /dev/null || [[ -x $user_cache/kvorum-$1/bin/$name ]] || missing=$name; done
-  [[ -n $missing ]] || return 0
-  command -v micromamba > /dev/null || { echo "$missing not found and micromamba is not available: install either one manually" >&2; return 1; }
-  micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
+  [[ -z $missing ]] || create_conda "$1" "${@:3}"
+}
+
+# create_conda NAME PACKAGE... installs packages from conda-forge into the directory kvorum-NAME of the user's cache.
+create_conda() {
+  command -v micromamba > /dev/null || { echo "cannot install ${*:2}, because micromamba is not available: install micromamba first" >&2; return 1; }
+  micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:2}" > /dev/null
 }
 
 # install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on. docs/operate/kubernetes.md states these versions.
@@ -114,12 +118,14 @@ tools() {
 
 # golangci checks the lines that changed after the commit that .golangci.yml names. It loads only the packages that have such lines.
 golangci() {
-  local since
+  local name=${GOLANGCI_LINT/=/-} since changed all
+  local program=$user_cache/kvorum-$name/bin/golangci-lint
+  { [[ -x $program ]] || create_conda "$name" "$GOLANGCI_LINT"; } &&
   since=$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml) &&
   git cat-file -e "$since" &&
-  install_conda lint golangci-lint "$GOLANGCI_LINT" &&
-  comm -12 <(changed_since "$since") <(go list ./... | sed 's/^kvorum/./' | sort) |
-    GOGC=400 GOMEMLIMIT=4GiB PATH=$user_cache/kvorum-lint/bin:$PATH xargs -r golangci-lint run
+  changed=$(changed_since "$since") &&
+  all=$(go list ./... | sed 's/^kvorum/./' | sort) &&
+  comm -12 <(echo "$changed") <(echo "$all") | GOGC=400 GOMEMLIMIT=4GiB xargs -r "$program" run
 }
 
 # formatted fails if gofmt would change any files, and lists them.
