@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -83,12 +84,13 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	return next, found
 }
 
-// confirmDefect reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable, or if another broker
-// is deleting the segment. That broker records the deletion first, so a catalog that is read to its end after the failure shows it.
+// confirmDefect reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable or lost all
+// sampled segments, which the prober reports, or if another broker is deleting the segment. That broker records the deletion first, so a catalog that is read
+// to its end after the failure shows it.
 func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
-	if s.prober.read(ctx, s.cfg.Self) != nil || s.cfg.Catalogs.Sync(ctx, p) != nil {
+	if s.prober.read(ctx, s.cfg.Self) != nil || errors.Is(s.confirmHistory(ctx), errNoHistory) || s.cfg.Catalogs.Sync(ctx, p) != nil {
 		return false
 	}
 	finished, _ := s.isFinished(p, id)

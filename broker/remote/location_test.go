@@ -133,6 +133,9 @@ func TestWrongLocationSuspendsAllDeletions(t *testing.T) {
 				f.hideSegments()
 				f.expect(6*probeInterval, 4)
 				f.expectLocalStart(0)
+				if defective := f.reader.Defective(orders); len(defective) > 0 { // The auditor runs before the probe has noticed the wrong location.
+					f.Fatalf("%d segments would be uploaded again once the location is corrected", len(defective))
+				}
 
 				f.store.inject(next)
 				f.expect(6*probeInterval, 4)
