@@ -190,6 +190,10 @@ func TestContradiction(t *testing.T) {
 	c.write(n, claim, 3, 100)
 	until(t, "the applied index is published", func() bool { return n.host.machine.applied.Load() == n.store.AppliedIndex() })
 	applied := n.store.AppliedIndex()
+	until(t, "the entry is saved, which a single voter does after applying it", func() bool {
+		_, saved := n.host.divergence.log.GetRange()
+		return saved >= applied
+	})
 	stored, err := n.host.divergence.log.Entries(applied, applied+1, math.MaxUint64)
 	if err != nil {
 		t.Fatal(err)
