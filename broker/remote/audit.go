@@ -84,9 +84,9 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	return next, found
 }
 
-// confirmDefect reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable or lost all
-// sampled segments, which the prober reports, or if another broker is deleting the segment. That broker records the deletion first, so a catalog that is read
-// to its end after the failure shows it.
+// confirmDefect reports whether a failed check is a defect of the segment. It is not if the whole bucket has just become unavailable or its
+// location is wrong, which the prober reports, or if another broker is deleting the segment. That broker records the deletion first, so a catalog that is
+// read to its end after the failure shows it.
 func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
