@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/kafka"
 	"kvorum/security/login"
 )
 
@@ -208,14 +210,29 @@ func (d *Deployment) AwaitHealthy(ctx context.Context, flags ...string) {
 	}
 }
 
-// ActiveController waits until a controller reports that it is the leader, and returns it.
-func (d *Deployment) ActiveController(ctx context.Context) *Node {
+// ActiveController waits until a controller is active, and returns it. It asks the brokers, because a secured cluster's controllers accept only nodes.
+func (d *Deployment) ActiveController(ctx context.Context) (active *Node) {
 	d.t.Helper()
-	var q Quorum
-	for _, n := range d.Controllers {
-		q.Controllers, q.Addresses = append(q.Controllers, n), append(q.Addresses, n.Address)
-	}
-	return d.Controllers[q.Active(d.Context(ctx), d.t)]
+	client := d.NewClient()
+	defer client.Close()
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: kafka.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	Eventually(ctx, d.t, "an active controller", func(ctx context.Context) error {
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		for _, topic := range resp.Topics {
+			for _, p := range topic.Partitions {
+				if i := slices.IndexFunc(d.Controllers, func(n *Node) bool { return n.ID == p.LeaderID }); i >= 0 && p.ErrorCode == 0 {
+					active = d.Controllers[i]
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("DescribeQuorum names no leader: %+v", resp)
+	})
+	return active
 }
 
 // Context returns a context in which Node.WaitReady and peer.Request authenticate as the admin user.
