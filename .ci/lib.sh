@@ -54,12 +54,11 @@ slowest() {
 }
 
 # in_memory puts temporary files in /dev/shm if at least 16 GiB of memory is available. The tests create, sync and delete so many small files that disk I/O
-# otherwise takes a third of their time.
+# otherwise takes a third of their time. The caller removes memory_directory.
 in_memory() {
   [[ -w /dev/shm && $(awk '/^MemAvailable/ { print int($2 / 2 ^ 20) }' /proc/meminfo) -ge 16 ]] || return 0
-  TMPDIR=$(mktemp -d /dev/shm/kvorum.XXXXXX)
-  export TMPDIR
-  trap 'rm -rf "$TMPDIR"' EXIT
+  memory_directory=$(mktemp -d /dev/shm/kvorum.XXXXXX)
+  export TMPDIR=$memory_directory
 }
 
 # trim_paths keeps the source directory out of the build cache keys. Otherwise, the upgrade tests would compile every package of the previous commit again.
