@@ -11,10 +11,11 @@ import (
 // when its standard input is closed. RocksDB is not on the classpath, so it must use in-memory stores.
 func StartStreams(t testing.TB, v Version, program string, args ...string) *Running {
 	t.Helper()
-	testtier.Peers(t)
+	k := *Require(t, v) // The release's jars include the logging backend, without which the application discards its warnings.
 	jars, err := streamsJars(v)
 	testtier.Needs(t, "Kafka Streams "+string(v), err)
-	return Follow(t, func(string) {}, "java", append([]string{"-Xmx256m", "-cp", filepath.Join(jars, "*"), program}, args...)...)
+	k.classpath += string(filepath.ListSeparator) + filepath.Join(jars, "*")
+	return Follow(t, func(string) {}, "java", k.javaArgsWith(k.nodeJVM(), program, args...)...)
 }
 
 // streamsJars returns the directory with the Kafka Streams jars, downloading them if necessary.
