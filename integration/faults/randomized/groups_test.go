@@ -230,7 +230,7 @@ func (g *groups) progress() func(context.Context) error {
 		ends.Each(func(end kadm.ListedOffset) {
 			for _, group := range map[string][]string{jobsTopic: {workersGroup, classicsGroup}, countedTopic: {countsGroup}}[end.Topic] {
 				if at, _ := offsets[group].Fetched.Lookup(end.Topic, end.Partition); at.At < end.Offset {
-					err = errors.Join(offsets[group].Err, fmt.Errorf("%s is at %d of %d in %s-%d", group, at.At, end.Offset, end.Topic, end.Partition))
+					err = errors.Join(err, offsets[group].Err, fmt.Errorf("%s is at %d of %d in %s-%d", group, at.At, end.Offset, end.Topic, end.Partition))
 				}
 			}
 		})

@@ -203,7 +203,7 @@ func (c *copiers) finish() {
 		ends, offsets, err := c.progress(ctx)
 		for p, end := range ends {
 			if offsets[p] < end {
-				err = fmt.Errorf("committed offset %d, end offset %d in partition %d", offsets[p], end, p)
+				err = errors.Join(err, fmt.Errorf("committed offset %d, end offset %d in partition %d", offsets[p], end, p))
 			}
 		}
 		return err
