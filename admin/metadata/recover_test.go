@@ -60,6 +60,24 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
+func TestRecoveryResumesAfterAPartialManifest(t *testing.T) {
+	old := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a")) })
+	r := &Recovery{Copies: []string{old}, To: t.TempDir()}
+	if err := os.WriteFile(filepath.Join(r.To, "recovery.json.tmp"), []byte(`{"recov`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := CheckRecoveryDir(r.To); err != nil {
+		t.Errorf("the check of a dry run failed: %v", err)
+	}
+	plan, err := r.Run(t.Context(), Access{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if id, err := BegunRecovery(r.To); err != nil || id != plan.Recovery {
+		t.Errorf("the manifest has recovery %s (%v), want %s", id, err, plan.Recovery)
+	}
+}
+
 // TestRecoveryRejectedIfBrokerMayBeAhead checks that a recovery is refused while a broker may be ahead of the copy.
 func TestRecoveryRejectedIfBrokerMayBeAhead(t *testing.T) {
 	dir := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a"), record.Message{Record: onBroker()}) })

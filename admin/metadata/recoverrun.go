@@ -46,13 +46,22 @@ func BegunRecovery(dir string) (kafka.UUID, error) {
 	return b.Recovery, nil
 }
 
+// CheckRecoveryDir returns an error if a recovery would reject dir as its output directory.
+func CheckRecoveryDir(dir string) error {
+	_, err := readManifest(dir)
+	return err
+}
+
 // readManifest reads a recovery's parameters. It returns nil if dir is empty or does not exist, and an error if dir holds other files.
 func readManifest(dir string) (*recoveryManifest, error) {
 	b, err := manifestIn(dir)
 	if b != nil || err != nil {
 		return b, err
 	}
-	if entries, err := os.ReadDir(dir); len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	entries, err := os.ReadDir(dir)
+	// A recovery that was killed while it wrote its first manifest leaves the temporary file. No broker has promised at that point.
+	foreign := func(e fs.DirEntry) bool { return e.Name() != manifestFile+".tmp" }
+	if slices.ContainsFunc(entries, foreign) || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s must be empty, not exist, or be the output directory of a recovery to resume", dir)
 	}
 	return nil, nil

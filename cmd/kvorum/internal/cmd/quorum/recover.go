@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +75,7 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 		do := r.Plan
 		switch {
 		case dryRun:
-			err = checkRecoveryDir(r.To)
+			err = metadata.CheckRecoveryDir(r.To)
 		case execute:
 			do, err = r.Run, confirmRecovery(cmd, &r, access)
 		}
@@ -109,17 +107,6 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 	cli.AddDryRun(cmd, &dryRun)
 	cli.AddYes(cmd, nil)
 	return cmd
-}
-
-// checkRecoveryDir returns an error if a recovery would reject dir as its output directory.
-func checkRecoveryDir(dir string) error {
-	if entries, err := os.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
-		return nil
-	}
-	if _, err := metadata.BegunRecovery(dir); err != nil {
-		return fmt.Errorf("%s must be empty, not exist, or be the output directory of a recovery to resume: %w", dir, err)
-	}
-	return nil
 }
 
 // confirmRecovery shows the plan and asks for confirmation on a terminal.
