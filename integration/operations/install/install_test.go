@@ -19,6 +19,8 @@ import (
 // with full history.
 const lastRelease = "9e5e26f"
 
+const installPage, buildHeading = "docs/get-started/install.md", "Building the packages"
+
 // fixture is what the subtests of TestPackages share.
 type fixture struct {
 	page     *page  // the installation page
@@ -31,7 +33,7 @@ type fixture struct {
 // TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
 // Uncommitted changes to the product or its packaging are not tested.
 //
-// It downloads a Debian system and builds for every platform, so it runs only in the soak tier and in `make test-package`.
+// It downloads a Debian system and builds two commits, so it runs only in the soak tier and in `make test-package`.
 func TestPackages(t *testing.T) {
 	testtier.Soak(t, "KVORUM_PACKAGES")
 	f := newFixture(t)
@@ -41,9 +43,6 @@ func TestPackages(t *testing.T) {
 	t.Run("ThreeNodes", f.testThreeNodes)
 	t.Run("Image", f.testImage)
 	t.Run("Compose", f.testCompose)
-	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
-		t.Run(platform, func(t *testing.T) { checkArchive(t, f.packages, platform) })
-	}
 	if t.Failed() {
 		return
 	}
@@ -54,18 +53,28 @@ func TestPackages(t *testing.T) {
 	})
 }
 
+// TestArchivesOfAllPlatforms runs the build command of the installation page. It is separate from TestPackages, because each platform takes a full build.
+func TestArchivesOfAllPlatforms(t *testing.T) {
+	testtier.Soak(t, "KVORUM_PACKAGES")
+	packages := makePackages(t, clone(t, filepath.Join(t.TempDir(), "current")), readPage(t, installPage).block(t, buildHeading, 0)...)
+	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
+		t.Run(platform, func(t *testing.T) { checkArchive(t, packages, platform) })
+	}
+}
+
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	testtier.Needs(t, "a minimal Debian system", checkPrerequisites())
 	work := t.TempDir()
-	f := &fixture{page: readPage(t, "docs/get-started/install.md"), debian: filepath.Join(work, "debian")}
+	f := &fixture{page: readPage(t, installPage), debian: filepath.Join(work, "debian")}
 	testtier.Needs(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
 	released := clone(t, filepath.Join(work, "released"))
 	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", lastRelease))
-	f.released = makePackages(t, released, "make package PLATFORMS=linux/"+runtime.GOARCH)
+	const thisPlatform = " PLATFORMS=linux/" + runtime.GOARCH
+	f.released = makePackages(t, released, "make package"+thisPlatform)
 	current := clone(t, filepath.Join(work, "current"))
 	changeDefaults(t, current)
-	f.packages = makePackages(t, current, f.page.block(t, "Building the packages", 0)...)
+	f.packages = makePackages(t, current, f.page.block(t, buildHeading, 0)[0]+thisPlatform)
 	f.version = must(t, exec.Command("dpkg-deb", "--field", one(t, f.packages, "*_"+runtime.GOARCH+".deb"), "Version"))
 	return f
 }
