@@ -70,11 +70,11 @@ func (d *disaster) checkRecords() {
 	}
 }
 
+// remove deletes a directory. It retries, because a running node can add a file, such as a snapshot, before the directory itself is removed.
 func (d *disaster) remove(path ...string) {
 	d.t.Helper()
-	if err := os.RemoveAll(filepath.Join(path...)); err != nil {
-		d.t.Fatal(err)
-	}
+	dir := filepath.Join(path...)
+	cluster.Eventually(d.ctx, d.t, dir+" is removed", func(context.Context) error { return os.RemoveAll(dir) })
 }
 
 // recover runs `quorum recover execute`, formats and starts the controllers, and returns the plan.
