@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	largeGroupMembers = 1000
+	largeGroupMembers = 900
 	// largeGroupBatchBytes is the max.message.bytes of __consumer_offsets. It is small enough that the target assignment spans several batches, as it
-	// would by default for 10,000 members with larger assignments.
+	// would by default if each member had partitions of 50 topics.
 	largeGroupBatchBytes = "16384"
 )
 
-// TestLargeGroup gives 1,000 consumers a new target assignment and simulates a power loss after only some of its batches are written. The group must
+// TestLargeGroup gives 900 consumers a new target assignment and simulates a power loss after only some of its batches are written. The group must
 // soon be stable again, with an owner for every partition. It takes 15 s.
 func TestLargeGroup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTimeout)

@@ -88,18 +88,20 @@ func TestRebalancesOfConsumersAreCounted(t *testing.T) {
 	}
 }
 
-// The target assignment of a large group may span several batches. A coordinator that loads only part of it computes a new one.
-func TestLargeTargetAssignmentMayBeSplit(t *testing.T) {
+// A target assignment may span several batches. A coordinator that loads only part of it computes a new one.
+func TestTargetAssignmentMayBeSplit(t *testing.T) {
+	const members = 100
 	w := newMixedGroup(t, nil).harness
-	for n := range 1000 {
+	w.heartbeat(consumerHeartbeat("first", 0))
+	for n := range members {
 		if _, out := w.request("client", consumerHeartbeat(fmt.Sprint("m", n), 0)); out.Splittable {
 			t.Fatalf("member %d: %d records are marked splittable, want an atomic batch", n, len(out.Records))
 		}
 	}
 	w.advance(int64(w.config.Consumer.AssignmentMs))
 	_, out := w.request("client", consumerHeartbeat("last", 0))
-	if !out.Splittable || len(out.Records) < 1000 {
-		t.Fatalf("got %d records with Splittable=%v, want at least 1000 splittable records", len(out.Records), out.Splittable)
+	if !out.Splittable || len(out.Records) < members {
+		t.Fatalf("got %d records with Splittable=%v, want at least %d splittable records", len(out.Records), out.Splittable, members)
 	}
 	w.log = w.log[:len(w.log)-len(out.Records)/2]
 	w.state = w.replayed()

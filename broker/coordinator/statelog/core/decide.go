@@ -139,10 +139,10 @@ func (c *Core) decide(d decision) {
 	}
 }
 
-// alone reports whether the decision needs a batch of its own: it belongs to a transaction, it may be split, or it will be rejected and must
-// not fail other requests.
+// alone reports whether the decision needs a batch of its own: it belongs to a transaction, or it will be rejected and must not fail other
+// requests.
 func (d *decision) alone() bool {
-	return d.marker() != nil || d.unreadable != nil || len(d.effects.Records) > 0 && (d.effects.Transaction != nil || d.effects.Splittable)
+	return d.marker() != nil || d.unreadable != nil || len(d.effects.Records) > 0 && d.effects.Transaction != nil
 }
 
 // maxCompressedRecords limits the uncompressed size of the records in a compressed batch, in bytes. Earlier releases cannot load a larger
@@ -235,10 +235,10 @@ func (c *Core) append() (int, error) {
 		}
 	}
 	begin()
+	split := c.bytes > c.batchCapacity() && c.decisions[0].effects.Splittable // Only a single decision can exceed the capacity.
 	for i := range c.decisions {
-		e := &c.decisions[i].effects
-		for _, r := range e.Records {
-			if e.Splittable && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
+		for _, r := range c.decisions[i].effects.Records {
+			if split && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
 				if err := c.write(at+kafka.Offset(n), o); err != nil {
 					return n, err
 				}

@@ -105,7 +105,7 @@ type Effects struct {
 	Records []Record
 	// Transaction is the open transaction that the records belong to, or nil.
 	Transaction *Transaction
-	// Splittable allows the records to be appended in more than one batch.
+	// Splittable allows the records to be appended in more than one batch, if they do not fit in one.
 	Splittable bool
 	Timers     []TimerChange
 	// Replies holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.

@@ -93,16 +93,9 @@ func (t *Turn) StopTimer(k logcore.TimerKind, part string) {
 	t.Effects.Timers = append(t.Effects.Timers, logcore.TimerChange{Timer: logcore.Timer{Kind: k, Of: t.Group, Part: part}})
 }
 
-// largeGroupSize is the group size at which one record per member may exceed the log's batch size limit, which is 1 MB by default.
-const largeGroupSize = 1000
-
-// AllowSplit declares that this turn writes target assignments for the given number of members. The records of a large group may be split across
-// batches. A coordinator that loads only some of them computes a new assignment, because the assignment epoch is still behind the group epoch.
-func (t *Turn) AllowSplit(members int) {
-	if members >= largeGroupSize {
-		t.Effects.Splittable = true
-	}
-}
+// AllowSplit declares that this turn writes a target assignment, whose records may be split across batches if they exceed one. A coordinator that loads
+// only some of them computes a new assignment, because the assignment epoch is still behind the group epoch.
+func (t *Turn) AllowSplit() { t.Effects.Splittable = true }
 
 // Do schedules a task for the shell to run after this turn's records are committed.
 func (t *Turn) Do(task any) { t.Effects.Tasks = append(t.Effects.Tasks, task) }

@@ -41,7 +41,7 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, madeMs))
 	t.Assigned = g.epoch
-	t.AllowSplit(g.members.Len())
+	t.AllowSplit()
 }
 
 // assignable returns the group as input for an assignor.

@@ -84,7 +84,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.WallMs))
 	t.Assigned = g.epoch
-	t.AllowSplit(len(workers))
+	t.AllowSplit()
 	return ""
 }
 
