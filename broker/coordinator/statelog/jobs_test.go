@@ -25,6 +25,7 @@ type (
 	add      string // responds with the new counter value
 	start    string // responds when the job is done
 	lease    string // responds immediately; the lease expires after Env.World milliseconds
+	leaseAll string // takes one lease per letter, using as many batches as necessary
 	finished string // reports that the job was executed
 	release  string // ends all leases, using as many batches as necessary
 )
@@ -95,6 +96,13 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 	case lease:
 		write("lease "+string(e), []byte{})
 		leased("lease " + string(e))
+		respond(token, nil)
+	case leaseAll:
+		out.Splittable = true
+		for _, letter := range e {
+			write("lease "+string(letter), []byte{})
+			leased("lease " + string(letter))
+		}
 		respond(token, nil)
 	case release:
 		out.Splittable = true

@@ -137,7 +137,7 @@ func TestOnlyCommittedStateIsVisible(t *testing.T) {
 			"fail in between": func(rt *rapid.T) {
 				c.turn(lease("a"), lease("b"), lease("c"), lease("d"), lease("e"))
 				c.log.FailAfter(rapid.IntRange(0, 2).Draw(rt, "appends"), errcode.NotEnoughReplicas.Err())
-				c.turn(release(""), add("a"))
+				c.turn(rapid.SampledFrom([]core.Event{release(""), leaseAll("stuvwxyz")}).Draw(rt, "split"), add("a"))
 				c.log.Fail(nil)
 			},
 			"crash": func(rt *rapid.T) {

@@ -2,6 +2,7 @@ package statelog
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"kvorum/broker/coordinator/statelog/core"
@@ -35,5 +36,16 @@ func TestUnreadableRecordFailsOnlyItsOwnRequest(t *testing.T) {
 		if j := s.(strictJobs).State.(*jobs); j.counter("a") != 2 || j.counter("unreadable") != 0 {
 			t.Errorf("unexpected state:\n%s", j)
 		}
+	}
+}
+
+func TestRecordThatNeverFitsFailsItsWholeDecision(t *testing.T) {
+	log := memlog.New(t)
+	d := memlog.NewDriver(t, log, newJobs, int64(500), batch.None.Default())
+	d.Turn(lease("a"), lease("b"), lease(strings.Repeat("z", 200)))
+	log.MaxBytes = 170
+	before := d.Live().End()
+	if c := d.Turn(release(""))[0]; c.Code != errcode.UnknownServerError || d.Live().End() != before {
+		t.Errorf("got %v and end offset %d, want UNKNOWN_SERVER_ERROR and %d", c.Code, d.Live().End(), before)
 	}
 }

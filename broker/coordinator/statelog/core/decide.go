@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
@@ -235,7 +237,7 @@ func (c *Core) append() (int, error) {
 		}
 	}
 	begin()
-	split := c.bytes > c.batchCapacity() && c.decisions[0].effects.Splittable // Only a single decision can exceed the capacity.
+	split := c.splits()
 	for i := range c.decisions {
 		for _, r := range c.decisions[i].effects.Records {
 			if split && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
@@ -260,6 +262,14 @@ func (c *Core) append() (int, error) {
 		return n, err
 	}
 	return n + b.Count(), nil
+}
+
+// splits reports whether the batch is one decision that needs several batches and may use them. If one of its records does not fit in a batch, the
+// decision stays whole, so that it fails without appending anything.
+func (c *Core) splits() bool {
+	e, capacity := &c.decisions[0].effects, c.batchCapacity()
+	return len(c.decisions) == 1 && e.Splittable && c.bytes > capacity &&
+		!slices.ContainsFunc(e.Records, func(r Record) bool { return recordOverhead+len(r.Key)+len(r.Value) > capacity })
 }
 
 // write appends the builder's batch.

@@ -40,12 +40,18 @@ func (c *Core) rollBack(err error, appended int) {
 	}
 }
 
-// keepAppended rebuilds the state from the first n records of a split decision, which is always alone in its batch.
+// keepAppended rebuilds the state from the first n records of a split decision, which is always alone in its batch. It also sets the decision's timers,
+// so that whatever those records created can expire. It stops none, because the record that made a timer obsolete may be missing.
 func (c *Core) keepAppended(n int) {
 	c.state = c.saved.Clone()
 	for _, r := range c.decisions[0].effects.Records[:n] {
 		err := c.state.Load(c.state.End(), -1, r.Key, r.Value)
 		invariant.Check(err == nil, "a record that was checked before its append cannot be loaded: %v", err)
+	}
+	for _, t := range c.decisions[0].effects.Timers {
+		if t.AtMs != 0 {
+			c.timers.set(t)
+		}
 	}
 	c.appended(c.state.End())
 }

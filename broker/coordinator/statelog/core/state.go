@@ -105,7 +105,8 @@ type Effects struct {
 	Records []Record
 	// Transaction is the open transaction that the records belong to, or nil.
 	Transaction *Transaction
-	// Splittable allows the records to be appended in more than one batch, if they do not fit in one.
+	// Splittable allows the records to be appended in more than one batch, if they do not fit in one. If only some batches are appended, a timer
+	// can fire for something that does not exist.
 	Splittable bool
 	Timers     []TimerChange
 	// Replies holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.
