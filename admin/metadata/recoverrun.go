@@ -60,7 +60,7 @@ func readManifest(dir string) (*recoveryManifest, error) {
 	}
 	entries, err := os.ReadDir(dir)
 	// A recovery that was killed while it wrote its first manifest leaves the temporary file. No broker has promised at that point.
-	foreign := func(e fs.DirEntry) bool { return e.Name() != manifestFile+".tmp" }
+	foreign := func(e fs.DirEntry) bool { return e.Name() != vfs.Temporary(manifestFile) }
 	if slices.ContainsFunc(entries, foreign) || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s must be empty, not exist, or be the output directory of a recovery to resume", dir)
 	}

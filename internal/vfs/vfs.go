@@ -46,7 +46,10 @@ func ReadStart(fs FS, path string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// Replace atomically and durably replaces the contents of path with data. It writes path.tmp, fsyncs it, renames it to path, and fsyncs the
+// Temporary returns the path that Replace writes before it renames the file to path. A crash or an error can leave that file behind.
+func Temporary(path string) string { return path + ".tmp" }
+
+// Replace atomically and durably replaces the contents of path with data. It writes a temporary file, fsyncs it, renames it to path, and fsyncs the
 // directory.
 func Replace(fs FS, path string, data []byte) error {
 	return ReplaceWith(fs, path, func(string) ([]byte, error) { return data, nil })
@@ -54,11 +57,11 @@ func Replace(fs FS, path string, data []byte) error {
 
 // ReplaceWith is Replace for contents that depend on the new file. It calls contents with the path of the temporary file.
 func ReplaceWith(fs FS, path string, contents func(temporary string) ([]byte, error)) error {
-	f, err := Create(fs, path+".tmp")
+	f, err := Create(fs, Temporary(path))
 	if err != nil {
 		return err
 	}
-	data, err := contents(path + ".tmp")
+	data, err := contents(Temporary(path))
 	if err == nil {
 		_, err = f.Write(append([]byte(nil), data...))
 	}
@@ -68,7 +71,7 @@ func ReplaceWith(fs FS, path string, contents func(temporary string) ([]byte, er
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err := fs.Rename(path+".tmp", path); err != nil {
+	if err := fs.Rename(Temporary(path), path); err != nil {
 		return err
 	}
 	return SyncDir(fs, fs.PathDir(path))

@@ -131,7 +131,7 @@ func WriteMeta(dir string, m *MetaProperties) error {
 // Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.
 func Unused(dir string) bool {
 	return onlyHas(dir, func(name string) bool {
-		return name == MetaFile || name == LockFile || name == "lost+found" || name == RestoringFile+".tmp" ||
+		return name == MetaFile || name == LockFile || name == "lost+found" || name == vfs.Temporary(RestoringFile) ||
 			name == MetadataDir && onlyHas(filepath.Join(dir, name), FormattingFile)
 	})
 }

@@ -56,7 +56,7 @@ func (c *Catalogs) checkpoint(all bool) {
 		}
 		if err := vfs.Replace(c.cfg.FS, c.path(s.partition), data); err != nil {
 			s.logger.Warn("failed to write the remote segment catalog checkpoint", "error", err)
-			_ = c.cfg.FS.Remove(c.path(s.partition) + ".tmp") // This frees the space on a full disk. The next attempt replaces the file in any case.
+			_ = c.cfg.FS.Remove(vfs.Temporary(c.path(s.partition))) // This frees the space on a full disk. The next attempt replaces the file in any case.
 			continue
 		}
 		s.saved = state
