@@ -59,7 +59,7 @@ func (f *fixture) testUpgrade(t *testing.T) {
 	m.run("sed -i 's/^log.retention.hours=.*/log.retention.hours=24/' /etc/kvorum/server.properties")
 	environment, pid := m.run("cat /etc/default/kvorum"), m.run(servicePID)
 
-	// Unattended upgrades install only a higher version, and the packages from before 0.9.0 have versions that start with "0.0.0~".
+	// Unattended upgrades install only a higher version.
 	m.run("dpkg --compare-versions $(dpkg-deb --field released.deb Version) lt " + f.version)
 	m.run("cd dist; " + strings.Replace(f.page.inline(t, "sudo apt install"), "VERSION", f.version, 1))
 	m.run("grep -x log.retention.hours=24 /etc/kvorum/server.properties", "grep 'This line is new' /etc/kvorum/server.properties.dpkg-dist")

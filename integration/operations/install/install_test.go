@@ -17,7 +17,7 @@ import (
 
 // lastRelease is the commit whose Debian package is installed first and then upgraded. Update it at each release. The test needs a clone
 // with full history.
-const lastRelease = "9e5e26f"
+const lastRelease = "741bd2d3"
 
 const installPage, buildHeading = "docs/get-started/install.md", "Building the packages"
 
@@ -70,11 +70,11 @@ func newFixture(t *testing.T) *fixture {
 	testtier.Needs(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
 	released := clone(t, filepath.Join(work, "released"))
 	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", lastRelease))
-	const thisPlatform = " PLATFORMS=linux/" + runtime.GOARCH
-	f.released = makePackages(t, released, "make package"+thisPlatform)
+	const thisPlatform = "export PLATFORMS=linux/" + runtime.GOARCH
+	f.released = makePackages(t, released, thisPlatform, "make package")
 	current := clone(t, filepath.Join(work, "current"))
 	changeDefaults(t, current)
-	f.packages = makePackages(t, current, f.page.block(t, buildHeading, 0)[0]+thisPlatform)
+	f.packages = makePackages(t, current, append([]string{thisPlatform}, f.page.block(t, buildHeading, 0)...)...)
 	f.version = must(t, exec.Command("dpkg-deb", "--field", one(t, f.packages, "*_"+runtime.GOARCH+".deb"), "Version"))
 	return f
 }
