@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -166,8 +167,18 @@ func (f *devFlags) banner(cfg *config.Node, s node.Serving) []string {
 	if f.controllerPort == 0 {
 		lines = append(lines, fmt.Sprintf("  Controller:  %s", s.Controller))
 	}
-	// After `go run` or `./kvorum`, the program may not be on the PATH.
-	return append(lines, fmt.Sprintf("  Try next:    %s topic create orders -b %s", output.ShellQuote(os.Args[0]), output.ShellQuote(broker)))
+	return append(lines, fmt.Sprintf("  Try next:    %s topic create orders -b %s", invocation(os.Args[0]), output.ShellQuote(broker)))
+}
+
+// goRunProgram matches the paths from which `go run` starts a program: its work directory, or its build cache.
+var goRunProgram = regexp.MustCompile(`/go-build\d+/b\d+/exe/[^/]+$|/[0-9a-f]{64}-d/[^/]+$`)
+
+// invocation returns the command that starts program again, because it may not be on the PATH.
+func invocation(program string) string {
+	if goRunProgram.MatchString(filepath.ToSlash(program)) {
+		return "go run ./cmd/kvorum"
+	}
+	return output.ShellQuote(program)
 }
 
 // dataDirectory returns the default data directory of `kvorum dev`.

@@ -115,3 +115,19 @@ func TestDevMovesADefaultPortThatTheUserChose(t *testing.T) {
 		t.Errorf("got ports %d, %d and %d, want only the controller to move", f.port, f.controllerPort, f.consolePort)
 	}
 }
+
+func TestBannerRepeatsHowTheProgramWasStarted(t *testing.T) {
+	const goRun = "go run ./cmd/kvorum"
+	for program, want := range map[string]string{
+		"kvorum":                              "kvorum",
+		"./kvorum":                            "./kvorum",
+		"/opt/my tools/kvorum":                "'/opt/my tools/kvorum'",
+		"/srv/go-build/kvorum":                "/srv/go-build/kvorum",
+		"/tmp/go-build123456/b001/exe/kvorum": goRun,
+		"/cache/go-build/0a/" + strings.Repeat("0a", 32) + "-d/kvorum": goRun,
+	} {
+		if got := invocation(program); got != want {
+			t.Errorf("invocation(%q) = %q, want %q", program, got, want)
+		}
+	}
+}
