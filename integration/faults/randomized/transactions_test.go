@@ -117,14 +117,18 @@ func (c *copiers) runSession(ctx context.Context, copier, life int, random *rand
 		return err
 	}
 	defer s.Close()
-	// Only the time spent on transactions counts. On a busy machine, joining the group would otherwise use up each session, and the rebalance for the next
-	// session would abort the other copier's only transaction.
-	for left, n := time.Duration(4000+random.IntN(8000))*time.Millisecond, 0; left > 0 && ctx.Err() == nil; n++ {
+	// The session's time starts with its first records. On a busy machine, joining the group would otherwise use up each session, and the rebalance for the
+	// next session would abort the other copier's only transaction.
+	length := time.Duration(4000+random.IntN(8000)) * time.Millisecond
+	var began time.Time
+	for n := 0; (began.IsZero() || time.Since(began) < length) && ctx.Err() == nil; n++ {
 		orders := s.PollRecords(ctx, 100).Records()
 		if len(orders) == 0 {
 			continue
 		}
-		began := time.Now()
+		if began.IsZero() {
+			began = time.Now()
+		}
 		name := fmt.Sprintf("copier%d-%d-%d", copier, life, n)
 		if err := s.Begin(); err != nil {
 			return fmt.Errorf("begin %s: %w", name, err)
@@ -136,7 +140,6 @@ func (c *copiers) runSession(ctx context.Context, copier, life int, random *rand
 		if err != nil {
 			return fmt.Errorf("end %s: %w", name, err)
 		}
-		left -= time.Since(began)
 	}
 	return nil
 }
