@@ -25,7 +25,7 @@ type (
 	add      string // responds with the new counter value
 	start    string // responds when the job is done
 	lease    string // responds immediately; the lease expires after Env.World milliseconds
-	leaseAll string // takes one lease per letter, using as many batches as necessary
+	leaseAll string // takes one lease per letter, using as many batches as necessary; the letters up to a period are atomic
 	finished string // reports that the job was executed
 	release  string // ends all leases, using as many batches as necessary
 )
@@ -98,7 +98,7 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 		leased("lease " + string(e))
 		respond(token, nil)
 	case leaseAll:
-		out.Splittable = true
+		out.Splittable, out.AtomicPrefix = true, strings.IndexByte(string(e), '.')+1
 		for _, letter := range e {
 			write("lease "+string(letter), []byte{})
 			leased("lease " + string(letter))

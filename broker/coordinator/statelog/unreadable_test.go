@@ -49,3 +49,14 @@ func TestRecordThatNeverFitsFailsItsWholeDecision(t *testing.T) {
 		t.Errorf("got %v and end offset %d, want UNKNOWN_SERVER_ERROR and %d", c.Code, d.Live().End(), before)
 	}
 }
+
+func TestAtomicPrefixIsNeverSplit(t *testing.T) {
+	for letters, want := range map[string]kafka.Offset{"abcdefghijklmnop": 16, ".abcdefghijklmno": 16, "abcdefghijklmno.": 0} {
+		log := memlog.New(t)
+		d := memlog.NewDriver(t, log, newJobs, int64(500), batch.None.Default())
+		log.MaxBytes = 170
+		if c := d.Turn(leaseAll(letters))[0]; d.Live().End() != want || (c.Code == errcode.None) != (want > 0) {
+			t.Errorf("%s: got %v and end offset %d, want %d", letters, c.Code, d.Live().End(), want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -88,9 +89,9 @@ func TestRebalancesOfConsumersAreCounted(t *testing.T) {
 	}
 }
 
-// A target assignment may span several batches. A coordinator that loads only part of it computes a new one.
+// A target assignment may span several batches. Wherever the log ends, a new coordinator accepts the repeated join and computes a complete assignment.
 func TestTargetAssignmentMayBeSplit(t *testing.T) {
-	const members = 100
+	const members = 20
 	w := newMixedGroup(t, nil).harness
 	w.heartbeat(consumerHeartbeat("first", 0))
 	for n := range members {
@@ -99,25 +100,30 @@ func TestTargetAssignmentMayBeSplit(t *testing.T) {
 		}
 	}
 	w.advance(int64(w.config.Consumer.AssignmentMs))
-	_, out := w.request("client", consumerHeartbeat("last", 0))
-	if !out.Splittable || len(out.Records) < members {
-		t.Fatalf("got %d records with Splittable=%v, want at least %d splittable records", len(out.Records), out.Splittable, members)
+	last := consumerHeartbeat("last", 0)
+	last.InstanceID = new("static")
+	before := len(w.log)
+	_, out := w.request("client", last)
+	if !out.Splittable || len(out.Records) < members || out.AtomicPrefix != 2 {
+		t.Fatalf("got %d records with Splittable=%v and an atomic prefix of %d, want at least %d splittable records after the member and the group epoch",
+			len(out.Records), out.Splittable, out.AtomicPrefix, members)
 	}
-	w.log = w.log[:len(w.log)-len(out.Records)/2]
-	w.state = w.replayed()
-	if d := w.state.DescribeConsumers(&w.config, "g"); d.Epoch <= d.AssignmentEpoch {
-		t.Errorf("after loading a partial target assignment: got group epoch %d, want more than assignment epoch %d", d.Epoch, d.AssignmentEpoch)
-	}
-	w.heartbeat(consumerHeartbeat("last", 0))
-	reads := 0
-	d := w.state.DescribeConsumers(&w.config, "g")
-	for _, m := range d.Members {
-		for _, topic := range m.TargetAssignment.TopicPartitions {
-			reads += len(topic.Partitions)
+	whole := w.log
+	for appended := out.AtomicPrefix; appended < len(out.Records); appended++ {
+		w.log = slices.Clone(whole[:before+appended])
+		w.state = w.replayed()
+		w.heartbeat(last)
+		var partitions []int32
+		d := w.state.DescribeConsumers(&w.config, "g")
+		for _, m := range d.Members {
+			for _, topic := range m.TargetAssignment.TopicPartitions {
+				partitions = append(partitions, topic.Partitions...)
+			}
 		}
-	}
-	if d.Epoch != d.AssignmentEpoch || reads != 4 {
-		t.Errorf("%d partitions assigned at assignment epoch %d and group epoch %d, want 4 and equal epochs", reads, d.AssignmentEpoch, d.Epoch)
+		if slices.Sort(partitions); d.Epoch != d.AssignmentEpoch || !slices.Equal(partitions, []int32{0, 1, 2, 3}) {
+			t.Errorf("after %d records: got partitions %v at assignment epoch %d and group epoch %d, want 0 to 3 and equal epochs",
+				appended, partitions, d.AssignmentEpoch, d.Epoch)
+		}
 	}
 }
 

@@ -264,11 +264,11 @@ func (c *Core) append() (int, error) {
 	return n + b.Count(), nil
 }
 
-// splits reports whether the batch is one decision that needs several batches and may use them. If one of its records does not fit in a batch, the
-// decision stays whole, so that it fails without appending anything.
+// splits reports whether the batch is one decision that needs several batches and may use them. If its atomic prefix or one of its records does not
+// fit in a batch, the decision stays whole, so that it fails without appending anything.
 func (c *Core) splits() bool {
 	e, capacity := &c.decisions[0].effects, c.batchCapacity()
-	return len(c.decisions) == 1 && e.Splittable && c.bytes > capacity &&
+	return len(c.decisions) == 1 && e.Splittable && c.bytes > capacity && batch.HeaderSize+sizeOf(e.Records[:e.AtomicPrefix]) <= capacity &&
 		!slices.ContainsFunc(e.Records, func(r Record) bool { return recordOverhead+len(r.Key)+len(r.Value) > capacity })
 }
 

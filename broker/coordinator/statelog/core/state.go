@@ -108,7 +108,9 @@ type Effects struct {
 	// Splittable allows the records to be appended in more than one batch, if they do not fit in one. If only some batches are appended, a timer
 	// can fire for something that does not exist.
 	Splittable bool
-	Timers     []TimerChange
+	// AtomicPrefix is the number of leading records that stay in one batch even if the rest are split.
+	AtomicPrefix int
+	Timers       []TimerChange
 	// Replies holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.
 	Replies []Reply
 	// Tasks are passed to Options.Do and describe work outside the log. A task can be lost if this broker fails, so it must be derivable from the

@@ -80,6 +80,7 @@ func TestAssignments(t *testing.T) {
 		"a member has left":                {Uniform, []int32{6}, []string{"a: 0 | 0:0,1", "b: 0 | 0:3,4"}, []string{"0:0,1,2", "0:3,4,5"}},
 		"member keeps its extra partition": {Uniform, []int32{5}, []string{"a: 0 | 0:0,1", "b: 0 | 0:2,3,4"}, []string{"0:0,1", "0:2,3,4"}},
 		"topic without subscribers":        {Uniform, []int32{2, 2}, []string{"a: 1 | 0:0 1:0", "b: 1 | 0:1 1:1"}, []string{"1:0", "1:1"}},
+		"partly appended target":           {Uniform, []int32{6}, []string{"a: 0 | 0:2,3", "b: 0 | 0:0,1,2,3,4,5", "c: 0"}, []string{"0:2,3", "0:0,1", "0:4,5"}},
 		"no topics":                        {Uniform, nil, []string{"a:", "b:"}, []string{"", ""}},
 	} {
 		g := &Group{Homogeneous: true, Count: counts(c.counts...)}
@@ -118,7 +119,7 @@ func TestHeterogeneousAssignments(t *testing.T) {
 
 // TestEveryPartitionHasOneOwner generates groups that change. After each change it checks that every subscribed partition is owned by exactly one
 // subscriber, that homogeneous groups are balanced, and that repeating the assignment changes nothing. Repeating a heterogeneous uniform assignment
-// may improve its balance.
+// may improve its balance. A previous assignment that was only partly appended must not give a partition two owners or none.
 func TestEveryPartitionHasOneOwner(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := &Group{Homogeneous: rapid.Bool().Draw(t, "alike")}
@@ -133,6 +134,10 @@ func TestEveryPartitionHasOneOwner(t *testing.T) {
 			if assign == "uniform" && g.Homogeneous {
 				checkBalanced(t, targets)
 			}
+			for i := range rapid.IntRange(0, len(targets)).Draw(t, "appended") {
+				g.Members[i].Target = targets[i]
+			}
+			check(t, g, sizes, Named[assign](g))
 			for i := range targets {
 				g.Members[i].Target = targets[i]
 			}

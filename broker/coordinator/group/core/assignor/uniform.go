@@ -19,11 +19,7 @@ type openSlots struct{ member, capacity int }
 // assignHomogeneous assigns partitions when all members subscribe to the same topics. Partition counts differ by at most one, and members keep as many previous
 // partitions as that allows (UniformHomogeneousAssignmentBuilder).
 func assignHomogeneous(g *Group) [][]Topic {
-	topics := map[kafka.TopicID]struct{}{}
-	for _, id := range g.Members[0].Topics {
-		topics[id] = struct{}{}
-	}
-	free, total := unassigned(g)
+	previous, free, total := previousOwners(g)
 	quota, more := total/len(g.Members), total%len(g.Members) // more is the number of members that get one extra partition
 	assigned := make([][]partition, len(g.Members))
 	var slots []openSlots
@@ -32,9 +28,9 @@ func assignHomogeneous(g *Group) [][]Topic {
 		if extra {
 			capacity++
 		}
-		kept, given := keep(g.Members[i].Target, topics, capacity)
-		assigned[i], free = kept, append(free, given...)
-		capacity -= len(kept)
+		kept := min(capacity, len(previous[i]))
+		assigned[i], free = previous[i][:kept], append(free, previous[i][kept:]...)
+		capacity -= kept
 		if capacity > 0 && extra && len(g.Members)-i > more {
 			capacity, extra = capacity-1, false // a later member may already have an extra partition
 		}
@@ -52,36 +48,22 @@ func assignHomogeneous(g *Group) [][]Topic {
 	return groupByTopic(assigned)
 }
 
-// keep splits a member's previous partitions of subscribed topics into those that it keeps, up to capacity, and those that it gives up.
-func keep(target []Topic, topics map[kafka.TopicID]struct{}, capacity int) (kept, given []partition) {
-	kept = make([]partition, 0, capacity)
-	for _, t := range target {
-		if _, ok := topics[t.ID]; !ok {
-			continue
-		}
-		for _, n := range t.Partitions {
-			if len(kept) < capacity {
-				kept = append(kept, partition{t.ID, n})
-			} else {
-				given = append(given, partition{t.ID, n})
-			}
-		}
-	}
-	return kept, given
-}
-
-// unassigned returns the partitions that have no owner, and the total number of partitions.
-func unassigned(g *Group) (free []partition, total int) {
+// previousOwners returns each member's previous partitions of the subscribed topics, the partitions that have no owner, and the total number of partitions.
+// If the previous target was only partly appended, a partition can be in the targets of two members. It then belongs to the first.
+func previousOwners(g *Group) (owned [][]partition, free []partition, total int) {
 	has := make(map[kafka.TopicID][]bool, len(g.Members[0].Topics)) // by partition
 	for _, id := range g.Members[0].Topics {
 		has[id] = make([]bool, g.Count(id))
+		total += len(has[id])
 	}
+	owned = make([][]partition, len(g.Members))
 	for i := range g.Members {
+		owned[i] = make([]partition, 0, total/len(g.Members)+1)
 		for _, t := range g.Members[i].Target {
 			taken := has[t.ID]
 			for _, n := range t.Partitions {
-				if n >= 0 && int(n) < len(taken) { // a previous coordinator may have seen more partitions
-					taken[n] = true
+				if n >= 0 && int(n) < len(taken) && !taken[n] { // a previous coordinator may have seen more partitions
+					taken[n], owned[i] = true, append(owned[i], partition{t.ID, n})
 				}
 			}
 		}
@@ -92,7 +74,6 @@ func unassigned(g *Group) (free []partition, total int) {
 				free = append(free, partition{id, int32(n)})
 			}
 		}
-		total += len(has[id])
 	}
-	return free, total
+	return owned, free, total
 }

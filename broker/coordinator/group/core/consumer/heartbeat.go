@@ -100,6 +100,8 @@ func (g *Group) checkStatic(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) er
 	switch {
 	case m == nil:
 		return errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
+	case q.MemberEpoch == joining && m.Epoch == joining && m.ID == q.MemberID:
+		return nil // the member repeats a join whose assignment was only partly appended
 	case q.MemberEpoch == joining && m.Classic == nil && m.Epoch != leavingStatic:
 		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
 			"%s member.", q.MemberID, *q.InstanceID, m.ID)

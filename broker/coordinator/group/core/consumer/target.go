@@ -60,6 +60,7 @@ func (g *Group) assign(t *kind.Turn) {
 	if g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval {
 		return
 	}
+	t.AllowSplit()
 	group := g.assignable(t.Topics)
 	for i, topics := range assignor.Named[g.assignor(t)](group) {
 		id := group.Members[i].ID
@@ -69,7 +70,6 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.WallMs))
 	t.Assigned = g.epoch
-	t.AllowSplit()
 }
 
 // assignable returns the group as input for an assignor.

@@ -93,9 +93,12 @@ func (t *Turn) StopTimer(k logcore.TimerKind, part string) {
 	t.Effects.Timers = append(t.Effects.Timers, logcore.TimerChange{Timer: logcore.Timer{Kind: k, Of: t.Group, Part: part}})
 }
 
-// AllowSplit declares that this turn writes a target assignment, whose records may be split across batches if they exceed one. A coordinator that loads
-// only some of them computes a new assignment, because the assignment epoch is still behind the group epoch.
-func (t *Turn) AllowSplit() { t.Effects.Splittable = true }
+// AllowSplit declares that this turn now writes a target assignment, whose records may be split across batches if they exceed one. A coordinator that
+// loads only some of them computes a new assignment, because the assignment epoch is still behind the group epoch. The records so far stay together, so
+// that a member never changes without the group epoch.
+func (t *Turn) AllowSplit() {
+	t.Effects.Splittable, t.Effects.AtomicPrefix = true, len(t.Effects.Records)
+}
 
 // Do schedules a task for the shell to run after this turn's records are committed.
 func (t *Turn) Do(task any) { t.Effects.Tasks = append(t.Effects.Tasks, task) }

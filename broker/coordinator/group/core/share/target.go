@@ -29,6 +29,7 @@ func (g *Group) assign(t *kind.Turn) {
 	if g.target.Epoch >= g.epoch || g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval {
 		return
 	}
+	t.AllowSplit()
 	group, madeMs := g.assignable(t.Topics), int64(0)
 	for i, topics := range assignor.Simple(group, g.initializedPartitions) {
 		id := group.Members[i].ID
@@ -41,7 +42,6 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, madeMs))
 	t.Assigned = g.epoch
-	t.AllowSplit()
 }
 
 // assignable returns the group as input for an assignor.

@@ -77,6 +77,9 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 		if err != nil {
 			return err
 		}
+		if s.hash != g.summary.hash {
+			g.layout = nil // it describes other topics
+		}
 		g.summary, g.hasSummary = s, true
 	case typeMember, typeCurrent:
 		return g.foldMember(k, value)

@@ -3,6 +3,7 @@ package streams
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,6 +69,38 @@ func TestGroupLifecycle(t *testing.T) {
 	})
 	if !w.g.IsDeleted() {
 		t.Fatal("group still has records after all keys were deleted")
+	}
+}
+
+// If an append fails inside a split assignment, the coordinator folds the appended records into its earlier state. The repeated join must then succeed,
+// and assign the tasks of the partitions that were added.
+func TestPartlyAppendedAssignment(t *testing.T) {
+	w := newHarness(t)
+	w.topic("in", 2)
+	join := func(id string) *kmsg.StreamsGroupHeartbeatRequest {
+		q := joinRequest(id, "process-"+id)
+		q.InstanceID, q.Topology = &id, &Topology{Epoch: 1, Subtopologies: []subtopology{part("0", "in", "", "", "")}}
+		return q
+	}
+	w.send(join("a"))
+	w.topic("in", 4)
+	saved, before := w.g.Copy(), len(w.log)
+	w.send(join("b"))
+	records := slices.Clone(w.log[before:])
+	for appended := 1 + slices.IndexFunc(records, func(e entry) bool { return e.Type == typeGroup }); appended < len(records); appended++ {
+		w.g = saved.Copy().(*Group)
+		for _, e := range records[:appended] {
+			if err := w.g.Fold(e.Key, e.value); err != nil {
+				t.Fatal(err)
+			}
+		}
+		code := errcode.Code(w.send(join("b")).ErrorCode)
+		a, _ := w.g.target.Of.Get("a")
+		b, _ := w.g.target.Of.Get("b")
+		tasks := strings.Fields(written(slices.Concat(a[Active], b[Active])))
+		if slices.Sort(tasks); code != errcode.None || strings.Join(tasks, " ") != "0_0 0_1 0_2 0_3" {
+			t.Errorf("after %d records: got %v and tasks %v, want no error and 0_0 to 0_3", appended, code, tasks)
+		}
 	}
 }
 

@@ -71,6 +71,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 	case g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval:
 		return "assignment interval"
 	}
+	t.AllowSplit()
 	workers := g.workers()
 	assigned := make([]Roles, len(workers)) // empty while topics are missing
 	if g.layout.Problem == nil {
@@ -84,7 +85,6 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.WallMs))
 	t.Assigned = g.epoch
-	t.AllowSplit()
 	return ""
 }
 
