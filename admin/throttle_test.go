@@ -260,8 +260,6 @@ func TestThrottleWithUnresponsiveBroker(t *testing.T) {
 	defer cancel()
 	brokers, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
 	moves := []admin.Move{{Topic: "a", From: []int32{3}, To: []int32{1}}}
-	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-	defer cancel()
 	_, a := c.Admin()
 	for listed := false; !listed; { // the queried broker may learn of broker 3 late
 		live, err := a.ListBrokers(ctx)
@@ -272,6 +270,8 @@ func TestThrottleWithUnresponsiveBroker(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
+	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
 	if err := c.Throttle(short, moves, 1000); err == nil {
 		t.Error("got no error although broker 3 is not throttled")
 	}

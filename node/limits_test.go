@@ -10,9 +10,9 @@ import (
 	"kvorum/protocol"
 )
 
-// TestControllerListenerConnectionLimit checks that a per-listener connection limit also applies to controller listeners.
+// TestControllerListenerConnectionLimit checks that a per-listener connection limit also applies to controller listeners. It runs alone, because a slow
+// response looks like a connection that is not served.
 func TestControllerListenerConnectionLimit(t *testing.T) {
-	t.Parallel()
 	const limit = 5 // the node's broker uses some of them
 	at, _ := runNode(t, combined(t, "listener.name.controller.max.connections=5"))
 	served, closeAll := connections(t, at.Controller)

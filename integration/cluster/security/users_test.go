@@ -12,8 +12,8 @@ import (
 
 // TestAuthenticationWithoutController checks authentication while no controller is reachable. A broker accepts SCRAM users only for
 // kvorum.serve.without.quorum.logins.max.ms, but always accepts super users. When a controller returns, the broker accepts all users again.
+// It runs alone, because its limit is only two seconds.
 func TestAuthenticationWithoutController(t *testing.T) {
-	t.Parallel()
 	w := startCluster(t)
 	properties := w.security.Properties()
 	properties["kvorum.serve.without.quorum.logins.max.ms"] = "2000"
@@ -29,7 +29,9 @@ func TestAuthenticationWithoutController(t *testing.T) {
 	if err != nil || created.Error() != nil {
 		t.Fatal(err, created.Error())
 	}
-	cluster.WaitUntil(t, "the user is accepted", func() bool { return authenticate(user, password) == nil })
+	if err := authenticate(user, password); err != nil {
+		t.Fatal(err)
+	}
 	w.controller.Kill()
 	cluster.WaitUntil(t, "the user is rejected and the log gives the reason", func() bool {
 		return authenticate(user, password) != nil && lines(t, b.Process().Log(), "this broker's SCRAM credentials and delegation tokens are stale") > 0
