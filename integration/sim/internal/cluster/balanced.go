@@ -37,7 +37,7 @@ func (w *World) BalancerSettled() bool {
 	if c := w.activeController(); c != nil && c.state.Balancer != nil {
 		g.status = c.state.Balancer.Status(w.Now, balancer.DefaultPlanMoves)
 	}
-	if !g.liftHolds() || !w.AllUnfenced() || !w.operatorDone() || w.anyLagging() {
+	if !g.liftHolds() || !w.AllUnfenced() || g.lossUndetected() || !w.operatorDone() || w.anyLagging() {
 		return false
 	}
 	// The status can be ahead of the committed log, in which the last move must have ended too.
@@ -45,6 +45,15 @@ func (w *World) BalancerSettled() bool {
 		g.audit.MarkConverged(g.status.LastEvaluationMs)
 	}
 	return placed && g.audit.QuietMs() >= quietMs
+}
+
+// lossUndetected reports whether the lost broker's session has yet to expire. Until then, the balancer rightly sees no reason to move its replicas.
+func (g *balancing) lossUndetected() bool {
+	if g.lost == nil || !g.lost.outOfService {
+		return false
+	}
+	registered := g.w.Latest().Broker(g.lost.ID)
+	return registered != nil && !registered.Fenced
 }
 
 // liftHolds ends the pause and the maintenance, and reports whether the balancer is free to act.
