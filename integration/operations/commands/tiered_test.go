@@ -49,6 +49,8 @@ func TestTieredStorageCommands(t *testing.T) {
 	verify := "storage remote verify file://" + root
 	o.expect(0, verify+" --checksums", "3 segments", "0 problems")
 
+	// The broker would otherwise upload a segment again as soon as its audit finds the damage.
+	o.expect(0, "topic alter-config orders --set remote.log.copy.disable=true")
 	logs, err := filepath.Glob(filepath.Join(root, "orders-*", "0", "*.log"))
 	if must(err); len(logs) != 3 {
 		t.Fatalf("got log objects %v, want 3", logs)
