@@ -70,13 +70,6 @@ func (d *disaster) checkRecords() {
 	}
 }
 
-// remove deletes a directory. It retries, because a running node can add a file, such as a snapshot, before the directory itself is removed.
-func (d *disaster) remove(path ...string) {
-	d.t.Helper()
-	dir := filepath.Join(path...)
-	cluster.Eventually(d.ctx, d.t, dir+" is removed", func(context.Context) error { return os.RemoveAll(dir) })
-}
-
 // recover runs `quorum recover execute`, formats and starts the controllers, and returns the plan.
 func (d *disaster) recover(arguments string) string {
 	d.t.Helper()
@@ -108,7 +101,7 @@ func TestSurvivorStoppedAfterTheMajorityIsLost(t *testing.T) {
 	for _, n := range d.Nodes {
 		if n != survivor {
 			n.Kill()
-			d.remove(n.DataDir())
+			cluster.RemoveInUse(d.t, n.DataDir())
 		}
 	}
 	if plan := d.recover(survivor.DataDir() + " --lost " + strings.Join(lost, ",")); strings.Contains(plan, "no leader") {
@@ -128,7 +121,7 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d.produce()
 	cluster.Kill(d.Nodes[1:]...)
 	for _, n := range d.Nodes {
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	if plan := d.recover("backup node-1/data node-2/data node-3/data"); !strings.Contains(plan, "later-0") {
 		t.Errorf("the plan does not name the topic that the backup lacks:\n%s", plan)
@@ -138,7 +131,7 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d.produce()
 	cluster.Kill(d.Nodes...)
 	for _, n := range d.Nodes {
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	if plan := d.recover("backup node-1/data node-2/data node-3/data"); !strings.Contains(plan, "epochs above 2097") { // two jumps of 2^20
 		t.Errorf("the second recovery does not skip the epochs of the first:\n%s", plan)
@@ -153,7 +146,7 @@ func TestMetadataLogsDeletedWhileNodesRun(t *testing.T) {
 	d := startDisaster(t)
 	d.produce()
 	first := d.Nodes[0]
-	d.remove(first.DataDir(), nodedir.MetadataDir)
+	cluster.RemoveInUse(d.t, first.DataDir(), nodedir.MetadataDir)
 	d.Await(d.ctx, "kvorum cluster health", "the metadata log of controller 1")
 	first.Kill()
 	d.On(first).Must(d.ctx, "kvorum storage replace-controller -c server.properties")
@@ -162,7 +155,7 @@ func TestMetadataLogsDeletedWhileNodesRun(t *testing.T) {
 
 	d.produce()
 	for _, n := range d.Nodes {
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	for _, n := range d.Nodes {
 		d.Await(d.ctx, "kvorum cluster health --timeout 2s",
@@ -198,7 +191,7 @@ func TestControllersRestoredFromAnOldCopy(t *testing.T) {
 
 	for _, n := range d.Controllers {
 		n.Kill()
-		d.remove(n.DataDir())
+		cluster.RemoveInUse(d.t, n.DataDir())
 	}
 	d.recover("")
 	d.checkRecords()
@@ -216,7 +209,7 @@ func TestRecoveryElectsLeadersWithoutALostBroker(t *testing.T) {
 	}
 	cluster.Kill(d.Brokers...)
 	for _, n := range d.Controllers[1:] {
-		d.remove(n.DataDir())
+		cluster.RemoveInUse(d.t, n.DataDir())
 	}
 	lost, left := d.Brokers[0], d.Brokers[1:]
 	plan := d.recover(fmt.Sprintf("%s %s %s --lost %d", d.Controllers[0].DataDir(), left[0].DataDir(), left[1].DataDir(), lost.ID))

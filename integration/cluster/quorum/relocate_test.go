@@ -51,7 +51,7 @@ func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
 	d.Await(d.ctx, "ls -d node-?/data/grown-1/partition.metadata | wc -l", "3")
 	for _, n := range append([]*cluster.Node{added}, d.Nodes...) {
 		n.Kill()
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 
 	const known = "backup node-1/data node-2/data node-3/data"
@@ -86,7 +86,7 @@ func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
 	d.Await(ctx, "echo '<'$(ls -d */data/deleted-0 2>/dev/null)'>'", "<>")
 	for _, n := range d.Controllers {
 		n.Kill()
-		d.remove(n.DataDir())
+		cluster.RemoveInUse(d.t, n.DataDir())
 	}
 	d.wantFailure("kvorum quorum recover plan backup --take backup", "no log was found for 1 of the partitions, such as moved-0")
 	d.recover("backup --take backup --brokers " + d.Bootstrap()[0])

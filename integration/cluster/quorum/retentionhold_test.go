@@ -60,7 +60,7 @@ func TestRecoveryHoldsRetentionAndCompaction(t *testing.T) {
 	d.fill("keyed")
 	for _, n := range d.Nodes {
 		n.Kill()
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	if plan := d.recover("backup node-1/data node-2/data node-3/data"); !strings.Contains(plan, "retention and compaction of 3 topics are suspended") {
 		t.Errorf("the plan does not announce the hold:\n%s", plan)

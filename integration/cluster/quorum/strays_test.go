@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin"
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
@@ -89,7 +90,7 @@ func TestTopicsCreatedAfterTheBackupAreAdopted(t *testing.T) {
 	d.Must(d.ctx, "seq 11 20 | kvorum topic produce later --partition 0")
 	for _, n := range d.Nodes {
 		n.Kill()
-		d.remove(n.DataDir(), nodedir.MetadataDir)
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	d.Must(d.ctx, "cp -a node-3/data partial && rm -r partial/moved-0")
 	d.recover("backup node-1/data node-2/data partial --accept-loss")

@@ -151,7 +151,7 @@ func metadataLogOf(n *cluster.Node) string { return filepath.Join(n.DataDir(), m
 
 func (o *operator) removeMetadataLog(n *cluster.Node) {
 	o.t.Helper()
-	o.NoError(os.RemoveAll(metadataLogOf(n)))
+	cluster.RemoveInUse(o.t, metadataLogOf(n))
 }
 
 // onNode reports whether a command of the page runs in a node's directory. All others use the profile.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -55,6 +56,14 @@ func Eventually(ctx context.Context, t testing.TB, what string, check func(conte
 func WaitUntil(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	Eventually(t.Context(), t, what, asCheck(done))
+}
+
+// RemoveInUse deletes a directory that a running node may use. It retries, because the node can add a file, such as a snapshot, before the directory itself
+// is removed.
+func RemoveInUse(t testing.TB, path ...string) {
+	t.Helper()
+	dir := filepath.Join(path...)
+	Eventually(t.Context(), t, dir+" is removed", func(context.Context) error { return os.RemoveAll(dir) })
 }
 
 func eventually(ctx context.Context, t testing.TB, timeout time.Duration, what string, check func(context.Context) error, report func() string) {
