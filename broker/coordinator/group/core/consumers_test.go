@@ -127,6 +127,25 @@ func TestTargetAssignmentMayBeSplit(t *testing.T) {
 	}
 }
 
+// The conversion of a classic group stays in one batch, but the assignment that follows it may be split.
+func TestConversionIsAtomic(t *testing.T) {
+	c := newMixedGroup(t, nil)
+	classic := &testConsumer{classic: true, topics: []string{"t"}}
+	c.clients = append(c.clients, classic)
+	for range 10 {
+		c.tick(1000)
+	}
+	if len(classic.owned) != 4 {
+		t.Fatalf("the classic member owns %v, want 4 partitions", classic.owned)
+	}
+	before := len(c.log)
+	_, out := c.request("client", consumerHeartbeat("modern", 0))
+	c.log = c.log[:before+out.AtomicPrefix]
+	if d := c.replayed().DescribeConsumers(&c.config, "g"); !out.Splittable || len(d.Members) != 2 || d.Epoch <= d.AssignmentEpoch {
+		t.Errorf("got Splittable=%v and, from the atomic prefix, %+v; want a consumer group of two members that needs an assignment", out.Splittable, d)
+	}
+}
+
 // A coordinator whose clock is behind the previous coordinator's clock still computes an assignment.
 func TestPreviousCoordinatorClockWasAhead(t *testing.T) {
 	w := newMixedGroup(t, nil).harness

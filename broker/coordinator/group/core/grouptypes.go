@@ -222,7 +222,6 @@ func (t *step) routeConsumer(r Request, id string) {
 // (GroupMetadataManager.getOrMaybeCreateConsumerGroup).
 func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatRequest) {
 	g, exists := t.groups.Get(q.Group)
-	converts := exists && g.phase != Empty
 	var err error
 	switch {
 	case t.consumers(q.Group) != nil:
@@ -234,7 +233,7 @@ func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatReques
 		err = errcode.New(errcode.GroupIDNotFound, "Consumer group %s not found.", q.Group)
 	case q.SubscribedTopicRegex != nil && consumer.CheckExpression(*q.SubscribedTopicRegex) != nil:
 		err = consumer.CheckExpression(*q.SubscribedTopicRegex) // reject before any record is written
-	case converts:
+	case exists && g.phase != Empty:
 		err = t.upgrade(t.edit(q.Group), q)
 	case exists:
 		t.dropGroup(g)
@@ -247,9 +246,6 @@ func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatReques
 		return
 	}
 	t.routeConsumer(r, q.Group)
-	if converts {
-		t.out.Splittable = false // the conversion must be atomic
-	}
 }
 
 // subscribed reports whether any member of the group is subscribed to the topic.

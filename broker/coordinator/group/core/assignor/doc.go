@@ -23,7 +23,7 @@ type Member struct {
 	ID       string
 	Instance *string         // instance ID of a static member
 	Topics   []kafka.TopicID // existing topics that the member subscribes to, without duplicates
-	Target   []Topic         // previous target assignment, which does not overlap with other members' targets
+	Target   []Topic         // previous target assignment, which overlaps with other members' targets only if it was partly appended
 }
 
 // Topic is a set of partitions of one topic.
