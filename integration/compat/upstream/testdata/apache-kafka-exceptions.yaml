@@ -67,7 +67,7 @@
     - EndToEndClusterIdTest/testEndToEndWithConsumerProtocol
 
 - internals: The tests load their own principal builder, replica selector or remote storage classes into the broker.
-  failure: '(principal\.builder|replica\.selector|remote\.log)\S+: kvorum cannot load Java classes'
+  failure: '(principal\.builder|replica\.selector|remote\.log)\S+: (not supported|kvorum cannot load Java classes)'
   cases:
     - ConsumerGroupCommandAuthorizationTest/testDescribeGroupCliWithGroupDescribe
     - MonitorablePluginsIntegrationTest/testMonitorableServerPlugins
