@@ -20,7 +20,7 @@ import (
 )
 
 // releases lists the commits whose data every later version must be able to open.
-var releases = []string{"9c5ee7c", "9e5e26f"}
+var releases = []string{"9c5ee7c", "9e5e26f", "741bd2d3"}
 
 // TestDirectoriesOfReleasesOpenIntact writes data to a six-process cluster of each release and upgrades it in three ways. Records, committed offsets,
 // transactions and configs must be unchanged, the same idempotent producer must continue, and the cluster must become healthy without an operator.
@@ -29,9 +29,9 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			binary := cluster.ReleaseBinary(t, release)
-			roll := (*releaseCluster).roll
-			if release == releases[len(releases)-1] {
-				roll = (*releaseCluster).rollWithBalancer
+			roll := (*releaseCluster).rollWithBalancer
+			if release == releases[0] {
+				roll = (*releaseCluster).roll
 			}
 			for name, upgrade := range map[string]func(*releaseCluster){
 				"rolling restart": roll,

@@ -24,11 +24,11 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// TestReleasesRejectAWriteAheadLog runs the handover with each release, on one log directory and on two. With two, only the directory without the
-// metadata log has a write-ahead log, so that a release could start without it.
+// TestReleasesRejectAWriteAheadLog runs the handover with each release before 0.9.0, on one log directory and on two. With two, only the directory
+// without the metadata log has a write-ahead log, so that a release could start without it.
 func TestReleasesRejectAWriteAheadLog(t *testing.T) {
 	testtier.Peers(t)
-	for _, release := range releases {
+	for _, release := range []string{"9c5ee7c", "9e5e26f"} {
 		for _, count := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s/dirs=%d", release, count), func(t *testing.T) {
 				binary := cluster.ReleaseBinary(t, release)
