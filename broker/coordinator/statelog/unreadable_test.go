@@ -50,8 +50,11 @@ func TestRecordThatNeverFitsFailsItsWholeDecision(t *testing.T) {
 	}
 }
 
+// The prefix ends at the dot. A batch holds seven records, which is more than their estimated size allows.
 func TestAtomicPrefixIsNeverSplit(t *testing.T) {
-	for letters, want := range map[string]kafka.Offset{"abcdefghijklmnop": 16, ".abcdefghijklmno": 16, "abcdefghijklmno.": 0} {
+	for letters, want := range map[string]kafka.Offset{
+		"abcdefghijklmnop": 16, ".abcdefghijklmno": 16, "abcdef.ghijklmno": 16, "abcdefg.hijklmno": 0, "abcdefghijklmno.": 0,
+	} {
 		log := memlog.New(t)
 		d := memlog.NewDriver(t, log, newJobs, int64(500), batch.None.Default())
 		log.MaxBytes = 170

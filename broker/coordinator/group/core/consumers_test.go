@@ -112,6 +112,10 @@ func TestTargetAssignmentMayBeSplit(t *testing.T) {
 	for appended := out.AtomicPrefix; appended < len(out.Records); appended++ {
 		w.log = slices.Clone(whole[:before+appended])
 		w.state = w.replayed()
+		// The last two records are the assignment epoch and the new member's current assignment.
+		if d := w.state.DescribeConsumers(&w.config, "g"); appended < len(out.Records)-1 && d.Epoch <= d.AssignmentEpoch {
+			t.Errorf("after %d records: assignment epoch %d is not behind group epoch %d", appended, d.AssignmentEpoch, d.Epoch)
+		}
 		w.heartbeat(last)
 		var partitions []int32
 		d := w.state.DescribeConsumers(&w.config, "g")

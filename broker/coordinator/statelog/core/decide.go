@@ -237,10 +237,10 @@ func (c *Core) append() (int, error) {
 		}
 	}
 	begin()
-	split := c.splits()
+	split, prefix := c.splits(), c.decisions[0].effects.AtomicPrefix
 	for i := range c.decisions {
-		for _, r := range c.decisions[i].effects.Records {
-			if split && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
+		for j, r := range c.decisions[i].effects.Records {
+			if split && j >= prefix && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
 				if err := c.write(at+kafka.Offset(n), o); err != nil {
 					return n, err
 				}
@@ -264,12 +264,12 @@ func (c *Core) append() (int, error) {
 	return n + b.Count(), nil
 }
 
-// splits reports whether the batch is one decision that needs several batches and may use them. If its atomic prefix or one of its records does not
-// fit in a batch, the decision stays whole, so that it fails without appending anything.
+// splits reports whether the batch is one decision that needs several batches and may use them. If a record after the atomic prefix does not fit in
+// a batch, the decision stays whole, so that it fails without appending anything. A prefix that does not fit fails as the first batch.
 func (c *Core) splits() bool {
 	e, capacity := &c.decisions[0].effects, c.batchCapacity()
-	return len(c.decisions) == 1 && e.Splittable && c.bytes > capacity && batch.HeaderSize+sizeOf(e.Records[:e.AtomicPrefix]) <= capacity &&
-		!slices.ContainsFunc(e.Records, func(r Record) bool { return recordOverhead+len(r.Key)+len(r.Value) > capacity })
+	return len(c.decisions) == 1 && e.Splittable && c.bytes > capacity &&
+		!slices.ContainsFunc(e.Records[e.AtomicPrefix:], func(r Record) bool { return recordOverhead+len(r.Key)+len(r.Value) > capacity })
 }
 
 // write appends the builder's batch.
