@@ -19,7 +19,8 @@ func BuildCommit(revision string) (binary, commit string, err error) {
 	if commit, err = git("rev-parse", "--short=12", "--verify", revision+"^{commit}"); err != nil {
 		return "", "", fmt.Errorf("build %s: %w: %w", revision, ErrNoCommit, err)
 	}
-	if binary, err = buildCommit(commit, testrepo.Path(".cache", "integration", "kvorum-previous")); err != nil {
+	binary = testrepo.Path(".cache", "integration", "kvorum-previous")
+	if err := buildCommit(commit, binary); err != nil {
 		return "", "", fmt.Errorf("build a kvorum server from commit %s: %w", commit, err)
 	}
 	return binary, commit, nil
@@ -56,34 +57,38 @@ func buildRelease(commit string) (binary string, err error) {
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
-	built, err := buildCommit(commit, binary+".new")
-	if err != nil {
+	if err := buildCommit(commit, binary); err != nil {
 		return "", fmt.Errorf("build the release %s: %w", commit, err)
 	}
-	return binary, os.Rename(built, binary)
+	return binary, nil
 }
 
 // buildCommit extracts the commit's tree, builds it and removes the tree. It always uses the same directory, so that later builds hit the build
-// cache.
-func buildCommit(commit, binary string) (string, error) {
+// cache, and locks it against other suites. The binary is replaced atomically.
+func buildCommit(commit, binary string) error {
 	tree := testrepo.Path(".cache", "integration", "previous")
+	lock, err := lockPath(tree)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	defer os.RemoveAll(tree)
 	if err := errors.Join(os.RemoveAll(tree), os.MkdirAll(tree, 0o755)); err != nil {
-		return "", err
+		return err
 	}
 	archive := filepath.Join(tree, "tree.tar")
 	if _, err := git("-C", testrepo.Path(), "archive", "--output", archive, commit); err != nil {
-		return "", err
+		return err
 	}
 	if _, err := output(exec.Command("tar", "-x", "-f", archive, "-C", tree)); err != nil {
-		return "", err
+		return err
 	}
-	build := exec.Command("go", "build", "-o", binary, "./cmd/kvorum")
+	build := exec.Command("go", "build", "-o", binary+".new", "./cmd/kvorum")
 	build.Dir, build.Env = tree, append(os.Environ(), "GOWORK=off") // the enclosing go.work belongs to another tree
 	if _, err := output(build); err != nil {
-		return "", err
+		return err
 	}
-	return binary, nil
+	return os.Rename(binary+".new", binary)
 }
 
 func git(args ...string) (string, error) { return output(exec.Command("git", args...)) }

@@ -85,17 +85,11 @@ func (p *program) build(t testing.TB, name string, flags ...string) string {
 // if it changed, because another suite may start nodes from it at any time.
 func build(name string, flags ...string) (string, error) {
 	path := testrepo.Path(".cache", "integration", name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return "", err
-	}
-	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o644)
+	lock, err := lockPath(path)
 	if err != nil {
 		return "", err
 	}
 	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
-	}
 	fresh := path + ".fresh" // kept so that go can skip relinking
 	cmd := exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", fresh, "./cmd/kvorum"})...)
 	cmd.Dir = testrepo.Path()
@@ -103,6 +97,21 @@ func build(name string, flags ...string) (string, error) {
 		return "", fmt.Errorf("build ./cmd/kvorum: %w\n%s", err, out)
 	}
 	return path, replace(path, fresh)
+}
+
+// lockPath waits until no other test process works on the path. Closing the file releases the lock.
+func lockPath(path string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", lock.Name(), err), lock.Close())
+	}
+	return lock, nil
 }
 
 // replace atomically replaces the file at path with the contents of fresh, unless they are already equal.
