@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -35,10 +36,11 @@ const (
 type source struct {
 	*testCluster
 	file       string
-	written    atomic.Int64 // envInt of lines
+	written    atomic.Int64 // number of lines
 	rest       string       // address of the worker's REST API
 	properties string
 	process    *process.Process
+	races      int // number of times that restartAfterRace has restarted the task
 }
 
 // TestConnect runs an exactly-once source connector (KIP-618) that copies a file to a topic, while nodes and occasionally the worker are killed. Each
@@ -172,7 +174,8 @@ func (s *source) request(ctx context.Context, method, path string, body []byte) 
 	return string(text), err
 }
 
-// awaitLines waits until the consumer has read a line written after this call. It fails the test if the connector's task fails.
+// awaitLines waits until the consumer has read a line written after this call. It fails the test if the connector's task fails,
+// unless the client's own race caused that.
 func (s *source) awaitLines(live *numbers) {
 	s.t.Helper()
 	now := s.written.Load()
@@ -181,11 +184,30 @@ func (s *source) awaitLines(live *numbers) {
 			return nil
 		}
 		status, err := s.request(ctx, http.MethodGet, "/connectors/lines/status", nil)
-		if strings.Contains(status, `"FAILED"`) {
+		if strings.Contains(status, "InvalidTxnStateException") {
+			err = s.restartAfterRace(ctx)
+		} else if strings.Contains(status, `"FAILED"`) {
 			s.t.Fatalf("the connector has failed: %s", status)
 		}
 		return fmt.Errorf("consumed %d of %d lines; connector status: %s, %v", live.upTo(0), now, status, err)
 	})
+}
+
+// earlyCommit is what the Java producer logs if it has sent EndTxn before the transaction's records. Apache Kafka also rejects such a commit
+// (docs/operate/transactions.md). The same error in a Produce response is not fatal, and after a timely EndTxn no batch is left to abort.
+var earlyCommit = regexp.MustCompile(`Aborting producer batches due to fatal error.*\n.*InvalidTxnStateException`)
+
+// restartAfterRace restarts the task once for each early commit in the worker's log. A task that has failed for another reason stays failed.
+func (s *source) restartAfterRace(ctx context.Context) error {
+	log, err := os.ReadFile(s.process.Log())
+	if err != nil || len(earlyCommit.FindAllIndex(log, -1)) == s.races {
+		return err
+	}
+	if _, err := s.request(ctx, http.MethodPost, "/connectors/lines/tasks/0/restart", nil); err != nil {
+		return err
+	}
+	s.races++
+	return nil
 }
 
 // check compares the lines in the topic with the committed source offset, and returns the number of lines.
