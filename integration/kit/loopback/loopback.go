@@ -20,19 +20,21 @@ const (
 	lastPort  = 32000
 )
 
+// lockDir holds the lock files. It ignores TMPDIR, because test runs with different temporary directories still share the machine's ports.
+const lockDir = "/tmp/kvorum-ports"
+
 // attempts limits the search for a free port. If this many random ports are all in use, the range is considered full.
 const attempts = 1000
 
 // Address returns 127.0.0.1:port with a port that is reserved until the test ends.
 func Address(t testing.TB) string {
 	t.Helper()
-	dir := filepath.Join(os.TempDir(), "kvorum-ports")
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := os.MkdirAll(lockDir, 0o777); err != nil {
 		t.Fatalf("reserve a port: %v", err)
 	}
 	for range attempts {
 		port := firstPort + rand.IntN(lastPort-firstPort)
-		held, err := reserve(filepath.Join(dir, strconv.Itoa(port)), port)
+		held, err := reserve(filepath.Join(lockDir, strconv.Itoa(port)), port)
 		if err == nil {
 			t.Cleanup(func() { held.Close() })
 			return fmt.Sprintf("127.0.0.1:%d", port)
