@@ -50,6 +50,10 @@ final class Layout {
         configs.put("kvorum.metrics.listener", "127.0.0.1:" + ports.get(id).metrics());
         // The tests expect Apache Kafka's default interval. kvorum shortens the interval for small groups unless it is set explicitly.
         configs.put("group.consumer.heartbeat.interval.ms", "5000");
+        // These tests expect dozens of requests to complete within one assignment interval, which is a second by default.
+        if (method.contains("testOnlineMigrationWith")) {
+            configs.put("group.consumer.assignment.interval.ms", "15000");
+        }
         // These tests expect the exact API list of a broker without a metrics receiver plugin.
         if (method.contains("ApiVersions")) {
             configs.put("kvorum.telemetry.enable", "false");
