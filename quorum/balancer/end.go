@@ -60,7 +60,7 @@ func (b *Balancer) electionAfter(m move) []record.Message {
 	return controller.Reorder(b.in, controller.PartitionKey(m.Key), m.Value.To, true)
 }
 
-// cancelIfNeeded ends a reassignment that must not continue or cannot complete. If that would cost the partition an in-sync replica, the reassignment
+// cancelIfNeeded ends a reassignment that must not continue or cannot complete. If controller.SettleMove finds that unsafe, the reassignment
 // continues, and a later step tries again.
 func (b *Balancer) cancelIfNeeded(m move, part *image.Partition) {
 	e := b.reasonToCancel(m, part)

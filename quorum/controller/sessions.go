@@ -137,6 +137,12 @@ func (b *session) lostContact(nowMs, timeoutMs int64) bool {
 	return b.disconnected || b.noContact && b.lastContactMs+timeoutMs/3 <= nowMs
 }
 
+// awaitsContact reports whether a broker has made no contact since this controller became active, or since it closed its heartbeat connection.
+func (s *Sessions) awaitsContact(id kafka.BrokerID) bool {
+	b := s.brokers[id]
+	return b != nil && (b.noContact || b.disconnected)
+}
+
 // PresumeDead records that a broker was fenced or replaced because it was proven to have crashed. It returns the time at which the broker's session
 // would have expired.
 func (s *Sessions) PresumeDead(id kafka.BrokerID, nowMs, timeoutMs int64) (untilMs int64) {
