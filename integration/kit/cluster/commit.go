@@ -13,13 +13,13 @@ import (
 	"kvorum/internal/testtier"
 )
 
-// BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The next call overwrites the binary.
+// BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The suite's next call overwrites the binary.
 // If the commit is missing, the error wraps ErrNoCommit.
 func BuildCommit(revision string) (binary, commit string, err error) {
 	if commit, err = git("rev-parse", "--short=12", "--verify", revision+"^{commit}"); err != nil {
 		return "", "", fmt.Errorf("build %s: %w: %w", revision, ErrNoCommit, err)
 	}
-	binary = testrepo.Path(".cache", "integration", "kvorum-previous")
+	binary = testrepo.Path(".cache", "integration", "kvorum-previous-"+strings.TrimSuffix(filepath.Base(os.Args[0]), ".test"))
 	if err := buildCommit(commit, binary); err != nil {
 		return "", "", fmt.Errorf("build a kvorum server from commit %s: %w", commit, err)
 	}
