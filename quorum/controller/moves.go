@@ -30,14 +30,14 @@ func BeginMove(in Input, key PartitionKey, target []kafka.BrokerID) []record.Mes
 // SettleMove ends a reassignment with the given subset of the partition's replicas. It returns false if the partition has no leader, or if the change
 // would remove an in-sync replica although fewer than len(replicas) remain.
 //
-// It also returns false until the leader has contacted this controller. After a power loss of the whole cluster, the metadata still names a leader whose
-// log may have become shorter, and a new replica that is not yet in sync can have the only copy of acknowledged records.
+// It also returns false until the remaining in-sync replicas have contacted this controller. After a power loss, the ISR still names replicas whose logs
+// may have become shorter, and a replica that is to be removed can have the only copy of acknowledged records.
 func SettleMove(in Input, key PartitionKey, replicas []kafka.BrokerID) ([]record.Message, bool) {
 	pass, ref, c := beginChange(in, key)
 	c.isr = without(c.old.ISR, without(c.old.Replicas, replicas))
 	c.replicas, c.removing, c.adding = replicas, nil, nil
-	if leaderless(c.old) || in.Sessions.awaitsContact(c.old.Leader) ||
-		len(c.isr) < min(len(c.old.ISR), len(replicas)) || !slices.ContainsFunc(replicas, c.validLeader) {
+	if leaderless(c.old) || len(c.isr) < min(len(c.old.ISR), len(replicas)) || !slices.ContainsFunc(replicas, c.validLeader) ||
+		slices.ContainsFunc(c.isr, in.Sessions.awaitsContact) {
 		return nil, false
 	}
 	pass.apply(ref, c)
