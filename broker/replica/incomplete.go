@@ -30,7 +30,7 @@ func (p *Partition) missesPrefix() bool {
 
 // departure describes a replica that a reassignment removes. before is the partition's state in the previous image.
 func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition) deletion.Departure {
-	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self) && !slices.Contains(before.Adding, ps.self)}
+	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self)}
 	confirmedMs, ok := ps.lease.confirmedMs()
 	if !ok {
 		confirmedMs = ps.steady.Ms(ps.started)
@@ -43,6 +43,7 @@ func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition
 	p.mu.Lock()
 	l := p.Log()
 	retainsMore := l != nil && p.follower != nil && p.follower.RetainsMore(l.LogStart())
+	d.CatchingUp = slices.Contains(before.Adding, ps.self) && p.follower != nil && p.follower.Matched()
 	p.mu.Unlock()
 	d.Claimed = retainsMore || l != nil && l.Claimed()
 	return d

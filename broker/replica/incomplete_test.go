@@ -86,6 +86,22 @@ func TestReassignedReplicaThatHasNotKeptUpBecomesAStray(t *testing.T) {
 	}
 }
 
+func TestCanceledReplicaIsDeletedOnlyIfItsLeaderHasItsRecords(t *testing.T) {
+	for name, elected := range map[string]bool{"same leader": false, "no response from a new leader": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newPair(t)
+			change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)
+			if change.AddingReplicas = []kafka.BrokerID{self}; elected {
+				change.Leader = third
+			}
+			w.follower.publish(change)
+			if kept := w.removeReplica(t, w.follower, w.replica(t).Log(), other, third); kept != elected {
+				t.Errorf("the log became a stray: %t", kept)
+			}
+		})
+	}
+}
+
 func TestFollowerSetsAsideALogThatAnUnprovenStartReplaces(t *testing.T) {
 	w := newPair(t)
 	w.leader.mustProduce("orders", 10) // The third replica does not fetch these records, so they are not committed.

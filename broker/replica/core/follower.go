@@ -39,6 +39,9 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 // Stale reports whether the log must be replaced with a copy of the leader's. It does not diverge from the leader's log.
 func (f *Follower) Stale() bool { return f.stale }
 
+// Matched reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own.
+func (f *Follower) Matched() bool { return f.leader.Known() }
+
 // RetainsMore reports whether a log with the given start offset has declined to adopt its leader's higher one.
 func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
 

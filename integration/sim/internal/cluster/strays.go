@@ -19,7 +19,8 @@ func (p *Replica) departure() deletion.Departure {
 	}
 	confirmedMs, _ := p.Broker.monitor.lease.ConfirmedMs()
 	return deletion.Departure{
-		Lagging:       !slices.Contains(p.state.ISR, p.Broker.ID) && !slices.Contains(p.state.Adding, p.Broker.ID),
+		Lagging:       !slices.Contains(p.state.ISR, p.Broker.ID),
+		CatchingUp:    slices.Contains(p.state.Adding, p.Broker.ID) && p.follower != nil && p.follower.Matched(),
 		UnconfirmedMs: p.w.Now - confirmedMs,
 		Claimed:       p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
 	}
@@ -36,7 +37,8 @@ func (b *Broker) releaseLog(name kafka.TopicPartition, id kafka.TopicID, departu
 	b.w.Tracef("broker %d loses its replica of %s (offsets %d to %d): %+v", b.ID, name, a.StartOffset, a.EndOffset, departure)
 	b.w.deletions.leftBelow[name] = max(b.w.deletions.leftBelow[name], a.EndOffset)
 	if departure.MayDelete() {
-		if departure.Lagging || departure.Claimed || departure.UnconfirmedMs > 5000 { // The guarantee does not cover a replica that cannot know.
+		// The guarantee does not cover a replica that cannot know.
+		if departure.Lagging && !departure.CatchingUp || departure.Claimed || departure.UnconfirmedMs > 5000 {
 			b.auditRemoval(a)
 		}
 		return
