@@ -242,7 +242,8 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
 		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
-			"original replicas, and the data copied so far is deleted.\n\n" +
+			"original replicas, and the data copied so far is deleted. A copy that has not fetched from the\n" +
+			"current leader becomes a stray log instead: see `kvorum partitions strays`.\n\n" +
 			"This includes the balancer's moves. To keep the balancer from starting them again, first run\n" +
 			"`kvorum cluster balancer pause`.",
 		Example: "  kvorum partitions cancel --dry-run\n  kvorum partitions cancel --topics orders",
