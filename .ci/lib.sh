@@ -8,6 +8,13 @@ repository=$PWD
 user_cache=${XDG_CACHE_HOME:-$HOME/.cache}
 [[ $(uname) != Darwin ]] || user_cache=$HOME/Library/Caches
 
+# help_if_requested ARGUMENT prints the comment at the top of the calling script and exits, if the argument asks for help.
+help_if_requested() {
+  [[ $1 == -h || $1 == --help ]] || return 0
+  sed -n '2,${/^#/!q; s/^# \{0,1\}//p;}' ".ci/${0##*/}"
+  exit
+}
+
 # durations describes the stages that passed, for the final summary.
 durations=()
 
@@ -117,20 +124,19 @@ tools() {
 
 # golangci checks the lines that changed after the commit that .golangci.yml names. It loads only the packages that have such lines.
 golangci() {
-  local name=${GOLANGCI_LINT/=/-} since changed all
+  local name=${GOLANGCI_LINT/=/-} since changed
   local program=$user_cache/kvorum-$name/bin/golangci-lint
   { [[ -x $program ]] || create_conda "$name" "$GOLANGCI_LINT"; } &&
   since=$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml) &&
   git cat-file -e "$since" &&
   changed=$(changed_since "$since") &&
-  all=$(go list ./... | sed 's/^kvorum/./' | sort) &&
-  comm -12 <(echo "$changed") <(echo "$all") | GOGC=400 GOMEMLIMIT=4GiB xargs -r "$program" run
+  GOGC=400 GOMEMLIMIT=4GiB xargs -r "$program" run <<< "$changed"
 }
 
 # formatted fails if gofmt would change any files, and lists them.
 formatted() {
   local changed
-  changed=$(git ls-files -z '*.go' | grep -zv '/testdata/' | xargs -0 gofmt -l)
+  changed=$(git ls-files -z --cached --others --exclude-standard '*.go' | grep -zv '/testdata/' | xargs -0 gofmt -l)
   [[ -z $changed ]] || { printf 'gofmt would change:\n%s\n' "$changed" >&2; return 1; }
 }
 
@@ -148,10 +154,12 @@ with_declared() {
   "${@:2}" -run "^($(cut -d ' ' -f 2 <<< "$tests" | sort -u | paste -sd '|'))\$" "${packages[@]}"
 }
 
-# changed_since COMMIT lists the directories with Go files that differ from the commit, including uncommitted changes.
+# changed_since COMMIT lists the packages of the main module with Go files that differ from the commit, including uncommitted changes.
 changed_since() {
+  local all
+  all=$(go list ./... | sed 's/^kvorum/./' | sort) || return
   { git diff --name-only --diff-filter=d "$1" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
-    sed '/\/testdata\//d' | xargs -r -n 1 dirname | sed 's|^|./|' | sort -u
+    xargs -r -n 1 dirname | sed 's|^|./|' | sort -u | comm -12 - <(echo "$all")
 }
 
 # changed lists the packages that differ from main. It omits integration/, which .ci/run covers.

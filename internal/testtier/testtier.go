@@ -92,7 +92,7 @@ func Soak(t testing.TB, variables ...string) {
 func Soaking() bool { return isSet("KVORUM_SOAK") }
 
 // Manual declares a test that no tier runs, such as a measurement or a demonstration. It runs if the environment has the setting, which is either
-// NAME=VALUE, or NAME for any value.
+// NAME=VALUE, or NAME for any value but 0.
 func Manual(t testing.TB, setting string) {
 	t.Helper()
 	if !isSet(setting) {
@@ -126,5 +126,5 @@ func isSet(setting string) bool {
 	if exact {
 		return os.Getenv(name) == value
 	}
-	return os.Getenv(name) != ""
+	return os.Getenv(name) != "" && os.Getenv(name) != "0"
 }

@@ -44,6 +44,7 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		{"peers", "KVORUM_PEERS=required", Peers, short, false},
 		{"peers", "KVORUM_PEERS=yes", Peers, false, true},
 		{"soak", "KVORUM_PEERS=required", soak, true, false},
+		{"soak", "KVORUM_SOAK=0", soak, true, false},
 		{"soak", "KVORUM_SOAK=1", soak, short, false},
 		{"soak", "KVORUM_OTHER=1", soak, short, false},
 		{"manual", "KVORUM_SOAK=1", manual, true, false},
