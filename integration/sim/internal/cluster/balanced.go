@@ -21,7 +21,12 @@ func (g *balancing) endFaults() {
 	for _, b := range g.w.Brokers {
 		b.join()
 	}
-	if g.filled != nil && g.lost != nil && g.leaving != nil {
+	if g.filled == nil || g.leaving == nil {
+		return
+	}
+	// A decommission keeps each partition in all racks, so it needs the other broker of the rack.
+	racks := g.w.Plan.Balancer.Racks
+	if g.lost != nil || racks[g.filled.ID] != "" && racks[g.filled.ID] == racks[g.leaving.ID] {
 		g.otherFiles[g.filled.ID], g.filled = 0, nil
 	}
 }
