@@ -31,7 +31,7 @@ func BeginMove(in Input, key PartitionKey, target []kafka.BrokerID) []record.Mes
 // would remove an in-sync replica although fewer than len(replicas) remain.
 //
 // It also returns false until the remaining in-sync replicas have contacted this controller. After a power loss, the ISR still names replicas whose logs
-// may have become shorter, and a replica that is to be removed can have the only copy of acknowledged records.
+// may have become shorter, and a replica that the change removes can have the only copy of acknowledged records.
 func SettleMove(in Input, key PartitionKey, replicas []kafka.BrokerID) ([]record.Message, bool) {
 	pass, ref, c := beginChange(in, key)
 	c.isr = without(c.old.ISR, without(c.old.Replicas, replicas))
