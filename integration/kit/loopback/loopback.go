@@ -20,8 +20,9 @@ const (
 	lastPort  = 32000
 )
 
-// lockDir holds the lock files. It ignores TMPDIR, because test runs with different temporary directories still share the machine's ports.
-const lockDir = "/tmp/kvorum-ports"
+// lockDir holds the lock files. It ignores TMPDIR, because test runs with different temporary directories still share the machine's ports. Each user has
+// a separate directory, because other users cannot write to one that root has created.
+var lockDir = "/tmp/kvorum-ports-" + strconv.Itoa(os.Getuid())
 
 // attempts limits the search for a free port. If this many random ports are all in use, the range is considered full.
 const attempts = 1000
