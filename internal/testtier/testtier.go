@@ -38,7 +38,7 @@ func Default(t testing.TB) {
 func Processes(t testing.TB) {
 	t.Helper()
 	_, declared := inDefaultTier.Load(topLevel(t))
-	if !declared && !isSet("KVORUM_PROCESSES") && !peersEnabled() && !Soaking() && !selected() {
+	if !declared && !isSet("KVORUM_PROCESSES") && !peersEnabled(t) && !Soaking() && !selected() {
 		t.Skip("processes tier: set KVORUM_PROCESSES=1, or select the test with -run")
 	}
 	Default(t)
@@ -47,14 +47,10 @@ func Processes(t testing.TB) {
 // Peers declares a test that downloads or runs programs other than this commit's kvorum. It runs if KVORUM_PEERS is "on" or "required".
 func Peers(t testing.TB) {
 	t.Helper()
-	switch mode := os.Getenv("KVORUM_PEERS"); {
-	case peersEnabled():
-		Default(t)
-	case mode == "" || mode == "off":
+	if !peersEnabled(t) {
 		t.Skip("peers tier: set KVORUM_PEERS=on or KVORUM_PEERS=required")
-	default:
-		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
 	}
+	Default(t)
 }
 
 // Needs ends the test if err reports that a prerequisite, such as a program or a privilege, is missing. The test fails if KVORUM_PEERS is "required",
@@ -109,7 +105,15 @@ func Sequential(t testing.TB) {
 	}
 }
 
-func peersEnabled() bool { return isSet("KVORUM_PEERS=on") || isSet("KVORUM_PEERS=required") }
+// peersEnabled reports whether the peers tier is enabled. An invalid value fails the test, which would otherwise be skipped unnoticed.
+func peersEnabled(t testing.TB) bool {
+	t.Helper()
+	mode := os.Getenv("KVORUM_PEERS")
+	if !slices.Contains([]string{"", "off", "on", "required"}, mode) {
+		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
+	}
+	return mode == "on" || mode == "required"
+}
 
 // selected reports whether the command names the tests or benchmarks to run.
 func selected() bool {

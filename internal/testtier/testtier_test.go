@@ -12,7 +12,7 @@ type recorder struct {
 	skipped, failed bool
 }
 
-func (r *recorder) Skip(...any)           { r.skipped = true }
+func (r *recorder) Skip(...any)           { r.skipped = !r.failed }
 func (r *recorder) Skipf(string, ...any)  { r.skipped = true }
 func (r *recorder) Fatalf(string, ...any) { r.failed = true }
 
@@ -43,6 +43,7 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		{"peers", "KVORUM_PEERS=on", Peers, short, false},
 		{"peers", "KVORUM_PEERS=required", Peers, short, false},
 		{"peers", "KVORUM_PEERS=yes", Peers, false, true},
+		{"processes", "KVORUM_PEERS=1", Processes, false, true},
 		{"soak", "KVORUM_PEERS=required", soak, true, false},
 		{"soak", "KVORUM_SOAK=0", soak, true, false},
 		{"soak", "KVORUM_SOAK=1", soak, short, false},
