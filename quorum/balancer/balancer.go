@@ -84,7 +84,9 @@ type epochState struct {
 	loads load.Snapshot
 	// progress has an entry for each move that this controller has started or received a report on.
 	progress map[statetable.Partition]progress
-	backOff  backOff
+	// cancelingMs holds, for each move whose cancellation only awaits a heartbeat, since when it has done so.
+	cancelingMs map[statetable.Partition]int64
+	backOff     backOff
 	// staleTopics and staleRates are the throttles that may differ from what the moves in progress need.
 	staleTopics []string
 	staleRates  bool
@@ -104,7 +106,7 @@ func (b *Balancer) Observe(nowMs int64, im *image.Image) { b.history.observe(now
 func (b *Balancer) Activate(nowMs int64) {
 	b.epochState = epochState{
 		activatedMs: nowMs, advancedMs: nowMs, due: true,
-		progress: map[statetable.Partition]progress{}, operator: newOperatorActions(),
+		progress: map[statetable.Partition]progress{}, cancelingMs: map[statetable.Partition]int64{}, operator: newOperatorActions(),
 	}
 }
 

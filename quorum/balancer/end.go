@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -63,13 +64,18 @@ func (b *Balancer) electionAfter(m move) []record.Message {
 // cancelIfNeeded ends a reassignment that must not continue or cannot complete. If controller.SettleMove finds that unsafe, the reassignment
 // continues, and a later step tries again.
 func (b *Balancer) cancelIfNeeded(m move, part *image.Partition) {
+	sinceMs := cmp.Or(b.cancelingMs[m.Key], b.in.NowMs)
+	delete(b.cancelingMs, m.Key)
 	e := b.reasonToCancel(m, part)
 	if e.cause == "" {
 		return
 	}
 	replicas := b.replicasAfterCanceling(&m.Value, part)
-	records, safe := controller.SettleMove(b.in, controller.PartitionKey(m.Key), replicas)
-	if !safe {
+	records, settlement := controller.SettleMove(b.in, controller.PartitionKey(m.Key), replicas, sinceMs)
+	if settlement == controller.SettlementUnconfirmed {
+		b.cancelingMs[m.Key] = sinceMs
+	}
+	if settlement != controller.Settled {
 		return
 	}
 	if e.outcome = api.OutcomeCanceled; !slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return removes(&m.Value, id) }) {
@@ -140,6 +146,7 @@ func (b *Balancer) end(m move, e ending, changes []record.Message) {
 		m.Value.Bytes = total
 	}
 	delete(b.progress, m.Key)
+	delete(b.cancelingMs, m.Key)
 	b.recordEnd(m, e)
 	if e.pinned {
 		b.pins.add(pin{partitions: []statetable.Partition{m.Key}, atMs: b.in.NowMs, frozen: true}, b.settings.pinMs())

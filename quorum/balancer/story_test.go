@@ -32,7 +32,7 @@ import (
 //	sync BROKER...                the brokers' replicas join their ISRs; with "lag BROKER", its followers leave them
 //	disk BROKER PERCENT           other files fill a disk; likewise "latency BROKER MS", "silent BROKER BOOL", "size MIB", "copied MIB", "rate BYTES"
 //	failover                      the standby becomes the active controller; "restart-standby" makes it load a snapshot of the current metadata
-//	no-contact                    no broker has contacted the active controller yet, until "contact BROKER..."
+//	no-contact BROKER...          the brokers send no heartbeats, but stay unfenced, until "contact BROKER..."
 //	standby-lags BOOL             the standby replays the log only at the failover; with "no-authors BOOL", the log has no author records
 //	slow BOOL                     withhold or deliver the results of tasks; likewise "recovering BOOL" and "apache BOOL"
 //	migration STATE, voter ID     set the ZooKeeper migration state; add a voter that has not registered
@@ -65,7 +65,7 @@ func (w *world) printf(format string, args ...any) {
 
 func (w *world) command(name string, args []string) error {
 	switch name {
-	case "start", "stop", "shut-down", "unregister", "format", "sync", "lag", "contact":
+	case "start", "stop", "shut-down", "unregister", "format", "sync", "lag", "contact", "no-contact":
 		for _, arg := range args {
 			if err := w.brokerCommand(name, arg); err != nil {
 				return err
@@ -119,8 +119,8 @@ func (w *world) brokerCommand(name, arg string) error {
 	case "unregister":
 		d, _ := controller.UnregisterBroker(w.in, &kmsg.UnregisterBrokerRequest{BrokerID: int32(id)})
 		w.apply(kmsg.UnregisterBroker, d)
-	case "contact":
-		w.in.Sessions.Touch(id, w.in.Image.Broker(id).Epoch, w.in.NowMs, w.in.NextOffset)
+	case "contact", "no-contact":
+		w.noContact[id] = name == "no-contact"
 	case "format":
 		w.disks[id]++
 	case "sync":
@@ -194,8 +194,6 @@ func (w *world) environmentCommand(name string, args []string) {
 		w.standbyLags = args[0] == "true"
 	case "no-authors":
 		w.noAuthors = args[0] == "true"
-	case "no-contact":
-		w.in.Sessions.Reset(w.in.Image, w.in.NowMs)
 	case "recovering":
 		w.conditions.Recovering = args[0] == "true"
 	case "migration":

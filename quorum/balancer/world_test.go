@@ -53,7 +53,8 @@ type world struct {
 	otherBytes map[kafka.BrokerID]int64 // disk space used by other files
 	p99Micros  map[kafka.BrokerID]int64
 	silent     map[kafka.BrokerID]bool
-	apache     bool // the reports come from DescribeLogDirs
+	noContact  map[kafka.BrokerID]bool // the brokers that send no heartbeats
+	apache     bool                    // the reports come from DescribeLogDirs
 	// Every partition has the same size and produce rate, and every new replica has copied the same number of bytes.
 	partitionBytes, produceRate, copiedBytes int64
 }
@@ -61,7 +62,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	w := &world{
 		t: t, racks: map[kafka.BrokerID]string{}, disks: map[kafka.BrokerID]byte{}, otherBytes: map[kafka.BrokerID]int64{},
-		p99Micros: map[kafka.BrokerID]int64{}, silent: map[kafka.BrokerID]bool{}, partitionBytes: 100 * mib,
+		p99Micros: map[kafka.BrokerID]int64{}, silent: map[kafka.BrokerID]bool{}, noContact: map[kafka.BrokerID]bool{}, partitionBytes: 100 * mib,
 		in: controller.Input{
 			Image: image.Empty(), NowMs: worldStartMs, Rand: rand.New(rand.NewPCG(1, 2)), Sessions: controller.NewSessions(), KRaftVersion: 1,
 			Caller: controller.Caller{Principal: "User:admin"},
@@ -169,6 +170,13 @@ func (w *world) apply(request kmsg.Key, d controller.Decision) {
 
 // step runs the balancer until it has nothing to do at the current time.
 func (w *world) step() {
+	for b := range w.in.Image.Brokers() {
+		if b.Fenced {
+			w.in.Sessions.Remove(b.ID)
+		} else if !w.noContact[b.ID] {
+			w.in.Sessions.Touch(b.ID, b.Epoch, w.in.NowMs, w.in.NextOffset)
+		}
+	}
 	for range 1000 {
 		if task := w.active.Step(w.in.NowMs, w.in.Image, w.conditions); task != nil {
 			w.delayed = task

@@ -100,7 +100,7 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 		return result
 	}
 	c := p.change(ref, part)
-	c.isr = memberIDs(isr)
+	c.isr, c.mayComplete = memberIDs(isr), true
 	c.recovery = image.RecoveryState(requested.LeaderRecoveryState)
 	p.allowUnclean(c)
 	if r := p.apply(ref, c); r != nil {

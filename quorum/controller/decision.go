@@ -25,6 +25,8 @@ type Input struct {
 	Image *image.Image
 	// NowMs is the time of the decision, in milliseconds since the Unix epoch.
 	NowMs int64
+	// ReceivedMs is when the request arrived. It precedes NowMs if the request was deferred.
+	ReceivedMs int64
 	// Rand is the decision's source of randomness, used for replica placement and IDs. The event loop seeds it, so that a decision is reproducible.
 	Rand *rand.Rand
 	// NextOffset is the offset that the first record of the decision will get.
@@ -94,6 +96,9 @@ type Decision struct {
 	// KeepsElectionRules is true if the records are known not to make any replica electable. It spares the event loop the search of all partitions that
 	// follows a decision for which EnablesElections is true.
 	KeepsElectionRules bool
+	// Deferred is set if the request cannot be decided until a broker sends a heartbeat or is fenced. The event loop then discards the response and
+	// repeats the decision shortly. It returns this error if the request expires first.
+	Deferred *errcode.Error
 	// Violations counts the guardrail violations in the request, for logs and metrics. It is empty for a request that only validates.
 	Violations []guardrail.Tally
 }

@@ -27,21 +27,31 @@ func BeginMove(in Input, key PartitionKey, target []kafka.BrokerID) []record.Mes
 	return pass.records
 }
 
-// SettleMove ends a reassignment with the given subset of the partition's replicas. It returns false if the partition has no leader, or if the change
-// would remove an in-sync replica although fewer than len(replicas) remain.
-//
-// It also returns false until the remaining in-sync replicas have contacted this controller. After a power loss, the ISR still names replicas whose logs
-// may have become shorter, and a replica that the change removes can have the only copy of acknowledged records.
-func SettleMove(in Input, key PartitionKey, replicas []kafka.BrokerID) ([]record.Message, bool) {
+// Settlement is the result of SettleMove.
+type Settlement int8
+
+const (
+	// Settled means that the records end the reassignment.
+	Settled Settlement = iota
+	// SettlementUnsafe means that the partition has no leader, or that the change would remove an in-sync replica although too few remain.
+	SettlementUnsafe
+	// SettlementUnconfirmed means that the change only awaits a heartbeat of a remaining in-sync replica (see isrConfirmed).
+	SettlementUnconfirmed
+)
+
+// SettleMove ends a reassignment with the given subset of the partition's replicas. Heartbeats from before sinceMs do not confirm it.
+func SettleMove(in Input, key PartitionKey, replicas []kafka.BrokerID, sinceMs int64) ([]record.Message, Settlement) {
 	pass, ref, c := beginChange(in, key)
 	c.isr = without(c.old.ISR, without(c.old.Replicas, replicas))
 	c.replicas, c.removing, c.adding = replicas, nil, nil
-	if leaderless(c.old) || len(c.isr) < min(len(c.old.ISR), len(replicas)) || !slices.ContainsFunc(replicas, c.validLeader) ||
-		slices.ContainsFunc(c.isr, in.Sessions.awaitsContact) {
-		return nil, false
+	switch {
+	case leaderless(c.old) || len(c.isr) < min(len(c.old.ISR), len(replicas)) || !slices.ContainsFunc(replicas, c.validLeader):
+		return nil, SettlementUnsafe
+	case !c.isrConfirmed(in.Sessions, sinceMs):
+		return nil, SettlementUnconfirmed
 	}
 	pass.apply(ref, c)
-	return pass.records, true
+	return pass.records, Settled
 }
 
 // Reorder changes the order of the replicas of a partition that is not being reassigned. If elect is set, the first replica also becomes the leader,

@@ -50,6 +50,9 @@ type partitionChange struct {
 	candidates []kafka.BrokerID
 	// protective enables the rules against data loss that go beyond Apache Kafka's and do not require comparing logs.
 	protective bool
+	// mayComplete lets the change complete a reassignment of a partition whose logs are compared. It is set only by callers that have evidence about the
+	// remaining replicas. The failure or restart of another broker is no such evidence.
+	mayComplete bool
 	// mayEmptyISR lets the last member leave the ISR without the ELR feature, because it may have lost records.
 	mayEmptyISR bool
 	// diskReplaced is a replica that has lost its log directory and must not remain the last known leader, or
@@ -133,7 +136,18 @@ func (c *partitionChange) completeReassignment() {
 	if len(c.removing) > 0 && (len(isr) == 0 || len(replicas) == 0) || !containsAll(isr, replicas) {
 		return
 	}
+	// Without ELR, the last member stays in the ISR while its broker is down. It may return with a shorter log.
+	if c.recovers() && !(c.mayComplete && slices.ContainsFunc(isr, c.mayLead)) {
+		return
+	}
 	c.isr, c.replicas, c.removing, c.adding = isr, replicas, nil, nil
+}
+
+// isrConfirmed reports whether an electable member of the target ISR has sent a heartbeat since sinceMs, and therefore still had every committed record.
+// The ISR alone does not show that. After a power loss, it lists replicas with shortened logs until their brokers are fenced or register again, and a
+// replica that is removed in the meantime can have the only copy of acknowledged records.
+func (c *partitionChange) isrConfirmed(sessions *Sessions, sinceMs int64) bool {
+	return slices.ContainsFunc(c.isr, func(id kafka.BrokerID) bool { return c.mayLead(id) && sessions.aliveSince(id, sinceMs) })
 }
 
 // updateELR moves replicas that leave the ISR into the ELR if the ISR is below min.insync.replicas. Such replicas hold every committed record.

@@ -13,7 +13,7 @@ import (
 // AlterPartitionReassignments starts, replaces or, if there is no target, cancels partition reassignments (AlterPartitionReassignments v0-v1;
 // KIP-455, and KIP-860 for v1). A reassignment first adds the new replicas. The partition change that finds all target replicas in the ISR then
 // completes it (partitionChange.completeReassignment). Errors are reported per partition. The changes for the other partitions are written
-// atomically.
+// atomically. A request that removes a replica immediately is deferred until the remaining ISR is confirmed (see isrConfirmed).
 func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRequest) (Decision, *kmsg.AlterPartitionAssignmentsResponse) {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
@@ -33,8 +33,13 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 			done := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			done.Partition = requested.Partitions[j].Partition
 			err := guardReassignment(guard, topic, &requested.Partitions[j])
+			var c *partitionChange
 			if err == nil {
-				err = pass.reassign(topic, requested.Topic, &requested.Partitions[j], mayResize)
+				c, err = pass.reassign(topic, requested.Topic, &requested.Partitions[j], mayResize)
+			}
+			if err == nil && c.reliesOnISR() && !c.isrConfirmed(in.Sessions, in.ReceivedMs) {
+				return Decision{Deferred: errcode.New(errcode.RequestTimedOut, "No reassignment was changed, because none of the remaining in-sync replicas "+
+					"%v of %s:%d sent a heartbeat in time. Check these brokers, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
 			}
 			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)
@@ -44,18 +49,24 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 	return Decision{Records: pass.records, Recover: pass.recover, Atomic: true, Violations: guard.Tallies()}, resp
 }
 
+// reliesOnISR reports whether a change removes a replica that unclean recovery would consider if the remaining in-sync replicas had lost records.
+func (c *partitionChange) reliesOnISR() bool {
+	return c.recovers() && !containsAll(c.replicas, c.old.Replicas) && slices.ContainsFunc(c.isr, c.mayLead)
+}
+
+// reassign applies the request for one partition and returns the change.
 func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition,
-	mayResize bool) *errcode.Error {
+	mayResize bool) (*partitionChange, *errcode.Error) {
 	if topic == nil {
-		return errcode.New(errcode.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
+		return nil, errcode.New(errcode.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
 	}
 	ref := partitionRef{topic, kafka.PartitionID(requested.Partition)}
 	part := topic.Partition(ref.id)
 	if part == nil {
-		return errcode.New(errcode.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, requested.Partition)
+		return nil, errcode.New(errcode.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, requested.Partition)
 	}
 	if len(p.records) >= maxUserRecords {
-		return errcode.New(errcode.PolicyViolation, "Unable to perform excessively large batch operation.")
+		return nil, errcode.New(errcode.PolicyViolation, "Unable to perform excessively large batch operation.")
 	}
 	part = p.current(ref, part)
 	c := p.change(ref, part)
@@ -68,7 +79,7 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kms
 	if err == nil {
 		p.apply(ref, c)
 	}
-	return err
+	return c, err
 }
 
 // beginReassignment validates and sets the target replicas of a client's request (changePartitionReassignment).
@@ -89,6 +100,7 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 		return errcode.New(errcode.InvalidReplicationFactor, "The replication factor is changed from %d to %d", present, len(target))
 	}
 	c.reassignTo(target)
+	c.mayComplete = true
 	return nil
 }
 
@@ -119,11 +131,13 @@ func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange)
 	if len(c.replicas) == 0 {
 		return errcode.New(errcode.InvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	}
+	// Without ELR, the last member stays in the ISR while its broker is down. It may return with a shorter log than a new replica.
+	lastMemberDown := c.recovers() && len(c.old.Adding) > 0 && !slices.ContainsFunc(c.isr, c.mayLead)
+	if (len(c.isr) == 0 || lastMemberDown) && (!p.topic.unclean || c.recovers() && c.strategy != recoveryAggressive) {
+		return errcode.New(errcode.InvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
+			"it would require an unclean leader election.", ref.topic.Name, ref.id)
+	}
 	if len(c.isr) == 0 {
-		if !p.topic.unclean || c.recovers() && c.strategy != recoveryAggressive {
-			return errcode.New(errcode.InvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
-				"it would require an unclean leader election.", ref.topic.Name, ref.id)
-		}
 		// If logs are compared, the ISR stays empty and a recovery elects the best of the original replicas.
 		if c.mayEmptyISR = c.recovers(); !c.mayEmptyISR {
 			c.isr = c.replicas[:1:1]

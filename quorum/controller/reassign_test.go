@@ -19,13 +19,18 @@ func (w *world) reassign(topic string, target ...int32) errcode.Code {
 	return code
 }
 
-func (w *world) decideReassignment(version int16, mayResize bool, topic string, id int32, target []int32) (Decision, errcode.Code) {
-	w.t.Helper()
+func reassignmentRequest(topic string, id int32, target []int32) *kmsg.AlterPartitionAssignmentsRequest {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Version, req.AllowReplicationFactorChange = version, mayResize
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
 		Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: id, Replicas: target}},
 	}}
+	return req
+}
+
+func (w *world) decideReassignment(version int16, mayResize bool, topic string, id int32, target []int32) (Decision, errcode.Code) {
+	w.t.Helper()
+	req := reassignmentRequest(topic, id, target)
+	req.Version, req.AllowReplicationFactorChange = version, mayResize
 	d, resp := AlterPartitionReassignments(w.in, req)
 	if resp.ErrorCode != 0 || resp.ErrorMessage != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		w.t.Fatalf("%+v", resp)
@@ -180,5 +185,96 @@ func TestListPartitionReassignments(t *testing.T) {
 	w.in.Caller.Allowed = func(int8, int8, string) bool { return false }
 	if denied := list(nil); errcode.Code(denied.ErrorCode) != errcode.ClusterAuthorizationFailed || denied.Topics != nil {
 		t.Errorf("%+v", denied)
+	}
+}
+
+// newRemoval returns a partition of kvorum brokers, and the target of a request that would remove the replica on broker 2 and leave the one on broker 1.
+func newRemoval(t *testing.T, level image.MetadataVersion, cancel bool) (s *fullOutage, target []int32) {
+	s = &fullOutage{world: newWorld(t, level, DefaultFeatures(level)), records: map[kafka.BrokerID]kafka.Offset{1: 60, 2: 60}}
+	s.in.Settings.UncleanRecovery = RecoveryWhereSupported
+	s.bootClean(1)
+	s.bootClean(2)
+	if cancel {
+		s.key.Topic = s.topic(1, "a", nil, []kafka.BrokerID{1})
+		s.reassign("a", 1, 2)
+	} else {
+		s.key.Topic, target = s.topic(1, "a", map[string]string{"min.insync.replicas": "2"}, []kafka.BrokerID{1, 2}), []int32{1}
+	}
+	s.in.NowMs++
+	s.in.ReceivedMs = s.in.NowMs
+	return s, target
+}
+
+func TestRemovalWaitsForAHeartbeatOfTheRemainingISR(t *testing.T) {
+	for _, cancel := range []bool{false, true} {
+		s, target := newRemoval(t, image.MaxMetadataVersion, cancel)
+		for _, step := range []struct {
+			event string
+			run   func()
+		}{
+			{"a heartbeat of the removed replica", func() { s.unfence(2) }},
+			{"a pause of the controller", func() { s.in.Sessions.ExtendAfterPause(10*worldTimeout, s.in.NowMs) }},
+			{"a controller election", func() { s.in.Sessions.Reset(s.in.Image, s.in.NowMs) }},
+			{"a heartbeat and a crash", func() { s.unfence(1); s.in.Sessions.MarkDisconnected(1, s.in.Image.Broker(1).Epoch) }},
+		} {
+			step.run()
+			if d, _ := AlterPartitionReassignments(s.in, reassignmentRequest("a", 0, target)); d.Deferred == nil || len(d.Records) > 0 {
+				t.Fatalf("target %v after %s: got %+v, want a deferred decision", target, step.event, d)
+			}
+		}
+		s.unfence(1)
+		if code := s.reassign("a", target...); code != errcode.None || len(s.partition("a", 0).Replicas) != 1 {
+			t.Errorf("target %v: %v, %s", target, code, partitionText(s.partition("a", 0)))
+		}
+	}
+}
+
+func TestRemovalDuringAnOutageLeavesTheLongestLogInTheElection(t *testing.T) {
+	for _, level := range withAndWithoutELR {
+		for cancel, want := range map[bool]errcode.Code{false: errcode.None, true: errcode.InvalidReplicaAssignment} {
+			s, target := newRemoval(t, level, cancel)
+			s.fence(2)
+			s.fence(1)
+			if code := s.reassign("a", target...); code != want {
+				t.Errorf("target %v at %s: got %v, want %v", target, level, code, want)
+			}
+			s.bootUnclean(1, 50)
+			s.bootUnclean(2, 60)
+			s.wantLeader(2)
+		}
+	}
+}
+
+func TestRemovalDuringAnOutageCompletesAfterACleanRestart(t *testing.T) {
+	for _, level := range withAndWithoutELR {
+		s, target := newRemoval(t, level, false)
+		s.fence(2)
+		s.fence(1)
+		s.reassign("a", target...)
+		s.bootClean(1)
+		if s.wantLeader(1); s.partition("a", 0).Reassigning() {
+			t.Errorf("at %s: %s", level, partitionText(s.partition("a", 0)))
+		}
+	}
+}
+
+func TestRestartOfARemovedReplicaDoesNotCompleteTheRemoval(t *testing.T) {
+	s, target := newRemoval(t, image.MaxMetadataVersion, false)
+	s.fence(1)
+	s.reassign("a", target...)
+	s.unfence(1)
+	s.fence(2) // Both brokers have lost power, but broker 1 is elected from the ELR.
+	s.bootUnclean(2, 60)
+	s.bootUnclean(1, 50)
+	s.wantLeader(2)
+}
+
+func TestDeferredRemovalChangesNoOtherPartition(t *testing.T) {
+	s, target := newRemoval(t, image.MaxMetadataVersion, false)
+	s.topic(2, "b", nil, []kafka.BrokerID{1})
+	req := reassignmentRequest("b", 0, []int32{2})
+	req.Topics = append(req.Topics, reassignmentRequest("a", 0, target).Topics...)
+	if d, _ := AlterPartitionReassignments(s.in, req); d.Deferred == nil || len(d.Records) > 0 {
+		t.Errorf("got %+v, want a deferred decision", d)
 	}
 }

@@ -38,6 +38,8 @@ type session struct {
 	disconnected bool
 	// exited is true if the broker closed that connection while it was fenced, or was fenced because it was proven to have crashed.
 	exited bool
+	// heartbeatMs is when the last heartbeat arrived, or 0. Unlike lastContactMs, a pause or an election of the controller does not advance it.
+	heartbeatMs int64
 	// noContact is true if the broker is known only from the log, because it has not contacted this controller since the controller became active.
 	noContact bool
 }
@@ -88,7 +90,7 @@ func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64
 		s.brokers[id] = b
 	}
 	b.lastContactMs = max(b.lastContactMs, nowMs)
-	b.metadataOffset = metadataOffset
+	b.metadataOffset, b.heartbeatMs = metadataOffset, nowMs
 	b.disconnected, b.exited, b.noContact = false, false, false
 }
 
@@ -137,10 +139,10 @@ func (b *session) lostContact(nowMs, timeoutMs int64) bool {
 	return b.disconnected || b.noContact && b.lastContactMs+timeoutMs/3 <= nowMs
 }
 
-// awaitsContact reports whether a broker has made no contact since this controller became active, or since it closed its heartbeat connection.
-func (s *Sessions) awaitsContact(id kafka.BrokerID) bool {
+// aliveSince reports whether a heartbeat of the broker has arrived at or after sinceMs, on a connection that is still open.
+func (s *Sessions) aliveSince(id kafka.BrokerID, sinceMs int64) bool {
 	b := s.brokers[id]
-	return b != nil && (b.noContact || b.disconnected)
+	return b != nil && !b.disconnected && b.heartbeatMs >= sinceMs
 }
 
 // PresumeDead records that a broker was fenced or replaced because it was proven to have crashed. It returns the time at which the broker's session

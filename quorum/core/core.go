@@ -223,6 +223,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		c.stepMigrationBatch(ev)
 	case Cancelled:
 		c.parked.cancel(ev.ID)
+		c.recoveries.cancel(ev.ID)
 		c.cancelVoterRequest(ev.ID)
 	case Fetched:
 		c.stepFetched(ev)

@@ -72,6 +72,8 @@ type Request struct {
 	logs controller.LogEnds
 	// reportsDueMs is when an election stops waiting for live replicas that have not reported their logs.
 	reportsDueMs int64
+	// receivedMs is when the loop first saw the request.
+	receivedMs int64
 }
 
 // MigrationBatch is a batch of records that a ZooKeeper migration appends unmodified. It gets exactly one Reply, which has no Response.

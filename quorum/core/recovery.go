@@ -29,7 +29,7 @@ type recoveries struct {
 	waiting []waitingRecovery
 	dueMs   int64
 	known   map[controller.PartitionKey]struct{}
-	// held holds the requests that cannot be decided until a round has queried the partitions in wanted.
+	// held holds the requests that cannot be decided until a round has queried the partitions in wanted, and those whose decision was deferred.
 	held   []Request
 	wanted []controller.PartitionKey
 	// heldDueMs is when the round for the held requests begins.
@@ -80,6 +80,12 @@ func (r *recoveries) hold(ev Request, keys []controller.PartitionKey, dueMs int6
 		r.heldDueMs = dueMs
 	}
 	r.held, r.wanted = append(r.held, ev), append(r.wanted, keys...)
+}
+
+// cancel drops a held request whose caller is no longer waiting, so that it cannot take effect after the caller's next request.
+func (r *recoveries) cancel(id uint64) {
+	matches := func(ev Request) bool { return ev.ID == id }
+	r.held, r.inRound = slices.DeleteFunc(r.held, matches), slices.DeleteFunc(r.inRound, matches)
 }
 
 // requests returns the number of deferred requests.

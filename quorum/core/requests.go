@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -153,7 +154,8 @@ func (c *Core) stepRequest(ev Request) {
 		}
 	}
 	in := c.input(ev.Caller)
-	in.Image, in.Logs = c.visible(), ev.logs
+	ev.receivedMs = cmp.Or(ev.receivedMs, c.now)
+	in.Image, in.Logs, in.ReceivedMs = c.visible(), ev.logs, ev.receivedMs
 	if keys := controller.ReportsNeeded(in, ev.Body); len(keys) > 0 && c.transaction == nil {
 		ev.reportsDueMs = c.now + min(controller.ReportWaitMs, (ev.DeadlineMs-c.now)/2)
 		c.recoveries.hold(ev, keys, c.now)
@@ -162,6 +164,15 @@ func (c *Core) stepRequest(ev Request) {
 	charge := c.mutations.of(c.now, c.pending, ev.Caller, ev.Body)
 	in.Mutate = charge.take
 	decision, response := d.run(c, in, ev)
+	if decision.Deferred != nil {
+		// The request fails shortly before its deadline, so that the explanation arrives while the broker and the client are still waiting.
+		if c.now+2*minRecoveryPauseMs >= ev.DeadlineMs {
+			reject(decision.Deferred)
+		} else {
+			c.recoveries.hold(ev, nil, c.now+minRecoveryPauseMs)
+		}
+		return
+	}
 	charge.setThrottle(response)
 	if c.transaction != nil && len(decision.Records) > 0 {
 		c.recordDeferredHeartbeat(ev)

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 )
@@ -96,4 +99,44 @@ func TestReassignment(t *testing.T) {
 			t.Errorf("partition %d starts at offset %d on the new leader, want 7", o.Partition, o.Offset)
 		}
 	})
+}
+
+// TestReassignmentToAFailedReplica removes all replicas but one, whose machine has failed although the controller has not noticed yet. That replica
+// returns without its log. No record may be lost, and the reassignment must complete.
+func TestReassignmentToAFailedReplica(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	d := cluster.StartReference(ctx, t)
+	admin, active := d.Admin(), d.ActiveController(ctx)
+	failed := d.Brokers[(slices.Index(d.Brokers, active)+1)%len(d.Brokers)]
+	createReplicated(ctx, t, admin, "t", 1)
+	cluster.Produce(ctx, t, d.NewClient(), &kgo.Record{Topic: "t", Value: []byte("acknowledged")})
+
+	broker := d.NewClient(kgo.SeedBrokers(active.Client)).SeedBrokers()[0]
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{failed.ID}}}},
+	}
+	_, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, broker) // Connect first, so that the reassignment precedes the fencing.
+	d.NoError(err)
+	failed.Pause()
+	time.Sleep(200 * time.Millisecond) // A heartbeat that was already sent must precede the reassignment.
+	d.Eventually("the reassignment to be accepted", func(ctx context.Context) error {
+		resp, err := req.RequestWith(ctx, broker)
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode != 0 {
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+	failed.Kill()
+	d.NoError(os.RemoveAll(filepath.Join(failed.DataDir(), "t-0")))
+	failed.Start(t)
+
+	cluster.AwaitPartitions(ctx, t, admin, "t", "one replica", func(p kadm.PartitionDetail) bool { return len(p.Replicas) == 1 && p.Leader == failed.ID })
+	if got := cluster.Consume(ctx, t, d.NewClient(kgo.ConsumeTopics("t")), 1); string(got[0].Value) != "acknowledged" {
+		t.Errorf("consumed %q", got[0].Value)
+	}
 }
