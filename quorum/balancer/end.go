@@ -112,7 +112,11 @@ func (b *Balancer) reasonToCancel(m move, part *image.Partition) ending {
 			awaited = append(awaited, id)
 		}
 	}
-	// A reassignment completes only when all of its target is in sync, including the replicas that stay.
+	// A reassignment completes only when all of its target is in sync, including the replicas that stay. If an election has put the target in sync,
+	// it completes when an old replica rejoins the ISR.
+	if len(awaited) == 0 {
+		awaited = m.Value.Removed()
+	}
 	if len(awaited) > 0 && !slices.ContainsFunc(awaited, func(id kafka.BrokerID) bool { return !b.isGone(id) }) {
 		return ending{cause: fmt.Sprintf("broker %d is lost", awaited[0])}
 	}

@@ -93,13 +93,7 @@ func (p *partitionPass) update(u isrUpdate, broker kafka.BrokerID, affected func
 func (p *partitionPass) updateOne(u isrUpdate, ref partitionRef, part *image.Partition) {
 	c := p.changeAs(u, ref, part)
 	p.allowUnclean(c)
-	r := p.apply(ref, c)
-	if r != nil && u.add != kafka.NoLeader && r.Leader == u.add && c.recovers() && part.Reassigning() {
-		// The broker has returned with its log. If it is the whole target of the reassignment, no AlterPartition request may follow to complete that.
-		c = p.changeAs(u, ref, changed(part, r))
-		c.mayComplete = true
-		p.apply(ref, c)
-	}
+	p.apply(ref, c)
 }
 
 // allowUnclean applies unclean.leader.election.enable to a partition whose logs are not compared.

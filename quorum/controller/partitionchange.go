@@ -51,7 +51,7 @@ type partitionChange struct {
 	// protective enables the rules against data loss that go beyond Apache Kafka's and do not require comparing logs.
 	protective bool
 	// mayComplete lets the change complete a reassignment of a partition whose logs are compared. It is set only by callers that have evidence about the
-	// remaining replicas. The failure or restart of another broker is no such evidence.
+	// remaining replicas. An election is no such evidence, because a broker is unfenced before it has checked its logs.
 	mayComplete bool
 	// mayEmptyISR lets the last member leave the ISR without the ELR feature, because it may have lost records.
 	mayEmptyISR bool

@@ -245,15 +245,20 @@ func TestRemovalDuringAnOutageLeavesTheLongestLogInTheElection(t *testing.T) {
 	}
 }
 
-func TestRemovalDuringAnOutageCompletesAfterACleanRestart(t *testing.T) {
+// A broker is unfenced before it has opened and checked its logs, so its election must not remove the other replica.
+func TestRemovalDuringAnOutageOutlastsTheElection(t *testing.T) {
 	for _, level := range withAndWithoutELR {
 		s, target := newRemoval(t, level, false)
 		s.fence(2)
 		s.fence(1)
 		s.reassign("a", target...)
 		s.bootClean(1)
-		if s.wantLeader(1); s.partition("a", 0).Reassigning() {
-			t.Errorf("at %s: %s", level, partitionText(s.partition("a", 0)))
+		if s.wantLeader(1); !s.partition("a", 0).Reassigning() {
+			t.Errorf("after the election at %s: %s", level, partitionText(s.partition("a", 0)))
+		}
+		s.unfence(1)
+		if s.reassign("a", target...); len(s.partition("a", 0).Replicas) != 1 {
+			t.Errorf("after the repeated request at %s: %s", level, partitionText(s.partition("a", 0)))
 		}
 	}
 }
