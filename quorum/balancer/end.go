@@ -106,21 +106,28 @@ func (b *Balancer) reasonToCancel(m move, part *image.Partition) ending {
 			return ending{cause: fmt.Sprintf("broker %d is lost", id)}
 		case isNew && b.in.Faults.Disks[id].OutOfSpace():
 			return ending{cause: fmt.Sprintf("broker %d is out of disk space", id), pinned: true}
-		case b.in.Image.Broker(id) != nil && !b.in.Image.Broker(id).HasDirectory(part.Directory(id)):
+		case b.isOffline(part, id):
 			return ending{cause: fmt.Sprintf("the replica's log directory on broker %d is offline", id), pinned: true}
 		default:
 			awaited = append(awaited, id)
 		}
 	}
-	// A reassignment completes only when all of its target is in sync, including the replicas that stay. If an election has put the target in sync,
-	// it completes when an old replica rejoins the ISR.
-	if len(awaited) == 0 {
-		awaited = m.Value.Removed()
-	}
+	// A reassignment completes only when all of its target is in sync, including the replicas that stay.
 	if len(awaited) > 0 && !slices.ContainsFunc(awaited, func(id kafka.BrokerID) bool { return !b.isGone(id) }) {
 		return ending{cause: fmt.Sprintf("broker %d is lost", awaited[0])}
 	}
+	// If an election has put the target in sync, the reassignment completes when an old replica rejoins the ISR.
+	mayRejoin := func(id kafka.BrokerID) bool { return !b.isLost(id) && !b.isOffline(part, id) }
+	if len(awaited) == 0 && !slices.ContainsFunc(m.Value.Removed(), mayRejoin) {
+		return ending{cause: "the old replicas are lost"}
+	}
 	return ending{}
+}
+
+// isOffline reports whether a registered broker no longer has the log directory of its replica.
+func (b *Balancer) isOffline(part *image.Partition, id kafka.BrokerID) bool {
+	broker := b.in.Image.Broker(id)
+	return broker != nil && !broker.HasDirectory(part.Directory(id))
 }
 
 // replicasAfterCanceling returns the original replicas of a move, except that new replicas that are in sync replace those that will not return.
@@ -132,7 +139,7 @@ func (b *Balancer) replicasAfterCanceling(m *balancerstate.Move, part *image.Par
 		if i < 0 || len(spare) == 0 || slices.Contains(part.ISR, id) {
 			continue
 		}
-		if b.isGone(id) || !b.in.Image.Broker(id).HasDirectory(part.Directory(id)) {
+		if b.isGone(id) || b.isOffline(part, id) {
 			replicas[i], spare = spare[0], spare[1:]
 		}
 	}
