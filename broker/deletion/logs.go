@@ -15,6 +15,9 @@ type Departure struct {
 	// CatchingUp is true if a reassignment was adding the replica, and the current leader had confirmed that it has the replica's records. Without that
 	// confirmation, the log may be the longest one that has survived a power loss.
 	CatchingUp bool
+	// CaughtUp is true if a reassignment was adding the replica, and it had joined the ISR. On a topic with unclean elections, a cancellation can remove the
+	// whole ISR. The broker cannot rule that out, because one image can combine several changes.
+	CaughtUp bool
 	// UnconfirmedMs is the time since the broker last knew its metadata to be current. It may have left the ISR since then.
 	UnconfirmedMs int64
 	// Claimed is true if the replica has records below another replica's unproven log start offset.
@@ -27,7 +30,8 @@ const MaxUnconfirmedMs = 5000
 // MayDelete reports whether the replica's log may be deleted immediately. Otherwise it becomes a stray. A replica that wrongly lacks a prefix counts as in sync
 // and passes its log start offset on to new replicas, so this log may have the last copy. Only a replica that has kept up with the others can rule that out.
 func (d Departure) MayDelete() bool {
-	return (!d.Lagging || d.CatchingUp) && d.UnconfirmedMs <= MaxUnconfirmedMs && !d.Claimed || planted.Is(planted.DeleteReassignedUnchecked)
+	return (!d.Lagging || d.CatchingUp) && !d.CaughtUp && d.UnconfirmedMs <= MaxUnconfirmedMs && !d.Claimed ||
+		planted.Is(planted.DeleteReassignedUnchecked)
 }
 
 // StrayReason is why a log became a stray. The values are stored on disk and sent to clients.

@@ -31,6 +31,7 @@ func (p *Partition) missesPrefix() bool {
 // departure describes a replica that a reassignment removes. before is the partition's state in the previous image.
 func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition) deletion.Departure {
 	d := deletion.Departure{Lagging: !slices.Contains(before.ISR, ps.self)}
+	d.CaughtUp = slices.Contains(before.Adding, ps.self) && !d.Lagging
 	confirmedMs, ok := ps.lease.confirmedMs()
 	if !ok {
 		confirmedMs = ps.steady.Ms(ps.started)

@@ -102,6 +102,16 @@ func TestCanceledReplicaIsDeletedOnlyIfItsLeaderHasItsRecords(t *testing.T) {
 	}
 }
 
+func TestCanceledInSyncReplicaBecomesAStray(t *testing.T) {
+	w := newPair(t)
+	change := isr("orders", 0, other, self).(*record.PartitionChangeRecord)
+	change.AddingReplicas = []kafka.BrokerID{self}
+	w.follower.publish(change)
+	if !w.removeReplica(t, w.follower, w.replica(t).Log(), other, third) {
+		t.Error("the log was deleted")
+	}
+}
+
 func TestFollowerSetsAsideALogThatAnUnprovenStartReplaces(t *testing.T) {
 	w := newPair(t)
 	w.leader.mustProduce("orders", 10) // The third replica does not fetch these records, so they are not committed.

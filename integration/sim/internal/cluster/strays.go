@@ -21,6 +21,7 @@ func (p *Replica) departure() deletion.Departure {
 	return deletion.Departure{
 		Lagging:       !slices.Contains(p.state.ISR, p.Broker.ID),
 		CatchingUp:    slices.Contains(p.state.Adding, p.Broker.ID) && p.follower != nil && p.follower.Matched(),
+		CaughtUp:      slices.Contains(p.state.Adding, p.Broker.ID) && slices.Contains(p.state.ISR, p.Broker.ID),
 		UnconfirmedMs: p.w.Now - confirmedMs,
 		Claimed:       p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
 	}
