@@ -136,7 +136,7 @@ func TestMoveInterrupted(t *testing.T) {
 	if r.code != exit.Failure {
 		t.Errorf("interrupted: %+v", r)
 	}
-	want(t, r.stderr, "interrupted, 1 partition not started", "the reassignments continue and remain throttled",
+	want(t, r.stderr, "interrupted, 1 partition not started", "the reassignments continue and keep any throttle",
 		"`kvorum partitions wait`", "removes the throttle", "`status`", "`cancel`")
 	sh.awaitOutput(t, "partitions status", "replicas of orders are throttled")
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -102,14 +103,19 @@ func TestReassignment(t *testing.T) {
 }
 
 // TestReassignmentToAFailedReplica removes all replicas but one, whose machine has failed although the controller has not noticed yet. That replica
-// returns without its log. No record may be lost, and the reassignment must complete.
+// returns without its log. No record may be lost, and the reassignment must complete. Meanwhile, a move away from that machine cannot be canceled.
 func TestReassignmentToAFailedReplica(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
 	d := cluster.StartReference(ctx, t)
 	admin, active := d.Admin(), d.ActiveController(ctx)
 	failed := d.Brokers[(slices.Index(d.Brokers, active)+1)%len(d.Brokers)]
 	createReplicated(ctx, t, admin, "t", 1)
+	for _, topic := range []string{"a", "b"} {
+		cluster.CreateTopic(ctx, t, admin, 1, 1, nil, topic)
+		move(ctx, t, admin, topic, 1, []int32{failed.ID})
+	}
 	cluster.Produce(ctx, t, d.NewClient(), &kgo.Record{Topic: "t", Value: []byte("acknowledged")})
 
 	broker := d.NewClient(kgo.SeedBrokers(active.Client)).SeedBrokers()[0]
@@ -132,6 +138,15 @@ func TestReassignmentToAFailedReplica(t *testing.T) {
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	})
 	failed.Kill()
+	reassign(ctx, t, admin, "a", 1, []int32{active.ID})
+	reassign(ctx, t, admin, "b", 1, []int32{active.ID})
+	d.Eventually("the cancellation to be rejected", func(ctx context.Context) error {
+		out, _ := d.Shell.Run(ctx, "kvorum partitions cancel --topics a,b")
+		if !strings.Contains(out, "start the brokers of the original replicas") || !strings.Contains(out, "may have been canceled") {
+			return fmt.Errorf("unexpected output %q", out)
+		}
+		return nil
+	})
 	d.NoError(os.RemoveAll(filepath.Join(failed.DataDir(), "t-0")))
 	failed.Start(t)
 

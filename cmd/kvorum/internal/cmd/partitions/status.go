@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
@@ -242,8 +243,10 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
 		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
-			"original replicas, and the data copied so far is deleted. A copy that has not fetched from the\n" +
-			"current leader becomes a stray log instead: see `kvorum partitions strays`.\n\n" +
+			"original replicas, and the data copied so far is deleted. A copy that is in sync, or has not fetched\n" +
+			"from the current leader, becomes a stray log instead: see `kvorum partitions strays`.\n\n" +
+			"If no original replica is in sync, the cancellation fails. With unclean.leader.election.enable=true,\n" +
+			"it can succeed, and the partition then loses the records that only the new replicas have.\n\n" +
 			"This includes the balancer's moves. To keep the balancer from starting them again, first run\n" +
 			"`kvorum cluster balancer pause`.",
 		Example: "  kvorum partitions cancel --dry-run\n  kvorum partitions cancel --topics orders",
@@ -256,7 +259,7 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 				warnOfRestart(cmd, moving, status)
 				if !dryRun && len(moving) > 0 {
 					if err := c.CancelMoves(ctx, moving); err != nil {
-						return err
+						return cancelFailure(err, len(moving))
 					}
 					if err := c.Unthrottle(ctx, topics); err != nil {
 						return fmt.Errorf("the reassignments were canceled, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
@@ -274,4 +277,15 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cli.AddDryRun(cmd, &dryRun)
 	out.Add(cmd)
 	return cmd
+}
+
+// cancelFailure adds the next steps to the error from canceling the given number of reassignments.
+func cancelFailure(err error, moves int) error {
+	if errors.Is(err, kerr.InvalidReplicaAssignment) {
+		err = fmt.Errorf("%w; start the brokers of the original replicas, and cancel again when one of them is in sync", err)
+	}
+	if moves > 1 {
+		err = fmt.Errorf("%w; other reassignments may have been canceled: `kvorum partitions status` shows the remaining ones and their throttles", err)
+	}
+	return err
 }

@@ -62,7 +62,7 @@ func (w *Waiter) Wait(ctx context.Context, cmd *cobra.Command, verbose bool) err
 			err = fmt.Errorf("%w; they are still throttled: %w", err, failed)
 		}
 	}
-	return fmt.Errorf("%w: the reassignments continue and remain throttled: `kvorum partitions wait` resumes waiting and removes the throttle at the end, "+
+	return fmt.Errorf("%w: the reassignments continue and keep any throttle: `kvorum partitions wait` resumes waiting and removes the throttle at the end, "+
 		"`status` shows their progress, and `cancel` restores the original replicas", err)
 }
 
