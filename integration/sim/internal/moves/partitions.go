@@ -163,11 +163,12 @@ func (a *Audit) NoteNoReports() { a.noReportsAt = a.Now }
 // checkDestinations checks the brokers that receive replicas, and the number of concurrent moves.
 func (a *Audit) checkDestinations(c change, added []kafka.BrokerID) {
 	urgent := slices.Contains([]string{"rack-placement", "replication-factor", "drain", "disk-usage"}, a.author.ClientID)
+	decidedAt := a.image.At().TimestampMs // The decision of an isolated controller can be committed much later.
 	for _, id := range added {
 		if b := a.image.Broker(id); b == nil || !b.Active() || a.decommissioning[id] {
 			a.Failf("MovesTargetActiveBrokers", "the balancer changed %v, but broker %d is not active or is being decommissioned", c, id)
 		}
-		if a.plan.LastDiskFull && int(id) == len(a.plan.Racks)-1 && a.Now > a.noReportsAt+coolDownMs {
+		if a.plan.LastDiskFull && int(id) == len(a.plan.Racks)-1 && decidedAt > a.noReportsAt+coolDownMs {
 			a.Failf("NoMoveToFullDisk", "the balancer changed %v, but the disk of broker %d is above the threshold", c, id)
 		}
 		copying, receiving := 0, 0
