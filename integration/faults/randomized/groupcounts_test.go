@@ -51,8 +51,7 @@ func (g *groups) count(ctx context.Context) *counts {
 
 func (c *counts) start(i int) {
 	c.t.Helper()
-	arguments := []string{strings.Join(c.bootstrap, ","), countedTopic, countsTopic, c.dirs[i], "streams",
-		fmt.Sprint("replication.factor=", c.replicas), "producer.transaction.timeout.ms=5000"}
+	arguments := []string{strings.Join(c.bootstrap, ","), countedTopic, countsTopic, c.dirs[i], "streams", fmt.Sprint("replication.factor=", c.replicas)}
 	c.instances[i] = peer.StartStreams(c.t, peer.V44, testrepo.Path("integration/compat/clients/programs/Streams.java"), append(arguments, c.java...)...)
 }
 

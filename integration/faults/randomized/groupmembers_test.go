@@ -63,6 +63,9 @@ func (g *groups) parseMemberOutput() func(line string) {
 		at, member, partition := time.UnixMicro(numbers[0]), words[1], int32(numbers[1])
 		switch words[2] {
 		case "assigned":
+			if len(generations) == 0 {
+				g.joined.Add(1)
+			}
 			generations[member]++
 			g.workers.owners.Assigned(member, at, partition)
 		case "revoked", "lost":

@@ -52,6 +52,7 @@ type groups struct {
 	writing, running             sync.WaitGroup
 	programs                     []*peer.Running
 	described                    atomic.Int64
+	joined                       atomic.Int64 // the programs that have had an assignment
 }
 
 // TestGroups kills, pauses and restarts nodes, usually a group coordinator, while members join and leave groups that use the new protocols. No
@@ -137,9 +138,12 @@ func startGroups(t *testing.T, replicas int, c clientConfig, crashes int) *group
 	g.workers = newReaders(workersGroup, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	g.classics = newReaders(classicsGroup, kgo.SessionTimeout(groupSession), kgo.RebalanceTimeout(groupSession), kgo.HeartbeatInterval(300*time.Millisecond))
 	g.writing.Go(func() { g.write(writing) })
+	// Kafka Streams starts first. On a busy machine, it would otherwise compete for minutes with the members that keep reconnecting.
+	g.counts = g.count(working)
+	g.await("Kafka Streams starts counting", g.progressOn(countedTopic))
 	g.join(working, crashes)
 	g.running.Go(func() { g.describe(working) })
-	g.counts = g.count(working)
+	cluster.WaitUntil(t, "the Java and librdkafka members have joined", func() bool { return int(g.joined.Load()) == len(g.programs) })
 	g.await("the groups start consuming", g.progress())
 	return g
 }
@@ -216,14 +220,32 @@ func (g *groups) await(what string, is func(context.Context) error) {
 	cluster.Eventually(g.ctx, g.t, what, is)
 }
 
+// endOffsets lists the end offsets of topics. It fails while one of them is empty, because a group would reach those offsets without having started.
+func (g *groups) endOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+	ends, err := g.admin.ListEndOffsets(ctx, topics...)
+	if err = errors.Join(err, ends.Error()); err != nil {
+		return nil, fmt.Errorf("list the end offsets: %w", err)
+	}
+	records := map[string]int64{}
+	ends.Each(func(end kadm.ListedOffset) { records[end.Topic] += end.Offset })
+	for _, topic := range topics {
+		if records[topic] == 0 {
+			return nil, fmt.Errorf("%s has no records yet", topic)
+		}
+	}
+	return ends, nil
+}
+
 // progress returns a condition that holds once all groups have committed every record that existed when the condition was first checked.
-func (g *groups) progress() func(context.Context) error {
+func (g *groups) progress() func(context.Context) error { return g.progressOn(jobsTopic, countedTopic) }
+
+// progressOn is like progress, for the groups that consume the given topics.
+func (g *groups) progressOn(topics ...string) func(context.Context) error {
 	var ends kadm.ListedOffsets
 	return func(ctx context.Context) (err error) {
 		if ends == nil {
-			if ends, err = g.admin.ListEndOffsets(ctx, jobsTopic, countedTopic); err != nil || ends.Error() != nil {
-				ends = nil
-				return errors.Join(err, errors.New("cannot list the end offsets"))
+			if ends, err = g.endOffsets(ctx, topics...); err != nil {
+				return err
 			}
 		}
 		offsets := g.admin.FetchManyOffsets(ctx, workersGroup, classicsGroup, countsGroup)

@@ -215,9 +215,8 @@ func (s *shares) progress() func(context.Context) error {
 	var ends kadm.ListedOffsets
 	return func(ctx context.Context) (err error) {
 		if ends == nil {
-			if ends, err = s.admin.ListEndOffsets(ctx, jobsTopic); err != nil || ends.Error() != nil {
-				ends = nil
-				return errors.Join(err, errors.New("cannot list the end offsets"))
+			if ends, err = s.endOffsets(ctx, jobsTopic); err != nil {
+				return err
 			}
 		}
 		group := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: sharersGroup}
