@@ -31,6 +31,8 @@ const (
 	groupNodes     = 3
 	// groupSession is the session timeout of group members.
 	groupSession = 6 * time.Second
+	// clientStartTimeout allows a JVM on a busy machine to compile its program and complete its first handshakes.
+	clientStartTimeout = 10 * time.Minute
 	// unlimitedCrashes lets the Java consumers stop without leaving their group any number of times.
 	unlimitedCrashes = math.MaxInt32
 )
@@ -140,10 +142,15 @@ func startGroups(t *testing.T, replicas int, c clientConfig, crashes int) *group
 	g.writing.Go(func() { g.write(writing) })
 	// Kafka Streams starts first. On a busy machine, it would otherwise compete for minutes with the members that keep reconnecting.
 	g.counts = g.count(working)
-	g.await("Kafka Streams starts counting", g.progressOn(countedTopic))
+	g.awaitStart("Kafka Streams", g.progressOn(countedTopic))
 	g.join(working, crashes)
 	g.running.Go(func() { g.describe(working) })
-	cluster.WaitUntil(t, "the Java and librdkafka members have joined", func() bool { return int(g.joined.Load()) == len(g.programs) })
+	g.awaitStart("the Java and librdkafka members", func(context.Context) error {
+		if n := int(g.joined.Load()); n < len(g.programs) {
+			return fmt.Errorf("%d of %d programs have had an assignment", n, len(g.programs))
+		}
+		return nil
+	})
 	g.await("the groups start consuming", g.progress())
 	return g
 }
@@ -218,6 +225,14 @@ func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
 func (g *groups) await(what string, is func(context.Context) error) {
 	g.t.Helper()
 	cluster.Eventually(g.ctx, g.t, what, is)
+}
+
+// awaitStart is like await, for clients in other processes that have just been started.
+func (g *groups) awaitStart(clients string, working func(context.Context) error) {
+	g.t.Helper()
+	if err := cluster.Until(g.ctx, clientStartTimeout, working); err != nil {
+		g.t.Fatalf("%s did not start within %v: %v", clients, clientStartTimeout, err)
+	}
 }
 
 // endOffsets lists the end offsets of topics. It fails while one of them is empty, because a group would reach those offsets without having started.

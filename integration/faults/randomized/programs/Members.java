@@ -21,7 +21,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
  * CRASHES times. Each event is printed as one line: time in microseconds, member, event, partition, and the polled or committed offset.
  */
 public final class Members {
-    private static volatile boolean ended;
+    private static volatile boolean ended, joined;
 
     public static void main(String[] args) throws Exception {
         List<Thread> threads = new ArrayList<>();
@@ -50,6 +50,8 @@ public final class Members {
             String name = "java" + member + "-" + life;
             try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(configs, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(args[1]), listener(name));
+                // On a busy machine, a new JVM needs more than a consumer's lifetime to connect.
+                while (!joined && !ended) read(consumer, name);
                 for (long until = System.currentTimeMillis() + 3000 + random.nextInt(9000); System.currentTimeMillis() < until && !ended; ) read(consumer, name);
                 // One in three consumers stops without leaving the group, as in a crash.
                 if (random.nextInt(3) == 0 && crashes-- > 0) {
@@ -77,6 +79,7 @@ public final class Members {
         return new ConsumerRebalanceListener() {
             public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
                 partitions.forEach(p -> log(name, "assigned", p.partition(), 0));
+                if (!partitions.isEmpty()) joined = true;
             }
 
             public void onPartitionsRevoked(Collection<TopicPartition> partitions) {

@@ -47,6 +47,8 @@ def run_member(member):
         consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "group.protocol": "consumer",
                              "auto.offset.reset": "earliest", "enable.auto.commit": False, **configs})
         consumer.subscribe([topic], on_assign=callback("assigned"), on_revoke=callback("revoked"), on_lost=callback("lost"))
+        while life == 0 and not consumer.assignment() and not ended.is_set():
+            read(consumer, name)
         until = time.time() + rng.uniform(3, 12)
         while time.time() < until and not ended.is_set():
             read(consumer, name)
