@@ -114,7 +114,6 @@ func Decides(key int16) bool {
 // stepRequest decides a request and parks its reply until the state that the decision was based on is committed. Replies to read-only requests are
 // parked too, because they may reflect pending state.
 func (c *Core) stepRequest(ev Request) {
-	reject := func(err *errcode.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
 	if changesVoters(ev.Body) {
 		c.stepVoterRequest(ev)
 		return
@@ -128,15 +127,15 @@ func (c *Core) stepRequest(ev Request) {
 		return
 	}
 	if c.role != active {
-		reject(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
+		c.rejectRequest(ev, errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 		return
 	}
 	if c.bytes > c.limits.pendingBytes || c.parked.len()+c.recoveries.requests() >= c.cfg.MaxParked {
-		reject(errcode.New(errcode.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
+		c.rejectRequest(ev, errcode.New(errcode.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
 		return
 	}
 	if c.now >= ev.DeadlineMs {
-		reject(errcode.New(errcode.RequestTimedOut, "the request timed out in the controller's queue"))
+		c.rejectRequest(ev, errcode.New(errcode.RequestTimedOut, "the request timed out in the controller's queue"))
 		return
 	}
 	if q, ok := ev.Body.(*kmsg.DescribeQuorumRequest); ok {
@@ -149,10 +148,20 @@ func (c *Core) stepRequest(ev Request) {
 	}
 	if !d.preMigration {
 		if err := c.checkControlsMetadata(); err != nil {
-			reject(err)
+			c.rejectRequest(ev, err)
 			return
 		}
 	}
+	c.decideRequest(ev, d)
+}
+
+// rejectRequest replies to a request with an error.
+func (c *Core) rejectRequest(ev Request, err *errcode.Error) {
+	c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err})
+}
+
+// decideRequest applies the decision for an admitted request, or holds the request until brokers have provided the evidence that the decision needs.
+func (c *Core) decideRequest(ev Request, d decider) {
 	in := c.input(ev.Caller)
 	ev.receivedMs = cmp.Or(ev.receivedMs, c.now)
 	in.Image, in.Logs, in.ReceivedMs = c.visible(), ev.logs, ev.receivedMs
@@ -167,7 +176,7 @@ func (c *Core) stepRequest(ev Request) {
 	if decision.Deferred != nil {
 		// The request fails shortly before its deadline, so that the explanation arrives while the broker and the client are still waiting.
 		if c.now+2*minRecoveryPauseMs >= ev.DeadlineMs {
-			reject(decision.Deferred)
+			c.rejectRequest(ev, decision.Deferred)
 		} else {
 			c.recoveries.hold(ev, nil, c.now+minRecoveryPauseMs)
 		}
@@ -176,11 +185,11 @@ func (c *Core) stepRequest(ev Request) {
 	charge.setThrottle(response)
 	if c.transaction != nil && len(decision.Records) > 0 {
 		c.recordDeferredHeartbeat(ev)
-		reject(errcode.New(errcode.RequestTimedOut, "a ZooKeeper metadata copy or rollback is in progress; retry later"))
+		c.rejectRequest(ev, errcode.New(errcode.RequestTimedOut, "a ZooKeeper metadata copy or rollback is in progress; retry later"))
 		return
 	}
 	if err := c.applyWithAuthor(ev, decision, d.visible); err != nil {
-		reject(c.applyFailure(ev, err))
+		c.rejectRequest(ev, c.applyFailure(ev, err))
 		return
 	}
 	if d.visible {

@@ -103,7 +103,7 @@ func TestReassignment(t *testing.T) {
 }
 
 // TestReassignmentToAFailedReplica removes all replicas but one, whose machine has failed although the controller has not noticed yet. That replica
-// returns without its log. No record may be lost, and the reassignment must complete. Meanwhile, a move away from that machine cannot be canceled.
+// returns without its log. No record may be lost, and the reassignment must complete. While the machine is down, a move off it cannot be canceled.
 func TestReassignmentToAFailedReplica(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
