@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -95,7 +94,7 @@ func TestSurvivorStoppedAfterTheMajorityIsLost(t *testing.T) {
 			continue
 		}
 		lost = append(lost, fmt.Sprint(n.ID))
-		n.Process().Signal(syscall.SIGSTOP)
+		n.Pause()
 	}
 	survivor.Stop(t)
 	for _, n := range d.Nodes {

@@ -1,7 +1,6 @@
 package durability
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -50,8 +49,7 @@ func (r *round) backUp(n *cluster.Node) {
 	r.logf("taking a snapshot of the disk of %s", n)
 	n.Pause()
 	defer n.Resume()
-	// SIGSTOP takes effect asynchronously, so a file can still disappear during the first attempt.
-	r.await("the disk is copied", func(context.Context) error { return copyDisk(n) })
+	r.NoError(copyDisk(n))
 }
 
 // loseUnsynced discards a random part of the writes that a node has not fsynced. The node then starts as if after a reboot.

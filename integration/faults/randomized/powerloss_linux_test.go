@@ -14,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
+	"kvorum/integration/kit/process"
 	"kvorum/internal/planted"
 	"kvorum/internal/testtier"
 	"kvorum/internal/vfs/powerloss"
@@ -78,9 +79,11 @@ func (p *powerTestbed) cutPower(nodes []int, losing int) {
 
 // powerOff kills the nodes and discards the unsynced writes of the first losing nodes.
 func (p *powerTestbed) powerOff(nodes []int, losing int) {
-	for _, n := range nodes { // Kill waits for the exit, which would give the other nodes time to finish their fsyncs.
-		p.nodes[n].Pause()
+	var processes []*process.Process
+	for _, n := range nodes {
+		processes = append(processes, p.nodes[n].Process())
 	}
+	process.Pause(processes...) // Kill waits for the exit, which would give the other nodes time to finish their fsyncs.
 	for _, n := range nodes {
 		p.nodes[n].Kill()
 	}

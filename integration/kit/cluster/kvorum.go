@@ -339,10 +339,10 @@ func (n *Node) Stop(t testing.TB) {
 }
 
 // Pause suspends the node's process with SIGSTOP until Resume is called.
-func (n *Node) Pause() { n.proc.Signal(syscall.SIGSTOP) }
+func (n *Node) Pause() { process.Pause(n.proc) }
 
 // Resume resumes a paused node.
-func (n *Node) Resume() { n.proc.Signal(syscall.SIGCONT) }
+func (n *Node) Resume() { n.proc.Resume() }
 
 // Bootstrap returns the client listener of each broker.
 func Bootstrap(brokers []*Node) (addresses []string) {

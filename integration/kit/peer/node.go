@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -246,7 +245,7 @@ func closedLogWhileLoading(log string) bool {
 }
 
 // Pause suspends the server's process with SIGSTOP until Resume is called.
-func (n *Node) Pause() { n.proc.Signal(syscall.SIGSTOP) }
+func (n *Node) Pause() { process.Pause(n.proc) }
 
 // Resume resumes a paused server.
-func (n *Node) Resume() { n.proc.Signal(syscall.SIGCONT) }
+func (n *Node) Resume() { n.proc.Resume() }

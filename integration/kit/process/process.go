@@ -114,6 +114,22 @@ func (p *Process) Signal(s syscall.Signal) {
 	}
 }
 
+// Pause suspends the processes together, and waits until all of their threads have stopped. SIGSTOP is delivered to one thread, and the others keep running
+// until that thread is scheduled. On a busy machine, that is long enough to acknowledge a request that was sent after the signal.
+func Pause(processes ...*Process) {
+	for _, p := range processes {
+		p.Signal(syscall.SIGSTOP)
+	}
+	for _, p := range processes {
+		if p.Running() {
+			awaitStopped(p.pid)
+		}
+	}
+}
+
+// Resume resumes a paused process.
+func (p *Process) Resume() { p.Signal(syscall.SIGCONT) }
+
 // Kill kills the process with SIGKILL and waits for it to exit.
 func (p *Process) Kill() {
 	p.Signal(syscall.SIGKILL)
