@@ -12,8 +12,8 @@ import (
 type Departure struct {
 	// Lagging is true if the replica was not in the ISR.
 	Lagging bool
-	// CatchingUp is true if a reassignment was adding the replica, and the current leader had confirmed that it has the replica's records. Without that
-	// confirmation, the log may be the longest one that has survived a power loss.
+	// CatchingUp is true if a reassignment was adding the replica, and the current leader had confirmed that it has the replica's records and more.
+	// Without that confirmation, the log may be the longest one that has survived a power loss.
 	CatchingUp bool
 	// CaughtUp is true if a reassignment was adding the replica, and it had joined the ISR. On a topic with unclean elections, a cancellation can remove the
 	// whole ISR. The broker cannot rule that out, because one image can combine several changes.

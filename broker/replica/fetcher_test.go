@@ -472,3 +472,42 @@ func TestPostConcurrentWithReceive(t *testing.T) {
 	}
 	posting.Wait()
 }
+
+func TestNewReplicaFlushesBeforeItCanJoinTheISR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.follows(t)
+		change := isr("a", 0, other).(*record.PartitionChangeRecord)
+		change.AddingReplicas = []kafka.BrokerID{self}
+		w.publish(topic("a"), partition("a", 0, other, self), change)
+		deliver := func(offset, highWatermark kafka.Offset) {
+			t.Helper()
+			if _, p := s.nextFetch(); p.FetchOffset != int64(offset) {
+				t.Fatalf("fetched offset %d, want %d", p.FetchOffset, offset)
+			}
+			s.respond("a", func(p *kmsg.FetchResponseTopicPartition) {
+				p.HighWatermark, p.RecordBatches = int64(highWatermark), batchAt(offset, 0, 3)
+			})
+		}
+		awaitsFlush := func() {
+			t.Helper()
+			select {
+			case req := <-s.requests:
+				t.Fatalf("sent %+v before the flush", req)
+			case <-time.After(time.Minute):
+			}
+			if err := w.led("a").Log().Flush(); err != nil { // This world runs no background flushes.
+				t.Fatal(err)
+			}
+		}
+		deliver(0, 6)
+		deliver(3, 6)
+		awaitsFlush()
+		deliver(6, 9)
+		s.next() // Later records do not delay the replica again.
+
+		w.publish(elect("a", 0, other)) // In a new leader epoch, the first fetch can add the replica to the ISR.
+		awaitsFlush()
+		deliver(9, 12)
+	})
+}

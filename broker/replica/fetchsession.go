@@ -122,6 +122,11 @@ func (f *fetcher) addToRequest(req *kmsg.FetchRequest, l *fetchState) {
 		s.forget(key, l)
 		return
 	}
+	if q.unflushed { // The flush can cover a whole segment, so the other partitions must not wait for it.
+		l.partition.Log().RequestFlush()
+		f.backOff(l)
+		return
+	}
 	if q.full {
 		f.keepPolling() // only a fetch tells the leader that the disk has space again
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
@@ -17,6 +18,8 @@ type fetchPosition struct {
 	full     bool // the follower accepts no records, because its disk is full or it is stale
 	stale    bool
 	maxBytes int32 // set by the fetcher
+	// unflushed is true if the fetch could complete a reassignment, and must wait until the log has been flushed.
+	unflushed bool
 }
 
 // position returns the log end offset, the high watermark and the last epoch of the log. It excludes records whose flush has failed.
@@ -39,7 +42,16 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 	}
 	ask, ok := p.follower.NextFetch(p.position())
 	stale := p.follower.Stale()
-	return fetchPosition{FetchRequest: ask, full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), stale: stale}, ok
+	return fetchPosition{
+		FetchRequest: ask, full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), stale: stale,
+		unflushed: p.Log().RecoveryPoint() < p.follower.DurableBeforeJoining(ask) && p.awaitedByReassignment(),
+	}, ok
+}
+
+// awaitedByReassignment reports whether the partition is being reassigned, and this replica is not in the ISR.
+func (p *Partition) awaitedByReassignment() bool {
+	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
+	return state != nil && state.Reassigning() && !slices.Contains(state.ISR, p.owner.self)
 }
 
 // applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in

@@ -44,7 +44,7 @@ func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition
 	p.mu.Lock()
 	l := p.Log()
 	retainsMore := l != nil && p.follower != nil && p.follower.RetainsMore(l.LogStart())
-	d.CatchingUp = slices.Contains(before.Adding, ps.self) && p.follower != nil && p.follower.Matched()
+	d.CatchingUp = slices.Contains(before.Adding, ps.self) && p.follower != nil && p.follower.CatchingUp()
 	p.mu.Unlock()
 	d.Claimed = retainsMore || l != nil && l.Claimed()
 	return d

@@ -86,16 +86,29 @@ func TestReassignedReplicaThatHasNotKeptUpBecomesAStray(t *testing.T) {
 	}
 }
 
-func TestCanceledReplicaIsDeletedOnlyIfItsLeaderHasItsRecords(t *testing.T) {
-	for name, elected := range map[string]bool{"same leader": false, "no response from a new leader": true} {
+func TestCanceledReplicaIsDeletedOnlyIfItsLeaderHasMoreRecords(t *testing.T) {
+	for name, test := range map[string]struct {
+		highWatermarks []kafka.Offset // The log ends at offset 60.
+		kept           bool
+	}{
+		"behind the leader":                   {[]kafka.Offset{70}, false},
+		"no response from the leader":         {nil, true},
+		"may have joined the ISR":             {[]kafka.Offset{60}, true},
+		"may have joined the ISR, now behind": {[]kafka.Offset{60, 70}, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			w := newPair(t)
 			change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)
-			if change.AddingReplicas = []kafka.BrokerID{self}; elected {
-				change.Leader = third
-			}
+			change.AddingReplicas, change.Leader = []kafka.BrokerID{self}, third
 			w.follower.publish(change)
-			if kept := w.removeReplica(t, w.follower, w.replica(t).Log(), other, third); kept != elected {
+			p := w.replica(t)
+			for _, highWatermark := range test.highWatermarks {
+				q, _ := p.nextFetch()
+				if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: noDivergence, HighWatermark: highWatermark}, nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if kept := w.removeReplica(t, w.follower, p.Log(), other, third); kept != test.kept {
 				t.Errorf("the log became a stray: %t", kept)
 			}
 		})

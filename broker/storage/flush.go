@@ -43,8 +43,8 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// wantFlush requests a background Flush.
-func (l *Log) wantFlush() {
+// RequestFlush requests a background Flush.
+func (l *Log) RequestFlush() {
 	if l.options.WantsFlush != nil {
 		l.options.WantsFlush(l)
 	}

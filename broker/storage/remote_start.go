@@ -165,7 +165,7 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.rewindProducers(r.End); err != nil {
 		return err
 	}
-	l.wantFlush()
+	l.RequestFlush()
 	return nil
 }
 

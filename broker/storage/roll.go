@@ -61,7 +61,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	all := *l.segments.Load()
 	grown := append(all[:len(all):len(all)], s)
 	l.segments.Store(&grown)
-	l.wantFlush()
+	l.RequestFlush()
 	return s, nil
 }
 

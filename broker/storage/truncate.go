@@ -56,7 +56,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}
 	l.noteTruncation(l.LogEnd())
-	l.wantFlush()
+	l.RequestFlush()
 	return nil
 }
 

@@ -69,7 +69,7 @@ func (l *Log) dropRemotePrefix() error {
 		return err
 	}
 	l.moveStart(local)
-	l.wantFlush()
+	l.RequestFlush()
 	return nil
 }
 
@@ -130,6 +130,6 @@ func (l *Log) expireUnreadablePrefix(nowMs int64) error {
 	}
 	l.logger.Info("topic is not tiered, and retention has expired its remote records", "partition", l.options.Partition.String(),
 		"from", int64(l.LogStart()), "to", int64(l.LocalStart()))
-	defer l.wantFlush()
+	defer l.RequestFlush()
 	return l.expireBelow(l.LocalStart(), c.Retention(), deletion.Permit{NowMs: nowMs, Confirmed: true})
 }

@@ -19,6 +19,11 @@ type Follower struct {
 	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
+	// committed is the high watermark in the leader's latest response.
+	committed kafka.Offset
+	// caughtUp is true once the log has reached that high watermark in this epoch, and caughtUpAt is where the log ended then.
+	caughtUp   bool
+	caughtUpAt kafka.Offset
 }
 
 // NewFollower returns a follower for the given leader epoch.
@@ -39,8 +44,29 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 // Stale reports whether the log must be replaced with a copy of the leader's. It does not diverge from the leader's log.
 func (f *Follower) Stale() bool { return f.stale }
 
-// Matched reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own.
-func (f *Follower) Matched() bool { return f.leader.Known() }
+// CatchingUp reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own, and has always had a higher high watermark.
+// That leader cannot have added the follower to the ISR.
+func (f *Follower) CatchingUp() bool { return f.leader.Known() && !f.caughtUp }
+
+// DurableBeforeJoining returns the offset up to which a replica must have flushed its log before it sends a fetch that could complete a reassignment. The
+// old replicas are then deleted, so one power loss could otherwise destroy records that had long been on disk. The offset stops advancing once the follower
+// has caught up. A follower that flushed before every fetch would never reach the high watermark of a busy partition.
+func (f *Follower) DurableBeforeJoining(q FetchRequest) kafka.Offset {
+	switch {
+	case f.CatchingUp():
+		return 0
+	case f.caughtUp:
+		return min(f.caughtUpAt, q.Offset)
+	}
+	return q.Offset // The leader's high watermark is unknown.
+}
+
+// reach records that the log ends at the given offset.
+func (f *Follower) reach(end kafka.Offset) {
+	if f.CatchingUp() && end >= f.committed {
+		f.caughtUp, f.caughtUpAt = true, end
+	}
+}
 
 // RetainsMore reports whether a log with the given start offset has declined to adopt its leader's higher one.
 func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
@@ -74,6 +100,7 @@ type FetchRequest struct {
 
 // NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
+	f.reach(at.End)
 	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
 	if at.Note.FollowerSends(f.leader) {
 		q.Note, q.Noted = at.Note, true
@@ -162,7 +189,8 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 
 // follow handles a response at an offset where the two logs match.
 func (f *Follower) follow(a FetchResponse, at Position) LogChange {
-	f.leader = deletion.ViewOf(a.LogStart, a.Note)
+	f.leader, f.committed = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark
+	f.reach(at.End)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue
 	if a.Note != nil {

@@ -20,7 +20,7 @@ func (p *Replica) departure() deletion.Departure {
 	confirmedMs, _ := p.Broker.monitor.lease.ConfirmedMs()
 	return deletion.Departure{
 		Lagging:       !slices.Contains(p.state.ISR, p.Broker.ID),
-		CatchingUp:    slices.Contains(p.state.Adding, p.Broker.ID) && p.follower != nil && p.follower.Matched(),
+		CatchingUp:    slices.Contains(p.state.Adding, p.Broker.ID) && p.follower != nil && p.follower.CatchingUp(),
 		CaughtUp:      slices.Contains(p.state.Adding, p.Broker.ID) && slices.Contains(p.state.ISR, p.Broker.ID),
 		UnconfirmedMs: p.w.Now - confirmedMs,
 		Claimed:       p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
