@@ -151,7 +151,7 @@ func (b *Broker) initControllerClients(finder controllers.Finder) {
 		IntervalMs: own.HeartbeatInterval.Milliseconds(), RegistrationMs: own.RegistrationTimeout.Milliseconds(),
 		ControlledShutdown: own.ControlledShutdown, ShutdownMs: b.cfg.ShutdownTimeout.Milliseconds(),
 		DirectoryMs: directory, ServeWithoutQuorum: own.ServeWithoutQuorum,
-	}, b.heartbeats, own.SessionTimeout/2, b.logger)
+	}, b.heartbeats, func() bool { return b.replicas.LogsChecked() }, own.SessionTimeout/2, b.logger)
 	b.requests = controllers.NewClient(finder, options, 8, own.RequestTimeout)
 	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.sinceControllerResponse, b.cfg.Controller)
 }

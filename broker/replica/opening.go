@@ -109,6 +109,36 @@ func (ps *Partitions) openCold(ctx context.Context) {
 	}
 }
 
+// LogsChecked reports whether every log has been opened, and the controllers know of every loss that was found. Until then, the ISRs may list replicas of
+// this broker that lack committed records.
+func (ps *Partitions) LogsChecked() bool {
+	select {
+	case <-ps.published:
+	default:
+		return false
+	}
+	if ps.unconfirmed.Load() || ps.anyCold() {
+		return false
+	}
+	for _, r := range ps.losses.all() {
+		if r.stage == lossReported || r.stage == lossHeld && !ps.incarnations.Registered(ps.image.Load()) {
+			return false
+		}
+	}
+	return true
+}
+
+func (ps *Partitions) anyCold() bool {
+	ps.mu.RLock()
+	defer ps.mu.RUnlock()
+	for _, p := range ps.hosted {
+		if p.cold.Load() != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // known returns the hosted partition tp without opening it, or nil if it is not hosted.
 func (ps *Partitions) known(tp kafka.TopicPartition) *Partition {
 	ps.mu.RLock()

@@ -41,6 +41,30 @@ func (w *world) cold(name string) bool {
 	return p.cold.Load() != nil
 }
 
+func TestLogsChecked(t *testing.T) {
+	w, next := stopped(t, "a", "b")
+	w.ps.incarnations = new(renewals)
+	for _, step := range []struct {
+		event string
+		run   func()
+		want  bool
+	}{
+		{"the start", func() {}, false},
+		{"the first image", func() { w.ps.Publish(image.Diff(image.Empty(), next), next) }, false},
+		{"opening one log", func() { w.led("a") }, false},
+		{"opening both logs", func() { w.led("b") }, true},
+		{"finding a loss", func() { w.ps.Vanished(tp("a", 0)) }, false},
+		{"recording the loss", w.recordLosses, false},
+		{"the new registration", func() {
+			w.publish(&record.RegisterBrokerRecord{BrokerID: self, BrokerEpoch: 50, IncarnationID: renewedID})
+		}, true},
+	} {
+		if step.run(); w.ps.LogsChecked() != step.want {
+			t.Errorf("after %s: got %t", step.event, !step.want)
+		}
+	}
+}
+
 // TestLogsAreOpenedOnDemand checks that publishing an image opens no existing log, and that a request opens only the log of its partition.
 func TestLogsAreOpenedOnDemand(t *testing.T) {
 	w, next := stopped(t, "wanted", "other")

@@ -39,7 +39,8 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 			}
 			if err == nil && c.reliesOnISR() && !c.isrConfirmed(in.Sessions, in.ReceivedMs) {
 				return Decision{Deferred: errcode.New(errcode.RequestTimedOut, "No reassignment was changed, because none of the remaining in-sync replicas "+
-					"%v of %s:%d sent a heartbeat in time. Check these brokers, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
+					"%v of %s:%d was confirmed in time. These brokers may be down or still opening their logs. Check them, or retry with a longer timeout.",
+					c.isr, topic.Name, c.id)}, resp
 			}
 			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)
@@ -109,12 +110,10 @@ func (c *partitionChange) reassignTo(target []kafka.BrokerID) {
 	dropped, added := without(c.old.Replicas, target), without(target, c.old.Replicas)
 	slices.Sort(dropped)
 	slices.Sort(added)
-	c.replicas = slices.Concat(target, dropped)
+	// Apache Kafka keeps the earlier list if nothing is dropped, and then removes replicas that the new target includes.
+	c.replicas, c.removing = slices.Concat(target, dropped), dropped
 	// An empty list does not overwrite the list from an earlier reassignment, so that a cancellation can still identify the replicas that are not
 	// original.
-	if len(dropped) > 0 {
-		c.removing = dropped
-	}
 	if len(added) > 0 {
 		c.adding = added
 	}

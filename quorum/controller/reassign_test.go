@@ -263,6 +263,19 @@ func TestRemovalDuringAnOutageOutlastsTheElection(t *testing.T) {
 	}
 }
 
+func TestNewTargetKeepsAReplicaThatWasBeingRemoved(t *testing.T) {
+	s, target := newRemoval(t, image.MaxMetadataVersion, false)
+	s.fence(2)
+	s.fence(1)
+	s.reassign("a", target...)
+	s.bootClean(1)
+	s.unfence(1)
+	code := s.reassign("a", 1, 2)
+	if p := s.partition("a", 0); code != errcode.None || p.Reassigning() || len(p.Replicas) != 2 {
+		t.Errorf("%v, %s", code, partitionText(p))
+	}
+}
+
 func TestRestartOfARemovedReplicaDoesNotCompleteTheRemoval(t *testing.T) {
 	s, target := newRemoval(t, image.MaxMetadataVersion, false)
 	s.fence(1)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
@@ -18,6 +19,15 @@ func TestDeferredRequest(t *testing.T) {
 		replicas  int
 	}{
 		{"confirmed", func(*testing.T, *balancedCore) {}, 1},
+		{"logs unchecked", func(t *testing.T, c *balancedCore) {
+			heartbeat := &kmsg.BrokerHeartbeatRequest{BrokerID: 1, BrokerEpoch: 2}
+			heartbeat.UnknownTags.Set(protocol.TagLogsUnchecked, nil)
+			c.step(Request{ID: id + 2, Body: heartbeat, DeadlineMs: c.nowMs + timeoutMs})
+			c.nowMs += minRecoveryPauseMs
+			if c.step(Tick{}); c.core.recoveries.requests() != 1 {
+				t.Error("the heartbeat confirmed the removal")
+			}
+		}, 1},
 		{"canceled", func(_ *testing.T, c *balancedCore) { c.step(Cancelled{ID: id}) }, 3},
 		{"resigned", func(t *testing.T, c *balancedCore) {
 			if r := c.step(Leadership{Term: 3}).Replies; len(r) != 1 || r[0].Err == nil || r[0].Err.Code != errcode.NotController {
