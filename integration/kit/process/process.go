@@ -116,6 +116,8 @@ func (p *Process) Signal(s syscall.Signal) {
 
 // Pause suspends the processes together, and waits until all of their threads have stopped. SIGSTOP is delivered to one thread, and the others keep running
 // until that thread is scheduled. On a busy machine, that is long enough to acknowledge a request that was sent after the signal.
+//
+// A thread cannot stop while it waits for a frozen disk, so Pause blocks until the disk is thawed.
 func Pause(processes ...*Process) {
 	for _, p := range processes {
 		p.Signal(syscall.SIGSTOP)
