@@ -44,14 +44,15 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 	stale := p.follower.Stale()
 	return fetchPosition{
 		FetchRequest: ask, full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), stale: stale,
-		unflushed: p.Log().RecoveryPoint() < p.follower.DurableBeforeJoining(ask) && p.awaitedByReassignment(),
+		unflushed: p.mustFlushToJoin(p.follower, ask, p.Log()),
 	}, ok
 }
 
-// awaitedByReassignment reports whether the partition is being reassigned, and this replica is not in the ISR.
-func (p *Partition) awaitedByReassignment() bool {
+// mustFlushToJoin reports whether the replica's log, or a repair copy that fetches as the replica, must be flushed before a fetch.
+func (p *Partition) mustFlushToJoin(f *core.Follower, q core.FetchRequest, l *storage.Log) bool {
 	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
-	return state != nil && state.Reassigning() && !slices.Contains(state.ISR, p.owner.self)
+	awaited := state != nil && state.Reassigning() && !slices.Contains(state.ISR, p.owner.self)
+	return awaited && f.MustFlushToJoin(q, l.RecoveryPoint(), p.owner.nowMs())
 }
 
 // applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in
@@ -90,6 +91,7 @@ func (p *Partition) decide(requested core.FetchRequest, a core.FetchResponse) (c
 	if p.follower == nil || p.gone != nil {
 		return core.LogChange{}, false
 	}
+	a.ReceivedMs = p.owner.nowMs()
 	return p.follower.HandleResponse(requested, a, p.position(), p.epochEnd)
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -109,34 +110,27 @@ func (ps *Partitions) openCold(ctx context.Context) {
 	}
 }
 
-// LogsChecked reports whether every log has been opened, and the controllers know of every loss that was found. Until then, the ISRs may list replicas of
-// this broker that lack committed records.
+// LogsChecked reports whether every log has been opened, and no replica that is offline still counts as in sync. Until then, the controller must not rely on
+// this broker to have the committed records.
 func (ps *Partitions) LogsChecked() bool {
 	select {
 	case <-ps.published:
+		return !ps.unconfirmed.Load() && !slices.ContainsFunc(ps.Hosted(), (*Partition).unchecked)
 	default:
 		return false
 	}
-	if ps.unconfirmed.Load() || ps.anyCold() {
-		return false
-	}
-	for _, r := range ps.losses.all() {
-		if r.stage == lossReported || r.stage == lossHeld && !ps.incarnations.Registered(ps.image.Load()) {
-			return false
-		}
-	}
-	return true
 }
 
-func (ps *Partitions) anyCold() bool {
-	ps.mu.RLock()
-	defer ps.mu.RUnlock()
-	for _, p := range ps.hosted {
-		if p.cold.Load() != nil {
-			return true
-		}
+func (p *Partition) unchecked() bool {
+	switch {
+	case p.cold.Load() != nil:
+		return true
+	case p.Log() != nil && p.fault() == nil:
+		return false
 	}
-	return false
+	// A partition with one replica or without a leader can stay offline indefinitely, and no heartbeat removes a replica from it.
+	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
+	return state != nil && len(state.Replicas) > 1 && state.Leader != kafka.NoLeader && slices.Contains(state.ISR, p.owner.self)
 }
 
 // known returns the hosted partition tp without opening it, or nil if it is not hosted.

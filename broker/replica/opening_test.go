@@ -53,11 +53,10 @@ func TestLogsChecked(t *testing.T) {
 		{"the first image", func() { w.ps.Publish(image.Diff(image.Empty(), next), next) }, false},
 		{"opening one log", func() { w.led("a") }, false},
 		{"opening both logs", func() { w.led("b") }, true},
-		{"finding a loss", func() { w.ps.Vanished(tp("a", 0)) }, false},
+		{"losing a partition's only replica", func() { w.ps.Vanished(tp("a", 0)) }, true},
+		{"losing an in-sync replica", func() { w.publish(topic("c"), partition("c", 0, other, self)); w.ps.Vanished(tp("c", 0)) }, false},
 		{"recording the loss", w.recordLosses, false},
-		{"the new registration", func() {
-			w.publish(&record.RegisterBrokerRecord{BrokerID: self, BrokerEpoch: 50, IncarnationID: renewedID})
-		}, true},
+		{"leaving the ISR", func() { w.publish(isr("c", 0, other)) }, true},
 	} {
 		if step.run(); w.ps.LogsChecked() != step.want {
 			t.Errorf("after %s: got %t", step.event, !step.want)

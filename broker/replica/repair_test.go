@@ -388,6 +388,29 @@ func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 	w.checkLogsMatch(t)
 }
 
+func TestReassignmentDoesNotRelyOnAnUnreadableFollower(t *testing.T) {
+	w := newPair(t)
+	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
+	w.restart(t, false)
+	p := w.replica(t)
+	if w.follower.ps.LogsChecked() {
+		t.Error("a heartbeat would confirm the unreadable replica")
+	}
+	change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)
+	change.RemovingReplicas = []kafka.BrokerID{other, third}
+	w.publish(change)
+	c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsReplica)
+	for received := 1; received > 0 && err == nil; {
+		received, err = c.fetch(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.log.RecoveryPoint(); got != 60 {
+		t.Errorf("the repair copy has fetched at offset 60, but is flushed up to offset %d", got)
+	}
+}
+
 // TestLowDiskKeepsInSyncCopy checks that a copy is kept if the leader has committed records because the copy has them. A copy that is far behind is
 // dropped to free disk space.
 func TestLowDiskKeepsInSyncCopy(t *testing.T) {

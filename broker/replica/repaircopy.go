@@ -86,11 +86,29 @@ func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	return c.link.Do(ctx, req)
 }
 
+// nextFetch returns what the copy requests next. It flushes the copy first if that fetch could complete a reassignment.
+func (c *repairCopy) nextFetch() (core.FetchRequest, error) {
+	requested, ok := c.follower.NextFetch(PositionOf(c.log))
+	switch {
+	case !ok:
+		return requested, errLeaderChanged
+	case c.remedy == core.CopyAsReplica && c.p.mustFlushToJoin(c.follower, requested, c.log):
+		if err := c.log.Flush(); err != nil {
+			return requested, err
+		}
+		return c.nextFetch() // The follower must see the new recovery point.
+	}
+	return requested, nil
+}
+
 // skipRemote restarts the copy of a tiered log after a remote segment, so that the copy does not download the records that are only remote.
 func (c *repairCopy) skipRemote(ctx context.Context) error {
-	requested, ok := c.follower.NextFetch(PositionOf(c.log))
-	if !ok || !c.ps.tiered(c.log) {
+	if !c.ps.tiered(c.log) {
 		return nil
+	}
+	requested, err := c.nextFetch()
+	if err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.ps.rules.Timeout)
 	defer cancel()
@@ -110,9 +128,9 @@ func (c *repairCopy) skipRemote(ctx context.Context) error {
 
 // fetch sends one fetch, applies the response, and returns the number of record bytes received.
 func (c *repairCopy) fetch(ctx context.Context) (int, error) {
-	requested, ok := c.follower.NextFetch(PositionOf(c.log))
-	if !ok {
-		return 0, errLeaderChanged
+	requested, err := c.nextFetch()
+	if err != nil {
+		return 0, err
 	}
 	requested.Note, requested.Noted = c.log.DeletionNote(), true // A note identifies the copy as a replica, although it may fetch as a consumer.
 	req, err := c.request(requested)
@@ -127,6 +145,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	a.ReceivedMs = c.ps.nowMs()
 	d, ok := c.follower.HandleResponse(requested, a, PositionOf(c.log), EpochEndsOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged

@@ -174,7 +174,7 @@ func (w *world) step() {
 		if b.Fenced {
 			w.in.Sessions.Remove(b.ID)
 		} else if !w.noContact[b.ID] {
-			w.in.Sessions.Touch(b.ID, b.Epoch, w.in.NowMs, w.in.NextOffset)
+			w.in.Sessions.Heartbeat(w.in.Image, controller.BrokerSession{ID: b.ID, Epoch: b.Epoch, LastContactMs: w.in.NowMs, MetadataOffset: w.in.NextOffset})
 		}
 	}
 	for range 1000 {

@@ -39,8 +39,8 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 			}
 			if err == nil && c.reliesOnISR() && !c.isrConfirmed(in.Sessions, in.ReceivedMs) {
 				return Decision{Deferred: errcode.New(errcode.RequestTimedOut, "No reassignment was changed, because none of the remaining in-sync replicas "+
-					"%v of %s:%d was confirmed in time. These brokers may be down or still opening their logs. Check them, or retry with a longer timeout.",
-					c.isr, topic.Name, c.id)}, resp
+					"%v of %s:%d was confirmed in time. These brokers may be down, be opening their logs, or have an offline replica. "+
+					"Check them, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
 			}
 			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)

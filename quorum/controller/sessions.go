@@ -93,7 +93,7 @@ func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64
 		s.brokers[id] = b
 	}
 	b.lastContactMs = max(b.lastContactMs, nowMs)
-	b.metadataOffset, b.heartbeatMs = metadataOffset, nowMs
+	b.metadataOffset = metadataOffset
 	b.disconnected, b.exited, b.noContact = false, false, false
 }
 
@@ -203,6 +203,7 @@ func (s *Sessions) presumedDead(id kafka.BrokerID, nowMs int64) bool {
 func (s *Sessions) Heartbeat(img *image.Image, c BrokerSession) {
 	s.Touch(c.ID, c.Epoch, c.LastContactMs, c.MetadataOffset)
 	b := s.brokers[c.ID]
+	b.heartbeatMs = c.LastContactMs
 	b.wantFence, b.wantShutdown, b.logsUnchecked = c.WantFence, c.WantShutdown, c.LogsUnchecked
 	switch reg := img.Broker(c.ID); {
 	case reg == nil || reg.Fenced || !reg.InControlledShutdown:

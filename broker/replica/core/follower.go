@@ -19,11 +19,13 @@ type Follower struct {
 	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
-	// committed is the high watermark in the leader's latest response.
-	committed kafka.Offset
-	// caughtUp is true once the log has reached that high watermark in this epoch, and caughtUpAt is where the log ended then.
-	caughtUp   bool
-	caughtUpAt kafka.Offset
+	// committed is the high watermark in the leader's latest response, which arrived at committedMs.
+	committed   kafka.Offset
+	committedMs int64
+	// caughtUp is true once the log has reached that high watermark in this epoch.
+	caughtUp bool
+	// flushDueMs is the time from which MustFlushToJoin requires a flush.
+	flushDueMs int64
 }
 
 // NewFollower returns a follower for the given leader epoch.
@@ -48,31 +50,35 @@ func (f *Follower) Stale() bool { return f.stale }
 // That leader cannot have added the follower to the ISR.
 func (f *Follower) CatchingUp() bool { return f.leader.Known() && !f.caughtUp }
 
-// DurableBeforeJoining returns the offset up to which a replica must have flushed its log before it sends a fetch that could complete a reassignment. The
-// old replicas are then deleted, so one power loss could otherwise destroy records that had long been on disk. The offset stops advancing once the follower
-// has caught up. A follower that flushed before every fetch would never reach the high watermark of a busy partition.
-func (f *Follower) DurableBeforeJoining(q FetchRequest) kafka.Offset {
+// joinWindowMs is how long a follower that has caught up and flushed can join the ISR without another flush. It falls behind during each flush, so it would
+// otherwise never reach the high watermark of a busy partition. The window is long enough for a throttled follower to catch up again.
+const joinWindowMs = 5 * 60_000
+
+// MustFlushToJoin reports whether a replica that a reassignment waits for must flush its log before it sends a fetch. If the fetch completes the reassignment,
+// the old replicas are deleted, and one power loss could otherwise destroy records that had long been on disk.
+func (f *Follower) MustFlushToJoin(q FetchRequest, recoveryPoint kafka.Offset, nowMs int64) bool {
 	switch {
-	case f.CatchingUp():
-		return 0
-	case f.caughtUp:
-		return min(f.caughtUpAt, q.Offset)
+	case !f.leader.Known(): // Without the leader's high watermark, any fetch may be the last one.
+		return recoveryPoint < q.Offset
+	case q.Offset < f.committed:
+		return false
+	case recoveryPoint >= q.Offset:
+		f.flushDueMs = f.committedMs + joinWindowMs
+		return false
 	}
-	return q.Offset // The leader's high watermark is unknown.
+	return nowMs >= f.flushDueMs
 }
 
 // reach records that the log ends at the given offset.
 func (f *Follower) reach(end kafka.Offset) {
-	if f.CatchingUp() && end >= f.committed {
-		f.caughtUp, f.caughtUpAt = true, end
-	}
+	f.caughtUp = f.caughtUp || f.leader.Known() && end >= f.committed
 }
 
 // RetainsMore reports whether a log with the given start offset has declined to adopt its leader's higher one.
 func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
 
 // Rebuilt records that the log has been replaced.
-func (f *Follower) Rebuilt() { f.stale, f.leader = false, deletion.LeaderView{} }
+func (f *Follower) Rebuilt() { f.stale, f.leader, f.flushDueMs = false, deletion.LeaderView{}, 0 }
 
 // Position describes the end of a follower's log.
 type Position struct {
@@ -119,6 +125,8 @@ type FetchResponse struct {
 	HighWatermark, LogStart, LogEnd kafka.Offset
 	// Records is true if the response contains records.
 	Records bool
+	// ReceivedMs is when the response arrived.
+	ReceivedMs int64
 	// Note is nil if the response has none.
 	Note *deletion.Note
 }
@@ -189,7 +197,7 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 
 // follow handles a response at an offset where the two logs match.
 func (f *Follower) follow(a FetchResponse, at Position) LogChange {
-	f.leader, f.committed = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark
+	f.leader, f.committed, f.committedMs = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark, a.ReceivedMs
 	f.reach(at.End)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue

@@ -243,8 +243,8 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
 		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
-			"original replicas, and the data copied so far is deleted. A copy that is in sync, or has not fetched\n" +
-			"from the current leader, becomes a stray log instead: see `kvorum partitions strays`.\n\n" +
+			"original replicas, and the data copied so far is deleted. A copy that has caught up, or has not\n" +
+			"fetched from the current leader, becomes a stray log instead: see `kvorum partitions strays`.\n\n" +
 			"If no original replica is in sync, the cancellation fails. With unclean.leader.election.enable=true,\n" +
 			"it can succeed, and the partition then loses the records that only the new replicas have.\n\n" +
 			"This includes the balancer's moves. To keep the balancer from starting them again, first run\n" +
