@@ -19,6 +19,7 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
 	"kvorum/listener"
+	"kvorum/protocol"
 	"kvorum/security/link"
 	"kvorum/snapshot/loader"
 )
@@ -151,7 +152,7 @@ func (b *Broker) initControllerClients(finder controllers.Finder) {
 		IntervalMs: own.HeartbeatInterval.Milliseconds(), RegistrationMs: own.RegistrationTimeout.Milliseconds(),
 		ControlledShutdown: own.ControlledShutdown, ShutdownMs: b.cfg.ShutdownTimeout.Milliseconds(),
 		DirectoryMs: directory, ServeWithoutQuorum: own.ServeWithoutQuorum,
-	}, b.heartbeats, func() bool { return b.replicas.LogsChecked() }, own.SessionTimeout/2, b.logger)
+	}, b.heartbeats, func() protocol.SuspectLogs { return b.replicas.SuspectLogs() }, own.SessionTimeout/2, b.logger)
 	b.requests = controllers.NewClient(finder, options, 8, own.RequestTimeout)
 	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.sinceControllerResponse, b.cfg.Controller)
 }

@@ -55,10 +55,6 @@ const TagRebalances = 20002
 // to a decommission, because the response has no error message. Apache Kafka and earlier releases ignore it.
 const TagDecommissioned = 20005
 
-// TagLogsUnchecked is a tagged field of the BrokerHeartbeat request, without a value. It tells the controller that the broker's in-sync replicas may have
-// lost records, so the heartbeat must not confirm the removal of another replica. Apache Kafka and earlier releases ignore it.
-const TagLogsUnchecked = 20009
-
 // Tagged returns the value of a tagged field and whether it is present.
 func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(t uint32, v []byte) {

@@ -29,7 +29,7 @@ type Controllers interface {
 type Registrar struct {
 	core        *core.Lifecycle
 	controllers Controllers
-	logsChecked func() bool
+	suspectLogs func() protocol.SuspectLogs
 	logger      *slog.Logger
 	timeout     time.Duration // per request
 
@@ -54,11 +54,10 @@ type Registrar struct {
 	changed chan struct{} // closed at the next state change
 }
 
-// New returns the registrar for a broker that has not started yet. timeout limits each request. Heartbeats carry protocol.TagLogsUnchecked while
-// logsChecked returns false.
-func New(rules core.Config, controllers Controllers, logsChecked func() bool, timeout time.Duration, logger *slog.Logger) *Registrar {
+// New returns the registrar for a broker that has not started yet. timeout limits each request. suspectLogs is called for each heartbeat.
+func New(rules core.Config, controllers Controllers, suspectLogs func() protocol.SuspectLogs, timeout time.Duration, logger *slog.Logger) *Registrar {
 	r := &Registrar{
-		core: core.New(rules), controllers: controllers, logsChecked: logsChecked, logger: logger, timeout: timeout,
+		core: core.New(rules), controllers: controllers, suspectLogs: suspectLogs, logger: logger, timeout: timeout,
 		// Events come from the loop's own request, the metadata publisher, the log directories and the shutdown path. A sender blocks while the channel is
 		// full.
 		events: make(chan core.Event, 16), done: make(chan struct{}), changed: make(chan struct{}),
@@ -222,9 +221,7 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = r.registration.BrokerID, int64(h.Epoch), int64(h.Offset)
 	req.WantFence, req.WantShutdown = h.WantFence, h.WantShutDown
-	if !r.logsChecked() {
-		req.UnknownTags.Set(protocol.TagLogsUnchecked, nil)
-	}
+	protocol.SetSuspectLogs(req, r.suspectLogs())
 	for _, id := range h.Offline {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, id)
 	}

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -108,29 +107,6 @@ func (ps *Partitions) openCold(ctx context.Context) {
 			}
 		}
 	}
-}
-
-// LogsChecked reports whether every log has been opened, and no replica that is offline still counts as in sync. Until then, the controller must not rely on
-// this broker to have the committed records.
-func (ps *Partitions) LogsChecked() bool {
-	select {
-	case <-ps.published:
-		return !ps.unconfirmed.Load() && !slices.ContainsFunc(ps.Hosted(), (*Partition).unchecked)
-	default:
-		return false
-	}
-}
-
-func (p *Partition) unchecked() bool {
-	switch {
-	case p.cold.Load() != nil:
-		return true
-	case p.Log() != nil && p.fault() == nil:
-		return false
-	}
-	// A partition with one replica or without a leader can stay offline indefinitely, and no heartbeat removes a replica from it.
-	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
-	return state != nil && len(state.Replicas) > 1 && state.Leader != kafka.NoLeader && slices.Contains(state.ISR, p.owner.self)
 }
 
 // known returns the hosted partition tp without opening it, or nil if it is not hosted.

@@ -41,29 +41,6 @@ func (w *world) cold(name string) bool {
 	return p.cold.Load() != nil
 }
 
-func TestLogsChecked(t *testing.T) {
-	w, next := stopped(t, "a", "b")
-	w.ps.incarnations = new(renewals)
-	for _, step := range []struct {
-		event string
-		run   func()
-		want  bool
-	}{
-		{"the start", func() {}, false},
-		{"the first image", func() { w.ps.Publish(image.Diff(image.Empty(), next), next) }, false},
-		{"opening one log", func() { w.led("a") }, false},
-		{"opening both logs", func() { w.led("b") }, true},
-		{"losing a partition's only replica", func() { w.ps.Vanished(tp("a", 0)) }, true},
-		{"losing an in-sync replica", func() { w.publish(topic("c"), partition("c", 0, other, self)); w.ps.Vanished(tp("c", 0)) }, false},
-		{"recording the loss", w.recordLosses, false},
-		{"leaving the ISR", func() { w.publish(isr("c", 0, other)) }, true},
-	} {
-		if step.run(); w.ps.LogsChecked() != step.want {
-			t.Errorf("after %s: got %t", step.event, !step.want)
-		}
-	}
-}
-
 // TestLogsAreOpenedOnDemand checks that publishing an image opens no existing log, and that a request opens only the log of its partition.
 func TestLogsAreOpenedOnDemand(t *testing.T) {
 	w, next := stopped(t, "wanted", "other")

@@ -393,7 +393,7 @@ func TestReassignmentDoesNotRelyOnAnUnreadableFollower(t *testing.T) {
 	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
 	w.restart(t, false)
 	p := w.replica(t)
-	if w.follower.ps.LogsChecked() {
+	if !w.follower.ps.SuspectLogs().Contains(p.topicID, 0) {
 		t.Error("a heartbeat would confirm the unreadable replica")
 	}
 	change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)

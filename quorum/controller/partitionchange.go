@@ -147,7 +147,8 @@ func (c *partitionChange) completeReassignment() {
 // The ISR alone does not show that. After a power loss, it lists replicas with shortened logs until their brokers are fenced or register again, and a
 // replica that is removed in the meantime can have the only copy of acknowledged records.
 func (c *partitionChange) isrConfirmed(sessions *Sessions, sinceMs int64) bool {
-	return slices.ContainsFunc(c.isr, func(id kafka.BrokerID) bool { return c.mayLead(id) && sessions.intactSince(id, sinceMs) })
+	key := PartitionKey{c.topicID, c.id}
+	return slices.ContainsFunc(c.isr, func(id kafka.BrokerID) bool { return c.mayLead(id) && sessions.intactSince(id, key, sinceMs) })
 }
 
 // updateELR moves replicas that leave the ISR into the ELR if the ISR is below min.insync.replicas. Such replicas hold every committed record.

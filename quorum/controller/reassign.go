@@ -39,7 +39,7 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 			}
 			if err == nil && c.reliesOnISR() && !c.isrConfirmed(in.Sessions, in.ReceivedMs) {
 				return Decision{Deferred: errcode.New(errcode.RequestTimedOut, "No reassignment was changed, because none of the remaining in-sync replicas "+
-					"%v of %s:%d was confirmed in time. These brokers may be down, be opening their logs, or have an offline replica. "+
+					"%v of %s:%d was confirmed in time. These brokers may be down or starting, or their log may be damaged. "+
 					"Check them, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
 			}
 			done.ErrorCode, done.ErrorMessage = report(err)

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol"
 )
 
 // Sessions is the soft state that the active controller keeps about brokers and does not write to the log (Kafka's BrokerHeartbeatManager and
@@ -34,7 +35,7 @@ type session struct {
 	// controlled shutdown.
 	shutdownOffset          kafka.Offset
 	wantFence, wantShutdown bool
-	logsUnchecked           bool
+	suspect                 protocol.SuspectLogs
 	// disconnected is true if the broker closed its heartbeat connection and has not contacted the controller since.
 	disconnected bool
 	// exited is true if the broker closed that connection while it was fenced, or was fenced because it was proven to have crashed.
@@ -53,8 +54,8 @@ type BrokerSession struct {
 	MetadataOffset kafka.Offset // kafka.NoOffset if unknown
 	// WantFence and WantShutdown are the values from the last heartbeat.
 	WantFence, WantShutdown bool
-	// LogsUnchecked is true if the last heartbeat had protocol.TagLogsUnchecked.
-	LogsUnchecked bool
+	// Suspect lists the logs that the last heartbeat does not confirm.
+	Suspect protocol.SuspectLogs
 }
 
 // NewSessions returns an empty set of sessions, which is the state of a standby controller.
@@ -142,10 +143,10 @@ func (b *session) lostContact(nowMs, timeoutMs int64) bool {
 	return b.disconnected || b.noContact && b.lastContactMs+timeoutMs/3 <= nowMs
 }
 
-// intactSince reports whether the broker has checked its logs, and its heartbeat has arrived at or after sinceMs on a connection that is still open.
-func (s *Sessions) intactSince(id kafka.BrokerID, sinceMs int64) bool {
+// intactSince reports whether a heartbeat of the broker has confirmed its log of a partition at or after sinceMs, on a connection that is still open.
+func (s *Sessions) intactSince(id kafka.BrokerID, key PartitionKey, sinceMs int64) bool {
 	b := s.brokers[id]
-	return b != nil && !b.disconnected && !b.logsUnchecked && b.heartbeatMs >= sinceMs
+	return b != nil && !b.disconnected && b.heartbeatMs >= sinceMs && !b.suspect.Contains(key.Topic, key.Partition)
 }
 
 // PresumeDead records that a broker was fenced or replaced because it was proven to have crashed. It returns the time at which the broker's session
@@ -197,14 +198,14 @@ func (s *Sessions) presumedDead(id kafka.BrokerID, nowMs int64) bool {
 	return ok && nowMs <= until
 }
 
-// Heartbeat records the outcome of a heartbeat. It touches the session and stores the flags of the request. If the broker entered controlled
+// Heartbeat records the outcome of a heartbeat. It touches the session and stores what the broker has reported. If the broker entered controlled
 // shutdown, the last offset of img becomes the offset that the other brokers must apply before the shutdown can complete. The image must include the
 // records of the heartbeat's decision.
 func (s *Sessions) Heartbeat(img *image.Image, c BrokerSession) {
 	s.Touch(c.ID, c.Epoch, c.LastContactMs, c.MetadataOffset)
 	b := s.brokers[c.ID]
 	b.heartbeatMs = c.LastContactMs
-	b.wantFence, b.wantShutdown, b.logsUnchecked = c.WantFence, c.WantShutdown, c.LogsUnchecked
+	b.wantFence, b.wantShutdown, b.suspect = c.WantFence, c.WantShutdown, c.Suspect
 	switch reg := img.Broker(c.ID); {
 	case reg == nil || reg.Fenced || !reg.InControlledShutdown:
 		b.shutdownOffset = kafka.NoOffset
@@ -267,7 +268,7 @@ func (s *Sessions) Expired(nowMs, timeoutMs int64) []BrokerSession {
 func (b *session) view(id kafka.BrokerID) BrokerSession {
 	return BrokerSession{
 		ID: id, Epoch: b.epoch, LastContactMs: b.lastContactMs, MetadataOffset: b.metadataOffset,
-		WantFence: b.wantFence, WantShutdown: b.wantShutdown, LogsUnchecked: b.logsUnchecked,
+		WantFence: b.wantFence, WantShutdown: b.wantShutdown, Suspect: b.suspect,
 	}
 }
 

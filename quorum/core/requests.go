@@ -255,9 +255,8 @@ func afterHeartbeat(c *Core, ev Request, r kmsg.Response) {
 		return
 	}
 	c.recordContact(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(req.BrokerEpoch), ev.Connection)
-	_, unchecked := protocol.Tagged(&req.UnknownTags, protocol.TagLogsUnchecked)
 	c.sessions.Heartbeat(c.pending, controller.BrokerSession{
 		ID: kafka.BrokerID(req.BrokerID), Epoch: kafka.BrokerEpoch(req.BrokerEpoch), LastContactMs: c.now,
-		MetadataOffset: kafka.Offset(req.CurrentMetadataOffset), WantFence: req.WantFence, WantShutdown: req.WantShutdown, LogsUnchecked: unchecked,
+		MetadataOffset: kafka.Offset(req.CurrentMetadataOffset), WantFence: req.WantFence, WantShutdown: req.WantShutdown, Suspect: protocol.SuspectLogsIn(req),
 	})
 }

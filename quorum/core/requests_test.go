@@ -19,9 +19,11 @@ func TestDeferredRequest(t *testing.T) {
 		replicas  int
 	}{
 		{"confirmed", func(*testing.T, *balancedCore) {}, 1},
-		{"logs unchecked", func(t *testing.T, c *balancedCore) {
+		{"suspect log", func(t *testing.T, c *balancedCore) {
 			heartbeat := &kmsg.BrokerHeartbeatRequest{BrokerID: 1, BrokerEpoch: 2}
-			heartbeat.UnknownTags.Set(protocol.TagLogsUnchecked, nil)
+			var suspect protocol.SuspectLogs
+			suspect.Add(c.core.committed().TopicByName("topic-0").ID, 0)
+			protocol.SetSuspectLogs(heartbeat, suspect)
 			c.step(Request{ID: id + 2, Body: heartbeat, DeadlineMs: c.nowMs + timeoutMs})
 			c.nowMs += minRecoveryPauseMs
 			if c.step(Tick{}); c.core.recoveries.requests() != 1 {

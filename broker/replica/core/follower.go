@@ -51,7 +51,7 @@ func (f *Follower) Stale() bool { return f.stale }
 func (f *Follower) CatchingUp() bool { return f.leader.Known() && !f.caughtUp }
 
 // joinWindowMs is how long a follower that has caught up and flushed can join the ISR without another flush. It falls behind during each flush, so it would
-// otherwise never reach the high watermark of a busy partition. The window is long enough for a throttled follower to catch up again.
+// otherwise never reach the high watermark of a busy partition. The window is long, because a throttled follower catches up slowly.
 const joinWindowMs = 5 * 60_000
 
 // MustFlushToJoin reports whether a replica that a reassignment waits for must flush its log before it sends a fetch. If the fetch completes the reassignment,
