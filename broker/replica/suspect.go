@@ -40,7 +40,7 @@ func (p *Partition) mayBeReliedOn() bool {
 	case state == nil, broker != nil && !broker.HasDirectory(state.Directory(self)):
 		return false
 	case len(state.ISR) <= 1 && (len(state.Replicas) == 1 || len(state.Adding) > 0):
-		return false // A move off a damaged leader cannot complete, so its cancellation must succeed.
+		return false // A move off a damaged leader may never complete, so its cancellation must succeed.
 	}
 	return slices.Contains(state.ISR, self) || state.Leader == kafka.NoLeader
 }
