@@ -10,6 +10,7 @@
 package batcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -202,7 +203,7 @@ func (c *Batcher[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
 			c.putIdle(p, conn)
 		}
 		for _, l := range batch {
-			l.done <- err
+			l.done <- cmp.Or(l.ctx.Err(), err) // A canceled item may not have been sent.
 		}
 	}
 }
@@ -274,12 +275,8 @@ func (c *Batcher[T]) nextBatch(p *brokerQueue[T], r *request) (batch []*queuedIt
 
 // sendBatch sends one request. It returns a connection that can be reused, or nil.
 func (c *Batcher[T]) sendBatch(ctx context.Context, to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
-	items := make([]T, len(batch))
-	for i, l := range batch {
-		items[i] = l.item
-	}
 	if conn != nil {
-		if c.SendBatch(ctx, conn, items) == nil {
+		if c.sendWanted(ctx, conn, batch) == nil {
 			return conn, nil
 		}
 		c.discard(to, conn) // the broker may have closed the idle connection
@@ -291,11 +288,25 @@ func (c *Batcher[T]) sendBatch(ctx context.Context, to kafka.BrokerID, conn Link
 	if err != nil {
 		return nil, err
 	}
-	if err := c.SendBatch(ctx, conn, items); err != nil {
+	if err := c.sendWanted(ctx, conn, batch); err != nil {
 		c.discard(to, conn)
 		return nil, err
 	}
 	return conn, nil
+}
+
+// sendWanted sends the items that have not been canceled while the connection was opened. A late transaction marker could end the next transaction.
+func (c *Batcher[T]) sendWanted(ctx context.Context, conn Link, batch []*queuedItem[T]) error {
+	items := make([]T, 0, len(batch))
+	for _, l := range batch {
+		if l.ctx.Err() == nil {
+			items = append(items, l.item)
+		}
+	}
+	if len(items) == 0 {
+		return nil
+	}
+	return c.SendBatch(ctx, conn, items)
 }
 
 // Close cancels all in-flight requests and waits for them to finish.

@@ -236,3 +236,22 @@ func TestProbeEndsWhenBrokerIsFenced(t *testing.T) {
 		}
 	})
 }
+
+func TestCanceledItemIsNotSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeLink()
+		c := r.newBatcher()
+		defer c.Close()
+		send(t.Context(), c, "a1")
+		r.gate <- nil
+		synctest.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		send(ctx, c, "a2")
+		cancel()
+		r.gate <- errors.New("the reused connection has failed")
+		synctest.Wait()
+		if want := []string{"[a1]", "[a2]"}; !slices.Equal(r.batches, want) {
+			t.Errorf("got requests %v, want %v", r.batches, want)
+		}
+	})
+}
