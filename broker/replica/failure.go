@@ -37,6 +37,20 @@ func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	}
 }
 
+// CheckOnline returns KAFKA_STORAGE_ERROR if the log could not be opened or has failed.
+func (p *Partition) CheckOnline() error {
+	online := func() bool { l := p.Log(); return l != nil && l.Err() == nil }
+	if online() {
+		return nil
+	}
+	p.role.RLock() // A move between log directories takes the old log offline before it switches to the new one.
+	defer p.role.RUnlock()
+	if online() {
+		return nil
+	}
+	return errcode.New(errcode.KafkaStorageError, "the log of partition %s is offline", p.name)
+}
+
 // Reopened replaces the log of a partition that was offline because its disk was full. It implements logdirs.Options.Reopened. A leader continues
 // from the log end offset on disk in a new leader generation, so requests that wait for records that were never written fail. A partition whose log
 // could not be opened before takes the role that the image assigns.
@@ -65,7 +79,12 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 		return // the next Publish removes the partition
 	}
 	a := assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}
-	p.begin(coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+	if a.state.LeaderEpoch == p.epoch {
+		l.AssignEpochStart(p.epoch, l.LogEnd()) // Recovery cannot restore an epoch that has no records.
+		p.begin(coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+	} else {
+		p.leader = nil // Publish is about to apply the new epoch, in which another broker may lead.
+	}
 	p.wakeAll()
 }
 

@@ -125,14 +125,7 @@ func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
 	if err := w.fs.Remove(w.fs.PathJoin(old.Dir(), "00000000000000000000.log")); err != nil {
 		t.Fatal(err)
 	}
-	l, err := storage.Open(storage.Options{
-		Partition: old.Partition(), TopicID: old.TopicID(), Dir: old.Dir(), Files: storage.NewFiles(w.fs, openFiles), Config: old.Config(),
-		HighWatermark: old.HighWatermark(), Lost: func(storage.Loss) {},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.ps.Reopened(l)
+	w.reopen(w.led("a"))
 	wantCode(t, w.fetch(consume(0), from("a", 0, 0))[0].Err, errcode.KafkaStorageError)
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.KafkaStorageError)
 	w.recordLosses()

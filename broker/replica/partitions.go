@@ -163,7 +163,7 @@ func (ps *Partitions) nowMs() int64 { return ps.steady.Ms(ps.clock.Now()) }
 
 // Lookup returns a partition that this broker hosts, or a protocol error (ReplicaManager.getPartitionOrError in Apache Kafka). The error is
 // NOT_LEADER_OR_FOLLOWER if the image assigns the partition to other brokers, UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, and
-// KAFKA_STORAGE_ERROR if its directory has failed.
+// KAFKA_STORAGE_ERROR if it is offline. An offline partition is returned together with its error.
 func (ps *Partitions) Lookup(tp kafka.TopicPartition) (*Partition, error) {
 	p, err := ps.find(tp, kafka.ZeroUUID)
 	if err != nil {
