@@ -18,6 +18,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol/errcode"
 )
 
 // stateLog is a coordinator's view of one partition of its state topic, such as __consumer_offsets, in one leader epoch.
@@ -30,10 +31,20 @@ var _ statelog.Log = stateLog{}
 
 func (l stateLog) Start() kafka.Offset { return l.partition.Log().LogStart() }
 func (l stateLog) End() kafka.Offset   { return l.partition.Log().LogEnd() }
-func (l stateLog) MaxBatch() int       { return int(l.partition.Log().Config().MaxMessageBytes) }
+
+// MaxBatch implements statelog.Log. It is the only method that is called before HighWatermark has shown that the log is open.
+func (l stateLog) MaxBatch() int {
+	if log := l.partition.Log(); log != nil {
+		return int(log.Config().MaxMessageBytes)
+	}
+	return 0
+}
 
 // HighWatermark implements statelog.Log.
 func (l stateLog) HighWatermark() (kafka.Offset, error) {
+	if err := l.partition.CheckOnline(); err != nil {
+		return kafka.NoOffset, err
+	}
 	return l.partition.CommittedUpTo(l.epoch)
 }
 
@@ -45,6 +56,11 @@ func (l stateLog) Append(records []byte, o logcore.AppendOptions) (kafka.Offset,
 		},
 		Acks: -1, LeaderEpoch: l.epoch,
 	})
+	if errcode.CodeOf(err) == errcode.NotLeaderOrFollower {
+		if epoch, leads := l.partition.LeaderEpoch(); leads && epoch == l.epoch { // The log was closed in order to be reopened.
+			err = errcode.New(errcode.KafkaStorageError, "%v", err)
+		}
+	}
 	return done.First, err
 }
 
@@ -194,13 +210,13 @@ func (b *Broker) electCoordinator(r *statelog.Runtime, p image.PartitionChange) 
 func (b *Broker) coordinate(r *statelog.Runtime, id kafka.PartitionID, epoch kafka.LeaderEpoch) {
 	partition, err := b.replicas.Lookup(kafka.TopicPartition{Topic: r.Topic, Partition: id})
 	switch {
+	case partition != nil && !b.replicas.Unconfirmed():
+		r.Elect(id, epoch, stateLog{partition, epoch}) // An offline log can be reopened in the same epoch, so the coordinator retries its load.
 	case err != nil:
 		b.logger.Error("cannot become coordinator of partition", "topic", r.Topic, "partition", id, "error", err)
 		r.Resign(id, epoch)
-	case b.replicas.Unconfirmed():
-		r.ElectUnconfirmed(id, epoch, stateLog{partition, epoch})
 	default:
-		r.Elect(id, epoch, stateLog{partition, epoch})
+		r.ElectUnconfirmed(id, epoch, stateLog{partition, epoch})
 	}
 }
 

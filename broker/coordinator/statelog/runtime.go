@@ -24,8 +24,8 @@ type Options struct {
 	// World returns core.Env.World for each turn. It may be nil.
 	World func() any
 	// Do receives the tasks of the state machines. It is called on the partition's loop, so it must hand the task to another goroutine and return. ctx
-	// is canceled when this broker stops coordinating the partition in the epoch; Resign does not wait for tasks. Do may be nil if the state machine has
-	// no tasks.
+	// is canceled when this broker stops coordinating the partition in the epoch, or has to reload it; Resign does not wait for tasks. Do may be nil if
+	// the state machine has no tasks.
 	Do func(ctx context.Context, p kafka.PartitionID, epoch kafka.LeaderEpoch, task any)
 	// Notify receives notifications after they are counted and logged. The partitions' loops call it concurrently. It may be nil.
 	Notify func(core.Note)

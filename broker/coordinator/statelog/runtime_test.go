@@ -200,3 +200,32 @@ func TestTimersOutliveFailures(t *testing.T) {
 		o.close()
 	})
 }
+
+func TestReloadAfterTheLogWasOffline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, tasks := memlog.New(t), make(chan context.Context, 2)
+		o := &jobBroker{Runtime: New(Options{
+			Topic: "__jobs", New: newJobs, NoopRecord: nothing, World: func() any { return int64(5000) },
+			Do: func(ctx context.Context, _ kafka.PartitionID, _ kafka.LeaderEpoch, _ any) { tasks <- ctx },
+		})}
+		defer o.close()
+		l := m.Lead()
+		o.Elect(0, l.Epoch, l)
+		synctest.Wait()
+		o.send(add("n"))
+		o.workers.Go(func() { o.send(start("job")) })
+		first := <-tasks
+
+		m.Fail(errcode.KafkaStorageError.Err())
+		_, code := o.send(add("n"))
+		if synctest.Wait(); code != errcode.NotCoordinator || len(o.Problems()) != 1 || first.Err() == nil {
+			t.Fatalf("while the log is offline: %v, problems %v, task error %v", code, o.Problems(), first.Err())
+		}
+		m.Fail(nil)
+		second := <-tasks
+		synctest.Wait()
+		if n, code := o.send(add("n")); n != int64(2) || len(o.Problems()) != 0 || second.Err() != nil {
+			t.Errorf("after the reload: counter %v, %v, problems %v, task error %v", n, code, o.Problems(), second.Err())
+		}
+	})
+}

@@ -35,6 +35,10 @@ type shard struct {
 	yielding       bool       // whether a goroutine is waiting for a leadership transfer
 	retryingYield  bool       // whether a goroutine periodically retries the leadership transfer
 
+	// tasks is the context of the loaded state's tasks, or nil if it has started none. The loop owns both fields.
+	tasks       context.Context
+	cancelTasks context.CancelFunc
+
 	// loadFailure describes the last failed load attempt. It is nil if no attempt has failed or the partition is loaded.
 	loadFailure atomic.Pointer[core.Note]
 
@@ -166,6 +170,11 @@ func (s *shard) turn() core.Wait {
 		}
 	}
 	w := s.core.Turn(env, queue)
+	if s.tasks != nil && s.core.Rejection() != errcode.None {
+		// A reloaded state starts its unfinished tasks again. A second sender of transaction markers could end the producer's next transaction.
+		s.cancelTasks()
+		s.tasks = nil
+	}
 	if !s.core.Loading() {
 		s.releaseLoadSlot()
 	}
@@ -209,7 +218,12 @@ func (s *shard) stop() {
 	s.done.Wait()
 }
 
-func (s *shard) do(task any) { s.owner.Do(s.ctx, s.partition, s.epoch, task) }
+func (s *shard) do(task any) {
+	if s.tasks == nil {
+		s.tasks, s.cancelTasks = context.WithCancel(s.ctx)
+	}
+	s.owner.Do(s.tasks, s.partition, s.epoch, task)
+}
 
 // notify counts and logs a notification from the core.
 func (s *shard) notify(n core.Note) {

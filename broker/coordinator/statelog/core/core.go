@@ -124,19 +124,22 @@ func (c *Core) work() {
 	c.expireWaiting()
 }
 
-// Lost stops a core whose broker has lost leadership, or cannot verify it, before Resign is called. A core that is still confirming its leadership
-// retries instead.
+// Lost stops a core whose broker has lost leadership, or cannot verify it, before Resign is called. A core that is still confirming its leadership,
+// or whose log is offline, retries instead.
 func (c *Core) Lost(env Env, err error) {
 	c.env = env
 	c.lost(err)
 }
 
 func (c *Core) lost(err error) {
-	switch c.phase {
-	case active:
+	switch {
+	case c.phase == active && errcode.CodeOf(err) == errcode.KafkaStorageError:
+		// A log that ran out of disk space is reopened in the same leader epoch, so no election would start a new core.
+		c.failed(err)
+	case c.phase == active:
 		c.Notify(Note{Kind: LeadershipLost, Err: err})
 		c.Resign()
-	case confirming:
+	case c.phase == confirming:
 		c.failed(confirmError(err))
 	}
 }

@@ -11,13 +11,14 @@ type Log interface {
 	Start() kafka.Offset
 	End() kafka.Offset
 	// HighWatermark returns the offset below which all records are committed. It fails once this broker is no longer the leader in the epoch, because
-	// records appended in the epoch may since have been truncated and replaced by another leader's committed records.
+	// records appended in the epoch may since have been truncated and replaced by another leader's committed records. It also fails while the
+	// log is offline.
 	HighWatermark() (kafka.Offset, error)
 	// MaxBatch returns the maximum batch size in bytes (max.message.bytes).
 	MaxBatch() int
 	// Append appends one batch, with the checks of acks=all, and returns the offset of its first record. It rejects the batch while the ISR is too
 	// small, and fails with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH once this broker is no longer the leader in the epoch. After an error, either
-	// nothing was appended or this broker is no longer the leader (KAFKA_STORAGE_ERROR means that the log is offline). Append does not retain records.
+	// nothing was appended, this broker is no longer the leader, or the log is offline (KAFKA_STORAGE_ERROR). Append does not retain records.
 	Append(records []byte, o AppendOptions) (first kafka.Offset, err error)
 	// Read appends complete batches to dst, starting with the batch that contains from. It reads as many as fit in maxBytes, but at least one. At the
 	// end of the log, it appends nothing.
@@ -33,7 +34,7 @@ type AppendOptions struct {
 	Guard kafka.Guard
 }
 
-// lost reports whether a log error means that this broker has lost leadership, which makes the state obsolete.
+// lost reports whether a log error means that this broker has lost leadership or its log is offline, which makes the state obsolete.
 func lost(err error) bool {
 	switch errcode.CodeOf(err) {
 	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.KafkaStorageError,
