@@ -78,12 +78,11 @@ type brokerQueue[T any] struct {
 }
 
 type queuedItem[T any] struct {
-	ctx  context.Context // the context of the caller of Send
+	ctx  context.Context // done once the caller of Send no longer waits
 	item T
 	done chan error // buffered for one result
-	// abandoned and request are guarded by Batcher.mu. request is nil while the item is queued.
-	abandoned bool
-	request   *request
+	// request is guarded by Batcher.mu. It is nil while the item is queued.
+	request *request
 }
 
 // request is the state that the items of one in-flight batch share.
@@ -106,12 +105,15 @@ func (c *Batcher[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error 
 
 // SendUnlessMoved is like Send, but returns ErrMoved soon after moved reports that the broker is no longer the item's destination.
 func (c *Batcher[T]) SendUnlessMoved(ctx context.Context, to kafka.BrokerID, item T, moved func() bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	l := &queuedItem[T]{ctx: ctx, item: item, done: make(chan error, 1)}
 	if !c.enqueue(to, l) {
 		return context.Canceled
 	}
 	err := await(ctx, l.done, moved)
 	if errors.Is(err, ErrMoved) {
+		cancel() // No request may take the item after it has been abandoned.
 		c.abandon(l)
 	}
 	return err
@@ -150,7 +152,6 @@ func await(ctx context.Context, done <-chan error, moved func() bool) error {
 func (c *Batcher[T]) abandon(l *queuedItem[T]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.abandoned = true
 	if r := l.request; r != nil {
 		if r.wanted--; r.wanted == 0 {
 			r.cancel()
@@ -252,7 +253,7 @@ func (c *Batcher[T]) nextBatch(p *brokerQueue[T], r *request) (batch []*queuedIt
 	for _, l := range p.waiting {
 		key := c.Key(l.item)
 		switch {
-		case l.abandoned, l.ctx.Err() != nil: // the caller is no longer waiting
+		case l.ctx.Err() != nil: // the caller is no longer waiting
 		case taken[key], len(batch) == maxItems:
 			left = append(left, l)
 		default:

@@ -255,3 +255,23 @@ func TestCanceledItemIsNotSentAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestMovedItemIsNotSentAgainWithItsBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeLink()
+		c := r.newBatcher()
+		defer c.Close()
+		c.MaxInFlight = 1
+		send(t.Context(), c, "a1", "b1")
+		moved := make(chan error)
+		go func() { moved <- c.SendUnlessMoved(t.Context(), 1, "c1", func() bool { return true }) }()
+		synctest.Wait()
+		r.gate <- nil
+		err := <-moved
+		r.gate <- errors.New("the reused connection has failed")
+		synctest.Wait()
+		if want := []string{"[a1]", "[b1 c1]", "[b1]"}; !slices.Equal(r.batches, want) || !errors.Is(err, ErrMoved) {
+			t.Errorf("got requests %v and the error %v, want %v", r.batches, err, want)
+		}
+	})
+}
