@@ -45,7 +45,7 @@ func TestMovesInTurns(t *testing.T) {
 			}
 			w.locate(next.name)
 		} else {
-			w.finishMove(next.name)
+			w.finishMove(next.name, next.broker != ours)
 		}
 		w.write(i)
 		w.check(next.name)
@@ -80,10 +80,13 @@ func (w *moved) locate(name string) {
 }
 
 // finishMove checks that the move started by the previous broker is still in progress, then lifts the throttle and waits for the move to complete.
-func (w *moved) finishMove(name string) {
+// Apache Kafka starts its replicas before it applies the dynamic throttle, so it may already have completed the move.
+func (w *moved) finishMove(name string, apache bool) {
 	w.Helper()
 	at, target := w.at, w.other()
-	w.await(name, "the move resumes", func(here, future string, lag int64) bool { return here == at && future == target && lag > 0 })
+	w.await(name, "the move resumes", func(here, future string, lag int64) bool {
+		return here == at && future == target && lag > 0 || apache && here == target && future == ""
+	})
 	w.check(name)
 	w.throttle("9223372036854775807")
 	w.await(name, "the move completes", func(here, future string, _ int64) bool { return here == target && future == "" })
