@@ -1,0 +1,150 @@
+package dependencies
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
+)
+
+// dependency describes an external service of a running cluster.
+type dependency struct {
+	// fail makes the service return errors, hang makes it stop responding, and restore ends either outage. If fail or hang is nil, the scenario omits
+	// that outage.
+	fail, hang, restore func()
+	// use, if set, performs an operation that needs the service. It must succeed before and after each outage. During an outage, the scenario calls it
+	// with a short deadline so that the nodes notice the outage, and ignores the result.
+	use func(context.Context) error
+	// named is text that `kvorum cluster health` must print during an outage, and at no other time.
+	named string
+	// neededToStart is true if a node that restarts during an outage cannot rejoin the cluster until the service returns.
+	neededToStart bool
+}
+
+// scenario holds a started cluster that has cluster.Topic, and an application that connected before the first outage.
+type scenario struct {
+	*cluster.Deployment
+	dependency
+	t           *testing.T
+	application *kgo.Client
+}
+
+// runOutages runs the scenario on a started cluster, once for each kind of outage.
+func runOutages(t *testing.T, d *cluster.Deployment, service dependency) {
+	s := &scenario{Deployment: d, dependency: service, t: t, application: d.NewClient(
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(cluster.Topic), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.FetchMaxWait(200*time.Millisecond))}
+	d.Timeout = 90 * time.Second
+	d.Report = func() string { return s.health(t.Context()) }
+	s.awaitRecovery("before the outages")
+	for _, outage := range []struct {
+		name  string
+		begin func()
+	}{{"fails", s.fail}, {"hangs", s.hang}} {
+		if outage.begin != nil {
+			outage.begin()
+			s.survive("the dependency " + outage.name)
+		}
+	}
+}
+
+// survive kills and restarts the active controller during an outage, which also moves the leadership of its partitions. It then ends the outage.
+func (s *scenario) survive(outage string) {
+	ctx := s.Context(s.t.Context())
+	s.checkTraffic(outage)
+	victim := s.ActiveController(ctx)
+	victim.Kill()
+	s.checkTraffic(fmt.Sprintf("%s and %s is down", outage, victim))
+	victim.Start(s.t)
+	if !s.neededToStart {
+		victim.WaitReady(ctx, s.t)
+		s.awaitPreferredLeaders()
+	}
+	s.Eventually(fmt.Sprintf("%s, and health prints %q", outage, s.named), func(ctx context.Context) error {
+		_ = s.tryUse(ctx, time.Second)
+		if out := s.health(ctx); !strings.Contains(out, s.named) {
+			return fmt.Errorf("health prints:\n%s", out)
+		}
+		return nil
+	})
+	s.checkTraffic(fmt.Sprintf("%s and %s has restarted", outage, victim))
+	s.restore()
+	if s.neededToStart && !victim.Running() {
+		victim.Start(s.t) // as a service manager would
+	}
+	s.awaitRecovery(outage + " and returns")
+}
+
+// awaitRecovery waits until the service is usable and the cluster is healthy.
+func (s *scenario) awaitRecovery(when string) {
+	s.awaitPreferredLeaders()
+	s.Eventually(when+": the dependency is usable and health does not name it", func(ctx context.Context) error {
+		if err := s.tryUse(ctx, 20*time.Second); err != nil {
+			return err
+		}
+		out, err := s.Run(ctx, "kvorum cluster health")
+		if err == nil && strings.Contains(out, s.named) {
+			err = fmt.Errorf("health prints:\n%s", out)
+		}
+		return err
+	})
+	s.checkTraffic(when)
+}
+
+// awaitPreferredLeaders waits for full ISRs, and returns leadership to a node that has restarted.
+func (s *scenario) awaitPreferredLeaders() {
+	s.Eventually("full ISRs and preferred leaders", func(ctx context.Context) error {
+		if _, err := s.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
+			return err
+		}
+		return cluster.CheckPartitions(ctx, kadm.NewClient(s.application), cluster.Topic, func(p kadm.PartitionDetail) bool {
+			return len(p.ISR) == len(p.Replicas) && p.Leader == p.Replicas[0]
+		})
+	})
+}
+
+// checkTraffic writes a record to every partition with acks=all, and consumes those records.
+func (s *scenario) checkTraffic(when string) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), s.Timeout)
+	defer cancel()
+	start := time.Now()
+	for p := range int32(cluster.TopicPartitions) {
+		s.application.Produce(ctx, &kgo.Record{Topic: cluster.Topic, Partition: p, Value: []byte(when)}, nil)
+	}
+	for consumed := 0; consumed < cluster.TopicPartitions; consumed += s.application.PollFetches(ctx).NumRecords() {
+		if ctx.Err() != nil {
+			s.t.Fatalf("%s: only %d of %d partitions accept and return a record\n%s", when, consumed, cluster.TopicPartitions, s.Report())
+		}
+	}
+	s.t.Logf("%s %s: all partitions served within %v", start.Format(time.TimeOnly), when, time.Since(start).Round(time.Millisecond))
+}
+
+func (s *scenario) tryUse(ctx context.Context, timeout time.Duration) error {
+	if s.use == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return s.use(ctx)
+}
+
+func (s *scenario) health(ctx context.Context) string {
+	out, _ := s.Run(ctx, "kvorum cluster health") // The command reports a problem with exit status 2.
+	return out
+}
+
+// startReference starts the README's cluster with additional properties on every node.
+func startReference(t *testing.T, properties map[string]string) *cluster.Deployment {
+	d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
+	for _, n := range d.Nodes {
+		n.AddProperties(t, properties)
+	}
+	d.Start(t.Context())
+	return d
+}
