@@ -1,9 +1,15 @@
 package quorum
 
 import (
+	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
 
@@ -19,7 +25,29 @@ func (c *Controller) ObserveContact(observer ContactObserver) { c.contact = obse
 
 // assumeContact counts the active controller's timer as contact if metadata.max.idle.interval.ms makes its commits too rare to renew a lease.
 func (c *Controller) assumeContact(state *core.State) {
-	if idleMs := c.cfg.Core.MaxIdleMs; state.Active && (idleMs == 0 || idleMs > followInterval.Milliseconds()) {
+	if idleMs := c.cfg.Core.MaxIdleMs; state.Active && (idleMs == 0 || idleMs > followInterval.Milliseconds()) && c.hasMajority() {
 		c.contact(time.Now(), state.End)
 	}
+}
+
+func (c *Controller) hasMajority() bool { return c.cfg.Quorum == nil || c.cfg.Quorum.HasMajority() }
+
+// majorityPollInterval is how often a withheld Fetch response checks for a majority.
+const majorityPollInterval = 20 * time.Millisecond
+
+// withMajority withholds a response that would renew a lease while this controller has no majority. It can remain active without one for seconds, if Raft
+// waits for the disk or for a paused follower.
+func (c *Controller) withMajority(ctx context.Context, req *kmsg.FetchRequest, resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+	holdsLease, _ := isSteady(req)
+	if _, renews := protocol.CommittedMetadataEnd(resp); !renews || !holdsLease {
+		return resp
+	}
+	p := &resp.Topics[0].Partitions[0]
+	for start := time.Now(); !c.hasMajority(); {
+		if !c.State().Active || time.Since(start) > maxFetchWait || !clock.Sleep(ctx, majorityPollInterval) {
+			p.ErrorCode, p.HighWatermark, p.RecordBatches, p.CurrentLeader.LeaderID = int16(errcode.NotLeaderOrFollower), -1, []byte{}, int32(kafka.NoNode)
+			break
+		}
+	}
+	return resp
 }

@@ -114,7 +114,7 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		return c.fetch(ctx, from.listener, req)
+		return c.withMajority(ctx, req, c.fetch(ctx, from.listener, req).(*kmsg.FetchResponse))
 	case *kmsg.FetchSnapshotRequest:
 		return c.fetchSnapshot(from.listener, req)
 	case *kmsg.DescribeClusterRequest:

@@ -109,6 +109,9 @@ func (d *Disk) watchOperations(ctx context.Context) {
 	}
 }
 
+// StallTimeout returns Options.StallTimeout.
+func (d *Disk) StallTimeout() time.Duration { return d.o.StallTimeout }
+
 func (d *Disk) directoryList() string { return strings.Join(*d.directories.Load(), ", ") }
 
 // stallRemedy is the operator's next step for a stalled disk.

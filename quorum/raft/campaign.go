@@ -111,7 +111,7 @@ func (h *Host) redeliverTimeoutNow(ctx context.Context, deliver raftio.MessageHa
 
 // redeliver repeats the message until the leader's term ends. It stops well before the leader aborts the transfer and resumes leading.
 func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch, deliver raftio.MessageHandler) {
-	by, limit := call.Requests[0], time.Duration(h.cfg.Timing.Election)*h.cfg.Timing.RTT/2
+	by, limit := call.Requests[0], h.cfg.Timing.electionTimeout()/2
 	for start := time.Now(); time.Since(start) < limit && clock.Sleep(ctx, campaignInterval); {
 		if l := h.leads.now.Load(); l.Term != by.Term || l.Leader != h.nodeOf(ReplicaID(by.From)) {
 			return

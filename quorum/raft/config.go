@@ -31,7 +31,10 @@ type Timing struct {
 	Heartbeat uint64
 }
 
-// DefaultTiming returns a timing that detects a failed leader in 200 to 400 ms. Shorter timeouts cause spurious elections when a disk or CPU is busy.
+func (t Timing) electionTimeout() time.Duration   { return time.Duration(t.Election) * t.RTT }
+func (t Timing) heartbeatInterval() time.Duration { return time.Duration(t.Heartbeat) * t.RTT }
+
+// DefaultTiming returns a timing that detects a failed leader in 200 to 400 ms.
 func DefaultTiming() Timing { return Timing{RTT: 10 * time.Millisecond, Election: 20, Heartbeat: 2} }
 
 // Config identifies a controller and its quorum.
@@ -70,6 +73,8 @@ type Config struct {
 	Renewed func() *tls.Config
 	// Timing defaults to DefaultTiming if it is zero.
 	Timing Timing
+	// HangTimeout replaces the election timeout, if it is longer, for a peer whose host responds while its process does not run.
+	HangTimeout time.Duration
 	// SnapshotEntries is the number of applied commands after which the Raft log is compacted. CompactionOverhead is the number of entries retained for
 	// lagging followers. Zero selects the defaults. Tests use smaller values.
 	SnapshotEntries    uint64

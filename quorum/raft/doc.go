@@ -18,6 +18,7 @@
 //   - disk.go, storagewatch.go: a full disk and deleted files.
 //   - campaign.go, handover.go, leaderloss.go: elections that skip the election timeout, at startup, on clean shutdown and after a leader crash.
 //     ticker.go drives Raft's logical clock.
+//   - liveness.go: keepalives, which prevent elections while a disk is slow or a process is briefly paused.
 //   - restored.go, votegate.go, divergence.go: protection from a voter that was restored from an old copy.
 //   - machine.go, stream.go: the replicated state machine, which applies quorum/raft/rules to the store.
 //   - log.go, proposer.go, leadership.go: the interface to the controller's event loop.

@@ -7,6 +7,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 )
 
 // handler implements transport.Handler for a Host. All traffic between this replica and its peers passes through it.
@@ -24,6 +25,10 @@ func (x handler) Outgoing(messages []raftpb.Message) { x.h.limitCommits(messages
 
 func (x handler) MaySend(m *raftpb.Message, now time.Time) bool {
 	return x.h.elig.maySend(m.Type, now) && x.h.elig.gate.Load().passes(m)
+}
+
+func (x handler) Keepalive(s transport.Silence, now time.Time) (raftpb.Message, bool) {
+	return x.h.keepalive(s, now)
 }
 
 func (x handler) Incoming(sender ReplicaID, batch raftpb.MessageBatch, now time.Time) raftpb.MessageBatch {

@@ -50,7 +50,7 @@ func (h *Host) HandOver(ctx context.Context) {
 			if err := h.TransferLeadership(next[int(now.Sub(requestedAt)/turn)%len(next)]); err != nil {
 				h.cfg.Logger.Debug("raft: leadership transfer failed", "error", err)
 			}
-			again = now.Add(time.Duration(t.Heartbeat) * t.RTT)
+			again = now.Add(t.heartbeatInterval())
 		}
 		if !clock.Sleep(ctx, handOverPollInterval) {
 			h.cfg.Logger.Info("raft: timed out waiting for another controller to take over leadership", "waited", time.Since(start))
@@ -80,7 +80,7 @@ func (h *Host) awaitCommits(ctx context.Context) {
 // announces their commit in its heartbeats. Offline readers of the directory, such as `metadata export`, can then rely on those entries. Under load
 // there is always another uncommitted entry, so the wait is limited to a few heartbeats.
 func (h *Host) awaitLogCommitted(ctx context.Context, t Timing) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Duration(t.Heartbeat)*t.RTT)
+	ctx, cancel := context.WithTimeout(ctx, 5*t.heartbeatInterval())
 	defer cancel()
 	log, err := h.node.GetLogReader(membership.ShardID)
 	if err != nil {

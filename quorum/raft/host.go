@@ -56,10 +56,13 @@ type Host struct {
 	proposer           *proposer
 	node               *dragonboat.NodeHost
 	leaderDisconnected chan struct{}            // capacity 1; a connection from the leader has closed
+	peersSilent        chan struct{}            // capacity 1; the leader, or the majority of a leader, is silent
 	timeoutNow         chan raftpb.MessageBatch // capacity 1; the leader is transferring leadership to this replica
 	membersChanged     chan struct{}            // capacity 1; the membership has changed
 	removal            chan struct{}            // capacity 1; this replica was removed
 	removalRecorded    chan struct{}            // closed once the removal has been recorded
+	// lastSync is when an fsync of the Raft log last returned, or nil.
+	lastSync atomic.Pointer[time.Time]
 	// storageLost is closed when the replica's files were deleted or replaced.
 	storageLost chan struct{}
 	// divergence checks received messages. A detected conflict goes to watch through contradicted, and then to the caller through diverged.
@@ -102,7 +105,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	h := &Host{
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
 		membersChanged: make(chan struct{}, 1), removal: make(chan struct{}, 1), removalRecorded: make(chan struct{}), leaderDisconnected: make(chan struct{}, 1),
-		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
+		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}), peersSilent: make(chan struct{}, 1),
 		contradicted: make(chan string, 1), diverged: make(chan error, 1), peerDiverged: make(chan Replica, membership.MaxControllers),
 		addresses: transport.NewAddresses(cfg.addressOf, cfg.TLS != nil), unsupported: unstable.Check(),
 	}
@@ -110,7 +113,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	own, _ := cfg.peer(cfg.NodeID)
 	h.transport = transport.New(transport.Config{
 		ClusterID: cfg.ClusterID, Self: h.self, Address: own.RaftAddress, Addresses: h.addresses, TLS: cfg.TLS, Renewed: cfg.Renewed,
-		Heartbeat: time.Duration(cfg.Timing.Heartbeat) * cfg.Timing.RTT, StallTimeout: cfg.stallTimeout, Logger: cfg.Logger,
+		Heartbeat: cfg.Timing.heartbeatInterval(), StallTimeout: cfg.stallTimeout, Logger: cfg.Logger,
 	}, handler{h})
 	h.elig = &eligibility{}
 	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
@@ -313,6 +316,7 @@ func (h *Host) serve() {
 	if h.injector != nil {
 		h.wait.Go(func() { h.runTicker(ctx) })
 		h.wait.Go(func() { h.watchLeader(ctx) })
+		h.wait.Go(func() { h.watchPauses(ctx) })
 		h.wait.Go(func() { h.campaignAlone(ctx) })
 		h.wait.Go(func() { h.campaignFirst(ctx) })
 	}
@@ -359,7 +363,7 @@ func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
 	logs.Shards = 1
 	var database dbconfig.LogDBFactory
 	if h.cfg.Disk != nil && h.unsupported == nil {
-		database = unstable.LogDB(h.cfg.Disk.WaitToRetry)
+		database = unstable.LogDB(h.cfg.Disk.WaitToRetry, h.recordSync)
 	}
 	return dbconfig.NodeHostConfig{
 		NodeHostDir:         h.cfg.raftDir(),

@@ -29,7 +29,7 @@ func (h *Host) watchLeader(ctx context.Context) {
 		for _, r := range *h.members.Load() {
 			if r.NodeID == l.Leader && r != h.self && h.transport.ProcessExited(ctx, r) {
 				h.cfg.Logger.Info("raft: the leader's process has exited", "leader", int32(r.NodeID))
-				h.leads.tickState.leaderExited(l.Term)
+				h.leads.tickState.leaderFailed(l.Term)
 			}
 		}
 	}

@@ -21,7 +21,10 @@ const (
 	maxOpen      = 1024
 	maxOpenBytes = maxInMemLog
 	// proposeTimeout is dragonboat's timeout for one attempt of a command. The command is retried while this replica is the leader.
-	proposeTimeout = 2 * time.Second
+	// It exceeds several slow fsyncs, because no attempt would ever report its outcome if commits took longer.
+	proposeTimeout = 30 * time.Second
+	// raftOperationTimeout is the time allowed for an operation that Raft may drop without notice, such as a leadership transfer or a read.
+	raftOperationTimeout = 2 * time.Second
 	// retryAfter is the delay before a command is proposed again.
 	retryAfter = 5 * time.Millisecond
 )
@@ -182,7 +185,7 @@ func (p *proposer) submit() {
 
 // wait backs off while Raft has to time out an operation first. Raft counts such timeouts in ticks, so wait also enables full-rate ticks.
 func (p *proposer) wait() {
-	p.leads.tickState.fullRateFor(proposeTimeout)
+	p.leads.tickState.fullRateFor(raftOperationTimeout)
 	p.rest()
 }
 

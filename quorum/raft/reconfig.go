@@ -49,6 +49,8 @@ type Quorum interface {
 	// Behind sets whether this controller still has to replay a log that it had at startup or received from another controller. While it is behind, it
 	// leaves elections to controllers that were already running.
 	Behind(behind bool)
+	// HasMajority reports whether this replica leads, and a majority has followed it within the last two election timeouts.
+	HasMajority() bool
 }
 
 var _ Quorum = (*Host)(nil)

@@ -113,7 +113,7 @@ func (h *Host) caughtUp(ctx context.Context) bool {
 	if h.leads.now.Load().Leader == kafka.NoNode {
 		return false
 	}
-	request, err := h.node.ReadIndex(membership.ShardID, proposeTimeout)
+	request, err := h.node.ReadIndex(membership.ShardID, raftOperationTimeout)
 	if err != nil {
 		return false // dragonboat is busy, not ready or closed
 	}

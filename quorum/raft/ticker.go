@@ -34,6 +34,19 @@ func (t Timing) silenceThreshold() time.Duration { return time.Duration(t.Electi
 type contact struct {
 	at   time.Time
 	term uint64
+	// leads is true if the replica sent the message as the leader.
+	leads bool
+	// excused is when the replica's process was last found to be paused. See liveness.go.
+	excused time.Time
+}
+
+func (c contact) heard() time.Time { return c.at }
+
+func (c contact) heardOrExcused() time.Time {
+	if c.excused.After(c.at) {
+		return c.excused
+	}
+	return c.at
 }
 
 // tickState holds the inputs that drive Raft's logical clock. It is safe for concurrent use.
@@ -43,7 +56,7 @@ type tickState struct {
 	mu       sync.Mutex // held briefly, never during I/O
 	contacts map[ReplicaID]contact
 	until    time.Time // Raft receives ticks at the full rate until this time
-	// leaderLost is the term whose leader's process has exited. The ticker clears it.
+	// leaderLost is the term whose leader's process has exited or hangs. The ticker clears it.
 	leaderLost uint64
 	// campaignNow requests an election if there is no leader. The ticker clears it.
 	campaignNow bool
@@ -55,21 +68,38 @@ func newTickState() *tickState {
 
 // recordMessages records contact from a replica. Only messages from a leader and the responses to them count.
 func (p *tickState) recordMessages(from ReplicaID, messages []raftpb.Message, now time.Time) {
-	term := uint64(0)
+	latest := contact{at: now}
 	for i := range messages {
-		switch messages[i].Type {
+		switch m := &messages[i]; m.Type {
 		case raftpb.Heartbeat, raftpb.HeartbeatResp, raftpb.Replicate, raftpb.ReplicateResp:
-			term = max(term, messages[i].Term)
+			if m.Term >= latest.term {
+				latest.term, latest.leads = m.Term, m.Type == raftpb.Heartbeat || m.Type == raftpb.Replicate
+			}
 		}
 	}
-	if term == 0 {
+	if latest.term == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if term >= p.contacts[from].term {
-		p.contacts[from] = contact{now, term}
+	if latest.term >= p.contacts[from].term {
+		p.contacts[from] = latest
 	}
+}
+
+func (p *tickState) contactWith(peer ReplicaID) contact {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.contacts[peer]
+}
+
+// excuse restarts the silence of a peer.
+func (p *tickState) excuse(peer ReplicaID, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.contacts[peer]
+	c.excused = now
+	p.contacts[peer] = c
 }
 
 // fullRateFor delivers ticks at the full rate for d, so that Raft can time out an operation.
@@ -80,8 +110,8 @@ func (p *tickState) fullRateFor(d time.Duration) {
 	wake(p.wakeup)
 }
 
-// leaderExited records that the process of the given term's leader has exited.
-func (p *tickState) leaderExited(term uint64) {
+// leaderFailed records that the process of the given term's leader has exited or hangs.
+func (p *tickState) leaderFailed(term uint64) {
 	p.mu.Lock()
 	p.leaderLost = term
 	p.mu.Unlock()
@@ -98,12 +128,12 @@ func (p *tickState) campaign() {
 
 // lastContact returns the time of the count-th most recent contact among others, considering only the given term and later ones. It returns the zero
 // time if fewer than count of them have made contact.
-func (p *tickState) lastContact(others []ReplicaID, count int, term uint64) time.Time {
+func (p *tickState) lastContact(others []ReplicaID, count int, term uint64, timeOf func(contact) time.Time) time.Time {
 	var at []time.Time
 	p.mu.Lock()
 	for _, id := range others {
 		if w, ok := p.contacts[id]; ok && w.term >= term {
-			at = append(at, w.at)
+			at = append(at, timeOf(w))
 		}
 	}
 	p.mu.Unlock()
@@ -125,6 +155,8 @@ type tickInput struct {
 	// lastContact is the time of the last contact with the required peers: the leader or, on the leader, enough followers for a majority. It is zero if
 	// there is no leader.
 	lastContact time.Time
+	// leaderlessTerm is the current term if it has no known leader, and otherwise 0.
+	leaderlessTerm uint64
 }
 
 // sample determines which peers this controller depends on and when it last heard from them.
@@ -138,24 +170,31 @@ func (h *Host) sample(now time.Time) tickInput {
 	}
 	fullRate := now.Before(p.until)
 	p.mu.Unlock()
-	if fullRate || l.Leader == kafka.NoNode { // an election is in progress, or Raft has to time out an operation
-		return tickInput{leaderLost: campaignNow && l.Leader == kafka.NoNode}
+	if l.Leader == kafka.NoNode {
+		return tickInput{leaderLost: campaignNow, leaderlessTerm: l.Term}
 	}
-	members := *h.members.Load()
-	var others []ReplicaID
-	for _, r := range members {
-		if r != h.self && (l.Self || r.NodeID == l.Leader) {
-			others = append(others, r.ID())
-		}
-	}
-	switch majority := len(members) / 2; {
-	case !l.Self:
-		return tickInput{lastContact: p.lastContact(others, 1, l.Term), leaderLost: leaderLost, rank: h.rank(l.Leader)}
-	case majority == 0:
+	switch peers, count := h.requiredPeers(l); {
+	case fullRate: // Raft has to time out an operation.
+		return tickInput{}
+	case count == 0:
 		return tickInput{alone: true}
 	default:
-		return tickInput{lastContact: p.lastContact(others, majority, l.Term)}
+		return tickInput{lastContact: p.lastContact(peers, count, l.Term, contact.heardOrExcused), leaderLost: leaderLost && !l.Self, rank: h.rank(l.Leader)}
 	}
+}
+
+// requiredPeers returns the peers of which count must be in contact: the leader or, on the leader, enough followers for a majority.
+func (h *Host) requiredPeers(l *Leadership) (peers []ReplicaID, count int) {
+	members := *h.members.Load()
+	for _, r := range members {
+		if r != h.self && (l.Self || r.NodeID == l.Leader) {
+			peers = append(peers, r.ID())
+		}
+	}
+	if l.Self {
+		return peers, len(members) / 2
+	}
+	return peers, 1
 }
 
 // rank returns the number of members other than the leader that have a lower node ID than this controller.
@@ -188,6 +227,32 @@ type pacer struct {
 	waits     bool      // waiting for this controller's turn to start an election
 	due       time.Time // when the next evaluation was scheduled
 	resumed   time.Time // when an evaluation last ran much later than scheduled
+	ballots   ballots
+}
+
+// ballots tracks consecutive terms without a leader. A term starts only after a majority has granted a pre-vote, but the vote itself needs an fsync on the
+// candidate and then on a voter. If those take longer than the election timeout, every ballot would time out.
+type ballots struct {
+	term  uint64
+	began time.Time // zero for the term in which the leader was lost
+	until time.Time
+}
+
+// maxBallotExtension limits the extension of a ballot. By default, the beats alone end it within this time.
+const maxBallotExtension = 6 * time.Second
+
+// extended reports whether Raft must receive no additional ticks. After a failed ballot, the next one gets twice as much time as it took.
+func (b *ballots) extended(now time.Time, leaderlessTerm uint64) bool {
+	switch {
+	case leaderlessTerm == 0 || b.term == 0:
+		*b = ballots{term: leaderlessTerm}
+	case leaderlessTerm > b.term:
+		if !b.began.IsZero() {
+			b.until = now.Add(min(2*now.Sub(b.began), maxBallotExtension))
+		}
+		b.term, b.began = leaderlessTerm, now
+	}
+	return now.Before(b.until)
 }
 
 // next returns the number of ticks that are due and the maximum delay until the next call.
@@ -207,6 +272,8 @@ func (p *pacer) next(now time.Time, o tickInput) (ticks uint64, rest time.Durati
 
 func (p *pacer) decide(now time.Time, o tickInput) (ticks uint64, rest time.Duration) {
 	switch {
+	case p.ballots.extended(now, o.leaderlessTerm):
+		return 0, p.RTT
 	case o.alone:
 		p.given, p.fastTicks = 0, 0
 		return 0, aloneInterval
@@ -264,9 +331,13 @@ func (h *Host) runTicker(ctx context.Context) {
 			return
 		}
 		now := time.Now()
-		ticks, rest := pace.next(now, h.sample(now))
+		input := h.sample(now)
+		ticks, rest := pace.next(now, input)
 		if ticks > 0 {
 			h.injector.Tick(ticks)
+			if !input.lastContact.IsZero() && pace.fastTicks == 0 {
+				wake(h.peersSilent)
+			}
 		}
 		timer.Reset(rest)
 	}

@@ -249,7 +249,7 @@ func TestTickInputTracksRequiredPeers(t *testing.T) {
 		{Leadership{Term: 8, Self: true, Leader: 1}, 5, tickInput{}},
 		{Leadership{Term: 7, Leader: 2}, 5, tickInput{lastContact: now.Add(3)}},
 		{Leadership{Term: 7, Leader: 5}, 5, tickInput{}},
-		{Leadership{Term: 7, Leader: kafka.NoNode}, 5, tickInput{}},
+		{Leadership{Term: 7, Leader: kafka.NoNode}, 5, tickInput{leaderlessTerm: 7}},
 	} {
 		some := members[:test.members]
 		h.members.Store(&some)
@@ -272,7 +272,7 @@ func TestLeaderExitDuringFullRateTicks(t *testing.T) {
 	if o := h.sample(time.Now()); o.leaderLost {
 		t.Errorf("with a live leader: got %+v", o)
 	}
-	h.leads.tickState.leaderExited(7)
+	h.leads.tickState.leaderFailed(7)
 	if o := h.sample(time.Now()); !o.leaderLost || o.rank != 1 {
 		t.Errorf("after the leader exited: got %+v", o)
 	}

@@ -5,6 +5,7 @@ package failover
 import (
 	"bytes"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,11 +15,27 @@ import (
 	"kvorum/internal/testtier"
 )
 
+const resignedMessage = "no longer the active controller"
+
 // TestStableWhenAllDisksPause freezes all disks together for 2 s, as a shared storage system can.
 func TestStableWhenAllDisksPause(t *testing.T) {
 	checkStable(t, func(b *testbed) {
 		stall(b, target{victims: b.machines})
 		time.Sleep(2 * time.Second)
+	})
+}
+
+// TestStableWhenSomeDisksPause freezes the disk of the active controller, and then those of the other nodes, for less than the stall timeout.
+func TestStableWhenSomeDisksPause(t *testing.T) {
+	testtier.Soak(t)
+	checkStable(t, func(b *testbed) {
+		active := b.active()
+		for _, victims := range slices.Repeat([][]*machine{{active}, without(b.machines, active)}, 3) {
+			stall(b, target{victims: victims})
+			time.Sleep(2500 * time.Millisecond)
+			b.repair()
+			time.Sleep(2 * time.Second)
+		}
 	})
 }
 
@@ -45,17 +62,17 @@ func TestStableUnderPacketLoss(t *testing.T) {
 	})
 }
 
-// checkStable checks that a disturbance fences or demotes no broker, removes no follower and moves no leader. It uses the first selected topology.
+// checkStable checks that a disturbance elects no controller, fences or demotes no broker, removes no follower and moves no leader. It uses the first
+// selected topology.
 func checkStable(t *testing.T, disturb func(*testbed)) {
 	b := startTestbed(t, kvorum, selectedTopologies(t)[0])
-	before, controller := b.leaders.snapshot(), b.active()
+	before := b.leaders.snapshot()
 	w := window{start: time.Now(), minimum: settleTime, limit: recoveryTimeout}
 	b.note("starting the disturbance")
 	disturb(b)
 	b.repair()
 	t.Logf("longest time without a success: %v", w.observe(b.load.probes))
 	b.awaitRecovery()
-	t.Logf("active controller: %d before, %d after", controller.id, b.active().id)
 	var moved []partition
 	for p, after := range b.leaders.snapshot() {
 		if after.LeaderEpoch != before[p].LeaderEpoch { // The epoch also reveals a leader that has moved back.
@@ -65,6 +82,7 @@ func checkStable(t *testing.T, disturb func(*testbed)) {
 	if len(moved) > 0 {
 		t.Errorf("%d partitions have a new leader epoch, including %v", len(moved), moved[0])
 	}
+	b.checkNotLogged(resignedMessage)
 	b.checkNotLogged(fencingMessage)
 	b.checkNotLogged(demotingMessage)
 	b.checkNotLogged(slowFollowerMessage)

@@ -126,6 +126,9 @@ func (t *Transport) serve(raw net.Conn) error {
 		}
 		return t.acceptHello(conn)
 	}()
+	if errors.Is(err, io.EOF) {
+		return nil // A liveness check closes its connection without sending anything.
+	}
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,12 +35,19 @@ type route struct {
 	ctx context.Context // canceled when dragonboat stops, which aborts dials
 	to  membership.Replica
 
+	// mu serializes dragonboat's goroutine and the keepalive timer. It guards the fields below.
+	mu sync.Mutex
+
 	peerConn   *peerConn     // nil while disconnected
 	tried      time.Time     // when the last dial finished
 	pause      time.Duration // backoff after that dial, if longer than redialAfter
 	lastLogged time.Time     // when the last failure was logged
 
 	committed uint64 // highest commit index in any outgoing Replicate message
+
+	keepalive *time.Timer         // nil before the first batch and after Close
+	header    raftpb.MessageBatch // Raft's last batch, without its messages
+	silence   Silence
 }
 
 // peerConn is one TCP connection of a route.
@@ -56,7 +64,7 @@ type peerConn struct {
 // note updates matchIndex from the peer's replication responses.
 func (l *peerConn) note(messages []raftpb.Message) {
 	for i := range messages {
-		if m := &messages[i]; m.Type == raftpb.ReplicateResp && !m.Reject {
+		if m := &messages[i]; m.Type == raftpb.ReplicateResp && !m.Reject && m.LogIndex > 0 {
 			l.matchIndex.Store(m.LogIndex)
 		}
 	}
@@ -81,6 +89,8 @@ func (l *peerConn) watch() {
 // SendMessageBatch writes the batch in one frame. It omits messages that this replica is not eligible to send and commit notifications that can wait.
 // It never returns an error, because dragonboat would react with its own backoff.
 func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	now := time.Now()
 	batch = filter(batch, func(m *raftpb.Message) bool { return r.t.handler.MaySend(m, now) && !r.mayWait(m) })
 	if len(batch.Requests) == 0 || !r.connected(now, slices.ContainsFunc(batch.Requests, isElectionMessage)) {
@@ -88,10 +98,15 @@ func (r *route) SendMessageBatch(batch raftpb.MessageBatch) error {
 	}
 	r.t.handler.Outgoing(batch.Requests)
 	r.peerConn.expectResponse(batch.Requests)
+	r.postponeKeepalive(batch, now)
+	r.write(batch)
+	return nil
+}
+
+func (r *route) write(batch raftpb.MessageBatch) {
 	if err := r.peerConn.send(&batch); err != nil {
 		r.disconnect()
 	}
-	return nil
 }
 
 // isElectionMessage reports whether m is a vote or pre-vote request or response.
@@ -164,6 +179,12 @@ func unreachable(err error) bool {
 
 // Close closes the route.
 func (r *route) Close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.keepalive != nil {
+		r.keepalive.Stop()
+		r.keepalive = nil
+	}
 	if r.peerConn != nil {
 		r.disconnect()
 	}

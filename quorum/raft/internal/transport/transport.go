@@ -54,6 +54,8 @@ type Handler interface {
 	MaySend(m *raftpb.Message, now time.Time) bool
 	// Outgoing may modify messages right before they are written. It is called only after Open.
 	Outgoing(messages []raftpb.Message)
+	// Keepalive returns the message to send on a route on which Raft is silent. It is called only after Open.
+	Keepalive(s Silence, now time.Time) (m raftpb.Message, due bool)
 }
 
 // Transport accepts connections from other controllers and dials them. From Listen to Close, it owns every accepted connection and the goroutine that

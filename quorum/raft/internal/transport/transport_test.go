@@ -41,10 +41,12 @@ type testHandler struct{}
 func (testHandler) Exchange(membership.Exchange) membership.Exchange {
 	return membership.Exchange{Settled: true}
 }
-func (testHandler) IsRemoved(membership.ReplicaID) bool         { return false }
-func (testHandler) RemovalReported()                            {}
-func (testHandler) Disconnected(membership.ReplicaID)           {}
-func (testHandler) Withdrawn() bool                             { return false }
+func (testHandler) IsRemoved(membership.ReplicaID) bool                       { return false }
+func (testHandler) RemovalReported()                                          {}
+func (testHandler) Disconnected(membership.ReplicaID)                         {}
+func (testHandler) Withdrawn() bool                                           { return false }
+func (testHandler) Keepalive(Silence, time.Time) (m raftpb.Message, due bool) { return m, false }
+
 func (testHandler) MaySend(m *raftpb.Message, _ time.Time) bool { return m.Type != raftpb.NoOP }
 func (testHandler) Outgoing([]raftpb.Message)                   {}
 func (testHandler) Incoming(_ membership.ReplicaID, b raftpb.MessageBatch, _ time.Time) raftpb.MessageBatch {

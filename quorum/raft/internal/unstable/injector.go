@@ -46,7 +46,12 @@ func (in *Injector) Tick(count uint64) {
 
 func (in *Injector) inject(m raftpb.Message, count int) {
 	m.ShardID, m.From, m.To = membership.ShardID, uint64(in.self), uint64(in.self)
-	in.deliver(raftpb.MessageBatch{BinVer: raftio.TransportBinVersion, DeploymentId: in.deployment, Requests: slices.Repeat([]raftpb.Message{m}, count)})
+	in.Receive(slices.Repeat([]raftpb.Message{m}, count)...)
+}
+
+// Receive passes messages to Raft as if they had arrived from their senders.
+func (in *Injector) Receive(messages ...raftpb.Message) {
+	in.deliver(raftpb.MessageBatch{BinVer: raftio.TransportBinVersion, DeploymentId: in.deployment, Requests: messages})
 }
 
 // beats reads the number of dragonboat's latest own tick, or beat. Each tick sets dragonboat's request timeout clock to the number that the tick carries, so

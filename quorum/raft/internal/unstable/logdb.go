@@ -14,26 +14,26 @@ import (
 )
 
 // LogDB returns a factory for dragonboat's standard Raft log database whose writes block while the disk is full. wait is called as in
-// vfs.RetryNoSpace. Check must have succeeded.
+// vfs.RetryNoSpace, and synced after each fsync of a file. Check must have succeeded.
 //
 // The public way to wrap the file system is ExpertConfig.FS, which must be an ErrorFS. That puts dragonboat in a test mode in which it discards the
 // panics of its Raft goroutine, so a failed fsync would leave the controller hanging instead of stopping it. The factory passes the ErrorFS to the
 // database alone.
-func LogDB(wait func()) config.LogDBFactory { return logDBFactory{wait} }
+func LogDB(wait, synced func()) config.LogDBFactory { return logDBFactory{wait, synced} }
 
 // The linker checks the name of this function, and TestSourceMatchesAssumptions checks its signature.
 //
 //go:linkname newDefaultLogDB github.com/lni/dragonboat/v4/internal/logdb.NewDefaultLogDB
 func newDefaultLogDB(cfg config.NodeHostConfig, callback config.LogDBCallback, dirs, walDirs []string) (raftio.ILogDB, error)
 
-type logDBFactory struct{ wait func() }
+type logDBFactory struct{ wait, synced func() }
 
 // Name returns the name of dragonboat's default factory, which is recorded in the directory.
 func (logDBFactory) Name() string { return "sharded-pebble" }
 
 func (f logDBFactory) Create(cfg config.NodeHostConfig, callback config.LogDBCallback, dirs, walDirs []string) (raftio.ILogDB, error) {
 	memtable := int(cfg.Expert.LogDB.KVWriteBufferSize)
-	cfg.Expert.FS = dragonboatvfs.Wrap(retryFS{FS: cfg.Expert.FS, wait: f.wait, walSize: memtable + memtable/10}, noFaults{})
+	cfg.Expert.FS = dragonboatvfs.Wrap(retryFS{FS: cfg.Expert.FS, wait: f.wait, synced: f.synced, walSize: memtable + memtable/10}, noFaults{})
 	return newDefaultLogDB(cfg, callback, dirs, walDirs)
 }
 
@@ -45,8 +45,8 @@ func (noFaults) MaybeError(dragonboatvfs.Op) error { return nil }
 // retryFS is vfs.WithNoSpaceRetry for dragonboat's file system interface.
 type retryFS struct {
 	dragonboatvfs.FS
-	wait    func()
-	walSize int // the number of bytes that Pebble would preallocate for a WAL file
+	wait, synced func()
+	walSize      int // the number of bytes that Pebble would preallocate for a WAL file
 }
 
 func (r retryFS) Create(name string) (dragonboatvfs.File, error) {
@@ -77,7 +77,7 @@ func (r retryFS) open(name string, open func() (dragonboatvfs.File, error)) (f d
 	if err != nil {
 		return nil, err
 	}
-	file := retryFile{File: f, writer: f, wait: r.wait}
+	file := retryFile{File: f, writer: f, wait: r.wait, synced: r.synced}
 	if filepath.Ext(name) == ".log" {
 		// An ErrorFS hides the file descriptor, which Pebble needs to preallocate its WAL and to use fdatasync. Both reduce the commit latency.
 		file.writer = pebblevfs.NewSyncingFile(f, pebblevfs.SyncingFileOptions{PreallocateSize: r.walSize})
@@ -87,8 +87,8 @@ func (r retryFS) open(name string, open func() (dragonboatvfs.File, error)) (f d
 
 type retryFile struct {
 	dragonboatvfs.File
-	writer pebblevfs.File // File, or an unbuffered wrapper around it
-	wait   func()
+	writer       pebblevfs.File // File, or an unbuffered wrapper around it
+	wait, synced func()
 }
 
 // Write writes b. After a partial write to a full disk, it resumes with the remaining bytes.
@@ -102,4 +102,7 @@ func (f retryFile) Write(b []byte) (n int, err error) {
 }
 
 // Sync is never retried, because the data that it failed to write may be lost.
-func (f retryFile) Sync() error { return f.writer.Sync() }
+func (f retryFile) Sync() error {
+	defer f.synced()
+	return f.writer.Sync()
+}
