@@ -181,6 +181,7 @@ func New(cfg Config) *Core {
 		leader:   kafka.NoNode,
 		sessions: controller.NewSessions(),
 		replicas: newReplicaPositions(),
+		failover: newFailover(),
 		local:    kafka.NoLeader,
 		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, canAuthenticate: cfg.CanUseInterBroker},
 	}

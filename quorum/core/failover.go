@@ -26,7 +26,7 @@ const (
 	restoreIntervalMs = 2000
 )
 
-// failover is the active controller's soft state about faults. Brokers repeat their reports, so a new active controller rebuilds it within a second.
+// failover is the active controller's soft state about faults. A standby holds only the reports.
 type failover struct {
 	reports    faultReports
 	faults     controller.Faults
@@ -40,20 +40,21 @@ type failover struct {
 func newFailover() failover { return failover{reports: faultReports{}, probations: probations{}} }
 
 // stepFaultReport handles a ReportFaults request. The reply does not wait for a commit, because it reveals no state. A standby rejects the report, but
-// counts the false alarms, because an overload can also cause a controller failover.
+// remembers it and counts the false alarms, because the same fault or overload can also cause a controller failover.
 func (c *Core) stepFaultReport(ev Request) {
 	r, err := protocol.ReadFaultReport(ev.Body.(*protocol.DocumentRequest))
 	if err != nil {
 		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err})
 		return
 	}
-	if c.recordWithdrawals(r); c.role != active {
-		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errcode.New(errcode.NotController, "%s", errcode.NotController.Message())})
-		return
-	}
-	if b := c.pending.Broker(r.Broker); c.watchesDeaths() && b.Active() && b.Epoch == r.Epoch {
+	c.recordWithdrawals(r)
+	if b := cmp.Or(c.pending, c.committed()).Broker(r.Broker); c.cfg.Settings.FenceOnDeath && b.Active() && b.Epoch == r.Epoch {
 		c.hangs.recordContact(r.Broker, c.now, c.cfg.Settings.SessionTimeoutMs)
 		c.failover.reports.record(r, c.now)
+	}
+	if c.role != active {
+		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errcode.New(errcode.NotController, "%s", errcode.NotController.Message())})
+		return
 	}
 	c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Response: ev.Body.ResponseKind()})
 }
@@ -65,7 +66,9 @@ func (c *Core) watchFaults() {
 		return
 	}
 	f.checkAtMs = c.now + faultCheckMs
-	f.reports.prune(c.pending, c.now)
+	if f.reports.prune(cmp.Or(c.pending, c.committed()), c.now); c.role != active {
+		return
+	}
 	if c.fenceUnreachable() {
 		f.reports.prune(c.pending, c.now)
 	}
@@ -92,7 +95,7 @@ func (c *Core) nextFaultCheckMs() int64 {
 func (c *Core) fenceUnreachable() (fenced bool) {
 	for _, id := range slices.Sorted(maps.Keys(c.hangs.brokers)) { // sorted for determinism
 		b := c.hangs.brokers[id]
-		if !c.pending.Broker(id).Active() || !b.checkFailed && !planted.Is(planted.FenceOnAccusation) {
+		if !c.pending.Broker(id).Active() || !c.failedCheck(id) && !planted.Is(planted.FenceOnAccusation) {
 			continue
 		}
 		witnessedMs := c.failover.reports.witnessedSilenceMs(id, c.local)
@@ -106,6 +109,14 @@ func (c *Core) fenceUnreachable() (fenced bool) {
 		}
 	}
 	return fenced
+}
+
+// failedCheck reports whether a broker has failed a liveness check from this process. While the first check of a new active controller is in flight, the
+// probes of the local broker count instead. A hung active controller is replaced only after the hang timeout, and that check would add to the outage.
+func (c *Core) failedCheck(id kafka.BrokerID) bool {
+	b, reports := c.hangs.brokers[id], c.failover.reports
+	local := reports[c.local]
+	return b.checkFailed || b.early && b.checkNumber != 0 && reports[id] == nil && local != nil && local.unreachableSinceMs[id] > 0
 }
 
 // confirmedFaults derives the faults to act on from the reports.

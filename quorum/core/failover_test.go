@@ -320,3 +320,30 @@ func TestSlowFencingsExpireNoHealthyBroker(t *testing.T) {
 		t.Errorf("%d brokers were fenced as crashed and %d as expired, want %d and 0", c.core.stats.FencedOnDeath, c.core.stats.FencedBySession, lost)
 	}
 }
+
+// A hung or stalled active controller is replaced only when its timeout expires, so its successor must not start counting again.
+func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fault func(*faultCluster)
+		want  string
+	}{
+		"stalled": {func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
+		"hung":    {func(c *faultCluster) { c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newFaultCluster(t, "2")
+			standby := c.core.cfg
+			standby.Self, c.dials = 2, nil
+			c.core = New(standby)
+			c.step(Committed{Batches: c.log})
+			c.step(Applied{Broker: 6})
+			tc.fault(c)
+			c.run(1000)
+			c.want(healthyLayout)
+			c.step(Leadership{Term: 2, Self: true})
+			c.dials = nil // The first liveness checks are still in flight.
+			c.run(250)
+			c.want(tc.want)
+		})
+	}
+}

@@ -32,7 +32,10 @@ type faultReport struct {
 
 // record replaces a broker's report.
 func (rs faultReports) record(r protocol.FaultReport, nowMs int64) {
-	old := cmp.Or(rs[r.Broker], &faultReport{})
+	old := rs[r.Broker]
+	if old == nil || nowMs-old.receivedMs > reportExpiryMs {
+		old = &faultReport{}
+	}
 	next := &faultReport{FaultReport: r, receivedMs: nowMs, unreachableSinceMs: map[kafka.BrokerID]int64{}}
 	for _, p := range r.Unreachable {
 		next.unreachableSinceMs[p.Broker] = cmp.Or(old.unreachableSinceMs[p.Broker], nowMs)

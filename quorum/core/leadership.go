@@ -137,7 +137,6 @@ func (c *Core) activateIfCaughtUp() {
 	if c.watchesHangs() {
 		c.hangs.begin(c.pending, c.now, s.HangTimeoutMs, c.cfg.Self)
 	}
-	c.failover = newFailover()
 	c.balancer.Activate(c.now)
 	c.replicas.begin()
 	c.brokers.begin()
@@ -192,7 +191,7 @@ func (c *Core) resign(why string) {
 	}
 	c.pending, c.queue, c.inFlight, c.bytes, c.nextVoters, c.transaction = nil, nil, 0, 0, nil, nil
 	c.deaths.reset()
-	c.hangs, c.failover = hangWatch{}, failover{}
+	c.hangs, c.failover = hangWatch{}, newFailover()
 	c.balancer.Resign()
 	c.dropRecoveries()
 	c.resetVoterRequest()
