@@ -23,6 +23,12 @@ var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
 // String returns the form used in super.users and ACLs, such as User:alice.
 func (p Principal) String() string { return p.Type + ":" + p.Name }
 
+// ForwardID is a random ID that all attempts to forward one request share, so that the controllers execute it only once.
+type ForwardID [16]byte
+
+// TagForwardID is the tagged field of an Envelope request that holds a ForwardID. Apache Kafka and earlier releases ignore it.
+const TagForwardID = 20010
+
 // Enveloped is the content of an Envelope request: a client's request, and the principal and address of the client that sent it to the forwarding
 // broker.
 type Enveloped struct {
@@ -61,6 +67,9 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 	}
 	if err != nil {
 		return e, errcode.New(errcode.UnsupportedVersion, "cannot decode the request in the envelope: %v", err)
+	}
+	if id, _ := Tagged(&env.UnknownTags, TagForwardID); len(id) == len(ForwardID{}) {
+		e.Request.ForwardID = ForwardID(id)
 	}
 	return e, nil
 }

@@ -24,6 +24,8 @@ type Request struct {
 	Header
 	API  *API
 	Body kmsg.Request
+	// ForwardID is set if a kvorum broker forwards the request.
+	ForwardID ForwardID
 }
 
 // Checked is a request whose header has been parsed and whose body has been validated but not yet decoded.

@@ -12,6 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
 )
@@ -24,7 +25,8 @@ type origin struct {
 	conn      listener.ConnID // 0 for a forwarded request
 	software  string          // the client library; empty for a forwarded request
 	forwarded bool
-	forwarder netip.Addr // the broker that sent the Envelope
+	forwarder netip.Addr     // the broker that sent the Envelope
+	denied    *errcode.Error // see core.Request.Denied
 }
 
 // caller converts an origin to the Caller that decisions receive.
@@ -166,10 +168,14 @@ func (c *Controller) envelope(ctx context.Context, from origin, h *protocol.Hand
 
 // handleForwarded authorizes, handles and audits a request that a broker forwards for a client.
 func (c *Controller) handleForwarded(ctx context.Context, client origin, r *protocol.Request) (resp kmsg.Response) {
-	if err := c.authorize(ctx, client, r.API); err != nil {
-		resp = protocol.Failure(r, err)
-	} else {
+	switch err := c.authorize(ctx, client, r.API); {
+	case err == nil:
 		resp = c.handleRequest(ctx, client, r)
+	case r.ForwardID != protocol.ForwardID{} && core.Decides(int16(r.Key)):
+		client.denied = err
+		resp = c.submit(ctx, client, r, timeoutOf(r.Body))
+	default:
+		resp = protocol.Failure(r, err)
 	}
 	c.cfg.Audit.Record(listener.Requester{Principal: client.principal, Client: client.client, Listener: client.listener,
 		Forwarder: client.forwarder}, r, resp)

@@ -427,8 +427,11 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	if r.ClientID != nil {
 		caller.ClientID = *r.ClientID
 	}
-	ev := core.Request{ID: id, Caller: caller, Body: r.Body, Connection: uint64(from.conn), DeadlineMs: c.nowMs() + timeout.Milliseconds()}
-	if state := c.State(); r.Key == protocol.KeyAlterBalancer && state.Active {
+	ev := core.Request{
+		ID: id, Caller: caller, Body: r.Body, ForwardID: r.ForwardID, Denied: from.denied, Connection: uint64(from.conn),
+		DeadlineMs: c.nowMs() + timeout.Milliseconds(),
+	}
+	if state := c.State(); r.Key == protocol.KeyAlterBalancer && state.Active && from.denied == nil {
 		ev.Census = balancer.TakeCensus(state.Image, r.Body.(*protocol.DocumentRequest))
 	}
 	select {

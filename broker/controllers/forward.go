@@ -2,6 +2,7 @@ package controllers
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -48,8 +49,9 @@ func (e *noController) Error() string {
 }
 
 // Forward sends a client's request to the active controller in an Envelope (KIP-590) and returns the response for the client, at the version of the
-// request. Any error is a protocol error for the client, and is REQUEST_TIMED_OUT if ctx is done first.
+// request. Any error is a protocol error for the client, and is REQUEST_TIMED_OUT if ctx is done first. Forward sets r.ForwardID.
 func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from netip.Addr, r *protocol.Request) (kmsg.Response, error) {
+	rand.Read(r.ForwardID[:])
 	if c.own != nil {
 		if result := c.own(ctx, principal, from, r); result != nil {
 			return result, nil
@@ -59,6 +61,7 @@ func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from
 	env.RequestData = protocol.AppendRequest(nil, r.CorrelationID, r.ClientID, r.Body)[4:]
 	env.RequestPrincipal = protocol.AppendPrincipal(nil, principal)
 	env.ClientHostAddress = from.AsSlice()
+	env.UnknownTags.Set(protocol.TagForwardID, r.ForwardID[:])
 	body, err := c.do(ctx, env, r.Body, nil)
 	var none *noController
 	if errors.As(err, &none) {

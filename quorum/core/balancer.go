@@ -53,7 +53,7 @@ type balancerLoop struct{ c *Core }
 func (l balancerLoop) Input() controller.Input { return l.c.input(controller.Caller{}) }
 
 func (l balancerLoop) Apply(d controller.Decision, author record.Author) error {
-	return l.c.applyAs(author, d)
+	return l.c.applyAs(author, d, nil)
 }
 
 func (l balancerLoop) Info(message string, attrs ...any) {

@@ -146,6 +146,7 @@ type Core struct {
 	balanced   *balancer.View // the view in the last published state
 	memo       controller.Memo
 	parked     parkedReplies
+	receipts   receipts
 	replicas   replicaPositions
 	// local is the broker in this process, or kafka.NoLeader if there is none. That broker has applied all records below localEnd.
 	local    kafka.BrokerID
@@ -182,6 +183,7 @@ func New(cfg Config) *Core {
 		sessions: controller.NewSessions(),
 		replicas: newReplicaPositions(),
 		failover: newFailover(),
+		receipts: newReceipts(),
 		local:    kafka.NoLeader,
 		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, canAuthenticate: cfg.CanUseInterBroker},
 	}

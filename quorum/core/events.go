@@ -8,6 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/balancer"
 	"kvorum/quorum/controller"
@@ -62,6 +63,10 @@ type Request struct {
 	ID     uint64
 	Caller controller.Caller
 	Body   kmsg.Request
+	// ForwardID is zero unless a kvorum broker has forwarded the request.
+	ForwardID protocol.ForwardID
+	// Denied is the result of a failed authorization. It does not apply if the request has been executed, because it may have revoked its own permission.
+	Denied *errcode.Error
 	// Connection identifies the connection that the request arrived on, or is 0 if there is none.
 	Connection uint64
 	// DeadlineMs is when the client stops waiting. At that time the reply is REQUEST_TIMED_OUT, although the change may still be committed.

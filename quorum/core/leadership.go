@@ -190,6 +190,7 @@ func (c *Core) resign(why string) {
 		c.leader = kafka.NoNode
 	}
 	c.pending, c.queue, c.inFlight, c.bytes, c.nextVoters, c.transaction = nil, nil, 0, 0, nil, nil
+	clear(c.receipts.pending)
 	c.deaths.reset()
 	c.hangs, c.failover = hangWatch{}, newFailover()
 	c.balancer.Resign()

@@ -222,6 +222,7 @@ func (c *Core) stepCommitted(ev Committed) error {
 	for _, step := range steps {
 		c.out.Changes = append(c.out.Changes, step.Changes)
 	}
+	c.receipts.replay(ev.Batches)
 	c.committedBytes += int64(len(ev.Batches))
 	c.changed = true
 	if c.role == active && c.leader != c.cfg.Self {

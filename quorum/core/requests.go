@@ -162,6 +162,13 @@ func (c *Core) rejectRequest(ev Request, err *errcode.Error) {
 
 // decideRequest applies the decision for an admitted request, or holds the request until brokers have provided the evidence that the decision needs.
 func (c *Core) decideRequest(ev Request, d decider) {
+	if c.repeatResponse(ev) {
+		return
+	}
+	if ev.Denied != nil {
+		c.rejectRequest(ev, ev.Denied)
+		return
+	}
 	in := c.input(ev.Caller)
 	ev.receivedMs = cmp.Or(ev.receivedMs, c.now)
 	in.Image, in.Logs, in.ReceivedMs = c.visible(), ev.logs, ev.receivedMs
@@ -188,7 +195,7 @@ func (c *Core) decideRequest(ev Request, d decider) {
 		c.rejectRequest(ev, errcode.New(errcode.RequestTimedOut, "a ZooKeeper metadata copy or rollback is in progress; retry later"))
 		return
 	}
-	if err := c.applyWithAuthor(ev, decision, d.visible); err != nil {
+	if err := c.applyRequest(ev, decision, response, d.visible); err != nil {
 		c.rejectRequest(ev, c.applyFailure(ev, err))
 		return
 	}
