@@ -125,6 +125,7 @@ func (s *segment) append(records []byte, interval int64) error {
 	if n, err := f.WriteAt(records, position); err != nil {
 		return fmt.Errorf("write %d bytes at position %d of %s (%d written): %w", len(records), position, s.log.Name(), n, err)
 	}
+	s.log.Appended(position, len(records))
 	return s.index(records, position, interval)
 }
 

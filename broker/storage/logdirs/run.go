@@ -24,6 +24,7 @@ func (d *Dirs) Run(ctx context.Context) {
 		}
 	}
 	work.Go(func() { d.flushWanted(ctx) })
+	work.Go(func() { d.files.RunWriteback(ctx) })
 	work.Go(func() { d.runDirCreator(ctx) })
 	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
 	work.Go(func() {

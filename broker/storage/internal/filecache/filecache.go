@@ -23,6 +23,7 @@ var ErrGone = errors.New("file was removed from the log")
 type Cache struct {
 	fs    vfs.FS
 	limit int
+	dirty chan chunk // chunks whose writeback has not started
 
 	mu   sync.Mutex
 	ring []*File // open files, in clock order
@@ -35,7 +36,7 @@ func New(fs vfs.FS, limit int) *Cache {
 	if limit < 1 {
 		panic(fmt.Sprintf("storage: invalid open file limit %d", limit))
 	}
-	return &Cache{fs: fs, limit: limit}
+	return &Cache{fs: fs, limit: limit, dirty: make(chan chunk, maxQueuedChunks)}
 }
 
 // Open returns the number of open files.
