@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,7 +50,8 @@ func (c *Controller) describeBalancer(r *protocol.Request) kmsg.Response {
 		return protocol.Failure(r, errcode.NotController.Err())
 	}
 	resp := r.Response().(*protocol.DocumentResponse)
-	resp.Document, _ = json.Marshal(view.Status(c.nowMs(), min(cmp.Or(q.PlanMoves, api.DefaultPlanMoves), api.MaxPlanMoves))) // a Status always encodes
+	status := view.Status(c.nowMs(), min(cmp.Or(q.PlanMoves, api.DefaultPlanMoves), api.MaxPlanMoves))
+	resp.Document, _ = json.Marshal(balancer.OnWallClock(status, c.wallAheadMs(time.Now()))) // a Status always encodes
 	return resp
 }
 

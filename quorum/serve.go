@@ -132,8 +132,7 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	}
 	response := c.submit(ctx, from, r, timeoutOf(r.Body))
 	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
-		now := time.Now()
-		core.ToWallClock(described, now.UnixMilli()-c.steady.Ms(now))
+		core.ToWallClock(described, c.wallAheadMs(time.Now()))
 		served := c.ownKeys()
 		for key := range core.APIs() {
 			served = append(served, protocol.Key(key))

@@ -324,7 +324,9 @@ func (c *Controller) handleFetches(first core.Fetched) error {
 
 // step feeds one event to the core and executes the resulting effects.
 func (c *Controller) step(ev core.Event) error {
-	out, err := c.core.Step(c.nowMs(), ev)
+	now := time.Now()
+	c.core.SetWallClock(c.wallAheadMs(now))
+	out, err := c.core.Step(c.steady.Ms(now), ev)
 	c.recordViolations(out.Violations)
 	for _, n := range out.Notes {
 		if n.Error {
@@ -388,11 +390,13 @@ func (c *Controller) step(ev core.Event) error {
 }
 
 // nowMs returns the core's time: the wall clock at startup plus the monotonic time since. Sessions and deadlines use it, so a wall clock jump in
-// either direction does not fence brokers. Record timestamps use it too. If the wall clock was wrong at startup, timestamps are correct again under
-// the next active controller.
+// either direction does not fence brokers.
 func (c *Controller) nowMs() int64 {
 	return c.steady.Ms(time.Now())
 }
+
+// wallAheadMs returns how far the wall clock is ahead of nowMs, which is the sum of its jumps since startup.
+func (c *Controller) wallAheadMs(now time.Time) int64 { return now.UnixMilli() - c.steady.Ms(now) }
 
 func (c *Controller) publish(s *core.State) {
 	c.state.Store(s)

@@ -206,7 +206,7 @@ func (c *Controller) SaveSnapshotIn(dir string) (string, error) {
 func (s *snapshotCatalog) save(state *core.State) error {
 	header := snapshot.Header{KRaftVersion: &record.KRaftVersion{KRaftVersion: state.KRaftVersion}, Voters: state.Voters}
 	dir := s.dir.Load()
-	id, err := loader.SaveSnapshot(dir, state.Image, header, s.steady.Ms(time.Now()))
+	id, err := loader.SaveSnapshot(dir, state.Image, header, time.Now().UnixMilli())
 	if err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func (s *snapshotCatalog) save(state *core.State) error {
 // clean deletes the snapshots that exceed retention, and the log prefix that only those snapshots needed.
 func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 	dir := s.dir.Load()
-	now := s.steady.Ms(time.Now())
+	now := min(s.steady.Ms(time.Now()), time.Now().UnixMilli()) // Either clock may be ahead: one since startup, the other since a jump.
 	retention := snapshot.Retention{MaxBytes: s.cfg.RetentionBytes, MaxAgeMs: s.cfg.Retention.Milliseconds()}
 	if retention.MaxBytes < 0 {
 		retention.MaxBytes = 1<<63 - 1

@@ -78,7 +78,7 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 		if balancerstate.Pauses.Has(im, balancerstate.PauseKey) {
 			return nil, nil
 		}
-		return []record.Message{balancerstate.Pauses.Put(balancerstate.PauseKey, balancerstate.Pause{Principal: principal, SinceMs: in.NowMs, Reason: c.Reason})}, nil
+		return []record.Message{balancerstate.Pauses.Put(balancerstate.PauseKey, balancerstate.Pause{Principal: principal, SinceMs: in.WallMs(), Reason: c.Reason})}, nil
 	case api.Resume:
 		return b.resume(), nil
 	}
@@ -99,7 +99,7 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 			return nil, err
 		}
 		if m, marked := balancerstate.Maintenances.Get(im, id); !marked || m.Inferred {
-			return []record.Message{balancerstate.Maintenances.Put(id, balancerstate.Maintenance{Principal: principal, SinceMs: in.NowMs})}, nil
+			return []record.Message{balancerstate.Maintenances.Put(id, balancerstate.Maintenance{Principal: principal, SinceMs: in.WallMs()})}, nil
 		}
 	case api.EndMaintenance:
 		if result.Changed = b.operator.inferred[id] != 0; !c.ValidateOnly {

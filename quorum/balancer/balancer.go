@@ -99,8 +99,10 @@ type epochState struct {
 func New(loop Loop) *Balancer { return &Balancer{loop: loop} }
 
 // Observe notes the state of the brokers. A standby controller calls it with every committed image, so that it knows of a rolling restart when it
-// becomes active.
-func (b *Balancer) Observe(nowMs int64, im *image.Image) { b.history.observe(nowMs, im) }
+// becomes active. It reports whether the registrations may have changed.
+func (b *Balancer) Observe(nowMs int64, im *image.Image) bool {
+	return b.history.observe(nowMs, b.loopTimeMs(nowMs, im.At().TimestampMs), im)
+}
 
 // Activate starts the balancer on a controller that has become active.
 func (b *Balancer) Activate(nowMs int64) {
@@ -154,7 +156,7 @@ func earliest(a, b int64) int64 {
 // readImage updates everything that is derived from the pending image.
 func (b *Balancer) readImage() {
 	reconfigured, altered := b.settings.read(b.in), b.stored.readOperatorEntries(b.in.Image)
-	if b.history.observe(b.in.NowMs, b.in.Image) || reconfigured || altered {
+	if b.Observe(b.in.NowMs, b.in.Image) || reconfigured || altered {
 		b.assessment.current = false
 	}
 	if reconfigured || altered {

@@ -83,7 +83,7 @@ func (b *Balancer) startDecommission(in controller.Input, id kafka.BrokerID, c *
 		return nil, errcode.New(errcode.InvalidReplicationFactor, "No other broker would remain.")
 	}
 	result.Warnings = b.decommissionWarnings(in, id, c)
-	d := balancerstate.Decommission{Principal: shortened(in.Caller.Principal), StartedMs: in.NowMs, Replicas: c.replicas}
+	d := balancerstate.Decommission{Principal: shortened(in.Caller.Principal), StartedMs: in.WallMs(), Replicas: c.replicas}
 	return []record.Message{balancerstate.Decommissions.Put(id, withIdentity(d, broker))}, nil
 }
 
@@ -146,7 +146,7 @@ func (b *Balancer) finishDecommissions() {
 func (b *Balancer) unregister(id kafka.BrokerID, d balancerstate.Decommission) {
 	broker := b.in.Image.Broker(id)
 	d = withIdentity(d, broker)
-	d.FinishedMs = b.in.NowMs
+	d.FinishedMs = b.in.WallMs()
 	records := []record.Message{balancerstate.Decommissions.Put(id, d)}
 	if broker != nil {
 		records = append(records, record.Message{Record: &record.UnregisterBrokerRecord{BrokerID: id, BrokerEpoch: broker.Epoch}})

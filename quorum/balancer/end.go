@@ -172,7 +172,7 @@ func (b *Balancer) end(m move, e ending, changes []record.Message) {
 // recordEnd counts, logs and remembers a move that has ended.
 func (b *Balancer) recordEnd(m move, e ending) {
 	v := m.Value
-	ended := api.Ended{Move: describeMove(m.Key, v), StartedMs: v.StartedMs, EndedMs: b.in.NowMs, Outcome: e.outcome, Cause: e.cause}
+	ended := api.Ended{Move: describeMove(m.Key, v), StartedMs: v.StartedMs, EndedMs: b.in.WallMs(), Outcome: e.outcome, Cause: e.cause}
 	b.recent, b.view = append([]api.Ended{ended}, b.recent[:min(len(b.recent), api.MaxRecent-1)]...), nil
 	switch e.outcome {
 	case api.OutcomeCompleted:

@@ -33,8 +33,9 @@ type uptime struct {
 	outagesMs [flapOutages]int64
 }
 
-// observe updates the history from an image, and reports whether the registrations may have changed.
-func (h *brokerHistory) observe(nowMs int64, im *image.Image) bool {
+// observe updates the history from an image, and reports whether the registrations may have changed. changedMs is the time of the image, because a
+// controller that replays its log must not take old restarts for recent ones.
+func (h *brokerHistory) observe(nowMs, changedMs int64, im *image.Image) bool {
 	before := h.image
 	if h.image = im; before != nil && im.SameBrokers(before) {
 		return false
@@ -43,8 +44,6 @@ func (h *brokerHistory) observe(nowMs int64, im *image.Image) bool {
 		h.brokers = map[kafka.BrokerID]*uptime{}
 	}
 	maps.DeleteFunc(h.brokers, func(id kafka.BrokerID, _ *uptime) bool { return im.Broker(id) == nil })
-	// A controller that replays its log must not take old restarts for recent ones.
-	changedMs := min(nowMs, im.At().TimestampMs)
 	for b := range im.Brokers() {
 		u := h.brokers[b.ID]
 		if u == nil {

@@ -89,7 +89,7 @@ func putLast(partitions []balance.Partition) map[kafka.BrokerID]bool {
 func (b *Balancer) inferMaintenance(e *evaluation) {
 	for id := range b.operator.movedLast {
 		if _, marked := b.stored.maintenance.Get(id); e.putLast[id] && !marked && b.operator.inferred[id] == 0 {
-			b.operator.inferred[id] = b.in.NowMs
+			b.operator.inferred[id] = b.in.WallMs()
 		}
 	}
 	clear(b.operator.movedLast)

@@ -56,7 +56,7 @@ func (b *Balancer) pinsUnknownUntilMs() int64 {
 func (b *Balancer) Loaded(nowMs int64, im *image.Image) {
 	b.log.epoch, b.log.ownRecords = im.At().Epoch, 0
 	if im.PartitionCount() > 0 {
-		b.log.snapshotMs = min(nowMs, im.At().TimestampMs)
+		b.log.snapshotMs = b.loopTimeMs(nowMs, im.At().TimestampMs)
 	}
 }
 
@@ -72,7 +72,7 @@ func (b *Balancer) Replay(nowMs int64, before, after *image.Image, batches []byt
 		targets[m.Key] = m.Value.To
 	}
 	for v := range batch.All(batches) {
-		atMs := min(nowMs, v.MaxTimestamp())
+		atMs := b.loopTimeMs(nowMs, v.MaxTimestamp())
 		if v.Epoch() > h.epoch {
 			h.epochs = append(h.epochs[max(len(h.epochs)+1-maxEpochStarts, 0):], epochStart{prior: h.epoch, epoch: v.Epoch(), atMs: atMs})
 			h.epoch = v.Epoch()

@@ -124,7 +124,7 @@ func (b *Balancer) start(m *plannedMove) (obstacle string) {
 	}
 	const writeFailed = "the metadata records could not be written"
 	started := move{Key: m.key, Value: m.Move}
-	started.Value.StartedMs = b.in.NowMs
+	started.Value.StartedMs = b.in.WallMs()
 	if !copies(&m.Move) {
 		if !b.write(m.Goal, kmsg.AlterPartitionAssignments, controller.Reorder(b.in, controller.PartitionKey(m.key), m.To, true)) {
 			return writeFailed

@@ -23,8 +23,10 @@ import (
 type Input struct {
 	// Image is the pending image, which includes both committed and in-flight records.
 	Image *image.Image
-	// NowMs is the time of the decision, in milliseconds since the Unix epoch.
+	// NowMs is the time of the decision on the loop's clock, which never jumps. Sessions and deadlines use it.
 	NowMs int64
+	// WallAheadMs is how far the wall clock is ahead of NowMs.
+	WallAheadMs int64
 	// ReceivedMs is when the request arrived. It precedes NowMs if the request was deferred.
 	ReceivedMs int64
 	// Rand is the decision's source of randomness, used for replica placement and IDs. The event loop seeds it, so that a decision is reproducible.
@@ -51,6 +53,9 @@ type Input struct {
 	// IsFetching reports whether a node is still fetching the metadata log. If it is nil, all nodes are assumed to be.
 	IsFetching func(kafka.NodeID) bool
 }
+
+// WallMs returns the time of the decision on the wall clock. Every time that is stored or shown uses it.
+func (in Input) WallMs() int64 { return in.NowMs + in.WallAheadMs }
 
 // mutate charges partitions to the caller's controller mutation quota.
 func (in *Input) mutate(partitions int) *errcode.Error {

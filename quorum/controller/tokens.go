@@ -62,7 +62,7 @@ func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*
 	if owner != in.Caller.Principal && !strings.HasPrefix(owner, "User:") { // a client that authenticates with the token would act as the user of that name
 		return nil, codeOnlyError(errcode.InvalidPrincipalType)
 	}
-	token := &record.DelegationTokenRecord{Owner: owner, Requester: in.Caller.Principal, IssueTimestamp: in.NowMs}
+	token := &record.DelegationTokenRecord{Owner: owner, Requester: in.Caller.Principal, IssueTimestamp: in.WallMs()}
 	for _, r := range req.Renewers {
 		if r.PrincipalType != "User" {
 			return nil, codeOnlyError(errcode.InvalidPrincipalType)
@@ -73,8 +73,8 @@ func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*
 	if req.MaxLifetimeMillis > 0 {
 		life = min(life, req.MaxLifetimeMillis)
 	}
-	token.MaxTimestamp = addMs(in.NowMs, life)
-	token.ExpirationTimestamp = min(token.MaxTimestamp, addMs(in.NowMs, in.Settings.DelegationTokenExpiryMs))
+	token.MaxTimestamp = addMs(in.WallMs(), life)
+	token.ExpirationTimestamp = min(token.MaxTimestamp, addMs(in.WallMs(), in.Settings.DelegationTokenExpiryMs))
 	token.TokenID = randomUUID(in.Rand).String()
 	return token, nil
 }
@@ -94,7 +94,7 @@ func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Deci
 	token, err := findToken(in, req.HMAC)
 	switch {
 	case err != nil:
-	case tokenExpired(token, in.NowMs):
+	case tokenExpired(token, in.WallMs()):
 		err = codeOnlyError(errcode.DelegationTokenExpired)
 	case !token.RenewedBy(in.Caller.Principal):
 		err = codeOnlyError(errcode.DelegationTokenOwnerMismatch)
@@ -107,7 +107,7 @@ func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Deci
 	if req.RenewTimeMillis > 0 {
 		life = min(life, req.RenewTimeMillis)
 	}
-	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.NowMs, life))
+	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.WallMs(), life))
 	return Decision{Records: []record.Message{tokenWithExpiry(token, res.ExpiryTimestamp)}, Atomic: true}, res
 }
 
@@ -121,7 +121,7 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 	case err != nil:
 	case !token.RenewedBy(in.Caller.Principal):
 		err = codeOnlyError(errcode.DelegationTokenOwnerMismatch)
-	case req.ExpiryPeriodMillis >= 0 && tokenExpired(token, in.NowMs):
+	case req.ExpiryPeriodMillis >= 0 && tokenExpired(token, in.WallMs()):
 		err = codeOnlyError(errcode.DelegationTokenExpired)
 	}
 	if err != nil {
@@ -129,10 +129,10 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 		return Decision{}, res
 	}
 	if req.ExpiryPeriodMillis < 0 {
-		res.ExpiryTimestamp = in.NowMs
+		res.ExpiryTimestamp = in.WallMs()
 		return Decision{Records: []record.Message{tokenRemoval(token)}, Atomic: true}, res
 	}
-	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.NowMs, req.ExpiryPeriodMillis))
+	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.WallMs(), req.ExpiryPeriodMillis))
 	return Decision{Records: []record.Message{tokenWithExpiry(token, res.ExpiryTimestamp)}, Atomic: true}, res
 }
 
@@ -171,7 +171,7 @@ func tokenRemoval(t *image.DelegationToken) record.Message {
 func ExpireTokens(in Input) Decision {
 	var d Decision
 	for token := range in.Image.DelegationTokens() {
-		if tokenExpired(token, in.NowMs) {
+		if tokenExpired(token, min(in.NowMs, in.WallMs())) { // A jump of the wall clock must not remove a token.
 			d.Records = append(d.Records, tokenRemoval(token))
 		}
 	}

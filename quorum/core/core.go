@@ -160,6 +160,7 @@ type Core struct {
 	stats          Stats
 	out            *Effects // effects of the current step
 	now            int64    // time of the current step
+	wallAheadMs    int64    // see SetWallClock
 	changed        bool     // the public state changed in this step
 }
 
@@ -279,6 +280,11 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	}
 	return out, nil
 }
+
+// SetWallClock sets how far the wall clock is ahead of the time that Step receives, which must not jump.
+func (c *Core) SetWallClock(aheadMs int64) { c.wallAheadMs = aheadMs }
+
+func (c *Core) wallMs() int64 { return c.now + c.wallAheadMs }
 
 // committed returns the committed image.
 func (c *Core) committed() *image.Image { return c.replay.Image() }

@@ -71,7 +71,7 @@ func (c *Core) claimBatch(empty bool) []byte {
 	if empty {
 		controls = append(controls, &record.KRaftVersion{KRaftVersion: kraftVersion}, &c.cfg.Voters)
 	}
-	return controlBatch(0, 0, c.now, controls...)
+	return controlBatch(0, 0, c.wallMs(), controls...)
 }
 
 // kraftVersion is the only kraft.version that kvorum supports. Brokers find the controllers' endpoints in the KRaftVoters record in the log

@@ -32,6 +32,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 	return controller.Input{
 		Image:        c.pending,
 		NowMs:        c.now,
+		WallAheadMs:  c.wallAheadMs,
 		Rand:         c.rand,
 		NextOffset:   c.next,
 		KRaftVersion: c.kraft,
@@ -143,7 +144,7 @@ func (c *Core) fold(base *image.Image, first kafka.Offset, records []record.Mess
 		}
 	}
 	last := first + kafka.Offset(len(records)) - 1
-	return delta.Apply(image.Position{Offset: last, Epoch: c.epoch, TimestampMs: c.now}), nil
+	return delta.Apply(image.Position{Offset: last, Epoch: c.epoch, TimestampMs: c.wallMs()}), nil
 }
 
 func wrapTransaction(values [][]byte) [][]byte {
@@ -168,7 +169,7 @@ func (c *Core) split(values [][]byte, limit int) []pendingBatch {
 			size += len(values[n])
 			n++
 		}
-		data := batch.AppendData(nil, base, c.epoch, c.now, values[:n])
+		data := batch.AppendData(nil, base, c.epoch, c.wallMs(), values[:n])
 		base += kafka.Offset(n)
 		out = append(out, pendingBatch{end: base, data: data})
 		values = values[n:]

@@ -79,7 +79,7 @@ func (c *Core) changeVoter(i int, change func(*record.QuorumVoter)) {
 
 // writeVoters queues a voter set.
 func (c *Core) writeVoters(updated *record.KRaftVoters) {
-	c.enqueue(pendingBatch{end: c.next + 1, data: controlBatch(c.next, c.epoch, c.now, updated)})
+	c.enqueue(pendingBatch{end: c.next + 1, data: controlBatch(c.next, c.epoch, c.wallMs(), updated)})
 	c.nextVoters, c.reconfig.written = updated, c.next
 }
 
