@@ -45,7 +45,6 @@ type Fetcher struct {
 	retention snapshot.Retention
 	// snapshotBytes is the number of log bytes after which a new snapshot is written.
 	snapshotBytes int64
-	steady        clock.Steady
 
 	conn               *link.Conn
 	leaderEpoch        kafka.LeaderEpoch // epoch of the last leader discovered

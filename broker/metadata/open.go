@@ -10,7 +10,6 @@ import (
 
 	"kvorum/broker/metadata/core"
 	"kvorum/config"
-	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -74,7 +73,6 @@ func Open(cfg Config) (*Fetcher, error) {
 		learned: cfg.Learned, contact: cfg.Contact, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
 		snapshotBytes: metadataCfg.SnapshotBytes, retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
-		steady:   clock.SteadyFrom(time.Now()),
 		caughtUp: make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
 	}
 	if brokerCfg.ServeWithoutQuorum {

@@ -82,7 +82,7 @@ func (f *Fetcher) storeChunk(ctx context.Context, c *core.Chunk) (core.Stored, e
 		err = f.store.Reset(c.ID, 0, nil)
 	}
 	if err == nil {
-		err = f.snapshots.DeleteBefore(c.ID.Offset, f.steady.Ms(time.Now()))
+		err = f.snapshots.DeleteBefore(c.ID.Offset, time.Now().UnixMilli())
 	}
 	if err != nil {
 		return core.Stored{}, fmt.Errorf("install metadata snapshot %s: %w", snapshot.Name(c.ID), err)
@@ -187,7 +187,7 @@ func (f *Fetcher) saveSnapshot(im *image.Image) error {
 	f.mu.Lock()
 	header := f.header
 	f.mu.Unlock()
-	if _, err := loader.SaveSnapshot(f.snapshots, im, header, f.steady.Ms(time.Now())); err != nil {
+	if _, err := loader.SaveSnapshot(f.snapshots, im, header, time.Now().UnixMilli()); err != nil {
 		return fmt.Errorf("write metadata snapshot: %w", err)
 	}
 	return nil
@@ -203,7 +203,7 @@ func (f *Fetcher) makeSnapshot() error {
 	if err := f.saveSnapshot(im); err != nil {
 		return err
 	}
-	now := f.steady.Ms(time.Now())
+	now := time.Now().UnixMilli() // Retention compares it with the timestamps of records.
 	for {
 		start, deleted, err := f.snapshots.Expire(f.retention, now, f.store.LogBytes())
 		if err != nil {
