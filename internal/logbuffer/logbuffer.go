@@ -3,6 +3,7 @@
 package logbuffer
 
 import (
+	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -13,6 +14,10 @@ const (
 	writeTimeout = 50 * time.Millisecond
 	// closeTimeout is how long a blocked destination can delay the exit of the process.
 	closeTimeout = 10 * time.Second
+	// stallTimeout is how long a write may block before Failure reports it.
+	stallTimeout = 5 * time.Second
+	// retryInterval is the pause after a failed write.
+	retryInterval = time.Second
 	// maxBytes is the size of the queue at which lines are dropped. It holds about 5,000 lines.
 	maxBytes = 1 << 20
 )
@@ -30,6 +35,8 @@ type Writer struct {
 	dropped int           // lines that were dropped after the lines in queue
 	drained chan struct{} // closed when everything has been written; nil if nothing is outstanding
 	behind  bool          // Write does not wait
+	writing time.Time     // the start of the write in progress, or zero
+	failure error         // the result of the latest write
 }
 
 // New returns a Writer, which the caller must close. reportDropped is called at the position of the gap in the output, and must write directly to
@@ -85,12 +92,43 @@ func (w *Writer) run() {
 			stopping = true
 		}
 		for lines, dropped := w.dequeue(); len(lines) > 0; lines, dropped = w.dequeue() {
-			_, _ = w.to.Write(lines) // there is nowhere to report a failure of the log
+			w.deliver(lines)
 			if dropped > 0 {
 				w.reportDropped(dropped)
 			}
 		}
 	}
+}
+
+// deliver retries until the destination has accepted the lines or the Writer is closed. A full disk thus has the same effect as a blocked pipe.
+func (w *Writer) deliver(lines []byte) {
+	for {
+		w.mu.Lock()
+		w.writing = time.Now()
+		w.mu.Unlock()
+		n, err := w.to.Write(lines)
+		w.mu.Lock()
+		w.writing, w.failure = time.Time{}, err
+		w.mu.Unlock()
+		if lines = lines[n:]; err == nil {
+			return
+		}
+		select {
+		case <-w.stop:
+			return
+		case <-time.After(retryInterval):
+		}
+	}
+}
+
+// Failure returns the reason that the destination does not accept lines, or nil.
+func (w *Writer) Failure() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.writing.IsZero() && time.Since(w.writing) > stallTimeout {
+		return fmt.Errorf("a write has not completed within %v", stallTimeout)
+	}
+	return w.failure
 }
 
 // dequeue empties the queue. If it is already empty, the destination has caught up.
