@@ -77,7 +77,7 @@ func (b *Broker) configProblems() []problem.Problem {
 		all = append(all, problem.Problem{
 			Kind: problem.ConfigUnresolved, Impact: u.Impact,
 			Summary: fmt.Sprintf("broker %d cannot resolve the dynamic config %s: %s", b.cfg.Node.ID, u.Name, u.Reason),
-			Remedy:  "provide the value on that broker, and then set the config again or restart the broker; or delete the config",
+			Remedy:  "restore the config provider's value on that broker, which retries automatically; or delete the config",
 		})
 	}
 	return all

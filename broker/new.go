@@ -43,8 +43,8 @@ type Config struct {
 	Disk *diskspace.Disk
 	// Controller is the node's local controller, which handles forwarded client requests while it is active. It is nil if the node has no controller.
 	Controller controllers.LocalController
-	// ControllerProblems returns the problems of the node's own controller; nil if the node has none.
-	ControllerProblems func() []problem.Problem
+	// NodeProblems returns the problems of the node's external dependencies and of its own controller. It may be nil.
+	NodeProblems func() []problem.Problem
 	// Finder locates the active controller. If it is nil, the broker queries the controllers listed in Node.
 	Finder controllers.Finder
 	// Authorizer authorizes client requests. If it is nil, all requests are allowed.

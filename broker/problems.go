@@ -21,8 +21,8 @@ func (b *Broker) Problems() []problem.Problem {
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)
 	}
-	if b.cfg.ControllerProblems != nil {
-		all = append(all, b.cfg.ControllerProblems()...)
+	if b.cfg.NodeProblems != nil {
+		all = append(all, b.cfg.NodeProblems()...)
 	}
 	if b.fetcher != nil {
 		all = append(all, b.fetcher.Problems()...)

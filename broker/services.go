@@ -241,6 +241,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	running.Go(func() { b.markRequiredRelease(ctx) })
 	running.Go(func() { b.mirroring.Run(ctx) })
 	running.Go(func() { b.runMirrorSync(ctx) })
+	running.Go(func() { b.retryUnresolvedConfigs(ctx) })
 	running.Go(func() { b.confirmCoordinators(ctx) })
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })

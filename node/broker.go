@@ -26,7 +26,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 	cfg := broker.Config{
 		Node: n.cfg, ClusterID: n.meta.ClusterID, Dialer: n.dialer, Budget: n.budget, Events: n.meter.Events(),
 		Disk: n.disk, ShutdownTimeout: n.options.ShutdownTimeout, Intercept: n.options.Intercept, Trail: n.trails,
-		Ready: func() { close(serving) }, Logger: n.options.Logger,
+		Ready: func() { close(serving) }, Logger: n.options.Logger, NodeProblems: n.dependencyProblems,
 	}
 	if n.authorizer != nil {
 		cfg.Authorizer = n.authorizer
@@ -38,7 +38,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		}
 	} else {
 		source = quorum.NewSource(c.ctl, n.cfg.Broker.ServeWithoutQuorum, c.log.Alone)
-		cfg.Controller, cfg.ControllerProblems, cfg.MetadataLog = c.handleForwarded, c.Problems, c.store
+		cfg.Controller, cfg.NodeProblems, cfg.MetadataLog = c.handleForwarded, c.Problems, c.store
 		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), localFinder{c.ctl}, c.ctl.KRaftVersion
 	}
 	b, err := broker.New(ctx, cfg)
@@ -48,6 +48,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 	if c != nil {
 		c.ctl.ObserveContact(b.RecordControllerContact)
 	}
+	n.monitorBroker(b)
 	return &brokerRole{Broker: b, source: source, serving: serving}, nil
 }
 

@@ -17,7 +17,6 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/listener"
 	"kvorum/listener/quota"
@@ -49,10 +48,6 @@ type controllerRole struct {
 	audit     *listener.Audit
 	ctl       *quorum.Controller
 	serving   chan struct{} // closed when the listeners accept connections
-	// trustProblems checks the Raft certificate against the Raft CA file.
-	trustProblems func() []problem.Problem
-	// refreshTLS keeps expiry and trustProblems up to date until its context is done.
-	refreshTLS func(context.Context)
 	// addVoter is the request that adds this controller as a voter. It is nil unless auto-join applies.
 	addVoter *kmsg.AddRaftVoterRequest
 	// rescued is the path of the checkpoint that was written from memory after the metadata log was deleted, or nil if there is none.
@@ -74,7 +69,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err != nil {
 		return nil, err
 	}
-	raftConfig, err := RaftConfig(n.cfg, n.meta, identity, n.options.Logger)
+	raftConfig, raftFiles, err := raftConfigWithFiles(n.cfg, n.meta, identity, n.options.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +81,11 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err := n.rejectSecondQuorum(ctx, identity); err != nil {
 		return nil, err
 	}
-	raftTLS, refreshTLS := cacheTLS(raftConfig.Renewed)
-	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftTLS), refreshTLS: refreshTLS, serving: make(chan struct{})}
-	c.trustProblems = raftTrustProblems(n.cfg.ID, raftTLS)
+	c := &controllerRole{running: n, instance: identity.Instance, serving: make(chan struct{})}
+	if raftFiles != nil {
+		c.expiry = raftFiles.expiryMetric()
+		n.dependencies.poll("Raft certificates", raftFiles.check(n.cfg.ID))
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())
@@ -120,6 +117,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if c.ctl, err = quorum.New(cfg); err != nil {
 		return nil, err
 	}
+	c.ctl.RelayProblems(c.relayedProblems)
 	if autoJoin {
 		c.addVoter = voterRequest(n.meta, cfg.Core.Endpoints)
 	}

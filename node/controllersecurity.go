@@ -1,6 +1,9 @@
 package node
 
 import (
+	"maps"
+	"slices"
+
 	"kvorum/listener"
 	"kvorum/listener/secure"
 	"kvorum/metadatalog/image"
@@ -28,6 +31,7 @@ func (c *controllerRole) openCertificates() error {
 		}
 		c.certificates[l.Name] = server
 	}
+	c.monitorListeners(slices.Collect(maps.Values(c.certificates)), slices.Collect(maps.Values(c.logins)))
 	return nil
 }
 

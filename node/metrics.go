@@ -129,6 +129,9 @@ func (o *statusSources) health(ctx context.Context) *health {
 		h.Roles = append(h.Roles, "broker")
 		h.Broker, h.Alive = &b, h.Alive && b.Alive
 		h.Reasons = append(h.Reasons, b.NotReady...)
+		if o.broker.AwaitsOAuthKeys() {
+			h.Reasons = append(h.Reasons, "every listener requires OAUTHBEARER, and the OAuth provider's signing keys (JWKS) have not been fetched")
+		}
 	}
 	h.Reasons = append(h.Reasons, o.metadataProblems()...)
 	if o.phase != "" {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -28,6 +29,8 @@ import (
 // Options configures how a node runs.
 type Options struct {
 	Logger *slog.Logger
+	// LogFailure returns the reason that Logger cannot write its output, or nil. It must not block, and may be nil.
+	LogFailure func() error
 	// Ready is called once, when the node starts serving: clients if it has a broker, and brokers if it is a controller-only node. It may be nil.
 	Ready func(Serving)
 	// ShutdownTimeout limits a broker's controlled shutdown. Zero means Apache Kafka's default of 5 minutes.
@@ -65,6 +68,9 @@ type running struct {
 	topicWriter *auditTopic      // writer for the audit topic, if one is configured
 
 	authorizer *authorizer // nil if authorization is disabled
+
+	dependencies    dependencies
+	monitoredBroker atomic.Pointer[broker.Broker] // nil if the node runs no broker
 }
 
 // Run runs the node until ctx is canceled. The node's directories must be formatted.
@@ -92,11 +98,12 @@ func Run(ctx context.Context, cfg *config.Node, o Options) error {
 	reclaimDiskSpace(cfg, disk, o.Logger)
 	n := &running{cfg: cfg, options: o, meta: meta, disk: disk, budget: budgetOf(&cfg.Connections), meter: meter.New(), dialer: dialer}
 	defer n.openTrails()()
+	defer n.monitorDependencies(ctx, keys)()
 	n.authorizer = newAuthorizer(cfg)
 	warnIfPeersUnauthorized(cfg, o.Logger)
 	if port != nil {
-		n.web = serveHTTP(port, keys, statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, logger: o.Logger},
-			newConsolePort(cfg, &o, keys, func() RequestStats { return requestStats(n.meter) }))
+		sources := statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, problems: n.dependencyProblems, logger: o.Logger}
+		n.web = serveHTTP(port, keys, sources, newConsolePort(cfg, &o, keys, func() RequestStats { return requestStats(n.meter) }))
 		defer n.web.close()
 	}
 	for {
@@ -161,10 +168,6 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 	n.topicWriter.follow(c, b)
 	if c != nil {
 		group.Go(func() error { return c.run(after) })
-		group.Go(func() error {
-			c.refreshTLS(after)
-			return nil
-		})
 	}
 	if c != nil && b != nil {
 		group.Go(func() error { return b.source.Run(after) })
@@ -186,6 +189,7 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 			}
 			// The quorum may depend on this voter.
 			n.options.Logger.Warn("the broker cannot start, continuing as a controller only", "error", err)
+			n.forgetBroker()
 			n.web.show(c, nil)
 			n.announce(first, c, nil)
 		}

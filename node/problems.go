@@ -26,9 +26,18 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.divergedProblems()...)
-	all = append(all, c.trustProblems()...)
+	all = append(all, c.dependencyProblems()...)
+	all = append(all, c.ctl.FollowerProblems()...)
 	all = append(all, c.disk.Problems(c.cfg.ID)...)
 	return all
+}
+
+// relayedProblems returns the problems that a standby reports through the active controller. A combined node reports through its broker instead.
+func (c *controllerRole) relayedProblems() []problem.Problem {
+	if c.monitoredBroker.Load() != nil {
+		return nil
+	}
+	return c.dependencyProblems()
 }
 
 // restoredProblems explains why a controller that runs on a copy of its metadata log does not vote.

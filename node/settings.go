@@ -27,14 +27,20 @@ import (
 
 // RaftConfig returns the Raft configuration of a controller.
 func RaftConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, logger *slog.Logger) (raft.Config, error) {
+	cfg, _, err := raftConfigWithFiles(node, meta, identity, logger)
+	return cfg, err
+}
+
+// raftConfigWithFiles is like RaftConfig, and also returns the TLS files. They are nil if Raft does not use TLS.
+func raftConfigWithFiles(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, logger *slog.Logger) (raft.Config, *raftFiles, error) {
 	cfg, err := quorumConfig(node, meta, identity, logger)
 	if err != nil || !node.Raft.TLS() {
-		return cfg, err
+		return cfg, nil, err
 	}
 	files := &raftFiles{certificate: node.Raft.CertificateFile, key: node.Raft.KeyFile, ca: node.Raft.CAFile, logger: logger}
 	cfg.TLS, err = files.open()
 	cfg.Renewed = files.current
-	return cfg, err
+	return cfg, files, err
 }
 
 // quorumConfig is like RaftConfig, but does not load the certificates.
@@ -44,6 +50,7 @@ func quorumConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nod
 		Dir:           filepath.Join(node.MetadataLogDir, nodedir.MetadataDir),
 		ListenAddress: "127.0.0.1:0",
 		EpochBase:     identity.EpochBase,
+		HangTimeout:   node.Cluster.HangTimeout,
 		Timing:        raft.Timing{RTT: node.Raft.RTT, Election: uint64(node.Raft.ElectionTicks), Heartbeat: uint64(node.Raft.HeartbeatTicks)},
 		Logger:        logger,
 	}

@@ -12,21 +12,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/quorum/skew"
 )
 
 const (
 	// clockReportTimeout is how long the clock in a node's Fetch counts. A running node fetches at least once per maxFetchWait.
 	clockReportTimeout = 2 * maxFetchWait
-	// maxClockReports limits the number of nodes whose clocks are remembered. Two suffice.
+	// maxClockReports limits the number of nodes whose clocks are remembered.
 	maxClockReports = 1000
 )
 
-// clockReports holds the wall clocks of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
+// clockReports holds the wall clocks and problems of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
 type clockReports struct {
 	mu     sync.Mutex
 	byNode map[kafka.NodeID]clockReport
+	// relayed returns the problems that this controller adds to its own fetches. It may be nil.
+	relayed func() []problem.Problem
 }
 
 type clockReport struct {
@@ -34,16 +38,21 @@ type clockReport struct {
 	// nowMs is valid if hasClock is true. Apache Kafka and earlier releases report no clock.
 	nowMs    int64
 	hasClock bool
+	skew     skew.Estimate
+	problems []problem.Problem
 }
 
 // record remembers the clock in a Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
 func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now time.Time) {
-	report := clockReport{received: now}
+	report := clockReport{received: now, problems: protocol.RelayedProblems(req)}
 	report.nowMs, report.hasClock = protocol.WallClock(req)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byNode == nil {
 		r.byNode = map[kafka.NodeID]clockReport{}
+	}
+	if report.skew = r.byNode[node].skew; report.hasClock {
+		report.skew.Observe(report.nowMs, now)
 	}
 	if _, known := r.byNode[node]; node >= 0 && (known || len(r.byNode) < maxClockReports) {
 		r.byNode[node] = report

@@ -19,6 +19,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/statetable"
@@ -59,6 +60,8 @@ type Service struct {
 	// led is the loop's latest result. The map is never modified.
 	led      atomic.Pointer[ledPartitions]
 	fetchers atomic.Int64
+	// routers is a copy of the loop's routers, by mirror. The map is never modified.
+	routers atomic.Pointer[map[string]*router]
 }
 
 // ledPartitions holds the mirrored partitions that this broker leads.
@@ -136,8 +139,19 @@ func (s *Service) Run(ctx context.Context) {
 					r.assign(w.partitions, shareOf(next.Mirrors[name].BytesPerSecond, len(w.partitions), w.total))
 				}
 			}
+			s.routers.Store(new(maps.Clone(routers)))
 		}
 	}
+}
+
+// CredentialProblems checks the credentials of the mirrors that this broker fetches. It reads their keytabs.
+func (s *Service) CredentialProblems(node kafka.NodeID) (all []problem.Problem) {
+	if routers := s.routers.Load(); routers != nil {
+		for _, name := range slices.Sorted(maps.Keys(*routers)) {
+			all = append(all, (*routers)[name].cluster.CredentialProblems(node)...)
+		}
+	}
+	return all
 }
 
 // workload holds the partitions of a mirror that this broker fetches. total is the number that all brokers fetch.

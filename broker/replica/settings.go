@@ -35,13 +35,33 @@ type nodeLayers struct {
 	plain        func() *setting
 }
 
+func newNodeLayers(own, cluster *image.ResourceConfig, layers config.Layers) *nodeLayers {
+	return &nodeLayers{own, cluster, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
+}
+
+// ReplaceLayers applies the broker configs of the last published image again, after more of their placeholders have been resolved. It must not run
+// concurrently with Publish.
+func (ps *Partitions) ReplaceLayers(layers config.Layers) {
+	im := ps.image.Load()
+	own, cluster := ps.brokerConfigs(im)
+	ps.layers.Store(newNodeLayers(own, cluster, layers))
+	set, everything := ps.newSettings(im), image.Diff(image.Empty(), im)
+	ps.lastSettings.Store(set)
+	ps.updateThrottles(everything, set)
+	ps.reconfigure(everything, im, set)
+	ps.moveRate.Store(layers.Number(moveRateKey))
+}
+
+func (ps *Partitions) brokerConfigs(im *image.Image) (own, cluster *image.ResourceConfig) {
+	return im.Config(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(ps.self))}), im.Config(image.Resource{Type: image.ResourceBroker})
+}
+
 func (ps *Partitions) newSettings(im *image.Image) *settings {
-	own := im.Config(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(ps.self))})
-	cluster := im.Config(image.Resource{Type: image.ResourceBroker})
+	own, cluster := ps.brokerConfigs(im)
 	known := ps.layers.Load()
 	if known == nil || known.own != own || known.cluster != cluster {
 		layers, _ := im.ResolvedLayers(kafka.NodeID(ps.self), ps.static, ps.resolver) // the broker reports ignored configs elsewhere
-		known = &nodeLayers{own, cluster, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
+		known = newNodeLayers(own, cluster, layers)
 		ps.layers.Store(known)
 	}
 	return &settings{image: im, layers: known.layers, plain: known.plain, topics: map[string]*setting{}}

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"kvorum/config"
+	"kvorum/internal/filewait"
 	"kvorum/internal/textfile"
 )
 
@@ -73,7 +74,7 @@ func parseAllowedPaths(text string) (allowedPaths, error) {
 
 // property implements FileConfigProvider.
 func (a allowedPaths) property(path, key string) (string, error) {
-	content, err := a.read(path)
+	content, err := filewait.Do(path, a.read)
 	if err != nil {
 		return "", err
 	}
@@ -97,7 +98,7 @@ func (a allowedPaths) fileInDirectory(path, key string) (string, error) {
 	if filepath.Base(key) != key {
 		return "", errors.New("not the name of a file in the directory")
 	}
-	content, err := a.read(filepath.Join(path, key))
+	content, err := filewait.Do(filepath.Join(path, key), a.read)
 	return strings.TrimRight(string(content), "\r\n"), err
 }
 

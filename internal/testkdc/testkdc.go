@@ -250,7 +250,8 @@ func (k *KDC) grant(client types.PrincipalName, q *messages.KDCReqBody, key type
 	out messages.KDCRepFields, err error) {
 	now := time.Now().UTC()
 	ends := now.Add(k.lifetime)
-	ticket, session, err := messages.NewTicket(client, Realm, q.SName, Realm, types.NewKrbFlags(), k.keys, aes256, 0, now, now, ends, ends)
+	version := int(k.versions[q.SName.PrincipalNameString()])
+	ticket, session, err := messages.NewTicket(client, Realm, q.SName, Realm, types.NewKrbFlags(), k.keys, aes256, version, now, now, ends, ends)
 	if err != nil {
 		return out, reject(errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
 	}

@@ -41,7 +41,7 @@ func (t *Trail) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	failing := 0.0
-	if t.failing.Load() {
+	if t.failure.Load() != nil {
 		failing = 1
 	}
 	out <- prometheus.MustNewConstMetric(t.metrics.written, prometheus.CounterValue, float64(t.written.Load()))

@@ -8,6 +8,8 @@
 package auditfile
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -15,12 +17,18 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 )
 
 // interval is how often events are written. Identical events within one interval are aggregated.
 const interval = time.Second
+
+// stallTimeout is how long a write may take before it counts as failed.
+const stallTimeout = 5 * time.Second
+
+var errStalled = fmt.Errorf("a write has not completed within %v", stallTimeout)
 
 // eventClass is a token bucket that limits the distinct events of one class. No class can then crowd out the others, either within an interval or,
 // through rotation, across all retained files.
@@ -57,15 +65,25 @@ type Trail struct {
 	metrics *metrics
 	format  format
 	log     *slog.Logger
+	// destination names the file or topic.
+	destination string
+	// uninterruptible is true if put has no timeout of its own.
+	uninterruptible bool
 
 	mu      sync.Mutex // held only briefly
 	classes [classes]eventClass
 
-	failing              atomic.Bool // the latest write failed
-	lastLogged           time.Time   // when the failure was last logged; owned by run
+	failure              atomic.Pointer[outage] // nil unless the latest write failed or is stalled
+	lastLogged           time.Time              // when the failure was last logged; owned by run
 	written, flood, lost atomic.Uint64
 
 	stop, ended chan struct{}
+}
+
+// outage is a series of failed writes.
+type outage struct {
+	err        error  // the latest error
+	lostBefore uint64 // Trail.lost at the first error
 }
 
 // Open returns a Trail that writes to the configured file, or nil if no file is configured. The file is created with the first event.
@@ -74,7 +92,9 @@ func Open(cfg *config.Audit, node kafka.NodeID, log *slog.Logger) *Trail {
 		return nil
 	}
 	to := &file{path: cfg.File, maxBytes: cfg.MaxBytes, count: cfg.Files}
-	return newTrail(cfg, node, to.write, fileMetrics, log.With("file", cfg.File))
+	t := newTrail(cfg, node, to.write, fileMetrics, log.With("file", cfg.File))
+	t.destination, t.uninterruptible = "file "+cfg.File, true
+	return t
 }
 
 // OpenTopic returns a Trail that writes to the configured topic through put, or nil if no topic is configured.
@@ -82,7 +102,9 @@ func OpenTopic(cfg *config.Audit, node kafka.NodeID, put Put, log *slog.Logger) 
 	if cfg.Topic == "" {
 		return nil
 	}
-	return newTrail(cfg, node, put, topicMetrics, log.With("topic", cfg.Topic))
+	t := newTrail(cfg, node, put, topicMetrics, log.With("topic", cfg.Topic))
+	t.destination = "topic " + cfg.Topic
+	return t
 }
 
 func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *slog.Logger) *Trail {
@@ -99,13 +121,21 @@ func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *s
 	return t
 }
 
-// Close writes the remaining events. Record must not be called afterwards.
+// Close writes the remaining events. Record must not be called afterwards. A write to a stalled file is left to end with the process.
 func (t *Trail) Close() {
 	if t == nil {
 		return
 	}
 	close(t.stop)
-	<-t.ended
+	var timeout <-chan time.Time
+	if t.uninterruptible {
+		timeout = time.After(2 * stallTimeout)
+	}
+	select {
+	case <-t.ended:
+	case <-timeout:
+		t.log.Error("discarding buffered audit events at shutdown", "error", errStalled)
+	}
 }
 
 // Wants implements listener.AuditTrail.
@@ -141,7 +171,7 @@ func (t *Trail) Record(e listener.AuditEvent) {
 		return
 	}
 	if l.tokens == 0 {
-		if t.failing.Load() {
+		if t.failure.Load() != nil {
 			t.lost.Add(1)
 		} else {
 			t.flood.Add(1)
@@ -201,18 +231,29 @@ func (t *Trail) write(lines []byte) (rest []byte) {
 	if len(lines) == 0 {
 		lines = t.collect()
 	}
+	end := clock.StartAfter(context.Background(), stallTimeout, func(context.Context) { t.fail(errStalled) })
 	rest, err := t.put(lines)
+	end()
 	if err == nil {
-		if t.failing.Swap(false) {
+		if t.failure.Swap(nil) != nil {
 			t.log.Info("audit writes have recovered", "lost", t.lost.Load())
 		}
 		return rest
 	}
-	if !t.failing.Swap(true) || time.Since(t.lastLogged) >= time.Minute {
+	t.fail(err)
+	return rest
+}
+
+// fail records and logs a failed write.
+func (t *Trail) fail(err error) {
+	next, previous := outage{err, t.lost.Load()}, t.failure.Load()
+	if previous != nil {
+		next.lostBefore = previous.lostBefore
+	}
+	if t.failure.Store(&next); previous == nil || time.Since(t.lastLogged) >= time.Minute {
 		t.lastLogged = time.Now()
 		t.log.Error("failed to write audit events; requests continue, and a limited number of events is buffered in memory", "error", err, "lost", t.lost.Load())
 	}
-	return rest
 }
 
 // collect removes the events of the last interval and returns them as lines in chronological order.

@@ -115,7 +115,7 @@ func TestFullDisk(t *testing.T) {
 	log := new(logBuffer)
 	trail := Open(cfg, 7, slog.New(slog.NewTextHandler(log, nil)))
 	trail.Record(denied("mallory"))
-	await(t, "the write failure", func() bool { return trail.failing.Load() })
+	await(t, "the write failure", func() bool { return trail.failure.Load() != nil })
 	for i := range 5000 {
 		trail.Record(denied(fmt.Sprint("mallory", i)))
 	}
@@ -125,7 +125,7 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Remove(cfg.File); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "recovery", func() bool { return !trail.failing.Load() })
+	await(t, "recovery", func() bool { return trail.failure.Load() == nil })
 	trail.Close()
 	first := lines(t, cfg.File)[0]["actor"].(map[string]any)["user"].(map[string]any)["name"]
 	if text := log.String(); first != "mallory" || strings.Count(text, "failed to write audit events") != 1 ||

@@ -1,10 +1,13 @@
 package auditfile
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/listener"
 )
 
@@ -28,6 +31,26 @@ func (all Trails) Close() {
 	for _, t := range all {
 		t.Close()
 	}
+}
+
+// Problems reports the destinations that cannot be written. An outage is a warning until it loses an event.
+func (all Trails) Problems(node kafka.NodeID) (found []problem.Problem) {
+	for _, t := range all {
+		if t == nil {
+			continue
+		}
+		if o := t.failure.Load(); o != nil {
+			p := problem.Problem{
+				Kind: problem.AuditLogUnavailable, Summary: fmt.Sprintf("node %d cannot write to the audit %s: %v", node, t.destination, o.err),
+				Impact: "requests continue, but their audit events are lost", Remedy: "make the destination writable; the node retries automatically",
+			}
+			if t.lost.Load() == o.lostBefore {
+				p.Warning, p.Impact = true, "requests continue, and the node buffers a limited number of audit events in memory"
+			}
+			found = append(found, p)
+		}
+	}
+	return found
 }
 
 // Describe implements prometheus.Collector.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvorum/config"
@@ -22,6 +23,13 @@ type service struct {
 	name   kerberos.Name
 	keytab string
 	rules  principal.LocalRules
+	// newerTicket is the latest ticket whose key version was later than any in the keytab, or nil.
+	newerTicket atomic.Pointer[ticketVersion]
+}
+
+type ticketVersion struct {
+	version int64
+	at      time.Time
 }
 
 // openService checks that the keytab has keys for the service and parses the mapping rules.
@@ -65,6 +73,11 @@ func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, 
 	}
 	now := time.Now()
 	a := kerberos.Acceptor{Keys: keys, Random: rand.Reader, First: func(proof []byte) bool { return replays.first(proof, now) }}
+	a.Undecryptable = func(service kerberos.Name, version int64) {
+		if service.Equal(s.name) && version > int64(keys[0].Version) {
+			s.newerTicket.Store(&ticketVersion{version, now})
+		}
+	}
 	return a.Accept(message, now)
 }
 

@@ -76,11 +76,23 @@ func TestKerberosAuthentication(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkRejected(t, response.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
+	if found := all.KeytabProblems(1); len(found) != 1 || !found[0].Warning {
+		t.Errorf("outdated keytab: got %v, want a warning", found)
+	}
+	if err := os.Remove(keytab); err != nil {
+		t.Fatal(err)
+	}
+	if found := all.KeytabProblems(1); len(found) != 1 || found[0].Warning {
+		t.Errorf("missing keytab: got %v, want a failure", found)
+	}
 	if err := os.WriteFile(keytab, next, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, in, err := authenticate(all.New(), late); err != nil || in.Principal.Name != "orders" {
 		t.Errorf("with the new key: %+v, %v", in, err)
+	}
+	if found := all.KeytabProblems(1); len(found) != 0 {
+		t.Errorf("with the new key: %v", found)
 	}
 }
 

@@ -105,7 +105,7 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 	if err == nil && identity != nil {
 		err = l.checkSamePrincipal(identity)
 	}
-	if last := (*sasl.PendingFailure)(nil); errors.As(err, &last) {
+	if last := (*sasl.PendingFailure)(nil); errors.As(err, &last) && !errors.Is(err, errNoKeys) {
 		resp.SASLAuthBytes = response
 		return listener.Reply(resp), &listener.Login{Refused: fmt.Errorf("%s authentication: %w", l.mechanism, err)}, nil
 	}
@@ -122,9 +122,9 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 	return listener.Reply(resp), in, nil
 }
 
-// failureResponse returns the response to a failed authentication. It is empty for errStaleMetadata.
+// failureResponse returns the response to a failed authentication. It is empty if this node cannot check the credentials.
 func (l *authenticator) failureResponse(resp *kmsg.SASLAuthenticateResponse, err error) listener.Response {
-	if errors.Is(err, errStaleMetadata) {
+	if errors.Is(err, errStaleMetadata) || errors.Is(err, errNoKeys) {
 		return listener.Response{}
 	}
 	text := l.failureMessage(err)

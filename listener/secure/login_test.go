@@ -69,7 +69,7 @@ func authenticate(a listener.Authenticator, client franz.Mechanism) (*kmsg.SASLA
 	session, message, err := client.Authenticate(context.Background(), "")
 	for err == nil {
 		resp, in, failed := step(a, 2, token(message))
-		response := resp.(*kmsg.SASLAuthenticateResponse)
+		response, _ := resp.(*kmsg.SASLAuthenticateResponse) // nil if the client is disconnected
 		if failed != nil || in != nil {
 			return response, in, failed
 		}

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvorum/config"
 	"kvorum/internal/clock"
+	"kvorum/internal/filewait"
 	"kvorum/security/jwt"
 	client "kvorum/security/login"
 	"kvorum/security/sasl"
@@ -25,6 +25,9 @@ const (
 	refreshWaitTimeout = 3 * time.Second
 )
 
+// errNoKeys means that a token cannot be validated yet. As with errStaleMetadata, the client gets no response, so that it retries.
+var errNoKeys = errors.New("the OAuth provider's JWKS has not been fetched yet")
+
 // provider validates the tokens of an OAuth provider. The watch loop fetches its JWKS. If a fetch fails, the last good keys stay in use.
 type provider struct {
 	settings *config.OAuth
@@ -32,6 +35,7 @@ type provider struct {
 	file     string // path of the JWKS; if empty, remote fetches it
 	remote   *client.Provider
 	keys     atomic.Pointer[jwt.Keys]
+	failure  atomic.Pointer[error] // nil unless the latest fetch failed
 
 	refreshRequested chan struct{} // capacity 1; an authentication needs fresh keys
 	mu               sync.Mutex
@@ -66,7 +70,7 @@ func (p *provider) check(token string) (sasl.Identity, error) {
 	}
 	keys := p.awaitRefresh()
 	if keys == nil {
-		return sasl.Identity{}, errors.New("the OAuth provider's JWKS has not been fetched yet")
+		return sasl.Identity{}, errNoKeys
 	}
 	return identity(keys.Check(token, p.settings, time.Now()))
 }
@@ -131,18 +135,22 @@ func (p *provider) watch(ctx context.Context) {
 	}
 }
 
-// nextDelay returns the delay before the next fetch and the new backoff. backoff is the delay after the previous failure, or 0 after a success. Only
-// the first failure and the recovery are logged.
+// nextDelay records the result of a fetch, and returns the delay before the next fetch and the new backoff. backoff is the delay after the previous
+// failure, or 0 after a success. Only the first failure and the recovery are logged.
 func (p *provider) nextDelay(err error, backoff time.Duration) (pause, next time.Duration) {
 	switch {
 	case err == nil && backoff > 0:
 		p.log.Info("fetching the OAuth provider's JWKS has recovered")
+	case err != nil && backoff == 0 && p.lacksKeys():
+		p.log.Error("failed to fetch the OAuth provider's JWKS; no token can be validated until a retry succeeds", "error", err)
 	case err != nil && backoff == 0:
 		p.log.Warn("failed to fetch the OAuth provider's JWKS; keeping the previous keys", "error", err)
 	}
 	if err == nil {
+		p.failure.Store(nil)
 		return p.interval(), 0
 	}
+	p.failure.Store(&err)
 	next = max(min(max(2*backoff, p.settings.Backoff), p.settings.MaxBackoff), time.Millisecond)
 	return next, next
 }
@@ -179,7 +187,7 @@ func (p *provider) refresh(ctx context.Context) error {
 // fetch returns the raw JWKS from the file or URL.
 func (p *provider) fetch(ctx context.Context) ([]byte, error) {
 	if p.file != "" {
-		return os.ReadFile(p.file)
+		return filewait.ReadFile(p.file)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.settings.Keys, nil)
 	if err != nil {

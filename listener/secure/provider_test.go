@@ -2,6 +2,7 @@ package secure
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -103,12 +104,20 @@ func TestProviderOutage(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
 	p.SetDown(true)
 	l := oauthLogins(t, p.Keys)
-	if _, in, _ := authenticate(l.New(), bearer(p.Sign("ops", nil))); in == nil || in.Refused == nil ||
-		!strings.Contains(in.Refused.Error(), "has not been fetched yet") {
-		t.Errorf("%+v", in)
+	if _, in, err := authenticate(l.New(), bearer(p.Sign("ops", nil))); in != nil || !errors.Is(err, errNoKeys) {
+		t.Errorf("got %+v, %v; want a disconnect, because clients treat a rejected token as fatal", in, err)
+	}
+	if found := l.OAuthProblems(1); len(found) != 1 || found[0].Warning || l.Unusable() {
+		t.Errorf("without keys: problems %v, unusable %v", found, l.Unusable())
+	}
+	if l.settings.Mechanisms = []string{config.OAuthBearer}; !l.Unusable() {
+		t.Error("a listener with only OAUTHBEARER is usable without keys")
 	}
 	p.SetDown(false)
 	awaitAccepted(t, l, p.Sign("ops", nil))
+	if l.Unusable() {
+		t.Error("the listener is unusable although it has keys")
+	}
 	p.SetDown(true)
 	if _, in, err := authenticate(l.New(), bearer(p.Sign("ops", nil))); err != nil || in.Refused != nil {
 		t.Errorf("%+v, %v", in, err)

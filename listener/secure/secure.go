@@ -3,19 +3,21 @@
 package secure
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/filewait"
 	"kvorum/protocol"
+	"kvorum/security/expiry"
 	client "kvorum/security/login"
 	"kvorum/security/principal"
 	"kvorum/security/stores"
@@ -25,9 +27,6 @@ import (
 // would miss.
 const pollInterval = 10 * time.Second
 
-// expiryWarningPeriod is how long before a certificate expires the daily warnings start.
-const expiryWarningPeriod = 30 * 24 * time.Hour
-
 // Server holds the TLS configuration of one listener. Create it with Open. It is safe for concurrent use.
 type Server struct {
 	name    string // listener name, for errors
@@ -35,6 +34,8 @@ type Server struct {
 	rules   principal.Rules
 	log     *slog.Logger
 	current atomic.Pointer[material]
+	// reloadFailure is the reason that the current files are not in use, or nil.
+	reloadFailure atomic.Pointer[error]
 
 	mu           sync.Mutex // held while the stores are reloaded or replaced
 	settings     *config.TLS
@@ -46,6 +47,8 @@ type material struct {
 	config *tls.Config
 	ends   time.Time         // earliest certificate expiry
 	from   [sha256.Size]byte // hash of the store contents
+
+	certificates expiry.Inventory
 }
 
 // Open loads the keystore and truststore of a listener.
@@ -111,14 +114,8 @@ func Self(l *config.Listener) (protocol.Principal, error) {
 func (s *Server) Watch(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	lastWarning, warned := "", time.Time{}
 	rejected := s.current.Load().from
 	for {
-		now := time.Now()
-		if text := expiryWarning(s.Expiry(), now); text != "" && (text != lastWarning || now.Sub(warned) >= 24*time.Hour) {
-			s.log.Warn(text+"; replace the file, which is reloaded automatically", "expires", s.Expiry())
-			lastWarning, warned = text, now
-		}
 		select {
 		case <-ctx.Done():
 			return
@@ -126,17 +123,6 @@ func (s *Server) Watch(ctx context.Context) {
 		}
 		rejected = s.poll(rejected)
 	}
-}
-
-// expiryWarning returns the warning for a certificate that expires at ends, or "" if none is due yet.
-func expiryWarning(ends, now time.Time) string {
-	switch {
-	case ends.Before(now):
-		return "TLS certificate has expired, and clients that verify it cannot connect"
-	case ends.Before(now.Add(expiryWarningPeriod)):
-		return "TLS certificate expires soon"
-	}
-	return ""
 }
 
 // poll checks the files once and reloads them if they changed. rejected is the hash of the last invalid contents, so that they are logged only once.
@@ -147,13 +133,18 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 	keys, trusted, err := s.read()
 	if err != nil {
 		if s.readFailures++; s.readFailures == 2 { // a single failure may be a file that is being replaced
+			s.reloadFailure.Store(&err)
 			s.log.Warn("failed to reload TLS certificates; keeping the previous ones", "error", err)
 		}
 		return rejected
 	}
 	s.readFailures = 0
 	from := fingerprint(keys, trusted)
-	if from == s.current.Load().from || from == rejected {
+	if from == s.current.Load().from {
+		s.reloadFailure.Store(nil)
+		return from
+	}
+	if from == rejected {
 		return rejected
 	}
 	m, err := s.load(keys, trusted)
@@ -161,6 +152,7 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 		err = m.checkExpiry()
 	}
 	if err != nil {
+		s.reloadFailure.Store(&err)
 		s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "error", err)
 		return from
 	}
@@ -171,6 +163,7 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 // activate makes m the configuration for new connections.
 func (s *Server) activate(m *material) {
 	s.current.Store(m)
+	s.reloadFailure.Store(nil)
 	s.log.Info("reloaded TLS certificates for new connections", "end", m.ends)
 	s.warnOnHostMismatch()
 }
@@ -222,12 +215,12 @@ func (s *Server) read() (keys, trusted []byte, err error) {
 			*f.into = []byte(f.store.Key + f.store.PEM)
 			continue
 		}
-		info, err := os.Stat(f.store.File)
+		info, err := filewait.Stat(f.store.File)
 		if err == nil && info.Size() > maxStore {
 			err = fmt.Errorf("%s is too large for a keystore or truststore (%d bytes)", f.store.File, info.Size())
 		}
 		if err == nil {
-			*f.into, err = os.ReadFile(f.store.File)
+			*f.into, err = filewait.ReadFile(f.store.File)
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("listener %s: %s: %w", s.name, f.name, err)
@@ -247,7 +240,7 @@ func (s *Server) load(keys, trusted []byte) (*material, error) {
 	if err != nil {
 		return nil, err
 	}
-	pool, err := s.clientCAs(trusted)
+	pool, authorities, err := s.clientCAs(trusted)
 	if err != nil {
 		return nil, err
 	}
@@ -259,6 +252,10 @@ func (s *Server) load(keys, trusted []byte) (*material, error) {
 			config.RequiredClientAuth: tls.RequireAndVerifyClientCert,
 		}[s.settings.ClientAuth],
 	}}
+	m.certificates = expiry.Inspect(expiry.Stores{
+		Pairs: pairs, Keystore: cmp.Or(s.settings.Keys.File, "ssl.keystore.certificate.chain"),
+		Trusted: authorities, Truststore: cmp.Or(s.settings.Trusted.File, "ssl.truststore.certificates"),
+	})
 	for _, p := range pairs {
 		if m.ends.IsZero() || p.Leaf.NotAfter.Before(m.ends) {
 			m.ends = p.Leaf.NotAfter
@@ -284,22 +281,22 @@ func (s *Server) pairs(content []byte) (pairs []tls.Certificate, err error) {
 }
 
 // clientCAs returns the CAs for verifying client certificates. A nil pool means the system CAs.
-func (s *Server) clientCAs(content []byte) (*x509.CertPool, error) {
+func (s *Server) clientCAs(content []byte) (*x509.CertPool, []*x509.Certificate, error) {
 	from, store := "ssl.truststore.location="+s.settings.Trusted.File, s.settings.Trusted
 	if store.Disabled {
-		return x509.NewCertPool(), nil
+		return x509.NewCertPool(), nil, nil
 	}
 	if !store.Set() {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if store.File == "" {
 		from = "ssl.truststore.certificates"
 	}
 	var parser stores.Parser
-	pool, err := parser.Pool(content, store.Password)
+	trusted, err := parser.Trusted(content, store.Password)
 	if err != nil {
-		return nil, fmt.Errorf("listener %s: %s: %w", s.name, from, err)
+		return nil, nil, fmt.Errorf("listener %s: %s: %w", s.name, from, err)
 	}
 	client.WarnSkipped(from, parser.Skipped)
-	return pool, nil
+	return stores.PoolOf(trusted), trusted, nil
 }

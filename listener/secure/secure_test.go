@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -139,18 +140,13 @@ func TestChangedFiles(t *testing.T) {
 			t.Errorf("missing file: configuration changed or wrong number of warnings at poll %d: %s", polls, f.log.String())
 		}
 	}
-	write(t, f.keys, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour)))
-	if s.poll(rejected); s.Config() == first || time.Until(s.Expiry()) < time.Hour {
-		t.Errorf("the new certificate was not loaded: %s", f.log.String())
+	reported := func() bool { return strings.Contains(fmt.Sprint(s.Problems(1)), "cannot reload its certificates") }
+	if !reported() {
+		t.Errorf("the missing file is not among the problems: %v", s.Problems(1))
 	}
-}
-
-func TestWarnings(t *testing.T) {
-	now := time.Now()
-	for left, want := range map[time.Duration]string{31 * 24 * time.Hour: "", 29 * 24 * time.Hour: "expires soon", -time.Second: "has expired"} {
-		if got := expiryWarning(now.Add(left), now); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%v before expiry: got %q, want %q", left, got, want)
-		}
+	write(t, f.keys, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour)))
+	if s.poll(rejected); s.Config() == first || reported() || time.Until(s.Expiry()) < time.Hour {
+		t.Errorf("the new certificate was not loaded: %s", f.log.String())
 	}
 }
 

@@ -28,6 +28,8 @@ type Acceptor struct {
 	// First is the replay check. It reports whether an authenticator is being used for the first time, and must remember authenticators for 2*Skew.
 	First  func(authenticator []byte) bool
 	Random io.Reader
+	// Undecryptable, if set, receives the service and key version of a ticket that no key decrypts. Neither is authenticated.
+	Undecryptable func(service Name, version int64)
 }
 
 // ticket is the decrypted part of a service ticket, which describes the client (EncTicketPart).
@@ -130,6 +132,9 @@ func (a *Acceptor) decodeAPReq(token []byte) (t *ticket, p *authenticator, shown
 	service, given := Name{request.Ticket.SName.NameString, request.Ticket.Realm}, request.Ticket.EncPart
 	text, ok := a.open(given)
 	if !ok {
+		if a.Undecryptable != nil {
+			a.Undecryptable(service, int64(given.KVNO))
+		}
 		return nil, nil, nil, fmt.Errorf("the client's ticket is for %.200q with key version %d (%s), but the keytab has %s: %s",
 			service.String(), given.KVNO, EType(given.EType), a.Keys, a.Keys.missingKeyAdvice(service, int64(given.KVNO)))
 	}

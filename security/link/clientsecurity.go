@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/security/expiry"
 	"kvorum/security/login"
 )
 
@@ -47,7 +50,7 @@ func (d *clientSecurity) current() *login.Settings {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	files := login.StampsOf(d.properties)
-	if files == d.files || files == d.rejected {
+	if files == d.files || files == d.rejected || files.Lacks(d.files) {
 		return d.settings
 	}
 	next, err := login.FromProperties(d.properties)
@@ -61,6 +64,14 @@ func (d *clientSecurity) current() *login.Settings {
 	}
 	d.files, d.settings = files, next
 	return next
+}
+
+// CredentialProblems checks the credentials for the next connections to other nodes. It reads their files.
+func (d *Dialer) CredentialProblems(node kafka.NodeID) (all []problem.Problem) {
+	for _, name := range slices.Sorted(maps.Keys(d.listeners)) {
+		all = append(all, d.listeners[name].current().CredentialProblems(node, expiry.Listeners)...)
+	}
+	return all
 }
 
 // renew switches to new properties if they are valid.

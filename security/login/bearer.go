@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,7 +24,14 @@ import (
 )
 
 // tokenSource returns an access token.
-type tokenSource func(context.Context) (string, error)
+type tokenSource interface {
+	get(context.Context) (string, error)
+}
+
+// localToken is a tokenSource that needs no provider.
+type localToken func() (string, error)
+
+func (f localToken) get(context.Context) (string, error) { return f() }
 
 // bearer builds the OAUTHBEARER mechanism from client properties (OAuthBearerLoginCallbackHandler).
 func bearer(p map[string]string) (sasl.Mechanism, error) {
@@ -39,7 +47,7 @@ func bearer(p map[string]string) (sasl.Mechanism, error) {
 		}
 		options = line.Options
 	}
-	get, err := newTokenSource(p, options)
+	source, err := newTokenSource(p, options)
 	if err != nil {
 		return nil, err
 	}
@@ -50,16 +58,19 @@ func bearer(p map[string]string) (sasl.Mechanism, error) {
 		}
 	}
 	return bearerMechanism{oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
-		token, err := get(ctx)
+		token, err := source.get(ctx)
 		if err != nil {
 			return oauth.Auth{}, fmt.Errorf("get a token for OAUTHBEARER: %w", err)
 		}
 		return oauth.Auth{Token: token, Extensions: extensions}, nil
-	})}, nil
+	}), source}, nil
 }
 
 // bearerMechanism is an OAUTHBEARER mechanism that returns a clear error if the server rejects the token.
-type bearerMechanism struct{ sasl.Mechanism }
+type bearerMechanism struct {
+	sasl.Mechanism
+	source tokenSource
+}
 
 // Authenticate implements sasl.Mechanism.
 func (m bearerMechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
@@ -87,13 +98,13 @@ const (
 func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	address := p[endpointKey]
 	if file := FileOf(address); file != "" {
-		return func(context.Context) (string, error) {
+		return localToken(func() (string, error) {
 			text, err := textfile.ReadProperties(file)
 			return strings.TrimSpace(text), err
-		}, nil
+		}), nil
 	}
 	if address == "" && options[unsecuredClaimPrefix+"sub"] != "" {
-		return func(context.Context) (string, error) { return unsigned(options, time.Now()), nil }, nil
+		return localToken(func() (string, error) { return unsigned(options, time.Now()), nil }), nil
 	}
 	if address == "" {
 		return nil, errors.New(endpointKey + " is not set; set it to your OAuth provider's token endpoint, or to the file:///PATH of a token")
@@ -114,7 +125,7 @@ func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	if c.provider, err = NewProvider(address, options); err != nil {
 		return nil, fmt.Errorf("%s: %w", endpointKey, err)
 	}
-	return c.get, nil
+	return c, nil
 }
 
 // unsigned creates an unsigned token (OAuthBearerUnsecuredLoginCallbackHandler).
@@ -138,7 +149,22 @@ type credentials struct {
 	mu    sync.Mutex
 	token string
 	fresh time.Time // the token is reused until this time
+	// expiry is shortly before the token expires. Until then, the token bridges an outage of the provider.
+	expiry time.Time
+
+	failure atomic.Pointer[tokenFailure] // nil if the latest request succeeded
 }
+
+type tokenFailure struct {
+	err             error
+	at, tokenExpiry time.Time
+}
+
+// While the previous token is valid, a connection waits at most renewalTimeout for a new token, and only one connection per renewalPause does so.
+const (
+	renewalTimeout = time.Second
+	renewalPause   = 5 * time.Second
+)
 
 // These are the retry settings for a failing provider. They match Apache Kafka's clients.
 const (
@@ -146,19 +172,23 @@ const (
 	maxRetryTime   = 10 * time.Second
 )
 
-// get returns a token that has at least a fifth of its lifetime left.
+// get returns a token that has at least a fifth of its lifetime left, or the previous token if the provider fails.
 func (c *credentials) get(ctx context.Context) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Now().Before(c.fresh) {
+	if now := time.Now(); now.Before(c.expiry) {
+		ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
+		defer cancel()
+		if !now.Before(c.fresh) && c.renew(ctx) != nil {
+			c.fresh = time.Now().Add(renewalPause)
+		}
 		return c.token, nil
 	}
 	start := time.Now()
 	for pause := initialBackoff; ; pause *= 2 {
-		token, life, err := c.request(ctx)
+		err := c.renew(ctx)
 		if err == nil {
-			c.token, c.fresh = token, time.Now().Add(life*4/5)
-			return token, nil
+			return c.token, nil
 		}
 		if final := (*PermanentError)(nil); errors.As(err, &final) || time.Since(start)+pause > maxRetryTime || !clock.Sleep(ctx, pause) {
 			return "", err
@@ -166,15 +196,20 @@ func (c *credentials) get(ctx context.Context) (string, error) {
 	}
 }
 
-// request makes a single token request.
-func (c *credentials) request(ctx context.Context) (token string, life time.Duration, err error) {
+// renew makes a single token request. The caller must hold mu.
+func (c *credentials) renew(ctx context.Context) error {
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if c.scope != "" {
 		form.Set("scope", c.scope)
 	}
 	g, err := c.provider.grant(ctx, c.address, form, func(r *http.Request) { r.SetBasicAuth(c.id, c.secret) })
-	if err != nil {
-		return "", 0, err
+	now := time.Now()
+	switch {
+	case err == nil:
+		c.token, c.fresh, c.expiry = g.Access, now.Add(g.Life*4/5), now.Add(max(g.Life*4/5, g.Life-renewalPause))
+		c.failure.Store(nil)
+	case !errors.Is(err, context.Canceled):
+		c.failure.Store(&tokenFailure{err, now, c.expiry})
 	}
-	return g.Access, g.Life, nil
+	return err
 }

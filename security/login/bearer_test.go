@@ -92,3 +92,26 @@ func TestTokensAreReused(t *testing.T) {
 		}
 	}
 }
+
+func TestUnexpiredTokenBridgesProviderOutage(t *testing.T) {
+	p := testoauth.New(t, time.Hour)
+	source, err := newTokenSource(map[string]string{endpointKey: p.Tokens}, map[string]string{"clientId": testoauth.Client, "clientSecret": testoauth.Secret})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := source.(*credentials)
+	first, err := c.get(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.address = p.URL + "/missing"
+	c.fresh = time.Now()
+	if token, err := c.get(t.Context()); token != first || len(c.problems(1)) != 1 {
+		t.Errorf("during the outage: got error %v and problems %v", err, c.problems(1))
+	}
+	c.address = p.Tokens
+	c.expiry = time.Now()
+	if _, err := c.get(t.Context()); err != nil || len(c.problems(1)) != 0 {
+		t.Errorf("after the outage: got error %v and problems %v", err, c.problems(1))
+	}
+}

@@ -36,7 +36,7 @@ func (s *Settings) As(mechanism, user, password string) (*Settings, error) {
 
 // Bearer returns a copy of s that authenticates with OAUTHBEARER. It calls token for each new connection.
 func (s *Settings) Bearer(token func() string) *Settings {
-	return s.withMechanism(bearerMechanism{oauth.Oauth(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: token()}, nil })})
+	return s.withMechanism(bearerMechanism{Mechanism: oauth.Oauth(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: token()}, nil })})
 }
 
 // Delegated returns a copy of s that authenticates with a delegation token. It calls token for each new connection to get the token's ID and

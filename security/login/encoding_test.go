@@ -52,7 +52,7 @@ func TestTokenFileAllowsEditorEncodings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if token, err := source(t.Context()); err != nil || token != "a.b.c" {
+		if token, err := source.get(t.Context()); err != nil || token != "a.b.c" {
 			t.Errorf("%s: got %q, %v", name, token, err)
 		}
 	}

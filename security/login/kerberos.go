@@ -16,6 +16,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
+	"kvorum/internal/filewait"
 	"kvorum/security/kerberos"
 )
 
@@ -66,7 +67,7 @@ func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 
 // KeysOf reads the keys of a principal from a keytab file.
 func KeysOf(file string, client kerberos.Name) (kerberos.Keytab, error) {
-	text, err := os.ReadFile(file)
+	text, err := filewait.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the keys of %s: %w", client, err)
 	}

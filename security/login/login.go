@@ -3,6 +3,7 @@
 package login
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"kvorum/config"
 	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
+	"kvorum/security/expiry"
 	"kvorum/security/stores"
 )
 
@@ -25,6 +27,7 @@ type Settings struct {
 	// skipHostnameCheck disables hostname verification, as an empty ssl.endpoint.identification.algorithm does.
 	skipHostnameCheck bool
 	sasl              sasl.Mechanism
+	certificates      expiry.Inventory // as first loaded
 	// reloader reloads the certificate files. It is nil unless the Settings come from NewReloading.
 	reloader *reloader
 }
@@ -120,11 +123,15 @@ func (s *Settings) configureTLS(p map[string]string) error {
 	if err != nil {
 		return err
 	}
+	loaded := expiry.Stores{
+		Keystore: cmp.Or(p["ssl.keystore.location"], "ssl.keystore.certificate.chain"), Truststore: cmp.Or(p["ssl.truststore.location"], from),
+	}
 	if trusted != nil {
 		var parser stores.Parser
-		if s.tls.RootCAs, err = parser.Pool(trusted, p["ssl.truststore.password"]); err != nil {
+		if loaded.Trusted, err = parser.Trusted(trusted, p["ssl.truststore.password"]); err != nil {
 			return fmt.Errorf("%s: %w", from, err)
 		}
+		s.tls.RootCAs = stores.PoolOf(loaded.Trusted)
 		WarnSkipped(from, parser.Skipped)
 	}
 	password := p["ssl.key.password"]
@@ -137,7 +144,6 @@ func (s *Settings) configureTLS(p map[string]string) error {
 	case err != nil:
 		return err
 	case keys == nil:
-		return nil
 	case from == "ssl.keystore.key":
 		s.tls.Certificates, err = parser.Inline(string(keys), p["ssl.keystore.certificate.chain"], password)
 	default:
@@ -147,6 +153,8 @@ func (s *Settings) configureTLS(p map[string]string) error {
 		return fmt.Errorf("%s: %w", from, err)
 	}
 	WarnSkipped(from, parser.Skipped)
+	loaded.Pairs = s.tls.Certificates
+	s.certificates = expiry.Inspect(loaded)
 	return nil
 }
 

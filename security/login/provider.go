@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"kvorum/security/expiry"
 )
 
 const (
@@ -18,7 +20,10 @@ const (
 )
 
 // Provider is an HTTP client for an OAuth provider's JWKS and token endpoints.
-type Provider struct{ client http.Client }
+type Provider struct {
+	certificates expiry.Inventory
+	client       http.Client
+}
 
 // NewProvider returns a Provider for a URL. It configures TLS from the ssl.* options of the JAAS entry.
 func NewProvider(address string, options map[string]string) (*Provider, error) {
@@ -33,7 +38,7 @@ func NewProvider(address string, options map[string]string) (*Provider, error) {
 	if err := secured.configureTLS(options); err != nil {
 		return nil, err
 	}
-	return &Provider{http.Client{
+	return &Provider{secured.certificates, http.Client{
 		Timeout: requestTimeout,
 		// Connections are not reused, because the next request may be an hour away.
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured.TLS(at.Hostname()), DisableKeepAlives: true},

@@ -3,8 +3,9 @@ package login
 import (
 	"crypto/tls"
 	"maps"
-	"os"
 	"sync"
+
+	"kvorum/internal/filewait"
 )
 
 // Stamps identifies the versions of a client's keystore and truststore files, so that changes can be detected.
@@ -13,10 +14,20 @@ type Stamps [2]stamp
 // stamp identifies a version of a file by modification time and size. The times also change when Kubernetes swaps the directory.
 type stamp struct{ changed, bytes int64 }
 
+// Lacks reports whether a file that existed at the time of before is missing or does not respond.
+func (s Stamps) Lacks(before Stamps) bool {
+	for i := range s {
+		if s[i] == (stamp{}) && before[i] != (stamp{}) {
+			return true
+		}
+	}
+	return false
+}
+
 // StampsOf returns the Stamps of the files in a client's properties.
 func StampsOf(properties map[string]string) (out Stamps) {
 	for i, key := range []string{"ssl.keystore.location", "ssl.truststore.location"} {
-		if info, err := os.Stat(properties[key]); err == nil { // a temporarily missing file is picked up later
+		if info, err := filewait.Stat(properties[key]); err == nil { // a temporarily missing file is picked up later
 			out[i] = stamp{info.ModTime().UnixNano(), info.Size()}
 		}
 	}

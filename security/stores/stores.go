@@ -132,11 +132,16 @@ func (p *Parser) Pool(content []byte, password string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
+	return PoolOf(trusted), nil
+}
+
+// PoolOf returns a certificate pool that holds the given certificates.
+func PoolOf(trusted []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range trusted {
 		pool.AddCert(c)
 	}
-	return pool, nil
+	return pool
 }
 
 // Leaves returns the certificates that identify the owner of a keystore, a PEM chain or a DER certificate. A PEM file needs neither a key nor a

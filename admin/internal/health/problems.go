@@ -99,6 +99,7 @@ func (h *Report) addReports(reports []nodeReport) {
 			h.Findings = append(h.Findings, f)
 		}
 	}
+	h.explainCertificates()
 }
 
 // concernsControllers reports whether a problem is a finding about the controllers. All other problems, such as an unreachable or demoted broker,

@@ -63,8 +63,9 @@ func quorumThrough(ctx context.Context, c *conn.Cluster, address string) quorumV
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
 			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
-			Remedy:  "start a majority of the controllers, and check that they have free disk space; if their disks are lost, recover the quorum",
-			Advice:  []advice.Advice{{Step: advice.ShowControllers}},
+			Remedy: "start a majority of the controllers. If they are running, check their logs for a full disk, an expired certificate or a network " +
+				"failure. If they cannot be started, see docs/operate/repair.md",
+			Advice: []advice.Advice{{Step: advice.ShowControllers}},
 		}
 		if none.Said != "" {
 			f.Problem += " (" + none.Said + ")"

@@ -17,10 +17,9 @@ import (
 	"kvorum/admin/internal/security"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/security/expiry"
 )
-
-// expiryWarningPeriod is how long before its expiry a certificate is reported. Nodes use the same period for their log warnings.
-const expiryWarningPeriod = 30 * 24 * time.Hour
 
 // checkSecurity reports expired certificates. It also warns about certificates that expire soon and about unauthenticated listeners that bypass the
 // authorizer.
@@ -67,37 +66,78 @@ type certificate struct {
 	Ends time.Time
 }
 
-// addCertificate adds a finding for an expired certificate, or a warning for one that expires soon. A certificate that two listeners share is
-// reported once.
+// addCertificate checks a certificate that this client has observed. That covers the nodes that cannot report their own certificates: Apache Kafka,
+// earlier releases, and nodes that an expiry has made unreachable. A certificate that two listeners share is reported once.
 func (h *Report) addCertificate(c certificate, now time.Time) {
 	known := func(f Finding) bool {
 		return f.certificate.Node == c.Node && f.certificate.Ends.Equal(c.Ends) && c.Port != raftPort
 	}
-	if c.Ends.After(now.Add(expiryWarningPeriod)) || slices.ContainsFunc(h.Findings, known) || slices.ContainsFunc(h.Warnings, known) {
+	if slices.ContainsFunc(h.Findings, known) || slices.ContainsFunc(h.Warnings, known) {
 		return
 	}
 	of := fmt.Sprintf("node %d", c.Node)
 	if c.Port != "" {
 		of = c.Port + " on " + of
 	}
-	f := Finding{
-		Of: OfBroker, Partitions: []string{}, certificate: c,
-		Problem: fmt.Sprintf("the certificate of %s expires on %s", of, c.Ends.Format(time.DateOnly)),
-		Meaning: "after that date, clients and other nodes cannot connect with TLS",
-		Remedy:  "renew the certificate and replace its file; listeners reload the file automatically",
-		Advice:  []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
-	}
+	role, use := OfBroker, expiry.Listeners
 	if c.Port == raftPort {
-		f.Of, f.Meaning = OfControllers, "after that date, the controller cannot connect to the other controllers"
-		f.Remedy = "renew the certificate and replace its file; the controller reloads the file automatically"
+		role, use = OfControllers, expiry.Raft
 	}
-	if c.Ends.After(now) {
+	p, due := expiry.Check("the certificate of "+of, c.Ends, use, now)
+	f := Finding{
+		Of: role, Partitions: []string{}, certificate: c, Problem: p.Summary, Meaning: p.Impact,
+		Remedy: "renew the certificate and replace it; " + use.Reload, Advice: []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
+	}
+	if due && p.Warning {
 		h.Warnings = append(h.Warnings, f)
+	} else if due {
+		h.Findings, h.Healthy = append(h.Findings, f), false
+	}
+}
+
+// explainCertificates prefers a node's own report of a certificate to this client's observation. If a certificate is invalid, it moves that finding to
+// the front, and directs the operator there from the findings about the quorum.
+func (h *Report) explainCertificates() {
+	h.Findings, h.Warnings = mergeCertificates(h.Findings), mergeCertificates(h.Warnings)
+	var invalid, others []Finding
+	for _, f := range h.Findings {
+		if f.Kind == string(problem.CertificateInvalid) || f.certificate != (certificate{}) {
+			invalid = append(invalid, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	if len(invalid) == 0 {
 		return
 	}
-	f.Problem = strings.Replace(f.Problem, " expires on ", " expired on ", 1)
-	f.Meaning = strings.Replace(f.Meaning, "after that date, ", "", 1)
-	h.Findings, h.Healthy = append(h.Findings, f), false
+	for i, f := range others {
+		if slices.ContainsFunc(f.Advice, func(a advice.Advice) bool { return a.Step == advice.ShowControllers || a.Step == advice.ShowQuorum }) {
+			others[i].Remedy = "replace the invalid certificates in this report first, because nodes cannot connect with them; then start any stopped controller"
+			others[i].Advice = nil
+		}
+	}
+	h.Findings = append(invalid, others...)
+}
+
+// mergeCertificates removes the observed certificates that their nodes have reported too, and adds the advice to the reports.
+func mergeCertificates(findings []Finding) []Finding {
+	var reported []string
+	for i, f := range findings {
+		if !problem.Kind(f.Kind).ConcernsValidity() {
+			continue
+		}
+		reported = append(reported, f.Problem)
+		var node int32
+		if _, err := fmt.Sscanf(f.Problem, "the certificate of node %d", &node); err == nil && strings.HasSuffix(f.Remedy, expiry.Automatic) {
+			findings[i].Advice = []advice.Advice{{Step: advice.RenewCertificate, Broker: node}}
+		}
+	}
+	return slices.DeleteFunc(findings, func(f Finding) bool {
+		c := f.certificate
+		return c != (certificate{}) && slices.ContainsFunc(reported, func(text string) bool {
+			return strings.Contains(text, fmt.Sprintf("of node %d ", c.Node)) && strings.Contains(text, c.Ends.UTC().Format(time.DateOnly))
+		})
+	})
 }
 
 // The metrics that hold certificate expiry times, and the display name of the Raft port, which has no listener name.
@@ -126,13 +166,14 @@ func (n *NodeState) readCertificate(metric, text string) {
 	n.certificates = append(n.certificates, certificate{Node: n.ID, Port: port, Ends: time.Unix(int64(seconds), 0)})
 }
 
-// AddNodes adds findings for the certificate expiry times in the nodes' metrics. These include ports that clients cannot reach.
+// AddNodes adds findings for the certificate expiry times in the nodes' metrics. These include nodes that clients cannot reach.
 func (h *Report) AddNodes(nodes []NodeState) {
 	for _, n := range nodes {
 		for _, c := range n.certificates {
 			h.addCertificate(c, time.Now())
 		}
 	}
+	h.explainCertificates()
 }
 
 // checkOpenPorts warns about brokers that have an authorizer but grant access to unauthenticated clients on a PLAINTEXT listener. It skips brokers

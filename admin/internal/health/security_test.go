@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/internal/problem"
 )
 
 // TestCertificateExpiryFindings checks that a certificate that expires within 30 days is a warning and an expired one is a finding. A certificate
@@ -26,6 +29,18 @@ func TestCertificateExpiryFindings(t *testing.T) {
 	h.addCertificate(certificate{Node: 3, Ends: in(-1)}, now)
 	if got := problemsOf(h.Findings); got != "the certificate of node 3 expired on 2026-12-21" || h.Healthy {
 		t.Errorf("%+v: got findings %q", h, got)
+	}
+}
+
+func TestExpiredCertificateIsReportedOnceAndExplainsTheQuorum(t *testing.T) {
+	const summary = "the certificate of node 1 expired on 2020-01-02 (CN=node-1 in raft.pem)"
+	ends := time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)
+	h := &Report{Findings: []Finding{{Problem: "no controller is active", Advice: []advice.Advice{{Step: advice.ShowControllers}}}}}
+	h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: problem.CertificateInvalid, Summary: summary}}}})
+	h.AddNodes([]NodeState{{certificates: []certificate{{1, raftPort, ends}, {11, raftPort, ends}}}})
+	want := summary + "\nthe certificate of the Raft port on node 11 expired on 2020-01-02\nno controller is active"
+	if got := problemsOf(h.Findings); got != want || !strings.Contains(h.Findings[2].Remedy, "replace the invalid certificates") {
+		t.Errorf("got %+v, want\n%s", h.Findings, want)
 	}
 }
 

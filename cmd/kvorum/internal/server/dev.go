@@ -132,7 +132,7 @@ func (f *devFlags) serve(cmd *cobra.Command, logger *slog.Logger) error {
 		}
 		logListeners(logger, cfg)
 		err = node.Run(cmd.Context(), cfg, node.Options{
-			Logger: logger, ShutdownTimeout: devShutdownTimeout, Console: NewConsole,
+			Logger: logger, LogFailure: f.logs.failure, ShutdownTimeout: devShutdownTimeout, Console: NewConsole,
 			Ready: func(s node.Serving) {
 				if logServing(logger, s); s.Client == nil { // The broker was decommissioned, which the node has logged.
 					return

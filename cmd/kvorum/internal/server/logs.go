@@ -18,7 +18,11 @@ import (
 )
 
 // logFlags holds the flags that configure a node's log.
-type logFlags struct{ level, format string }
+type logFlags struct {
+	level, format string
+	// failure is node.Options.LogFailure. withLogger sets it.
+	failure func() error
+}
 
 func (f *logFlags) add(cmd *cobra.Command, level string) {
 	cmd.Flags().StringVar(&f.level, "log-level", level, "log level: debug, info, warn or error")
@@ -34,6 +38,7 @@ func (f *logFlags) withLogger(stderr io.Writer, run func(*slog.Logger) error) er
 	}
 	buffer := logbuffer.New(stderr, func(lines int) { unbuffered.Warn("dropped log lines while standard error was blocked", "lines", lines) })
 	defer buffer.Close()
+	f.failure = buffer.Failure
 	logger, err := cli.NewLogger(buffer, f.level, f.format)
 	if err != nil {
 		return err

@@ -6,6 +6,8 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -52,6 +54,7 @@ func Command() *cobra.Command {
 				}
 				f.config = args[0]
 			}
+			signal.Ignore(syscall.SIGPIPE) // Otherwise the node exits when the log collector closes its pipe.
 			return f.logs.withLogger(os.Stderr, func(logger *slog.Logger) error { return f.run(cmd.Context(), logger) })
 		},
 	}
@@ -77,6 +80,6 @@ func (f *serverFlags) run(ctx context.Context, logger *slog.Logger) error {
 		return withDirectoryHint(&s, err)
 	}
 	return s.Node.Resolver.RedactError(withDirectoryHint(&s, node.Run(ctx, s.Node, node.Options{
-		Logger: logger, Ready: func(s node.Serving) { logServing(logger, s) }, Console: NewConsole,
+		Logger: logger, LogFailure: f.logs.failure, Ready: func(s node.Serving) { logServing(logger, s) }, Console: NewConsole,
 	})))
 }

@@ -27,9 +27,9 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"For offline partitions, it lists the replicas that the leader election is waiting for. Partitions\n" +
 			"that are not led by their preferred replica are counted, but are not a problem.\n\n" +
 			"It warns about overdue transactions, which block read_committed consumers, and about consumer groups\n" +
-			"in a rebalance loop. It also warns 30 days before a TLS certificate expires. If the profile has the\n" +
-			"nodes' kvorum.metrics.listener addresses, this covers all listeners and the Raft port. Otherwise it\n" +
-			"covers only the certificates presented to this command.\n\n" +
+			"in a rebalance loop. It also warns 30 days before a node's TLS certificate or CA expires. For Apache\n" +
+			"Kafka nodes, this covers only the certificates presented to this command. kvorum nodes also report\n" +
+			"clock skew and outages of their external dependencies.\n\n" +
 			"While all brokers are running, it also warns, without affecting the exit status, about topics with\n" +
 			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
 			"and brokers without partitions.\n\n" +

@@ -1,0 +1,24 @@
+package source
+
+import (
+	"errors"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/security/expiry"
+)
+
+// CredentialProblems checks the credentials of the latest connection. It returns only warnings, because a mirror that fails has its own finding.
+func (c *Cluster) CredentialProblems(node kafka.NodeID) []problem.Problem {
+	c.mu.Lock()
+	id := c.identity
+	c.mu.Unlock()
+	if id == nil {
+		return nil
+	}
+	all := id.settings.CredentialProblems(node, expiry.Use{Connections: "connections to the source", Reload: "then update the mirror's credentials"})
+	for i := range all {
+		all[i].Warning, all[i].Summary = true, "mirror "+c.cfg.Mirror+": "+id.redact(errors.New(all[i].Summary)).Error()
+	}
+	return all
+}

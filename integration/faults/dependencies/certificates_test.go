@@ -1,0 +1,124 @@
+package dependencies
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testcert"
+	"kvorum/internal/testtier"
+)
+
+// awaitHealthOutput waits until `kvorum cluster health` prints all texts, whatever its exit status.
+func awaitHealthOutput(ctx context.Context, t *testing.T, d *cluster.Deployment, texts ...string) (out string) {
+	t.Helper()
+	cluster.Eventually(ctx, t, fmt.Sprintf("health prints %q", texts), func(context.Context) error {
+		out, _ = d.Run(ctx, "kvorum cluster health 2>&1")
+		for _, text := range texts {
+			if !strings.Contains(out, text) {
+				return errors.New(out)
+			}
+		}
+		return nil
+	})
+	t.Log(out)
+	return out
+}
+
+// reissue changes the expiry time of one certificate on every node.
+func reissue(t *testing.T, d *cluster.Deployment, file, authority string, notAfter time.Time) {
+	t.Helper()
+	authority = filepath.Join(d.Dir, "authorities", authority)
+	ca, err := tls.LoadX509KeyPair(authority+".pem", authority+".key")
+	must(t, err)
+	for _, n := range d.Nodes {
+		path := filepath.Join(n.Dir, file)
+		pair, err := tls.LoadX509KeyPair(path, path)
+		must(t, err)
+		pair.Leaf.NotAfter = notAfter
+		pair.Certificate[0], err = x509.CreateCertificate(rand.Reader, pair.Leaf, ca.Leaf, pair.Leaf.PublicKey, ca.PrivateKey)
+		must(t, err)
+		must(t, os.WriteFile(path, testcert.PEM(t, pair), 0o600))
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRaftCertificateWarningAppearsInHealthAndLog(t *testing.T) {
+	d := startReference(t, nil)
+	reissue(t, d, "raft.pem", "raft-ca", time.Now().Add(48*time.Hour))
+	awaitHealthOutput(t.Context(), t, d, "warning: the certificate of node 1 expires on", "node 2 expires", "node 3 expires", "raft.pem", "tls renew node-1")
+	d.Eventually("one warning in each log", func(context.Context) error {
+		if n := cluster.Logged(t, "TLS certificate expires soon", d.Nodes...); n != len(d.Nodes) {
+			return fmt.Errorf("%d warnings", n)
+		}
+		return nil
+	})
+}
+
+func TestExpiredCertificatesAreDiagnosedAndRenewedWithoutRestart(t *testing.T) {
+	testtier.Soak(t)
+	for _, c := range []struct {
+		file, authority string
+		want            []string
+	}{
+		{"raft.pem", "raft-ca", []string{"\nthe certificate of node 1 expired on", "no controller is active", "replace the invalid certificates"}},
+		{"listener.pem", "ca", []string{"certificate has expired"}},
+	} {
+		t.Run(c.file, func(t *testing.T) {
+			ctx := t.Context()
+			d := startReference(t, nil)
+			for _, n := range d.Nodes {
+				n.Stop(t)
+			}
+			reissue(t, d, c.file, c.authority, time.Now().Add(-time.Second))
+			for _, n := range d.Nodes {
+				n.Start(t)
+			}
+			d.Eventually("every node logs the expiry", func(context.Context) error {
+				if n := cluster.Logged(t, "TLS certificate has expired", d.Nodes...); n < len(d.Nodes) {
+					return fmt.Errorf("%d lines", n)
+				}
+				return nil
+			})
+			if out := awaitHealthOutput(ctx, t, d, c.want...); strings.Contains(out, "recover the quorum") || strings.Contains(out, "quorum recover") {
+				t.Error("health suggests a quorum recovery")
+			}
+			d.Must(ctx, "kvorum tls renew node-1 node-2 node-3")
+			d.AwaitHealthy(ctx)
+		})
+	}
+}
+
+func TestStandbyControllersReportThroughTheActiveController(t *testing.T) {
+	ctx := t.Context()
+	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
+	expiring := cluster.RaftTLS(t, t.TempDir(), 48*time.Hour, "127.0.0.1")
+	for _, n := range d.Controllers {
+		n.AddProperties(t, expiring)
+	}
+	d.Start(ctx)
+	d.Eventually("a report from every controller, through a broker", func(ctx context.Context) error {
+		out, err := d.Run(ctx, "kvorum cluster health")
+		// The active controller reports its own certificate alone, and each standby's certificate together with that standby.
+		if relayed := regexp.MustCompile(`reported by node \d+,\d+`).FindAllString(out, -1); err == nil && len(relayed) != len(d.Controllers)-1 {
+			return errors.New(out)
+		}
+		return err
+	})
+}

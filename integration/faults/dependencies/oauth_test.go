@@ -1,0 +1,76 @@
+package dependencies
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
+	"kvorum/internal/testoauth"
+	"kvorum/internal/testtier"
+)
+
+func oauthProperties(provider, mechanisms string) map[string]string {
+	return map[string]string{
+		"sasl.enabled.mechanisms":            mechanisms,
+		"sasl.oauthbearer.jwks.endpoint.url": "http://" + provider + "/keys",
+		"sasl.oauthbearer.expected.issuer":   testoauth.Issuer,
+		"sasl.oauthbearer.expected.audience": testoauth.Audience,
+	}
+}
+
+// authenticateEverywhere opens a new connection to each broker of the README's cluster.
+func authenticateEverywhere(ctx context.Context, d *cluster.Deployment, mechanism sasl.Mechanism) (failures error) {
+	dialer := d.Security[1] // The first option is the administrator's mechanism.
+	for _, b := range d.Brokers {
+		client, err := kgo.NewClient(kgo.SeedBrokers(b.Client), dialer, kgo.SASL(mechanism))
+		if err != nil {
+			return err
+		}
+		failures = errors.Join(failures, client.Ping(ctx))
+		client.Close()
+	}
+	return failures
+}
+
+func TestIdentityProviderOutage(t *testing.T) {
+	testtier.Soak(t)
+	provider := testoauth.New(t, time.Hour)
+	p := startProxy(t, strings.TrimPrefix(provider.URL, "http://"))
+	d := startReference(t, oauthProperties(p.address, "SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER"))
+	runOutages(t, d, dependency{
+		fail: p.fail, hang: p.hang, restore: p.restore, named: "has no signing keys (JWKS) from the OAuth provider",
+		use: func(ctx context.Context) error {
+			return authenticateEverywhere(ctx, d, oauth.Auth{Token: provider.Sign("orders", nil)}.AsMechanism())
+		},
+	})
+}
+
+func TestBrokerWithoutSigningKeysIsUnhealthyButReadyForOtherClients(t *testing.T) {
+	ctx := t.Context()
+	d := startReference(t, nil)
+	n := d.Nodes[0]
+	n.Stop(t)
+	n.AddProperties(t, oauthProperties(loopback.Address(t), "SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER"))
+	address := n.EnableMetrics(t)
+	n.Start(t)
+	d.Eventually("the broker is ready", func(context.Context) error {
+		resp, err := http.Get("http://" + address + "/ready")
+		if err != nil {
+			return err
+		}
+		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+			return errors.New(resp.Status)
+		}
+		return nil
+	})
+	awaitHealthOutput(ctx, t, d, "not healthy", "\nnode 1 has no signing keys")
+}
