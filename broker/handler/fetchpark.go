@@ -20,13 +20,12 @@ func (f *fetchOp) allowParking() {
 }
 
 // park holds a fetch with a parking offer while all partitions of its session are idle, and reports whether it did. Otherwise it prepares o for an
-// ordinary wait, which the follower can interrupt too.
+// ordinary wait, which a follower can interrupt too.
 func (f *fetchOp) park(ctx context.Context, o *replica.FetchOptions) bool {
-	if f.offer == nil {
-		return false
+	if f.replicates {
+		o.Interrupted = f.Interrupted
 	}
-	o.Interrupted = f.Interrupted()
-	if !f.plan.incremental || f.offer.MaxWait <= o.MaxWait || len(f.rejected) > 0 {
+	if f.offer == nil || !f.plan.incremental || f.offer.MaxWait <= o.MaxWait || len(f.rejected) > 0 {
 		return false
 	}
 	peek := *o

@@ -122,4 +122,13 @@ func TestRecalledFetchKeepsItsConnectionAndSession(t *testing.T) {
 		}
 		f.req.SessionEpoch++
 	}
+
+	f.req.UnknownTags = kmsg.Tags{} // A fetch without a parking offer can be recalled too.
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	recalled, recall := context.WithCancel(ctx)
+	recall()
+	if _, err := conn.DoInterruptible(ctx, recalled, f.req); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -51,8 +51,8 @@ type FetchOptions struct {
 	Rack, Listener string
 	// Idle tracks the reader's idle partitions, which are omitted from the fetch. It may be nil. The wait ends when one of them becomes active.
 	Idle *IdlePartitions
-	// Interrupted ends the wait when it receives a value. It may be nil.
-	Interrupted <-chan struct{}
+	// Interrupted returns a channel that ends the wait when it receives a value. It may be nil.
+	Interrupted func() <-chan struct{}
 
 	nowMs int64 // time at which a follower's partitions are read
 }

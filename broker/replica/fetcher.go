@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
-	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -30,46 +29,38 @@ type fetcher struct {
 	wake chan struct{} // capacity 1; signals that posted is not empty
 	// hasPartitions is true while states is not empty.
 	hasPartitions atomic.Bool
+	// connected is true while link is not nil.
+	connected atomic.Bool
 
 	mu     sync.Mutex
 	posted map[*Partition]fetchChange
-	// cancelFetch cancels the in-flight fetch, which does not include the newly posted partitions.
-	cancelFetch context.CancelFunc
-	cancelTimer clock.Timer // pending call of cancelFetch
-	// sentAt is the time at which the latest fetch was sent, and fastPoll is true if that was during a fast poll period. Only the loop writes them.
-	sentAt   time.Time
-	fastPoll bool
-	// interruption is the most urgent change for which cancelTimer was set.
-	interruption fetchChange
-	// recall makes the leader respond to the in-flight fetch. It is nil unless that fetch may be parked.
-	recall context.CancelFunc
+	// pending is the zero value unless a request is in flight.
+	pending pendingRequest
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
 	abort context.CancelFunc
 
 	// The loop owns the remaining fields.
-	link          Link
-	bootstraps    sync.WaitGroup
-	session       session
-	states        map[partitionKey]*fetchState
-	delayed       map[*fetchState]struct{} // partitions that are not fetched until their delay expires
-	failures      int                      // consecutive failures of the source broker
-	fastPollUntil time.Time                // more partitions are expected until this time
-	parkFor       time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
-	activeUntil   time.Time                // no fetch is parked before this time
-	sweepAt       time.Time                // next time at which all partitions are checked
+	link        Link
+	incarnation kafka.UUID // of the source broker when link was opened
+	bootstraps  sync.WaitGroup
+	session     session
+	states      map[partitionKey]*fetchState
+	delayed     map[*fetchState]struct{} // partitions that are not fetched until their delay expires
+	failures    int                      // consecutive failures of the source broker
+	sentAt      time.Time                // when the latest fetch was sent
+	parkFor     time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
+	activeUntil time.Time                // no fetch is parked before this time
+	sweepAt     time.Time                // next time at which all partitions are checked
 	// jitter shortens the backoff. It is between 0 and 1, and changes with each fetch, so the partitions that fail in one response are retried in one request.
 	jitter float64
 }
 
-// fetchChange is a change to a fetcher's set of partitions, in order of urgency.
+// fetchChange is a change to a fetcher's set of partitions.
 type fetchChange uint8
 
 const (
 	stopFetching fetchChange = iota
-	// fetchSoon adds a partition that can wait for the in-flight fetch to return, which it does within moments on a busy connection.
-	fetchSoon
-	// fetchNow adds a partition whose writes may be waiting for this replica.
-	fetchNow
+	startFetching
 )
 
 // fetchState is a fetcher's state for one partition.
@@ -93,16 +84,8 @@ func (l *fetchState) key() partitionKey {
 	return partitionKey{l.partition.topicID, l.partition.name.Partition}
 }
 
-const (
-	// Canceling a fetch to add a partition closes the connection, so the next fetch needs a handshake and lists every partition, and hundreds of images can
-	// arrive per second. For fastPollPeriod after a partition is added or fenced, fetches therefore wait at most fastPollWait and are not canceled before
-	// minInterruptDelay. That delay also applies to fetchSoon.
-	fastPollPeriod    = 500 * time.Millisecond
-	fastPollWait      = 20 * time.Millisecond
-	minInterruptDelay = 100 * time.Millisecond
-	// sweepInterval is the interval at which the fetcher checks for partitions whose log start offset was moved by retention rather than by a fetch.
-	sweepInterval = time.Second
-)
+// sweepInterval is the interval at which the fetcher checks for partitions whose log start offset was moved by retention rather than by a fetch.
+const sweepInterval = time.Second
 
 func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
 	return &fetcher{
@@ -112,43 +95,16 @@ func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
 	}
 }
 
-// post tells the loop to start or stop fetching a partition. Adding a partition interrupts a fetch that is waiting at the leader.
+// post tells the loop to start or stop fetching a partition. It recalls a fetch that is waiting at the leader.
 func (f *fetcher) post(p *Partition, change fetchChange) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if change != stopFetching {
-		change = max(change, f.posted[p])
-	}
 	f.posted[p] = change
-	f.interrupt(change)
+	f.recall(recallTimeout) // also for a removal, because the leader's machine may have failed, and its connection must not outlast the failover
 	select {
 	case f.wake <- struct{}{}:
 	default:
 	}
-}
-
-// interrupt ends the in-flight fetch, if there is one, as soon as a change requires. The caller must hold mu.
-func (f *fetcher) interrupt(change fetchChange) {
-	if f.recall != nil {
-		f.recall() // also for a removal, because the leader's machine may have failed, and its connection must not outlast the failover
-	}
-	if f.cancelFetch == nil || change <= f.interruption {
-		return
-	}
-	at := f.sentAt
-	if change == fetchSoon || f.fastPoll {
-		at = at.Add(minInterruptDelay)
-	}
-	f.stopInterruption()
-	f.interruption, f.cancelTimer = change, f.ps.clock.AfterFunc(max(0, at.Sub(f.ps.clock.Now())), f.cancelFetch)
-}
-
-// stopInterruption withdraws a pending cancellation. The caller must hold mu.
-func (f *fetcher) stopInterruption() {
-	if f.cancelTimer != nil {
-		f.cancelTimer.Stop()
-	}
-	f.interruption, f.cancelTimer = stopFetching, nil
 }
 
 // run fetches until ctx is done.
@@ -163,22 +119,12 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// reconnect makes the loop open a new connection immediately.
-func (f *fetcher) reconnect() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.abort != nil {
-		f.abort()
-	}
-}
-
 func (f *fetcher) fetchUntilDone(ctx context.Context) {
 	defer f.disconnect()
 	for ctx.Err() == nil {
 		f.receive()
 		if f.hasPartitions.Store(len(f.states) > 0); len(f.states) == 0 {
-			f.disconnect()
-			f.sleep(ctx, -1)
+			f.idle(ctx)
 			continue
 		}
 		f.resumeDue()
@@ -187,7 +133,7 @@ func (f *fetcher) fetchUntilDone(ctx context.Context) {
 		switch {
 		case err == nil:
 			f.failures = 0
-		case errors.Is(err, errInterrupted):
+		case errors.Is(err, errRecallFailed):
 			f.disconnect()
 			continue
 		case ctx.Err() != nil:
@@ -215,12 +161,8 @@ func (f *fetcher) receive() {
 	}
 	f.posted = map[*Partition]fetchChange{}
 	f.mu.Unlock()
-	now := f.ps.clock.Now()
 	for p, change := range posted {
-		fetch := change != stopFetching
-		if fetch {
-			f.fastPollUntil = now.Add(fastPollPeriod)
-		}
+		fetch := change == startFetching
 		key := partitionKey{p.topicID, p.name.Partition}
 		l := f.states[key]
 		switch {
@@ -305,7 +247,7 @@ func (f *fetcher) backoff(failures int) time.Duration {
 }
 
 // sleep waits until a change is posted or, unless d is negative, until d has elapsed.
-func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
+func (f *fetcher) sleep(ctx context.Context, d time.Duration) (elapsed bool) {
 	var after <-chan time.Time
 	if d >= 0 {
 		timer := f.ps.clock.NewTimer(d)
@@ -315,72 +257,10 @@ func (f *fetcher) sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-f.wake:
 	case <-after:
+		return true
 	case <-ctx.Done():
 	}
-}
-
-// disconnect closes the connection and resets the session.
-func (f *fetcher) disconnect() {
-	if f.link != nil {
-		f.link.Close()
-		f.link = nil
-	}
-	f.parkFor = 0
-	f.session.reset(f.states)
-}
-
-// errNoEndpoint means that the image has no endpoint for the source broker.
-var errNoEndpoint = errors.New("broker address not found in the metadata")
-
-// connect opens the connection if there is none.
-func (f *fetcher) connect(ctx context.Context) error {
-	if f.link != nil {
-		return nil
-	}
-	var err error
-	f.link, err = f.ps.dial(ctx, f.source)
-	return err
-}
-
-// dial connects to a broker's inter-broker listener.
-func (ps *Partitions) dial(ctx context.Context, id kafka.BrokerID) (Link, error) {
-	to, ok := ps.image.Load().Broker(id).Endpoint(ps.peers.Endpoint())
-	if !ok {
-		return nil, errNoEndpoint
-	}
-	ctx, cancel := context.WithTimeout(ctx, ps.rules.Timeout)
-	defer cancel()
-	return ps.peers.Dial(ctx, to)
-}
-
-// errInterrupted means that a fetch was canceled because a partition was added.
-var errInterrupted = errors.New("fetch interrupted to add partitions")
-
-// send sends a request. If interruptible is true, post can cancel it.
-func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool) (kmsg.Response, error) {
-	ctx, cancel := clock.WithIdleTimeout(ctx, f.ps.rules.Timeout)
-	defer cancel()
-	if !interruptible {
-		return f.link.Do(ctx, req)
-	}
-	fetchCtx, stop := context.WithCancel(ctx)
-	defer stop()
-	f.mu.Lock()
-	f.sentAt = f.ps.clock.Now()
-	f.cancelFetch, f.fastPoll = stop, f.sentAt.Before(f.fastPollUntil)
-	for _, change := range f.posted { // posted since the request was built
-		f.interrupt(change)
-	}
-	f.mu.Unlock()
-	resp, err := f.link.Do(fetchCtx, req)
-	f.mu.Lock()
-	f.cancelFetch = nil
-	f.stopInterruption()
-	if err != nil && fetchCtx.Err() != nil && ctx.Err() == nil {
-		err = errInterrupted
-	}
-	f.mu.Unlock()
-	return resp, err
+	return false
 }
 
 // fetchOnce sends one fetch and processes the response. pause is how long the fetcher has nothing to do, or 0 to continue immediately.
@@ -397,12 +277,8 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if req == nil {
 		return f.nextDelay(wait), nil
 	}
-	var resp kmsg.Response
-	if f.parkFor > 0 {
-		resp, err = f.sendParked(ctx, req)
-	} else {
-		resp, err = f.send(ctx, req, true)
-	}
+	f.sentAt = f.ps.clock.Now()
+	resp, err := f.send(ctx, req)
 	if err != nil {
 		return 0, err
 	}

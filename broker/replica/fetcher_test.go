@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -27,6 +29,8 @@ type source struct {
 	recalls  chan context.Context // receives the interrupt of each parked fetch
 	dialing  func()               // if not nil, called once during the first Dial
 	session  int32                // session ID in its responses
+
+	interrupt atomic.Pointer[context.Context] // of the latest request
 }
 
 // follows connects the world's fetchers to a new source.
@@ -57,7 +61,12 @@ func (s *source) Dial(_ context.Context, to kafka.Endpoint) (Link, error) {
 func (s *source) Close() {}
 
 func (s *source) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error) {
-	s.recalls <- interrupt
+	s.interrupt.Store(&interrupt)
+	if fetch, ok := req.(*kmsg.FetchRequest); ok {
+		if _, parks := protocol.OfferedParking(fetch); parks {
+			s.recalls <- interrupt
+		}
+	}
 	return s.Do(ctx, req)
 }
 
@@ -305,84 +314,78 @@ func TestNewPartitionInterruptsPendingFetch(t *testing.T) {
 	})
 	w.publish(topic("b"), partition("b", 0, other, self))
 	close(more)
-	for len(s.next().Topics) != 2 {
+	s.nextFetch()
+	s.respondToRecall()
+	s.nextFetch()
+}
+
+// respondToRecall waits until the pending fetch is recalled, and responds without partitions.
+func (s *source) respondToRecall() {
+	<-(*s.interrupt.Load()).Done()
+	s.respond("", nil)
+}
+
+func TestFollowerKeepsAWorkingConnection(t *testing.T) {
+	for name, change := range map[string]func(*world, *source){
+		"new partition": func(w *world, s *source) {
+			w.publish(topic("b"), partition("b", 0, other, self))
+			s.respondToRecall()
+		},
+		"leader that ignores recalls": func(w *world, s *source) {
+			w.publish(topic("b"), partition("b", 0, other, self))
+			time.Sleep(w.ps.rules.MaxWait)
+			s.respond("", nil)
+		},
+		"new leader epoch": func(w *world, s *source) {
+			w.publish(elect("a", 0, other))
+			s.respondToRecall()
+		},
+		"no partitions for a while": func(w *world, s *source) {
+			w.publish(elect("a", 0, self))
+			s.respondToRecall()
+			s.answers <- (<-s.requests).(*kmsg.ApiVersionsRequest).ResponseKind()
+			w.publish(elect("a", 0, other))
+		},
+		"leader is reachable again": func(w *world, s *source) {
+			w.ps.Reconnect(other)
+			s.respondToRecall()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				s := w.follows(t)
+				w.publish(topic("a"), partition("a", 0, other, self))
+				s.nextFetch()
+				change(w, s)
+				if s.next(); len(s.dialed) != 1 {
+					t.Errorf("the follower opened %d connections, want 1", len(s.dialed))
+				}
+			})
+		})
 	}
 }
 
-// Adding partitions in quick succession must keep the session, because a new session lists every partition, which could be thousands for each created
-// topic.
-func TestAddingPartitionsRapidlyKeepsSession(t *testing.T) {
+func TestFollowerReplacesADeadConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		s := w.follows(t)
 		w.publish(topic("a"), partition("a", 0, other, self))
 		s.nextFetch()
-		for _, name := range []string{"b", "c", "d"} {
-			w.publish(topic(name), partition(name, 0, other, self))
-			time.Sleep(fastPollWait)
-			s.respond("", nil)
-			if req, _ := s.nextFetch(); req.SessionEpoch == 0 || req.MaxWaitMillis != int32(fastPollWait.Milliseconds()) {
-				t.Fatalf("%s was requested in session epoch %d with a max wait of %d ms", name, req.SessionEpoch, req.MaxWaitMillis)
-			}
-		}
-		time.Sleep(fastPollPeriod)
-		s.respond("", nil)
-		if req := s.next(); req.MaxWaitMillis != 500 {
-			t.Fatalf("got a max wait of %d ms after partitions stopped arriving, want 500", req.MaxWaitMillis)
-		}
-		w.publish(topic("e"), partition("e", 0, other, self))
-		if req := s.next(); len(req.Topics) != 5 {
-			t.Fatalf("the fetch after a canceled one lists %d topics, want 5", len(req.Topics))
-		}
-	})
-}
-
-// A reassignment must not cost the other partitions of a leader their connection, neither when it adds the replica nor when it ends with a new leader epoch.
-func TestReassignmentKeepsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		s := w.follows(t)
-		w.publish(topic("a"), partition("a", 0, other, self))
-		s.nextFetch()
-		// slowFetch returns when a fetch that may wait for the maximum time has just been sent.
-		slowFetch := func() {
-			s.respond("", nil)
-			for s.next().MaxWaitMillis != 500 {
-				time.Sleep(fastPollWait)
-				s.respond("", nil)
-			}
-		}
-		adding := func(name string) []record.Record {
-			p := partition(name, 0, other, self)
-			p.ISR, p.AddingReplicas = p.ISR[:1], p.Replicas[1:]
-			return []record.Record{topic(name), p}
-		}
-		for _, records := range [][]record.Record{adding("b"), {elect("a", 0, other)}} {
-			slowFetch()
-			w.publish(records...)
-			time.Sleep(minInterruptDelay / 2)
-			s.respond("", nil)
-			if req, _ := s.nextFetch(); req.SessionEpoch == 0 || len(s.dialed) != 1 {
-				t.Fatalf("got session epoch %d and %d connections, want the first session and connection", req.SessionEpoch, len(s.dialed))
-			}
+		start := time.Now()
+		w.publish(elect("a", 0, other))
+		w.ps.Reconnect(other)
+		if s.nextFetch(); len(s.dialed) != 2 || time.Since(start) != healedRecallTimeout {
+			t.Fatalf("got %d connections after %v, want 2 after %v", len(s.dialed), time.Since(start), healedRecallTimeout)
 		}
 
-		// A fetch that does not return is still canceled, and immediately for a partition that cannot wait.
-		for _, c := range []struct {
-			images [][]record.Record
-			want   time.Duration
-		}{
-			{[][]record.Record{adding("c")}, minInterruptDelay},
-			{[][]record.Record{adding("d"), {topic("e"), partition("e", 0, other, self)}}, 0},
-		} {
-			slowFetch()
-			start := time.Now()
-			for _, records := range c.images {
-				w.publish(records...)
-			}
-			if req := s.next(); req.SessionEpoch != 0 || time.Since(start) != c.want {
-				t.Fatalf("got session epoch %d after %v, want a new session after %v", req.SessionEpoch, time.Since(start), c.want)
-			}
+		w.publish(elect("a", 0, self))
+		s.respondToRecall()
+		w.publish(&record.RegisterBrokerRecord{BrokerID: other, BrokerEpoch: epochOf(other) + 1, IncarnationID: kafka.UUID{3},
+			EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker2", Port: 9092}}})
+		w.publish(elect("a", 0, other))
+		if s.nextFetch(); len(s.dialed) != 3 {
+			t.Fatal("the follower uses its idle connection to a leader that has restarted")
 		}
 	})
 }
@@ -446,15 +449,6 @@ func TestNothingIsFetchedWithoutARegistration(t *testing.T) {
 	close(registered)
 }
 
-func TestPostKeepsTheMoreUrgentChange(t *testing.T) {
-	f, p := newFetcher(newWorld(t).ps, fetcherKey{source: other}), new(Partition)
-	for _, step := range [][2]fetchChange{{fetchNow, fetchNow}, {fetchSoon, fetchNow}, {stopFetching, stopFetching}, {fetchSoon, fetchSoon}} {
-		if f.post(p, step[0]); f.posted[p] != step[1] {
-			t.Fatalf("after posting %d, the pending change is %d, want %d", step[0], f.posted[p], step[1])
-		}
-	}
-}
-
 // TestPostConcurrentWithReceive checks that no change is lost if it is posted while the loop receives earlier ones. It is most useful under the race
 // detector.
 func TestPostConcurrentWithReceive(t *testing.T) {
@@ -464,7 +458,7 @@ func TestPostConcurrentWithReceive(t *testing.T) {
 	var posting sync.WaitGroup
 	posting.Go(func() {
 		for i := range posts {
-			f.post(&Partition{topicID: kafka.UUID{9}, name: kafka.TopicPartition{Topic: "t", Partition: kafka.PartitionID(i)}}, fetchNow)
+			f.post(&Partition{topicID: kafka.UUID{9}, name: kafka.TopicPartition{Topic: "t", Partition: kafka.PartitionID(i)}}, startFetching)
 		}
 	})
 	for len(f.states) < posts && !t.Failed() {

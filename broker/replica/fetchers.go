@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"hash/fnv"
-	"slices"
 	"sync"
 	"time"
 
@@ -43,7 +42,7 @@ type Link interface {
 	// Do sends req at the highest version that both sides support and returns the response, whose byte slices are valid until the next Do. After any
 	// error, including ctx's, the link is unusable.
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-	// DoInterruptible is like Do. When interrupt is done, it makes a leader that has allowed parking respond immediately, and the link stays usable.
+	// DoInterruptible is like Do. When interrupt is done, it makes a kvorum leader respond to a waiting fetch, and the link stays usable.
 	DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close()
 }
@@ -102,12 +101,7 @@ func (fs *fetchers) assign(p *Partition, state *image.Partition) {
 		was.post(p, stopFetching)
 	}
 	fs.byPartition[p] = next
-	// If only the epoch has changed, the leader ends a waiting fetch at the next write at the latest. No write waits for a replica that is still being added.
-	if was == next || slices.Contains(state.Adding, fs.ps.self) && !slices.Contains(state.ISR, fs.ps.self) {
-		next.post(p, fetchSoon)
-	} else {
-		next.post(p, fetchNow)
-	}
+	next.post(p, startFetching)
 }
 
 // wake makes the fetcher of a partition check its position, because its log has been replaced.
@@ -115,7 +109,7 @@ func (fs *fetchers) wake(p *Partition) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if f := fs.byPartition[p]; f != nil {
-		f.post(p, fetchSoon)
+		f.post(p, startFetching)
 	}
 }
 
@@ -146,18 +140,19 @@ func (ps *Partitions) SetFetchers(n int) {
 		}
 		was.post(p, stopFetching)
 		fs.byPartition[p] = next
-		next.post(p, fetchNow)
+		next.post(p, startFetching)
 	}
 }
 
-// Reconnect replaces the fetchers' connections to a broker. After a network outage, the old connections can wait many seconds for a TCP retransmission.
+// Reconnect replaces the fetchers' connections to a broker unless they still work. After a network outage, a connection can wait many seconds
+// for a TCP retransmission.
 func (ps *Partitions) Reconnect(source kafka.BrokerID) {
 	fs := ps.fetchers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for key, f := range fs.all {
 		if key.source == source {
-			f.reconnect()
+			f.checkConnection()
 		}
 	}
 }

@@ -76,7 +76,6 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	case errcode.None:
 	case errcode.FencedLeaderEpoch:
 		a.Fenced = true
-		f.fastPollUntil = f.ps.clock.Now().Add(fastPollPeriod) // The image with the new epoch is about to add the partition again.
 	default:
 		// The leader may not know of its election or of this replica yet, or it may have lost its leadership or dropped this replica. In the latter case, a
 		// later image tells this broker too.
@@ -141,7 +140,7 @@ func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState, note *del
 
 // leaderOffsets queries the leader's log start offset and log end offset. If the result does not have OutOfRange set, the leader did not report them.
 func (f *fetcher) leaderOffsets(ctx context.Context, l *fetchState) (core.FetchResponse, error) {
-	return f.ps.leaderOffsets(l.partition.name, l.sent.LeaderEpoch, func(req kmsg.Request) (kmsg.Response, error) { return f.send(ctx, req, false) })
+	return f.ps.leaderOffsets(l.partition.name, l.sent.LeaderEpoch, func(req kmsg.Request) (kmsg.Response, error) { return f.send(ctx, req) })
 }
 
 // leaderOffsets queries, as a follower, a leader's log start offset and log end offset.

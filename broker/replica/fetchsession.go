@@ -102,9 +102,6 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	if s.epoch == 0 {
 		req.ForgottenTopics = nil
 	}
-	if f.ps.clock.Now().Before(f.fastPollUntil) && f.parkFor == 0 {
-		wait = min(wait, fastPollWait)
-	}
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	req.MaxWaitMillis = int32((wait + time.Millisecond - 1).Milliseconds()) // Rounding down would poll until a delay expires.
 	return req, wait

@@ -3,7 +3,19 @@ package replica
 import (
 	"context"
 	"runtime"
+	"time"
 )
+
+// interruptDelay is how long a fetch waits before it watches for interrupts. Watching wakes another goroutine, which a busy connection thereby avoids.
+const interruptDelay = 10 * time.Millisecond
+
+// interrupts starts to watch for an interrupt of the fetch. It returns nil if the fetch cannot be interrupted.
+func (o *FetchOptions) interrupts() <-chan struct{} {
+	if o.Interrupted == nil {
+		return nil
+	}
+	return o.Interrupted()
+}
 
 // awaitBytes waits until the partitions may have MinBytes and rereads the ones that changed. It repeats this until they do or the wait ends.
 func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []FetchPartition, out []FetchResult, bytes int) {
@@ -13,7 +25,12 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 	for i := range out {
 		w.watchFetch(&out[i], o.readLimit())
 	}
-	timer := ps.clock.NewTimer(o.MaxWait)
+	var interrupted <-chan struct{}
+	var afterDelay time.Duration // the part of the wait that can be interrupted
+	if o.Interrupted != nil {
+		afterDelay = max(0, o.MaxWait-interruptDelay)
+	}
+	timer := ps.clock.NewTimer(o.MaxWait - afterDelay)
 	defer timer.Stop()
 	for last := false; !last; {
 		start := ps.clock.Now()
@@ -23,10 +40,13 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 		case <-o.Idle.wakeChan():
 			runtime.Gosched()
 			last = true
-		case <-o.Interrupted:
+		case <-interrupted:
 			last = true
 		case <-timer.C():
-			last = true
+			if last = afterDelay == 0; !last {
+				timer.Reset(afterDelay)
+				interrupted, afterDelay = o.interrupts(), 0
+			}
 		case <-ctx.Done():
 			last = true
 		}

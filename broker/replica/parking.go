@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	faultscore "kvorum/broker/faults/core"
-	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
@@ -22,9 +21,6 @@ const (
 	maxParking = 15 * time.Second
 	// activePeriod is how long a follower keeps polling after it has received records or found its disk full. It must exceed sweepInterval.
 	activePeriod = 3 * time.Second
-	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection. A shorter timeout
-	// would add reconnects to the load of a leader that is merely busy.
-	recallTimeout = 3 * time.Second
 )
 
 // unparkSignals ends the parked fetches of individual followers. The zero value is ready to use, and it is safe for concurrent use.
@@ -78,7 +74,7 @@ func (ps *Partitions) Park(ctx context.Context, o *FetchOptions, offer protocol.
 	select {
 	case <-o.Idle.wake:
 		runtime.Gosched() // let imminent appends join the same response
-	case <-o.Interrupted:
+	case <-o.interrupts():
 	case <-unparked:
 	case <-timer.C():
 	case <-ctx.Done():
@@ -98,8 +94,8 @@ func (ps *Partitions) Unpark(l faultscore.Link) {
 	defer ps.fetchers.mu.Unlock()
 	for _, f := range ps.fetchers.all {
 		f.mu.Lock()
-		if f.source == l.Peer && f.recall != nil {
-			f.recall()
+		if f.source == l.Peer {
+			f.recall(recallTimeout)
 		}
 		f.mu.Unlock()
 	}
@@ -117,47 +113,21 @@ func (p *Partition) creditParked() (parked bool) {
 	return parked
 }
 
-// sendParked sends a fetch to a leader that has allowed parking. post can recall the fetch, which keeps the connection and the session.
-func (f *fetcher) sendParked(ctx context.Context, req *kmsg.FetchRequest) (kmsg.Response, error) {
-	recalled, recall := context.WithCancel(ctx)
-	defer recall()
-	f.setRecall(recall) // before MayPark, so that Unpark is not missed
-	defer f.setRecall(nil)
+// offerParking adds an offer to a fetch whose leader has allowed parking. The caller must call unpark when the fetch is recalled or ends.
+func (f *fetcher) offerParking(req *kmsg.FetchRequest) (unpark func()) {
 	link := faultscore.Link{Peer: f.source, Direction: faultscore.Outbound}
 	offer := protocol.ParkingOffer{Fetchers: f.ps.fetchers.countActive(f.source)}
-	unpark := func() {}
+	unpark = func() {}
 	if !f.ps.clock.Now().Before(f.activeUntil) && f.ps.faults.MayPark(link) {
 		offer.MaxWait = f.nextDelay(min(f.parkFor, maxParking))
 		unpark = f.ps.faults.Park(link, offer.Fetchers, offer.MaxWait)
 	}
-	defer unpark()
-	protocol.OfferParking(req, offer) // an offer without a wait still allows a recall
-
-	attempt, cancel := clock.WithIdleTimeout(ctx, offer.MaxWait+f.ps.rules.Timeout)
-	defer cancel()
-	defer context.AfterFunc(recalled, func() { // returns when attempt is canceled, at the latest
-		if unpark(); clock.Sleep(attempt, recallTimeout) {
-			cancel()
-		}
-	})()
-	resp, err := f.link.DoInterruptible(attempt, recalled, req)
-	if err != nil && recalled.Err() != nil && ctx.Err() == nil {
-		err = errInterrupted
-	}
-	return resp, err
+	protocol.OfferParking(req, offer) // A leader of release 0.9.0 accepts a recall only with an offer, even one without a wait.
+	return unpark
 }
 
 // keepPolling postpones parking. A follower cannot tell a parked fetch from a failed leader, so it would otherwise not monitor a leader between two writes.
 func (f *fetcher) keepPolling() { f.activeUntil = f.ps.clock.Now().Add(activePeriod) }
-
-func (f *fetcher) setRecall(recall context.CancelFunc) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.recall = recall
-	for _, change := range f.posted { // posted since the request was built
-		f.interrupt(change)
-	}
-}
 
 // countActive returns the number of fetchers that have partitions of a leader.
 func (fs *fetchers) countActive(source kafka.BrokerID) (n int) {

@@ -1,0 +1,148 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/security/link"
+)
+
+// A fetcher keeps its connection for as long as the leader responds, because a new connection may need DNS, a KDC and unexpired certificates. To change
+// its partitions, it recalls the waiting fetch: it sends another request, which makes a kvorum leader respond to the fetch.
+
+const (
+	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection. A shorter timeout
+	// would add reconnects to the load of a leader that is merely busy.
+	recallTimeout = 3 * time.Second
+	// healedRecallTimeout replaces recallTimeout when a leader is reachable again, because the connection may be waiting for a TCP retransmission.
+	healedRecallTimeout = 200 * time.Millisecond
+	// keepAliveInterval is the interval between the requests of a fetcher without partitions. The leader would otherwise close the connection after
+	// connections.max.idle.ms.
+	keepAliveInterval = time.Minute
+)
+
+var (
+	// errNoEndpoint means that the image has no endpoint for the source broker.
+	errNoEndpoint = errors.New("broker address not found in the metadata")
+	// errRecallFailed means that the leader did not respond to a recalled request.
+	errRecallFailed = errors.New("the leader did not respond to a recalled request")
+)
+
+// pendingRequest is the request that a fetcher has in flight.
+type pendingRequest struct {
+	// recall makes the leader respond, and abandon closes the connection.
+	recall, abandon context.CancelFunc
+	// timer calls abandon at deadline. It is nil until the request is recalled.
+	timer    clock.Timer
+	deadline time.Time
+}
+
+// recall makes the leader respond to the request in flight, if there is one. The fetcher replaces the connection unless the response arrives within the
+// timeout. The caller must hold mu.
+func (f *fetcher) recall(timeout time.Duration) {
+	r, deadline := &f.pending, f.ps.clock.Now().Add(timeout)
+	if r.recall == nil || r.timer != nil && (!deadline.Before(r.deadline) || !r.timer.Stop()) {
+		return
+	}
+	r.recall()
+	r.timer, r.deadline = f.ps.clock.AfterFunc(timeout, r.abandon), deadline
+}
+
+// checkConnection replaces the connection unless the leader responds on it promptly. A fetcher without a connection dials again immediately.
+func (f *fetcher) checkConnection() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.connected.Load() {
+		f.recall(healedRecallTimeout)
+	} else if f.abort != nil {
+		f.abort()
+	}
+}
+
+// send sends a request that post can recall.
+func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	fetch, isFetch := req.(*kmsg.FetchRequest)
+	attempt, abandon := clock.WithIdleTimeout(ctx, min(f.parkFor, maxParking)+f.ps.rules.Timeout)
+	defer abandon()
+	recalled, recall := context.WithCancel(context.Background())
+	defer recall()
+	f.setPending(pendingRequest{recall: recall, abandon: abandon}) // before offerParking, so that Unpark is not missed
+	defer f.setPending(pendingRequest{})
+	if isFetch && f.parkFor > 0 {
+		unpark := f.offerParking(fetch)
+		defer unpark()
+		defer context.AfterFunc(recalled, unpark)()
+	}
+	resp, err := f.link.DoInterruptible(attempt, recalled, req)
+	if err != nil && recalled.Err() != nil && ctx.Err() == nil {
+		err = errRecallFailed
+	}
+	return resp, err
+}
+
+func (f *fetcher) setPending(r pendingRequest) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pending.timer != nil {
+		f.pending.timer.Stop()
+	}
+	if f.pending = r; len(f.posted) > 0 { // posted since the request was built
+		f.recall(recallTimeout)
+	}
+}
+
+// idle waits until a change is posted, and keeps the connection open in the meantime.
+func (f *fetcher) idle(ctx context.Context) {
+	f.endSession()
+	if f.link == nil {
+		f.sleep(ctx, -1)
+	} else if f.sleep(ctx, keepAliveInterval) {
+		if _, err := f.send(ctx, link.NewAPIVersionsRequest()); err != nil {
+			f.disconnect()
+		}
+	}
+}
+
+// connect opens the connection if there is none. It replaces a connection to an earlier incarnation of the leader, whose machine may have vanished.
+func (f *fetcher) connect(ctx context.Context) (err error) {
+	if b := f.ps.image.Load().Broker(f.source); b != nil && b.IncarnationID != f.incarnation {
+		f.disconnect()
+		f.incarnation = b.IncarnationID
+	}
+	if f.link == nil {
+		f.link, err = f.ps.dial(ctx, f.source)
+		f.connected.Store(err == nil)
+	}
+	return err
+}
+
+// disconnect closes the connection and ends the session.
+func (f *fetcher) disconnect() {
+	if f.link != nil {
+		f.connected.Store(false)
+		f.link.Close()
+		f.link = nil
+	}
+	f.endSession()
+}
+
+func (f *fetcher) endSession() {
+	f.parkFor = 0
+	f.session.reset(f.states)
+}
+
+// dial connects to a broker's inter-broker listener.
+func (ps *Partitions) dial(ctx context.Context, id kafka.BrokerID) (Link, error) {
+	to, ok := ps.image.Load().Broker(id).Endpoint(ps.peers.Endpoint())
+	if !ok {
+		return nil, errNoEndpoint
+	}
+	ctx, cancel := context.WithTimeout(ctx, ps.rules.Timeout)
+	defer cancel()
+	return ps.peers.Dial(ctx, to)
+}
