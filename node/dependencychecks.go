@@ -19,6 +19,7 @@ func (n *running) monitorDependencies(ctx context.Context, https *secure.Server)
 	d, id := &n.dependencies, n.cfg.ID
 	d.add("audit log", func() []problem.Problem { return n.trails.Problems(id) })
 	d.add("log output", n.logOutputProblems)
+	d.add("DNS and KDC", n.dialer.Problems)
 	d.poll("peer credentials", func() []problem.Problem { return n.dialer.CredentialProblems(id) })
 	d.poll("static configs", func() []problem.Problem { return n.providerProblems(n.cfg.Resolver.Unavailable()) })
 	if https != nil {

@@ -113,12 +113,14 @@ type Features struct {
 	// reported to the client.
 	ClusterID string
 	NodeID    int32
+	// AcceptsMisrouted disables that check, which controllers do not perform in Apache Kafka.
+	AcceptsMisrouted bool
 }
 
 // Misrouted reports whether an ApiVersions request was intended for a different node. This can happen if a proxy misroutes it or an address now
 // belongs to another cluster.
 func (f *Features) Misrouted(req *kmsg.ApiVersionsRequest) bool {
-	return f.ClusterID != "" && req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != f.ClusterID || req.NodeID != f.NodeID)
+	return f.ClusterID != "" && !f.AcceptsMisrouted && req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != f.ClusterID || req.NodeID != f.NodeID)
 }
 
 // SupportedFeature is the range of levels of a feature that this node supports.
@@ -158,6 +160,7 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	if req.Version < 3 {
 		return resp
 	}
+	f.identify(req, resp)
 	ListOwnRequests(&req.UnknownTags, &resp.UnknownTags, maps.Keys(h.bound))
 	for _, s := range f.Supported {
 		if s.Min == 0 && req.Version <= 3 {

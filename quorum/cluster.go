@@ -73,6 +73,7 @@ func (c *Controller) KRaftVersion() int16 { return c.state.Load().KRaftVersion }
 func (c *Controller) Features() protocol.Features {
 	state := c.state.Load()
 	f := protocol.Features{Epoch: int64(state.Image.At().Offset), ZkMigrationReady: c.cfg.Core.Settings.ZooKeeperMigration}
+	f.ClusterID, f.NodeID, f.AcceptsMisrouted = c.cfg.ClusterID, int32(c.cfg.Core.Settings.NodeID), true
 	for _, r := range c.cfg.Core.Settings.ControllerFeatures {
 		f.Supported = append(f.Supported, protocol.SupportedFeature{Name: r.Name, Min: r.MinSupportedVersion, Max: r.MaxSupportedVersion})
 		level := state.Image.FeatureLevel(r.Name)

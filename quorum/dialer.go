@@ -48,7 +48,8 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 }
 
 // dialAddress connects to one address. A host name that resolves to several IP addresses counts as refused only if the first address refuses. The
-// core dials host names only to learn which IP address accepts connections.
+// core dials host names only to learn which IP address accepts connections, and remembers that address for one broker incarnation. An address
+// from package resolver could be older than the incarnation, and its refusal would then be a false proof of a crash.
 func (d *dialer) dialAddress(ctx context.Context, address string, checkLiveness bool) core.DialAnswer {
 	timeout := d.timeout
 	if checkLiveness {

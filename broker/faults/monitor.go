@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/internal/resolver"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/security/link"
@@ -54,12 +55,15 @@ type Observer interface {
 // Monitor is the shell around a core.Detector. It is safe for concurrent use.
 type Monitor struct {
 	cfg         Config
+	names       *resolver.Resolver
 	steady      clock.Steady
 	diskStalled atomic.Bool
 
 	mu       sync.Mutex // never held during I/O
 	detector *core.Detector
 	image    *image.Image
+	// registeredAt is when the monitor learned of each broker's current incarnation.
+	registeredAt map[kafka.BrokerID]time.Time
 
 	// unreachable and stopped are the peers that the observer last received. Run owns them.
 	unreachable, stopped []kafka.BrokerID
@@ -67,7 +71,10 @@ type Monitor struct {
 
 // New returns a monitor that has no peers until the first Publish.
 func New(cfg Config) *Monitor {
-	return &Monitor{cfg: cfg, steady: clock.SteadyFrom(time.Now()), detector: core.New(cfg.Config), image: image.Empty()}
+	return &Monitor{
+		cfg: cfg, names: resolver.System, steady: clock.SteadyFrom(time.Now()), detector: core.New(cfg.Config), image: image.Empty(),
+		registeredAt: map[kafka.BrokerID]time.Time{},
+	}
 }
 
 func (m *Monitor) nowMs() int64 { return m.steady.Ms(time.Now()) }
@@ -78,6 +85,13 @@ func (m *Monitor) Publish(c *image.Changes) {
 	defer m.mu.Unlock()
 	m.image = c.New
 	m.detector.Apply(c)
+	for b := range c.Brokers() {
+		if b.New == nil {
+			delete(m.registeredAt, b.Old.ID)
+		} else if b.Old == nil || b.Old.Epoch != b.New.Epoch {
+			m.registeredAt[b.New.ID] = time.Now()
+		}
+	}
 }
 
 // RecordFetch records a fetch from a follower, and reports whether this broker can reach that follower too.
@@ -199,9 +213,13 @@ func (m *Monitor) probe(ctx context.Context, peer *image.Broker) {
 	if !ok {
 		return
 	}
-	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", to.String())
+	located := m.located(peer.ID, to.Host)
+	conn, remembered, err := m.names.Dial(ctx, net.Dialer{Timeout: probeTimeout}, to.String())
 	if err == nil {
 		defer conn.Close()
+		if remembered && !located {
+			return
+		}
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		if link.Responds(conn.(*net.TCPConn), probeTimeout) {
 			m.RecordResponse(peer.ID)
@@ -211,6 +229,18 @@ func (m *Monitor) probe(ctx context.Context, peer *image.Broker) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.detector.RecordFailedProbe(peer.ID, errors.Is(err, syscall.ECONNREFUSED))
+}
+
+// located reports whether the address of a peer's current incarnation is known. A process keeps its address, so silence at that address is evidence
+// even while DNS fails. Otherwise the probe is discounted now, because a lookup that hangs would outlast the detector's timeout.
+func (m *Monitor) located(id kafka.BrokerID, host string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !resolver.IsName(host) || m.names.Status(host).ConfirmedAt.After(m.registeredAt[id]) {
+		return true
+	}
+	m.detector.RecordUnsentProbe(id)
+	return false
 }
 
 // Problems returns one health problem for each unreachable peer.

@@ -8,20 +8,28 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/resolver"
 	"kvorum/security/login"
 )
 
 // Dialer connects to other nodes, using TLS and SASL if their listeners require them. Create it with NewDialer. It is safe for concurrent use.
-type Dialer struct{ listeners map[string]*clientSecurity }
+type Dialer struct {
+	listeners map[string]*clientSecurity
+	names     *resolver.Resolver
+	cluster   atomic.Pointer[Cluster] // nil until Watch is called
+	kdcErrors sync.Map                // listener name to the error of its latest request to a KDC, if that failed
+}
 
 // NewDialer loads the client security config for each listener name in peers (config.Node.Peers).
 func NewDialer(peers map[string]map[string]string, log *slog.Logger) (*Dialer, error) {
-	d := &Dialer{listeners: map[string]*clientSecurity{}}
+	d := &Dialer{listeners: map[string]*clientSecurity{}, names: resolver.System}
 	for name, properties := range peers {
 		loaded, err := newClientSecurity(name, properties, log)
 		if err != nil {
@@ -48,12 +56,37 @@ func (d *Dialer) Renew(peers map[string]map[string]string) error {
 
 // Dial connects to a listener of any security protocol. As in Apache Kafka, the local configuration determines the protocol of each listener name
 // that it defines, so a peer cannot force a plaintext connection by registering its listener as PLAINTEXT.
+//
+// If the host name of a known peer does not resolve, Dial uses its last known address. Only Open verifies the peer at such an address.
 func (d *Dialer) Dial(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
+	if !resolver.IsName(to.Host) || len(d.nodesAt(to)) == 0 {
+		return d.dialResolved(ctx, to)
+	}
+	var remembered bool
+	conn, err := d.dialOver(ctx, to, func(ctx context.Context, address string) (socket net.Conn, err error) {
+		socket, remembered, err = d.names.Dial(ctx, net.Dialer{}, address)
+		return socket, err
+	})
+	if err == nil && remembered {
+		conn = &rememberedConn{Conn: conn, dialer: d}
+	}
+	return conn, err
+}
+
+// dialResolved is like Dial, but never uses a remembered address.
+func (d *Dialer) dialResolved(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
+	return d.dialOver(ctx, to, d.names.DialResolved)
+}
+
+// dialSocket opens a TCP connection to host:port.
+type dialSocket func(ctx context.Context, address string) (net.Conn, error)
+
+func (d *Dialer) dialOver(ctx context.Context, to kafka.Endpoint, connect dialSocket) (net.Conn, error) {
 	sec := d.listeners[to.Listener]
 	if sec == nil {
-		return Plaintext(ctx, to)
+		return dialPlaintext(ctx, to, connect)
 	}
-	return dial(ctx, to, sec.current(), sec.outcome)
+	return dial(ctx, to, connect, sec.current(), sec.outcome)
 }
 
 // DialWith returns a Dial that uses the given client settings. Nil settings mean PLAINTEXT.
@@ -62,12 +95,12 @@ func DialWith(s *login.Settings) Dial {
 		return Plaintext
 	}
 	return func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
-		return dial(ctx, to, s, func(kafka.Endpoint, error) {})
+		return dial(ctx, to, resolver.System.DialResolved, s, func(kafka.Endpoint, error) {})
 	}
 }
 
-func dial(ctx context.Context, to kafka.Endpoint, settings *login.Settings, report func(kafka.Endpoint, error)) (net.Conn, error) {
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", to.String())
+func dial(ctx context.Context, to kafka.Endpoint, connect dialSocket, settings *login.Settings, report func(kafka.Endpoint, error)) (net.Conn, error) {
+	socket, err := connect(ctx, to.String())
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/resolver"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -26,10 +27,14 @@ type Dial func(ctx context.Context, to kafka.Endpoint) (net.Conn, error)
 // Plaintext is the Dial for listeners without TLS or SASL. It rejects other listeners, which would wait for a handshake until the timeout. Use
 // Dialer.Dial for listeners of any protocol.
 func Plaintext(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
+	return dialPlaintext(ctx, to, resolver.System.DialResolved)
+}
+
+func dialPlaintext(ctx context.Context, to kafka.Endpoint, connect dialSocket) (net.Conn, error) {
 	if to.Security != kafka.Plaintext {
 		return nil, fmt.Errorf("listener %s uses %s, but this node has no security config for it", to.Listener, to.Security)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", to.String())
+	return connect(ctx, to.String())
 }
 
 // Options configures the connections to one kind of peer.
@@ -78,6 +83,10 @@ func Open(ctx context.Context, to kafka.Endpoint, o Options) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s %s: %w", o.Peer, to, err)
 	}
+	remembered, _ := socket.(*rememberedConn)
+	if remembered != nil {
+		socket = remembered.Conn
+	}
 	c := &Conn{options: o, to: to, socket: socket}
 	c.securedConn, _ = socket.(*securedConn)
 	if c.securedConn != nil {
@@ -87,8 +96,15 @@ func Open(ctx context.Context, to kafka.Endpoint, o Options) (*Conn, error) {
 			err = fmt.Errorf("%w (the peer closed the connection, so the listener may require TLS)", err)
 		}
 	}
+	if err == nil && remembered != nil {
+		err = remembered.dialer.verifyPeer(ctx, c)
+	}
 	if err != nil {
-		_ = socket.Close() // err is more useful than a TLS error from Close
+		_ = socket.Close()                   // err is more useful than a TLS error from Close
+		if errors.Is(err, errUnidentified) { // the lookup may only have been slow
+			o.Dial = remembered.dialer.dialResolved
+			return Open(ctx, to, o)
+		}
 		return nil, err
 	}
 	return c, nil
@@ -225,9 +241,9 @@ func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req km
 	if interrupt == nil {
 		return c.receive(socket, req)
 	}
-	next, sent := c.apiVersionsRequest(), make(chan error, 1)
+	sent := make(chan error, 1)
 	withdraw := context.AfterFunc(interrupt, func() {
-		_, err := socket.Write(protocol.AppendRequest(nil, c.correlation+1, &c.options.ClientID, next))
+		_, err := socket.Write(protocol.AppendRequest(nil, c.correlation+1, &c.options.ClientID, c.apiVersionsRequest()))
 		sent <- err
 	})
 	resp, err := c.receive(socket, req)
@@ -238,7 +254,7 @@ func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req km
 		return nil, err
 	}
 	c.correlation++
-	_, err = protocol.ReadResponseFrame(socket, c.options.MaxResponse, nil, c.correlation, c.decoder(next.ResponseKind()))
+	_, err = protocol.ReadResponseFrame(socket, c.options.MaxResponse, nil, c.correlation, c.decoder(c.apiVersionsRequest().ResponseKind()))
 	return resp, err
 }
 

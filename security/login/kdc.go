@@ -12,8 +12,12 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/internal/resolver"
 	"kvorum/security/kerberos"
 )
+
+// ErrNoKDC means that no KDC has responded. It is always wrapped in an error that completes the message.
+var ErrNoKDC = errors.New("no KDC")
 
 // kdcs sends requests to the KDCs of any realm.
 type kdcs struct {
@@ -37,22 +41,30 @@ func (k *kdcs) request(ctx context.Context, q *kerberos.KDCRequest) (*kerberos.T
 		}
 		failed = append(failed, err)
 	}
-	return nil, fmt.Errorf("no KDC for realm %s is reachable: %w", q.Realm, errors.Join(failed...))
+	return nil, fmt.Errorf("%w for realm %s is reachable: %w", ErrNoKDC, q.Realm, errors.Join(failed...))
 }
 
 // addresses returns the KDC addresses of a realm in the order in which to try them.
 func (k *kdcs) addresses(ctx context.Context, realm string) ([]string, error) {
 	addresses := k.realms.KDCs(realm)
+	last, responded := k.lastGood.Load(realm)
 	if len(addresses) == 0 && !k.realms.NoDNS {
+		if responded {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, k.timeout)
+			defer cancel()
+		}
 		_, found, _ := net.DefaultResolver.LookupSRV(ctx, "kerberos", "tcp", realm) // a failed lookup is reported below as no KDC
 		for _, at := range found {
 			addresses = append(addresses, net.JoinHostPort(strings.TrimSuffix(at.Target, "."), fmt.Sprint(at.Port)))
 		}
 	}
-	if len(addresses) == 0 {
-		return nil, fmt.Errorf("no KDC found for realm %s in the [realms] section of krb5.conf or in DNS", realm)
+	if len(addresses) == 0 && responded {
+		return []string{last.(string)}, nil
 	}
-	last, _ := k.lastGood.Load(realm)
+	if len(addresses) == 0 {
+		return nil, fmt.Errorf("%w found for realm %s in the [realms] section of krb5.conf or in DNS", ErrNoKDC, realm)
+	}
 	i := max(0, slices.IndexFunc(addresses, func(address string) bool { return address == last }))
 	return slices.Concat(addresses[i:], addresses[:i]), nil
 }
@@ -71,7 +83,7 @@ func (k *kdcs) roundTrip(ctx context.Context, address string, request []byte) ([
 	}
 	ctx, cancel := context.WithTimeout(ctx, k.timeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, _, err := resolver.System.Dial(ctx, net.Dialer{}, address) // only a KDC of the realm can issue a valid ticket
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -103,10 +104,13 @@ type gssapiMechanism struct {
 	keytab  string
 	cache   string // set if no keytab is used
 
+	renewAt renewals    // owned by the caller of RefreshTickets
+	kdcDown atomic.Bool // the latest call of RefreshTickets reached no KDC
+
 	// mu is not held during a KDC request, so a connection that has a ticket never waits for one that has none.
 	mu      sync.Mutex
 	tgt     *kerberos.Ticket
-	tickets map[string]ticket // withMechanism host
+	tickets map[string]ticket // by host
 }
 
 // ticket is a cached service ticket. tried is the start of the first attempt with it since the last success, or zero if there has been none.
@@ -143,11 +147,15 @@ const (
 // may have changed. If no KDC is reachable, it falls back to the cached ticket.
 func (k *gssapiMechanism) serviceTicket(ctx context.Context, host string) (*kerberos.Ticket, error) {
 	old, failed := k.cached(host)
-	if old != nil && !failed {
+	if old != nil && (!failed || k.kdcDown.Load()) {
 		return old, nil
 	}
 	if old != nil {
-		short, cancel := context.WithTimeout(ctx, k.kdcs.timeout)
+		timeout := k.kdcs.timeout
+		if deadline, ok := ctx.Deadline(); ok {
+			timeout = min(timeout, time.Until(deadline)/2) // leave time to authenticate with the cached ticket
+		}
+		short, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		ctx = short
 	}

@@ -133,6 +133,13 @@ func (d *Detector) RecordFailedProbe(id kafka.BrokerID, refused bool) {
 	}
 }
 
+// RecordUnsentProbe records that a probe had no address to go to. That is no evidence about the peer, so the probes start over.
+func (d *Detector) RecordUnsentProbe(id kafka.BrokerID) {
+	if p := d.peers[id]; p != nil {
+		p.probes, p.refused = 0, false
+	}
+}
+
 func (d *Detector) newPeer(epoch kafka.BrokerEpoch, nowMs int64) peer {
 	return peer{epoch: epoch, contactMs: nowMs, probeAtMs: nowMs + d.cfg.FetchWaitMs + fetchSlackMs}
 }

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/resolver"
 	"kvorum/quorum/raft/internal/membership"
 )
 
@@ -32,8 +33,8 @@ func (t *Transport) dial(ctx context.Context, node kafka.NodeID, target membersh
 func (t *Transport) dialAt(ctx context.Context, address string, node kafka.NodeID, target membership.ReplicaID, p purpose) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	d := net.Dialer{Control: tcpUserTimeout(t.cfg.StallTimeout)}
-	socket, err := d.DialContext(ctx, "tcp", address)
+	// A remembered address needs no further check, because the hello names the cluster and the node.
+	socket, _, err := resolver.System.Dial(ctx, net.Dialer{Control: tcpUserTimeout(t.cfg.StallTimeout)}, address)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,104 @@
+package resolver
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"kvorum/internal/testdns"
+)
+
+const host = "node.test"
+
+// testbed is a resolver whose Watch has resolved host, and a listener on 127.0.0.1.
+type testbed struct {
+	*Resolver
+	t        *testing.T
+	server   *testdns.Server
+	listener net.Listener
+}
+
+func start(t *testing.T, addresses ...string) *testbed {
+	t.Parallel()
+	server := testdns.Start(t, "127.0.0.1:0")
+	server.Set(host, addresses...)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &testbed{New(server.Resolver(t)), t, server, l}
+	var watching sync.WaitGroup
+	watching.Go(func() { b.Watch(t.Context(), func() Hosts { return Hosts{host: 1} }) })
+	t.Cleanup(func() { l.Close(); watching.Wait() })
+	b.await("the name is resolved", func() bool { return b.Status(host).Address.IsValid() })
+	return b
+}
+
+func (b *testbed) await(what string, done func() bool) {
+	b.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			b.t.Fatalf("timed out waiting until %s: %+v", what, b.Status(host))
+		}
+	}
+}
+
+func (b *testbed) dial() (remembered bool, err error) {
+	conn, remembered, err := b.Dial(b.t.Context(), net.Dialer{Timeout: 4 * time.Second}, fmt.Sprint(host, ":", b.listener.Addr().(*net.TCPAddr).Port))
+	if err == nil {
+		conn.Close()
+	}
+	return remembered, err
+}
+
+func TestDialFallsBackWithoutProvingACrash(t *testing.T) {
+	for name, outage := range map[string]func(*testdns.Server){
+		"fails": (*testdns.Server).Fail, "hangs": (*testdns.Server).Hang, "loses the record": func(s *testdns.Server) { s.Set(host) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := start(t, "127.0.0.1")
+			outage(b.server)
+			if remembered, err := b.dial(); !remembered || err != nil {
+				t.Fatalf("got remembered=%t and %v, want a connection to the remembered address", remembered, err)
+			}
+			b.listener.Close()
+			if _, err := b.dial(); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+				t.Fatalf("got %v, want an error that is not a refusal", err)
+			}
+		})
+	}
+}
+
+func TestRefusalAtAResolvedAddressIsReported(t *testing.T) {
+	b := start(t, "127.0.0.1")
+	b.listener.Close()
+	b.await("the dial is refused", func() bool {
+		_, err := b.dial()
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
+}
+
+func TestFallbackTriesEachAddress(t *testing.T) {
+	b := start(t, "127.0.0.2", "127.0.0.1")
+	b.server.Fail()
+	_, _ = b.dial()
+	if _, err := b.dial(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestWatchFollowsAnOutageAndANewAddress(t *testing.T) {
+	b := start(t, "127.0.0.1")
+	b.server.Fail()
+	b.await("the outage is noticed", func() bool { return b.Status(host).Failures > 0 })
+	b.server.Set(host, "127.0.0.2")
+	b.server.Restore()
+	b.await("the new address is known", func() bool {
+		s := b.Status(host)
+		return s.Err == nil && s.Address.String() == "127.0.0.2"
+	})
+}
