@@ -21,6 +21,8 @@ type dependency struct {
 	// use, if set, performs an operation that needs the service. It must succeed before and after each outage. During an outage, the scenario calls it
 	// with a short deadline so that the nodes notice the outage, and ignores the result.
 	use func(context.Context) error
+	// unaffected, if set, performs an operation that must succeed throughout, in addition to the traffic on cluster.Topic.
+	unaffected func(context.Context) error
 	// named is text that `kvorum cluster health` must print during an outage, and at no other time.
 	named string
 	// neededToStart is true if a node that restarts during an outage cannot rejoin the cluster until the service returns.
@@ -100,7 +102,7 @@ func (s *scenario) awaitRecovery(when string) {
 // awaitPreferredLeaders waits for full ISRs, and returns leadership to a node that has restarted.
 func (s *scenario) awaitPreferredLeaders() {
 	s.Eventually("full ISRs and preferred leaders", func(ctx context.Context) error {
-		if _, err := s.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
+		if _, err := kadm.NewClient(s.application).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
 			return err
 		}
 		return cluster.CheckPartitions(ctx, kadm.NewClient(s.application), cluster.Topic, func(p kadm.PartitionDetail) bool {
@@ -123,6 +125,9 @@ func (s *scenario) checkTraffic(when string) {
 		}
 	}
 	s.t.Logf("%s %s: all partitions served within %v", start.Format(time.TimeOnly), when, time.Since(start).Round(time.Millisecond))
+	if s.unaffected != nil {
+		s.Eventually(when+": an operation that does not need it succeeds", s.unaffected)
+	}
 }
 
 func (s *scenario) tryUse(ctx context.Context, timeout time.Duration) error {
