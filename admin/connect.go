@@ -31,6 +31,11 @@ type Access struct {
 	// they report none, at Controllers.
 	ControllerSecurity *login.Settings
 	Controllers        []string
+	// VerifyBootstrap makes Connect continue through another broker unless the other brokers list the bootstrap address as a live broker. That avoids
+	// the stale metadata of a fenced, isolated broker, and the dead brokers behind a load balancer. It costs up to three more connections.
+	VerifyBootstrap bool
+	// Liveness, if it is set, makes a short, read-only operation skip silent nodes early.
+	Liveness *Liveness
 
 	_ struct{} // Literals must name their fields, so that a release can add fields.
 }
@@ -40,6 +45,7 @@ func (a Access) internal() conn.Access {
 	return conn.Access{
 		Brokers: a.Brokers, Timeout: a.Timeout, Security: a.Security, Schemas: a.Schemas,
 		ThroughBrokers: a.ThroughBrokers, ControllerSecurity: a.ControllerSecurity, Controllers: a.Controllers,
+		VerifyBootstrap: a.VerifyBootstrap, Liveness: a.Liveness,
 	}
 }
 
@@ -48,6 +54,7 @@ func publicAccess(a conn.Access) Access {
 	return Access{
 		Brokers: a.Brokers, Timeout: a.Timeout, Security: a.Security, Schemas: a.Schemas,
 		ThroughBrokers: a.ThroughBrokers, ControllerSecurity: a.ControllerSecurity, Controllers: a.Controllers,
+		VerifyBootstrap: a.VerifyBootstrap, Liveness: a.Liveness,
 	}
 }
 
@@ -122,3 +129,9 @@ var ErrOnZooKeeper = conn.ErrOnZooKeeper
 
 // NoController is the error returned if a node responds but no controller is active. See [conn.NoController].
 type NoController = conn.NoController
+
+// Liveness is the failure detector of one short, read-only operation. See [conn.Liveness].
+type Liveness = conn.Liveness
+
+// NewLiveness returns a Liveness for an operation that starts now.
+func NewLiveness() *Liveness { return conn.NewLiveness() }

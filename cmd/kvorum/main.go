@@ -49,6 +49,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cmd/version"
 	"kvorum/cmd/kvorum/internal/compat"
 	"kvorum/cmd/kvorum/internal/completion"
+	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -76,6 +77,7 @@ func run(ctx context.Context, args []string, vars env.Vars, stdin io.Reader, std
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := execute(env.NewContext(ctx, vars), root, args)
+	connect.WarnOfUnreachable(cmd)
 	err = cli.ExplainFlagSets(err)
 	var unhealthy exit.UnhealthyError
 	var failed admin.Failures

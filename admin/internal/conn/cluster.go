@@ -7,9 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/advice"
 	"kvorum/admin/schemas"
 	"kvorum/internal/kafka"
 	"kvorum/security/login"
@@ -34,6 +32,14 @@ type Access struct {
 	// they report none, at Controllers.
 	ControllerSecurity *login.Settings
 	Controllers        []string
+	// VerifyBootstrap makes Connect continue through another broker unless the other brokers list the bootstrap address as a live broker. That avoids
+	// the stale metadata of a fenced, isolated broker, and the dead brokers behind a load balancer. It costs up to three more connections.
+	VerifyBootstrap bool
+	// Liveness, if it is set, makes a short, read-only operation skip silent nodes early.
+	Liveness *Liveness
+
+	attempt bootstrapAttempt
+	peers   []string // addresses of other brokers, which Connect sets with VerifyBootstrap
 }
 
 // ClientID is the client.id that brokers use for this client in quotas and request logs.
@@ -45,9 +51,11 @@ const ClientID = "kvorum-cli"
 // (DeleteRecords, DescribeLogDirs, the state filter of ListGroups) and an idempotent producer, does not follow leader and coordinator changes
 // (offsets and groups), and omits the IDs of offline brokers (metadata).
 type Cluster struct {
-	Access Access // Brokers holds only the broker that responded first
-	Client *kgo.Client
-	Admin  *kadm.Client
+	Access Access // Brokers holds only the seed broker of Client
+	// Bootstrap is the bootstrap address that responded first. It is the seed broker unless VerifyBootstrap has chosen another one.
+	Bootstrap string
+	Client    *kgo.Client
+	Admin     *kadm.Client
 	// ForwardedTracker tracks the in-flight requests that need the active controller.
 	ForwardedTracker forwardedTracker
 }
@@ -56,18 +64,31 @@ type Cluster struct {
 func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	c := &Cluster{Access: a}
 	c.Access.dialer = newDialer(a.Security)
-	client, address, err := c.Access.Open(ctx, kgo.WithHooks(&c.ForwardedTracker))
+	start, hooks := time.Now(), kgo.WithHooks(&c.ForwardedTracker)
+	s, err := c.Access.firstSeed(ctx, hooks)
 	if err != nil {
 		return nil, err
 	}
-	c.use(client, address)
+	c.Bootstrap = s.address
+	// An address that needed a retry is likely to fail again.
+	if a.VerifyBootstrap && len(s.live) > 1 || s.attempt.number > 0 {
+		s = c.Access.verify(ctx, s, min(a.Timeout, verifyTimeout+2*time.Since(start)), hooks)
+	}
+	if c.Access.attempt = s.attempt; a.VerifyBootstrap && s.lists(s.address) {
+		c.Access.peers = s.peers()
+	}
+	for address, id := range s.live {
+		a.ExpectBroker(id, address)
+	}
+	c.use(s.client, s.address)
 	return c, nil
 }
 
 // Wrap returns a Cluster that uses an existing client. The client has no ForwardedTracker hook, so Within never cancels its requests early.
 func Wrap(client *kgo.Client, a Access) *Cluster {
 	c := &Cluster{Access: a.WithDialer()}
-	c.use(client, client.OptValue(kgo.SeedBrokers).([]string)[0])
+	c.Bootstrap = client.OptValue(kgo.SeedBrokers).([]string)[0]
+	c.use(client, c.Bootstrap)
 	return c
 }
 
@@ -79,35 +100,11 @@ func (c *Cluster) use(client *kgo.Client, address string) {
 // Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not
 // delay it.
 func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string, error) {
-	if len(a.Brokers) == 0 {
-		return nil, "", advice.Errorf(advice.NameBrokers, "no brokers specified")
+	s, err := a.firstSeed(ctx, more...)
+	if err != nil {
+		return nil, "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-	defer cancel()
-	type opened struct {
-		client  *kgo.Client
-		address string
-	}
-	got, failed := FirstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (opened, error) {
-		address = kafka.BootstrapAddress(address)
-		one := a
-		one.Brokers = []string{address}
-		client, err := kgo.NewClient(one.Options(more...)...)
-		if err != nil {
-			return opened{}, err
-		}
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
-		if _, err := client.SeedBrokers()[0].Request(ctx, req); err != nil {
-			client.Close()
-			return opened{}, explainClosed(ctx, address, err, one.ConnectOptions()...)
-		}
-		return opened{client, address}, nil
-	}, func(o opened) { o.client.Close() })
-	if failed != nil {
-		return nil, "", UnreachableError(a.Brokers, failed)
-	}
-	return got.client, got.address, nil
+	return s.client, s.address, nil
 }
 
 // addresses returns a.Brokers as HOST:PORT.
@@ -125,7 +122,7 @@ func (a Access) Options(more ...kgo.Opt) []kgo.Opt {
 		kgo.SeedBrokers(a.addresses()...), kgo.ClientID(ClientID), kgo.RetryTimeout(a.Timeout),
 		// A repeated request must see a newly created topic immediately.
 		kgo.MetadataMinAge(100 * time.Millisecond),
-	}, a.ConnectOptions(), more)
+	}, a.ConnectOptions(), a.Liveness.clientOptions(), more)
 }
 
 // ConnectOptions returns the options for connecting: the shared dialer and the SASL mechanism from Security.

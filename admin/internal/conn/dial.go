@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -39,7 +40,12 @@ func newDialer(security *login.Settings) *dialer {
 // errUnresponsive is the error for a dial that was skipped.
 var errUnresponsive = errors.New("the node accepted an earlier connection but did not respond")
 
-func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+// Dial connects to a node and performs the TLS handshake if TLS is configured.
+func (a Access) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if err := a.Liveness.skipped(address); err != nil {
+		return nil, err
+	}
+	d, start := a.WithDialer().dialer, time.Now()
 	d.mu.Lock()
 	avoid := time.Now().Before(d.silent[address])
 	d.mu.Unlock()
@@ -47,11 +53,31 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		// A dial error makes clients try the next broker.
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, errUnresponsive)}
 	}
-	conn, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, address)
+	socket, err := a.dialSocket(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return d.secure(ctx, address, &deadlineConn{Conn: conn, owner: d, address: address, until: time.Now().Add(ResponseTimeout)})
+	conn := &deadlineConn{Conn: socket, owner: d, address: address, until: time.Now().Add(ResponseTimeout), liveness: a.Liveness}
+	conn.onFirstByte = func() {
+		if a.Liveness.responded(address, time.Since(start)); address == a.attempt.address {
+			a.attempt.received.Store(true)
+		}
+	}
+	return d.secure(ctx, address, conn)
+}
+
+func (a Access) dialSocket(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer a.Liveness.watch(address, cancel)()
+	socket, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, a.attempt.target(ctx, address))
+	if err == nil {
+		return socket, nil
+	}
+	if ctx.Err() == nil {
+		a.Liveness.dialFailed(address, err)
+	}
+	return nil, cmp.Or(a.Liveness.skipped(address), err)
 }
 
 // secure performs the TLS handshake if TLS is configured.
@@ -84,10 +110,12 @@ func handshakeError(err error) error {
 // controller.
 type deadlineConn struct {
 	net.Conn
-	owner    *dialer
-	address  string
-	until    time.Time
-	received atomic.Bool
+	owner       *dialer
+	address     string
+	until       time.Time
+	received    atomic.Bool
+	liveness    *Liveness
+	onFirstByte func()
 
 	mu      sync.Mutex
 	allowed time.Duration // duration of the last read deadline, renewed whenever data arrives
@@ -107,15 +135,24 @@ func (g *deadlineConn) SetReadDeadline(t time.Time) error {
 }
 
 func (g *deadlineConn) Read(p []byte) (int, error) {
+	if !g.received.Load() {
+		defer g.liveness.watch(g.address, func() { _ = g.Close() })() // Closing only has to end the read.
+	}
 	n, err := g.Conn.Read(p)
 	if n > 0 {
-		g.received.Store(true)
+		if !g.received.Swap(true) {
+			g.onFirstByte()
+		}
 		g.renew()
+	}
+	if err != nil {
+		err = cmp.Or(g.liveness.skipped(g.address), err)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && !g.received.Load() && !time.Now().Before(g.until) {
 		g.owner.mu.Lock()
 		g.owner.silent[g.address] = time.Now().Add(unresponsiveBackoff)
 		g.owner.mu.Unlock()
+		g.liveness.dialFailed(g.address, err)
 	}
 	return n, err
 }
@@ -135,11 +172,6 @@ func (a Access) WithDialer() Access {
 		a.dialer = newDialer(a.Security)
 	}
 	return a
-}
-
-// Dial connects to a node and performs the TLS handshake if TLS is configured.
-func (a Access) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	return a.WithDialer().dialer.dial(ctx, network, address)
 }
 
 // DialAny connects to a broker, or to the bootstrap broker if that broker does not respond. kafka-go sends requests only to the broker that Metadata

@@ -3,6 +3,7 @@ package conn
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/advice"
 	"kvorum/internal/clock"
 )
 
@@ -39,9 +41,37 @@ func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Con
 		if nextErr != nil && waiting.Err() != nil {
 			break // The previous attempt has the cause and any partial result, whereas this one shows only the timeout.
 		}
-		resp, err = next, nextErr
+		// There is always one retry, because the failover may have completed while the first attempt detected the failure.
+		if resp, err = next, nextErr; c.failoverOverdue() {
+			break
+		}
 	}
 	return resp, err
+}
+
+// failoverOverdue reports whether an operation with a Liveness has waited long enough for an unreachable broker to be replaced. If all brokers are
+// reachable, a coordinator is only loading, and the wait continues.
+func (c *Cluster) failoverOverdue() bool {
+	return c.Access.Liveness.overdue() && len(c.Access.Liveness.Unreachable()) > 0
+}
+
+// CheckCoordinators returns an error if a partition of a coordinator topic is offline. ListGroups and ListTransactions then omit its entries without
+// an error. The check passes if the topic does not exist yet, or if the principal may not describe it.
+func (c *Cluster) CheckCoordinators(ctx context.Context, topic string) error {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil {
+		return fmt.Errorf("look up the leaders of %s: %w", topic, err)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.Leader < 0 {
+				return advice.Errorf(advice.ShowHealth, "the list may be incomplete, because partition %d of %s is offline", p.Partition, topic)
+			}
+		}
+	}
+	return nil
 }
 
 // coordinatorUnavailable reports whether err contains a network error, or a response that a coordinator failover causes. franz-go's retriable errors

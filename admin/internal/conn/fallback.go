@@ -83,7 +83,7 @@ func (a Access) probeControllers(ctx context.Context) []error {
 
 // ClusterID returns the cluster ID from the first of a.Brokers that responds, or else the error of each address.
 func (a Access) ClusterID(ctx context.Context, controllers bool) (string, []error) {
-	return FirstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
+	return bootstrap(ctx, a, func(ctx context.Context, a Access, address string) (string, error) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		if controllers {
 			req.EndpointType = 2

@@ -14,14 +14,16 @@ type DescribedQuorum struct {
 	Quorum  *kmsg.DescribeQuorumResponse
 	cluster *kmsg.DescribeClusterResponse
 	Address string
+	retried bool // the first connection to Address did not succeed
 }
 
 // firstQuorum asks all addresses concurrently and returns the first description. If there is none, it returns the
 // error of each address.
 func (a Access) firstQuorum(ctx context.Context, addresses []string, controllers bool) (DescribedQuorum, []error) {
-	return FirstSuccess(ctx, addresses, func(ctx context.Context, address string) (DescribedQuorum, error) {
+	a.Brokers = addresses
+	return bootstrap(ctx, a, func(ctx context.Context, a Access, address string) (DescribedQuorum, error) {
 		quorum, cluster, err := QuorumFrom(ctx, address, controllers, a.Timeout, a.ConnectOptions()...)
-		return DescribedQuorum{quorum, cluster, address}, err
+		return DescribedQuorum{quorum, cluster, address, a.attempt.number > 0}, err
 	}, func(DescribedQuorum) {})
 }
 
@@ -29,7 +31,11 @@ func (a Access) firstQuorum(ctx context.Context, addresses []string, controllers
 // controller may only be isolated from it, so that report counts only if no other broker contradicts it.
 func (a Access) QuorumElsewhere(ctx context.Context) (_ DescribedQuorum, ok bool) {
 	a.Timeout = min(a.Timeout, ResponseTimeout)
-	cluster, failed := FirstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (*kmsg.DescribeClusterResponse, error) {
+	if len(a.peers) > 0 {
+		found, _ := a.firstQuorum(ctx, a.peers, false)
+		return found, found.Quorum != nil
+	}
+	cluster, failed := bootstrap(ctx, a, func(ctx context.Context, a Access, address string) (*kmsg.DescribeClusterResponse, error) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = true // An isolated broker's metadata may be out of date.
 		return Send[*kmsg.DescribeClusterResponse](ctx, address, a.Timeout, req, a.ConnectOptions()...)
@@ -44,5 +50,5 @@ func (a Access) QuorumElsewhere(ctx context.Context) (_ DescribedQuorum, ok bool
 		}
 	}
 	found, _ := a.firstQuorum(ctx, others, false)
-	return found, found.Quorum != nil
+	return found, found.Quorum != nil && found.cluster.ClusterID == cluster.ClusterID
 }

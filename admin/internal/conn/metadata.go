@@ -16,13 +16,16 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// Describe returns the DescribeCluster response of the bootstrap broker that responded first.
+// Describe returns the DescribeCluster response of the seed broker, or of another broker if the connection to the seed broker fails.
 func (c *Cluster) Describe(ctx context.Context) (*kmsg.DescribeClusterResponse, error) {
 	within, cancel := c.Within(ctx)
 	defer cancel()
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	got, err := c.Client.SeedBrokers()[0].Request(within, req)
+	if len(c.Access.peers) > 0 && (closedByPeer(err) || dialFailed(err)) {
+		got, err = c.Client.Request(within, req)
+	}
 	if err == nil {
 		err = errcode.Code(got.(*kmsg.DescribeClusterResponse).ErrorCode).Err()
 	}

@@ -49,6 +49,9 @@ func (n *ownNode) query(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 	ctx, cancel := context.WithTimeout(ctx, n.access.Timeout)
 	defer cancel()
 	if n.conn == nil {
+		if err := n.access.checkAlive(ctx, kafka.BootstrapAddress(n.address)); err != nil {
+			return nil, err
+		}
 		n.conn, err = link.Open(ctx, kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{
 			Dial: link.DialWith(n.access.Security), ClientID: ClientID, Peer: n.peer, MaxResponse: maxResponseBytes,
 		})

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -29,16 +31,45 @@ func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
 }
 
 func (a Access) describeQuorum(ctx context.Context, controllers bool) (DescribedQuorum, error) {
-	got, failed := a.firstQuorum(ctx, a.Brokers, controllers)
-	if failed == nil {
-		return got, nil
+	if !controllers {
+		return a.QuorumThroughBrokers(ctx)
 	}
-	if !controllers && errors.As(errors.Join(failed...), new(*NoController)) {
-		if got, ok := a.QuorumElsewhere(ctx); ok {
+	for {
+		got, failed := a.firstQuorum(ctx, a.Brokers, true)
+		if failed == nil {
 			return got, nil
 		}
+		// The other controllers report a failed controller as active until they have elected a new one.
+		electing := errors.Is(errors.Join(failed...), errSilent) && !a.Liveness.overdue()
+		if !electing || !clock.Sleep(ctx, retryBackoff) {
+			return got, a.noQuorum(ctx, true, failed)
+		}
 	}
-	return got, a.noQuorum(ctx, controllers, failed)
+}
+
+// QuorumThroughBrokers describes the quorum through a.Brokers. If they are slow or fail, as an isolated broker does, it also tries the other brokers.
+func (a Access) QuorumThroughBrokers(ctx context.Context) (DescribedQuorum, error) {
+	var failed []error
+	got, err := Hedge[DescribedQuorum]{
+		Attempts:  2,
+		Retriable: func(err error) bool { return errors.As(err, new(*NoController)) || len(a.peers) > 0 && nodeFailed(err) },
+		Send: func(ctx context.Context, attempt int) (got DescribedQuorum, _ error) {
+			if attempt == 0 {
+				if got, failed = a.firstQuorum(ctx, a.Brokers, false); failed != nil {
+					return got, cmp.Or(errors.Join(failed...), errors.New("no brokers specified"))
+				}
+				return got, nil
+			}
+			if got, ok := a.QuorumElsewhere(ctx); ok {
+				return got, nil
+			}
+			return got, &NoController{}
+		},
+	}.Run(ctx)
+	if err != nil {
+		return got, a.noQuorum(ctx, false, failed)
+	}
+	return got, nil
 }
 
 // noQuorum explains why none of a.Brokers has described the quorum.

@@ -42,7 +42,7 @@ type Node struct {
 
 // NewNode returns a client for the node at address. It connects on the first request, which also reports invalid options.
 func NewNode(address string, more ...kgo.Opt) *Node {
-	options := []kgo.Opt{kgo.SeedBrokers(kafka.BootstrapAddress(address)), kgo.RequestRetries(0), kgo.ClientID(ClientID), kgo.Dialer(newDialer(nil).dial)}
+	options := []kgo.Opt{kgo.SeedBrokers(kafka.BootstrapAddress(address)), kgo.RequestRetries(0), kgo.ClientID(ClientID), kgo.Dialer(Access{}.Dial)}
 	client, err := kgo.NewClient(append(options, more...)...)
 	return &Node{client, err}
 }
@@ -135,7 +135,9 @@ func isAuthenticationError(err error) bool {
 }
 
 // silent reports whether a node did not respond in time, as opposed to refusing the connection.
-func silent(err error) bool { return timedOut(err) || errors.Is(err, errUnresponsive) }
+func silent(err error) bool {
+	return timedOut(err) || errors.Is(err, errUnresponsive) || errors.Is(err, errSilent)
+}
 
 // unexplained reports whether err leaves open that no broker is running at the address.
 func unexplained(err error) bool {
@@ -158,6 +160,8 @@ func Reason(err error) string {
 		return "connection refused"
 	case errors.As(err, &unknown):
 		return fmt.Sprintf("host %s not found", unknown.Name)
+	case errors.Is(err, errSilent):
+		return errSilent.Error()
 	case timedOut(err):
 		return "timed out"
 	case errors.Is(err, kerr.SaslAuthenticationFailed):

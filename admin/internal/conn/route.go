@@ -18,7 +18,7 @@ import (
 
 // toControllers returns an Access whose Brokers are the controllers, given the outcome of DescribeQuorum through the brokers.
 func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (Access, error) {
-	direct := Access{Timeout: a.Timeout, Security: a.ControllerSecurity}
+	direct := Access{Timeout: a.Timeout, Security: a.ControllerSecurity, Liveness: a.Liveness}
 	if err == nil {
 		for _, n := range quorum.Nodes {
 			if len(n.Listeners) > 0 {
@@ -46,7 +46,12 @@ func (a Access) Route(ctx context.Context, key protocol.Key) (Access, error) {
 	found, err := a.describeQuorum(ctx, false)
 	notForwarded := errors.New("the brokers cannot forward this request, because they or the controllers run Apache Kafka or an earlier release")
 	if err == nil && protocol.ServesOwnRequest(&found.Quorum.UnknownTags, key) {
-		if !slices.Contains(a.Brokers, found.Address) { // The given brokers are isolated.
+		if found.retried { // The address also leads to a dead broker.
+			if other, ok := a.QuorumElsewhere(ctx); ok {
+				found = other
+			}
+		}
+		if !slices.Contains(a.Brokers, found.Address) { // The given brokers are isolated or unreliable.
 			a.Brokers = []string{found.Address}
 		}
 		if address, rejected := a.forwarder(ctx, key); address != "" {

@@ -156,29 +156,25 @@ func nodesFeatures(ctx context.Context, c *conn.Cluster) ([]NodeFeatures, error)
 	if err != nil {
 		return nil, err
 	}
-	var nodes []NodeFeatures
-	var addresses []string
+	nodes := make([]NodeFeatures, len(brokers))
+	var all sync.WaitGroup
 	for i := range brokers {
-		nodes, addresses = append(nodes, NodeFeatures{ID: brokers[i].ID, Role: "broker"}), append(addresses, brokers[i].Address())
+		nodes[i] = NodeFeatures{ID: brokers[i].ID, Role: "broker"}
+		all.Go(func() { nodes[i].query(ctx, c.Access, brokers[i].Address()) })
 	}
 	soon, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	for id, address := range controllerAddresses(soon, c) {
-		if !slices.ContainsFunc(brokers, func(b cluster.BrokerInfo) bool { return b.ID == id }) {
-			nodes, addresses = append(nodes, NodeFeatures{ID: id, Role: "controller"}), append(addresses, address)
-		}
+	addresses := controllerAddresses(soon, c)
+	for _, b := range brokers {
+		delete(addresses, b.ID)
 	}
-	var all sync.WaitGroup
-	for i := range nodes {
-		all.Go(func() {
-			within := ctx
-			if nodes[i].Role == "controller" {
-				within = soon
-			}
-			nodes[i].query(within, c.Access, addresses[i])
-		})
+	controllers := make([]NodeFeatures, len(addresses))
+	for i, id := range slices.Sorted(maps.Keys(addresses)) {
+		controllers[i] = NodeFeatures{ID: id, Role: "controller"}
+		all.Go(func() { controllers[i].query(soon, c.Access, addresses[id]) })
 	}
 	all.Wait()
+	nodes = append(nodes, controllers...)
 	slices.SortStableFunc(nodes, func(a, b NodeFeatures) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.ID, b.ID)) })
 	return nodes, nil
 }
@@ -186,7 +182,7 @@ func nodesFeatures(ctx context.Context, c *conn.Cluster) ([]NodeFeatures, error)
 // controllerAddresses returns the controller addresses from DescribeQuorum. Apache Kafka before 3.9 reports none.
 func controllerAddresses(ctx context.Context, c *conn.Cluster) map[int32]string {
 	found := map[int32]string{}
-	quorum, _, err := conn.QuorumFrom(ctx, c.Access.Brokers[0], false, controllerTimeout, c.Access.ConnectOptions()...)
+	quorum, _, err := c.Access.DescribeQuorum(ctx, false)
 	if err != nil {
 		return found // a later request to the active controller reports the failure
 	}

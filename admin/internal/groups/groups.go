@@ -106,17 +106,20 @@ func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, err
 func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
+	groups, failed := []Group{}, failure.Failures{}
 	if len(names) == 0 {
 		listed, err := List(ctx, c)
 		if err != nil {
 			return nil, err
+		}
+		if err := c.CheckCoordinators(ctx, offsetsTopic); err != nil {
+			failed[offsetsTopic] = err
 		}
 		for _, g := range listed {
 			names = append(names, g.Name)
 		}
 	}
 	all := describeAfterFailover(ctx, c, names)
-	groups, failed := []Group{}, failure.Failures{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if d := all[name]; d.err != nil {
 			failed[name] = groupError("describe", name, d.err)
@@ -250,7 +253,11 @@ func deleteEach(
 // ListReachable lists the groups of all brokers. Unlike List, it does not wait for an unreachable broker, and returns the other brokers' groups with the
 // error.
 func ListReachable(ctx context.Context, c *conn.Cluster) (kadm.ListedGroups, error) {
-	return conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
+	listed, err := conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
+	if err == nil {
+		err = c.CheckCoordinators(ctx, offsetsTopic)
+	}
+	return listed, err
 }
 
 // Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions

@@ -101,7 +101,7 @@ func Check(ctx context.Context, c *conn.Cluster) (*Report, error) {
 	if brokers, err = cluster.Brokers(ctx, other); err != nil {
 		return nil, err
 	}
-	return inspect(ctx, other, brokers, &quorum, isolatedFinding(c.Access.Brokers[0], brokers, quorum.leader))
+	return inspect(ctx, other, brokers, &quorum, isolatedFinding(c.Bootstrap, brokers, quorum.leader))
 }
 
 // inspect is Check once the brokers and the quorum are known. The list of findings starts with the given ones.

@@ -18,7 +18,6 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
-	"kvorum/security/login"
 )
 
 // NodeState is the status that a node reports on its kvorum.metrics.listener.
@@ -50,22 +49,22 @@ type NodeState struct {
 // Nodes queries each address, which must be a node's kvorum.metrics.listener, and returns the results in the same order. within is the timeout per
 // node. A node that does not respond has Reached false and Error set.
 func Nodes(ctx context.Context, addresses []string, within time.Duration) []NodeState {
-	return nodeStates(ctx, addresses, within, nil)
+	return nodeStates(ctx, addresses, within, conn.Access{})
 }
 
 // ClusterNodes is like the Nodes function, but uses the cluster's CA and client certificate for addresses of the form https://HOST:PORT.
 func ClusterNodes(ctx context.Context, c *conn.Cluster, addresses []string, within time.Duration) []NodeState {
-	return nodeStates(ctx, addresses, within, c.Access.Security)
+	return nodeStates(ctx, addresses, within, c.Access)
 }
 
-func nodeStates(ctx context.Context, addresses []string, within time.Duration, security *login.Settings) []NodeState {
+func nodeStates(ctx context.Context, addresses []string, within time.Duration, a conn.Access) []NodeState {
 	client := &http.Client{Transport: &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, err := net.SplitHostPort(address)
 			if err != nil {
 				return nil, err
 			}
-			return (&tls.Dialer{Config: security.TLS(host)}).DialContext(ctx, network, address)
+			return (&tls.Dialer{Config: a.Security.TLS(host)}).DialContext(ctx, network, address)
 		},
 	}}
 	defer client.CloseIdleConnections()
@@ -74,7 +73,7 @@ func nodeStates(ctx context.Context, addresses []string, within time.Duration, s
 	group.SetLimit(conn.NodeConcurrency)
 	for i, address := range addresses {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, within)
+			ctx, cancel := context.WithTimeout(ctx, nodeTimeout(a, address, within))
 			defer cancel()
 			n, err := fetchNodeState(ctx, client, address)
 			if err != nil {
@@ -185,3 +184,14 @@ func getFrom(ctx context.Context, client *http.Client, address, path string, rea
 // maxHealthBytes limits a /health response. maxMetricsBytes limits a /metrics response, which grows with the node's partitions and is streamed line
 // by line.
 const maxHealthBytes, maxMetricsBytes = 1 << 20, 256 << 20
+
+// silentHostTimeout is the timeout for a metrics listener on a host where the operation has already waited in vain for a Kafka listener.
+const silentHostTimeout = 500 * time.Millisecond
+
+func nodeTimeout(a conn.Access, address string, within time.Duration) time.Duration {
+	address = strings.TrimPrefix(strings.TrimPrefix(address, "https://"), "http://")
+	if host, _, err := net.SplitHostPort(address); err == nil && a.SilentHost(host) {
+		return min(within, silentHostTimeout)
+	}
+	return within
+}

@@ -42,16 +42,19 @@ func collectProblems(ctx context.Context, c *conn.Cluster, brokers, controllers 
 			r.problems, r.err = c.Access.DescribeProblems(ctx, b.Address(), protocol.ProblemsQuery{})
 		}
 	})
-	active, attempts := nodeReport{node: quorum.leader, controller: true}, 0
+	var forwarders []string
 	for i, b := range brokers {
-		if !quorum.reportsProblems || !serving[i] || b.State != cluster.BrokerUp || attempts == forwardAttempts {
-			continue
-		}
-		attempts++
-		if active.problems, active.err = c.Access.DescribeProblems(ctx, b.Address(), protocol.ProblemsQuery{ActiveController: true}); active.err == nil {
-			break
+		if quorum.reportsProblems && serving[i] && b.State == cluster.BrokerUp {
+			forwarders = append(forwarders, b.Address())
 		}
 	}
+	active := nodeReport{node: quorum.leader, controller: true}
+	active.problems, active.err = conn.Hedge[[]problem.Problem]{
+		Attempts: min(len(forwarders), forwardAttempts),
+		Send: func(ctx context.Context, i int) ([]problem.Problem, error) {
+			return c.Access.DescribeProblems(ctx, forwarders[i], protocol.ProblemsQuery{ActiveController: true})
+		},
+	}.Run(ctx)
 	direct.Wait()
 	return slices.Concat(fromBrokers, fromControllers, []nodeReport{active})
 }

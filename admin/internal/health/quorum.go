@@ -37,27 +37,44 @@ type quorumView struct {
 // inspectQuorum returns the state of the quorum. If it finds a problem, it checks again after a second, because a newly elected controller has not
 // been contacted by the other voters yet.
 func inspectQuorum(ctx context.Context, c *conn.Cluster) quorumView {
-	seed := c.Access.Brokers[0]
-	found := quorumThrough(ctx, c, seed)
-	if found.finding == nil || !clock.Sleep(ctx, time.Second) {
-		return found
+	access := c.Access
+	access.Timeout = conn.ResponseTimeout
+	described, err := access.QuorumThroughBrokers(ctx)
+	recheck := time.Now().Add(time.Second)
+	// The bootstrap broker is queried after another broker has succeeded, so that an election does not make it look isolated.
+	isolated := func() bool {
+		if err != nil || described.Address == c.Bootstrap {
+			return false
+		}
+		_, _, err := conn.QuorumFrom(ctx, c.Bootstrap, false, access.PeerTimeout(), access.ConnectOptions()...)
+		return errors.As(err, new(*conn.NoController))
 	}
-	var other conn.DescribedQuorum
-	if !found.active {
-		other, _ = c.Access.QuorumElsewhere(ctx)
+	found, cutOff := evaluateQuorum(described.Quorum, err), isolated()
+	if found.finding != nil && clock.Sleep(ctx, time.Until(recheck)) {
+		if found.active {
+			access.Brokers = []string{described.Address}
+		}
+		described, err = access.QuorumThroughBrokers(ctx)
+		if !found.active {
+			cutOff = isolated()
+		}
+		found = evaluateQuorum(described.Quorum, err)
 	}
-	// The first broker is asked last, so that an election in the meantime does not make it look isolated.
-	if found = quorumThrough(ctx, c, seed); !found.active && other.Quorum != nil {
-		found = viewOf(other.Quorum)
-		found.through = other.Address
+	if cutOff {
+		found.through = described.Address
 	}
 	return found
 }
 
-// quorumThrough describes the quorum through a broker. Errors other than NoController, such as from a cluster that still uses ZooKeeper, are not
-// findings.
+// quorumThrough describes the quorum through a broker.
 func quorumThrough(ctx context.Context, c *conn.Cluster, address string) quorumView {
 	resp, _, err := conn.QuorumFrom(ctx, address, false, conn.ResponseTimeout, c.Access.ConnectOptions()...)
+	return evaluateQuorum(resp, err)
+}
+
+// evaluateQuorum evaluates the outcome of DescribeQuorum. Errors other than NoController, such as from a cluster that still uses ZooKeeper, are not
+// findings.
+func evaluateQuorum(resp *kmsg.DescribeQuorumResponse, err error) quorumView {
 	var none *conn.NoController
 	if errors.As(err, &none) {
 		f := &Finding{

@@ -7,9 +7,12 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/topicpart"
 )
 
 // Maintenance is a plan to move leadership off a broker before maintenance, or to give the broker its share of leadership back afterwards.
@@ -48,10 +51,12 @@ func PlanMaintenance(ctx context.Context, c *conn.Cluster, broker int32, start b
 		return nil, err
 	}
 	report := &Maintenance{Broker: broker, Live: slices.Contains(m.Brokers.NodeIDs(), broker), Alone: []string{}, Short: []string{}}
+	silent := silentBrokers(ctx, c, topicpart.Without(m.Brokers.NodeIDs(), []int32{broker}))
 	var all []*assignment
 	for _, t := range m.Topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			if slices.Contains(p.Replicas, broker) {
+				p.ISR = topicpart.Without(p.ISR, silent)
 				report.addPartition(p, needed[t.Topic])
 			}
 			all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas)})
@@ -224,4 +229,23 @@ func ElectFor(ctx context.Context, c *conn.Cluster, broker int32, back bool) (he
 		return 0, nil
 	}
 	return len(plan), Elect(ctx, c, plan, false)
+}
+
+// silentBrokers returns the brokers that do not respond. A failed broker stays in the ISR until a controller removes it, but it must not count as a
+// replica that makes stopping another broker safe.
+func silentBrokers(ctx context.Context, c *conn.Cluster, ids []int32) (silent []int32) {
+	brokers := make([]cluster.BrokerInfo, len(ids))
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		ctx, cancel := context.WithTimeout(ctx, 2*conn.ResponseTimeout) // On a new connection, the dialer times out first.
+		defer cancel()
+		if _, err := conn.RequestCoordinator(ctx, c.Client.Broker(int(ids[i])), kmsg.NewPtrApiVersionsRequest()); err != nil {
+			b.State = cluster.BrokerSilent
+		}
+	})
+	for i, b := range brokers {
+		if b.State == cluster.BrokerSilent {
+			silent = append(silent, ids[i])
+		}
+	}
+	return silent
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
@@ -46,12 +45,12 @@ func (m Moving) Move() Move {
 func Moves(ctx context.Context, c *conn.Cluster) ([]Moving, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	return ListMoves(ctx, c.Client)
+	return conn.Forward(ctx, c, ListMoves)
 }
 
 // ListMoves is like Moves for any franz-go client. It does not use kadm's ListPartitionReassignments, which sends no request if no topic is
 // given.
-func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
+func ListMoves(ctx context.Context, client kmsg.Requestor) ([]Moving, error) {
 	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

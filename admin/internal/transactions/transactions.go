@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 )
 
 // ListedTransaction is an entry in the result of List.
@@ -40,30 +41,38 @@ type Transaction struct {
 // StateOngoing is the state of a transactional ID with an open transaction.
 const StateOngoing = "Ongoing"
 
-// List returns all transactional IDs, or only the IDs in the given states.
+// List returns all transactional IDs, or only the IDs in the given states. If some coordinators are unavailable, it returns the IDs of the others
+// together with the error.
 func List(ctx context.Context, c *conn.Cluster, states ...string) ([]ListedTransaction, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	listed, err := listTransactions(ctx, c, nil, states)
 	if err != nil {
-		return nil, fmt.Errorf("list transactions: %w", err)
+		if err = fmt.Errorf("list transactions: %w", err); len(listed) == 0 {
+			return nil, err
+		}
 	}
 	out := []ListedTransaction{}
 	for _, t := range listed.Sorted() {
 		out = append(out, ListedTransaction{t.TxnID, t.Coordinator, t.State, t.ProducerID})
 	}
-	return out, nil
+	return out, err
 }
 
-// Describe describes transactional IDs. If some do not exist, it returns the others together with Failures.
+// Describe describes transactional IDs. If some do not exist or have no reachable coordinator, it returns the others together with Failures.
 func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transaction, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	described, err := describeTransactions(ctx, c, ids)
-	if err != nil {
+	if err != nil && (len(described) == 0 || len(ids) == 0) {
 		return nil, fmt.Errorf("describe transactional IDs %s: %w", strings.Join(ids, ", "), err)
 	}
 	found, failed := []Transaction{}, failure.Failures{}
+	for _, id := range ids {
+		if _, ok := described[id]; !ok && err != nil {
+			failed[id] = fmt.Errorf("describe transactional ID %s: %w", id, err)
+		}
+	}
 	for _, t := range described.Sorted() {
 		switch {
 		case errors.Is(t.Err, kerr.TransactionalIDNotFound):
@@ -79,9 +88,13 @@ func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transactio
 }
 
 func listTransactions(ctx context.Context, c *conn.Cluster, producerIDs []int64, states []string) (kadm.ListedTransactions, error) {
-	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedTransactions, error) {
+	listed, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedTransactions, error) {
 		return c.Admin.ListTransactions(ctx, producerIDs, states)
 	})
+	if err == nil { // Without this check, the transactions of an offline coordinator would count as hanging.
+		err = c.CheckCoordinators(ctx, kafka.TransactionsTopic)
+	}
+	return listed, err
 }
 
 func describeTransactions(ctx context.Context, c *conn.Cluster, ids []string) (kadm.DescribedTransactions, error) {

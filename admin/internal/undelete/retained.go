@@ -12,7 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/topicpart"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -31,7 +33,7 @@ func (noBrokerRetainsError) Error() string {
 // Unwrap returns io.EOF, because callers of DeletedTopics, including the console, recognize an Apache Kafka cluster by that error.
 func (noBrokerRetainsError) Unwrap() error { return io.EOF }
 
-// queryRetained queries every broker for its retained topics. Brokers that do not respond and Apache Kafka brokers count as retaining nothing.
+// queryRetained queries every broker for its retained topics. Apache Kafka brokers retain nothing.
 func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQuery, subject string) (*retainedTopics, error) {
 	c, err := conn.Connect(ctx, a)
 	if err != nil {
@@ -52,6 +54,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	for i, b := range described.Brokers {
 		group.Go(func() error {
 			address := kafka.HostPort(b.Host, uint16(b.Port))
+			a.ExpectBroker(b.NodeID, address)
 			resp, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
 			if err == nil {
 				body := resp.(*protocol.DocumentResponse)
@@ -76,6 +79,8 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 			k.addresses = append(k.addresses, kafka.HostPort(b.Host, uint16(b.Port)))
 			k.responded = append(k.responded, kafka.BrokerID(b.NodeID))
 			k.add(kafka.BrokerID(b.NodeID), retained[i])
+		} else if !errors.Is(failed[i], errRetainsNothing) {
+			k.unknown = append(k.unknown, b.NodeID)
 		}
 	}
 	if len(k.addresses) == 0 {
@@ -125,4 +130,12 @@ func (t *DeletedTopic) evaluate() {
 			t.Transactions = append(t.Transactions, i)
 		}
 	}
+}
+
+// incomplete returns an error if a broker has not reported what it retains.
+func (k *retainedTopics) incomplete() error {
+	if len(k.unknown) == 0 {
+		return nil
+	}
+	return advice.Errorf(advice.ShowHealth, "broker %s did not report its retained topics", topicpart.IDList(k.unknown))
 }

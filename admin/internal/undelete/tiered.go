@@ -5,18 +5,23 @@ import (
 	"errors"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/protocol"
 )
 
-// RestorableTieredTopic returns the name of a deleted tiered topic that the running brokers retain, or "" if there is none.
+// RestorableTieredTopic returns the name of a deleted tiered topic that the brokers retain, or "" if there is none. It fails if a broker
+// that may retain one does not respond.
 func RestorableTieredTopic(ctx context.Context, a conn.Access) (string, error) {
-	deleted, err := DeletedTopics(ctx, a)
-	if err != nil && !errors.Is(err, noBrokerRetainsError{}) {
+	k, err := queryRetained(ctx, a, protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}, "")
+	if errors.Is(err, noBrokerRetainsError{}) {
+		return "", nil
+	}
+	if err != nil {
 		return "", err
 	}
-	for _, t := range deleted {
+	for _, t := range k.topics {
 		if t.tiered() {
 			return t.Name, nil
 		}
 	}
-	return "", nil
+	return "", k.incomplete()
 }

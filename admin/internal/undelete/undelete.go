@@ -56,6 +56,7 @@ type retainedTopics struct {
 	registered []kafka.BrokerID
 	addresses  []string // addresses of the kvorum brokers that responded
 	responded  []kafka.BrokerID
+	unknown    []int32 // the brokers that did not respond, and may retain more
 	topics     []*DeletedTopic
 }
 
@@ -335,6 +336,9 @@ func (k *retainedTopics) find(nameOrID string) (found *DeletedTopic, err error) 
 		case t.Name == nameOrID:
 			found = t
 		}
+	}
+	if err := k.incomplete(); found == nil && err != nil {
+		return nil, fmt.Errorf("cannot tell whether deleted topic %s is retained: %w", nameOrID, err)
 	}
 	if found == nil {
 		return nil, advice.Errorf(advice.ListDeleted,

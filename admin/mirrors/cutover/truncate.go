@@ -142,6 +142,9 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	groups, err := c.Admin.ListGroups(ctx)
+	if err == nil {
+		err = c.CheckCoordinators(ctx, kafka.OffsetsTopic)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the groups whose offsets may lie beyond the truncation: %w", err)
 	}

@@ -41,7 +41,7 @@ type BrokerFlags struct {
 }
 
 // Add adds the flags to cmd and its subcommands.
-func (f *BrokerFlags) Add(cmd *cobra.Command) { f.AddWithTimeout(cmd, 30*time.Second) }
+func (f *BrokerFlags) Add(cmd *cobra.Command) { f.AddWithTimeout(cmd, defaultTimeout) }
 
 // AddWithTimeout is like Add, with the given default request timeout.
 func (f *BrokerFlags) AddWithTimeout(cmd *cobra.Command, timeout time.Duration) {
@@ -129,6 +129,11 @@ func (f *BrokerFlags) Metrics(cmd *cobra.Command, given []string) ([]string, err
 // Access resolves the broker addresses, timeout and credentials. A profile's credentials are used only for the profile's own brokers, unless the
 // profile is named explicitly.
 func (f *BrokerFlags) Access(cmd *cobra.Command) (admin.Access, error) {
+	a, err := f.resolveAccess(cmd)
+	return withFailureDetection(cmd, a), err
+}
+
+func (f *BrokerFlags) resolveAccess(cmd *cobra.Command) (admin.Access, error) {
 	if cmd.Flags().Changed(AsNodeFlag) {
 		return f.localNodeAccess(cmd, localBrokerListener)
 	}
@@ -258,5 +263,5 @@ func CompletionAccess(cmd *cobra.Command) (admin.Access, error) {
 	if err != nil {
 		return admin.Access{}, err
 	}
-	return f.Access(cmd)
+	return f.resolveAccess(cmd)
 }

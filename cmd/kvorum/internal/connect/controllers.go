@@ -147,6 +147,7 @@ func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (r
 		r.brokersOnlyProfile = true
 		err = r.throughBrokers(p.Brokers, nil)
 	}
+	r.Controllers = withFailureDetection(cmd, r.Controllers)
 	return r, err
 }
 

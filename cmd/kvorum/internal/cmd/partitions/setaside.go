@@ -74,12 +74,20 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return withListing(cmd, flags, (*admin.Cluster).ListSetAside, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
 				copies := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
-				return errors.Join(out.PrintOr(cmd, "No set-aside records found.", copies, setAsideRows(copies)), list.Incomplete)
+				return errors.Join(out.PrintOr(cmd, noneFound("set-aside records", list), copies, setAsideRows(copies)), list.Incomplete)
 			})
 		},
 	}
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// noneFound returns the text for an empty list.
+func noneFound(what string, list admin.SetAsideList) string {
+	if list.Incomplete != nil {
+		return "The brokers that responded have no " + what + "."
+	}
+	return "No " + what + " found."
 }
 
 // exportCommand returns the export command of a group of commands. what names one entry of the group.

@@ -73,7 +73,7 @@ func straysListCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := list.Unsupported(); err != nil {
 					output.Fprintf(cmd.ErrOrStderr(), "note: %v, and do not list their stray logs\n", err)
 				}
-				return errors.Join(out.PrintOr(cmd, "No stray logs found.", strays, strayRows(strays)), list.Incomplete)
+				return errors.Join(out.PrintOr(cmd, noneFound("stray logs", list), strays, strayRows(strays)), list.Incomplete)
 			})
 		},
 	}

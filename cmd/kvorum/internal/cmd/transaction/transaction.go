@@ -43,14 +43,14 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				listed, err := c.ListTransactions(ctx, states...)
-				if err != nil {
+				if listed == nil {
 					return err
 				}
 				rows := [][]string{{"TRANSACTIONAL ID", "COORDINATOR", "STATE", "PRODUCER"}}
 				for _, t := range listed {
 					rows = append(rows, []string{t.ID, strconv.Itoa(int(t.Coordinator)), t.State, output.Decimal(t.ProducerID)})
 				}
-				return out.Print(cmd, listed, rows)
+				return errors.Join(out.Print(cmd, listed, rows), err)
 			})
 		},
 	}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
+)
+
+// TestHungBrokerIsNamedAndNotCounted uses a broker that stays in the ISR, but does not complete new connections.
+func TestHungBrokerIsNamedAndNotCounted(t *testing.T) {
+	t.Parallel()
+	c := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Replicas: 2}))
+	c.Inject(kvorumtest.Fault{Broker: 2, Requests: []kmsg.Key{kmsg.ApiVersions}, Delay: time.Minute})
+	r := kvorum(t, "cluster", "maintenance", "status", "--broker", "1", "-o", "json", "-b", c.Bootstrap)
+	want(t, r.stderr, "could not reach broker 2")
+	var m admin.Maintenance
+	if err := json.Unmarshal([]byte(r.stdout), &m); err != nil || !slices.Contains(m.Alone, "orders-0") {
+		t.Errorf("the hung broker counts as a replica: %+v, %v", r, err)
+	}
+}
+
+func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
+	t.Parallel()
+	c := kvorumtest.StartCluster(t, 2, kvorumtest.Property("transaction.state.log.replication.factor", "1"),
+		kvorumtest.Property("transaction.state.log.min.isr", "1"), kvorumtest.Property("transaction.state.log.num.partitions", "2"))
+	for _, id := range []string{"tx0", "tx1"} { // one for each coordinator
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap), kgo.TransactionalID(id))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _, err = client.ProducerID(t.Context())
+		if client.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Stop(2)
+	if r := kvorum(t, "transaction", "list", "-b", c.Bootstrap); r.code != exit.Failure || strings.Count(r.stdout, "tx") != 1 {
+		t.Errorf("want one transactional ID and a failure, got %+v", r)
+	}
+	want(t, kvorum(t, "topic", "restore", "orders", "-b", c.Bootstrap).stderr, "cannot tell whether", "broker 2 did not report")
+	want(t, kvorum(t, "topic", "deleted", "-b", c.Bootstrap).stderr, "could not reach broker 2")
+	want(t, kvorum(t, "partitions", "strays", "list", "-b", c.Bootstrap).stdout, "The brokers that responded")
+}
