@@ -6,8 +6,10 @@ import (
 	"math"
 
 	"kvorum/broker/storage/producer"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -69,8 +71,6 @@ func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 		return Appended{}, err
 	}
 	l.appending.Lock()
-	// The wait for the lock is not tracked, because an index rebuild can hold it for seconds on a working disk.
-	defer l.options.Disk.Begin().End()
 	a, err := l.appendLeader(ready.records, epoch, o)
 	if !a.Duplicate {
 		a.LogAppendTimeMs = ready.logAppendTimeMs
@@ -137,7 +137,6 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appended, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	defer l.options.Disk.Begin().End()
 	if err := l.check(); err != nil {
 		return Appended{}, err
 	}
@@ -151,6 +150,12 @@ func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appe
 
 // append writes validated batches that have their final offsets. l.appending must be held.
 func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended, error) {
+	// The wait for the lock is not tracked, because an index rebuild can hold it for seconds on a working disk.
+	l.appendOperation = l.options.Disk.Begin()
+	defer func() {
+		l.appendOperation.End()
+		l.appendOperation = diskspace.Operation{}
+	}()
 	a := Appended{First: r.first, Last: r.last, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: r.maxTimestamp}
 	c := l.config.Load()
 	// A follower accepts any size from the leader, because segment.bytes may have been lowered since the leader's append.
@@ -184,6 +189,13 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	s.size.Add(r.size)
 	s.modified = o.NowMs
 	return a, nil
+}
+
+// syncNames fsyncs the log's directory. An append may need several fsyncs, and the stall timeout applies to each. l.appending must be held.
+func (l *Log) syncNames() error {
+	l.appendOperation.Restart()
+	defer l.appendOperation.Restart()
+	return vfs.SyncDir(l.fs(), l.dir)
 }
 
 // validateProducers validates the batches against the producer state and detects duplicates.

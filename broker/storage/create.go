@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/internal/vfs"
 )
 
 // Creating a log does no disk I/O, because a topic may have thousands of partitions. Each of these steps happens only when it is needed:
@@ -58,7 +57,7 @@ func (l *Log) persistTopicID() error {
 	if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
 		return err
 	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.syncNames(); err != nil {
 		return err
 	}
 	l.idSynced = true

@@ -133,12 +133,14 @@ type Log struct {
 
 	// appending serializes all modifications of the log.
 	appending sync.Mutex
-	uncreated bool           // the log's directory does not exist yet
-	newDir    bool           // the directory or its partition.metadata may not be fsynced
-	idSynced  bool           // persistTopicID has fsynced partition.metadata, so Flush need not
-	unflushed int64          // number of records since a Flush was last started or due
-	newFiles  bool           // the directory has entries that are not fsynced
-	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
+	// appendOperation tracks the append in progress, if any, for stall detection.
+	appendOperation diskspace.Operation
+	uncreated       bool           // the log's directory does not exist yet
+	newDir          bool           // the directory or its partition.metadata may not be fsynced
+	idSynced        bool           // persistTopicID has fsynced partition.metadata, so Flush need not
+	unflushed       int64          // number of records since a Flush was last started or due
+	newFiles        bool           // the directory has entries that are not fsynced
+	snapshots       []kafka.Offset // offsets of the producer snapshots, ascending
 	// rollMarkers holds the offsets of the roll markers that no Flush has taken over, ascending.
 	rollMarkers []kafka.Offset
 

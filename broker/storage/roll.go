@@ -5,7 +5,6 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // Roll starts a new segment at the log end offset, unless the active segment is empty.
@@ -51,7 +50,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		return nil, err
 	}
 	// Segment names must become durable in order, so that a segment never survives a crash without its predecessor.
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.syncNames(); err != nil {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir, err)
 	}
 	l.newFiles = false

@@ -28,7 +28,7 @@ func (l *Log) markRoll(old *segment) error {
 		return err
 	}
 	l.rollMarkers = append(l.rollMarkers, end)
-	return vfs.SyncDir(l.fs(), l.dir)
+	return l.syncNames()
 }
 
 // hasRollMarker reports whether a marker shows that the log had unflushed records at or after offset end and before the segment at base.

@@ -63,6 +63,17 @@ func (op Operation) End() {
 	}
 }
 
+// Restart gives an operation the full stall timeout again, because one of its fsyncs has returned.
+func (op *Operation) Restart() {
+	if op.of == nil {
+		return
+	}
+	next := Operation{op.of, op.of.current.Load()}
+	op.of.outstanding[next.generation].Add(1)
+	op.End()
+	*op = next
+}
+
 // awaitAny waits until an operation may be outstanding. It returns false if ctx is done first.
 func (o *operations) awaitAny(ctx context.Context) bool {
 	o.watching.Store(false) // before the counts are read, so that a concurrent Begin is either counted or signals

@@ -123,3 +123,17 @@ func TestTrackingDoesNotAllocate(t *testing.T) {
 		t.Errorf("got %v allocations per operation", n)
 	}
 }
+
+func TestSeveralSlowFsyncsOfOneOperationAreNotAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newFakeDisk(t, 100*mib).watch()
+		op := d.Begin()
+		for range 3 {
+			wantStalledAfter(t, d, stallTimeout-time.Second, false)
+			op.Restart()
+		}
+		wantStalledAfter(t, d, stallTimeout+time.Second, true)
+		op.End()
+		wantStalledAfter(t, d, stallCheckInterval, false)
+	})
+}
