@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
@@ -37,12 +38,21 @@ func (r *Runner) Start(ctx context.Context) error {
 	return nil
 }
 
+// resumeTimeout is how long a request that was resent after an election waits for the new active controller to resume dual write.
+const resumeTimeout = 5 * time.Second
+
 // Finalize finalizes the migration and returns when POST_MIGRATION is committed. After that, nothing is written to ZooKeeper, /controller and
 // /migration remain unchanged, and rollback is no longer possible while the controllers run. Finalize requires that this controller is the leader,
 // that ZooKeeper is up to date, and that no broker is in ZooKeeper mode. After any error other than a failed precondition, the outcome is unknown;
 // check Status.
 func (r *Runner) Finalize(ctx context.Context) error {
 	s := r.Status()
+	if s.Leads && s.LogState == driver.Migration {
+		resuming, cancel := context.WithTimeout(ctx, resumeTimeout)
+		defer cancel()
+		_ = r.until(resuming, s.Epoch, 0, func(s Status) bool { return s.State == driver.DualWrite || s.LogState != driver.Migration }) // The checks explain a failure.
+		s = r.Status()
+	}
 	if s.State == driver.KRaft {
 		return nil
 	}
