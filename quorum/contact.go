@@ -32,19 +32,25 @@ func (c *Controller) assumeContact(state *core.State) {
 
 func (c *Controller) hasMajority() bool { return c.cfg.Quorum == nil || c.cfg.Quorum.HasMajority() }
 
-// majorityPollInterval is how often a withheld Fetch response checks for a majority.
-const majorityPollInterval = 20 * time.Millisecond
+// mayRenewLease reports whether the committed log shows everything that a broker must know to keep its lease. On a slow disk, a controller can remain active
+// without a majority for seconds, and the records that depose the broker can take as long to commit.
+func (c *Controller) mayRenewLease(broker kafka.BrokerID) bool {
+	state := c.State()
+	return state.Active && state.DeposedEnd[broker] <= state.End && c.hasMajority()
+}
 
-// withMajority withholds a response that would renew a lease while this controller has no majority. It can remain active without one for seconds, if Raft
-// waits for the disk or for a paused follower.
-func (c *Controller) withMajority(ctx context.Context, req *kmsg.FetchRequest, resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+// leasePollInterval is how often a withheld Fetch response checks mayRenewLease.
+const leasePollInterval = 10 * time.Millisecond
+
+// guardLease withholds a response that would renew a lease until that is allowed.
+func (c *Controller) guardLease(ctx context.Context, req *kmsg.FetchRequest, resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	holdsLease, _ := isSteady(req)
 	if _, renews := protocol.CommittedMetadataEnd(resp); !renews || !holdsLease {
 		return resp
 	}
 	p := &resp.Topics[0].Partitions[0]
-	for start := time.Now(); !c.hasMajority(); {
-		if !c.State().Active || time.Since(start) > maxFetchWait || !clock.Sleep(ctx, majorityPollInterval) {
+	for start := time.Now(); !c.mayRenewLease(kafka.BrokerID(req.ReplicaState.ID)); {
+		if !c.State().Active || time.Since(start) > maxFetchWait || !clock.Sleep(ctx, leasePollInterval) {
 			p.ErrorCode, p.HighWatermark, p.RecordBatches, p.CurrentLeader.LeaderID = int16(errcode.NotLeaderOrFollower), -1, []byte{}, int32(kafka.NoNode)
 			break
 		}

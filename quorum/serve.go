@@ -116,7 +116,7 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		return c.withMajority(ctx, req, c.fetch(ctx, from.listener, req).(*kmsg.FetchResponse))
+		return c.guardLease(ctx, req, c.fetch(ctx, from.listener, req).(*kmsg.FetchResponse))
 	case *kmsg.FetchSnapshotRequest:
 		return c.fetchSnapshot(from.listener, req)
 	case *kmsg.DescribeClusterRequest:

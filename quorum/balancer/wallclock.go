@@ -8,9 +8,10 @@ import (
 
 // The balancer waits on the loop's clock, so that a jump of the wall clock ends no hold. The times in the metadata are on the wall clock.
 
-// loopTimeMs converts the timestamp of a record to the loop's clock.
+// loopTimeMs converts the timestamp of a record to the loop's clock. After a jump, either clock may be the wrong one, so it returns the later result,
+// which can only prolong a hold.
 func (b *Balancer) loopTimeMs(nowMs, timestampMs int64) int64 {
-	return min(nowMs, timestampMs-b.loop.Input().WallAheadMs)
+	return min(nowMs, timestampMs-min(0, b.loop.Input().WallAheadMs))
 }
 
 // OnWallClock converts the times of a status that are on the loop's clock. aheadMs is how far the wall clock is ahead of it.

@@ -83,7 +83,7 @@ func newMirrorTopics(in Input, principal string) *mirrorTopics {
 
 func (m *mirrorTopics) input() mirrorstate.Input {
 	return mirrorstate.Input{
-		Image: m.in.Image, NowMs: m.in.NowMs, ClusterID: m.in.Settings.ClusterID, Principal: m.in.Caller.Principal, Controller: m, Cache: m.in.mirrorCache(),
+		Image: m.in.Image, NowMs: m.in.WallMs(), ClusterID: m.in.Settings.ClusterID, Principal: m.in.Caller.Principal, Controller: m, Cache: m.in.mirrorCache(),
 	}
 }
 

@@ -36,6 +36,7 @@ func (c *Core) applyAs(author record.Author, d controller.Decision, receipt *rec
 	}
 	annotated := d
 	annotated.Records = slices.Concat(before, d.Records, after)
+	annotated.Atomic = d.Atomic || receipt != nil // No part of the change may commit without the receipt.
 	if c.apply(annotated) != nil {
 		return c.apply(d)
 	}

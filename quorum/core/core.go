@@ -311,6 +311,7 @@ func (c *Core) State() *State {
 		UnprobedBrokers:  c.unprobed(),
 		MonitoredBrokers: c.deaths.monitored(),
 		Demoted:          c.failover.demoted,
+		DeposedEnd:       c.failover.deposedEnd,
 		Balancer:         c.balanced,
 
 		FastFailoverSuspended: c.alarms.suspended,

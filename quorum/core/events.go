@@ -334,6 +334,8 @@ type State struct {
 	MonitoredBrokers int
 	// Demoted maps each broker that this active controller has demoted to the reason.
 	Demoted map[kafka.BrokerID]string
+	// DeposedEnd holds the end offset of the records that fence or demote a broker, at least until they are committed.
+	DeposedEnd map[kafka.BrokerID]kafka.Offset
 	// FastFailoverSuspended is true while this active controller waits for the session timeout before it acts on a broker's silence.
 	FastFailoverSuspended bool
 	// Balancer is the state of the balancer. It is nil unless this controller is active.

@@ -33,6 +33,8 @@ type failover struct {
 	probations probations
 	// demoted maps each demoted broker to the reason. It is replaced, never modified.
 	demoted map[kafka.BrokerID]string
+	// deposedEnd is State.DeposedEnd. It is replaced, never modified.
+	deposedEnd map[kafka.BrokerID]kafka.Offset
 	// These are the times of the next evaluation, partition scan and restoration.
 	checkAtMs, scanAtMs, restoreAtMs int64
 }
@@ -75,11 +77,27 @@ func (c *Core) watchFaults() {
 	c.setFaults(c.confirmedFaults())
 	if !f.faults.Empty() && c.now >= f.scanAtMs {
 		f.scanAtMs = c.now + rescanMs
-		if err := c.apply(controller.AvoidFaults(c.input(controller.Caller{}))); err != nil {
+		d := controller.AvoidFaults(c.input(controller.Caller{}))
+		if err := c.apply(d); err != nil {
 			c.note(true, "failed to demote brokers: %v", err)
+		} else if len(d.Records) > 0 {
+			for id := range f.demoted {
+				c.recordDeposition(id)
+			}
 		}
 	}
 	c.restoreLeaders()
+}
+
+// recordDeposition records that the latest queued decision fences or demotes a broker.
+func (c *Core) recordDeposition(id kafka.BrokerID) {
+	ends := map[kafka.BrokerID]kafka.Offset{id: c.next}
+	for other, end := range c.failover.deposedEnd {
+		if other != id && end > c.end() {
+			ends[other] = end
+		}
+	}
+	c.failover.deposedEnd, c.changed = ends, true
 }
 
 // nextFaultCheckMs returns the time of an evaluation that watchFaults has postponed, or 0.

@@ -347,3 +347,17 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 		})
 	}
 }
+
+func TestDepositionsArePublished(t *testing.T) {
+	for name, fault := range map[string]func(*faultCluster){
+		"fenced":  func(c *faultCluster) { c.down = dialResults{4: {Reached: "localhost:9092"}} },
+		"demoted": func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} },
+	} {
+		c := newFaultCluster(t, "2")
+		fault(c)
+		c.run(2000)
+		if s := c.core.State(); len(s.DeposedEnd) != 1 || s.DeposedEnd[4] != s.End {
+			t.Errorf("%s: got %v, want the offset %d for broker 4", name, s.DeposedEnd, s.End)
+		}
+	}
+}

@@ -64,11 +64,19 @@ func (c *Core) apply(d controller.Decision) error {
 			batches[i].expandsISRs = true
 		}
 	}
+	before := c.pending
 	c.pending = folded
 	if _, only := d.Records[0].Record.(*record.NoOpRecord); only && len(d.Records) == 1 {
 		batches[0].noOp = true
 	}
 	c.enqueue(batches...)
+	if !folded.SameBrokers(before) {
+		for b := range folded.Brokers() {
+			if old := before.Broker(b.ID); b.Fenced && old != nil && !old.Fenced {
+				c.recordDeposition(b.ID)
+			}
+		}
+	}
 	c.stats.DecisionRecords += int64(len(d.Records))
 	if controller.EnablesElections(d) {
 		c.electSoon()
@@ -272,6 +280,7 @@ func (c *Core) dequeue(committed []byte) {
 // stepLoaded replaces the state with a snapshot.
 func (c *Core) stepLoaded(ev Loaded) {
 	c.resign("loaded a snapshot")
+	c.receipts.abort()
 	step := c.replay.Load(ev.Snapshot)
 	c.balancer.Loaded(c.now, step.Image)
 	c.out.Changes = append(c.out.Changes, step.Changes)

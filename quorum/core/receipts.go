@@ -29,8 +29,9 @@ type receipts struct {
 	pending, committed map[record.ReceiptKey][]byte
 	order              []record.ReceiptKey // the keys of committed, oldest first
 	bytes              int
-	// last is the key of the latest receipt since a metadata transaction last began. A transaction holds at most one request.
-	last record.ReceiptKey
+	// held is the receipt of the open metadata transaction, or nil. A transaction holds at most one request.
+	held          *record.Receipt
+	inTransaction bool
 }
 
 func newReceipts() receipts {
@@ -66,25 +67,38 @@ func (r *receipts) replay(batches []byte) {
 			continue
 		}
 		for it := v.MetadataRecords(); it.Next(); {
-			switch record.KeyOf(it.Value()) {
-			case record.KeyBeginTransaction:
-				r.last = record.ReceiptKey{}
-			case record.KeyAbortTransaction:
-				r.forget(r.last)
-			case record.KeyNoOp:
-				m, _ := record.Decode(it.Value())
-				if receipt, ok := m.Record.(*record.NoOpRecord).Receipt(); ok {
-					r.commit(receipt)
-				}
-			}
+			r.replayRecord(it.Value())
 		}
 	}
 }
 
+func (r *receipts) replayRecord(value []byte) {
+	switch record.KeyOf(value) {
+	case record.KeyBeginTransaction:
+		r.inTransaction = true
+	case record.KeyEndTransaction:
+		r.inTransaction = false
+	case record.KeyAbortTransaction:
+		r.abort()
+	case record.KeyNoOp:
+		m, _ := record.Decode(value)
+		if receipt, ok := m.Record.(*record.NoOpRecord).Receipt(); ok {
+			r.held = &receipt
+		}
+	}
+	if r.held != nil && !r.inTransaction {
+		r.commit(*r.held)
+		r.held = nil
+	}
+}
+
+// abort discards the open metadata transaction, if any.
+func (r *receipts) abort() { r.held, r.inTransaction = nil, false }
+
 func (r *receipts) commit(receipt record.Receipt) {
 	delete(r.pending, receipt.Key)
 	r.forget(receipt.Key)
-	r.committed[receipt.Key], r.order, r.last = receipt.Response, append(r.order, receipt.Key), receipt.Key
+	r.committed[receipt.Key], r.order = receipt.Response, append(r.order, receipt.Key)
 	for r.bytes += len(receipt.Response); r.bytes+len(r.order)*receiptOverhead > maxReceiptBytes; r.order = r.order[1:] {
 		r.forget(r.order[0])
 	}

@@ -92,11 +92,11 @@ func TestUncommittedAttemptIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestReceiptOfAnAbortedTransactionDoesNotCount(t *testing.T) {
+func TestReceiptOfAnUnfinishedTransactionDoesNotCount(t *testing.T) {
 	committed, aborted := record.Receipt{Key: record.ReceiptKey{1}}, record.Receipt{Key: record.ReceiptKey{2}}
 	begin, abort := &record.BeginTransactionRecord{}, &record.AbortTransactionRecord{}
 	r := newReceipts()
-	for _, rec := range []record.Record{committed.NoOp(), begin, abort, begin, aborted.NoOp(), abort} {
+	for _, rec := range []record.Record{begin, committed.NoOp(), &record.EndTransactionRecord{}, begin, aborted.NoOp(), abort, begin, aborted.NoOp()} {
 		value, err := record.Message{Record: rec}.Append(nil)
 		if err != nil {
 			t.Fatal(err)
