@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/metadata"
+	"kvorum/broker/redirect"
 	"kvorum/broker/strays"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
@@ -50,12 +51,13 @@ type Broker struct {
 	// registration is the request that the broker registers with.
 	registration *kmsg.BrokerRegistrationRequest
 
-	source    loader.Source
-	fetcher   *metadata.Fetcher // feeds source; nil on a combined node
-	visible   *metadata.Visible
-	publisher *publisher
-	faults    *faults.Monitor
-	strays    *strays.Collector
+	source     loader.Source
+	fetcher    *metadata.Fetcher // feeds source; nil on a combined node
+	visible    *metadata.Visible
+	publisher  *publisher
+	faults     *faults.Monitor
+	redirector *redirect.Redirector
+	strays     *strays.Collector
 
 	services
 	// identity is the incarnation that this broker starts as, and incarnationFiles persists it. waitReason is the reason why the broker waits for a

@@ -116,6 +116,7 @@ func (b *Broker) openServices() {
 	b.autoCreate = newAutoCreate(b.forwarding, node, b.visible, b.logger)
 	b.openShares()
 	b.mirrorSync = b.newMirrorSync()
+	b.redirector = b.newRedirector()
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
@@ -129,7 +130,7 @@ func (b *Broker) openServices() {
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
 		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, MirrorSync: b.mirrorSync, RetentionHolds: b.describeRetentionHolds,
-		Clock: clock.System, Log: b.logger.With("component", "handler"),
+		Redirects: b.redirector, Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
@@ -237,7 +238,8 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering, b.telemetry.Run} {
 		running.Go(func() { run(ctx) })
 	}
-	running.Go(func() { b.faults.Run(ctx, b.replicas) })
+	running.Go(func() { b.faults.Run(ctx, faultObserver{b.replicas, b.redirector}) })
+	running.Go(func() { b.redirector.Run(ctx) })
 	running.Go(func() { b.markRequiredRelease(ctx) })
 	running.Go(func() { b.mirroring.Run(ctx) })
 	running.Go(func() { b.runMirrorSync(ctx) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -31,6 +32,7 @@ type conn struct {
 	opened     time.Time
 	in         readBuffer
 	dispatcher dispatcher
+	inFlight   inFlight
 
 	cancel context.CancelFunc // cancels the connection's requests
 
@@ -115,7 +117,7 @@ func (c *conn) endLogged(why Reason, err error) {
 	}
 	c.end(why)
 	c.l.cfg.Audit.authFailed(c, why, err)
-	if why == PeerClosed || why == Idle || why == SessionOver {
+	if why == PeerClosed || why == Idle || why == SessionOver || why == Redirected {
 		c.l.cfg.Log.Debug("connection closed", "client", c.addr, "conn", c.id, "reason", why.String())
 		return
 	}
@@ -136,6 +138,9 @@ func (c *conn) peer() Peer {
 
 // answer validates a frame, handles it and writes the response. It returns how long the connection must be muted afterwards.
 func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
+	if Reason(c.reason.Load()) == Redirected {
+		return 0 // the client sends this request again, so it must have no effect
+	}
 	if f.bare {
 		c.answerToken(x, f)
 		return 0
@@ -222,6 +227,7 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 	x.awaitBlockers(r)
 	r.began = time.Now()
 	queued := r.began.Sub(later(f.at, before.unmuted)) - x.held
+	c.inFlight.add(r)
 	resp, err := c.call(x, r, handler)
 	ended := time.Now()
 	if waitsByDesign[r.Key] {
@@ -245,8 +251,11 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 	if err == nil || resp.body != nil {
 		written = c.respond(r, &resp)
 	}
+	c.inFlight.remove(r)
 	defer resp.Release()
-	if err != nil {
+	if errors.Is(err, ErrRedirected) {
+		c.endLogged(Redirected, err)
+	} else if err != nil {
 		c.l.cfg.Audit.auditWithoutResponse(r.requester(), r.Request, err)
 		c.endLogged(c.failure(err), err)
 		return 0

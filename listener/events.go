@@ -34,11 +34,12 @@ const (
 	TooManyFromIP                   // per-IP connection limit reached (Slots.SetPerIP)
 	TooFast                         // per-IP connection rate quota exceeded
 	SessionOver                     // the session expired without re-authentication
+	Redirected                      // the client was sent to another node (ErrRedirected, Listener.Abort)
 )
 
 var reasons = [...]string{"", "peer-closed", "peer-reset", "peer-lost", "idle", "slow-frame", "slow-reader",
 	"auth-timed-out", "auth-failed", "bad-request", "handler-failed", "closed", "too-many", "too-many-from-ip", "too-fast",
-	"session-over"}
+	"session-over", "redirected"}
 
 // String returns the reason as a metric label.
 func (r Reason) String() string { return reasons[r] }

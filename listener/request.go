@@ -14,7 +14,7 @@ import (
 // records commit. Other connections are not affected. Later requests on the same connection wait, just as Kafka mutes a channel with a request in
 // flight, unless the handler calls Request.AllowPipelining.
 //
-// ctx is canceled when the connection closes or after Config.RequestTimeout. Cancellation means that no client is waiting for the response, not that
+// ctx is canceled when the connection closes, after Config.RequestTimeout, or by Listener.Abort. Cancellation does not mean that
 // the request must be rolled back. A handler that blocks must call ctx.Done, because the listener watches for a disconnect only after that call.
 // Request.ShortWaitContext avoids this cost for short waits.
 //

@@ -47,7 +47,11 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 	if parks && replicates {
 		f.offer = &offer
 	}
+	if replicates && h.cfg.Redirects != nil {
+		h.cfg.Redirects.RecordFetch(kafka.BrokerID(follower(req)))
+	}
 	f.read(ctx)
+	f.redirectEmpty()
 	if f.throttled() {
 		f.drop()
 		f.buildEmptyResponse()
@@ -81,13 +85,20 @@ type fetchOp struct {
 	offer      *protocol.ParkingOffer // nil unless a follower lets the request be parked
 	res        *kmsg.FetchResponse
 	*fetchLists
-	rejected []rejection
+	rejected     []rejection
+	redirections []redirection
 }
 
 // rejection is a partition that is rejected without being read.
 type rejection struct {
 	of   *cachedPartition
 	code errcode.Code
+}
+
+// redirection is a partition that the consumer must read from another broker.
+type redirection struct {
+	of     *cachedPartition
+	leader replica.CurrentLeader
 }
 
 func (f *fetchOp) options() replica.FetchOptions {
@@ -104,6 +115,9 @@ func (f *fetchOp) options() replica.FetchOptions {
 	if o.Replica == replica.Consumer {
 		o.AllowFollower, o.Rack, o.Listener = f.req.Version >= 11, f.req.Rack, f.Listener
 		o.MaxBytes = min(o.MaxBytes, f.MaxFetchBytes())
+	}
+	if len(f.redirections) > 0 {
+		o.MaxWait, o.AwaitRemote = 0, false
 	}
 	o.MinBytes = min(int(f.req.MinBytes), o.MaxBytes)
 	return o
@@ -187,6 +201,10 @@ func (f *fetchOp) collect(parts []*cachedPartition) {
 			f.rejected = append(f.rejected, rejection{p, errcode.TopicAuthorizationFailed})
 			continue
 		}
+		if leader, redirected := f.redirected(in.Topic, in.Partition); redirected && !f.replicates {
+			f.redirections = append(f.redirections, redirection{p, hintFor(leader)})
+			continue
+		}
 		f.in, f.of = append(f.in, in), append(f.of, p)
 	}
 }
@@ -215,6 +233,11 @@ func (f *fetchOp) buildResponse() {
 	}
 	for _, r := range f.rejected {
 		f.put(r.of, emptyPartition(r.of.key.partition, r.code), nil, nil)
+	}
+	for _, r := range f.redirections {
+		p := emptyPartition(r.of.key.partition, errcode.NotLeaderOrFollower)
+		f.setLeaderHint(&p, r.leader)
+		f.put(r.of, p, nil, nil)
 	}
 }
 

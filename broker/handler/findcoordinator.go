@@ -96,7 +96,8 @@ func (c *call) findCoordinator(
 	if topic == nil {
 		return none(errcode.CoordinatorNotAvailable)
 	}
-	p := topic.Partition(statelog.PartitionOf(key, int32(topic.PartitionCount())))
+	id := statelog.PartitionOf(key, int32(topic.PartitionCount()))
+	p := c.withCurrentLeader(topic, id, topic.Partition(id))
 	if b, e, ok := c.alive(p.Leader); ok {
 		return b.ID, e, errcode.None
 	}

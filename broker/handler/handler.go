@@ -73,6 +73,8 @@ type Config struct {
 	// NoController reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
 	// assumed to be reachable.
 	NoController func() bool
+	// Redirects sends clients to other brokers. If it is nil, no client is redirected.
+	Redirects Redirects
 	// MetadataLog is served to brokers that cannot reach a controller. If it is nil, the log is not served.
 	MetadataLog MetadataLog
 	// Recover handles a quorum recovery request. data is the requested chunk of a snapshot.
@@ -166,11 +168,12 @@ func New(cfg Config) *Handlers {
 // call is the context of one request while it is handled. All lookups use the same image.
 type call struct {
 	*listener.Request
-	image       *image.Image
-	cfg         *Config
-	topics      *topicCounters
-	interBroker bool       // the request arrived on the inter-broker listener
-	requester   *requester // nil if no authorizer is configured
+	image          *image.Image
+	cfg            *Config
+	topics         *topicCounters
+	interBroker    bool       // the request arrived on the inter-broker listener
+	leaderWithheld bool       // the response reports a redirected partition as leaderless
+	requester      *requester // nil if no authorizer is configured
 }
 
 // beginWait starts to measure remote time, such as a wait for other group members or for replicas. Remote time does not count toward the client's
@@ -295,6 +298,6 @@ func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler
 		if rule.Reason == "" && !c.may(rule.Operation, rule.Resource, kafka.ClusterResource) {
 			return listener.Reply(protocol.Failure(r.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 		}
-		return next(ctx, c)
+		return c.serveOrRedirect(ctx, next)
 	}
 }

@@ -46,6 +46,8 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 				reported[tp], err = true, errcode.InvalidRequest.Err()
 			case !timestampServed(req.Version, p.Timestamp):
 				err = errcode.UnsupportedVersion.Err()
+			case c.isRedirected(tp.Topic, tp.Partition):
+				err = errcode.NotLeaderOrFollower.Err()
 			default:
 				if local, err = h.cfg.Replicas.Lookup(tp); err != nil {
 					break

@@ -180,7 +180,7 @@ func (c *call) topicMetadata(req *kmsg.MetadataRequest, topic *image.Topic) kmsg
 	t.AuthorizedOperations = c.topicOperations(req, topic.Name)
 	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, topic.PartitionCount())
 	for id, p := range topic.Partitions() {
-		t.Partitions = append(t.Partitions, c.partitionMetadata(req.Version, id, p))
+		t.Partitions = append(t.Partitions, c.partitionMetadata(req.Version, id, c.withCurrentLeader(topic, id, p)))
 	}
 	return t
 }

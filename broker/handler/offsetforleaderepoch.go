@@ -25,7 +25,7 @@ func (h *Handlers) offsetForLeaderEpoch(_ context.Context, c *call, req *kmsg.Of
 			found, err := kafka.EpochOffset{}, errcode.TopicAuthorizationFailed.Err()
 			if allowed {
 				tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
-				found, err = h.epochEnd(tp, kafka.LeaderEpoch(p.CurrentLeaderEpoch), kafka.LeaderEpoch(p.LeaderEpoch))
+				found, err = c.epochEnd(tp, kafka.LeaderEpoch(p.CurrentLeaderEpoch), kafka.LeaderEpoch(p.LeaderEpoch))
 			}
 			if err != nil {
 				to.ErrorCode = int16(errcode.CodeOf(err))
@@ -37,8 +37,11 @@ func (h *Handlers) offsetForLeaderEpoch(_ context.Context, c *call, req *kmsg.Of
 	return res
 }
 
-func (h *Handlers) epochEnd(tp kafka.TopicPartition, current, wanted kafka.LeaderEpoch) (kafka.EpochOffset, error) {
-	p, err := h.cfg.Replicas.Lookup(tp)
+func (c *call) epochEnd(tp kafka.TopicPartition, current, wanted kafka.LeaderEpoch) (kafka.EpochOffset, error) {
+	if c.isRedirected(tp.Topic, tp.Partition) {
+		return kafka.EpochOffset{}, errcode.NotLeaderOrFollower.Err()
+	}
+	p, err := c.cfg.Replicas.Lookup(tp)
 	if err != nil {
 		return kafka.EpochOffset{}, err
 	}

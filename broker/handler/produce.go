@@ -106,6 +106,9 @@ func (p *produceOp) collect() {
 			}
 			if rejected != nil {
 				err = rejected
+			} else if leader, redirected := p.redirected(name, kafka.PartitionID(in.Partition)); redirected {
+				err = errcode.NotLeaderOrFollower.Err()
+				p.setLeaderHint(to, hintFor(leader))
 			}
 			if err != nil {
 				p.rejected = err
@@ -163,6 +166,9 @@ func (p *produceOp) buildResponse() (failed error) {
 		if r.Err == nil {
 			to.BaseOffset, to.LogAppendTime, to.LogStartOffset = int64(r.First), r.LogAppendTimeMs, int64(r.LogStart)
 			continue
+		}
+		if leader, redirected := p.redirected(p.in[i].Topic, p.in[i].Partition); redirected {
+			r.Err, r.Leader = errcode.NotLeaderOrFollower.Err(), hintFor(leader)
 		}
 		failed = r.Err
 		p.fail(to, r.Err)

@@ -213,7 +213,7 @@ func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errcode.
 	if code != errcode.NotLeaderOrFollower && code != errcode.FencedLeaderEpoch || topic == nil || topic.Partition(n) == nil {
 		return sharedLeader{}, false
 	}
-	p := topic.Partition(n)
+	p := c.withCurrentLeader(topic, n, topic.Partition(n))
 	out := sharedLeader{id: int32(p.Leader), epoch: int32(p.LeaderEpoch)}
 	out.node.NodeID = -1
 	if b, e, ok := c.alive(p.Leader); ok {

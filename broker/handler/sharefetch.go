@@ -148,6 +148,8 @@ func (c *call) sharedPart(p *share.Part) errcode.Code {
 		return errcode.TopicAuthorizationFailed
 	case topic.Partition(p.Partition) == nil:
 		return errcode.UnknownTopicOrPartition
+	case c.isRedirected(topic.Name, p.Partition):
+		return errcode.NotLeaderOrFollower
 	}
 	p.Topic = topic.Name
 	return errcode.None

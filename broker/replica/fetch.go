@@ -145,9 +145,6 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 			r.Leader = ps.hint(r.Err, in[i].TopicPartition)
 		}
 	}
-	if mayWait && o.AllowFollower { // older clients and share groups keep waiting
-		ps.redirectConsumer(out[first:])
-	}
 	return out
 }
 

@@ -1,14 +1,12 @@
 package replica
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errcode"
 )
 
 // lease is the shell around a core.Lease. It is safe for concurrent use.
@@ -85,29 +83,4 @@ func (p *Partition) replicated(upTo kafka.Offset, leaderGen uint64, expired *lea
 		return false, err
 	}
 	return expired == nil || l.Replicated(upTo, expired.stopped), nil
-}
-
-// redirectConsumer makes a consumer refresh its metadata if its fetch has waited in vain on a leader that has probably been replaced.
-func (ps *Partitions) redirectConsumer(out []FetchResult) {
-	nowMs := ps.nowMs()
-	expired := ps.lease.expired(nowMs)
-	if expired == nil || slices.ContainsFunc(out, func(r FetchResult) bool { return r.Records.Len() > 0 }) {
-		return
-	}
-	for i := range out {
-		if p := out[i].partition; p != nil && p.redirectsConsumers(nowMs, expired) {
-			out[i].Records.Release()
-			out[i] = failedFetch(errcode.New(errcode.NotLeaderOrFollower, "broker %d has no controller contact and may no longer lead partition %s", ps.self, p.name))
-			out[i].Leader = CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
-		}
-	}
-}
-
-func (p *Partition) redirectsConsumers(nowMs int64, expired *leaseState) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.creditParked() {
-		p.changed() // only the next fetch shows whether the follower is still there
-	}
-	return p.leader != nil && p.leader.RedirectsConsumers(nowMs, expired.stopped)
 }

@@ -86,24 +86,6 @@ func TestLeaderWithoutLeaseSkipsOnlyStoppedFollowers(t *testing.T) {
 	})
 }
 
-func TestAbandonedLeaderRedirectsConsumersForAMinute(t *testing.T) {
-	withoutLease(t, func(t *testing.T, w *isolated) {
-		count(t, w.follow(other, from("orders", 0, 2)).Records)
-		consume := func(offset kafka.Offset) error {
-			o := FetchOptions{Replica: Consumer, AllowFollower: true, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Second}
-			results := w.ps.Fetch(t.Context(), o, []FetchPartition{from("orders", 0, offset)}, nil)
-			defer ReleaseAll(results)
-			return results[0].Err
-		}
-		wantCode(t, consume(2), errcode.None)
-		time.Sleep(10 * time.Second)
-		wantCode(t, consume(0), errcode.None)
-		wantCode(t, consume(2), errcode.NotLeaderOrFollower)
-		time.Sleep(time.Minute)
-		wantCode(t, consume(2), errcode.None)
-	})
-}
-
 func TestLeaderWithoutLeaseDoesNotResetAConsumerThatIsAhead(t *testing.T) {
 	withoutLease(t, func(t *testing.T, w *isolated) {
 		consume := func() error {

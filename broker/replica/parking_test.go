@@ -12,7 +12,6 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 )
 
 // noWitnesses is a fault monitor that lets every fetch be parked.
@@ -54,26 +53,6 @@ func TestParkedFollowerHasTheFullLagAfterAWrite(t *testing.T) {
 		if removed(lagMax) || !removed(time.Second) {
 			t.Errorf("the follower was not removed from the ISR exactly %v after its fetch was parked last", lagMax)
 		}
-	})
-}
-
-func TestLeaderWithoutLeaseRedirectsConsumersOnlyIfAParkedFollowerStaysAway(t *testing.T) {
-	withoutLease(t, func(t *testing.T, w *isolated) {
-		consume := func() error {
-			o := FetchOptions{Replica: Consumer, AllowFollower: true, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Second}
-			return w.ps.Fetch(t.Context(), o, []FetchPartition{from("orders", 0, 2)}, nil)[0].Err
-		}
-		ended := w.park()
-		time.Sleep(8 * time.Second)
-		wantCode(t, consume(), errcode.None)
-		synctest.Wait()
-		select {
-		case <-ended:
-		default:
-			t.Fatal("the consumer's fetch did not end the parking")
-		}
-		time.Sleep(7 * time.Second)
-		wantCode(t, consume(), errcode.NotLeaderOrFollower)
 	})
 }
 

@@ -12,10 +12,6 @@ const (
 	leaseSettleMs = 500
 	// maxPendingContacts limits the contacts that wait for the broker to apply their metadata.
 	maxPendingContacts = 16
-	// abandonedAfterMs is longer than any gap between two recorded fetches of an idle partition. redirectForMs is how long a leader then redirects consumers.
-	// It must resume serving them eventually, because it may be the only broker left.
-	abandonedAfterMs = 7000
-	redirectForMs    = 60_000
 )
 
 // Lease is the period during which a broker's metadata is recent enough to acknowledge acks=1 writes without its followers. A broker cannot distinguish its
@@ -71,14 +67,5 @@ func (l *Lease) ConfirmedMs() (int64, bool) { return l.untilMs - l.DurationMs, l
 func (l *Leader) Replicated(upTo kafka.Offset, stopped []kafka.BrokerID) bool {
 	return planted.Is(planted.AcknowledgeWithoutLease) || !slices.ContainsFunc(l.followers, func(f follower) bool {
 		return f.end < upTo && l.InMaximalISR(f.id) && !slices.Contains(stopped, f.id)
-	})
-}
-
-// RedirectsConsumers reports whether a leader without a lease has probably been replaced a short time ago, because a running in-sync follower has stopped
-// fetching. Consumers refresh their metadata only after an error, so empty responses would keep them on this broker for minutes.
-func (l *Leader) RedirectsConsumers(nowMs int64, stopped []kafka.BrokerID) bool {
-	return slices.ContainsFunc(l.followers, func(f follower) bool {
-		silentMs := nowMs - f.fetchedAtMs
-		return silentMs >= abandonedAfterMs && silentMs < abandonedAfterMs+redirectForMs && l.inISR(f.id) && !slices.Contains(stopped, f.id)
 	})
 }

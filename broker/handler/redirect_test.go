@@ -1,0 +1,111 @@
+package handler
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/redirect"
+	redirectcore "kvorum/broker/redirect/core"
+	"kvorum/internal/kafka"
+	"kvorum/listener"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+type fixedRedirects struct{ state redirect.State }
+
+func (r *fixedRedirects) State() *redirect.State     { return &r.state }
+func (r *fixedRedirects) RecordFetch(kafka.BrokerID) {}
+
+// newIsolatedFixture returns a broker without a lease that cannot reach the broker other. Broker 3 still follows the topic "followed", and reports that it
+// leads the topic "moved".
+func newIsolatedFixture(t *testing.T) (*fixture, *redirect.State) {
+	var r fixedRedirects
+	w := newFixture(t, func(c *Config) { c.Redirects = &r })
+	w.publish(broker(3), topic("followed"), partition("followed", 0, self, other, 3), topic("single"), partition("single", 0, self))
+	for _, name := range []string{"abandoned", "moved", kafka.OffsetsTopic, kafka.TransactionsTopic} {
+		w.publish(topic(name), partition(name, 0, self, other))
+	}
+	tracker := redirectcore.Tracker{Self: self}
+	o := redirectcore.Observation{Image: w.image.Load(), LeaseExpired: true, Unreachable: []kafka.BrokerID{other}}
+	tracker.Observe(o)
+	moved := redirectcore.PartitionKey{Topic: topicID("moved")}
+	tracker.RecordResponse([]redirectcore.PartitionState{{PartitionKey: moved, Leader: redirectcore.Leader{ID: 3, Epoch: 1}}}, 0)
+	r.state = redirect.State{View: tracker.Observe(o).View, Since: time.Now()}
+	return w, &r.state
+}
+
+func TestRedirectedPartitions(t *testing.T) {
+	w, _ := newIsolatedFixture(t)
+	const notLeader = errcode.NotLeaderOrFollower
+	for name, want := range map[string]struct {
+		produce, fetch, list errcode.Code
+		leader               int32
+	}{
+		"abandoned": {notLeader, notLeader, notLeader, -1},
+		"moved":     {notLeader, notLeader, notLeader, 3},
+		"followed":  {errcode.RequestTimedOut, notLeader, errcode.None, 1},
+		"single":    {errcode.None, errcode.None, errcode.None, 1},
+	} {
+		produce, fetch := produceTo(name, 0, records("x")), fetchOf(name, 0)
+		produce.TimeoutMillis, fetch.MaxWaitMillis = 1, 1
+		produced, fetched := w.produce(13, produce), send[*kmsg.FetchResponse](w, 16, fetch).Topics[0].Partitions[0]
+		listed := send[*kmsg.ListOffsetsResponse](w, 7, listOf(name, -2)).Topics[0].Partitions[0]
+		if code(produced.ErrorCode) != want.produce || code(fetched.ErrorCode) != want.fetch || code(listed.ErrorCode) != want.list {
+			t.Errorf("%s: got the errors %d, %d and %d, want %+v", name, produced.ErrorCode, fetched.ErrorCode, listed.ErrorCode, want)
+		}
+		if want.produce == notLeader && (produced.CurrentLeader.LeaderID != want.leader || fetched.CurrentLeader.LeaderID != want.leader) {
+			t.Errorf("%s: got the hints %+v and %+v", name, produced.CurrentLeader, fetched.CurrentLeader)
+		}
+		for client, leader := range map[string]int32{"client": want.leader, commandClient: 1} {
+			res := sendAs[*kmsg.MetadataResponse](w, "CLIENTS", client, 12, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}})
+			if got := res.Topics[0].Partitions[0].Leader; got != leader || len(res.Brokers) != 3 {
+				t.Errorf("%s: %s got leader %d and %d brokers, want leader %d and all brokers", name, client, got, len(res.Brokers), leader)
+			}
+		}
+	}
+}
+
+func TestRedirectedCoordinators(t *testing.T) {
+	w, _ := newIsolatedFixture(t)
+	commit := &kmsg.OffsetCommitRequest{Topics: []kmsg.OffsetCommitRequestTopic{{Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}}}}
+	codes := []int16{
+		send[*kmsg.OffsetCommitResponse](w, 8, commit).Topics[0].Partitions[0].ErrorCode,
+		send[*kmsg.OffsetFetchResponse](w, 8, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{}}}).Groups[0].ErrorCode,
+		send[*kmsg.JoinGroupResponse](w, 5, &kmsg.JoinGroupRequest{}).ErrorCode,
+		send[*kmsg.HeartbeatResponse](w, 4, &kmsg.HeartbeatRequest{}).ErrorCode,
+		send[*kmsg.ConsumerGroupHeartbeatResponse](w, 1, &kmsg.ConsumerGroupHeartbeatRequest{}).ErrorCode,
+		send[*kmsg.InitProducerIDResponse](w, 4, &kmsg.InitProducerIDRequest{TransactionalID: new("t")}).ErrorCode,
+		send[*kmsg.EndTxnResponse](w, 5, &kmsg.EndTxnRequest{}).ErrorCode,
+	}
+	if slices.ContainsFunc(codes, func(c int16) bool { return code(c) != errcode.NotCoordinator }) {
+		t.Errorf("got the errors %v, want NOT_COORDINATOR", codes)
+	}
+	if got := code(send[*kmsg.FindCoordinatorResponse](w, 3, &kmsg.FindCoordinatorRequest{}).ErrorCode); got != errcode.CoordinatorNotAvailable {
+		t.Errorf("FindCoordinator returned %v", got)
+	}
+}
+
+func TestPendingWriteIsProtectedWhileAFollowerFetches(t *testing.T) {
+	w, state := newIsolatedFixture(t)
+	mixed, replicaFetch := produceTo("abandoned", 0, nil), fetchOf("abandoned", 0)
+	mixed.Topics, replicaFetch.ReplicaID = append(mixed.Topics, produceTo("followed", 0, nil).Topics...), 3
+	for req, want := range map[kmsg.Request]listener.Disposition{
+		produceTo("abandoned", 0, nil): listener.Cancel,
+		produceTo("followed", 0, nil):  listener.Protect,
+		produceTo("single", 0, nil):    listener.Keep,
+		produceTo("unknown", 0, nil):   listener.Keep,
+		mixed:                          listener.Protect,
+		fetchOf("abandoned", 0):        listener.Cancel,
+		replicaFetch:                   listener.Keep,
+		&kmsg.EndTxnRequest{}:          listener.Cancel,
+		&kmsg.DescribeGroupsRequest{}:  listener.Keep,
+	} {
+		if got := w.handlers.Disposition(state, &listener.Request{Request: &protocol.Request{Body: req}}); got != want {
+			t.Errorf("got disposition %d for %+v, want %d", got, req, want)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package redirect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/redirect/core"
+	"kvorum/internal/kafka"
+)
+
+// queryTimeout limits one query, including the connection setup.
+const queryTimeout = 2 * time.Second
+
+// query passes another broker's view of the partitions to the tracker.
+func (r *Redirector) query(ctx context.Context, q *core.Query) {
+	states, err := r.requestMetadata(ctx, q)
+	r.locked(func(nowMs int64) { r.tracker.RecordResponse(states, nowMs) })
+	if r.observeNow(); err != nil {
+		r.cfg.Logger.Debug("cannot request the current leaders from another broker", "broker", q.Peer.ID, "error", err)
+	}
+}
+
+func (r *Redirector) requestMetadata(ctx context.Context, q *core.Query) (states []core.PartitionState, err error) {
+	to, ok := q.Peer.Endpoint(r.cfg.Listener)
+	if !ok {
+		return nil, fmt.Errorf("the broker has no listener %s", r.cfg.Listener)
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	conn, err := r.cfg.Dial(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.AllowAutoTopicCreation = req.MaxVersion(), false
+	for i := range q.Topics {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &q.Topics[i]})
+	}
+	resp, err := conn.Do(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
+		for _, p := range t.Partitions {
+			states = append(states, core.PartitionState{
+				PartitionKey: core.PartitionKey{Topic: t.TopicID, Partition: kafka.PartitionID(p.Partition)},
+				Leader:       core.Leader{ID: kafka.BrokerID(p.Leader), Epoch: kafka.LeaderEpoch(p.LeaderEpoch)},
+				InSync:       slices.Contains(p.ISR, int32(r.cfg.Self)),
+			})
+		}
+	}
+	return states, nil
+}

@@ -1,0 +1,98 @@
+//go:build linux
+
+package failover
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
+)
+
+const redirectingMessage = "redirecting clients to other brokers"
+
+// TestFailedBrokerRedirectsClients checks that a broker that is isolated or has a stalled disk ends a pending write, and that clients with default
+// configs resume during the fault.
+func TestFailedBrokerRedirectsClients(t *testing.T) {
+	testbeds := newPool(t, 2)
+	defer testbeds.wait()
+	for _, f := range selectedFaults(t, reference, "isolate", "stall") {
+		testbeds.run(f.name, func(t *testing.T) {
+			b, inject := startTestbed(t, kvorum, reference), f.inject
+			f.inject = func(b *testbed, at target) {
+				inject(b, at)
+				b.requireEarlyFailure(at.broker)
+			}
+			o, errs := b.measureApplications([]application{franzApplication, saramaApplication}, f, 0, time.Minute)
+			if t.Log(o, errs); len(o.stalled) > 0 {
+				t.Error("the applications did not resume during the fault")
+			}
+			b.repair()
+			b.checkHistory()
+		})
+	}
+}
+
+// requireEarlyFailure sends an acks=all write with a timeout of an hour to a broker that has just failed. The broker must reject the write or disconnect,
+// and must then reject the next write.
+func (b *testbed) requireEarlyFailure(m *machine) {
+	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
+	defer cancel()
+	broker := b.NewClient(kgo.SeedBrokers(m.client), kgo.ProduceRequestTimeout(time.Hour), kgo.MaxVersions(kversion.V4_0_0())).SeedBrokers()[0]
+	req := (&producer{id: -1, epoch: -1}).produceRequest(b.preferredBy(m, scratchTopic), -1, "record")
+	resp, err := broker.Request(ctx, req)
+	if err != nil {
+		resp, err = broker.Request(ctx, req)
+	}
+	if err != nil || errorCode(resp) != kerr.NotLeaderForPartition.Code {
+		b.t.Fatalf("got response %+v and error %v, want NOT_LEADER_OR_FOLLOWER", resp, err)
+	}
+}
+
+// preferredBy returns a partition whose preferred leader is m.
+func (b *testbed) preferredBy(m *machine, topic string) partition {
+	for p, state := range b.leaders.snapshot() {
+		if p.topic == topic && state.Replicas[0] == m.id {
+			return p
+		}
+	}
+	b.t.Fatalf("broker %d is not the preferred leader of any partition of %s", m.id, topic)
+	return partition{}
+}
+
+// TestOnlySurvivorServesAgain checks that a consumer that was redirected in vain returns to the only broker that is left.
+func TestOnlySurvivorServesAgain(t *testing.T) {
+	testtier.Soak(t)
+	b := startTestbed(t, kvorum, reference)
+	survivor := b.brokers[0]
+	p := b.preferredBy(survivor, cluster.Topic)
+	vanish(b, target{victims: b.machines[1:]})
+	b.WaitUntil("the broker redirects clients", func() bool { return bytes.Contains(b.readLog(survivor), []byte(redirectingMessage)) })
+	start := map[string]map[int32]kgo.Offset{p.topic: {p.index: kgo.NewOffset().AtStart()}}
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTimeout)
+	defer cancel()
+	cluster.Consume(ctx, t, b.NewClient(kgo.SeedBrokers(survivor.client), kgo.ConsumePartitions(start)), 1)
+}
+
+// TestBusyDiskRedirectsNoClient blocks a disk repeatedly, each time for longer than the lease but not for the stall timeout.
+func TestBusyDiskRedirectsNoClient(t *testing.T) {
+	testtier.Soak(t)
+	b := startTestbed(t, kvorum, reference)
+	for _, active := range []bool{false, true} {
+		at := b.chooseTarget(active, 0)
+		for range 4 {
+			stall(b, at)
+			time.Sleep(3 * time.Second)
+			at.broker.image.Thaw()
+			time.Sleep(500 * time.Millisecond)
+		}
+	}
+	b.checkNotLogged(redirectingMessage)
+}
