@@ -34,20 +34,20 @@ type addRequest struct {
 // transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
 // (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
 func (c *Coordinator) Join(ctx context.Context, q core.Add) []errcode.Code {
-	start, redirected := time.Now(), false
+	start := time.Now()
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
 		codes, moved := c.join(ctx, q)
 		if moved {
-			start, redirected = time.Now(), true
+			start = time.Now()
 		}
-		retry := moved || q.Version >= 2 && slices.Contains(codes, errcode.ConcurrentTransactions) || redirected && slices.ContainsFunc(codes, takingOver)
+		retry := moved || q.Version >= 2 && slices.Contains(codes, errcode.ConcurrentTransactions) || slices.ContainsFunc(codes, takingOver)
 		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
 			return codes
 		}
 	}
 }
 
-// takingOver reports whether code is expected from a new coordinator that has not yet learned of its election or loaded its state.
+// takingOver reports whether code is expected while a coordinator moves, until all brokers know the new one and it has loaded its state.
 func takingOver(code errcode.Code) bool {
 	return code == errcode.NotCoordinator || code == errcode.CoordinatorLoadInProgress
 }

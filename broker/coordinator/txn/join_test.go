@@ -138,3 +138,19 @@ func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
 		}
 	})
 }
+
+// In a controlled shutdown, the old coordinator can resign before the leader of the partition has learned of the new one.
+func TestJoinWaitsForACoordinatorHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": 2, Topic: 2})
+		o, resigned := c.coordinator(memlog.New(t)), c.broker(2)
+		defer o.Close()
+		defer resigned.Close()
+		c.txnCoordinator = o
+		q := core.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
+		time.AfterFunc(100*time.Millisecond, func() { c.lead(Topic, 1) })
+		if got := resigned.Join(t.Context(), q); got[0] != errcode.None {
+			t.Errorf("got %v, want no error", got)
+		}
+	})
+}
