@@ -47,6 +47,7 @@ func (b *testbed) requireEarlyFailure(m *machine) {
 	defer cancel()
 	broker := b.NewClient(kgo.SeedBrokers(m.client), kgo.ProduceRequestTimeout(time.Hour), kgo.MaxVersions(kversion.V4_0_0())).SeedBrokers()[0]
 	req := (&producer{id: -1, epoch: -1}).produceRequest(b.preferredBy(m, scratchTopic), -1, "record")
+	req.TimeoutMillis = int32(time.Hour.Milliseconds())
 	resp, err := broker.Request(ctx, req)
 	if err != nil {
 		resp, err = broker.Request(ctx, req)
