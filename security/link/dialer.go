@@ -24,7 +24,7 @@ type Dialer struct {
 	listeners map[string]*clientSecurity
 	names     *resolver.Resolver
 	cluster   atomic.Pointer[Cluster] // nil until Watch is called
-	kdcErrors sync.Map                // listener name to the error of its latest request to a KDC, if that failed
+	kdcErrors sync.Map                // listener name to an error, while its requests to the KDC fail
 }
 
 // NewDialer loads the client security config for each listener name in peers (config.Node.Peers).

@@ -54,6 +54,7 @@ func (c *Cluster) hostNames() resolver.Hosts {
 func (d *Dialer) watchTickets(ctx context.Context, cluster *Cluster, listener string) {
 	var checked []Peer
 	var checkAt time.Time
+	var previous error
 	for sec := d.listeners[listener]; ctx.Err() == nil; clock.Sleep(ctx, ticketInterval) {
 		peers := cluster.Peers()
 		if slices.Equal(peers, checked) && time.Now().Before(checkAt) {
@@ -71,9 +72,10 @@ func (d *Dialer) watchTickets(ctx context.Context, cluster *Cluster, listener st
 		}
 		if err == nil {
 			d.kdcErrors.Delete(listener)
-		} else if ctx.Err() == nil {
-			d.kdcErrors.Store(listener, err)
+		} else if ctx.Err() == nil && (!errors.Is(err, login.ErrNoKDC) || !errors.Is(previous, login.ErrNoKDC)) {
+			d.kdcErrors.Store(listener, err) // only the first error of an outage, because each new text is logged
 		}
+		previous = err
 	}
 }
 
