@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -87,13 +88,20 @@ var logMessages = map[problem.Kind]string{
 	problem.RaftCertificateUntrusted:  "Raft certificate is not trusted",
 	problem.KeytabUnusable:            "Kerberos keytab is unusable",
 	problem.ConfigProviderUnavailable: "config provider is unavailable",
+	problem.DNSFailing:                "DNS lookups fail",
+	problem.KDCUnreachable:            "Kerberos KDC is unreachable",
+	problem.KerberosLoginFailed:       "Kerberos login failed",
 }
 
-// logProblems logs the problems that are new or due for a reminder. before and the result map each summary to the time at which it was last logged.
+// logProblems logs the problems that are new or due for a reminder. before and the result map each problem to the time at which it was last logged.
 func logProblems(ctx context.Context, logger *slog.Logger, problems []problem.Problem, before map[string]time.Time) map[string]time.Time {
 	logged := map[string]time.Time{}
 	for _, p := range problems {
-		at, message := before[p.Summary], logMessages[p.Kind]
+		key := p.Summary
+		if !p.Kind.ConcernsValidity() {
+			key, _, _ = strings.Cut(key, ": ") // The error that follows can differ with every attempt.
+		}
+		at, message := before[key], logMessages[p.Kind]
 		if message != "" && time.Since(at) >= reminderInterval {
 			level := slog.LevelError
 			if at = time.Now(); p.Warning {
@@ -101,7 +109,7 @@ func logProblems(ctx context.Context, logger *slog.Logger, problems []problem.Pr
 			}
 			logger.Log(ctx, level, message, "problem", p.Summary, "impact", p.Impact, "remedy", p.Remedy)
 		}
-		logged[p.Summary] = at
+		logged[key] = at
 	}
 	return logged
 }

@@ -20,10 +20,16 @@ import (
 )
 
 // awaitHealthOutput waits until `kvorum cluster health` prints all texts, whatever its exit status.
-func awaitHealthOutput(ctx context.Context, t *testing.T, d *cluster.Deployment, texts ...string) (out string) {
+func awaitHealthOutput(ctx context.Context, t *testing.T, d *cluster.Deployment, texts ...string) string {
 	t.Helper()
-	cluster.Eventually(ctx, t, fmt.Sprintf("health prints %q", texts), func(context.Context) error {
-		out, _ = d.Run(ctx, "kvorum cluster health 2>&1")
+	return awaitOutput(ctx, t, d, "kvorum cluster health", texts...)
+}
+
+func awaitOutput(ctx context.Context, t *testing.T, d *cluster.Deployment, command string, texts ...string) (out string) {
+	t.Helper()
+	d.Timeout = time.Minute
+	d.Eventually(fmt.Sprintf("%s prints %q", command, texts), func(context.Context) error {
+		out, _ = d.Run(ctx, command+" 2>&1")
 		for _, text := range texts {
 			if !strings.Contains(out, text) {
 				return errors.New(out)
@@ -71,14 +77,28 @@ func TestRaftCertificateWarningAppearsInHealthAndLog(t *testing.T) {
 	})
 }
 
-func TestExpiredCertificatesAreDiagnosedAndRenewedWithoutRestart(t *testing.T) {
+func TestHealthBlamesExpiredRaftCertificatesForTheLostQuorum(t *testing.T) {
 	testtier.Soak(t)
-	for _, c := range []struct {
-		file, authority string
-		want            []string
-	}{
-		{"raft.pem", "raft-ca", []string{"\nthe certificate of node 1 expired on", "no controller is active", "replace the invalid certificates"}},
-		{"listener.pem", "ca", []string{"certificate has expired"}},
+	ctx := t.Context()
+	d := startReference(t, nil)
+	reissue(t, d, "raft.pem", "raft-ca", time.Now().Add(-time.Second))
+	for _, n := range d.Nodes[1:] {
+		n.Kill()
+		n.Start(t)
+	}
+	out := awaitHealthOutput(ctx, t, d, "\nthe certificate of node 1 expired on", "no controller is active", "replace the invalid certificates")
+	if strings.Contains(out, "recover the quorum") || strings.Contains(out, "quorum recover") {
+		t.Error("health suggests a quorum recovery")
+	}
+	d.Must(ctx, "kvorum tls renew node-1 node-2 node-3")
+	d.AwaitHealthy(ctx)
+}
+
+// TestClusterStartsWithExpiredCertificates uses the command that health suggests if no broker has finished starting.
+func TestClusterStartsWithExpiredCertificates(t *testing.T) {
+	testtier.Soak(t)
+	for _, c := range []struct{ file, authority, want string }{
+		{"raft.pem", "raft-ca", "the certificate of node 1 expired on"}, {"listener.pem", "ca", "certificate has expired"},
 	} {
 		t.Run(c.file, func(t *testing.T) {
 			ctx := t.Context()
@@ -96,9 +116,7 @@ func TestExpiredCertificatesAreDiagnosedAndRenewedWithoutRestart(t *testing.T) {
 				}
 				return nil
 			})
-			if out := awaitHealthOutput(ctx, t, d, c.want...); strings.Contains(out, "recover the quorum") || strings.Contains(out, "quorum recover") {
-				t.Error("health suggests a quorum recovery")
-			}
+			awaitOutput(ctx, t, d, "cd node-1 && kvorum quorum status -c server.properties", c.want)
 			d.Must(ctx, "kvorum tls renew node-1 node-2 node-3")
 			d.AwaitHealthy(ctx)
 		})

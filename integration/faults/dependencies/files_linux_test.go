@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -72,8 +73,18 @@ func TestStaticConfigProviderOutage(t *testing.T) {
 	properties := map[string]string{}
 	dir, placeholder := withFileProvider(t, properties)
 	properties["delegation.token.secret.key"] = placeholder
-	runOutages(t, startReference(t, properties), dependency{
-		fail: dir.fail, hang: dir.hang, restore: dir.restore, named: "delegation.token.secret.key from its config provider", neededToStart: true,
+	d := startReference(t, properties)
+	runOutages(t, d, dependency{
+		fail: dir.fail, hang: dir.hang, named: "delegation.token.secret.key from its config provider", neededToStart: true,
+		restore: func() {
+			d.Eventually("the restarted node exits instead of hanging", func(context.Context) error {
+				if !slices.ContainsFunc(d.Nodes, func(n *cluster.Node) bool { return !n.Running() }) {
+					return errors.New("all nodes are running")
+				}
+				return nil
+			})
+			dir.restore()
+		},
 	})
 }
 
