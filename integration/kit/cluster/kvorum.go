@@ -169,7 +169,7 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 		for _, p := range o.Places[:o.Size] {
 			hosts = append(hosts, p.Host)
 		}
-		secured = RaftTLS(t, dir, 24*time.Hour, hosts...)
+		secured = RaftTLS(t, dir, 365*24*time.Hour, hosts...)
 	}
 	var voters []string
 	for i, address := range raft {
