@@ -101,16 +101,13 @@ func (ps *Partitions) Unpark(l faultscore.Link) {
 	}
 }
 
-// creditParked counts the followers as caught up for the time that their fetches were parked, and reports whether one still is. The caller must hold mu.
-func (p *Partition) creditParked() (parked bool) {
+// creditParked counts the followers as caught up for the time that their fetches were parked. The caller must hold mu.
+func (p *Partition) creditParked() {
 	for _, e := range p.idleIn {
 		if untilMs := e.set.parkedUntilMs.Load(); untilMs != 0 && p.leader != nil {
-			nowMs := p.owner.nowMs()
-			p.leader.RecordParked(e.follower, min(untilMs, nowMs))
-			parked = parked || nowMs < untilMs
+			p.leader.RecordParked(e.follower, min(untilMs, p.owner.nowMs()))
 		}
 	}
-	return parked
 }
 
 // offerParking adds an offer to a fetch whose leader has allowed parking. The caller must call unpark when the fetch is recalled or ends.

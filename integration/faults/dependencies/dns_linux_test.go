@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -59,8 +60,10 @@ func commitsTransactions(t *testing.T, d *cluster.Deployment) func(context.Conte
 	cluster.CreateTopic(t.Context(), t, d.Admin(), 3, 3, nil, topic)
 	return func(ctx context.Context) error {
 		c := d.NewClient(kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-			kgo.MetadataMinAge(100*time.Millisecond), kgo.WithContext(ctx))
-		defer c.Close()
+			kgo.MetadataMinAge(100*time.Millisecond))
+		closeClient := sync.OnceFunc(c.Close)
+		defer closeClient()
+		defer context.AfterFunc(ctx, closeClient)() // ctx does not cancel a record that has been sent
 		for range 2 { // The second transaction waits for the markers of the first.
 			if err := c.BeginTransaction(); err != nil {
 				return err
