@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conntest"
@@ -19,7 +20,7 @@ import (
 	"kvorum/protocol"
 )
 
-// scriptedBroker serves Metadata, and lists one group that is named after its address.
+// scriptedBroker serves Metadata, denies FindCoordinator, and lists one group that is named after its address.
 type scriptedBroker struct {
 	address string
 
@@ -50,6 +51,10 @@ func startScripted(t *testing.T) *scriptedBroker {
 		defer b.mu.Unlock()
 		time.Sleep(b.listDelay)
 		return listener.Reply(&kmsg.ListGroupsResponse{Groups: []kmsg.ListGroupsResponseGroup{{Group: b.address}}}), nil
+	})
+	h.Bind(protocol.Key(kmsg.FindCoordinator), func(context.Context, *listener.Request) (listener.Response, error) {
+		denied := kmsg.FindCoordinatorResponseCoordinator{Key: "orders", ErrorCode: kerr.GroupAuthorizationFailed.Code}
+		return listener.Reply(&kmsg.FindCoordinatorResponse{Coordinators: []kmsg.FindCoordinatorResponseCoordinator{denied}}), nil
 	})
 	b.address = conntest.Serve(t, h)
 	return b
@@ -206,4 +211,19 @@ func TestHedgeKeepsASlowAttempt(t *testing.T) {
 			t.Errorf("got %q, %v", got, err)
 		}
 	})
+}
+
+func TestCoordinatorLookupAvoidsADeadBroker(t *testing.T) {
+	b := startScripted(t)
+	b.report("a", b.address, serveInTurn(t, "127.0.0.1:0", deadBrokers["closing"]))
+	c := mustConnect(t, b.address, Access{Liveness: NewLiveness()})
+	if _, err := c.Admin.ListGroups(t.Context()); !errors.Is(err, errClosing) {
+		t.Fatalf("the dead broker was not detected: %v", err)
+	}
+	for range 6 { // The client uses the brokers in turn.
+		shards := c.RequestCoordinators(t.Context(), &kmsg.DescribeGroupsRequest{Groups: []string{"orders"}})
+		if !errors.Is(shards[0].Err, kerr.GroupAuthorizationFailed) {
+			t.Errorf("got %v, want the response of the live broker", shards[0].Err)
+		}
+	}
 }

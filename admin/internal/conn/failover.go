@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,8 +25,15 @@ const failoverTimeout = 12 * time.Second
 // coordinator returns or another broker takes over, for a limited time. franz-go does not do that for the requests that it splits among
 // coordinators, and it uses a cached coordinator until a Metadata response omits that broker.
 func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Context) (T, error), retriable ...error) (T, error) {
-	attempt := func(ctx context.Context) (T, error) {
-		return Retry(ctx, func() (T, error) { return send(ctx) }, retriable...)
+	attempt := func(ctx context.Context) (resp T, err error) {
+		for range lookupAttempts {
+			resp, err = Retry(ctx, func() (T, error) { return send(ctx) }, retriable...)
+			shards, ok := errors.AsType[*kadm.ShardErrors](err)
+			if !ok || !slices.ContainsFunc(shards.Errs, func(s kadm.ShardError) bool { return lookupFailed(s.Broker, s.Err) }) {
+				break
+			}
+		}
+		return resp, err
 	}
 	resp, err := attempt(ctx)
 	if !coordinatorUnavailable(err) {
@@ -47,6 +56,26 @@ func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Con
 		}
 	}
 	return resp, err
+}
+
+// lookupAttempts limits the immediate attempts to find coordinators. franz-go sends FindCoordinator only once, to the next broker in turn, so a dead
+// broker would otherwise fail the requests for all coordinators.
+const lookupAttempts = 3
+
+// lookupFailed reports whether a part of a request has no coordinator, because the broker that received FindCoordinator is unreachable.
+func lookupFailed(coordinator kgo.BrokerMetadata, err error) bool {
+	return coordinator.NodeID < 0 && dialFailed(err)
+}
+
+// RequestCoordinators splits a read-only request among its coordinators. It does not wait for a failover.
+func (c *Cluster) RequestCoordinators(ctx context.Context, req kmsg.Request) (shards []kgo.ResponseShard) {
+	for range lookupAttempts {
+		shards = c.Client.RequestSharded(ctx, req)
+		if !slices.ContainsFunc(shards, func(s kgo.ResponseShard) bool { return lookupFailed(s.Meta, s.Err) }) {
+			break
+		}
+	}
+	return shards
 }
 
 // failoverOverdue reports whether an operation with a Liveness has waited long enough for an unreachable broker to be replaced. If all brokers are

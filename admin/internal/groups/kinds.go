@@ -132,7 +132,7 @@ func isShareGroup(ctx context.Context, c *conn.Cluster, name string) bool {
 func describeClassic(ctx context.Context, c *conn.Cluster, all descriptions) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = all.names(func(*description) bool { return true })
-	for _, shard := range c.Client.RequestSharded(ctx, req) {
+	for _, shard := range c.RequestCoordinators(ctx, req) {
 		requested := shard.Req.(*kmsg.DescribeGroupsRequest).Groups
 		if shard.Err != nil {
 			all.fail(requested, shard.Err)

@@ -90,9 +90,12 @@ func Check(ctx context.Context, c *conn.Cluster) (*Report, error) {
 	if quorum.through == "" {
 		return inspect(ctx, c, brokers, &quorum)
 	}
+	if c.Access.Brokers[0] != c.Bootstrap { // Connect has already left the isolated broker.
+		return inspect(ctx, c, brokers, &quorum, isolatedFinding(c.Bootstrap, brokers, quorum.leader))
+	}
 	// The first broker is isolated and its metadata is out of date, so the check continues through another one.
 	access := c.Access
-	access.Brokers = []string{quorum.through}
+	access.Brokers, access.VerifyBootstrap = []string{quorum.through}, false
 	other, err := conn.Connect(ctx, access)
 	if err != nil {
 		return nil, err
