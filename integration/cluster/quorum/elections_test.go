@@ -20,6 +20,9 @@ func TestAdminResultsAcrossElections(t *testing.T) {
 	testtier.Processes(t)
 	ctx := t.Context()
 	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
+	for _, n := range d.Nodes {
+		n.AddProperties(t, map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
+	}
 	d.Start(ctx)
 	var (
 		clients sync.WaitGroup
