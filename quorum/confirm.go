@@ -29,8 +29,6 @@ const (
 type clockReports struct {
 	mu     sync.Mutex
 	byNode map[kafka.NodeID]clockReport
-	// relayed returns the problems that this controller adds to its own fetches. It may be nil.
-	relayed func() []problem.Problem
 }
 
 type clockReport struct {

@@ -207,8 +207,8 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.cfg.Core.Self), -1
 	req.MaxBytes = 1
 	req.UnknownTags.Set(kafka.TagRegularFetch, nil) // a broker in this process does not fetch separately
-	if c.clocks.relayed != nil {
-		protocol.SetRelayedProblems(req, c.clocks.relayed())
+	if c.relayed != nil {
+		protocol.SetRelayedProblems(req, c.relayed())
 	}
 	protocol.SetWallClock(req, time.Now().UnixMilli())
 	part := kmsg.NewFetchRequestTopicPartition()

@@ -12,7 +12,7 @@ import (
 
 // RelayProblems makes this controller send the result of source to the active controller while it is a standby. source must not block. Call
 // RelayProblems before Run.
-func (c *Controller) RelayProblems(source func() []problem.Problem) { c.clocks.relayed = source }
+func (c *Controller) RelayProblems(source func() []problem.Problem) { c.relayed = source }
 
 // FollowerProblems returns what the active controller has learned from the fetches of other nodes: clock skew, and the problems that standby
 // controllers relay. Safe for concurrent use.

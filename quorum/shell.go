@@ -13,6 +13,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/listener"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
@@ -73,6 +74,8 @@ type Controller struct {
 	steady  clock.Steady
 	contact ContactObserver
 	clocks  clockReports
+	// relayed returns the problems that this controller adds to its own fetches. It may be nil.
+	relayed func() []problem.Problem
 
 	guardrails guardrailState
 

@@ -50,7 +50,8 @@ func (r *Runner) Finalize(ctx context.Context) error {
 	if s.Leads && s.LogState == driver.Migration {
 		resuming, cancel := context.WithTimeout(ctx, resumeTimeout)
 		defer cancel()
-		_ = r.until(resuming, s.Epoch, 0, func(s Status) bool { return s.State == driver.DualWrite || s.LogState != driver.Migration }) // The checks explain a failure.
+		// The checks below explain a failure.
+		_ = r.until(resuming, s.Epoch, 0, func(s Status) bool { return s.State == driver.DualWrite || s.LogState != driver.Migration })
 		s = r.Status()
 	}
 	if s.State == driver.KRaft {

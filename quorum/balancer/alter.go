@@ -78,7 +78,8 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 		if balancerstate.Pauses.Has(im, balancerstate.PauseKey) {
 			return nil, nil
 		}
-		return []record.Message{balancerstate.Pauses.Put(balancerstate.PauseKey, balancerstate.Pause{Principal: principal, SinceMs: in.WallMs(), Reason: c.Reason})}, nil
+		pause := balancerstate.Pause{Principal: principal, SinceMs: in.WallMs(), Reason: c.Reason}
+		return []record.Message{balancerstate.Pauses.Put(balancerstate.PauseKey, pause)}, nil
 	case api.Resume:
 		return b.resume(), nil
 	}

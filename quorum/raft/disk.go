@@ -42,8 +42,8 @@ type eligibility struct {
 	behind atomic.Bool
 	// sawLeader is set once a leader has been known since startup. It implies that other controllers were already running and may be ready to lead.
 	sawLeader atomic.Bool
-	// leaderless is the time since which no leader has been known, in Unix nanoseconds, or 0 if a leader is known.
-	leaderless atomic.Int64
+	// leaderless is the time since which no leader has been known, or nil if a leader is known.
+	leaderless atomic.Pointer[time.Time]
 }
 
 // maySend reports whether a message may be sent. Dropping a message is always safe in Raft.
@@ -55,8 +55,8 @@ func (f *eligibility) maySend(t raftpb.MessageType, now time.Time) bool {
 	case raftpb.RequestVote, raftpb.RequestPreVote:
 		// A RequestVote without a preceding pre-vote comes from a leadership transfer, so being behind blocks only pre-votes.
 		yields := f.low.Load() || t == raftpb.RequestPreVote && f.behind.Load() && f.sawLeader.Load()
-		if since := f.leaderless.Load(); yields && since != 0 {
-			yields = now.Sub(time.Unix(0, since)) < electionYield
+		if since := f.leaderless.Load(); yields && since != nil {
+			yields = now.Sub(*since) < electionYield
 		}
 		return !yields && !f.stalled.Load()
 	case raftpb.Heartbeat, raftpb.Replicate, raftpb.TimeoutNow, raftpb.RateLimit:

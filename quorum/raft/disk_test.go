@@ -160,10 +160,10 @@ func TestAloneAndFull(t *testing.T) {
 
 func TestEligibilityFiltersMessages(t *testing.T) {
 	now := time.Now()
-	long := now.Add(-2 * electionYield).UnixNano()
+	long := new(now.Add(-2 * electionYield))
 	for name, x := range map[string]struct {
 		stalled, low, behind, sawLeader bool
-		leaderless                      int64
+		leaderless                      *time.Time
 		allowed                         map[raftpb.MessageType]bool
 	}{
 		"enough space": {allowed: map[raftpb.MessageType]bool{raftpb.RequestVote: true, raftpb.Heartbeat: true, raftpb.ReplicateResp: true}},
@@ -172,10 +172,10 @@ func TestEligibilityFiltersMessages(t *testing.T) {
 		"low":                {low: true, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false, raftpb.Heartbeat: true, raftpb.Replicate: true}},
 		"low, and no leader": {low: true, leaderless: long, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true, raftpb.RequestVote: true}},
 		// Electing a controller that has just started would stall the cluster until it has replayed its log.
-		"behind": {behind: true, sawLeader: true, leaderless: now.UnixNano(), allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
+		"behind": {behind: true, sawLeader: true, leaderless: &now, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: false,
 			raftpb.RequestPreVoteResp: true, raftpb.RequestVote: true, raftpb.RequestVoteResp: true, raftpb.Heartbeat: true}},
 		"behind, and no leader":     {behind: true, sawLeader: true, leaderless: long, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
-		"behind, in a full restart": {behind: true, leaderless: now.UnixNano(), allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
+		"behind, in a full restart": {behind: true, leaderless: &now, allowed: map[raftpb.MessageType]bool{raftpb.RequestPreVote: true}},
 	} {
 		f := &eligibility{}
 		f.stalled.Store(x.stalled)

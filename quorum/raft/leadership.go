@@ -31,7 +31,7 @@ type leadership struct {
 func newLeadership(self ReplicaID, nodeOf func(ReplicaID) kafka.NodeID, elig *eligibility) *leadership {
 	l := &leadership{self: self, nodeOf: nodeOf, deliver: make(chan Leadership, 1), changed: make(chan struct{}, 1), elig: elig, tickState: newTickState()}
 	l.raft.Leader = kafka.NoNode
-	elig.leaderless.Store(time.Now().UnixNano())
+	elig.leaderless.Store(new(time.Now()))
 	l.now.Store(&Leadership{Leader: kafka.NoNode})
 	return l
 }
@@ -41,10 +41,10 @@ func (l *leadership) LeaderUpdated(info raftio.LeaderInfo) {
 	n := Leadership{Term: info.Term, Leader: kafka.NoNode, Self: info.LeaderID == uint64(l.self)}
 	if info.LeaderID != raftio.NoLeader {
 		n.Leader = l.nodeOf(ReplicaID(info.LeaderID))
-		l.elig.leaderless.Store(0)
+		l.elig.leaderless.Store(nil)
 		l.elig.sawLeader.Store(true)
 	} else {
-		l.elig.leaderless.CompareAndSwap(0, time.Now().UnixNano())
+		l.elig.leaderless.CompareAndSwap(nil, new(time.Now()))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

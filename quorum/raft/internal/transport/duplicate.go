@@ -56,8 +56,8 @@ func bootIDOf(h hello) string {
 // peerProcess is the process of another replica that is in contact with this one.
 type peerProcess struct {
 	bootID      string
-	open        int          // number of connections; guarded by peerProcesses.mu
-	lastContact atomic.Int64 // time of the last message, in Unix nanoseconds
+	open        int         // number of connections; guarded by peerProcesses.mu
+	lastContact contactTime // time of the last message
 }
 
 // peerProcesses tracks the process of each connected replica.
@@ -71,7 +71,7 @@ func (p *peerProcesses) conflicts(id membership.ReplicaID, bootID string, now ti
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	process := p.all[id]
-	return process != nil && process.bootID != bootID && process.open > 0 && now.Sub(time.Unix(0, process.lastContact.Load())) < processTTL
+	return process != nil && process.bootID != bootID && process.open > 0 && now.Sub(process.lastContact.get()) < processTTL
 }
 
 // enter registers a connection from a process. leave unregisters it.

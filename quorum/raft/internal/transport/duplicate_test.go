@@ -17,12 +17,12 @@ func TestPeerProcesses(t *testing.T) {
 	}
 	want("a", now, false)
 	a := p.enter(1, "a")
-	a.lastContact.Store(now.UnixNano())
+	a.lastContact.set(now)
 	want("a", now, false)
 	want("b", now, true)
 	want("b", now.Add(processTTL), false) // the first process has gone silent
 	b := p.enter(1, "b")
-	b.lastContact.Store(now.UnixNano())
+	b.lastContact.set(now)
 	p.leave(1, a)
 	want("a", now, true)
 	p.leave(1, b)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -238,7 +237,7 @@ func (t *Transport) serveExchange(conn net.Conn) error {
 const keptFrame = 1 << 20
 
 // serveRaft receives a replica's frames and records the time of each.
-func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *atomic.Int64) error {
+func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *contactTime) error {
 	if !t.open.Load() {
 		return nil // this controller started shutting down after the handshake
 	}
@@ -259,7 +258,7 @@ func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *atomic.Int64)
 			}
 			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}
-		lastContact.Store(time.Now().UnixNano())
+		lastContact.set(time.Now())
 		if err := t.receive(h.sender, h.purpose, frame); err != nil {
 			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}

@@ -73,8 +73,8 @@ type Transport struct {
 	open atomic.Bool
 	// brokerNodes is the set of nodes that are notified of commits immediately. If it is nil, all nodes are.
 	brokerNodes atomic.Pointer[map[kafka.NodeID]bool]
-	peerConns   sync.Map     // ReplicaID → *peerConn; the routes' current connections
-	lastContact atomic.Int64 // in Unix nanoseconds
+	peerConns   sync.Map // ReplicaID → *peerConn; the routes' current connections
+	lastContact contactTime
 
 	messages raftio.MessageHandler
 	chunks   raftio.ChunkHandler
@@ -92,6 +92,12 @@ type Transport struct {
 	conns  map[net.Conn]struct{} // accepted connections
 	closed bool
 }
+
+// contactTime is a time that is safe for concurrent use. It retains the monotonic reading, so a jump of the wall clock does not change its age.
+type contactTime struct{ at atomic.Pointer[time.Time] }
+
+func (c *contactTime) set(at time.Time) { c.at.Store(&at) }
+func (c *contactTime) get() time.Time   { return *cmp.Or(c.at.Load(), &time.Time{}) }
 
 // New returns a Transport that can dial peers but does not listen yet.
 func New(cfg Config, handler Handler) *Transport {
@@ -111,7 +117,7 @@ func (t *Transport) Advertised() string {
 }
 
 // LastContact returns the time at which the last Raft frame arrived.
-func (t *Transport) LastContact() time.Time { return time.Unix(0, t.lastContact.Load()) }
+func (t *Transport) LastContact() time.Time { return t.lastContact.get() }
 
 // Deliver passes a batch to the local Raft node, without validation and without consulting the Handler.
 func (t *Transport) Deliver(batch raftpb.MessageBatch) { t.messages(batch) }
@@ -166,7 +172,7 @@ func (t *Transport) receive(sender membership.ReplicaID, p purpose, frame []byte
 		return nil
 	}
 	now := time.Now()
-	t.lastContact.Store(now.UnixNano())
+	t.lastContact.set(now)
 	if p == purposeChunks {
 		c, err := decodeChunk(frame, sender, t.id)
 		if err != nil {
