@@ -25,18 +25,16 @@ func (c *Controller) ObserveContact(observer ContactObserver) { c.contact = obse
 
 // assumeContact counts the active controller's timer as contact if metadata.max.idle.interval.ms makes its commits too rare to renew a lease.
 func (c *Controller) assumeContact(state *core.State) {
-	if idleMs := c.cfg.Core.MaxIdleMs; state.Active && (idleMs == 0 || idleMs > followInterval.Milliseconds()) && c.hasMajority() {
+	if idleMs := c.cfg.Core.MaxIdleMs; (idleMs == 0 || idleMs > followInterval.Milliseconds()) && c.mayRenewLease(kafka.BrokerID(c.cfg.Core.Self)) {
 		c.contact(time.Now(), state.End)
 	}
 }
-
-func (c *Controller) hasMajority() bool { return c.cfg.Quorum == nil || c.cfg.Quorum.HasMajority() }
 
 // mayRenewLease reports whether the committed log shows everything that a broker must know to keep its lease. On a slow disk, a controller can remain active
 // without a majority for seconds, and the records that depose the broker can take as long to commit.
 func (c *Controller) mayRenewLease(broker kafka.BrokerID) bool {
 	state := c.State()
-	return state.Active && state.DeposedEnd[broker] <= state.End && c.hasMajority()
+	return state.Active && state.DeposedEnd[broker] <= state.End && (c.cfg.Quorum == nil || c.cfg.Quorum.HasMajority())
 }
 
 // leasePollInterval is how often a withheld Fetch response checks mayRenewLease.
@@ -52,8 +50,9 @@ func (c *Controller) guardLease(ctx context.Context, req *kmsg.FetchRequest, res
 	for start := time.Now(); !c.mayRenewLease(kafka.BrokerID(req.ReplicaState.ID)); {
 		if !c.State().Active || time.Since(start) > maxFetchWait || !clock.Sleep(ctx, leasePollInterval) {
 			p.ErrorCode, p.HighWatermark, p.RecordBatches, p.CurrentLeader.LeaderID = int16(errcode.NotLeaderOrFollower), -1, []byte{}, int32(kafka.NoNode)
-			break
+			return resp
 		}
 	}
+	p.HighWatermark = max(p.HighWatermark, int64(c.State().End)) // The lease must wait for the records that were committed during the wait.
 	return resp
 }

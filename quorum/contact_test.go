@@ -39,8 +39,9 @@ func TestLeaseRenewalIsWithheld(t *testing.T) {
 			req := &kmsg.FetchRequest{ReplicaState: kmsg.FetchRequestReplicaState{ID: 4}}
 			req.UnknownTags.Set(kafka.TagRegularFetch, nil)
 			resp := &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{kmsg.NewFetchResponseTopicPartition()}}}}
-			if _, renews := protocol.CommittedMetadataEnd(c.guardLease(t.Context(), req, resp)); renews != tc.renews || renews && !quorum.HasMajority() {
-				t.Errorf("%s: renewed=%t, majority=%t", name, renews, quorum.HasMajority())
+			end, renews := protocol.CommittedMetadataEnd(c.guardLease(t.Context(), req, resp))
+			if renews != tc.renews || renews && (end != 10 || !quorum.HasMajority()) {
+				t.Errorf("%s: renewed=%t at offset %d, majority=%t", name, renews, end, quorum.HasMajority())
 			}
 		})
 	}
