@@ -35,7 +35,8 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "Time without traffic from a kvorum broker after which the active controller fences it, if the broker does not respond to a probe and " +
 			"either its host accepts connections or another broker cannot reach it. " +
 			"The timeout doubles for a broker that was fenced this way and then returned. Requires kvorum.broker.fence.on.death. With 0, a " +
-			"silent broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
+			"silent broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers. Controllers also wait this long for a " +
+			"hung active controller before they start an election."},
 	{Name: "kvorum.broker.unreachable.timeout.ms", Type: Int, Default: is("1200"), Valid: atLeast(1200), Effect: OnBroker,
 		Doc: "How long a leader or follower may be silent and fail probes before this broker reports it to the controllers as unreachable. After the " +
 			"same time without controller contact, acks=1 writes wait for the in-sync followers. It should not exceed kvorum.broker.hang.timeout.ms."},
@@ -68,7 +69,8 @@ var kvorumKeys = table(ScopeNode, []Key{
 			"disables the reserve."},
 	{Name: "kvorum.disk.stall.timeout.ms", Type: Int, Default: is("4000"), Valid: atLeast(0), Effect: OnController,
 		Doc: "How long a write to a log directory or the metadata log directory may be outstanding before the node reports the disk as stalled. An idle " +
-			"disk is probed with a small write about every 5 seconds. 0 disables stall detection and the probe."},
+			"disk is probed with a small write about every 5 seconds. 0 disables stall detection and the probe. An active controller whose fsync takes " +
+			"this long, or 4 seconds with 0, is replaced."},
 	{Name: "kvorum.topic.restore.window.ms", Type: Long, Default: is("86400000"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "How long a broker retains the data of a deleted topic for `kvorum topic restore`, as long as enough disk space is free " +
 			"(kvorum.topic.restore.min.free.percent). The default is one day. `kvorum topic purge` and `kvorum topic delete --purge` remove the data immediately. 0 " +
