@@ -59,9 +59,9 @@ FAILOVER = KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 12h -v
 bench-failover-machines:
 	$(FAILOVER) -run '^TestBenchFailover$$'
 
-# Prints the outage that the Java client and librdkafka see, with default and with tuned configs. Needs root.
+# Prints the outage that four client libraries see in a fault and in a rolling restart. Needs root.
 bench-failover-clients:
-	$(FAILOVER) -run '^TestBenchClients$$'
+	$(FAILOVER) -run '^TestBenchClients'
 
 # Startup, throughput, latency, TLS and topic creation on one node. Needs 20 GB of disk space.
 bench-node:

@@ -172,6 +172,7 @@ type call struct {
 	cfg            *Config
 	topics         *topicCounters
 	interBroker    bool       // the request arrived on the inter-broker listener
+	leaderInDoubt  bool       // the response covers a partition that may have a new leader
 	leaderWithheld bool       // the response reports a redirected partition as leaderless
 	requester      *requester // nil if no authorizer is configured
 }

@@ -89,8 +89,8 @@ func hintFor(leader replica.CurrentLeader) replica.CurrentLeader {
 
 // withCurrentLeader returns a partition with the leader that clients must be given.
 func (c *call) withCurrentLeader(t *image.Topic, id kafka.PartitionID, p *image.Partition) *image.Partition {
-	leader, redirected := c.redirected(t.Name, id)
-	if !redirected {
+	verdict, leader := c.route(t.Name, id)
+	if c.leaderInDoubt = c.leaderInDoubt || verdict != redirectcore.Serve; verdict != redirectcore.Redirect {
 		return p
 	}
 	current := *p
@@ -111,13 +111,10 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 	}
 	// Most clients prefer an open connection for their next lookup, so the broker closes it. The response still lists this broker, which lets the
 	// client return if no other broker is left.
-	switch c.Body.(type) {
-	case *kmsg.MetadataRequest:
-		if software, _ := c.Software(); c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
+	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Moved() > 0) {
+		if software, _ := c.Software(); key == kmsg.Metadata && c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
 			resp = listener.Response{} // franz-go tries the next broker immediately only if it gets no response
 		}
-		return resp, listener.ErrRedirected
-	case *kmsg.FindCoordinatorRequest:
 		return resp, listener.ErrRedirected
 	}
 	if ctx.Err() != nil && coordinatorRedirected(s, c.image, c.Body) {

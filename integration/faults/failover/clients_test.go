@@ -140,6 +140,7 @@ type application struct {
 	name           string
 	configs        string // separated by spaces
 	noTransactions bool
+	topic          string // if set, a program writes and reads only this topic
 	// start runs the application until the test ends.
 	start func(*testbed, *instance)
 }
@@ -169,6 +170,7 @@ func (a application) newInstance(b *testbed, coordinator *machine, errs *errorCo
 		if role == consumerRole {
 			topic = cluster.Topic
 		}
+		topic = cmp.Or(a.topic, topic)
 		for i := range b.leaders.count(topic) {
 			in.probes[fmt.Sprint(role, " ", i)] = &probe{kind: a.name + " " + role, partition: partition{topic, i}}
 		}
@@ -196,7 +198,8 @@ func (in *instance) report(role string, partition int32, err error) {
 
 // args returns the arguments of a program.
 func (in *instance) args(b *testbed, security map[string]string) []string {
-	args := []string{scratchTopic, fmt.Sprint(replicas), cluster.Topic, in.group, in.transactionalID, "bootstrap.servers=" + strings.Join(b.Bootstrap(), ",")}
+	output, input := cmp.Or(in.topic, scratchTopic), cmp.Or(in.topic, cluster.Topic)
+	args := []string{output, fmt.Sprint(b.leaders.count(output)), input, in.group, in.transactionalID, "bootstrap.servers=" + strings.Join(b.Bootstrap(), ",")}
 	for name, value := range security {
 		args = append(args, name+"="+value)
 	}

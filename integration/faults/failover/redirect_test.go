@@ -5,11 +5,13 @@ package failover
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kvorum/integration/kit/cluster"
@@ -18,21 +20,27 @@ import (
 
 const redirectingMessage = "redirecting clients to other brokers"
 
-// TestFailedBrokerRedirectsClients checks that a broker that is isolated or has a stalled disk ends a pending write, and that clients with default
-// configs resume during the fault.
+// TestFailedBrokerRedirectsClients checks that a broker that is isolated or has a stalled disk ends a pending write, that clients with default
+// configs resume during the fault, and that an operator can still diagnose the broker.
 func TestFailedBrokerRedirectsClients(t *testing.T) {
 	testbeds := newPool(t, 2)
 	defer testbeds.wait()
 	for _, f := range selectedFaults(t, reference, "isolate", "stall") {
 		testbeds.run(f.name, func(t *testing.T) {
 			b, inject := startTestbed(t, kvorum, reference), f.inject
+			var victim *machine
 			f.inject = func(b *testbed, at target) {
+				victim = at.broker
 				inject(b, at)
 				b.requireEarlyFailure(at.broker)
 			}
 			o, errs := b.measureApplications([]application{franzApplication, saramaApplication}, f, 0, time.Minute)
 			if t.Log(o, errs); len(o.stalled) > 0 {
 				t.Error("the applications did not resume during the fault")
+			}
+			health, _ := b.deployment.Run(t.Context(), "kvorum cluster health --command-config admin.properties -b "+victim.client) // It exits with status 1.
+			if cause := map[string]string{"isolate": "cannot reach broker", "stall": "is stalled"}[f.name]; !strings.Contains(health, cause) {
+				t.Errorf("the health check through the failed broker does not report %q:\n%s", cause, health)
 			}
 			b.repair()
 			b.checkHistory()
@@ -66,6 +74,35 @@ func (b *testbed) preferredBy(m *machine, topic string) partition {
 	}
 	b.t.Fatalf("broker %d is not the preferred leader of any partition of %s", m.id, topic)
 	return partition{}
+}
+
+// TestClientsWithOneBrokerAreRedirected checks the clients that prefer an open connection for their lookups. Their only bootstrap server, their only
+// partition and their coordinators are on the broker that fails.
+func TestClientsWithOneBrokerAreRedirected(t *testing.T) {
+	testtier.Soak(t)
+	for _, f := range selectedFaults(t, reference, "isolate-active", "stall-active") {
+		t.Run(f.name, func(t *testing.T) {
+			b := startTestbed(t, kvorum, reference)
+			victim := b.chooseTarget(f.active, 0).broker
+			others := without(b.brokers, victim)
+			req := kmsg.NewPtrCreateTopicsRequest()
+			req.Topics = []kmsg.CreateTopicsRequestTopic{{
+				Topic: "single", NumPartitions: -1, ReplicationFactor: -1,
+				ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{victim.id, others[0].id, others[1].id}}},
+			}}
+			_, err := req.RequestWith(t.Context(), b.NewClient())
+			b.NoError(err)
+			b.WaitUntil("the topic exists", func() bool { return b.leaders.count("single") == 1 })
+			configs := "bootstrap.servers=" + victim.client
+			o, errs := b.measureApplications([]application{
+				{name: "java", start: startJava, topic: "single", configs: configs},
+				{name: "librdkafka", start: startLibrdkafka, topic: "single", configs: configs},
+			}, f, 0, 28*time.Second) // below the clients' request timeouts
+			if t.Log(o); len(o.stalled) > 0 || len(errs) > 0 {
+				t.Errorf("the applications did not resume during the fault, or received errors: %v", errs)
+			}
+		})
+	}
 }
 
 // TestOnlySurvivorServesAgain checks that a consumer that was redirected in vain returns to the only broker that is left.
