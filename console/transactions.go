@@ -55,10 +55,12 @@ func loadTransactions(v *web.Request) (transactionList, error) {
 	listed, err := v.Cluster.ListTransactions(v.Ctx)
 	open, describeErr := describeOpen(v, listed)
 	searching.Wait()
-	if err != nil {
+	if listed == nil {
 		return list, err
 	}
-	if describeErr != nil {
+	if err != nil {
+		list.Problems[openPart] = "Some transactional IDs may be missing: " + briefly(err)
+	} else if describeErr != nil {
 		list.Problems[openPart] = "Some open transactions could not be described: " + briefly(describeErr)
 	}
 	if web.IsDenied(searchErr) {

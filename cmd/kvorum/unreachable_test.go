@@ -42,11 +42,24 @@ func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	done(t, "topic", "create", "old", "--replicas", "2", "-b", c.Bootstrap)
+	done(t, "topic", "delete", "old", "--yes", "-b", c.Bootstrap)
 	c.Stop(2)
+	want(t, kvorum(t, "topic", "purge", "old", "--yes", "-b", c.Bootstrap).stderr, "broker 2 did not report")
 	if r := kvorum(t, "transaction", "list", "-b", c.Bootstrap); r.code != exit.Failure || strings.Count(r.stdout, "tx") != 1 {
 		t.Errorf("want one transactional ID and a failure, got %+v", r)
 	}
 	want(t, kvorum(t, "topic", "restore", "orders", "-b", c.Bootstrap).stderr, "cannot tell whether", "broker 2 did not report")
 	want(t, kvorum(t, "topic", "deleted", "-b", c.Bootstrap).stderr, "could not reach broker 2")
+	want(t, kvorum(t, "client", "describe", "absent", "-b", c.Bootstrap).stdout, "the brokers that responded")
 	want(t, kvorum(t, "partitions", "strays", "list", "-b", c.Bootstrap).stdout, "The brokers that responded")
+}
+
+func TestSlowBrokerIsNotReportedAsIsolated(t *testing.T) {
+	t.Parallel()
+	c := kvorumtest.StartCluster(t, 2)
+	c.Inject(kvorumtest.Fault{Broker: 1, Requests: []kmsg.Key{kmsg.DescribeQuorum}, Delay: 4 * time.Second})
+	if r := kvorum(t, "cluster", "health", "-b", c.Bootstrap); strings.Contains(r.stdout, "cannot reach the active controller") {
+		t.Errorf("%+v", r)
+	}
 }

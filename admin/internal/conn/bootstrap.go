@@ -37,7 +37,7 @@ type bootstrapAttempt struct {
 // target returns the address to dial. Retries rotate through the IP addresses of a name, because net.Dialer stops at one that accepts the connection.
 func (b bootstrapAttempt) target(ctx context.Context, address string) string {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || address != b.address || b.number == 0 {
+	if err != nil || address != b.address || b.number == 0 || b.received.Load() { // Later connections use the name again.
 		return address
 	}
 	ips, _ := lookupHost(ctx, host) // Dialing the name reports the error.
@@ -72,6 +72,8 @@ type seed struct {
 	attempt   bootstrapAttempt
 	clusterID string
 	live      map[string]int32 // the IDs of the unfenced brokers in this broker's metadata, by address
+	// peersUsable is set if a peer has confirmed this broker, and no advertised address has led to another cluster.
+	peersUsable bool
 }
 
 func (s *seed) close() { s.client.Close() }
@@ -139,11 +141,12 @@ func (a Access) verify(ctx context.Context, first *seed, timeout time.Duration, 
 			results <- s
 		}()
 	}
-	seeds := []*seed{first}
+	seeds, foreign := []*seed{first}, false
 	for range peers {
 		switch s := <-results; {
 		case s == nil:
 		case s.clusterID != first.clusterID: // Behind a tunnel, an advertised address can lead to another cluster.
+			foreign = true
 			s.close()
 		default:
 			if seeds = append(seeds, s); confirmed(first, seeds) || len(seeds) > 2 && confirmed(chooseSeed(seeds), seeds) {
@@ -152,6 +155,7 @@ func (a Access) verify(ctx context.Context, first *seed, timeout time.Duration, 
 		}
 	}
 	chosen := chooseSeed(seeds)
+	chosen.peersUsable = !foreign && confirmed(chosen, seeds)
 	for _, s := range seeds {
 		if s != chosen {
 			s.close()

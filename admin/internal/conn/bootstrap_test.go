@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,8 +117,11 @@ func TestConnectRetriesAndLeavesALoadBalancer(t *testing.T) {
 	for name, dead := range deadBrokers {
 		b := startScripted(t)
 		b.report("a", b.address)
-		if c := mustConnect(t, serveInTurn(t, "127.0.0.1:0", dead, dead, b.proxy), Access{}); c.Access.Brokers[0] != b.address {
+		if c := mustConnect(t, serveInTurn(t, "127.0.0.1:0", dead, dead, b.proxy), Access{VerifyBootstrap: true}); c.Access.Brokers[0] != b.address {
 			t.Errorf("%s: the seed broker is %s, want %s", name, c.Access.Brokers[0], b.address)
+		}
+		if c := mustConnect(t, serveInTurn(t, "127.0.0.1:0", dead, b.proxy), Access{}); c.Access.Brokers[0] == b.address {
+			t.Errorf("%s: left the load balancer without VerifyBootstrap", name)
 		}
 	}
 }
@@ -126,7 +130,7 @@ func TestRetriesRotateThroughTheAddressesOfAName(t *testing.T) {
 	defer func() { lookupHost = net.DefaultResolver.LookupHost }()
 	lookupHost = func(context.Context, string) ([]string, error) { return []string{"::1", "127.0.0.1"}, nil }
 	for number, want := range []string{"brokers:1", "[::1]:1", "127.0.0.1:1"} {
-		attempt := bootstrapAttempt{address: "brokers:1", number: number}
+		attempt := bootstrapAttempt{address: "brokers:1", number: number, received: new(atomic.Bool)}
 		if got, other := attempt.target(t.Context(), "brokers:1"), attempt.target(t.Context(), "other:1"); got != want || other != "other:1" {
 			t.Errorf("attempt %d dials %s and %s, want %s and other:1", number, got, other, want)
 		}
@@ -150,6 +154,8 @@ func TestVerifyBootstrap(t *testing.T) {
 		third.report(tc.clusterID, tc.live...)
 		if c := mustConnect(t, first.address, Access{VerifyBootstrap: true}); (c.Access.Brokers[0] == first.address) != tc.stays {
 			t.Errorf("%s: bootstrapped from %s, and the seed broker is %s", tc.name, first.address, c.Access.Brokers[0])
+		} else if (len(c.Access.peers) > 0) != (tc.clusterID == "a") {
+			t.Errorf("%s: requests are hedged through %v", tc.name, c.Access.peers)
 		}
 	}
 }

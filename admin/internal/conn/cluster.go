@@ -71,10 +71,10 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	}
 	c.Bootstrap = s.address
 	// An address that needed a retry is likely to fail again.
-	if a.VerifyBootstrap && len(s.live) > 1 || s.attempt.number > 0 {
+	if a.VerifyBootstrap && (len(s.live) > 1 || s.attempt.number > 0) {
 		s = c.Access.verify(ctx, s, min(a.Timeout, verifyTimeout+2*time.Since(start)), hooks)
 	}
-	if c.Access.attempt = s.attempt; a.VerifyBootstrap && s.lists(s.address) {
+	if s.peersUsable {
 		c.Access.peers = s.peers()
 	}
 	for address, id := range s.live {

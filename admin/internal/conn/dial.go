@@ -69,8 +69,11 @@ func (a Access) Dial(ctx context.Context, network, address string) (net.Conn, er
 func (a Access) dialSocket(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer a.Liveness.watch(address, cancel)()
-	socket, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, a.attempt.target(ctx, address))
+	// Control runs after name resolution, so a slow DNS server does not count as the node's silence.
+	watch := sync.OnceValue(func() func() { return a.Liveness.watch(address, cancel) })
+	defer func() { stop := watch(); stop() }()
+	control := func(string, string, syscall.RawConn) error { watch(); return nil }
+	socket, err := (&net.Dialer{Timeout: ResponseTimeout, Control: control}).DialContext(ctx, network, a.attempt.target(ctx, address))
 	if err == nil {
 		return socket, nil
 	}

@@ -85,7 +85,7 @@ func (c *Cluster) failoverOverdue() bool {
 }
 
 // CheckCoordinators returns an error if a partition of a coordinator topic is offline. ListGroups and ListTransactions then omit its entries without
-// an error. The check passes if the topic does not exist yet, or if the principal may not describe it.
+// an error. If the principal may not describe the topic, any fenced broker fails the check.
 func (c *Cluster) CheckCoordinators(ctx context.Context, topic string) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
@@ -94,10 +94,26 @@ func (c *Cluster) CheckCoordinators(ctx context.Context, topic string) error {
 		return fmt.Errorf("look up the leaders of %s: %w", topic, err)
 	}
 	for _, t := range resp.Topics {
+		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			return c.checkNoneFenced(ctx, topic)
+		}
 		for _, p := range t.Partitions {
 			if p.Leader < 0 {
 				return advice.Errorf(advice.ShowHealth, "the list may be incomplete, because partition %d of %s is offline", p.Partition, topic)
 			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) checkNoneFenced(ctx context.Context, topic string) error {
+	described, err := c.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range described.Brokers {
+		if b.IsFenced {
+			return fmt.Errorf("the list may be incomplete, because broker %d is fenced: start it, or use a principal that may describe %s", b.NodeID, topic)
 		}
 	}
 	return nil

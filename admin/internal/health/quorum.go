@@ -17,6 +17,7 @@ import (
 	"kvorum/admin/internal/quorum"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
 
@@ -46,8 +47,10 @@ func inspectQuorum(ctx context.Context, c *conn.Cluster) quorumView {
 		if err != nil || described.Address == c.Bootstrap {
 			return false
 		}
-		_, _, err := conn.QuorumFrom(ctx, c.Bootstrap, false, access.PeerTimeout(), access.ConnectOptions()...)
-		return errors.As(err, new(*conn.NoController))
+		start, timeout := time.Now(), access.PeerTimeout()
+		_, _, err := conn.QuorumFrom(ctx, c.Bootstrap, false, timeout, access.ConnectOptions()...)
+		// A timeout alone may only mean that the broker is slow.
+		return errors.As(err, new(*conn.NoController)) && (time.Since(start) < timeout || bootstrapFenced(ctx, c, described.Address))
 	}
 	found, cutOff := evaluateQuorum(described.Quorum, err), isolated()
 	if found.finding != nil && clock.Sleep(ctx, time.Until(recheck)) {
@@ -64,6 +67,16 @@ func inspectQuorum(ctx context.Context, c *conn.Cluster) quorumView {
 		found.through = described.Address
 	}
 	return found
+}
+
+// bootstrapFenced reports whether the broker at peer lists the bootstrap broker as fenced.
+func bootstrapFenced(ctx context.Context, c *conn.Cluster, peer string) bool {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeFencedBrokers = true
+	resp, err := conn.Send[*kmsg.DescribeClusterResponse](ctx, peer, conn.ResponseTimeout, req, c.Access.ConnectOptions()...)
+	return err == nil && slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool {
+		return b.IsFenced && kafka.HostPort(b.Host, uint16(b.Port)) == c.Bootstrap
+	})
 }
 
 // quorumThrough describes the quorum through a broker.

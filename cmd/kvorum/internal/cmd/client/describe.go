@@ -43,7 +43,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if out.IsTable() && len(report.Clients) > 0 {
 					err = printClients(cmd, &out, report.Clients, report.Complete && len(selection.Brokers) == 0)
 				} else {
-					err = out.PrintOr(cmd, "no matching clients found", report, nil)
+					err = out.PrintOr(cmd, noneFound(report), report, nil)
 				}
 				if err != nil {
 					return err

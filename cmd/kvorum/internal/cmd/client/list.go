@@ -49,7 +49,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				clients.Sort(report.Clients, clients.Order(order), total)
-				if err := out.PrintOr(cmd, "no matching clients found", report, listTable(report.Clients, total, time.Now())); err != nil {
+				if err := out.PrintOr(cmd, noneFound(report), report, listTable(report.Clients, total, time.Now())); err != nil {
 					return err
 				}
 				if out.IsTable() {
@@ -96,4 +96,12 @@ func listNotes(cmd *cobra.Command, report *clients.Report, total bool) {
 	if n := report.InternalConnections; n > 0 {
 		note(cmd, "Not shown: %s between nodes (use --internal).", output.Count(n, "connection"))
 	}
+}
+
+// noneFound returns the text for a report without clients.
+func noneFound(report *clients.Report) string {
+	if !report.Complete {
+		return "the brokers that responded reported no matching clients"
+	}
+	return "no matching clients found"
 }
