@@ -18,7 +18,7 @@ func (b *Broker) newRedirector() *redirect.Redirector {
 	own := b.cfg.Node.Broker
 	interBroker, options := own.InterBrokerListener(), b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-redirect", b.cfg.Node.ID))
 	return redirect.New(redirect.Config{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Grace: own.UnreachableTimeout, Listener: interBroker.Name, Logger: b.logger,
+		Self: kafka.BrokerID(b.cfg.Node.ID), Grace: max(own.UnreachableTimeout, 2*own.Fetch.MaxWait), Listener: interBroker.Name, Logger: b.logger,
 		Observe: func() redirectcore.Observation {
 			o := redirectcore.Observation{Image: b.visible.Load(), DiskStalled: b.diskFaults().Stalled, LeaseExpired: b.replicas.LeaseExpired()}
 			for _, p := range b.faults.Unreachable() {

@@ -21,6 +21,8 @@ const (
 	Protect
 	// Cancel cancels the context of the request's handler.
 	Cancel
+	// CancelAndProtect is like Cancel, but keeps the connection open even if the handler is blocked.
+	CancelAndProtect
 )
 
 // cancelGrace is how long a canceled handler has to respond before it counts as blocked.
@@ -59,6 +61,9 @@ func (f *inFlight) cancel(decide func(*Request) Disposition) (mayClose bool) {
 		switch d := decide(r.Request); {
 		case d == Protect:
 			protected = true
+		case d == CancelAndProtect:
+			protected = true
+			r.exchange.end()
 		case d == Cancel && r.canceledAt.IsZero():
 			r.canceledAt = time.Now()
 			r.exchange.end()

@@ -53,12 +53,14 @@ func TestAbortClosesABlockedConnectionUnlessItIsProtected(t *testing.T) {
 		return c
 	}
 	canceled, protected, kept := connect(Keep, Cancel), connect(Cancel, Protect), connect(Keep)
+	both := connect(CancelAndProtect, Cancel)
 	l.Abort(dispositionInBody, true)
 	time.Sleep(cancelGrace)
 	l.Abort(dispositionInBody, true)
 	canceled.ended()
 	resume()
 	protected.receive(newHeartbeatResponse())
+	both.receive(newHeartbeatResponse())
 	kept.receive(newHeartbeatResponse())
 }
 

@@ -48,7 +48,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		f.offer = &offer
 	}
 	if replicates && h.cfg.Redirects != nil {
-		h.cfg.Redirects.RecordFetch(kafka.BrokerID(follower(req)))
+		h.cfg.Redirects.RecordFetch(kafka.BrokerID(follower(req)), max(time.Duration(req.MaxWaitMillis)*time.Millisecond, offer.MaxWait))
 	}
 	f.read(ctx)
 	f.redirectEmpty()

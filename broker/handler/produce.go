@@ -167,8 +167,9 @@ func (p *produceOp) buildResponse() (failed error) {
 			to.BaseOffset, to.LogAppendTime, to.LogStartOffset = int64(r.First), r.LogAppendTimeMs, int64(r.LogStart)
 			continue
 		}
-		if leader, redirected := p.redirected(p.in[i].Topic, p.in[i].Partition); redirected {
-			r.Err, r.Leader = errcode.NotLeaderOrFollower.Err(), hintFor(leader)
+		// Without a known successor, this broker may still commit the records. REQUEST_TIMED_OUT tells the producer that the outcome is unknown.
+		if leader, redirected := p.redirected(p.in[i].Topic, p.in[i].Partition); redirected && leader.ID != kafka.NoLeader {
+			r.Err, r.Leader = errcode.NotLeaderOrFollower.Err(), leader
 		}
 		failed = r.Err
 		p.fail(to, r.Err)

@@ -32,7 +32,7 @@ const (
 // Redirects reports whether clients must go to other brokers. It is implemented by redirect.Redirector.
 type Redirects interface {
 	State() *redirect.State
-	RecordFetch(follower kafka.BrokerID)
+	RecordFetch(follower kafka.BrokerID, maxWait time.Duration)
 }
 
 // redirects returns nil unless this request may have to be redirected.
@@ -48,13 +48,16 @@ func (c *call) redirects() *redirect.State {
 
 // neverRedirected reports whether a request belongs to replication, or lets an operator inspect this broker's own state.
 func neverRedirected(r *listener.Request) bool {
+	command := r.ClientID != nil && *r.ClientID == commandClient
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		return follower(req) >= 0
 	case *kmsg.OffsetForLeaderEpochRequest:
 		return req.ReplicaID >= 0
-	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetFetchRequest:
-		return r.ClientID != nil && *r.ClientID == commandClient
+	case *kmsg.ListOffsetsRequest:
+		return req.ReplicaID >= 0 || command
+	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.OffsetFetchRequest:
+		return command
 	}
 	return false
 }
@@ -90,7 +93,7 @@ func hintFor(leader replica.CurrentLeader) replica.CurrentLeader {
 // withCurrentLeader returns a partition with the leader that clients must be given.
 func (c *call) withCurrentLeader(t *image.Topic, id kafka.PartitionID, p *image.Partition) *image.Partition {
 	verdict, leader := c.route(t.Name, id)
-	if c.leaderInDoubt = c.leaderInDoubt || verdict != redirectcore.Serve; verdict != redirectcore.Redirect {
+	if c.leaderInDoubt = c.leaderInDoubt || verdict != redirectcore.Serve && leader.ID != p.Leader; verdict != redirectcore.Redirect {
 		return p
 	}
 	current := *p
@@ -111,7 +114,7 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 	}
 	// Most clients prefer an open connection for their next lookup, so the broker closes it. The response still lists this broker, which lets the
 	// client return if no other broker is left.
-	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Moved() > 0) {
+	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Behind()) {
 		if software, _ := c.Software(); key == kmsg.Metadata && c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
 			resp = listener.Response{} // franz-go tries the next broker immediately only if it gets no response
 		}
@@ -199,10 +202,12 @@ func (h *Handlers) Disposition(s *redirect.State, r *listener.Request) listener.
 	switch req := r.Body.(type) {
 	case *kmsg.ProduceRequest:
 		return produceDisposition(s, h.cfg.Image(), req)
-	case *kmsg.FetchRequest, *kmsg.ShareFetchRequest, *kmsg.ShareAcknowledgeRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest:
+	case *kmsg.FetchRequest:
 		cancel = r.Received.Before(s.Since) // A session hides the partitions of a request. Later requests have already skipped the redirected ones.
+	case *kmsg.ShareFetchRequest:
+		cancel = r.Received.Before(s.Since) && (len(req.Topics) == 0 || namesRedirected(s, h.cfg.Image(), req))
 	default:
-		cancel = coordinatorRedirected(s, h.cfg.Image(), req)
+		cancel = coordinatorRedirected(s, h.cfg.Image(), req) || r.Received.Before(s.Since) && namesRedirected(s, h.cfg.Image(), req)
 	}
 	if cancel && !neverRedirected(r) {
 		return listener.Cancel
@@ -210,9 +215,40 @@ func (h *Handlers) Disposition(s *redirect.State, r *listener.Request) listener.
 	return listener.Keep
 }
 
-// produceDisposition protects a write that followers may still fetch. A producer without idempotence would duplicate it after an error.
+// namesRedirected reports whether an offset query or a share group request names a redirected partition.
+func namesRedirected(s *redirect.State, im *image.Image, req kmsg.Request) (found bool) {
+	switch r := req.(type) {
+	case *kmsg.ListOffsetsRequest:
+		for _, t := range r.Topics {
+			for i := range t.Partitions {
+				found = found || redirectsPartition(s, im.TopicByName(t.Topic), t.Partitions[i].Partition)
+			}
+		}
+	case *kmsg.OffsetForLeaderEpochRequest:
+		for _, t := range r.Topics {
+			for i := range t.Partitions {
+				found = found || redirectsPartition(s, im.TopicByName(t.Topic), t.Partitions[i].Partition)
+			}
+		}
+	case *kmsg.ShareFetchRequest:
+		for _, t := range r.Topics {
+			for i := range t.Partitions {
+				found = found || redirectsPartition(s, im.Topic(t.TopicID), t.Partitions[i].Partition)
+			}
+		}
+	case *kmsg.ShareAcknowledgeRequest:
+		for _, t := range r.Topics {
+			for i := range t.Partitions {
+				found = found || redirectsPartition(s, im.Topic(t.TopicID), t.Partitions[i].Partition)
+			}
+		}
+	}
+	return found
+}
+
+// produceDisposition protects a write that this broker may still commit. A producer without idempotence would duplicate it after an error.
 func produceDisposition(s *redirect.State, im *image.Image, req *kmsg.ProduceRequest) listener.Disposition {
-	d := listener.Keep
+	cancel, protect := false, false
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		t := im.TopicByName(requested.Topic)
@@ -221,14 +257,25 @@ func produceDisposition(s *redirect.State, im *image.Image, req *kmsg.ProduceReq
 		}
 		for j := range requested.Partitions {
 			switch id := requested.Partitions[j].Partition; {
-			case s.Replicates(t, kafka.PartitionID(id)):
-				return listener.Protect
+			case s.MayCommit(t, kafka.PartitionID(id)):
+				if len(t.Partition(kafka.PartitionID(id)).ISR) > 1 {
+					return listener.Protect
+				}
+				protect = true // The write waits for no follower, so only a disconnect would fail it.
 			case redirectsPartition(s, t, id):
-				d = listener.Cancel
+				cancel = true
 			}
 		}
 	}
-	return d
+	switch {
+	case cancel && protect:
+		return listener.CancelAndProtect
+	case cancel:
+		return listener.Cancel
+	case protect:
+		return listener.Protect
+	}
+	return listener.Keep
 }
 
 // redirectEmpty makes a consumer refresh its metadata if its fetch has found nothing in partitions that may have a new leader.

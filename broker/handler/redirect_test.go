@@ -17,8 +17,8 @@ import (
 
 type fixedRedirects struct{ state redirect.State }
 
-func (r *fixedRedirects) State() *redirect.State     { return &r.state }
-func (r *fixedRedirects) RecordFetch(kafka.BrokerID) {}
+func (r *fixedRedirects) State() *redirect.State                    { return &r.state }
+func (r *fixedRedirects) RecordFetch(kafka.BrokerID, time.Duration) {}
 
 // newIsolatedFixture returns a broker without a lease that cannot reach the broker other. Broker 3 still follows the topic "followed", and reports that it
 // leads the topic "moved".
@@ -93,16 +93,23 @@ func TestPendingWriteIsProtectedWhileAFollowerFetches(t *testing.T) {
 	w, state := newIsolatedFixture(t)
 	mixed, replicaFetch := produceTo("abandoned", 0, nil), fetchOf("abandoned", 0)
 	mixed.Topics, replicaFetch.ReplicaID = append(mixed.Topics, produceTo("followed", 0, nil).Topics...), 3
+	withSingle, replicaList := produceTo("moved", 0, nil), listOf("abandoned", -1)
+	withSingle.Topics, replicaList.ReplicaID = append(withSingle.Topics, produceTo("single", 0, nil).Topics...), 3
 	for req, want := range map[kmsg.Request]listener.Disposition{
-		produceTo("abandoned", 0, nil): listener.Cancel,
-		produceTo("followed", 0, nil):  listener.Protect,
-		produceTo("single", 0, nil):    listener.Keep,
-		produceTo("unknown", 0, nil):   listener.Keep,
-		mixed:                          listener.Protect,
-		fetchOf("abandoned", 0):        listener.Cancel,
-		replicaFetch:                   listener.Keep,
-		&kmsg.EndTxnRequest{}:          listener.Cancel,
-		&kmsg.DescribeGroupsRequest{}:  listener.Keep,
+		produceTo("abandoned", 0, nil):  listener.Cancel,
+		produceTo("followed", 0, nil):   listener.Protect,
+		produceTo("single", 0, nil):     listener.Protect,
+		withSingle:                      listener.CancelAndProtect,
+		listOf("abandoned", -1):         listener.Cancel,
+		listOf("followed", -1):          listener.Keep,
+		replicaList:                     listener.Keep,
+		&kmsg.ShareAcknowledgeRequest{}: listener.Keep,
+		produceTo("unknown", 0, nil):    listener.Keep,
+		mixed:                           listener.Protect,
+		fetchOf("abandoned", 0):         listener.Cancel,
+		replicaFetch:                    listener.Keep,
+		&kmsg.EndTxnRequest{}:           listener.Cancel,
+		&kmsg.DescribeGroupsRequest{}:   listener.Keep,
 	} {
 		if got := w.handlers.Disposition(state, &listener.Request{Request: &protocol.Request{Body: req}}); got != want {
 			t.Errorf("got disposition %d for %+v, want %d", got, req, want)

@@ -67,9 +67,9 @@ func New(cfg Config) *Redirector {
 func (r *Redirector) State() *State { return r.state.Load() }
 
 // RecordFetch records a fetch from a follower. On a healthy broker, it costs one atomic load.
-func (r *Redirector) RecordFetch(follower kafka.BrokerID) {
+func (r *Redirector) RecordFetch(follower kafka.BrokerID, maxWait time.Duration) {
 	if r.inDoubt.Load() {
-		r.locked(func(nowMs int64) { r.tracker.RecordFetch(follower, nowMs) })
+		r.locked(func(nowMs int64) { r.tracker.RecordFetch(follower, nowMs+maxWait.Milliseconds()) })
 	}
 }
 

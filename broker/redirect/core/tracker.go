@@ -15,6 +15,8 @@ import (
 const (
 	// PeriodMs is how long one piece of evidence redirects clients. The broker must then serve them again, because it may be the only broker left.
 	PeriodMs = 30_000
+	// staleAfterMs is how long a broker without a lease must have applied no metadata before it queries its peers. A busy disk delays metadata for less.
+	staleAfterMs = 5000
 	// The interval between two queries is a tenth of the age of the fault, within these limits.
 	minQueryIntervalMs, maxQueryIntervalMs = 200, 5000
 )
@@ -62,6 +64,9 @@ type Tracker struct {
 
 	doubt    *doubt // nil while the broker is not in doubt
 	querying bool
+	// image is the latest image, and currentMs the last time at which it changed or the lease was valid.
+	image     *image.Image
+	currentMs int64
 }
 
 // doubt is the state of one fault.
@@ -70,23 +75,32 @@ type doubt struct {
 	image   *image.Image // the image at startMs
 	// silentSinceMs holds the unreachable peers that may be running, while the lease is expired.
 	silentSinceMs map[kafka.BrokerID]int64
-	moved         map[PartitionKey]Leader // immutable
-	movedUntilMs  int64
-	queryAtMs     int64
-	peerIndex     int
-	view          *View
+	// fetchesUntilMs holds the time at which the latest fetch of each follower ends.
+	fetchesUntilMs map[kafka.BrokerID]int64
+	diskStalled    bool
+	moved          map[PartitionKey]Leader // immutable
+	movedUntilMs   int64
+	queryAtMs      int64
+	peerIndex      int
+	view           *View
 }
 
-// Observe advances the time. An expired lease alone causes no doubt, because a controller outage or a busy disk lets it expire too.
+// Observe advances the time. An expired lease alone redirects nothing, because a controller outage or a busy disk lets it expire too.
 func (t *Tracker) Observe(o Observation) Effects {
 	silent := slices.DeleteFunc(slices.Clone(o.Unreachable), func(id kafka.BrokerID) bool { return !o.LeaseExpired || slices.Contains(o.Stopped, id) })
-	if !o.DiskStalled && len(silent) == 0 {
+	if !o.LeaseExpired || o.Image != t.image {
+		t.image, t.currentMs = o.Image, o.NowMs
+	}
+	if !o.DiskStalled && len(silent) == 0 && o.NowMs-t.currentMs < staleAfterMs {
 		t.doubt = nil
 		return Effects{}
 	}
 	if t.doubt == nil {
-		t.doubt = &doubt{startMs: o.NowMs, image: o.Image, silentSinceMs: map[kafka.BrokerID]int64{}, peerIndex: int(t.Self)}
+		t.doubt = &doubt{
+			startMs: o.NowMs, image: o.Image, peerIndex: int(t.Self), silentSinceMs: map[kafka.BrokerID]int64{}, fetchesUntilMs: map[kafka.BrokerID]int64{},
+		}
 	}
+	t.doubt.diskStalled = o.DiskStalled
 	since := t.doubt.silentSinceMs
 	unpark := len(since) == 0 && len(silent) > 0
 	maps.DeleteFunc(since, func(id kafka.BrokerID, _ int64) bool { return !slices.Contains(silent, id) })
@@ -99,12 +113,13 @@ func (t *Tracker) Observe(o Observation) Effects {
 }
 
 func (t *Tracker) updateView(o Observation, silent []kafka.BrokerID) *View {
-	d, v := t.doubt, &View{self: t.Self, gone: slices.Clone(o.Stopped)}
+	d, v := t.doubt, &View{self: t.Self}
+	v.gone = slices.DeleteFunc(slices.Clone(o.Stopped), func(id kafka.BrokerID) bool { return o.NowMs < d.fetchesUntilMs[id]+t.GraceMs })
 	if o.NowMs < d.movedUntilMs {
-		v.moved = d.moved
+		v.moved, v.behind = d.moved, t.behind(o.Image)
 	}
 	for _, id := range silent {
-		ageMs := o.NowMs - d.silentSinceMs[id] - t.GraceMs
+		ageMs := o.NowMs - max(d.silentSinceMs[id], d.fetchesUntilMs[id]) - t.GraceMs
 		if ageMs < 0 {
 			continue
 		}
@@ -115,10 +130,20 @@ func (t *Tracker) updateView(o Observation, silent []kafka.BrokerID) *View {
 	switch old := d.view; {
 	case len(v.suspects) == 0 && len(v.moved) == 0:
 		d.view = nil
-	case old == nil || !slices.Equal(old.suspects, v.suspects) || !slices.Equal(old.gone, v.gone) || !maps.Equal(old.moved, v.moved):
+	case old == nil || old.behind != v.behind || !slices.Equal(old.suspects, v.suspects) || !slices.Equal(old.gone, v.gone) || !maps.Equal(old.moved, v.moved):
 		d.view = v
 	}
 	return d.view
+}
+
+// behind reports whether an image lacks a change that another broker has reported.
+func (t *Tracker) behind(im *image.Image) bool {
+	for key, leader := range t.doubt.moved {
+		if topic := im.Topic(key.Topic); topic != nil && t.lost(topic.Partition(key.Partition), PartitionState{Leader: leader}) {
+			return true
+		}
+	}
+	return false
 }
 
 // nextQuery returns a query about the topics in which this broker was in sync, if one is due.
@@ -135,6 +160,7 @@ func (t *Tracker) nextQuery(o Observation) *Query {
 		return nil
 	}
 	q := &Query{Peer: peers[d.peerIndex%len(peers)]}
+	d.peerIndex++
 	for topic := range d.image.Topics() {
 		for _, p := range topic.Partitions() {
 			if slices.Contains(p.ISR, t.Self) {
@@ -149,18 +175,15 @@ func (t *Tracker) nextQuery(o Observation) *Query {
 	return q
 }
 
-// RecordFetch records a fetch from a follower. A firewall or a DNS outage can make a follower unreachable although it still replicates.
-func (t *Tracker) RecordFetch(follower kafka.BrokerID, nowMs int64) {
-	if t.doubt == nil {
-		return
-	}
-	if _, silent := t.doubt.silentSinceMs[follower]; silent {
-		t.doubt.silentSinceMs[follower] = nowMs
+// RecordFetch records a follower's fetch that may wait until untilMs. A firewall can make a follower look unreachable or stopped although it replicates.
+func (t *Tracker) RecordFetch(follower kafka.BrokerID, untilMs int64) {
+	if d := t.doubt; d != nil && t.image.Broker(follower) != nil {
+		d.fetchesUntilMs[follower] = max(d.fetchesUntilMs[follower], untilMs)
 	}
 }
 
 // RecordResponse records the result of a query. states is empty if the query failed. A peer that reports no change may be stale itself, so its response
-// withdraws nothing, and the next query goes to another peer.
+// withdraws nothing.
 func (t *Tracker) RecordResponse(states []PartitionState, nowMs int64) {
 	d := t.doubt
 	if t.querying = false; d == nil {
@@ -172,11 +195,9 @@ func (t *Tracker) RecordResponse(states []PartitionState, nowMs int64) {
 			moved[s.PartitionKey] = s.Leader
 		}
 	}
-	if len(moved) == 0 {
-		d.peerIndex++
-		return
+	if len(moved) > 0 {
+		d.moved, d.movedUntilMs = moved, nowMs+PeriodMs
 	}
-	d.moved, d.movedUntilMs = moved, nowMs+PeriodMs
 }
 
 // lost reports whether another broker leads a partition in place of this broker, or without it in the ISR.
@@ -187,5 +208,7 @@ func (t *Tracker) lost(old *image.Partition, now PartitionState) bool {
 	case old.Leader == t.Self:
 		return now.Leader.Epoch > old.LeaderEpoch
 	}
-	return now.Leader.Epoch >= old.LeaderEpoch && !now.InSync && slices.Contains(old.ISR, t.Self)
+	// Within a leader epoch, the peer's ISR may be the older one. It is credible only if a stall explains the removal.
+	newer := now.Leader.Epoch > old.LeaderEpoch || now.Leader.Epoch == old.LeaderEpoch && t.doubt.diskStalled
+	return newer && !now.InSync && slices.Contains(old.ISR, t.Self)
 }

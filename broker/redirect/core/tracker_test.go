@@ -123,3 +123,50 @@ func TestStalledBrokerRedirectsWhileAPeerReportsItsReplacement(t *testing.T) {
 	s.DiskStalled = false
 	s.after(1, Serve, Serve, Serve)
 }
+
+func TestPendingFetchOfARefusingFollowerPreventsARedirect(t *testing.T) {
+	s := newStory(t)
+	s.LeaseExpired, s.Unreachable, s.Stopped = true, brokers{2, 3}, brokers{3}
+	s.after(0)
+	s.RecordFetch(3, 5000)
+	s.after(5000, Refresh)
+	s.after(graceMs, Redirect)
+}
+
+func TestBrokerThatLostOnlyTheControllersQueriesItsPeers(t *testing.T) {
+	s := newStory(t)
+	s.LeaseExpired = true
+	for range 3 { // a busy disk applies metadata slowly
+		s.Image = newStory(t).Image
+		s.after(0)
+		if s.after(staleAfterMs - 1); s.last.InDoubt {
+			t.Fatal("a busy disk caused doubt")
+		}
+	}
+	if s.after(1); s.last.Query == nil {
+		t.Fatal("no query was sent")
+	}
+	s.respond(2, Leader{2, 5}) // the peer may have missed an ISR expansion
+	s.after(1, Serve, Serve, Serve)
+	s.respond(0, Leader{2, 6})
+	s.after(1, Redirect, Serve, Serve)
+}
+
+func TestBrokerIsBehindUntilItAppliesItsReplacement(t *testing.T) {
+	s := newStory(t)
+	s.DiskStalled = true
+	s.after(0)
+	s.respond(0, Leader{2, 6})
+	if s.after(1, Redirect); !s.last.View.Behind() {
+		t.Error("the old image does not count as stale")
+	}
+	delta := image.NewDelta(s.Image)
+	p := &record.PartitionRecord{TopicID: kafka.TopicID{1}, Replicas: brokers{1, 2, 3}, ISR: brokers{2, 3}, Leader: 2, LeaderEpoch: 6}
+	if err := delta.ReplayAt(1, p); err != nil {
+		t.Fatal(err)
+	}
+	s.Image = delta.Apply(image.Position{})
+	if s.after(1, Redirect); s.last.View.Behind() {
+		t.Error("the new image counts as stale")
+	}
+}

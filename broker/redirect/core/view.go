@@ -38,8 +38,12 @@ type View struct {
 	// suspects are the silent peers that may have replaced this broker recently. gone are all peers that have stopped fetching, including the suspects.
 	suspects, gone []kafka.BrokerID
 	// moved holds the current leaders of the partitions whose leadership or ISR membership this broker has lost, according to another broker.
-	moved map[PartitionKey]Leader
+	moved  map[PartitionKey]Leader
+	behind bool
 }
+
+// Behind reports whether the broker's image is known to be stale.
+func (v *View) Behind() bool { return v.behind }
 
 // Suspects returns the unreachable peers that may have replaced this broker.
 func (v *View) Suspects() []kafka.BrokerID { return v.suspects }
@@ -72,11 +76,11 @@ func (v *View) Route(t *image.Topic, id kafka.PartitionID) (Verdict, Leader) {
 	return Redirect, Leader{kafka.NoLeader, p.LeaderEpoch}
 }
 
-// Replicates reports whether this broker leads a partition whose followers may still fetch. A write to such a partition must not fail early.
-func (v *View) Replicates(t *image.Topic, id kafka.PartitionID) bool {
+// MayCommit reports whether this broker leads a partition that is not redirected. A write to such a partition must not fail early.
+func (v *View) MayCommit(t *image.Topic, id kafka.PartitionID) bool {
 	if verdict, _ := v.Route(t, id); verdict == Redirect || t == nil {
 		return false
 	}
 	p := t.Partition(id)
-	return p != nil && p.Leader == v.self && len(p.ISR) > 1
+	return p != nil && p.Leader == v.self
 }

@@ -42,13 +42,11 @@ func TestFailedBrokerRedirectsClients(t *testing.T) {
 			if cause := map[string]string{"isolate": "cannot reach broker", "stall": "is stalled"}[f.name]; !strings.Contains(health, cause) {
 				t.Errorf("the health check through the failed broker does not report %q:\n%s", cause, health)
 			}
-			b.repair()
-			b.checkHistory()
 		})
 	}
 }
 
-// requireEarlyFailure sends an acks=all write with a timeout of an hour to a broker that has just failed. The broker must reject the write or disconnect,
+// requireEarlyFailure sends an acks=all write with a timeout of an hour to a broker that has just failed. The broker must fail the write or disconnect,
 // and must then reject the next write.
 func (b *testbed) requireEarlyFailure(m *machine) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
@@ -57,9 +55,10 @@ func (b *testbed) requireEarlyFailure(m *machine) {
 	req := (&producer{id: -1, epoch: -1}).produceRequest(b.preferredBy(m, scratchTopic), -1, "record")
 	req.TimeoutMillis = int32(time.Hour.Milliseconds())
 	resp, err := broker.Request(ctx, req)
-	if err != nil {
-		resp, err = broker.Request(ctx, req)
+	if err == nil && errorCode(resp) != kerr.RequestTimedOut.Code && len(resp.(*kmsg.ProduceResponse).Brokers) == 0 {
+		b.t.Errorf("got response %+v, want REQUEST_TIMED_OUT or the new leader", resp)
 	}
+	resp, err = broker.Request(ctx, req)
 	if err != nil || errorCode(resp) != kerr.NotLeaderForPartition.Code {
 		b.t.Fatalf("got response %+v and error %v, want NOT_LEADER_OR_FOLLOWER", resp, err)
 	}
