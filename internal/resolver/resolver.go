@@ -20,6 +20,10 @@ import (
 const (
 	// fallbackDelay is how long a dial waits for a lookup if it has a remembered address. A failover needs several dials in sequence.
 	fallbackDelay = 100 * time.Millisecond
+	// fallbackTimeout limits a dial of a remembered address, which may no longer exist. It allows for one retransmission of the SYN.
+	fallbackTimeout = 1200 * time.Millisecond
+	// recheckTimeout is how long a dial waits for a second lookup after the remembered address has refused the connection.
+	recheckTimeout = 500 * time.Millisecond
 	// maxNames limits the names that are remembered. The name that was used least recently is dropped first.
 	maxNames = 10_000
 )
@@ -44,6 +48,8 @@ type name struct {
 	usedAt time.Time
 	// suspect is true if a dial has failed to resolve the name, and Watch has not looked it up since.
 	suspect bool
+	// recheckFailed is true if a second lookup has failed since the name was last resolved. Further dials do not wait for one.
+	recheckFailed bool
 }
 
 // Status is what a Resolver knows about a host name.
@@ -73,27 +79,47 @@ func (r *Resolver) Dial(ctx context.Context, d net.Dialer, address string) (conn
 		conn, err = d.DialContext(ctx, "tcp", address)
 		return conn, false, err
 	}
-	last := r.fallback(host)
+	last, recheck := r.fallback(host)
 	d.Resolver = r.dns
-	conn, resolved, err := dialName(ctx, d, address, last.IsValid())
-	if len(resolved) > 0 {
-		r.update(host, func(n *name) { n.resolved(resolved) })
+	var lookupLimit time.Duration
+	if last.IsValid() {
+		lookupLimit = fallbackDelay
+	}
+	conn, resolved, err := dialName(ctx, d, address, lookupLimit)
+	if r.record(host, resolved) || !last.IsValid() || ctx.Err() != nil {
 		return conn, false, err
 	}
-	r.update(host, func(n *name) { n.suspect = true })
-	if !last.IsValid() || ctx.Err() != nil {
-		return nil, false, err
+	limited, cancel := context.WithTimeout(ctx, fallbackTimeout)
+	defer cancel()
+	if conn, err = d.DialContext(limited, "tcp", net.JoinHostPort(last.String(), port)); err == nil {
+		return conn, true, nil
 	}
-	if conn, err = d.DialContext(ctx, "tcp", net.JoinHostPort(last.String(), port)); err != nil {
-		r.update(host, func(n *name) {
-			if n.Address == last && !errors.Is(err, context.Canceled) { // A bootstrap name has the addresses of several nodes.
-				n.Address = n.all[(slices.Index(n.all, last)+1)%len(n.all)]
-			}
-		})
-		// The cause is deliberately not wrapped, because a refusal at this address proves nothing about the peer.
-		err = &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("the DNS lookup of %s failed, and so did its last known address: %s", host, err.Error())}
+	if recheck && errors.Is(err, syscall.ECONNREFUSED) { // DNS may only be slow, and a refusal at a resolved address proves a crash.
+		if conn, resolved, err := dialName(ctx, d, address, recheckTimeout); r.record(host, resolved) {
+			return conn, false, err
+		}
+		r.update(host, func(n *name) { n.recheckFailed = n.recheckFailed || ctx.Err() == nil })
 	}
-	return conn, true, err
+	r.update(host, func(n *name) {
+		if n.Address == last && !errors.Is(err, context.Canceled) { // A bootstrap name has the addresses of several nodes.
+			n.Address = n.all[(slices.Index(n.all, last)+1)%len(n.all)]
+		}
+	})
+	// The cause is deliberately not wrapped, because a refusal at this address proves nothing about the peer.
+	err = fmt.Errorf("the DNS lookup of %s failed, and so did its last known address: %s", host, err.Error())
+	return nil, true, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+}
+
+// record stores the addresses that dialName has returned, and reports whether its lookup succeeded.
+func (r *Resolver) record(host string, addresses []netip.Addr) bool {
+	r.update(host, func(n *name) {
+		if len(addresses) > 0 {
+			n.resolved(addresses)
+		} else {
+			n.suspect = true
+		}
+	})
+	return len(addresses) > 0
 }
 
 // DialResolved is like Dial, but waits for the lookup and never uses a remembered address. It is for peers whose identity cannot be verified.
@@ -102,14 +128,14 @@ func (r *Resolver) DialResolved(ctx context.Context, address string) (net.Conn, 
 }
 
 // dialName leaves the lookup and the choice among several addresses to d. It returns the address that accepted the connection, or else the addresses
-// that it tried, which are none if the lookup failed. If limitLookup is true, the lookup may take only fallbackDelay.
-func dialName(ctx context.Context, d net.Dialer, address string, limitLookup bool) (net.Conn, []netip.Addr, error) {
+// that it tried, which are none if the lookup failed. lookupLimit limits the duration of the lookup, unless it is 0.
+func dialName(ctx context.Context, d net.Dialer, address string, lookupLimit time.Duration) (net.Conn, []netip.Addr, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var mu sync.Mutex // d tries IPv4 and IPv6 concurrently
 	var tried []netip.Addr
-	if limitLookup {
-		defer time.AfterFunc(fallbackDelay, func() {
+	if lookupLimit > 0 {
+		defer time.AfterFunc(lookupLimit, func() {
 			mu.Lock()
 			defer mu.Unlock()
 			if len(tried) == 0 {
@@ -161,19 +187,20 @@ func (r *Resolver) Status(host string) Status {
 	return Status{}
 }
 
-// fallback returns the address that Dial may use without a lookup, or an invalid address.
-func (r *Resolver) fallback(host string) (last netip.Addr) {
+// fallback returns the address that Dial may use without a lookup, or an invalid address. recheck is false if a second lookup is likely to fail.
+func (r *Resolver) fallback(host string) (last netip.Addr, recheck bool) {
 	r.update(host, func(n *name) {
 		if r.watchers > 0 {
-			last = n.Address
+			last, recheck = n.Address, !n.recheckFailed && n.Failures == 0
 		}
 	})
-	return last
+	return last, recheck
 }
 
 // resolved records some of the name's current addresses. It keeps the address that worked last if that is among them.
 func (n *name) resolved(addresses []netip.Addr) {
 	n.Status = Status{Address: addresses[max(0, slices.Index(addresses, n.Address))], ConfirmedAt: time.Now()}
+	n.recheckFailed = false
 	if !slices.Contains(n.all, n.Address) {
 		n.all = addresses
 	}

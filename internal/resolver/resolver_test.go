@@ -1,9 +1,11 @@
 package resolver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
 	"syscall"
 	"testing"
@@ -101,4 +103,39 @@ func TestWatchFollowsAnOutageAndANewAddress(t *testing.T) {
 		s := b.Status(host)
 		return s.Err == nil && s.Address.String() == "127.0.0.2"
 	})
+}
+
+// remembering returns a resolver that has a remembered address for host, and no background lookups.
+func remembering(dns *net.Resolver, address string) *Resolver {
+	r := New(dns)
+	r.countWatcher(1)
+	r.record(host, []netip.Addr{netip.MustParseAddr(address)})
+	return r
+}
+
+func TestSlowLookupDoesNotHideARefusal(t *testing.T) {
+	b := start(t, "127.0.0.1")
+	b.listener.Close()
+	slow := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		time.Sleep(fallbackDelay * 3 / 2)
+		return b.dns.Dial(ctx, network, address)
+	}}
+	_, port, _ := net.SplitHostPort(b.listener.Addr().String())
+	b.await("the dial is refused", func() bool {
+		_, _, err := remembering(slow, "127.0.0.1").Dial(t.Context(), net.Dialer{}, host+":"+port)
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
+}
+
+func TestDialOfARememberedAddressHasADeadline(t *testing.T) {
+	r := remembering(testdns.Start(t, "127.0.0.1:0").Resolver(t), "127.0.0.1")
+	d := net.Dialer{ControlContext: func(ctx context.Context, _, _ string, _ syscall.RawConn) error {
+		if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > fallbackTimeout {
+			t.Errorf("got the deadline %v, want one within %v", deadline, fallbackTimeout)
+		}
+		return syscall.EHOSTUNREACH // before any packet is sent
+	}}
+	if _, remembered, err := r.Dial(t.Context(), d, host+":9092"); !remembered || err == nil {
+		t.Errorf("got remembered=%t and %v, want a failure at the remembered address", remembered, err)
+	}
 }
