@@ -42,6 +42,7 @@ type fetcher struct {
 	// The loop owns the remaining fields.
 	link        Link
 	incarnation kafka.UUID // of the source broker when link was opened
+	wasIdle     bool       // link has been unused, so a firewall may have dropped its state
 	bootstraps  sync.WaitGroup
 	session     session
 	states      map[partitionKey]*fetchState

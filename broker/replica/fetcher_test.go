@@ -390,6 +390,27 @@ func TestFollowerReplacesADeadConnection(t *testing.T) {
 	})
 }
 
+func TestFollowerReplacesAConnectionThatDiedWhileIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.follows(t)
+		w.publish(topic("a"), partition("a", 0, other, self))
+		s.nextFetch()
+		w.publish(elect("a", 0, self))
+		s.respondToRecall()
+		time.Sleep(keepAliveInterval / 2)
+		w.publish(elect("a", 0, other))
+		s.nextFetch()
+		start := time.Now()
+		if s.nextFetch(); len(s.dialed) != 2 || time.Since(start) != recallTimeout {
+			t.Fatalf("got %d connections after %v, want 2 after %v", len(s.dialed), time.Since(start), recallTimeout)
+		}
+		if (*s.interrupt.Load()).Err() != nil {
+			t.Error("the fetch on the new connection was recalled too")
+		}
+	})
+}
+
 // A throttled replica copies a backlog in small, evenly spaced fetches, and fetches normally once it has caught up.
 func TestThrottledFetchesArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -91,17 +91,18 @@ func (f *fetcher) setPending(r pendingRequest) {
 	if f.pending.timer != nil {
 		f.pending.timer.Stop()
 	}
-	if f.pending = r; len(f.posted) > 0 { // posted since the request was built
+	if f.pending = r; f.wasIdle || len(f.posted) > 0 { // a change may have been posted since the request was built
 		f.recall(recallTimeout)
 	}
+	f.wasIdle = false
 }
 
-// idle waits until a change is posted, and keeps the connection open in the meantime.
+// idle waits until a change is posted, and keeps the connection open in the meantime. The next fetch is recalled, which detects a dead connection.
 func (f *fetcher) idle(ctx context.Context) {
 	f.endSession()
 	if f.link == nil {
 		f.sleep(ctx, -1)
-	} else if f.sleep(ctx, keepAliveInterval) {
+	} else if f.wasIdle = !f.sleep(ctx, keepAliveInterval); !f.wasIdle {
 		if _, err := f.send(ctx, link.NewAPIVersionsRequest()); err != nil {
 			f.disconnect()
 		}
@@ -126,7 +127,7 @@ func (f *fetcher) disconnect() {
 	if f.link != nil {
 		f.connected.Store(false)
 		f.link.Close()
-		f.link = nil
+		f.link, f.wasIdle = nil, false
 	}
 	f.endSession()
 }
