@@ -32,6 +32,8 @@ type entry struct {
 	*x509.Certificate
 	store   string
 	trusted bool // the store is the truststore
+	// optional is true for a CA in a chain that does not end in the truststore. Peers may have a path without it, as with a cross-signed root.
+	optional bool
 }
 
 // Inventory lists the certificates whose validity matters. It is immutable, and the zero value is empty.
@@ -47,16 +49,19 @@ type Inventory struct {
 func Inspect(s Stores) (in Inventory) {
 	var trusted []entry
 	for _, c := range s.Trusted {
-		trusted = append(trusted, entry{c, s.Truststore, true})
+		trusted = append(trusted, entry{Certificate: c, store: s.Truststore, trusted: true})
 	}
 	for _, pair := range s.Pairs {
 		candidates := slices.Clone(trusted)
 		for _, raw := range pair.Certificate[1:] {
 			if c, err := x509.ParseCertificate(raw); err == nil {
-				candidates = append(candidates, entry{c, s.Keystore, false})
+				candidates = append(candidates, entry{Certificate: c, store: s.Keystore})
 			}
 		}
-		chain := longestLived([]entry{{pair.Leaf, s.Keystore, false}}, candidates)
+		chain := longestLived([]entry{{Certificate: pair.Leaf, store: s.Keystore}}, candidates)
+		for i := 1; i < len(chain); i++ {
+			chain[i].optional = !chain[len(chain)-1].trusted
+		}
 		in.leaves, in.issuers = append(in.leaves, chain[0]), append(in.issuers, chain[1:]...)
 	}
 	used := slices.Concat(in.leaves, in.issuers)
@@ -134,7 +139,7 @@ var Listeners = Use{"TLS connections of clients and nodes", Automatic}
 // Raft is the Use of the stores of the Raft port.
 var Raft = Use{"Raft connections between controllers", Automatic}
 
-// Problems returns a warning for each certificate that expires soon, and a failure for each invalid certificate in the node's own chains.
+// Problems returns a warning for each certificate that expires soon, and a failure for each invalid certificate that the node is known to need.
 func (in Inventory) Problems(node kafka.NodeID, use Use, now time.Time) (all []problem.Problem) {
 	report := func(what, remedy string, e entry) {
 		p, due := Check(fmt.Sprintf("%s of node %d", what, node), e.NotAfter, use, now)
@@ -142,6 +147,10 @@ func (in Inventory) Problems(node kafka.NodeID, use Use, now time.Time) (all []p
 			p.Kind, p.Warning, p.Impact, due = problem.CertificateInvalid, false, "new "+use.Connections+" fail", true
 			p.Summary = fmt.Sprintf("%s of node %d is not valid until %s UTC", what, node, e.NotBefore.UTC().Format(time.DateTime))
 			remedy = "correct the node's clock, or replace the certificate"
+		}
+		if e.optional {
+			p.Warning, p.Impact = true, p.Impact+" if the peer needs this CA to verify the chain"
+			remedy = "replace the CA in the certificate chain, or remove it if no peer needs it"
 		}
 		if due {
 			p.Summary, p.Remedy = fmt.Sprintf("%s (%s in %s)", p.Summary, e.Subject, e.store), remedy+"; "+use.Reload

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"kvorum/admin/internal/cluster"
@@ -11,6 +12,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/security/expiry"
 )
 
 // forwardAttempts is the number of brokers through which a health check tries to reach the active controller.
@@ -90,7 +92,7 @@ func (h *Report) addReports(reports []nodeReport) {
 				fromBroker = fromBroker || !r.controller
 			}
 		}
-		if concernsControllers(p.Kind, fromBroker) {
+		if concernsControllers(&p, fromBroker) {
 			f.Of = OfControllers
 		} else if p.Kind.ConcernsMirror() {
 			f.Of = OfMirrors
@@ -107,11 +109,13 @@ func (h *Report) addReports(reports []nodeReport) {
 
 // concernsControllers reports whether a problem is a finding about the controllers. All other problems, such as an unreachable or demoted broker,
 // are findings about a broker even if a controller reports them.
-func concernsControllers(kind problem.Kind, fromBroker bool) bool {
-	switch kind {
+func concernsControllers(p *problem.Problem, fromBroker bool) bool {
+	switch p.Kind {
 	case problem.ControllerStorageLost, problem.ControllerRestored, problem.ControllersDiverged, problem.RaftCertificateUntrusted,
 		problem.GuardrailNotEnforced:
 		return true
+	case problem.CertificateExpiring, problem.CertificateInvalid:
+		return strings.Contains(p.Impact, expiry.Raft.Connections)
 	case problem.DiskStalled:
 		return !fromBroker
 	}

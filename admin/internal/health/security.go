@@ -50,10 +50,16 @@ func certificateExpiry(ctx context.Context, c *conn.Cluster, address string) (en
 	}
 	defer func() { _ = conn.Close() }()
 	if over, ok := conn.(*tls.Conn); ok {
-		for _, one := range over.ConnectionState().PeerCertificates {
-			if ends.IsZero() || one.NotAfter.Before(ends) {
-				ends = one.NotAfter
-			}
+		return verifiedChainExpiry(over.ConnectionState().PeerCertificates, time.Now())
+	}
+	return ends
+}
+
+// verifiedChainExpiry returns the earliest expiry time in a chain that this client has verified. It skips expired CAs, which the client did not need.
+func verifiedChainExpiry(chain []*x509.Certificate, now time.Time) (ends time.Time) {
+	for i, c := range chain {
+		if i == 0 || c.NotAfter.After(now) && c.NotAfter.Before(ends) {
+			ends = c.NotAfter
 		}
 	}
 	return ends
@@ -121,12 +127,12 @@ func (h *Report) explainCertificates() {
 
 // mergeCertificates removes the observed certificates that their nodes have reported too, and adds the advice to the reports.
 func mergeCertificates(findings []Finding) []Finding {
-	var reported []string
+	var reported []Finding
 	for i, f := range findings {
 		if !problem.Kind(f.Kind).ConcernsValidity() {
 			continue
 		}
-		reported = append(reported, f.Problem)
+		reported = append(reported, f)
 		var node int32
 		if _, err := fmt.Sscanf(f.Problem, "the certificate of node %d", &node); err == nil && strings.HasSuffix(f.Remedy, expiry.Automatic) {
 			findings[i].Advice = []advice.Advice{{Step: advice.RenewCertificate, Broker: node}}
@@ -134,8 +140,9 @@ func mergeCertificates(findings []Finding) []Finding {
 	}
 	return slices.DeleteFunc(findings, func(f Finding) bool {
 		c := f.certificate
-		return c != (certificate{}) && slices.ContainsFunc(reported, func(text string) bool {
-			return strings.Contains(text, fmt.Sprintf("of node %d ", c.Node)) && strings.Contains(text, c.Ends.UTC().Format(time.DateOnly))
+		return c != (certificate{}) && slices.ContainsFunc(reported, func(r Finding) bool {
+			return r.Of == f.Of && strings.Contains(r.Problem, fmt.Sprintf("of node %d ", c.Node)) &&
+				strings.Contains(r.Problem, c.Ends.UTC().Format(time.DateOnly))
 		})
 	})
 }

@@ -1,12 +1,15 @@
 package health
 
 import (
+	"crypto/x509"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/internal/problem"
+	"kvorum/security/expiry"
 )
 
 // TestCertificateExpiryFindings checks that a certificate that expires within 30 days is a warning and an expired one is a finding. A certificate
@@ -36,11 +39,38 @@ func TestExpiredCertificateIsReportedOnceAndExplainsTheQuorum(t *testing.T) {
 	const summary = "the certificate of node 1 expired on 2020-01-02 (CN=node-1 in raft.pem)"
 	ends := time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)
 	h := &Report{Findings: []Finding{{Problem: "no controller is active", Advice: []advice.Advice{{Step: advice.ShowControllers}}}}}
-	h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: problem.CertificateInvalid, Summary: summary}}}})
+	h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: problem.CertificateInvalid, Summary: summary, Impact: expiry.Raft.Connections}}}})
 	h.AddNodes([]NodeState{{certificates: []certificate{{1, raftPort, ends}, {11, raftPort, ends}}}})
 	want := summary + "\nthe certificate of the Raft port on node 11 expired on 2020-01-02\nno controller is active"
 	if got := problemsOf(h.Findings); got != want || !strings.Contains(h.Findings[2].Remedy, "replace the invalid certificates") {
 		t.Errorf("got %+v, want\n%s", h.Findings, want)
+	}
+}
+
+func TestRaftCertificateConcernsTheControllers(t *testing.T) {
+	now := time.Now()
+	for _, ends := range []time.Time{now.Add(-time.Hour), now.Add(time.Hour)} {
+		for reported, want := range map[expiry.Use]string{expiry.Raft: "[controllers]", expiry.Listeners: "[broker controllers]"} {
+			p, _ := expiry.Check("the certificate of node 1", ends, reported, now)
+			h := &Report{}
+			h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{p}}})
+			h.AddNodes([]NodeState{{certificates: []certificate{{1, raftPort, ends}}}})
+			var got []any
+			for _, f := range append(h.Findings, h.Warnings...) {
+				got = append(got, f.Of)
+			}
+			if fmt.Sprint(got) != want {
+				t.Errorf("%s: got findings of %v, want %s", p.Impact, got, want)
+			}
+		}
+	}
+}
+
+func TestExpiredCAInAVerifiedChainIsIgnored(t *testing.T) {
+	now := time.Now()
+	chain := []*x509.Certificate{{NotAfter: now.Add(2 * time.Hour)}, {NotAfter: now.Add(time.Hour)}, {NotAfter: now.Add(-time.Hour)}}
+	if got := verifiedChainExpiry(chain, now); !got.Equal(chain[1].NotAfter) {
+		t.Errorf("got %v, want %v", got, chain[1].NotAfter)
 	}
 }
 
