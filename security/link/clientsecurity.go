@@ -1,11 +1,14 @@
 package link
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvorum/internal/kafka"
@@ -18,13 +21,18 @@ import (
 type clientSecurity struct {
 	log *slog.Logger
 
-	mu         sync.Mutex
+	settings atomic.Pointer[login.Settings]
+
+	// loading is held while files are read, so a dial never waits for it.
+	loading    sync.Mutex
 	properties map[string]string
-	settings   *login.Settings
 	// files identifies the versions of the keystore and truststore from which settings was loaded. rejected identifies the latest versions that failed
 	// to load.
 	files, rejected login.Stamps
-	failing         map[kafka.Endpoint]failureState // endpoints at which TLS or authentication is failing
+	reloadErr       error // nil if settings matches the files
+
+	mu      sync.Mutex
+	failing map[kafka.Endpoint]failureState // endpoints at which TLS or authentication is failing
 }
 
 // failureState tracks the failures at one endpoint since the last successful connection.
@@ -39,45 +47,64 @@ const logInterval = time.Minute
 func newClientSecurity(name string, properties map[string]string, log *slog.Logger) (*clientSecurity, error) {
 	d := &clientSecurity{properties: properties, log: log.With("component", "link", "listener", name), failing: map[kafka.Endpoint]failureState{}}
 	d.files = login.StampsOf(properties)
-	var err error
-	d.settings, err = login.FromProperties(properties)
+	settings, err := login.FromProperties(properties)
+	d.settings.Store(settings)
 	return d, err
 }
 
 // current returns the settings for the next connection. It reloads the keystore and truststore if they have changed, and keeps the previous settings
 // if the new files are invalid.
 func (d *clientSecurity) current() *login.Settings {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	files := login.StampsOf(d.properties)
-	if files == d.files || files == d.rejected || files.Lacks(d.files) {
-		return d.settings
+	if d.loading.TryLock() {
+		defer d.loading.Unlock()
+		d.reloadErr = d.reload()
 	}
-	next, err := login.FromProperties(d.properties)
+	return d.settings.Load()
+}
+
+// reload loads the stores if they have changed. The caller must hold loading.
+func (d *clientSecurity) reload() error {
+	files := login.StampsOf(d.properties)
+	if files == d.files {
+		return nil
+	}
+	known := d.reloadErr != nil && files == d.rejected
+	if _, unreadable := errors.AsType[*fs.PathError](d.reloadErr); known && !unreadable { // A file can become readable without changing.
+		return d.reloadErr
+	}
+	next, err := d.settings.Load().ReloadStores(d.properties)
 	if err == nil {
 		err = checkExpiry(next)
 	}
-	if err != nil {
+	if err == nil {
+		d.files = files
+		d.settings.Store(next)
+	} else if !known {
 		d.rejected = files
 		d.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "error", err)
-		return d.settings
 	}
-	d.files, d.settings = files, next
-	return next
+	return err
+}
+
+func (d *clientSecurity) reloadProblems(node kafka.NodeID) []problem.Problem {
+	d.loading.Lock()
+	defer d.loading.Unlock()
+	return expiry.ReloadProblems(node, d.reloadErr)
 }
 
 // CredentialProblems checks the credentials for the next connections to other nodes. It reads their files.
 func (d *Dialer) CredentialProblems(node kafka.NodeID) (all []problem.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(d.listeners)) {
 		all = append(all, d.listeners[name].current().CredentialProblems(node, expiry.Listeners)...)
+		all = append(all, d.listeners[name].reloadProblems(node)...)
 	}
 	return all
 }
 
 // renew switches to new properties if they are valid.
 func (d *clientSecurity) renew(properties map[string]string) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	d.loading.Lock()
+	defer d.loading.Unlock()
 	if maps.Equal(properties, d.properties) {
 		return nil
 	}
@@ -87,7 +114,8 @@ func (d *clientSecurity) renew(properties map[string]string) error {
 		err = checkExpiry(next)
 	}
 	if err == nil {
-		d.properties, d.settings, d.files = properties, next, files
+		d.properties, d.files, d.reloadErr = properties, files, nil
+		d.settings.Store(next)
 	}
 	return err
 }

@@ -21,10 +21,10 @@ import (
 
 // Dialer connects to other nodes, using TLS and SASL if their listeners require them. Create it with NewDialer. It is safe for concurrent use.
 type Dialer struct {
-	listeners map[string]*clientSecurity
-	names     *resolver.Resolver
-	cluster   atomic.Pointer[Cluster] // nil until Watch is called
-	kdcErrors sync.Map                // listener name to an error, while its requests to the KDC fail
+	listeners   map[string]*clientSecurity
+	names       *resolver.Resolver
+	cluster     atomic.Pointer[Cluster] // nil until Watch is called
+	kdcProblems sync.Map                // listener name to a []problem.Problem
 }
 
 // NewDialer loads the client security config for each listener name in peers (config.Node.Peers).
@@ -57,9 +57,11 @@ func (d *Dialer) Renew(peers map[string]map[string]string) error {
 // Dial connects to a listener of any security protocol. As in Apache Kafka, the local configuration determines the protocol of each listener name
 // that it defines, so a peer cannot force a plaintext connection by registering its listener as PLAINTEXT.
 //
-// If the host name of a known peer does not resolve, Dial uses its last known address. Only Open verifies the peer at such an address.
+// If the host name of a known peer does not resolve, Dial uses its last known address. Only Open verifies the peer at such an address, and it
+// authenticates first. Dial therefore requires DNS if the authentication would expose a secret.
 func (d *Dialer) Dial(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
-	if !resolver.IsName(to.Host) || len(d.nodesAt(to)) == 0 {
+	sec := d.listeners[to.Listener]
+	if !resolver.IsName(to.Host) || len(d.nodesAt(to)) == 0 || sec != nil && sec.settings.Load().ExposesSecret() {
 		return d.dialResolved(ctx, to)
 	}
 	var remembered bool

@@ -20,6 +20,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/internal/testcert"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -300,4 +301,29 @@ func TestLocalConfigOverridesRegistration(t *testing.T) {
 	if _, err := Open(t.Context(), to, o); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("listener OTHER uses %s", kafka.SSL)) {
 		t.Errorf("listener without a local config: got %v", err)
 	}
+}
+
+func TestUnusableKeystoreIsReportedUntilItIsReplaced(t *testing.T) {
+	n := newNode(t, kafka.SASLSSL, config.Plain)
+	d := insideDialer(t, n.properties)
+	want := func(when string, failed bool) {
+		for range 2 {
+			if got := d.CredentialProblems(1); hasKind(got, problem.CertificateReloadFailed) != failed {
+				t.Errorf("%s: got %v", when, got)
+			}
+		}
+	}
+	n.write(t, "ssl.keystore.location", []byte("corrupt"))
+	want("corrupt", true)
+	if err := os.Remove(n.properties["ssl.keystore.location"]); err != nil {
+		t.Fatal(err)
+	}
+	want("missing", true)
+	n.write(t, "ssl.keystore.location", testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "renewed"}, time.Hour)))
+	want("replaced", false)
+
+	d.listeners["INSIDE"].loading.Lock() // a reload that hangs must not block a dial
+	peer, o := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour)), mechanism: config.Plain}, options()
+	o.Dial = d.Dial
+	open(t, serve(t, peer.serve), o)
 }

@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/config"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/internal/resolver"
 	"kvorum/security/login"
@@ -26,16 +28,47 @@ const (
 	ticketInterval = time.Second
 )
 
-// Watch obtains the address of each peer, and a ticket if its listener uses Kerberos, and keeps both current until ctx is done. A failover requires
-// connections between nodes that have never been connected, and DNS or the KDC may fail at the same time.
+// Watch obtains the address of each peer, and the Kerberos ticket or OAuth token for it, and keeps both current until ctx is done. A failover requires
+// connections between nodes that have never been connected, and DNS, the KDC or the OAuth provider may fail at the same time.
 func (d *Dialer) Watch(ctx context.Context, cluster Cluster) {
 	d.cluster.Store(&cluster)
 	var work sync.WaitGroup
 	defer work.Wait()
 	work.Go(func() { d.names.Watch(ctx, cluster.hostNames) })
 	for listener, sec := range d.listeners {
-		if sec.current().UsesKerberos() {
+		switch mechanism := sec.settings.Load().SASL(); {
+		case mechanism == nil:
+		case mechanism.Name() == config.GSSAPI:
 			work.Go(func() { d.watchTickets(ctx, &cluster, listener) })
+		case mechanism.Name() == config.OAuthBearer:
+			work.Go(func() { d.watchToken(ctx, &cluster, listener) })
+		}
+	}
+}
+
+// hostsOn returns the hosts for which the node needs credentials in advance. There are none if no other node has the listener.
+func (c *Cluster) hostsOn(listener string) (hosts []string) {
+	var own, others bool
+	for _, p := range c.Peers() {
+		if p.Listener == listener && !p.OnDemand {
+			hosts = append(hosts, p.Host)
+			own, others = own || p.Node == c.Self, others || c.isOther(p)
+		}
+	}
+	if own && !others {
+		return nil
+	}
+	return hosts
+}
+
+// isOther reports whether an endpoint is known to belong to another node. The node's own advertised name may be valid only for clients.
+func (c *Cluster) isOther(p Peer) bool { return p.Node != c.Self && p.Node != kafka.NoNode }
+
+// watchToken keeps the OAuth token for one listener name current.
+func (d *Dialer) watchToken(ctx context.Context, cluster *Cluster, listener string) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, ticketInterval) {
+		if len(cluster.hostsOn(listener)) > 0 {
+			d.listeners[listener].settings.Load().RefreshToken(ctx)
 		}
 	}
 }
@@ -60,20 +93,14 @@ func (d *Dialer) watchTickets(ctx context.Context, cluster *Cluster, listener st
 		if slices.Equal(peers, checked) && time.Now().Before(checkAt) {
 			continue
 		}
-		var hosts []string
-		for _, p := range peers {
-			if p.Listener == listener && !p.OnDemand {
-				hosts = append(hosts, p.Host)
-			}
-		}
-		err := sec.current().RefreshTickets(ctx, hosts)
+		rejected, err := sec.settings.Load().RefreshTickets(ctx, cluster.hostsOn(listener))
 		if checked, checkAt = peers, time.Now(); !errors.Is(err, login.ErrNoKDC) {
 			checkAt = checkAt.Add(kdcCheckInterval)
 		}
 		if err == nil {
-			d.kdcErrors.Delete(listener)
+			d.kdcProblems.Store(listener, rejectedTickets(cluster, listener, rejected))
 		} else if ctx.Err() == nil && (!errors.Is(err, login.ErrNoKDC) || !errors.Is(previous, login.ErrNoKDC)) {
-			d.kdcErrors.Store(listener, err) // only the first error of an outage, because each new text is logged
+			d.kdcProblems.Store(listener, []problem.Problem{kerberosProblem(cluster, err)}) // only the first error of an outage, because each new text is logged
 		}
 		previous = err
 	}
@@ -88,7 +115,7 @@ func (d *Dialer) unresolved(cluster *Cluster) (hosts []string, err *net.DNSError
 		if !ok || p.OnDemand || s.Failures < minLookupFailures && !cause.IsTimeout {
 			continue
 		}
-		if p.Required || s.Address.IsValid() && !cause.IsNotFound {
+		if p.Required && cluster.isOther(p) || s.Address.IsValid() && !cause.IsNotFound {
 			hosts, err = append(hosts, p.Host), cause
 		}
 	}
@@ -96,7 +123,7 @@ func (d *Dialer) unresolved(cluster *Cluster) (hosts []string, err *net.DNSError
 	return slices.Compact(hosts), err
 }
 
-// Problems reports the outages of DNS and of the KDC that Watch has found. They are not warnings, because a node that restarts cannot rejoin the cluster.
+// Problems reports the outages of DNS and of the KDC that Watch has found. An outage is not a warning, because a node that restarts cannot rejoin the cluster.
 func (d *Dialer) Problems() (all []problem.Problem) {
 	cluster := d.cluster.Load()
 	if cluster == nil {
@@ -111,8 +138,25 @@ func (d *Dialer) Problems() (all []problem.Problem) {
 		})
 	}
 	for _, listener := range slices.Sorted(maps.Keys(d.listeners)) {
-		if err, failed := d.kdcErrors.Load(listener); failed {
-			return append(all, kerberosProblem(cluster, err.(error)))
+		found, _ := d.kdcProblems.Load(listener)
+		problems, _ := found.([]problem.Problem)
+		if all = append(all, problems...); slices.ContainsFunc(problems, func(p problem.Problem) bool { return !p.Warning }) {
+			break // the other listeners usually fail for the same reason
+		}
+	}
+	return all
+}
+
+// rejectedTickets reports the other nodes for which the KDC issues no ticket. A node that may have been stopped or removed causes only a warning.
+func rejectedTickets(cluster *Cluster, listener string, rejected map[string]error) (all []problem.Problem) {
+	for _, p := range cluster.Peers() {
+		if err := rejected[p.Host]; err != nil && p.Listener == listener && cluster.isOther(p) {
+			all = append(all, problem.Problem{
+				Kind: problem.KerberosLoginFailed, Warning: !p.Required,
+				Summary: fmt.Sprintf("the Kerberos KDC issues no ticket for node %d: %v", p.Node, err),
+				Impact:  "other nodes can open connections to that node only while they have an unexpired ticket",
+				Remedy:  "check that the KDC has a service principal for the node's advertised host name",
+			})
 		}
 	}
 	return all

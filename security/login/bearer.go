@@ -20,6 +20,7 @@ import (
 
 	"kvorum/config/jaas"
 	"kvorum/internal/clock"
+	"kvorum/internal/filewait"
 	"kvorum/internal/textfile"
 )
 
@@ -99,7 +100,7 @@ func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	address := p[endpointKey]
 	if file := FileOf(address); file != "" {
 		return localToken(func() (string, error) {
-			text, err := textfile.ReadProperties(file)
+			text, err := filewait.Do(file, textfile.ReadProperties)
 			return strings.TrimSpace(text), err
 		}), nil
 	}
@@ -151,6 +152,8 @@ type credentials struct {
 	fresh time.Time // the token is reused until this time
 	// expiry is shortly before the token expires. Until then, the token bridges an outage of the provider.
 	expiry time.Time
+	// refreshAt is when RefreshToken sends its next request.
+	refreshAt time.Time
 
 	failure atomic.Pointer[tokenFailure] // nil if the latest request succeeded
 }
@@ -165,6 +168,9 @@ const (
 	renewalTimeout = time.Second
 	renewalPause   = 5 * time.Second
 )
+
+// providerCheckInterval is the time between two requests of RefreshToken if the provider specifies no token lifetime.
+const providerCheckInterval = 30 * time.Second
 
 // These are the retry settings for a failing provider. They match Apache Kafka's clients.
 const (
@@ -197,16 +203,51 @@ func (c *credentials) get(ctx context.Context) (string, error) {
 }
 
 // renew makes a single token request. The caller must hold mu.
-func (c *credentials) renew(ctx context.Context) error {
+func (c *credentials) renew(ctx context.Context) error { return c.store(c.request(ctx)) }
+
+// RefreshToken obtains an OAuth token in advance, and replaces it after half of its lifetime. It does nothing unless the tokens come from a provider.
+// Connections do not wait for it, and CredentialProblems reports its failures.
+func (s *Settings) RefreshToken(ctx context.Context) {
+	m, _ := s.SASL().(bearerMechanism)
+	c, ok := m.source.(*credentials)
+	if !ok {
+		return
+	}
+	c.mu.Lock()
+	due := !time.Now().Before(c.refreshAt)
+	c.mu.Unlock()
+	if !due {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRetryTime)
+	defer cancel()
+	token, life, err := c.request(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.store(token, life, err) != nil {
+		c.refreshAt = time.Now().Add(renewalPause)
+	}
+}
+
+func (c *credentials) request(ctx context.Context) (token string, life time.Duration, err error) {
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if c.scope != "" {
 		form.Set("scope", c.scope)
 	}
 	g, err := c.provider.grant(ctx, c.address, form, func(r *http.Request) { r.SetBasicAuth(c.id, c.secret) })
+	if err != nil {
+		return "", 0, err
+	}
+	return g.Access, g.Life, nil
+}
+
+// store records the result of a request, and returns err. The caller must hold mu.
+func (c *credentials) store(token string, life time.Duration, err error) error {
 	now := time.Now()
 	switch {
 	case err == nil:
-		c.token, c.fresh, c.expiry = g.Access, now.Add(g.Life*4/5), now.Add(max(g.Life*4/5, g.Life-renewalPause))
+		c.token, c.fresh, c.expiry = token, now.Add(life*4/5), now.Add(max(life*4/5, life-renewalPause))
+		c.refreshAt = now.Add(max(cmp.Or(life/2, providerCheckInterval), renewalPause))
 		c.failure.Store(nil)
 	case !errors.Is(err, context.Canceled):
 		c.failure.Store(&tokenFailure{err, now, c.expiry})

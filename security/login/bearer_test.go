@@ -115,3 +115,25 @@ func TestUnexpiredTokenBridgesProviderOutage(t *testing.T) {
 		t.Errorf("after the outage: got error %v and problems %v", err, c.problems(1))
 	}
 }
+
+func TestRefreshTokenRenewsAndReportsAnOutage(t *testing.T) {
+	p := testoauth.New(t, time.Hour)
+	source, err := newTokenSource(map[string]string{endpointKey: p.Tokens}, map[string]string{"clientId": testoauth.Client, "clientSecret": testoauth.Secret})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, s := source.(*credentials), &Settings{sasl: bearerMechanism{source: source}}
+	s.RefreshToken(t.Context())
+	first := c.token
+	if s.RefreshToken(t.Context()); first == "" || c.token != first || time.Until(c.refreshAt) > time.Hour/2 {
+		t.Fatalf("want one token for half of its lifetime; the next refresh is at %v", c.refreshAt)
+	}
+	c.address, c.refreshAt = p.URL+"/missing", time.Now()
+	if s.RefreshToken(t.Context()); c.token != first || len(c.problems(1)) != 1 || !c.problems(1)[0].Warning {
+		t.Errorf("during the outage: got %v, want the previous token and a warning", c.problems(1))
+	}
+	c.address, c.refreshAt = p.Tokens, time.Now()
+	if s.RefreshToken(t.Context()); c.token == first || len(c.problems(1)) != 0 {
+		t.Errorf("after the outage: got %v, want a new token and no problem", c.problems(1))
+	}
+}

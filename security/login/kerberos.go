@@ -219,7 +219,7 @@ func (k *gssapiMechanism) setTGT(tgt *kerberos.Ticket) {
 // getTGT reads the TGT from the credential cache, or requests it with the latest key that the KDC accepts.
 func (k *gssapiMechanism) getTGT(ctx context.Context) (*kerberos.Ticket, error) {
 	if k.keytab == "" {
-		text, err := os.ReadFile(k.cache)
+		text, err := filewait.ReadFile(k.cache)
 		if err != nil {
 			return nil, fmt.Errorf("%w; run kinit to get tickets", err)
 		}

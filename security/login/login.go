@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
+	"kvorum/internal/filewait"
 	"kvorum/internal/kafka"
 	"kvorum/security/expiry"
 	"kvorum/security/stores"
@@ -38,6 +38,11 @@ func (s *Settings) SASL() sasl.Mechanism {
 		return nil
 	}
 	return s.sasl
+}
+
+// ExposesSecret reports whether the client sends a password or a bearer token to a server that TLS has not authenticated.
+func (s *Settings) ExposesSecret() bool {
+	return s.SASL() != nil && s.tls == nil && (s.sasl.Name() == config.Plain || s.sasl.Name() == config.OAuthBearer)
 }
 
 // TLS returns the TLS configuration for a connection to host, or nil if TLS is not used.
@@ -85,11 +90,7 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := make(map[string]string, len(properties))
-	for key, value := range properties {
-		p[key] = strings.TrimSpace(value) // Kafka trims all values, including passwords
-	}
-	s := &Settings{}
+	s, p := &Settings{}, trimmed(properties)
 	if protocol == kafka.SSL || protocol == kafka.SASLSSL {
 		if err = s.configureTLS(p); err != nil {
 			return nil, err
@@ -99,6 +100,15 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 		s.sasl, err = mechanism(p)
 	}
 	return s, err
+}
+
+// trimmed trims all values, including passwords, as Apache Kafka does.
+func trimmed(properties map[string]string) map[string]string {
+	p := make(map[string]string, len(properties))
+	for key, value := range properties {
+		p[key] = strings.TrimSpace(value)
+	}
+	return p
 }
 
 // Protocol returns the security.protocol in a client's properties. The default is PLAINTEXT.
@@ -169,7 +179,7 @@ func content(p map[string]string, file, inline string) (text []byte, from string
 	case p[file] == "":
 		return nil, "", nil
 	}
-	text, err = os.ReadFile(p[file])
+	text, err = filewait.ReadFile(p[file])
 	if err != nil {
 		err = fmt.Errorf("%s: %w", file, err)
 	}

@@ -10,23 +10,17 @@ import (
 	"time"
 )
 
-// UsesKerberos reports whether the SASL mechanism is GSSAPI.
-func (s *Settings) UsesKerberos() bool {
-	_, ok := s.SASL().(*gssapiMechanism)
-	return ok
-}
-
 // RefreshTickets obtains Kerberos tickets for the hosts in advance, and replaces each ticket after half of its lifetime. It sends at least one request,
-// and fails if no KDC responds (ErrNoKDC) or if it cannot obtain a TGT. A rejected service ticket is reported by the connection that needs it.
+// and fails if no KDC responds (ErrNoKDC) or if it cannot obtain a TGT. rejected holds the error for each host whose ticket the KDC did not issue.
 // RefreshTickets must not be called concurrently.
-func (s *Settings) RefreshTickets(ctx context.Context, hosts []string) error {
+func (s *Settings) RefreshTickets(ctx context.Context, hosts []string) (rejected map[string]error, err error) {
 	k, ok := s.SASL().(*gssapiMechanism)
 	if !ok || len(hosts) == 0 {
-		return nil
+		return nil, nil
 	}
-	err := k.refresh(ctx, hosts)
+	rejected, err = k.refresh(ctx, hosts)
 	k.kdcDown.Store(errors.Is(err, ErrNoKDC))
-	return err
+	return rejected, err
 }
 
 // renewals holds the times at which RefreshTickets replaces tickets.
@@ -35,36 +29,38 @@ type renewals struct {
 	byHost map[string]time.Time
 }
 
-// rejectedRetry is the delay after the KDC has rejected a request for a ticket that no connection needs yet.
-const rejectedRetry = 5 * time.Minute
-
 func halfwayTo(expiry time.Time) time.Time { return time.Now().Add(time.Until(expiry) / 2) }
 
-func (k *gssapiMechanism) refresh(ctx context.Context, hosts []string) error {
+func (k *gssapiMechanism) refresh(ctx context.Context, hosts []string) (map[string]error, error) {
 	k.mu.Lock()
 	tgt := k.tgt
 	k.mu.Unlock()
 	if tgt == nil || !time.Now().Before(k.renewAt.tgt) { // A service ticket expires no later than the TGT that it was issued for.
 		var err error
 		if tgt, err = k.getTGT(ctx); err != nil {
-			return fmt.Errorf("get a TGT with %s: %w", cmp.Or(k.keytab, k.cache), err)
+			return nil, fmt.Errorf("get a TGT with %s: %w", cmp.Or(k.keytab, k.cache), err)
 		}
 		k.setTGT(tgt)
-		k.renewAt = renewals{tgt: halfwayTo(tgt.Expires), byHost: map[string]time.Time{}}
+		k.renewAt.tgt = halfwayTo(tgt.Expires)
 	}
+	rejected, renewAt := map[string]error{}, map[string]time.Time{}
 	for i, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
-		if host = strings.ToLower(host); i > 0 && time.Now().Before(k.renewAt.byHost[host]) {
+		renewAt[host] = k.renewAt.byHost[host]
+		due := !time.Now().Before(renewAt[host])
+		if !due && i > 0 { // The request for the first host also checks the KDC.
 			continue
 		}
-		switch t, err := k.followReferrals(ctx, tgt, host); {
-		case err == nil:
-			k.set(host, ticket{Ticket: t})
-			k.renewAt.byHost[host] = halfwayTo(t.Expires)
+		switch t, err := k.followReferrals(ctx, tgt, strings.ToLower(host)); {
 		case errors.Is(err, ErrNoKDC):
-			return err
-		default:
-			k.renewAt.byHost[host] = time.Now().Add(rejectedRetry)
+			return nil, err
+		case err != nil:
+			rejected[host] = fmt.Errorf("get a ticket for %s/%s: %w", k.service, strings.ToLower(host), err)
+			k.renewAt.tgt = time.Time{} // the KDC may no longer accept the TGT
+		case due: // A working ticket is not replaced early, because the peer may not have the KDC's latest key yet.
+			k.set(strings.ToLower(host), ticket{Ticket: t})
+			renewAt[host] = halfwayTo(t.Expires)
 		}
 	}
-	return nil
+	k.renewAt.byHost = renewAt
+	return rejected, nil
 }

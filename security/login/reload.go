@@ -14,16 +14,6 @@ type Stamps [2]stamp
 // stamp identifies a version of a file by modification time and size. The times also change when Kubernetes swaps the directory.
 type stamp struct{ changed, bytes int64 }
 
-// Lacks reports whether a file that existed at the time of before is missing or does not respond.
-func (s Stamps) Lacks(before Stamps) bool {
-	for i := range s {
-		if s[i] == (stamp{}) && before[i] != (stamp{}) {
-			return true
-		}
-	}
-	return false
-}
-
 // StampsOf returns the Stamps of the files in a client's properties.
 func StampsOf(properties map[string]string) (out Stamps) {
 	for i, key := range []string{"ssl.keystore.location", "ssl.truststore.location"} {
@@ -32,6 +22,18 @@ func StampsOf(properties map[string]string) (out Stamps) {
 		}
 	}
 	return out
+}
+
+// ReloadStores returns settings with the current keystore and truststore. They share the SASL mechanism of s, and thereby its token or tickets.
+func (s *Settings) ReloadStores(properties map[string]string) (*Settings, error) {
+	if s.tls == nil {
+		return s, nil
+	}
+	next := &Settings{sasl: s.sasl}
+	if err := next.configureTLS(trimmed(properties)); err != nil {
+		return nil, err
+	}
+	return next, nil
 }
 
 // NewReloading is like FromProperties for long-running clients. Each new connection uses the current contents of the certificate files. If they cannot be
