@@ -3,6 +3,8 @@ package dependencies
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -73,4 +75,34 @@ func TestBrokerWithoutSigningKeysIsUnhealthyButReadyForOtherClients(t *testing.T
 		return nil
 	})
 	awaitHealthOutput(ctx, t, d, "not healthy", "\nnode 1 has no signing keys")
+}
+
+func TestBrokerThatRequiresOAuthIsNotReadyWithoutSigningKeys(t *testing.T) {
+	provider := testoauth.New(t, time.Hour)
+	p := startProxy(t, strings.TrimPrefix(provider.URL, "http://"))
+	p.fail()
+	properties := oauthProperties(p.address, "OAUTHBEARER")
+	maps.Copy(properties, map[string]string{
+		"listener.security.protocol.map":       "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"sasl.mechanism.inter.broker.protocol": "OAUTHBEARER",
+		"sasl.oauthbearer.token.endpoint.url":  provider.Tokens,
+		"listener.name.plaintext.oauthbearer.sasl.jaas.config": fmt.Sprintf(
+			"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=%q clientSecret=%q;", testoauth.Client, testoauth.Secret),
+	})
+	n := cluster.FormatSingleKvorum(t.Context(), t, properties).Server.(*cluster.Node)
+	address := n.EnableMetrics(t)
+	n.Start(t)
+	awaitReadiness := func(want int, text string) {
+		cluster.Eventually(t.Context(), t, fmt.Sprintf("/ready returns %d", want), func(ctx context.Context) error {
+			status, body, err := cluster.Get(ctx, address, "/ready")
+			if err == nil && (status != want || !strings.Contains(body, text)) {
+				err = fmt.Errorf("got %d %s", status, body)
+			}
+			return err
+		})
+	}
+	// The keys must be the only reason, because a node that is starting is not ready either.
+	awaitReadiness(http.StatusServiceUnavailable, `["every listener requires OAUTHBEARER, and the OAuth provider's signing keys (JWKS) have not been fetched"]`)
+	p.restore()
+	awaitReadiness(http.StatusOK, `"ready":true`)
 }
