@@ -87,8 +87,8 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	case !controllers:
 		return UnreachableError(addresses, failed)
 	case errors.As(errors.Join(failed...), &none):
-		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
-			"start the controllers that are down. Brokers that were already serving clients continue to do so",
+		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space and valid certificates: "+
+			"repair the listed causes, and start any controllers that are down. Brokers that were already serving clients continue to do so",
 			Reasons(addresses, a.withCauses(ctx, failed)))
 	case slices.ContainsFunc(failed, isAuthenticationError):
 		return fmt.Errorf("authentication with the controllers failed at %s: check the username, password and SASL mechanism", all)
@@ -126,7 +126,7 @@ func (e *NoController) Error() string {
 	if e.Said != "" {
 		text += " (" + e.Said + ")"
 	}
-	return text + ", and this operation requires one; brokers keep serving clients"
+	return text + ", and this operation requires one; a change that was already sent may still take effect; brokers keep serving clients"
 }
 
 // Advice suggests checking the controllers directly, or using another broker.

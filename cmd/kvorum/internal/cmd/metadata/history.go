@@ -220,7 +220,7 @@ func blameCommand() *cobra.Command {
 				return err
 			}
 			if len(changes) == 0 {
-				output.Fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata tree`\n", args[0])
+				output.Fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata at now`\n", args[0])
 			} else if !slices.ContainsFunc(changes, func(c metadata.Change) bool { return c.Author != nil }) {
 				output.Fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
 					"kvorum.metadata.authors.enable=true; for earlier changes, try the audit files (--audit)")
