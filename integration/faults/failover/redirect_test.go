@@ -38,7 +38,7 @@ func TestFailedBrokerRedirectsClients(t *testing.T) {
 			if t.Log(o, errs); len(o.stalled) > 0 {
 				t.Error("the applications did not resume during the fault")
 			}
-			health, _ := b.deployment.Run(t.Context(), "kvorum cluster health --command-config admin.properties -b "+victim.client) // It exits with status 1.
+			health, _ := b.deployment.Run(t.Context(), "kvorum cluster health --timeout 8s --command-config admin.properties -b "+victim.client)
 			if cause := map[string]string{"isolate": "cannot reach broker", "stall": "is stalled"}[f.name]; !strings.Contains(health, cause) {
 				t.Errorf("the health check through the failed broker does not report %q:\n%s", cause, health)
 			}
