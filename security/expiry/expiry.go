@@ -59,7 +59,7 @@ func Inspect(s Stores) (in Inventory) {
 			}
 		}
 		chain := longestLived([]entry{{Certificate: pair.Leaf, store: s.Keystore}}, candidates)
-		for i := 1; i < len(chain); i++ {
+		for i := 2; i < len(chain); i++ { // Every path needs the leaf's own issuer.
 			chain[i].optional = !chain[len(chain)-1].trusted
 		}
 		in.leaves, in.issuers = append(in.leaves, chain[0]), append(in.issuers, chain[1:]...)

@@ -60,7 +60,11 @@ func TestProblems(t *testing.T) {
 			list{leaf(90), issue(t, "ca", "root", 2)}, nil, 2, "warning: the CA certificate of node 1 expires on 2030-01-12 (CN=ca in keys)",
 		},
 		"cross-signed CA without a truststore": {
-			list{leaf(90), issue(t, "ca", "old", -1)}, nil, -1, "warning: the CA certificate of node 1 expired on 2030-01-09 (CN=ca in keys)",
+			list{leaf(90), issue(t, "ca", "root", 900), issue(t, "root", "old", -1)}, nil, -1,
+			"warning: the CA certificate of node 1 expired on 2030-01-09 (CN=root in keys)",
+		},
+		"expired issuer without a truststore": {
+			list{leaf(90), issue(t, "ca", "root", -1)}, nil, -1, "the CA certificate of node 1 expired on 2030-01-09 (CN=ca in keys)",
 		},
 		"clients' CA": {
 			list{leaf(90)}, list{ca, root("clients", 2)}, 90, "warning: a trusted CA certificate of node 1 expires on 2030-01-12 (CN=clients in trust)",

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -109,7 +110,11 @@ func (d *clientSecurity) renew(properties map[string]string) error {
 		return nil
 	}
 	files := login.StampsOf(properties)
-	next, err := login.FromProperties(properties)
+	load := login.FromProperties
+	if maps.Equal(withoutTLS(properties), withoutTLS(d.properties)) {
+		load = d.settings.Load().ReloadStores // This keeps the tickets and tokens, whose issuer may be down.
+	}
+	next, err := load(properties)
 	if err == nil {
 		err = checkExpiry(next)
 	}
@@ -118,6 +123,12 @@ func (d *clientSecurity) renew(properties map[string]string) error {
 		d.settings.Store(next)
 	}
 	return err
+}
+
+func withoutTLS(properties map[string]string) map[string]string {
+	rest := maps.Clone(properties)
+	maps.DeleteFunc(rest, func(name, _ string) bool { return strings.HasPrefix(name, "ssl.") })
+	return rest
 }
 
 // checkExpiry returns an error if a client certificate in s has expired.

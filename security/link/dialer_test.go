@@ -327,3 +327,21 @@ func TestUnusableKeystoreIsReportedUntilItIsReplaced(t *testing.T) {
 	o.Dial = d.Dial
 	open(t, serve(t, peer.serve), o)
 }
+
+func TestTLSChangeKeepsTheLoginAndProtectsItsSecret(t *testing.T) {
+	n := newNode(t, kafka.SASLSSL, config.Plain)
+	n.properties["sasl.mechanism"], n.properties["sasl.jaas.config"] = config.OAuthBearer, `M required clientId="node" clientSecret="secret";`
+	n.properties["sasl.oauthbearer.token.endpoint.url"] = "http://" + serve(t, func(net.Conn) {}).String()
+	sec := insideDialer(t, n.properties).listeners["INSIDE"]
+	before, changed := sec.current(), maps.Clone(sec.properties)
+	changed["ssl.endpoint.identification.algorithm"] = ""
+	if err := sec.renew(changed); err != nil {
+		t.Fatal(err)
+	}
+	if fmt.Sprint(sec.current().SASL()) != fmt.Sprint(before.SASL()) { // The text includes the address of the token cache.
+		t.Error("the SASL login was replaced")
+	}
+	if before.ExposesSecret() || !sec.current().ExposesSecret() {
+		t.Error("the token must count as exposed only without host name verification")
+	}
+}

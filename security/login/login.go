@@ -42,7 +42,7 @@ func (s *Settings) SASL() sasl.Mechanism {
 
 // ExposesSecret reports whether the client sends a password or a bearer token to a server that TLS has not authenticated.
 func (s *Settings) ExposesSecret() bool {
-	return s.SASL() != nil && s.tls == nil && (s.sasl.Name() == config.Plain || s.sasl.Name() == config.OAuthBearer)
+	return s.SASL() != nil && (s.tls == nil || s.skipHostnameCheck) && (s.sasl.Name() == config.Plain || s.sasl.Name() == config.OAuthBearer)
 }
 
 // TLS returns the TLS configuration for a connection to host, or nil if TLS is not used.
