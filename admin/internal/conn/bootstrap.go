@@ -72,8 +72,8 @@ type seed struct {
 	attempt   bootstrapAttempt
 	clusterID string
 	live      map[string]int32 // the IDs of the unfenced brokers in this broker's metadata, by address
-	// peersUsable is set if a peer has confirmed this broker, and no advertised address has led to another cluster.
-	peersUsable bool
+	// verifiedPeers are the addresses at which other brokers of the same cluster have responded.
+	verifiedPeers []string
 }
 
 func (s *seed) close() { s.client.Close() }
@@ -141,12 +141,11 @@ func (a Access) verify(ctx context.Context, first *seed, timeout time.Duration, 
 			results <- s
 		}()
 	}
-	seeds, foreign := []*seed{first}, false
+	seeds := []*seed{first}
 	for range peers {
 		switch s := <-results; {
 		case s == nil:
 		case s.clusterID != first.clusterID: // Behind a tunnel, an advertised address can lead to another cluster.
-			foreign = true
 			s.close()
 		default:
 			if seeds = append(seeds, s); confirmed(first, seeds) || len(seeds) > 2 && confirmed(chooseSeed(seeds), seeds) {
@@ -155,11 +154,14 @@ func (a Access) verify(ctx context.Context, first *seed, timeout time.Duration, 
 		}
 	}
 	chosen := chooseSeed(seeds)
-	chosen.peersUsable = !foreign && confirmed(chosen, seeds)
 	for _, s := range seeds {
-		if s != chosen {
-			s.close()
+		if s == chosen {
+			continue
 		}
+		if confirmed(chosen, seeds) && chosen.lists(s.address) {
+			chosen.verifiedPeers = append(chosen.verifiedPeers, s.address)
+		}
+		s.close()
 	}
 	return chosen
 }

@@ -74,9 +74,7 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	if a.VerifyBootstrap && (len(s.live) > 1 || s.attempt.number > 0) {
 		s = c.Access.verify(ctx, s, min(a.Timeout, verifyTimeout+2*time.Since(start)), hooks)
 	}
-	if s.peersUsable {
-		c.Access.peers = s.peers()
-	}
+	c.Access.peers = s.verifiedPeers
 	for address, id := range s.live {
 		a.ExpectBroker(id, address)
 	}
