@@ -103,6 +103,9 @@ func (t *Tracker) Observe(o Observation) Effects {
 	t.doubt.diskStalled = o.DiskStalled
 	since := t.doubt.silentSinceMs
 	unpark := len(since) == 0 && len(silent) > 0
+	if unpark {
+		clear(t.doubt.fetchesUntilMs) // The parked fetches end now, and a follower that still replicates sends another one.
+	}
 	maps.DeleteFunc(since, func(id kafka.BrokerID, _ int64) bool { return !slices.Contains(silent, id) })
 	for _, id := range silent {
 		if _, ok := since[id]; !ok {
@@ -189,13 +192,20 @@ func (t *Tracker) RecordResponse(states []PartitionState, nowMs int64) {
 	if t.querying = false; d == nil {
 		return
 	}
-	moved := map[PartitionKey]Leader{}
+	moved, confirmed := map[PartitionKey]Leader{}, false
+	if nowMs < d.movedUntilMs {
+		maps.Copy(moved, d.moved)
+	}
 	for _, s := range states {
-		if topic := d.image.Topic(s.Topic); topic != nil && t.lost(topic.Partition(s.Partition), s) {
-			moved[s.PartitionKey] = s.Leader
+		switch topic := d.image.Topic(s.Topic); {
+		case topic == nil || s.Leader.Epoch < moved[s.PartitionKey].Epoch: // Another peer has reported a later state.
+		case t.lost(topic.Partition(s.Partition), s):
+			moved[s.PartitionKey], confirmed = s.Leader, true
+		default:
+			delete(moved, s.PartitionKey)
 		}
 	}
-	if len(moved) > 0 {
+	if confirmed {
 		d.moved, d.movedUntilMs = moved, nowMs+PeriodMs
 	}
 }

@@ -170,3 +170,25 @@ func TestBrokerIsBehindUntilItAppliesItsReplacement(t *testing.T) {
 		t.Error("the new image counts as stale")
 	}
 }
+
+func TestLaggingPeerWithdrawsNoRedirect(t *testing.T) {
+	s := newStory(t)
+	s.DiskStalled = true
+	s.after(0)
+	s.respond(0, Leader{2, 6})
+	s.RecordResponse([]PartitionState{
+		{PartitionKey: PartitionKey{kafka.TopicID{1}, 0}, Leader: Leader{1, 5}}, {PartitionKey: PartitionKey{kafka.TopicID{1}, 2}, Leader: Leader{3, 6}},
+	}, s.NowMs)
+	s.after(1, Redirect)
+}
+
+func TestUnparkedFetchDoesNotDelayRedirection(t *testing.T) {
+	s := newStory(t)
+	s.LeaseExpired = true
+	s.after(0)
+	s.after(staleAfterMs)
+	s.RecordFetch(2, s.NowMs+15_000)
+	s.Unreachable = brokers{2, 3}
+	s.after(0)
+	s.after(graceMs, Redirect)
+}

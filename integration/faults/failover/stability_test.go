@@ -25,7 +25,7 @@ func TestStableWhenAllDisksPause(t *testing.T) {
 	})
 }
 
-// TestStableWhenSomeDisksPause freezes the disk of the active controller, and then those of the other nodes, for less than the stall timeout.
+// TestStableWhenSomeDisksPause freezes the disk of the active controller, and then the disks of the other nodes, for less than the stall timeout.
 func TestStableWhenSomeDisksPause(t *testing.T) {
 	testtier.Soak(t)
 	checkStable(t, func(b *testbed) {

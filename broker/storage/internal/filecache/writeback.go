@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Left alone, the kernel collects gigabytes of dirty pages, and the flush of a rolled segment submits them at once. An fsync of the metadata log on the same
+// Left alone, the kernel collects gigabytes of dirty pages, and the flush of a rolled segment submits them together. An fsync of the metadata log on the same
 // disk then waits behind them. Starting the writeback of each completed chunk keeps that backlog short. It makes nothing durable.
 
 const (
