@@ -304,5 +304,9 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 		return 0, err
 	}
 	f.session.advance(response.SessionID, f.states)
+	if reportsDivergence(response) {
+		// The replica has ignored the log start offset and the high watermark in this response, and a session repeats them only when they change.
+		f.session.reset(f.states)
+	}
 	return 0, nil
 }

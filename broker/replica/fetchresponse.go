@@ -94,6 +94,17 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	}
 }
 
+func reportsDivergence(response *kmsg.FetchResponse) bool {
+	for _, t := range response.Topics {
+		for i := range t.Partitions {
+			if kafka.LeaderEpoch(t.Partitions[i].DivergingEpoch.Epoch) != kafka.NoEpoch {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
 	return core.FetchResponse{
 		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
