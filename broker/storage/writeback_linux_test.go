@@ -40,7 +40,7 @@ func TestAppendedDataReachesTheDeviceWithoutAFlush(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Invalidate()
+	defer func() { _ = file.Invalidate() }()
 	defer file.Release()
 	for position, data := int64(0), make([]byte, mib); position < appended; position += mib {
 		if _, err := f.WriteAt(data, position); err != nil {
