@@ -235,8 +235,8 @@ func TestFollowerTruncatesLog(t *testing.T) {
 	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) {
 		p.HighWatermark, p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = -1, 0, 3
 	})
-	if _, p := s.nextFetch(); p.FetchOffset != 3 {
-		t.Fatalf("unexpected fetch position after a diverging epoch: %+v", p)
+	if req, p := s.nextFetch(); p.FetchOffset != 3 || req.SessionEpoch != 0 { // Only a new session repeats the log start offset.
+		t.Fatalf("unexpected fetch after a diverging epoch: %+v", req)
 	}
 	outside := func(start, end int64) {
 		s.respond("a", func(p *kmsg.FetchResponseTopicPartition) {
