@@ -64,7 +64,7 @@ func commitsTransactions(t *testing.T, d *cluster.Deployment) func(context.Conte
 		closeClient := sync.OnceFunc(c.Close)
 		defer closeClient()
 		defer context.AfterFunc(ctx, closeClient)() // ctx does not cancel a record that has been sent
-		for range 2 { // The second transaction waits for the markers of the first.
+		for range 2 {                               // The second transaction waits for the markers of the first.
 			if err := c.BeginTransaction(); err != nil {
 				return err
 			}
