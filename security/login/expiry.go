@@ -15,7 +15,7 @@ func (s *Settings) CredentialProblems(node kafka.NodeID, use expiry.Use) []probl
 	if s == nil {
 		return nil
 	}
-	all := s.certificates.Problems(node, use, time.Now())
+	all := s.inventory().Problems(node, use, time.Now())
 	switch m := s.sasl.(type) {
 	case *gssapiMechanism:
 		if m.keytab != "" {
@@ -27,6 +27,13 @@ func (s *Settings) CredentialProblems(node kafka.NodeID, use expiry.Use) []probl
 		}
 	}
 	return all
+}
+
+func (s *Settings) inventory() expiry.Inventory {
+	if s.certificates == nil {
+		return expiry.Inventory{}
+	}
+	return *s.certificates
 }
 
 // KeytabProblems reads a keytab, and reports a failure if it has no key for the principal.

@@ -27,7 +27,7 @@ type Settings struct {
 	// skipHostnameCheck disables hostname verification, as an empty ssl.endpoint.identification.algorithm does.
 	skipHostnameCheck bool
 	sasl              sasl.Mechanism
-	certificates      expiry.Inventory // as first loaded
+	certificates      *expiry.Inventory // as first loaded; a pointer, because Settings must stay comparable
 	// reloader reloads the certificate files. It is nil unless the Settings come from NewReloading.
 	reloader *reloader
 }
@@ -164,7 +164,7 @@ func (s *Settings) configureTLS(p map[string]string) error {
 	}
 	WarnSkipped(from, parser.Skipped)
 	loaded.Pairs = s.tls.Certificates
-	s.certificates = expiry.Inspect(loaded)
+	s.certificates = new(expiry.Inspect(loaded))
 	return nil
 }
 

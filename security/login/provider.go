@@ -38,7 +38,7 @@ func NewProvider(address string, options map[string]string) (*Provider, error) {
 	if err := secured.configureTLS(options); err != nil {
 		return nil, err
 	}
-	return &Provider{secured.certificates, http.Client{
+	return &Provider{secured.inventory(), http.Client{
 		Timeout: requestTimeout,
 		// Connections are not reused, because the next request may be an hour away.
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured.TLS(at.Hostname()), DisableKeepAlives: true},
