@@ -66,10 +66,14 @@ var readmeRows = map[string]struct{ table, row string }{
 func TestREADMERepeatsThePublishedMedians(t *testing.T) {
 	page := readFiles(t, benchmarksPage)
 	rows := rowsBetween(readFiles(t, "README.md"), "\n## Performance\n", "\n## ")
-	if want := len(readmeRows) + 1; len(rows) != want {
+	if want := len(readmeRows) + len(failoverRows); len(rows) != want {
 		t.Errorf("the README's table has %d rows, want %d", len(rows), want)
 	}
-	checkMachineFailover(t, page, rows["Three combined nodes: failover after the machine with the active controller vanishes"])
+	for name, source := range failoverRows {
+		if want := source.medians(page); len(want) == 0 || !slices.Equal(rows[name], want) {
+			t.Errorf("the README's row %q has %q, want %q", name, rows[name], want)
+		}
+	}
 	for name, source := range readmeRows {
 		begin, end := table{name: source.table}.markers()
 		published := rowsBetween(page, begin, end)[source.row]
@@ -81,17 +85,27 @@ func TestREADMERepeatsThePublishedMedians(t *testing.T) {
 	}
 }
 
-// checkMachineFailover checks the README's row from integration/faults/failover, whose table has three cells of "median / worst" for each implementation.
-func checkMachineFailover(t *testing.T, page string, got []string) {
-	t.Helper()
-	var want []string
-	for cells := range slices.Chunk(rowsBetween(page, "\n### Three combined nodes\n", "\n#")["Machine vanishes, active controller"], 3) {
-		median, _, _ := strings.Cut(cells[0], " / ")
-		want = append(want, median+" s")
+// failoverCell locates a figure from integration/faults/failover, whose tables have three columns of "median / worst" for each implementation.
+type failoverCell struct {
+	section, row string
+	column       int
+}
+
+var failoverRows = map[string]failoverCell{
+	"Three combined nodes: failover after the machine with the active controller vanishes": {"Three combined nodes", "Machine vanishes, active controller", 0},
+
+	"Three combined nodes: outage of a default Java producer if a machine reaches only clients": {"Failover in clients", "Java producer", 0},
+	"Three combined nodes: outage of a default Java producer if a disk stalls":                  {"Failover in clients", "Java producer", 1},
+}
+
+// medians returns the figure of each implementation from the section's first table.
+func (c failoverCell) medians(page string) (medians []string) {
+	_, section, _ := strings.Cut(page, "\n### "+c.section+"\n")
+	for cells := range slices.Chunk(rowsBetween(section, "\n|---", "\n\n")[c.row], 3) {
+		median, _, _ := strings.Cut(cells[c.column], " / ")
+		medians = append(medians, median+" s")
 	}
-	if len(want) == 0 || !slices.Equal(got, want) {
-		t.Errorf("the README's failover after a machine vanishes is %q, want %q", got, want)
-	}
+	return medians
 }
 
 // rowsBetween returns the cells of the Markdown table rows between two strings, by their first cell. It omits the header, whose first cell is empty.
