@@ -116,7 +116,7 @@ func mustConnect(t *testing.T, address string, a Access) *Cluster {
 func TestConnectRetriesAndLeavesALoadBalancer(t *testing.T) {
 	for name, dead := range deadBrokers {
 		b := startScripted(t)
-		b.report("a", b.address)
+		b.report("a", b.address, serveInTurn(t, "127.0.0.1:0", dead)) // A cluster of one broker is not always verified.
 		if c := mustConnect(t, serveInTurn(t, "127.0.0.1:0", dead, dead, b.proxy), Access{VerifyBootstrap: true}); c.Access.Brokers[0] != b.address {
 			t.Errorf("%s: the seed broker is %s, want %s", name, c.Access.Brokers[0], b.address)
 		}
