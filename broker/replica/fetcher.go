@@ -34,8 +34,8 @@ type fetcher struct {
 
 	mu     sync.Mutex
 	posted map[*Partition]fetchChange
-	// pending is the zero value unless a request is in flight.
-	pending pendingRequest
+	// pending is nil unless a request is in flight.
+	pending recallFunc
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
 	abort context.CancelFunc
 
@@ -304,9 +304,5 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 		return 0, err
 	}
 	f.session.advance(response.SessionID, f.states)
-	if reportsDivergence(response) {
-		// The replica has ignored the log start offset and the high watermark in this response, and a session repeats them only when they change.
-		f.session.reset(f.states)
-	}
 	return 0, nil
 }

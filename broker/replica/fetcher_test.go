@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -30,7 +32,7 @@ type source struct {
 	dialing  func()               // if not nil, called once during the first Dial
 	session  int32                // session ID in its responses
 
-	interrupt atomic.Pointer[context.Context] // of the latest request
+	ctx, interrupt atomic.Pointer[context.Context] // of the latest request
 }
 
 // follows connects the world's fetchers to a new source.
@@ -61,6 +63,7 @@ func (s *source) Dial(_ context.Context, to kafka.Endpoint) (Link, error) {
 func (s *source) Close() {}
 
 func (s *source) DoInterruptible(ctx, interrupt context.Context, req kmsg.Request) (kmsg.Response, error) {
+	s.ctx.Store(&ctx)
 	s.interrupt.Store(&interrupt)
 	if fetch, ok := req.(*kmsg.FetchRequest); ok {
 		if _, parks := protocol.OfferedParking(fetch); parks {
@@ -336,6 +339,14 @@ func TestFollowerKeepsAWorkingConnection(t *testing.T) {
 			time.Sleep(w.ps.rules.MaxWait)
 			s.respond("", nil)
 		},
+		"slow transfer": func(w *world, s *source) {
+			w.publish(topic("b"), partition("b", 0, other, self))
+			socket := clock.TrackProgress(*s.ctx.Load(), bytes.NewBufferString("response"))
+			for err := error(nil); err == nil; _, err = socket.Read(make([]byte, 1)) {
+				time.Sleep(recallTimeout / 2)
+			}
+			s.respond("", nil)
+		},
 		"new leader epoch": func(w *world, s *source) {
 			w.publish(elect("a", 0, other))
 			s.respondToRecall()
@@ -363,6 +374,20 @@ func TestFollowerKeepsAWorkingConnection(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestIgnoredLogStartOffsetStartsANewSession(t *testing.T) {
+	w := newWorld(t)
+	s := w.follows(t)
+	w.publish(topic("a"), partition("a", 0, other, self))
+	s.nextFetch()
+	for _, logStart := range []int64{0, 5} {
+		w.publish(elect("a", 0, other)) // The replica ignores a response for the previous leader epoch.
+		s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.LogStartOffset = logStart })
+		if req, _ := s.nextFetch(); (req.SessionEpoch == 0) != (logStart > 0) {
+			t.Errorf("got session epoch %d after log start offset %d", req.SessionEpoch, logStart)
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // its partitions, it recalls the waiting fetch: it sends another request, which makes a kvorum leader respond to the fetch.
 
 const (
-	// recallTimeout is how long a leader may take to respond to a recalled fetch before the follower replaces the connection. A shorter timeout
+	// recallTimeout is how long a leader may stay silent after a recall before the follower replaces the connection. A shorter timeout
 	// would add reconnects to the load of a leader that is merely busy.
 	recallTimeout = 3 * time.Second
 	// healedRecallTimeout replaces recallTimeout when a leader is reachable again, because the connection may be waiting for a TCP retransmission.
@@ -33,24 +33,14 @@ var (
 	errRecallFailed = errors.New("the leader did not respond to a recalled request")
 )
 
-// pendingRequest is the request that a fetcher has in flight.
-type pendingRequest struct {
-	// recall makes the leader respond, and abandon closes the connection.
-	recall, abandon context.CancelFunc
-	// timer calls abandon at deadline. It is nil until the request is recalled.
-	timer    clock.Timer
-	deadline time.Time
-}
+// recallFunc makes the leader respond to a request. The fetcher replaces the connection if the leader then sends nothing for the timeout.
+type recallFunc func(timeout time.Duration)
 
-// recall makes the leader respond to the request in flight, if there is one. The fetcher replaces the connection unless the response arrives within the
-// timeout. The caller must hold mu.
+// recall recalls the request in flight, if there is one. The caller must hold mu.
 func (f *fetcher) recall(timeout time.Duration) {
-	r, deadline := &f.pending, f.ps.clock.Now().Add(timeout)
-	if r.recall == nil || r.timer != nil && (!deadline.Before(r.deadline) || !r.timer.Stop()) {
-		return
+	if f.pending != nil {
+		f.pending(timeout)
 	}
-	r.recall()
-	r.timer, r.deadline = f.ps.clock.AfterFunc(timeout, r.abandon), deadline
 }
 
 // checkConnection replaces the connection unless the leader responds on it promptly. A fetcher without a connection dials again immediately.
@@ -71,8 +61,11 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	defer abandon()
 	recalled, recall := context.WithCancel(context.Background())
 	defer recall()
-	f.setPending(pendingRequest{recall: recall, abandon: abandon}) // before offerParking, so that Unpark is not missed
-	defer f.setPending(pendingRequest{})
+	f.setPending(func(timeout time.Duration) { // before offerParking, so that Unpark is not missed
+		recall()
+		clock.ShortenIdleTimeout(attempt, timeout)
+	})
+	defer f.setPending(nil)
 	if isFetch && f.parkFor > 0 {
 		unpark := f.offerParking(fetch)
 		defer unpark()
@@ -85,12 +78,9 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	return resp, err
 }
 
-func (f *fetcher) setPending(r pendingRequest) {
+func (f *fetcher) setPending(r recallFunc) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.pending.timer != nil {
-		f.pending.timer.Stop()
-	}
 	if f.pending = r; f.wasIdle || len(f.posted) > 0 { // a change may have been posted since the request was built
 		f.recall(recallTimeout)
 	}

@@ -94,17 +94,6 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	}
 }
 
-func reportsDivergence(response *kmsg.FetchResponse) bool {
-	for _, t := range response.Topics {
-		for i := range t.Partitions {
-			if kafka.LeaderEpoch(t.Partitions[i].DivergingEpoch.Epoch) != kafka.NoEpoch {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
 	return core.FetchResponse{
 		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
@@ -128,9 +117,13 @@ func (f *fetcher) applyWithoutRecords(l *fetchState, a core.FetchResponse) {
 
 // applyToReplica applies a response to the replica and reports whether that succeeded.
 func (f *fetcher) applyToReplica(l *fetchState, a core.FetchResponse, records []byte) bool {
-	if _, err := l.partition.applyResponse(l.sent.FetchRequest, a, records); err != nil {
+	applied, err := l.partition.applyResponse(l.sent.FetchRequest, a, records)
+	if err != nil {
 		f.backOff(l)
 		return false
+	}
+	if a.Diverging.Epoch != kafka.NoEpoch || !applied && a.LogStart > l.sent.LogStart {
+		f.session.missedOffsets = true
 	}
 	l.failures = 0
 	f.session.touch(l)

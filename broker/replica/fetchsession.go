@@ -20,6 +20,8 @@ type session struct {
 	changed []*fetchState
 	// forgotten holds the partitions that the leader must remove from the session.
 	forgotten map[partitionKey]struct{}
+	// missedOffsets is true if a replica has ignored the log start offset and the high watermark in a response. Only a new session repeats them.
+	missedOffsets bool
 
 	// req and topics belong to the request being built, and are reused.
 	req    kmsg.FetchRequest
@@ -49,7 +51,7 @@ func (s *session) forget(key partitionKey, l *fetchState) {
 
 // reset makes the next fetch create a new session.
 func (s *session) reset(states map[partitionKey]*fetchState) {
-	s.epoch, s.size = 0, 0
+	s.epoch, s.size, s.missedOffsets = 0, 0, false
 	clear(s.forgotten)
 	for _, l := range states {
 		l.inSession = false
@@ -57,11 +59,11 @@ func (s *session) reset(states map[partitionKey]*fetchState) {
 	}
 }
 
-// advance advances the session after the leader has accepted a fetch. An id of 0 means that the leader created no session.
+// advance advances the session after the leader has accepted a fetch. An id of 0 means that the leader's session cache is full.
 func (s *session) advance(id int32, states map[partitionKey]*fetchState) {
 	switch {
-	case id == 0: // the leader's session cache is full
-		s.id = 0
+	case id == 0 || s.missedOffsets:
+		s.id = id
 		s.reset(states)
 	case s.epoch == math.MaxInt32:
 		s.epoch = 1
