@@ -24,7 +24,7 @@ func (c *Core) applyRequest(ev Request, d controller.Decision, resp kmsg.Respons
 // applyAs is like apply, but prepends the author and appends the receipt, which may be nil. If the decision would then exceed a limit, both are omitted: they
 // never make a change fail.
 func (c *Core) applyAs(author record.Author, d controller.Decision, receipt *record.Receipt) error {
-	if len(d.Records) == 0 || c.pending.MetadataVersion().Before(image.MV33IV1) {
+	if len(d.Records) == 0 || !c.cfg.Authors && receipt == nil || c.pending.MetadataVersion().Before(image.MV33IV1) {
 		return c.apply(d)
 	}
 	var before, after []record.Message

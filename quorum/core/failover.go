@@ -129,12 +129,12 @@ func (c *Core) fenceUnreachable() (fenced bool) {
 	return fenced
 }
 
-// failedCheck reports whether a broker has failed a liveness check from this process. While the first check of a new active controller is in flight, the
-// probes of the local broker count instead. A hung active controller is replaced only after the hang timeout, and that check would add to the outage.
+// failedCheck reports whether a broker has failed a liveness check. While the first check of a new active controller is in flight, a second broker's report
+// counts instead, unless the suspect itself sends reports. A hung active controller is replaced only after the hang timeout, and that check would add to the
+// outage.
 func (c *Core) failedCheck(id kafka.BrokerID) bool {
 	b, reports := c.hangs.brokers[id], c.failover.reports
-	local := reports[c.local]
-	return b.checkFailed || b.early && b.checkNumber != 0 && reports[id] == nil && local != nil && local.unreachableSinceMs[id] > 0
+	return b.checkFailed || b.early && b.checkNumber != 0 && reports[id] == nil && reports.countAbout(id) >= 2
 }
 
 // confirmedFaults derives the faults to act on from the reports.

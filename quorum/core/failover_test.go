@@ -329,6 +329,11 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 	}{
 		"stalled": {func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
 		"hung":    {func(c *faultCluster) { c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
+		"hung, next to a combined node": {func(c *faultCluster) {
+			c.step(Applied{Broker: 6})
+			c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}}
+		}, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
+		"cut off from other brokers": {func(c *faultCluster) { c.unreachable = accusations{4: {5, 6}, 5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFaultCluster(t, "2")
@@ -336,7 +341,6 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 			standby.Self, c.dials = 2, nil
 			c.core = New(standby)
 			c.step(Committed{Batches: c.log})
-			c.step(Applied{Broker: 6})
 			tc.fault(c)
 			c.run(1000)
 			c.want(healthyLayout)
