@@ -95,12 +95,12 @@ func (l *Log) pending() (pendingWork, error) {
 // rebuilds them.
 func (l *Log) syncPending(w pendingWork) error {
 	if w.topicID {
-		if err := checkpoint.SyncTopicID(l.fs(), l.dir); err != nil {
+		if err := l.due.synced(checkpoint.SyncTopicID(l.fs(), l.dir)); err != nil {
 			return err
 		}
 	}
 	if w.epochs != nil {
-		if err := checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs); err != nil {
+		if err := l.due.synced(checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs)); err != nil {
 			return err
 		}
 	}
@@ -110,35 +110,35 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	for _, at := range w.snapshots {
-		if err := l.syncSnapshot(at); err != nil {
+		if err := l.due.synced(l.syncSnapshot(at)); err != nil {
 			return err
 		}
 	}
 	if w.names || w.newDir {
-		if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+		if err := l.due.synced(vfs.SyncDir(l.fs(), l.dir)); err != nil {
 			return err
 		}
 	}
 	if w.newDir && l.options.SyncParent != nil {
-		return l.options.SyncParent()
+		return l.due.synced(l.options.SyncParent())
 	}
 	return nil
 }
 
 func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 	if s.synced.Load() < size && !planted.Is(planted.FlushNothing) {
-		if err := s.log.Sync(); err != nil {
+		if err := l.due.synced(s.log.Sync()); err != nil {
 			return err
 		}
 		s.synced.Store(size)
 	}
-	if err := s.aborted.Sync(); err != nil {
+	if err := l.due.synced(s.aborted.Sync()); err != nil {
 		return err
 	}
 	if !sealed {
 		return nil
 	}
-	return errors.Join(s.offsets.File().Sync(), s.times.File().Sync())
+	return errors.Join(l.due.synced(s.offsets.File().Sync()), l.due.synced(s.times.File().Sync()))
 }
 
 // syncSnapshot makes a snapshot durable, and its history file if it has one.
@@ -146,7 +146,7 @@ func (l *Log) syncSnapshot(at kafka.Offset) error {
 	history := l.at(logfile.Name(at, logfile.History))
 	_, err := l.fs().Stat(history)
 	if err == nil {
-		err = syncFile(l.fs(), history)
+		err = l.due.synced(syncFile(l.fs(), history))
 	}
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/storage/wal"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
 
@@ -25,6 +26,37 @@ type dueFlush struct {
 	mu sync.Mutex // acquired after Log.appending, and never held during I/O
 	flushTarget
 	truncations int // A truncation invalidates the target of a running CompleteFlush.
+	// operation tracks all running calls of CompleteFlush for stall detection, and waiters counts them.
+	operation diskspace.Operation
+	waiters   int
+}
+
+// join tracks a call of CompleteFlush until leave is called.
+func (d *dueFlush) join(disk *diskspace.Disk) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.waiters++; d.waiters == 1 {
+		d.operation = disk.Begin()
+	}
+}
+
+func (d *dueFlush) leave() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.waiters--; d.waiters > 0 {
+		d.operation.Restart()
+		return
+	}
+	d.operation.End()
+	d.operation = diskspace.Operation{}
+}
+
+// synced restarts the stall timeout after one of the many fsyncs that a flush can need. It returns err.
+func (d *dueFlush) synced(err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.operation.Restart()
+	return err
 }
 
 // flushTarget specifies what makes the records below end durable: a Flush that reaches flushTo, and a commit of the write-ahead log.
@@ -96,8 +128,9 @@ func (l *Log) CompleteFlush() error {
 	if !l.FlushDue() {
 		return nil
 	}
-	defer l.options.Disk.Begin().End()
 	d := &l.due
+	d.join(l.options.Disk)
+	defer d.leave()
 	d.mu.Lock()
 	target, truncations := d.flushTarget, d.truncations
 	d.mu.Unlock()
