@@ -19,7 +19,7 @@ func (f *raftFiles) expiryMetric() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "kvorum_raft_certificate_expiration_timestamp_seconds",
 		Help: "Expiry time of the Raft listener's certificate or its CA, whichever is earlier, in seconds since the Unix epoch.",
-	}, func() float64 { return float64(f.loaded.Load().certificates.ValidUntil().Unix()) })
+	}, func() float64 { return float64(f.Get().certificates.ValidUntil().Unix()) })
 }
 
 // check returns the health check of the Raft certificates, which also reloads them.
@@ -31,11 +31,9 @@ func (f *raftFiles) check(id kafka.NodeID) check {
 	first := f.current()
 	trustedAtStartup := !untrusted(first)
 	return func() []problem.Problem {
-		current := f.current()
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		all := append(f.loaded.Load().certificates.Problems(id, expiry.Raft, time.Now()), expiry.ReloadProblems(id, f.failure)...)
-		if !trustedAtStartup || current == first || !untrusted(current) {
+		failure := f.refresh()
+		all := append(f.Get().certificates.Problems(id, expiry.Raft, time.Now()), expiry.ReloadProblems(id, failure)...)
+		if current := f.current(); !trustedAtStartup || current == first || !untrusted(current) {
 			return all
 		}
 		return append(all, problem.Problem{

@@ -20,7 +20,7 @@ func (n *running) monitorDependencies(ctx context.Context, https *secure.Server)
 	d.add("audit log", func() []problem.Problem { return n.trails.Problems(id) })
 	d.add("log output", n.logOutputProblems)
 	d.add("DNS and KDC", n.dialer.Problems)
-	d.poll("peer credentials", func() []problem.Problem { return n.dialer.CredentialProblems(id) })
+	d.poll("peer credentials", func() []problem.Problem { return n.dialer.CheckCredentials(id) })
 	d.poll("static configs", func() []problem.Problem { return n.providerProblems(n.cfg.Resolver.Unavailable()) })
 	if https != nil {
 		n.monitorListeners([]*secure.Server{https}, nil)
@@ -79,10 +79,12 @@ func (n *running) monitorBroker(b *broker.Broker) {
 // forgetBroker removes the checks of a broker that has stopped while its node keeps running. Its listeners no longer reload anything.
 func (n *running) forgetBroker() {
 	n.monitoredBroker.Store(nil)
+	names := []string{"mirror credentials", "dynamic configs"}
 	for _, l := range n.cfg.Broker.Listeners {
-		for _, name := range []string{"certificates of ", "OAuth provider of ", "keytab of "} {
-			n.dependencies.poll(name+l.Name, func() []problem.Problem { return nil })
-		}
+		names = append(names, "certificates of "+l.Name, "OAuth provider of "+l.Name, "keytab of "+l.Name)
+	}
+	for _, name := range names {
+		n.dependencies.poll(name, func() []problem.Problem { return nil })
 	}
 }
 

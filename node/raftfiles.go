@@ -5,28 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"kvorum/internal/filewait"
+	"kvorum/internal/reload"
 	"kvorum/security/expiry"
 	"kvorum/security/login"
 	"kvorum/security/stores"
 )
 
-// raftFiles holds the TLS files of the Raft listener. If they change, they are reloaded for the next connection. Existing connections are not
-// affected.
+// raftFiles holds the TLS files of the Raft listener. Their health check reloads them, which does not affect existing connections.
 type raftFiles struct {
-	certificate, key, ca string
-	logger               *slog.Logger
-
-	mu   sync.Mutex
-	from [3]fileStamp
-	// failure is the reason that the current files are not in use, or nil.
-	failure error
-	// loaded is written under mu. Metrics read it without mu, which is held while the files are accessed.
-	loaded atomic.Pointer[raftTLS]
+	*reload.Value[raftTLS]
+	logger *slog.Logger
 }
 
 // raftTLS is one version of the Raft TLS files.
@@ -35,52 +25,23 @@ type raftTLS struct {
 	certificates expiry.Inventory
 }
 
-// fileStamp identifies a version of a file, to detect changes.
-type fileStamp struct {
-	modified time.Time
-	size     int64
+func openRaftFiles(certificate, key, ca string, logger *slog.Logger) (*raftFiles, error) {
+	files, err := reload.Open(func(*raftTLS) (*raftTLS, error) { return loadRaftTLS(certificate, key, ca) }, certificate, key, ca)
+	return &raftFiles{files, logger}, err
 }
 
-func (f *raftFiles) stamps() (all [3]fileStamp) {
-	for i, path := range []string{f.certificate, f.key, f.ca} {
-		if info, err := filewait.Stat(path); err == nil {
-			all[i] = fileStamp{info.ModTime(), info.Size()}
-		}
-	}
-	return all
-}
+// current returns the TLS config for the next connection.
+func (f *raftFiles) current() *tls.Config { return f.Get().config }
 
-// open loads the files for the first time.
-func (f *raftFiles) open() (*tls.Config, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.from = f.stamps()
-	first, err := loadRaftTLS(f.certificate, f.key, f.ca)
-	if err != nil {
-		return nil, err
-	}
-	f.loaded.Store(first)
-	return first.config, nil
-}
-
-// current returns the TLS config for the current contents of the files. If they are invalid, for example because only one of two files has been
-// replaced so far, it keeps the previous config.
-func (f *raftFiles) current() *tls.Config {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	from := f.stamps()
-	if from == f.from {
-		return f.loaded.Load().config
-	}
-	f.from = from
-	next, err := loadRaftTLS(f.certificate, f.key, f.ca)
-	if f.failure = err; err != nil {
+// refresh reloads the files if they have changed. It returns an error for as long as they are unusable.
+func (f *raftFiles) refresh() error {
+	changed, err := f.Reload()
+	if changed && err != nil {
 		f.logger.Warn("cannot reload the Raft certificates, keeping the previous ones", "error", err)
-		return f.loaded.Load().config
+	} else if changed {
+		f.logger.Info("reloaded the Raft certificates", "expires", f.Get().certificates.ValidUntil())
 	}
-	f.loaded.Store(next)
-	f.logger.Info("reloaded the Raft certificates", "expires", next.certificates.ValidUntil())
-	return next.config
+	return err
 }
 
 // loadRaftTLS loads the Raft TLS config. Both sides of a connection must present a certificate signed by the controllers' dedicated CA.

@@ -24,12 +24,14 @@ func TestRenewedRaftCertificate(t *testing.T) {
 	}
 	write(ca, authority.PEM())
 	write(own, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "first"}, time.Hour)))
-	f := &raftFiles{certificate: own, key: own, ca: ca, logger: slog.New(slog.DiscardHandler)}
-	if _, err := f.open(); err != nil {
+	f, err := openRaftFiles(own, own, ca, slog.New(slog.DiscardHandler))
+	if err != nil {
 		t.Fatal(err)
 	}
+	check := f.check(1)
 	shows := func(want string) {
 		t.Helper()
+		check()
 		if got := f.current().Certificates[0].Leaf.Subject.CommonName; got != want {
 			t.Errorf("got certificate %s, want %s", got, want)
 		}

@@ -37,10 +37,12 @@ func raftConfigWithFiles(node *config.Node, meta *nodedir.MetaProperties, identi
 	if err != nil || !node.Raft.TLS() {
 		return cfg, nil, err
 	}
-	files := &raftFiles{certificate: node.Raft.CertificateFile, key: node.Raft.KeyFile, ca: node.Raft.CAFile, logger: logger}
-	cfg.TLS, err = files.open()
-	cfg.Renewed = files.current
-	return cfg, files, err
+	files, err := openRaftFiles(node.Raft.CertificateFile, node.Raft.KeyFile, node.Raft.CAFile, logger)
+	if err != nil {
+		return cfg, nil, err
+	}
+	cfg.TLS, cfg.Renewed = files.current(), files.current
+	return cfg, files, nil
 }
 
 // quorumConfig is like RaftConfig, but does not load the certificates.

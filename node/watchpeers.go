@@ -11,26 +11,30 @@ import (
 )
 
 // watchPeers keeps the addresses of the other nodes, and the Kerberos tickets for them, current until ctx is done.
-func (n *running) watchPeers(ctx context.Context, c *controllerRole, b *brokerRole) error {
+func (n *running) watchPeers(ctx context.Context, c *controllerRole) error {
 	n.dialer.Watch(ctx, link.Cluster{ID: n.meta.ClusterID, Self: n.cfg.ID, Peers: func() []link.Peer {
-		if b != nil {
-			return peersOf(n.cfg, b.Image())
+		if c == nil { // A broker cannot tell whether the controller that it last knew still runs.
+			return peersOf(n.cfg, n.monitoredBroker.Load().Image(), kafka.NoNode)
 		}
-		return peersOf(n.cfg, c.ctl.State().Image)
+		state := c.ctl.State()
+		if b := n.monitoredBroker.Load(); b != nil {
+			return peersOf(n.cfg, b.Image(), state.Leader)
+		}
+		return peersOf(n.cfg, state.Image, state.Leader)
 	}})
 	return nil
 }
 
 // peersOf returns the endpoints that a node may connect to, from its configuration and from the metadata.
-func peersOf(cfg *config.Node, im *image.Image) (peers []link.Peer) {
+func peersOf(cfg *config.Node, im *image.Image, activeController kafka.NodeID) (peers []link.Peer) {
 	for _, address := range cfg.BootstrapServers {
 		peers = append(peers, link.Peer{Endpoint: cfg.ControllerListener.At(address), Node: kafka.NoNode})
 	}
 	for _, v := range cfg.Voters {
-		peers = append(peers, link.Peer{Endpoint: cfg.ControllerListener.At(v.Endpoint), Node: v.ID})
+		peers = append(peers, link.Peer{Endpoint: cfg.ControllerListener.At(v.Endpoint), Node: v.ID, Required: v.ID == activeController})
 	}
 	for _, v := range cfg.Raft.Voters {
-		peers = append(peers, link.Peer{Endpoint: kafka.Endpoint{Host: v.Host, Port: v.Port}, Node: v.ID})
+		peers = append(peers, link.Peer{Endpoint: kafka.Endpoint{Host: v.Host, Port: v.Port}, Node: v.ID, Required: v.ID == activeController})
 	}
 	for c := range im.Controllers() {
 		for _, e := range c.Endpoints {

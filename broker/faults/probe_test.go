@@ -4,12 +4,12 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
 	"kvorum/broker/faults/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/resolver"
 	"kvorum/internal/testdns"
+	"kvorum/internal/testwait"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
@@ -54,9 +54,7 @@ func TestProbesCountOnlyEvidenceAboutThePeer(t *testing.T) {
 	var watching sync.WaitGroup
 	watching.Go(func() { m.names.Watch(t.Context(), func() resolver.Hosts { return resolver.Hosts{host: 0} }) })
 	t.Cleanup(watching.Wait)
-	for m.names.Status(host).Failures == 0 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testwait.Until(t, "a lookup fails", func() bool { return m.names.Status(host).Failures > 0 })
 	want("the remembered address refuses", 1, 0)
 	publish(&record.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: 6, EndPoints: endpoints})
 	want("the remembered address is from an earlier incarnation", 0, 0)

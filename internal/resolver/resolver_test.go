@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvorum/internal/testdns"
+	"kvorum/internal/testwait"
 )
 
 const host = "node.test"
@@ -36,17 +37,8 @@ func start(t *testing.T, addresses ...string) *testbed {
 	var watching sync.WaitGroup
 	watching.Go(func() { b.Watch(t.Context(), func() Hosts { return Hosts{host: 1} }) })
 	t.Cleanup(func() { l.Close(); watching.Wait() })
-	b.await("the name is resolved", func() bool { return b.Status(host).Address.IsValid() })
+	testwait.Until(t, "the name is resolved", func() bool { return b.Status(host).Address.IsValid() })
 	return b
-}
-
-func (b *testbed) await(what string, done func() bool) {
-	b.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("timed out waiting until %s: %+v", what, b.Status(host))
-		}
-	}
 }
 
 func (b *testbed) dial() (remembered bool, err error) {
@@ -78,7 +70,7 @@ func TestDialFallsBackWithoutProvingACrash(t *testing.T) {
 func TestRefusalAtAResolvedAddressIsReported(t *testing.T) {
 	b := start(t, "127.0.0.1")
 	b.listener.Close()
-	b.await("the dial is refused", func() bool {
+	testwait.Until(t, "the dial is refused", func() bool {
 		_, err := b.dial()
 		return errors.Is(err, syscall.ECONNREFUSED)
 	})
@@ -96,10 +88,10 @@ func TestFallbackTriesEachAddress(t *testing.T) {
 func TestWatchFollowsAnOutageAndANewAddress(t *testing.T) {
 	b := start(t, "127.0.0.1")
 	b.server.Fail()
-	b.await("the outage is noticed", func() bool { return b.Status(host).Failures > 0 })
+	testwait.Until(t, "the outage is noticed", func() bool { return b.Status(host).Failures > 0 })
 	b.server.Set(host, "127.0.0.2")
 	b.server.Restore()
-	b.await("the new address is known", func() bool {
+	testwait.Until(t, "the new address is known", func() bool {
 		s := b.Status(host)
 		return s.Err == nil && s.Address.String() == "127.0.0.2"
 	})
@@ -121,7 +113,7 @@ func TestSlowLookupDoesNotHideARefusal(t *testing.T) {
 		return b.dns.Dial(ctx, network, address)
 	}}
 	_, port, _ := net.SplitHostPort(b.listener.Addr().String())
-	b.await("the dial is refused", func() bool {
+	testwait.Until(t, "the dial is refused", func() bool {
 		_, _, err := remembering(slow, "127.0.0.1").Dial(t.Context(), net.Dialer{}, host+":"+port)
 		return errors.Is(err, syscall.ECONNREFUSED)
 	})

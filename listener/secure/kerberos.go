@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"strings"
@@ -23,6 +25,8 @@ type service struct {
 	name   kerberos.Name
 	keytab string
 	rules  principal.LocalRules
+	// lastKeys is the result of the latest successful read of the keytab.
+	lastKeys atomic.Pointer[kerberos.Keytab]
 	// newerTicket is the latest ticket whose key version was later than any in the keytab, or nil.
 	newerTicket atomic.Pointer[ticketVersion]
 }
@@ -45,7 +49,7 @@ func openService(k *config.Kerberos) (*service, error) {
 	if s.rules, err = principal.ParseLocalRules(k.Rules, cmp.Or(realms.DefaultRealm, s.name.Realm)); err != nil {
 		return nil, fmt.Errorf("sasl.kerberos.principal.to.local.rules: %w", err)
 	}
-	if _, err = client.KeysOf(s.keytab, s.name); err != nil {
+	if _, err = s.keys(); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -65,9 +69,23 @@ func (s *service) warnOnHostMismatch(advertised string, log *slog.Logger) {
 		"host", advertised, "principal", s.name.String())
 }
 
-// accept handles a client's first token. It reads the keytab every time, because the file is small and new keys then take effect immediately.
-func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, err error) {
+// keys reads the keytab every time, because the file is small and new keys then take effect immediately. Like Java, it keeps the previous keys after an
+// I/O error, but not if the file was removed.
+func (s *service) keys() (kerberos.Keytab, error) {
 	keys, err := client.KeysOf(s.keytab, s.name)
+	if err == nil {
+		s.lastKeys.Store(&keys)
+	} else if !errors.As(err, new(*fs.PathError)) || errors.Is(err, fs.ErrNotExist) {
+		s.lastKeys.Store(nil)
+	} else if last := s.lastKeys.Load(); last != nil {
+		return *last, nil
+	}
+	return keys, err
+}
+
+// accept handles a client's first token.
+func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, err error) {
+	keys, err := s.keys()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -162,3 +162,14 @@ func TestReplayCache(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviousKeysOutlastOnlyAnIOError(t *testing.T) {
+	s := &service{keytab: testkdc.New(t, time.Hour).Keytab("kafka"), name: kerberos.Name{Parts: []string{"kafka"}, Realm: testkdc.Realm}}
+	unreadable, removed := t.TempDir(), s.keytab+".removed"
+	for i, path := range []string{s.keytab, unreadable, removed, unreadable} {
+		s.keytab = path
+		if keys, err := s.keys(); (len(keys) > 0) != (i < 2) || (err == nil) != (i < 2) {
+			t.Errorf("step %d: got %d keys and %v", i, len(keys), err)
+		}
+	}
+}

@@ -67,8 +67,9 @@ func (l *Logins) KeytabProblems(node kafka.NodeID) []problem.Problem {
 	if s == nil {
 		return nil
 	}
+	keys, err := s.keys() // This also keeps the fallback keys current while no client connects.
 	if t := s.newerTicket.Load(); t != nil && time.Since(t.at) < newerTicketReportTime {
-		if keys, err := client.KeysOf(s.keytab, s.name); err == nil && int64(keys[0].Version) < t.version {
+		if err == nil && int64(keys[0].Version) < t.version {
 			return []problem.Problem{{
 				Kind: problem.KeytabUnusable, Warning: true, // The version is not authenticated, so it must not make the cluster unhealthy.
 				Summary: fmt.Sprintf("the keytab %s of node %d has key version %d for %s, but a client's ticket has a later version",

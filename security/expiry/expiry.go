@@ -6,6 +6,7 @@ package expiry
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -34,6 +35,8 @@ type entry struct {
 	trusted bool // the store is the truststore
 	// optional is true for a CA in a chain that does not end in the truststore. Peers may have a path without it, as with a cross-signed root.
 	optional bool
+	// replaces is an earlier certificate of the same CA that is valid until this one becomes valid, or nil.
+	replaces *x509.Certificate
 }
 
 // Inventory lists the certificates whose validity matters. It is immutable, and the zero value is empty.
@@ -59,8 +62,11 @@ func Inspect(s Stores) (in Inventory) {
 			}
 		}
 		chain := longestLived([]entry{{Certificate: pair.Leaf, store: s.Keystore}}, candidates)
-		for i := 2; i < len(chain); i++ { // Every path needs the leaf's own issuer.
-			chain[i].optional = !chain[len(chain)-1].trusted
+		for i := 1; i < len(chain); i++ {
+			chain[i].optional = i > 1 && !chain[len(chain)-1].trusted // Every path needs the leaf's own issuer.
+			if at := slices.IndexFunc(candidates, chain[i].continues); at >= 0 {
+				chain[i].replaces = candidates[at].Certificate
+			}
 		}
 		in.leaves, in.issuers = append(in.leaves, chain[0]), append(in.issuers, chain[1:]...)
 	}
@@ -77,6 +83,10 @@ func Inspect(s Stores) (in Inventory) {
 
 func (e entry) sameIdentity(other entry) bool {
 	return bytes.Equal(e.RawSubject, other.RawSubject) && bytes.Equal(e.RawSubjectPublicKeyInfo, other.RawSubjectPublicKeyInfo)
+}
+
+func (e entry) continues(earlier entry) bool {
+	return e.sameIdentity(earlier) && e.trusted == earlier.trusted && earlier.NotBefore.Before(e.NotBefore) && !earlier.NotAfter.Before(e.NotBefore)
 }
 
 func byExpiry(a, b entry) int { return a.NotAfter.Compare(b.NotAfter) }
@@ -143,7 +153,7 @@ var Raft = Use{"Raft connections between controllers", Automatic}
 func (in Inventory) Problems(node kafka.NodeID, use Use, now time.Time) (all []problem.Problem) {
 	report := func(what, remedy string, e entry) {
 		p, due := Check(fmt.Sprintf("%s of node %d", what, node), e.NotAfter, use, now)
-		if now.Before(e.NotBefore) {
+		if now.Before(cmp.Or(e.replaces, e.Certificate).NotBefore) {
 			p.Kind, p.Warning, p.Impact, due = problem.CertificateInvalid, false, "new "+use.Connections+" fail", true
 			p.Summary = fmt.Sprintf("%s of node %d is not valid until %s UTC", what, node, e.NotBefore.UTC().Format(time.DateTime))
 			remedy = "correct the node's clock, or replace the certificate"

@@ -53,6 +53,7 @@ func TestProblems(t *testing.T) {
 		"not valid yet":   {list{leaf(1001)}, list{ca}, 900, "the certificate of node 1 is not valid until 2030-01-11 00:00:00 UTC (CN=node in keys)"},
 		"expired CA":      {list{leaf(90)}, list{root("ca", -1)}, -1, "the CA certificate of node 1 expired on 2030-01-09 (CN=ca in trust)"},
 		"renewed CA":      {list{leaf(90), root("ca", -1)}, list{root("ca", -1), ca}, 90, ""},
+		"postdated CA":    {list{leaf(90)}, list{ca, root("ca", 1001)}, 90, ""},
 		"cross-signed CA": {list{leaf(90), issue(t, "ca", "old", -1)}, list{ca}, 90, ""},
 		"self-signed":     {list{root("node", 2)}, list{root("node", 2)}, 2, "warning: the certificate of node 1 expires on 2030-01-12 (CN=node in keys)"},
 		"long-expired CA": {list{leaf(90)}, list{ca, root("old", -40)}, 90, ""},

@@ -1,9 +1,8 @@
 package link
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/internal/reload"
 	"kvorum/security/expiry"
 	"kvorum/security/login"
 )
@@ -22,15 +22,10 @@ import (
 type clientSecurity struct {
 	log *slog.Logger
 
-	settings atomic.Pointer[login.Settings]
+	settings atomic.Pointer[reload.Value[login.Settings]]
 
-	// loading is held while files are read, so a dial never waits for it.
-	loading    sync.Mutex
+	renewing   sync.Mutex // guards properties, and is held while files are read
 	properties map[string]string
-	// files identifies the versions of the keystore and truststore from which settings was loaded. rejected identifies the latest versions that failed
-	// to load.
-	files, rejected login.Stamps
-	reloadErr       error // nil if settings matches the files
 
 	mu      sync.Mutex
 	failing map[kafka.Endpoint]failureState // endpoints at which TLS or authentication is failing
@@ -47,79 +42,59 @@ const logInterval = time.Minute
 
 func newClientSecurity(name string, properties map[string]string, log *slog.Logger) (*clientSecurity, error) {
 	d := &clientSecurity{properties: properties, log: log.With("component", "link", "listener", name), failing: map[kafka.Endpoint]failureState{}}
-	d.files = login.StampsOf(properties)
-	settings, err := login.FromProperties(properties)
+	settings, err := openSettings(properties, nil)
 	d.settings.Store(settings)
 	return d, err
 }
 
-// current returns the settings for the next connection. It reloads the keystore and truststore if they have changed, and keeps the previous settings
-// if the new files are invalid.
-func (d *clientSecurity) current() *login.Settings {
-	if d.loading.TryLock() {
-		defer d.loading.Unlock()
-		d.reloadErr = d.reload()
-	}
-	return d.settings.Load()
+// openSettings loads the settings for properties. If base is not nil, they keep its tickets and tokens, whose issuer may be down.
+func openSettings(properties map[string]string, base *login.Settings) (*reload.Value[login.Settings], error) {
+	return reload.Open(func(previous *login.Settings) (*login.Settings, error) {
+		if previous = cmp.Or(previous, base); previous == nil {
+			return login.FromProperties(properties)
+		}
+		next, err := previous.ReloadStores(properties)
+		if err != nil {
+			return nil, err
+		}
+		return next, checkExpiry(next)
+	}, login.StoreFiles(properties)...)
 }
 
-// reload loads the stores if they have changed. The caller must hold loading.
-func (d *clientSecurity) reload() error {
-	files := login.StampsOf(d.properties)
-	if files == d.files {
-		return nil
-	}
-	known := d.reloadErr != nil && files == d.rejected
-	if _, unreadable := errors.AsType[*fs.PathError](d.reloadErr); known && !unreadable { // A file can become readable without changing.
-		return d.reloadErr
-	}
-	next, err := d.settings.Load().ReloadStores(d.properties)
-	if err == nil {
-		err = checkExpiry(next)
-	}
-	if err == nil {
-		d.files = files
-		d.settings.Store(next)
-	} else if !known {
-		d.rejected = files
-		d.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "error", err)
-	}
-	return err
-}
+// current returns the settings for the next connection.
+func (d *clientSecurity) current() *login.Settings { return d.settings.Load().Get() }
 
-func (d *clientSecurity) reloadProblems(node kafka.NodeID) []problem.Problem {
-	d.loading.Lock()
-	defer d.loading.Unlock()
-	return expiry.ReloadProblems(node, d.reloadErr)
-}
-
-// CredentialProblems checks the credentials for the next connections to other nodes. It reads their files.
-func (d *Dialer) CredentialProblems(node kafka.NodeID) (all []problem.Problem) {
+// CheckCredentials reloads the keystores and truststores that have changed, and checks the credentials for the next connections to other nodes. It must be
+// called periodically.
+func (d *Dialer) CheckCredentials(node kafka.NodeID) (all []problem.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(d.listeners)) {
-		all = append(all, d.listeners[name].current().CredentialProblems(node, expiry.Listeners)...)
-		all = append(all, d.listeners[name].reloadProblems(node)...)
+		sec := d.listeners[name]
+		changed, err := sec.settings.Load().Reload()
+		if changed && err != nil {
+			sec.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "error", err)
+		}
+		all = slices.Concat(all, sec.current().CredentialProblems(node, expiry.Listeners), expiry.ReloadProblems(node, err))
 	}
 	return all
 }
 
 // renew switches to new properties if they are valid.
 func (d *clientSecurity) renew(properties map[string]string) error {
-	d.loading.Lock()
-	defer d.loading.Unlock()
+	d.renewing.Lock()
+	defer d.renewing.Unlock()
 	if maps.Equal(properties, d.properties) {
 		return nil
 	}
-	files := login.StampsOf(properties)
-	load := login.FromProperties
+	var base *login.Settings
 	if maps.Equal(withoutTLS(properties), withoutTLS(d.properties)) {
-		load = d.settings.Load().ReloadStores // This keeps the tickets and tokens, whose issuer may be down.
+		base = d.current()
 	}
-	next, err := load(properties)
+	next, err := openSettings(properties, base)
 	if err == nil {
-		err = checkExpiry(next)
+		err = checkExpiry(next.Get())
 	}
 	if err == nil {
-		d.properties, d.files, d.reloadErr = properties, files, nil
+		d.properties = properties
 		d.settings.Store(next)
 	}
 	return err

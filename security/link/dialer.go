@@ -61,7 +61,7 @@ func (d *Dialer) Renew(peers map[string]map[string]string) error {
 // authenticates first. Dial therefore requires DNS if the authentication would expose a secret.
 func (d *Dialer) Dial(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
 	sec := d.listeners[to.Listener]
-	if !resolver.IsName(to.Host) || len(d.nodesAt(to)) == 0 || sec != nil && sec.settings.Load().ExposesSecret() {
+	if !resolver.IsName(to.Host) || len(d.nodesAt(to)) == 0 || sec != nil && sec.current().ExposesSecret() {
 		return d.dialResolved(ctx, to)
 	}
 	var remembered bool

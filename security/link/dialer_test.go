@@ -130,14 +130,18 @@ func (n *node) server(certificate tls.Certificate) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{certificate}, ClientCAs: n.ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
 }
 
-func (n *node) options(t *testing.T) Options {
+func (n *node) dialer(t *testing.T) *Dialer {
 	t.Helper()
 	d, err := NewDialer(map[string]map[string]string{"INSIDE": n.properties}, slog.New(slog.NewTextHandler(&n.log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return d
+}
+
+func (n *node) options(t *testing.T) Options {
 	o := options()
-	o.Dial = d.Dial
+	o.Dial = n.dialer(t).Dial
 	return o
 }
 
@@ -232,11 +236,12 @@ func TestSetupFailuresAreExplained(t *testing.T) {
 	}
 }
 
-// TestCertificateReload checks that a new certificate is used as soon as its file changes, and that an invalid or expired one is ignored.
+// TestCertificateReload checks that a new certificate is used after the next check, and that an invalid or expired one is ignored.
 func TestCertificateReload(t *testing.T) {
 	n := newNode(t, kafka.SSL, "")
 	peer := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))}
-	to, o := serve(t, peer.serve), n.options(t)
+	to, o, d := serve(t, peer.serve), options(), n.dialer(t)
+	o.Dial = d.Dial
 	next := testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "the next one"}, time.Hour))
 	over := testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "one that is over"}, -time.Hour))
 	for _, c := range []struct {
@@ -245,6 +250,7 @@ func TestCertificateReload(t *testing.T) {
 	}{{next, "the next one"}, {next[:len(next)/2], "the next one"}, {over, "the next one"}} {
 		n.write(t, "ssl.keystore.location", c.content)
 		for range 2 {
+			d.CheckCredentials(1)
 			open(t, to, o)
 		}
 		if got := peer.presented.Load(); got != c.want {
@@ -308,7 +314,7 @@ func TestUnusableKeystoreIsReportedUntilItIsReplaced(t *testing.T) {
 	d := insideDialer(t, n.properties)
 	want := func(when string, failed bool) {
 		for range 2 {
-			if got := d.CredentialProblems(1); hasKind(got, problem.CertificateReloadFailed) != failed {
+			if got := d.CheckCredentials(1); hasKind(got, problem.CertificateReloadFailed) != failed {
 				t.Errorf("%s: got %v", when, got)
 			}
 		}
@@ -321,11 +327,6 @@ func TestUnusableKeystoreIsReportedUntilItIsReplaced(t *testing.T) {
 	want("missing", true)
 	n.write(t, "ssl.keystore.location", testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "renewed"}, time.Hour)))
 	want("replaced", false)
-
-	d.listeners["INSIDE"].loading.Lock() // a reload that hangs must not block a dial
-	peer, o := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour)), mechanism: config.Plain}, options()
-	o.Dial = d.Dial
-	open(t, serve(t, peer.serve), o)
 }
 
 func TestTLSChangeKeepsTheLoginAndProtectsItsSecret(t *testing.T) {

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/resolver"
 	"kvorum/internal/testdns"
+	"kvorum/internal/testwait"
 	"kvorum/protocol"
 )
 
@@ -47,9 +47,7 @@ func TestRememberedAddressLeadsOnlyToTheExpectedNode(t *testing.T) {
 			var watching sync.WaitGroup
 			watching.Go(func() { d.Watch(t.Context(), Cluster{ID: "ours", Peers: func() []Peer { return peers }}) })
 			t.Cleanup(watching.Wait)
-			for !d.names.Status(to.Host).Address.IsValid() {
-				time.Sleep(10 * time.Millisecond)
-			}
+			testwait.Until(t, "the name resolves", func() bool { return d.names.Status(to.Host).Address.IsValid() })
 			dns.Fail()
 			conn, err := Open(t.Context(), to, Options{Dial: d.Dial, Peer: "broker", MaxResponse: 1 << 20})
 			if err == nil {

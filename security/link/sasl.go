@@ -97,11 +97,11 @@ func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err er
 // maxScramIterations is far above Apache Kafka's limit of 16,384, and takes less than a second.
 const maxScramIterations = 1 << 20
 
-// checkIterations keeps a foreign peer from demanding hours of hashing, which could not be interrupted. The iteration count is the third attribute of
+// checkIterations keeps a peer from demanding hours of hashing, which could not be interrupted. The iteration count is the third attribute of
 // the server's first SCRAM message (RFC 5802).
 func (c *Conn) checkIterations(challenge []byte) error {
 	attributes := bytes.SplitN(challenge, []byte(","), 4)
-	if !c.options.Foreign || !strings.HasPrefix(c.securedConn.mechanism.Name(), "SCRAM") || len(attributes) < 3 {
+	if !strings.HasPrefix(c.securedConn.mechanism.Name(), "SCRAM") || len(attributes) < 3 {
 		return nil
 	}
 	if n, _ := strconv.Atoi(string(bytes.TrimPrefix(attributes[2], []byte("i=")))); n > maxScramIterations {

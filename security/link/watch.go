@@ -36,7 +36,7 @@ func (d *Dialer) Watch(ctx context.Context, cluster Cluster) {
 	defer work.Wait()
 	work.Go(func() { d.names.Watch(ctx, cluster.hostNames) })
 	for listener, sec := range d.listeners {
-		switch mechanism := sec.settings.Load().SASL(); {
+		switch mechanism := sec.current().SASL(); {
 		case mechanism == nil:
 		case mechanism.Name() == config.GSSAPI:
 			work.Go(func() { d.watchTickets(ctx, &cluster, listener) })
@@ -68,7 +68,7 @@ func (c *Cluster) isOther(p Peer) bool { return p.Node != c.Self && p.Node != ka
 func (d *Dialer) watchToken(ctx context.Context, cluster *Cluster, listener string) {
 	for ; ctx.Err() == nil; clock.Sleep(ctx, ticketInterval) {
 		if len(cluster.hostsOn(listener)) > 0 {
-			d.listeners[listener].settings.Load().RefreshToken(ctx)
+			d.listeners[listener].current().RefreshToken(ctx)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func (d *Dialer) watchTickets(ctx context.Context, cluster *Cluster, listener st
 		if slices.Equal(peers, checked) && time.Now().Before(checkAt) {
 			continue
 		}
-		rejected, err := sec.settings.Load().RefreshTickets(ctx, cluster.hostsOn(listener))
+		rejected, err := sec.current().RefreshTickets(ctx, cluster.hostsOn(listener))
 		if checked, checkAt = peers, time.Now(); !errors.Is(err, login.ErrNoKDC) {
 			checkAt = checkAt.Add(kdcCheckInterval)
 		}

@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/resolver"
 	"kvorum/internal/testdns"
 	"kvorum/internal/testkdc"
+	"kvorum/internal/testwait"
 )
 
 func insideDialer(t *testing.T, properties map[string]string) *Dialer {
@@ -44,15 +45,6 @@ func runningPeer(id kafka.NodeID, host string) Peer {
 	return Peer{Endpoint: kafka.Endpoint{Listener: "INSIDE", Host: host}, Node: id, Required: true}
 }
 
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 func hasKind(all []problem.Problem, kind problem.Kind) bool {
 	return slices.ContainsFunc(all, func(p problem.Problem) bool { return p.Kind == kind })
 }
@@ -70,7 +62,7 @@ func kerberosDialer(t *testing.T) (*Dialer, *testkdc.KDC) {
 func TestSingleNodeNeedsNeitherItsOwnNameNorTheKDC(t *testing.T) {
 	d, kdc := kerberosDialer(t)
 	watch(t, d, runningPeer(1, "public.test"))
-	await(t, "the lookups fail", func() bool { return d.names.Status("public.test").Failures >= minLookupFailures })
+	testwait.Until(t, "the lookups fail", func() bool { return d.names.Status("public.test").Failures >= minLookupFailures })
 	if got := d.Problems(); len(got) != 0 || kdc.Issued() != 0 {
 		t.Errorf("got the problems %v and %d tickets, want none", got, kdc.Issued())
 	}
@@ -81,7 +73,7 @@ func TestRejectedPeerPrincipalIsReported(t *testing.T) {
 	stopped := runningPeer(3, "node.test")
 	stopped.Required = false
 	watch(t, d, runningPeer(1, "node.test"), runningPeer(kafka.NoNode, "node.test"), runningPeer(2, "node.test"), stopped)
-	await(t, "the rejection is reported", func() bool { return hasKind(d.Problems(), problem.KerberosLoginFailed) })
+	testwait.Until(t, "the rejection is reported", func() bool { return hasKind(d.Problems(), problem.KerberosLoginFailed) })
 	if got := d.Problems(); len(got) != 2 || got[0].Warning || !got[1].Warning || !strings.Contains(got[0].Summary, "kafka/node.test") {
 		t.Errorf("got %+v, want a failure for node 2 and a warning for node 3", got)
 	}
@@ -95,7 +87,7 @@ func TestProviderOutageIsReportedWithoutADial(t *testing.T) {
 		"sasl.jaas.config": `M required clientId="node" clientSecret="secret";`,
 	})
 	watch(t, d, runningPeer(2, "node.test"))
-	await(t, "the outage is reported", func() bool { return hasKind(d.CredentialProblems(1), problem.OAuthProviderUnavailable) })
+	testwait.Until(t, "the outage is reported", func() bool { return hasKind(d.CheckCredentials(1), problem.OAuthProviderUnavailable) })
 }
 
 func TestRememberedAddressReceivesNoSecret(t *testing.T) {
@@ -107,7 +99,7 @@ func TestRememberedAddressReceivesNoSecret(t *testing.T) {
 		to := serve(t, func(net.Conn) {})
 		to.Host = "node.test"
 		dns := watch(t, d, Peer{Endpoint: to, Node: 2})
-		await(t, "the name is resolved", func() bool { return d.names.Status(to.Host).Address.IsValid() })
+		testwait.Until(t, "the name is resolved", func() bool { return d.names.Status(to.Host).Address.IsValid() })
 		dns.Fail()
 		conn, err := d.Dial(t.Context(), to)
 		if err == nil {

@@ -29,10 +29,32 @@ type tokenSource interface {
 	get(context.Context) (string, error)
 }
 
-// localToken is a tokenSource that needs no provider.
-type localToken func() (string, error)
+// unsignedTokens creates tokens from JAAS options.
+type unsignedTokens map[string]string
 
-func (f localToken) get(context.Context) (string, error) { return f() }
+func (u unsignedTokens) get(context.Context) (string, error) { return unsigned(u, time.Now()), nil }
+
+// tokenFile reads the token that another program keeps current.
+type tokenFile struct {
+	path string
+	last atomic.Pointer[string]
+}
+
+// get returns the previous token if the file has become unreadable.
+func (f *tokenFile) get(context.Context) (string, error) {
+	if err := f.read(); f.last.Load() == nil {
+		return "", err
+	}
+	return *f.last.Load(), nil
+}
+
+func (f *tokenFile) read() error {
+	text, err := filewait.Do(f.path, textfile.ReadProperties)
+	if err == nil {
+		f.last.Store(new(strings.TrimSpace(text)))
+	}
+	return err
+}
 
 // bearer builds the OAUTHBEARER mechanism from client properties (OAuthBearerLoginCallbackHandler).
 func bearer(p map[string]string) (sasl.Mechanism, error) {
@@ -99,13 +121,10 @@ const (
 func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	address := p[endpointKey]
 	if file := FileOf(address); file != "" {
-		return localToken(func() (string, error) {
-			text, err := filewait.Do(file, textfile.ReadProperties)
-			return strings.TrimSpace(text), err
-		}), nil
+		return &tokenFile{path: file}, nil
 	}
 	if address == "" && options[unsecuredClaimPrefix+"sub"] != "" {
-		return localToken(func() (string, error) { return unsigned(options, time.Now()), nil }), nil
+		return unsignedTokens(options), nil
 	}
 	if address == "" {
 		return nil, errors.New(endpointKey + " is not set; set it to your OAuth provider's token endpoint, or to the file:///PATH of a token")

@@ -10,7 +10,7 @@ import (
 	"kvorum/security/kerberos"
 )
 
-// CredentialProblems checks the certificates, the keytab and the token endpoint with which a node connects. It reads the keytab.
+// CredentialProblems checks the certificates, the keytab and the source of the tokens with which a node connects. It reads files.
 func (s *Settings) CredentialProblems(node kafka.NodeID, use expiry.Use) []problem.Problem {
 	if s == nil {
 		return nil
@@ -22,8 +22,11 @@ func (s *Settings) CredentialProblems(node kafka.NodeID, use expiry.Use) []probl
 			all = append(all, KeytabProblems(node, m.keytab, m.client)...)
 		}
 	case bearerMechanism:
-		if c, ok := m.source.(*credentials); ok {
-			all = append(all, c.problems(node)...)
+		switch source := m.source.(type) {
+		case *credentials:
+			all = append(all, source.problems(node)...)
+		case *tokenFile:
+			all = append(all, source.problems(node)...)
 		}
 	}
 	return all
@@ -44,7 +47,7 @@ func KeytabProblems(node kafka.NodeID, file string, principal kerberos.Name) []p
 	}
 	return []problem.Problem{{
 		Kind: problem.KeytabUnusable, Summary: fmt.Sprintf("node %d cannot use its keytab: %v", node, err),
-		Impact: "the node can neither accept nor obtain Kerberos tickets for this principal, and cannot restart",
+		Impact: "Kerberos authentication with this principal can fail, and the node cannot restart",
 		Remedy: "restore the keytab or export a new one; " + expiry.Automatic,
 	}}
 }
@@ -68,4 +71,16 @@ func (c *credentials) problems(node kafka.NodeID) []problem.Problem {
 		})
 	}
 	return all
+}
+
+func (f *tokenFile) problems(node kafka.NodeID) []problem.Problem {
+	err := f.read()
+	if err == nil {
+		return nil
+	}
+	return []problem.Problem{{
+		Kind: problem.OAuthProviderUnavailable, Summary: fmt.Sprintf("node %d cannot read its OAuth token: %v", node, err),
+		Impact: "the node can authenticate its own connections only until it restarts or the previous token expires",
+		Remedy: "restore the file; " + expiry.Automatic,
+	}}
 }

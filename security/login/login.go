@@ -17,6 +17,7 @@ import (
 	"kvorum/config/jaas"
 	"kvorum/internal/filewait"
 	"kvorum/internal/kafka"
+	"kvorum/internal/reload"
 	"kvorum/security/expiry"
 	"kvorum/security/stores"
 )
@@ -28,8 +29,8 @@ type Settings struct {
 	skipHostnameCheck bool
 	sasl              sasl.Mechanism
 	certificates      *expiry.Inventory // as first loaded; a pointer, because Settings must stay comparable
-	// reloader reloads the certificate files. It is nil unless the Settings come from NewReloading.
-	reloader *reloader
+	// latest reloads the certificate files. It is nil unless the Settings come from NewReloading.
+	latest *reload.Value[Settings]
 }
 
 // SASL returns the SASL mechanism, or nil if SASL is not used.
@@ -50,7 +51,7 @@ func (s *Settings) TLS(host string) *tls.Config {
 	if s == nil || s.tls == nil {
 		return nil
 	}
-	c := s.reloader.current(s.tls).Clone()
+	c := s.reloaded().tls.Clone()
 	c.ServerName = host
 	// Go ignores the common name. Many broker certificates have their host name only there, and Java accepts them, so VerifyConnection does the
 	// verification instead.
