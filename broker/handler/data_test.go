@@ -5,6 +5,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica"
@@ -143,6 +144,28 @@ func TestResponsesIncludeCurrentLeader(t *testing.T) {
 	f := fetch.Topics[0].Partitions[0]
 	if code(f.ErrorCode) != errcode.NotLeaderOrFollower || f.CurrentLeader.LeaderID != 2 || len(fetch.Brokers) != 1 {
 		t.Errorf("%+v %+v", f, fetch.Brokers)
+	}
+}
+
+func TestFranzGoReceivesALeaderHintThatItFollows(t *testing.T) {
+	w := newFixture(t)
+	followed, led := partition("followed", 0, other, self), partition("led", 0, self, other)
+	followed.LeaderEpoch, led.LeaderEpoch = 1, 1
+	w.publish(topic("followed"), followed, topic("led"), led)
+	for _, c := range []struct {
+		software, topic string
+		want            errcode.Code
+	}{{"kgo", "followed", errcode.NotLeaderOrFollower}, {"kgo", "led", errcode.FencedLeaderEpoch}, {"other", "followed", errcode.FencedLeaderEpoch}} {
+		client, err := kgo.NewClient(kgo.SeedBrokers(w.listen("CLIENTS")), kgo.SoftwareNameAndVersion(c.software, "1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		req := fetchOf(c.topic, 0)
+		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
+		if resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0]); err != nil || code(resp.Topics[0].Partitions[0].ErrorCode) != c.want {
+			t.Errorf("%+v: got %+v, %v", c, resp, err)
+		}
 	}
 }
 

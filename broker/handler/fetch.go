@@ -335,6 +335,10 @@ func (f *fetchOp) setLeaderHint(p *kmsg.FetchResponseTopicPartition, leader repl
 	if !ok {
 		return
 	}
+	if software, _ := f.Software(); software == franzSoftware && b.ID != f.cfg.Self {
+		// franz-go ignores the hint with FENCED_LEADER_EPOCH. It refreshes its metadata instead, and waits for franzMetadataMinAge if the response is stale.
+		p.ErrorCode = int16(errcode.NotLeaderOrFollower)
+	}
 	for i := range f.res.Brokers {
 		if f.res.Brokers[i].NodeID == int32(b.ID) {
 			return

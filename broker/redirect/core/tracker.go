@@ -101,15 +101,12 @@ func (t *Tracker) Observe(o Observation) Effects {
 		}
 	}
 	t.doubt.diskStalled = o.DiskStalled
-	since := t.doubt.silentSinceMs
-	unpark := len(since) == 0 && len(silent) > 0
-	if unpark {
-		clear(t.doubt.fetchesUntilMs) // The parked fetches end now, and a follower that still replicates sends another one.
-	}
+	since, unpark := t.doubt.silentSinceMs, false
 	maps.DeleteFunc(since, func(id kafka.BrokerID, _ int64) bool { return !slices.Contains(silent, id) })
 	for _, id := range silent {
 		if _, ok := since[id]; !ok {
-			since[id] = o.NowMs
+			since[id], unpark = o.NowMs, true
+			delete(t.doubt.fetchesUntilMs, id) // Its parked fetch ends now. If it still replicates, it sends another one.
 		}
 	}
 	return Effects{InDoubt: true, Unpark: unpark, Query: t.nextQuery(o), View: t.updateView(o, silent)}
@@ -201,7 +198,7 @@ func (t *Tracker) RecordResponse(states []PartitionState, nowMs int64) {
 		case topic == nil || s.Leader.Epoch < moved[s.PartitionKey].Epoch: // Another peer has reported a later state.
 		case t.lost(topic.Partition(s.Partition), s):
 			moved[s.PartitionKey], confirmed = s.Leader, true
-		default:
+		case s.Leader.Epoch > moved[s.PartitionKey].Epoch: // Within an epoch, this peer may have missed an ISR change.
 			delete(moved, s.PartitionKey)
 		}
 	}

@@ -180,6 +180,11 @@ func TestLaggingPeerWithdrawsNoRedirect(t *testing.T) {
 		{PartitionKey: PartitionKey{kafka.TopicID{1}, 0}, Leader: Leader{1, 5}}, {PartitionKey: PartitionKey{kafka.TopicID{1}, 2}, Leader: Leader{3, 6}},
 	}, s.NowMs)
 	s.after(1, Redirect)
+	s.RecordResponse([]PartitionState{
+		{PartitionKey: PartitionKey{kafka.TopicID{1}, 0}, Leader: Leader{2, 6}},
+		{PartitionKey: PartitionKey{kafka.TopicID{1}, 2}, Leader: Leader{3, 6}, InSync: true},
+	}, s.NowMs)
+	s.after(1, Redirect, Serve, Redirect)
 }
 
 func TestUnparkedFetchDoesNotDelayRedirection(t *testing.T) {
@@ -187,8 +192,10 @@ func TestUnparkedFetchDoesNotDelayRedirection(t *testing.T) {
 	s.LeaseExpired = true
 	s.after(0)
 	s.after(staleAfterMs)
-	s.RecordFetch(2, s.NowMs+15_000)
-	s.Unreachable = brokers{2, 3}
-	s.after(0)
+	for _, id := range (brokers{2, 3}) {
+		s.RecordFetch(id, s.NowMs+15_000)
+		s.Unreachable = append(s.Unreachable, id)
+		s.after(0)
+	}
 	s.after(graceMs, Redirect)
 }

@@ -38,7 +38,9 @@ var rollingRestart = fault{name: "roll", title: "Rolling restart", inject: func(
 		b.note("starting node %d", m.id)
 		m.Start(b.t)
 		m.WaitReady(peer.WithClientOptions(b.t.Context(), b.Security...), b.t)
+		b.requireProgress(b.applicationProbes, 0) // A client's backoff after one step must not extend into the next step.
 		b.settle()
+		b.requireProgress(b.applicationProbes, 0)
 	}
 }}
 
@@ -106,6 +108,7 @@ func (b *testbed) measureApplications(applications []application, f fault, choic
 		a.start(b, in)
 		probes = slices.AppendSeq(probes, maps.Values(in.probes))
 	}
+	b.applicationProbes = probes
 	b.requireProgress(probes, 0)
 	b.requireProgress(probes, franzMetadataMinAge)
 	errs.take()

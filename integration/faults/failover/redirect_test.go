@@ -126,7 +126,7 @@ func TestBusyDiskRedirectsNoClient(t *testing.T) {
 		at := b.chooseTarget(active, 0)
 		for range 4 {
 			stall(b, at)
-			time.Sleep(3 * time.Second)
+			time.Sleep(2500 * time.Millisecond)
 			at.broker.image.Thaw()
 			time.Sleep(500 * time.Millisecond)
 		}

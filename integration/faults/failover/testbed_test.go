@@ -68,6 +68,8 @@ type testbed struct {
 	load       *load
 	events     []string
 	keepLogs   bool // saves the logs even if the test passes
+
+	applicationProbes []*probe // set by measureApplications
 }
 
 // startTestbed starts a cluster and its load, and returns when they are ready for a fault. implementation is kvorum, apache or the commit of a release.
