@@ -101,3 +101,22 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		t.Errorf("ListGroups while a coordinator is loading: got %+v, %v", listed, err)
 	}
 }
+
+func TestListGroupsReportsAnOfflineCoordinator(t *testing.T) {
+	t.Parallel()
+	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Replicas: 2}),
+		kvorumtest.Property("offsets.topic.replication.factor", "1"), kvorumtest.Property("offsets.topic.num.partitions", "2"))
+	c := connectTo(t, cluster)
+	_, a := c.Admin()
+	var at kadm.Offsets
+	at.AddOffset("orders", 0, 0, -1)
+	for _, name := range []string{"group0", "group1"} { // one for each coordinator
+		if err := a.CommitAllOffsets(t.Context(), name, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cluster.Stop(2)
+	if listed, err := c.ListGroups(t.Context()); len(listed) != 1 || err == nil {
+		t.Errorf("got %+v and %v, want one group and an error", listed, err)
+	}
+}

@@ -66,7 +66,7 @@ func loadGroups(v *web.Request) (list groupList, err error) {
 	found, err := v.Cluster.SummarizeGroups(v.Ctx)
 	if err != nil && web.IsAPIRequest(v.Request) {
 		// A script can mistake a missing group for a deleted one, so the API waits for a coordinator failover, and fails if a broker stays unreachable.
-		if _, err := v.Cluster.ListGroups(v.Ctx); err != nil {
+		if listed, err := v.Cluster.ListGroups(v.Ctx); listed == nil {
 			return list, err
 		}
 		found, err = v.Cluster.SummarizeGroups(v.Ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/migration"
 )
@@ -26,7 +27,9 @@ func queryClients(ctx context.Context, client *kgo.Client, brokers []kafka.Broke
 		}
 	}
 	groups, err := kadm.NewClient(client).DescribeGroups(ctx)
-	f.Err = err
+	if f.Err = err; err == nil {
+		_, f.Err = conn.CheckCoordinators(ctx, client, kafka.OffsetsTopic)
+	}
 	for _, g := range groups.Sorted() {
 		for _, m := range g.Members {
 			if joined, ok := m.Join.AsConsumer(); ok && joined.Version == 0 {

@@ -84,29 +84,33 @@ func (c *Cluster) failoverOverdue() bool {
 	return c.Access.Liveness.overdue() && len(c.Access.Liveness.Unreachable()) > 0
 }
 
-// CheckCoordinators returns an error if a partition of a coordinator topic is offline. ListGroups and ListTransactions then omit its entries without
-// an error. If the principal may not describe the topic, any fenced broker fails the check.
-func (c *Cluster) CheckCoordinators(ctx context.Context, topic string) error {
+// CheckCoordinators returns an error if a partition of a coordinator topic is known to be offline. ListGroups and ListTransactions then omit its entries
+// without an error. visible is false if the principal may not describe the topic.
+func CheckCoordinators(ctx context.Context, client *kgo.Client, topic string) (visible bool, _ error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	resp, err := req.RequestWith(ctx, c.Client)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return fmt.Errorf("look up the leaders of %s: %w", topic, err)
+		return false, fmt.Errorf("look up the leaders of %s: %w", topic, err)
 	}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
-			return c.checkNoneFenced(ctx, topic)
+			return false, nil
 		}
 		for _, p := range t.Partitions {
 			if p.Leader < 0 {
-				return advice.Errorf(advice.ShowHealth, "the list may be incomplete, because partition %d of %s is offline", p.Partition, topic)
+				return true, advice.Errorf(advice.ShowHealth, "the list may be incomplete, because partition %d of %s is offline", p.Partition, topic)
 			}
 		}
 	}
-	return nil
+	return true, nil
 }
 
-func (c *Cluster) checkNoneFenced(ctx context.Context, topic string) error {
+// RequireCoordinators is CheckCoordinators for a safety check. If the principal may not describe the topic, any fenced broker fails it.
+func (c *Cluster) RequireCoordinators(ctx context.Context, topic string) error {
+	if visible, err := CheckCoordinators(ctx, c.Client, topic); visible || err != nil {
+		return err
+	}
 	described, err := c.Describe(ctx)
 	if err != nil {
 		return err

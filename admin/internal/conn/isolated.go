@@ -31,11 +31,9 @@ func (a Access) firstQuorum(ctx context.Context, addresses []string, controllers
 // controller may only be isolated from it, so that report counts only if no other broker contradicts it.
 func (a Access) QuorumElsewhere(ctx context.Context) (_ DescribedQuorum, ok bool) {
 	a.Timeout = min(a.Timeout, ResponseTimeout)
-	if len(a.peers) > 0 {
-		found, _ := a.firstQuorum(ctx, a.peers, false)
-		return found, found.Quorum != nil
-	}
-	cluster, failed := bootstrap(ctx, a, func(ctx context.Context, a Access, address string) (*kmsg.DescribeClusterResponse, error) {
+	known := a
+	known.Brokers = slices.Concat(a.Brokers, a.peers)
+	cluster, failed := bootstrap(ctx, known, func(ctx context.Context, a Access, address string) (*kmsg.DescribeClusterResponse, error) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = true // An isolated broker's metadata may be out of date.
 		return Send[*kmsg.DescribeClusterResponse](ctx, address, a.Timeout, req, a.ConnectOptions()...)

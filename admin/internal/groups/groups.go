@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/kafka"
 )
 
 // Group describes a group, its members and its offsets.
@@ -86,7 +87,7 @@ type Listed struct {
 }
 
 // List returns all groups, or only the groups in the given states. Unlike kafka-go's ListGroups, it queries every broker and requests the
-// state.
+// state. If a coordinator is offline, it returns the other groups with an error.
 func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
@@ -98,7 +99,8 @@ func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, err
 	for _, g := range groups.Sorted() {
 		out = append(out, Listed{g.Group, g.Coordinator, g.ProtocolType, g.State})
 	}
-	return out, nil
+	_, err = conn.CheckCoordinators(ctx, c.Client, kafka.OffsetsTopic)
+	return out, err
 }
 
 // Describe describes groups with their members and lag, or all groups if there are no names. If some groups do not exist or cannot be described, it
@@ -109,11 +111,11 @@ func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, e
 	groups, failed := []Group{}, failure.Failures{}
 	if len(names) == 0 {
 		listed, err := List(ctx, c)
-		if err != nil {
+		if listed == nil {
 			return nil, err
 		}
-		if err := c.CheckCoordinators(ctx, offsetsTopic); err != nil {
-			failed[offsetsTopic] = err
+		if err != nil {
+			failed[kafka.OffsetsTopic] = err
 		}
 		for _, g := range listed {
 			names = append(names, g.Name)
@@ -255,7 +257,7 @@ func deleteEach(
 func ListReachable(ctx context.Context, c *conn.Cluster) (kadm.ListedGroups, error) {
 	listed, err := conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
 	if err == nil {
-		err = c.CheckCoordinators(ctx, offsetsTopic)
+		err = c.RequireCoordinators(ctx, kafka.OffsetsTopic)
 	}
 	return listed, err
 }

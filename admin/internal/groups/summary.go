@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/kafka"
 )
 
 // Summary is a group's state and lag, without its members and partitions.
@@ -113,13 +114,10 @@ func (d *description) summary() Summary {
 	return s
 }
 
-// offsetsTopic is the topic whose partition leaders are the group coordinators.
-const offsetsTopic = "__consumer_offsets"
-
 // listAll returns what ListGroups reports about each group, and the reasons why other groups may be missing. It fails if no broker responds.
 func listAll(ctx context.Context, c *conn.Cluster) (map[string]Summary, failure.Failures, error) {
 	// This request also refreshes the list of brokers, so that a broker that has left the cluster is not queried.
-	metadata, err := topicMetadata(ctx, c, offsetsTopic)
+	metadata, err := topicMetadata(ctx, c, kafka.OffsetsTopic)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -145,7 +143,8 @@ func listAll(ctx context.Context, c *conn.Cluster) (map[string]Summary, failure.
 	for _, t := range metadata {
 		online := slices.DeleteFunc(slices.Clone(t.Partitions), func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 })
 		if offline := len(t.Partitions) - len(online); offline > 0 {
-			failed[offsetsTopic] = fmt.Errorf("groups may be missing, because %d of %d partitions of %s are offline", offline, len(t.Partitions), offsetsTopic)
+			failed[kafka.OffsetsTopic] = fmt.Errorf("groups may be missing, because %d of %d partitions of %s are offline",
+				offline, len(t.Partitions), kafka.OffsetsTopic)
 		}
 	}
 	return listed, failed, nil

@@ -57,6 +57,7 @@ func PlanMaintenance(ctx context.Context, c *conn.Cluster, broker int32, start b
 		for _, p := range t.Partitions.Sorted() {
 			if slices.Contains(p.Replicas, broker) {
 				p.ISR = topicpart.Without(p.ISR, silent)
+				t.Partitions[p.Partition] = p // putLast must not choose a silent broker either.
 				report.addPartition(p, needed[t.Topic])
 			}
 			all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas)})

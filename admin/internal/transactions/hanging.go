@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/groups"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/kafka"
 )
 
 // Hanging is a transaction that is open in a partition but unknown to its coordinator, so it never ends on its own. Consumers with
@@ -133,6 +134,9 @@ func coordinated(ctx context.Context, c *conn.Cluster, open []Hanging) (map[writ
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	listed, err := listTransactions(ctx, c, slices.Compact(producers), nil)
+	if err == nil { // Without this check, the transactions of an offline coordinator would count as hanging.
+		err = c.RequireCoordinators(ctx, kafka.TransactionsTopic)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list transactions: %w", err)
 	}

@@ -47,6 +47,9 @@ func List(ctx context.Context, c *conn.Cluster, states ...string) ([]ListedTrans
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	listed, err := listTransactions(ctx, c, nil, states)
+	if err == nil {
+		_, err = conn.CheckCoordinators(ctx, c.Client, kafka.TransactionsTopic)
+	}
 	if err != nil {
 		if err = fmt.Errorf("list transactions: %w", err); len(listed) == 0 {
 			return nil, err
@@ -88,13 +91,9 @@ func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transactio
 }
 
 func listTransactions(ctx context.Context, c *conn.Cluster, producerIDs []int64, states []string) (kadm.ListedTransactions, error) {
-	listed, err := conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedTransactions, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.ListedTransactions, error) {
 		return c.Admin.ListTransactions(ctx, producerIDs, states)
 	})
-	if err == nil { // Without this check, the transactions of an offline coordinator would count as hanging.
-		err = c.CheckCoordinators(ctx, kafka.TransactionsTopic)
-	}
-	return listed, err
 }
 
 func describeTransactions(ctx context.Context, c *conn.Cluster, ids []string) (kadm.DescribedTransactions, error) {

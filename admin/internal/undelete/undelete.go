@@ -76,9 +76,6 @@ func PlanPurge(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTop
 		return nil, err
 	}
 	t, err := k.find(nameOrID)
-	if missing := k.incomplete(); err == nil && missing != nil && t.ID.String() != nameOrID {
-		return nil, fmt.Errorf("specify the topic ID (%s), because more than one deleted topic may be named %s: %w", t.ID, nameOrID, missing)
-	}
 	if id, invalid := kafka.ParseUUID(nameOrID); err != nil && invalid == nil {
 		t, err = unlistedTopic(ctx, a, id)
 	}

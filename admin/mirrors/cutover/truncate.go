@@ -143,7 +143,7 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 	defer cancel()
 	groups, err := c.Admin.ListGroups(ctx)
 	if err == nil {
-		err = c.CheckCoordinators(ctx, kafka.OffsetsTopic)
+		err = c.RequireCoordinators(ctx, kafka.OffsetsTopic)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list the groups whose offsets may lie beyond the truncation: %w", err)

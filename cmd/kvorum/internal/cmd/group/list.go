@@ -56,7 +56,7 @@ func summarizeAll(ctx context.Context, c *admin.Cluster) ([]admin.GroupSummary, 
 	if err == nil || groups == nil && errors.Is(err, context.DeadlineExceeded) {
 		return groups, err
 	}
-	if _, failed := c.ListGroups(ctx); failed == nil { // ListGroups is the call that waits.
+	if listed, _ := c.ListGroups(ctx); listed != nil { // ListGroups is the call that waits.
 		groups, err = c.SummarizeGroups(ctx)
 	}
 	if failed, partial := errors.AsType[admin.Failures](err); partial {
