@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,34 +15,13 @@ import (
 	"kvorum/internal/testtier"
 )
 
-// TestAdminResultsAcrossElections forces controller elections while clients send requests that would fail if they were executed twice. The brokers stay up
-// and the clients do not retry, so every second attempt comes from a broker.
+// TestAdminResultsAcrossElections forces controller elections while clients send requests that would fail if they were executed twice. The clients use a
+// broker that stays up, and do not retry, so every second attempt comes from that broker.
 func TestAdminResultsAcrossElections(t *testing.T) {
 	testtier.Processes(t)
 	ctx := t.Context()
-	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
-	for _, n := range d.Nodes {
-		n.AddProperties(t, map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
-	}
-	d.Start(ctx)
-	var (
-		clients sync.WaitGroup
-		cycles  atomic.Int64
-		stop    atomic.Bool
-	)
-	defer clients.Wait()
-	defer stop.Store(true)
-	for client := range 4 {
-		admin := kadm.NewClient(d.NewClient(kgo.RequestRetries(0)))
-		clients.Go(func() {
-			for i := 0; !stop.Load() && !t.Failed(); i++ {
-				if err := createAndDelete(ctx, admin, fmt.Sprintf("client-%d-%d", client, i)); err != nil {
-					t.Error(err)
-				}
-				cycles.Add(1)
-			}
-		})
-	}
+	d := cluster.StartReference(ctx, t)
+	var cycles atomic.Int64
 	awaitProgress := func() {
 		want := cycles.Load() + 8
 		d.WaitUntil("the requests complete", func() bool { return cycles.Load() >= want || t.Failed() })
@@ -49,6 +29,8 @@ func TestAdminResultsAcrossElections(t *testing.T) {
 	rounds := cluster.EnvInt(t, "KVORUM_ROUNDS", 4)
 	for round := 0; round < rounds && !t.Failed(); round++ {
 		active := d.ActiveController(ctx)
+		stop := startAdminLoad(t, d, d.Nodes[int(active.ID)%len(d.Nodes)], &cycles)
+		awaitProgress()
 		if round%4 == 3 {
 			active.Pause()
 			awaitProgress()
@@ -59,9 +41,33 @@ func TestAdminResultsAcrossElections(t *testing.T) {
 			active.Start(t)
 		}
 		active.WaitReady(d.Context(ctx), t)
-		awaitProgress()
+		stop()
 	}
 	t.Logf("%d cycles of requests across %d elections", cycles.Load(), cluster.Logged(t, `msg="active controller of epoch`, d.Controllers...)-1)
+}
+
+// startAdminLoad repeats createAndDelete on four clients that connect only to the given broker.
+func startAdminLoad(t *testing.T, d *cluster.Deployment, broker *cluster.Node, cycles *atomic.Int64) (stop func()) {
+	var clients sync.WaitGroup
+	running, cancel := context.WithCancel(t.Context())
+	t.Cleanup(clients.Wait)
+	dial := d.NewClient().OptValue(kgo.Dialer).(func(ctx context.Context, network, address string) (net.Conn, error))
+	for i := range 4 {
+		admin := kadm.NewClient(d.NewClient(kgo.RequestRetries(0), kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return dial(ctx, network, broker.Client)
+		})))
+		clients.Go(func() {
+			for ; running.Err() == nil && !t.Failed(); cycles.Add(1) {
+				if err := createAndDelete(t.Context(), admin, fmt.Sprintf("client-%d-%d", i, cycles.Load())); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		clients.Wait()
+	}
 }
 
 // createAndDelete creates, extends and deletes a topic, and creates and deletes an ACL for it.

@@ -105,8 +105,7 @@ func checkStableUnder(t *testing.T, load func(ctx context.Context, d *cluster.De
 func TestBriefPausesElectNoController(t *testing.T) {
 	testtier.Soak(t) // Other tests on the same machine would prolong the pauses.
 	ctx := t.Context()
-	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
-	d.Start(ctx)
+	d := cluster.StartReference(ctx, t)
 	active := d.ActiveController(ctx)
 	for round := range 20 {
 		for _, n := range d.Controllers {

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testtier"
@@ -92,6 +94,24 @@ func TestHealthBlamesExpiredRaftCertificatesForTheLostQuorum(t *testing.T) {
 	}
 	d.Must(ctx, "kvorum tls renew node-1 node-2 node-3")
 	d.AwaitHealthy(ctx)
+}
+
+// TestFailoverAfterListenerCertificatesExpire checks that replication continues on its connections. The application ignores the expiry.
+func TestFailoverAfterListenerCertificatesExpire(t *testing.T) {
+	testtier.Soak(t)
+	ctx, d := t.Context(), startReference(t, nil)
+	trusted, start := x509.NewCertPool(), time.Now()
+	trusted.AppendCertsFromPEM([]byte(d.Properties("admin.properties")["ssl.truststore.certificates"]))
+	dialer := tls.Dialer{Config: &tls.Config{RootCAs: trusted, Time: func() time.Time { return start }}}
+	s := newScenario(t, d, dependency{named: "expired"}, kgo.Dialer(dialer.DialContext))
+	victim := d.Nodes[int(d.ActiveController(ctx).ID)%len(d.Nodes)] // The heartbeats to a new active controller would need new connections.
+	reissue(t, d, "listener.pem", "ca", time.Now().Add(15*time.Second))
+	awaitHealthOutput(ctx, t, d, "certificate has expired")
+	victim.Kill()
+	s.checkTraffic("the certificates have expired and a node is down")
+	d.Must(ctx, "kvorum tls renew node-1 node-2 node-3")
+	victim.Start(t)
+	s.awaitRecovery("the certificates are renewed")
 }
 
 // TestClusterStartsWithExpiredCertificates uses the command that health suggests if no broker has finished starting.

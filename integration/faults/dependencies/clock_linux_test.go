@@ -32,11 +32,12 @@ func TestClockOutage(t *testing.T) {
 	runOutages(t, d, dependency{fail: set(n, 2*time.Hour), hang: set(n, -2*time.Minute), restore: set(n, 0), named: named})
 
 	n.Pause()
-	time.Sleep(8 * time.Second)
+	time.Sleep(8 * time.Second) // longer than the allowed skew
 	n.Resume()
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
 		if out, _ := d.Run(t.Context(), "kvorum cluster health"); strings.Contains(out, "clock skew") {
 			t.Fatalf("a pause is reported as skew:\n%s", out)
 		}
 	}
+	d.AwaitHealthy(t.Context())
 }

@@ -1,17 +1,12 @@
 package dependencies
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testdns"
@@ -52,31 +47,6 @@ func TestDNS(t *testing.T) {
 	runOutages(t, d, dependency{
 		fail: dns.Fail, hang: dns.Hang, restore: dns.Restore, named: "DNS lookups fail", neededToStart: true, unaffected: commitsTransactions(t, d),
 	})
-}
-
-// commitsTransactions returns an operation that needs connections from brokers to the controller and to the transaction coordinator, and for markers.
-func commitsTransactions(t *testing.T, d *cluster.Deployment) func(context.Context) error {
-	const topic = "payments"
-	cluster.CreateTopic(t.Context(), t, d.Admin(), 3, 3, nil, topic)
-	return func(ctx context.Context) error {
-		c := d.NewClient(kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-			kgo.MetadataMinAge(100*time.Millisecond))
-		closeClient := sync.OnceFunc(c.Close)
-		defer closeClient()
-		defer context.AfterFunc(ctx, closeClient)() // ctx does not cancel a record that has been sent
-		for range 2 {                               // The second transaction waits for the markers of the first.
-			if err := c.BeginTransaction(); err != nil {
-				return err
-			}
-			if err := c.ProduceSync(ctx, &kgo.Record{}, &kgo.Record{Partition: 1}, &kgo.Record{Partition: 2}).FirstErr(); err != nil {
-				return err
-			}
-			if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 }
 
 func systemFile(t *testing.T, text string) string {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
+	"kvorum/internal/testoauth"
 	"kvorum/internal/testtier"
 )
 
@@ -39,7 +39,9 @@ func newDirectory(t *testing.T) *directory {
 func (d *directory) hang() {
 	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	testtier.Needs(d.t, "FUSE", err)
-	testtier.Needs(d.t, "FUSE mounts", syscall.Mount("stalled", d.path, "fuse", 0, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", device.Fd())))
+	// With default_permissions, a call blocks before it locks the directory. A node that waited for another node's lock could not exit.
+	options := fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions", device.Fd())
+	testtier.Needs(d.t, "FUSE mounts", syscall.Mount("stalled", d.path, "fuse", 0, options))
 	d.device = device
 }
 
@@ -75,16 +77,46 @@ func TestStaticConfigProviderOutage(t *testing.T) {
 	properties["delegation.token.secret.key"] = placeholder
 	d := startReference(t, properties)
 	runOutages(t, d, dependency{
-		fail: dir.fail, hang: dir.hang, named: "delegation.token.secret.key from its config provider", neededToStart: true,
-		restore: func() {
-			d.Eventually("the restarted node exits instead of hanging", func(context.Context) error {
-				if !slices.ContainsFunc(d.Nodes, func(n *cluster.Node) bool { return !n.Running() }) {
-					return errors.New("all nodes are running")
-				}
-				return nil
-			})
-			dir.restore()
-		},
+		fail: dir.fail, hang: dir.hang, restore: dir.restore, named: "delegation.token.secret.key from its config provider", failsStartup: true,
+	})
+}
+
+// add copies a file into the directory, and returns its new path.
+func (d *directory) add(name, source string) string {
+	content, err := os.ReadFile(source)
+	must(d.t, err)
+	path := filepath.Join(d.path, name)
+	must(d.t, os.WriteFile(path, content, 0o600))
+	return path
+}
+
+func TestCertificateFileOutage(t *testing.T) {
+	if testtier.Soak(t); !disk.InMountNamespace(t) {
+		return
+	}
+	dir := newDirectory(t)
+	d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
+	for _, n := range d.Nodes {
+		for key, file := range d.On(n).Properties("server.properties") {
+			if filepath.Ext(file) == ".pem" {
+				n.AddProperties(t, map[string]string{key: dir.add(fmt.Sprint(n.ID, file), filepath.Join(n.Dir, file))})
+			}
+		}
+	}
+	d.Start(t.Context())
+	runOutages(t, d, dependency{
+		fail: dir.fail, hang: dir.hang, restore: dir.restore, named: dir.path, failsStartup: true, unaffected: commitsTransactions(t, d),
+	})
+}
+
+func TestTokenFileOutage(t *testing.T) {
+	if testtier.Soak(t); !disk.InMountNamespace(t) {
+		return
+	}
+	dir, provider := newDirectory(t), testoauth.New(t, time.Hour)
+	d := startWithOAuthBetweenNodes(t, provider, "file://"+dir.add("token", systemFile(t, provider.Sign(testoauth.Client, nil))))
+	runOutages(t, d, dependency{
+		fail: dir.fail, hang: dir.hang, restore: dir.restore, named: "cannot read its OAuth token", neededToStart: true, unaffected: commitsTransactions(t, d),
 	})
 }
 

@@ -20,6 +20,9 @@ import (
 	"kvorum/internal/testtier"
 )
 
+var oauthLogin = fmt.Sprintf(
+	"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=%q clientSecret=%q;", testoauth.Client, testoauth.Secret)
+
 func oauthProperties(provider, mechanisms string) map[string]string {
 	return map[string]string{
 		"sasl.enabled.mechanisms":            mechanisms,
@@ -56,6 +59,24 @@ func TestIdentityProviderOutage(t *testing.T) {
 	})
 }
 
+func startWithOAuthBetweenNodes(t *testing.T, provider *testoauth.Provider, tokenEndpoint string) *cluster.Deployment {
+	properties := oauthProperties(strings.TrimPrefix(provider.URL, "http://"), "SCRAM-SHA-256,SCRAM-SHA-512")
+	maps.Copy(properties, saslBetweenNodes("OAUTHBEARER", oauthLogin, testoauth.Client))
+	properties["sasl.oauthbearer.token.endpoint.url"] = tokenEndpoint
+	return startReference(t, properties)
+}
+
+// TestTokenEndpointOutage uses tokens that are due for renewal during each outage, and that outlast it.
+func TestTokenEndpointOutage(t *testing.T) {
+	testtier.Soak(t)
+	provider := testoauth.New(t, 2*time.Minute)
+	p := startProxy(t, strings.TrimPrefix(provider.URL, "http://"))
+	d := startWithOAuthBetweenNodes(t, provider, strings.Replace(provider.Tokens, p.target, p.address, 1))
+	runOutages(t, d, dependency{
+		fail: p.fail, hang: p.hang, restore: p.restore, named: "cannot obtain a token", neededToStart: true, unaffected: commitsTransactions(t, d),
+	})
+}
+
 func TestBrokerWithoutSigningKeysIsUnhealthyButReadyForOtherClients(t *testing.T) {
 	ctx := t.Context()
 	d := startReference(t, nil)
@@ -83,11 +104,10 @@ func TestBrokerThatRequiresOAuthIsNotReadyWithoutSigningKeys(t *testing.T) {
 	p.fail()
 	properties := oauthProperties(p.address, "OAUTHBEARER")
 	maps.Copy(properties, map[string]string{
-		"listener.security.protocol.map":       "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"sasl.mechanism.inter.broker.protocol": "OAUTHBEARER",
-		"sasl.oauthbearer.token.endpoint.url":  provider.Tokens,
-		"listener.name.plaintext.oauthbearer.sasl.jaas.config": fmt.Sprintf(
-			"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=%q clientSecret=%q;", testoauth.Client, testoauth.Secret),
+		"listener.security.protocol.map":                       "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"sasl.mechanism.inter.broker.protocol":                 "OAUTHBEARER",
+		"sasl.oauthbearer.token.endpoint.url":                  provider.Tokens,
+		"listener.name.plaintext.oauthbearer.sasl.jaas.config": oauthLogin,
 	})
 	n := cluster.FormatSingleKvorum(t.Context(), t, properties).Server.(*cluster.Node)
 	address := n.EnableMetrics(t)

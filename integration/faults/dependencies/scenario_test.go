@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,6 +28,8 @@ type dependency struct {
 	named string
 	// neededToStart is true if a node that restarts during an outage cannot rejoin the cluster until the service returns.
 	neededToStart bool
+	// failsStartup is true if such a node exits instead of waiting.
+	failsStartup bool
 }
 
 // scenario holds a started cluster that has cluster.Topic, and an application that connected before the first outage.
@@ -37,14 +40,20 @@ type scenario struct {
 	application *kgo.Client
 }
 
-// runOutages runs the scenario on a started cluster, once for each kind of outage.
-func runOutages(t *testing.T, d *cluster.Deployment, service dependency) {
-	s := &scenario{Deployment: d, dependency: service, t: t, application: d.NewClient(
+// newScenario checks a started cluster. options apply to the application.
+func newScenario(t *testing.T, d *cluster.Deployment, service dependency, options ...kgo.Opt) *scenario {
+	s := &scenario{Deployment: d, dependency: service, t: t, application: d.NewClient(append(options,
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(cluster.Topic), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.FetchMaxWait(200*time.Millisecond))}
+		kgo.FetchMaxWait(200*time.Millisecond))...)}
 	d.Timeout = 90 * time.Second
 	d.Report = func() string { return s.health(t.Context()) }
 	s.awaitRecovery("before the outages")
+	return s
+}
+
+// runOutages runs the scenario on a started cluster, once for each kind of outage.
+func runOutages(t *testing.T, d *cluster.Deployment, service dependency) {
+	s := newScenario(t, d, service)
 	for _, outage := range []struct {
 		name  string
 		begin func()
@@ -64,7 +73,9 @@ func (s *scenario) survive(outage string) {
 	victim.Kill()
 	s.checkTraffic(fmt.Sprintf("%s and %s is down", outage, victim))
 	victim.Start(s.t)
-	if !s.neededToStart {
+	if s.failsStartup {
+		s.WaitUntil("the restarted node exits", func() bool { return !victim.Running() })
+	} else if !s.neededToStart {
 		victim.WaitReady(ctx, s.t)
 		s.awaitPreferredLeaders()
 	}
@@ -77,7 +88,7 @@ func (s *scenario) survive(outage string) {
 	})
 	s.checkTraffic(fmt.Sprintf("%s and %s has restarted", outage, victim))
 	s.restore()
-	if s.neededToStart && !victim.Running() {
+	if s.failsStartup || s.neededToStart && !victim.Running() {
 		victim.Start(s.t) // as a service manager would
 	}
 	s.awaitRecovery(outage + " and returns")
@@ -111,9 +122,12 @@ func (s *scenario) awaitPreferredLeaders() {
 	})
 }
 
+// trafficTimeout is below replica.lag.time.max.ms, so that a write does not succeed only because a follower that cannot connect has left the ISR.
+const trafficTimeout = 25 * time.Second
+
 // checkTraffic writes a record to every partition with acks=all, and consumes those records.
 func (s *scenario) checkTraffic(when string) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), s.Timeout)
+	ctx, cancel := context.WithTimeout(s.t.Context(), trafficTimeout)
 	defer cancel()
 	start := time.Now()
 	for p := range int32(cluster.TopicPartitions) {
@@ -152,4 +166,43 @@ func startReference(t *testing.T, properties map[string]string) *cluster.Deploym
 	}
 	d.Start(t.Context())
 	return d
+}
+
+// commitsTransactions returns an operation that needs connections from brokers to the controller and to the transaction coordinator, and for markers.
+func commitsTransactions(t *testing.T, d *cluster.Deployment) func(context.Context) error {
+	const topic = "payments"
+	cluster.CreateTopic(t.Context(), t, d.Admin(), 3, 3, nil, topic)
+	return func(ctx context.Context) error {
+		c := d.NewClient(kgo.TransactionalID(topic), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.MetadataMinAge(100*time.Millisecond))
+		closeClient := sync.OnceFunc(c.Close)
+		defer closeClient()
+		defer context.AfterFunc(ctx, closeClient)() // ctx does not cancel a record that has been sent
+		for range 2 {                               // The second transaction waits for the markers of the first.
+			if err := c.BeginTransaction(); err != nil {
+				return err
+			}
+			if err := c.ProduceSync(ctx, &kgo.Record{}, &kgo.Record{Partition: 1}, &kgo.Record{Partition: 2}).FirstErr(); err != nil {
+				return err
+			}
+			if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// saslBetweenNodes returns the properties with which the nodes of the README's cluster authenticate to each other as user.
+func saslBetweenNodes(mechanism, jaas, user string) map[string]string {
+	properties := map[string]string{
+		"listener.security.protocol.map":       "CLIENTS:SASL_SSL,INSIDE:SASL_SSL,CONTROLLER:SASL_SSL",
+		"sasl.mechanism.inter.broker.protocol": mechanism,
+		"sasl.mechanism.controller.protocol":   mechanism,
+		"super.users":                          "User:admin;User:" + user,
+	}
+	for _, prefix := range []string{"listener.name.inside.", "listener.name.controller."} {
+		properties[prefix+"sasl.enabled.mechanisms"], properties[prefix+strings.ToLower(mechanism)+".sasl.jaas.config"] = mechanism, jaas
+	}
+	return properties
 }
