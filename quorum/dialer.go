@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -23,12 +24,10 @@ type dialer struct {
 	workQueue[core.Dial]
 	report  func(context.Context, core.Dialed)
 	timeout time.Duration
-	// responseTimeout is how long a liveness check waits for the connection, and then for the process.
-	responseTimeout time.Duration
 }
 
 func newDialer(report func(context.Context, core.Dialed)) *dialer {
-	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, timeout: dialTimeout, responseTimeout: core.LivenessTimeoutMs * time.Millisecond}
+	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, timeout: dialTimeout}
 }
 
 // run executes dials until ctx is done, and then waits for the dials in progress.
@@ -41,7 +40,9 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 	ev := core.Dialed{Broker: dial.Broker, Epoch: dial.Epoch, Number: dial.Number, Answers: make([]core.DialAnswer, len(dial.Addresses))}
 	var all sync.WaitGroup
 	for i, address := range dial.Addresses {
-		all.Go(func() { ev.Answers[i] = d.dialAddress(ctx, address, dial.CheckLiveness) })
+		all.Go(func() {
+			ev.Answers[i] = d.dialAddress(ctx, address, time.Duration(dial.LivenessTimeoutMs)*time.Millisecond)
+		})
 	}
 	all.Wait()
 	return ev
@@ -50,17 +51,13 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 // dialAddress connects to one address. A host name that resolves to several IP addresses counts as refused only if the first address refuses. The
 // core dials host names only to learn which IP address accepts connections, and remembers that address for one broker incarnation. An address
 // from package resolver could be older than the incarnation, and its refusal would then be a false proof of a crash.
-func (d *dialer) dialAddress(ctx context.Context, address string, checkLiveness bool) core.DialAnswer {
-	timeout := d.timeout
-	if checkLiveness {
-		timeout = d.responseTimeout
-	}
-	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", address)
+func (d *dialer) dialAddress(ctx context.Context, address string, livenessTimeout time.Duration) core.DialAnswer {
+	conn, err := (&net.Dialer{Timeout: cmp.Or(livenessTimeout, d.timeout)}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return core.DialAnswer{Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer conn.Close()
-	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: checkLiveness && link.Responds(conn.(*net.TCPConn), d.responseTimeout)}
+	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: livenessTimeout > 0 && link.Responds(conn.(*net.TCPConn), livenessTimeout)}
 }
 
 // ConnectionClosed must be called, with the reason, for every connection that closes on the controller's listeners (listener.Events.Secured).

@@ -90,11 +90,11 @@ func TestDialDetectsResponsiveProcess(t *testing.T) {
 		"peer closes the connection": {func(net.Conn) {}, true},
 		"only the kernel accepts":    {nil, false},
 	} {
-		d := newDialer(nil)
+		timeout := core.LivenessTimeoutMs * time.Millisecond
 		if c.responds {
-			d.responseTimeout = testTimeout // the peer may respond late on a busy machine
+			timeout = testTimeout // the peer may respond late on a busy machine
 		}
-		if got := d.dialAddress(t.Context(), serve(c.handle), true); got.Reached == "" || got.Responded != c.responds {
+		if got := newDialer(nil).dialAddress(t.Context(), serve(c.handle), timeout); got.Reached == "" || got.Responded != c.responds {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}

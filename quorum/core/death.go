@@ -129,7 +129,7 @@ func (c *Core) watchHangs() {
 		return
 	}
 	for _, id := range c.hangs.tick(c.pending, c.now) {
-		for _, d := range c.deaths.livenessDial(id) {
+		for _, d := range c.deaths.livenessDial(id, c.hangs.checkTimeoutMs(id)) {
 			c.hangs.checkStarted(d)
 			c.out.Dials = append(c.out.Dials, d)
 		}

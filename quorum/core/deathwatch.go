@@ -185,13 +185,13 @@ func listenersOf(b *image.Broker) []string {
 }
 
 // livenessDial returns a dial that checks whether a broker responds at all. It returns nil if the broker is already being dialed or is suspected.
-func (w *deathWatch) livenessDial(id kafka.BrokerID) []Dial {
+func (w *deathWatch) livenessDial(id kafka.BrokerID, timeoutMs int64) []Dial {
 	b := w.brokers[id]
 	if b == nil || b.dial != 0 || b.suspected || len(b.listeners) == 0 {
 		return nil
 	}
 	d := w.newDial(id, b, b.addresses())
-	d.CheckLiveness = true
+	d.LivenessTimeoutMs = timeoutMs
 	return []Dial{d}
 }
 

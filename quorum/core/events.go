@@ -149,7 +149,7 @@ type Dialed struct {
 type DialAnswer struct {
 	// Reached is the IP address and port that accepted the connection, or empty if none did.
 	Reached string
-	// Responded is true if, during a liveness check, the process sent any data or closed the connection within LivenessTimeoutMs.
+	// Responded is true if, during a liveness check, the process sent any data or closed the connection within Dial.LivenessTimeoutMs.
 	Responded bool
 	// Refused is true if the connection attempt was reset. Any other failure, in particular a timeout, counts as no response.
 	Refused bool
@@ -273,15 +273,15 @@ type Probe struct {
 	Endpoint image.Endpoint
 }
 
-// Dial requests a connection attempt to every address. The connections are closed immediately. If CheckLiveness is set, each
-// connection stays open until the peer responds or LivenessTimeoutMs elapses.
+// Dial requests a connection attempt to every address. The connections are closed immediately. If LivenessTimeoutMs is not 0, each
+// connection stays open until the peer responds or that time elapses.
 type Dial struct {
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
 	Number uint64
 	// Addresses are in host:port form.
-	Addresses     []string
-	CheckLiveness bool
+	Addresses         []string
+	LivenessTimeoutMs int64
 }
 
 // LogQuery queries a broker for the log ends of its replicas.

@@ -113,7 +113,7 @@ func (c *Core) nextFaultCheckMs() int64 {
 func (c *Core) fenceUnreachable() (fenced bool) {
 	for _, id := range slices.Sorted(maps.Keys(c.hangs.brokers)) { // sorted for determinism
 		b := c.hangs.brokers[id]
-		if !c.pending.Broker(id).Active() || !c.failedCheck(id) && !planted.Is(planted.FenceOnAccusation) {
+		if !c.pending.Broker(id).Active() || !b.checkFailed && !planted.Is(planted.FenceOnAccusation) {
 			continue
 		}
 		witnessedMs := c.failover.reports.witnessedSilenceMs(id, c.local)
@@ -127,14 +127,6 @@ func (c *Core) fenceUnreachable() (fenced bool) {
 		}
 	}
 	return fenced
-}
-
-// failedCheck reports whether a broker has failed a liveness check. While the first check of a new active controller is in flight, a second broker's report
-// counts instead, unless the suspect itself sends reports. A hung active controller is replaced only after the hang timeout, and that check would add to the
-// outage.
-func (c *Core) failedCheck(id kafka.BrokerID) bool {
-	b, reports := c.hangs.brokers[id], c.failover.reports
-	return b.checkFailed || b.early && b.checkNumber != 0 && reports[id] == nil && reports.countAbout(id) >= 2
 }
 
 // confirmedFaults derives the faults to act on from the reports.

@@ -329,11 +329,6 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 	}{
 		"stalled": {func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
 		"hung":    {func(c *faultCluster) { c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
-		"hung, next to a combined node": {func(c *faultCluster) {
-			c.step(Applied{Broker: 6})
-			c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}}
-		}, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
-		"cut off from other brokers": {func(c *faultCluster) { c.unreachable = accusations{4: {5, 6}, 5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFaultCluster(t, "2")
@@ -345,7 +340,9 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 			c.run(1000)
 			c.want(healthyLayout)
 			c.step(Leadership{Term: 2, Self: true})
-			c.dials = nil // The first liveness checks are still in flight.
+			if !slices.ContainsFunc(c.dials, func(d Dial) bool { return d.Broker == 4 && d.LivenessTimeoutMs == 100 }) {
+				t.Errorf("got the dials %+v, want a short liveness check", c.dials)
+			}
 			c.run(250)
 			c.want(tc.want)
 		})

@@ -85,16 +85,6 @@ func (rs faultReports) witnessedSilenceMs(id, except kafka.BrokerID) (silentMs i
 	return silentMs
 }
 
-// countAbout returns the number of brokers that cannot reach id.
-func (rs faultReports) countAbout(id kafka.BrokerID) (count int) {
-	for _, r := range rs {
-		if r.unreachableSinceMs[id] > 0 {
-			count++
-		}
-	}
-	return count
-}
-
 // mention reports whether any report is from or about a broker.
 func (rs faultReports) mention(id kafka.BrokerID) bool {
 	return rs[id] != nil || rs.witnessedSilenceMs(id, kafka.NoLeader) > 0

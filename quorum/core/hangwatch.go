@@ -23,6 +23,8 @@ import (
 const (
 	// LivenessTimeoutMs is how long a broker has to respond to a liveness check. It is a thousand times the response time of an idle machine.
 	LivenessTimeoutMs = 500
+	// earlyCheckDivisor divides the hang timeout into the timeout of an early check, which must still exceed the round-trip time.
+	earlyCheckDivisor = 12
 	// recheckMs is the delay after an inconclusive liveness check.
 	recheckMs = 250
 	// lateMs is the silence after which a broker counts as possibly hanging. It is slightly longer than a Fetch long poll.
@@ -139,6 +141,15 @@ func (b *steadyBroker) registered(img *image.Image, id kafka.BrokerID) bool {
 func (b *steadyBroker) due(img *image.Image, id kafka.BrokerID) bool {
 	reg := img.Broker(id)
 	return reg != nil && !reg.Fenced && !reg.InControlledShutdown && b.checkNumber == 0
+}
+
+// checkTimeoutMs returns the timeout of the check that tick has requested. An early check is short, because it fences nothing without a witness, and
+// because a hung active controller is replaced only when its broker should already be fenced.
+func (w *hangWatch) checkTimeoutMs(id kafka.BrokerID) int64 {
+	if b := w.brokers[id]; b.early {
+		return min(b.timeoutMs/earlyCheckDivisor, LivenessTimeoutMs)
+	}
+	return LivenessTimeoutMs
 }
 
 // checkStarted records the liveness check in flight.

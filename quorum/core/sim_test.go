@@ -436,7 +436,7 @@ func (s *sim) step(n *simNode, ev Event) {
 	}
 	for _, d := range out.Dials {
 		does := "dials"
-		if d.CheckLiveness {
+		if d.LivenessTimeoutMs > 0 {
 			does = "dials and checks"
 		}
 		s.tracef("%d:   %s broker %d at %s", n.id, does, d.Broker, strings.Join(d.Addresses, ", "))

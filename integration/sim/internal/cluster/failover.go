@@ -20,8 +20,6 @@ const (
 	unreachableMs  = 1200 // kvorum.broker.unreachable.timeout.ms and kvorum.broker.hang.timeout.ms
 	fetchWaitMs    = 500  // replica.fetch.wait.max.ms
 	slowFollowerMs = 100  // kvorum.replica.slow.follower.ms
-	// livenessSteps is about the number of steps in which a liveness check times out.
-	livenessSteps = 2 * quorum.LivenessTimeoutMs
 )
 
 // faultMonitor is the in-memory failover state of a broker process.

@@ -52,8 +52,8 @@ func (c *controllerNode) dial(d quorum.Dial) {
 		report := func() {
 			c.inbox = append(c.inbox, quorum.Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []quorum.DialAnswer{a}})
 		}
-		if d.CheckLiveness && !a.Responded && !a.Refused {
-			w.Net.SendLate(c.node(), c.node(), livenessSteps, report)
+		if d.LivenessTimeoutMs > 0 && !a.Responded && !a.Refused {
+			w.Net.SendLate(c.node(), c.node(), 2*int(d.LivenessTimeoutMs), report) // A millisecond is about two steps.
 		} else {
 			report()
 		}
