@@ -5,6 +5,7 @@
 package filewait
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -27,6 +28,11 @@ var (
 	mu      sync.Mutex
 	stalled = map[string]bool{} // the directories with a call that has exceeded the timeout and is still blocked
 )
+
+// IsOutage reports whether err is a failure of the file system. A missing file or a denied access is not, because an operator may have revoked a secret.
+func IsOutage(err error) bool {
+	return errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
+}
 
 // ReadFile is os.ReadFile with a timeout.
 func ReadFile(path string) ([]byte, error) { return Do(path, os.ReadFile) }

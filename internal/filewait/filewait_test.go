@@ -2,6 +2,8 @@ package filewait
 
 import (
 	"errors"
+	"io/fs"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,4 +27,12 @@ func TestStalledDirectoryCostsOneTimeoutAndRecovers(t *testing.T) {
 			t.Errorf("after the stall: %v", err)
 		}
 	})
+}
+
+func TestIsOutage(t *testing.T) {
+	for cause, want := range map[error]bool{syscall.EIO: true, ErrStalled: true, syscall.ENOENT: false, syscall.EACCES: false} {
+		if got := IsOutage(&fs.PathError{Err: cause}); got != want {
+			t.Errorf("%v: got %t", cause, got)
+		}
+	}
 }

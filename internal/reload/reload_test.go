@@ -43,3 +43,12 @@ func TestReload(t *testing.T) {
 		}
 	}
 }
+
+func TestGetDoesNotWaitForALoad(t *testing.T) {
+	var v *Value[int]
+	v = &Value[int]{paths: []string{t.TempDir()}, load: func(*int) (*int, error) { return new(*v.Get() + 1), nil }}
+	v.current.Store(new(1))
+	if _, err := v.Reload(); err != nil || *v.Get() != 2 {
+		t.Errorf("got %d, %v", *v.Get(), err)
+	}
+}

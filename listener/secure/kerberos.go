@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/filewait"
 	"kvorum/security/kerberos"
 	client "kvorum/security/login"
 	"kvorum/security/principal"
@@ -69,13 +68,13 @@ func (s *service) warnOnHostMismatch(advertised string, log *slog.Logger) {
 		"host", advertised, "principal", s.name.String())
 }
 
-// keys reads the keytab every time, because the file is small and new keys then take effect immediately. Like Java, it keeps the previous keys after an
-// I/O error, but not if the file was removed.
+// keys reads the keytab every time, because the file is small and new keys then take effect immediately. It returns the previous keys while the
+// file system fails.
 func (s *service) keys() (kerberos.Keytab, error) {
 	keys, err := client.KeysOf(s.keytab, s.name)
 	if err == nil {
 		s.lastKeys.Store(&keys)
-	} else if !errors.As(err, new(*fs.PathError)) || errors.Is(err, fs.ErrNotExist) {
+	} else if !filewait.IsOutage(err) {
 		s.lastKeys.Store(nil)
 	} else if last := s.lastKeys.Load(); last != nil {
 		return *last, nil

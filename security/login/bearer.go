@@ -40,20 +40,26 @@ type tokenFile struct {
 	last atomic.Pointer[string]
 }
 
-// get returns the previous token if the file has become unreadable.
+// get returns the previous token while the file system fails, or while the file is empty because it is being replaced.
 func (f *tokenFile) get(context.Context) (string, error) {
-	if err := f.read(); f.last.Load() == nil {
-		return "", err
+	token, err := f.read()
+	if last := f.last.Load(); err != nil && last != nil {
+		return *last, nil
 	}
-	return *f.last.Load(), nil
+	return token, err
 }
 
-func (f *tokenFile) read() error {
-	text, err := filewait.Do(f.path, textfile.ReadProperties)
-	if err == nil {
-		f.last.Store(new(strings.TrimSpace(text)))
+func (f *tokenFile) read() (string, error) {
+	token, err := filewait.Do(f.path, textfile.ReadProperties)
+	switch token = strings.TrimSpace(token); {
+	case err == nil && token == "":
+		err = fmt.Errorf("%s is empty", f.path)
+	case err == nil:
+		f.last.Store(&token)
+	case !filewait.IsOutage(err):
+		f.last.Store(nil)
 	}
-	return err
+	return token, err
 }
 
 // bearer builds the OAUTHBEARER mechanism from client properties (OAuthBearerLoginCallbackHandler).

@@ -137,3 +137,17 @@ func TestRefreshTokenRenewsAndReportsAnOutage(t *testing.T) {
 		t.Errorf("after the outage: got %v, want a new token and no problem", c.problems(1))
 	}
 }
+
+func TestPreviousTokenOutlastsOnlyAnOutage(t *testing.T) {
+	unreadable := t.TempDir()
+	valid, removed, f := filepath.Join(unreadable, "valid"), filepath.Join(unreadable, "removed"), new(tokenFile)
+	if err := os.WriteFile(valid, []byte("token\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for i, path := range []string{valid, os.DevNull, unreadable, removed, unreadable} {
+		f.path = path
+		if token, err := f.get(t.Context()); (token == "token") != (i < 3) || (len(f.problems(1)) == 0) != (path == valid) {
+			t.Errorf("step %d: got %q, %v and the problems %v", i, token, err, f.problems(1))
+		}
+	}
+}

@@ -74,13 +74,13 @@ func (c *credentials) problems(node kafka.NodeID) []problem.Problem {
 }
 
 func (f *tokenFile) problems(node kafka.NodeID) []problem.Problem {
-	err := f.read()
+	_, err := f.read()
 	if err == nil {
 		return nil
 	}
 	return []problem.Problem{{
 		Kind: problem.OAuthProviderUnavailable, Summary: fmt.Sprintf("node %d cannot read its OAuth token: %v", node, err),
-		Impact: "the node can authenticate its own connections only until it restarts or the previous token expires",
+		Impact: "without an unexpired token, the node cannot authenticate its own connections",
 		Remedy: "restore the file; " + expiry.Automatic,
 	}}
 }

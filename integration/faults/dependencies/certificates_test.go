@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testtier"
 )
@@ -77,6 +79,21 @@ func TestRaftCertificateWarningAppearsInHealthAndLog(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestWarningsCoverTheStoresOfOtherServices(t *testing.T) {
+	ca := testcert.New(t, "services")
+	expiring := func(name string) string {
+		return systemFile(t, string(testcert.PEM(t, ca.Issue(t, pkix.Name{CommonName: name}, 48*time.Hour))))
+	}
+	d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
+	d.Nodes[0].EnableMetrics(t)
+	d.Nodes[0].AddProperties(t, map[string]string{
+		"kvorum.metrics.security.protocol": "SSL", "listener.name.metrics.ssl.keystore.location": expiring("http"),
+		"kvorum.telemetry.otlp.endpoint": "https://" + loopback.Address(t), "kvorum.telemetry.otlp.ca.file": expiring("otlp"),
+	})
+	d.Start(t.Context())
+	awaitHealthOutput(t.Context(), t, d, "CN=http in", "CN=otlp in")
 }
 
 func TestHealthBlamesExpiredRaftCertificatesForTheLostQuorum(t *testing.T) {

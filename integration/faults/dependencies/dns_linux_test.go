@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -47,14 +46,6 @@ func TestDNS(t *testing.T) {
 	runOutages(t, d, dependency{
 		fail: dns.Fail, hang: dns.Hang, restore: dns.Restore, named: "DNS lookups fail", neededToStart: true, unaffected: commitsTransactions(t, d),
 	})
-}
-
-func systemFile(t *testing.T, text string) string {
-	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // inPrivateNetwork reruns the calling test with its own mounts and with only a loopback interface. It returns true in the rerun.

@@ -3,6 +3,8 @@ package dependencies
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -205,4 +207,12 @@ func saslBetweenNodes(mechanism, jaas, user string) map[string]string {
 		properties[prefix+"sasl.enabled.mechanisms"], properties[prefix+strings.ToLower(mechanism)+".sasl.jaas.config"] = mechanism, jaas
 	}
 	return properties
+}
+
+func systemFile(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
