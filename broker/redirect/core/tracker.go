@@ -106,7 +106,11 @@ func (t *Tracker) Observe(o Observation) Effects {
 	for _, id := range silent {
 		if _, ok := since[id]; !ok {
 			since[id], unpark = o.NowMs, true
-			delete(t.doubt.fetchesUntilMs, id) // Its parked fetch ends now. If it still replicates, it sends another one.
+		}
+	}
+	if unpark { // The parked fetches end now, and a follower that still replicates sends another one.
+		for id, untilMs := range t.doubt.fetchesUntilMs {
+			t.doubt.fetchesUntilMs[id] = min(untilMs, o.NowMs)
 		}
 	}
 	return Effects{InDoubt: true, Unpark: unpark, Query: t.nextQuery(o), View: t.updateView(o, silent)}

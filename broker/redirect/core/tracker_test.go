@@ -188,14 +188,16 @@ func TestLaggingPeerWithdrawsNoRedirect(t *testing.T) {
 }
 
 func TestUnparkedFetchDoesNotDelayRedirection(t *testing.T) {
-	s := newStory(t)
-	s.LeaseExpired = true
-	s.after(0)
-	s.after(staleAfterMs)
-	for _, id := range (brokers{2, 3}) {
-		s.RecordFetch(id, s.NowMs+15_000)
-		s.Unreachable = append(s.Unreachable, id)
+	for _, stopped := range []brokers{nil, {2}} {
+		s := newStory(t)
+		s.LeaseExpired, s.Stopped = true, stopped
 		s.after(0)
+		s.after(staleAfterMs)
+		for _, id := range (brokers{2, 3}) {
+			s.RecordFetch(id, s.NowMs+15_000)
+			s.Unreachable = append(s.Unreachable, id)
+			s.after(0)
+		}
+		s.after(graceMs, Redirect)
 	}
-	s.after(graceMs, Redirect)
 }
