@@ -19,7 +19,7 @@ type GroupOffset = groups.Offset
 type ListedGroup = groups.Listed
 
 // ListGroups returns all groups, or only the groups in the given states. Unlike kafka-go's ListGroups, it queries every broker and requests the
-// state. If a coordinator is offline, it returns the other groups with an error.
+// state. If a coordinator is offline, it returns the other groups with an error, provided that the principal may describe __consumer_offsets.
 func (c *Cluster) ListGroups(ctx context.Context, states ...string) ([]ListedGroup, error) {
 	return groups.List(ctx, c.conn, states...)
 }

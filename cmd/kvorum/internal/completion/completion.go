@@ -95,15 +95,12 @@ func Register(cmd *cobra.Command) {
 	cmd.PersistentFlags().VisitAll(add)
 }
 
-// matching returns the candidates that start with partial and are not in given, each prefixed with before. On any error it returns no candidates, because
-// a shell cannot display the error.
+// matching returns the candidates that start with partial and are not in given, each prefixed with before. It ignores errors, because a shell cannot
+// display them.
 func (n candidates) matching(cmd *cobra.Command, before, partial string, given []string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	all, err := n(ctx, cmd)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
+	all, _ := n(ctx, cmd)
 	how := cobra.ShellCompDirectiveNoFileComp
 	var found []cobra.Completion
 	for _, name := range all {
