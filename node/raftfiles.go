@@ -76,7 +76,7 @@ func loadRaftKeyPair(certificateFile, keyFile string) (tls.Certificate, error) {
 	}
 	pairs, err := new(stores.Parser).Inline(string(key), string(chain), "")
 	if err != nil {
-		return tls.Certificate{}, err
+		return tls.Certificate{}, fmt.Errorf("%s: %w", certificateFile, err)
 	}
 	var parser stores.Parser
 	all, err := parser.Trusted(chain, "")
