@@ -40,7 +40,8 @@ func TestMaintenanceChoosesNoHungLeader(t *testing.T) {
 func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
 	t.Parallel()
 	c := kvorumtest.StartCluster(t, 2, kvorumtest.Property("transaction.state.log.replication.factor", "1"),
-		kvorumtest.Property("transaction.state.log.min.isr", "1"), kvorumtest.Property("transaction.state.log.num.partitions", "2"))
+		kvorumtest.Property("transaction.state.log.min.isr", "1"), kvorumtest.Property("transaction.state.log.num.partitions", "2"),
+		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")) // The result must not depend on the free space of this machine.
 	for _, id := range []string{"tx0", "tx1"} { // one for each coordinator
 		client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap), kgo.TransactionalID(id))
 		if err != nil {
@@ -53,7 +54,12 @@ func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
 	}
 	done(t, "topic", "create", "old", "--replicas", "2", "-b", c.Bootstrap)
 	done(t, "topic", "delete", "old", "--yes", "-b", c.Bootstrap)
+	for _, broker := range []string{"1", "2"} {
+		done(t, "compat", "kafka-topics", "--bootstrap-server", c.Bootstrap, "--create", "--topic", "twice", "--replica-assignment", broker)
+		done(t, "topic", "delete", "twice", "--yes", "-b", c.Bootstrap)
+	}
 	c.Stop(2)
+	want(t, kvorum(t, "topic", "purge", "twice", "--yes", "-b", c.Bootstrap).stderr, "specify the topic ID", "broker 2 did not report")
 	done(t, "topic", "purge", "old", "--yes", "-b", c.Bootstrap)
 	if r := kvorum(t, "transaction", "list", "-b", c.Bootstrap); r.code != exit.Failure || strings.Count(r.stdout, "tx") != 1 {
 		t.Errorf("want one transactional ID and a failure, got %+v", r)

@@ -55,6 +55,11 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 		group.Go(func() error {
 			address := kafka.HostPort(b.Host, uint16(b.Port))
 			a.ExpectBroker(b.NodeID, address)
+			if b.IsFenced { // It may be hung, and the query would then use up the whole timeout.
+				if _, failed[i] = a.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDeletedTopics); failed[i] != nil {
+					return nil
+				}
+			}
 			resp, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
 			if err == nil {
 				body := resp.(*protocol.DocumentResponse)
@@ -138,4 +143,15 @@ func (k *retainedTopics) incomplete() error {
 		return nil
 	}
 	return advice.Errorf(advice.ShowHealth, "broker %s did not report its retained topics", topicpart.IDList(k.unknown))
+}
+
+// couldMissTopicLike reports whether a topic on as many brokers as t could be entirely on the brokers that did not respond.
+func (k *retainedTopics) couldMissTopicLike(t *DeletedTopic) bool {
+	brokers := map[kafka.BrokerID]bool{}
+	for _, l := range slices.Concat(t.logs...) {
+		for _, id := range l.Replicas {
+			brokers[id] = true
+		}
+	}
+	return len(k.unknown) >= max(len(brokers), 1)
 }

@@ -76,6 +76,9 @@ func PlanPurge(ctx context.Context, a conn.Access, nameOrID string) (*DeletedTop
 		return nil, err
 	}
 	t, err := k.find(nameOrID)
+	if err == nil && t.ID.String() != nameOrID && k.couldMissTopicLike(t) {
+		return nil, fmt.Errorf("specify the topic ID (%s), because more than one deleted topic may be named %s: %w", t.ID, nameOrID, k.incomplete())
+	}
 	if id, invalid := kafka.ParseUUID(nameOrID); err != nil && invalid == nil {
 		t, err = unlistedTopic(ctx, a, id)
 	}
