@@ -13,6 +13,7 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/protocol"
 )
 
 // TestHungBrokerIsNamedAndNotCounted uses a broker that stays in the ISR, but does not complete new connections.
@@ -77,4 +78,12 @@ func TestSlowBrokerIsNotReportedAsIsolated(t *testing.T) {
 	if r := kvorum(t, "cluster", "health", "-b", c.Bootstrap); r.stdout == "" || strings.Contains(r.stdout, "cannot reach the active controller") {
 		t.Errorf("%+v", r)
 	}
+}
+
+func TestStatusAvoidsABrokerThatHoldsAForwardedRequest(t *testing.T) {
+	t.Parallel()
+	c := kvorumtest.StartCluster(t, 2)
+	held := c.Inject(kvorumtest.Fault{Broker: 1, Requests: []kmsg.Key{kmsg.Key(protocol.KeyDescribeBalancer)}, Delay: time.Hour})
+	defer held.Remove()
+	done(t, "cluster", "balancer", "status", "-b", c.Bootstrap)
 }

@@ -61,13 +61,9 @@ func (c *ControllerClient) Query(ctx context.Context, subject string, document, 
 
 // send tries the addresses in order until one reaches the active controller.
 func (c *ControllerClient) send(ctx context.Context, req *protocol.DocumentRequest) (*protocol.DocumentResponse, error) {
-	peer := "controller"
-	if c.access.ThroughBrokers {
-		peer = "broker"
-	}
 	var failed error
 	for _, address := range c.addresses {
-		body, err := c.access.QueryNode(ctx, peer, address, req)
+		body, err := c.sendTo(ctx, address, req)
 		if err != nil {
 			failed = err
 			continue
@@ -78,6 +74,20 @@ func (c *ControllerClient) send(ctx context.Context, req *protocol.DocumentReque
 		failed = &NoController{}
 	}
 	return nil, failed
+}
+
+// sendTo hedges a read-only request through other brokers, because the broker at address may have been isolated since it described the quorum.
+func (c *ControllerClient) sendTo(ctx context.Context, address string, req *protocol.DocumentRequest) (kmsg.Response, error) {
+	if !c.access.ThroughBrokers {
+		return c.access.QueryNode(ctx, "controller", address, req)
+	}
+	brokers := []string{address}
+	if c.Key == protocol.KeyDescribeBalancer || c.Key == protocol.KeyDescribeGuardrails {
+		brokers = append(brokers, slices.DeleteFunc(slices.Clone(c.access.peers), func(peer string) bool { return peer == address })...)
+	}
+	return Hedge[kmsg.Response]{Attempts: len(brokers), Send: func(ctx context.Context, attempt int) (kmsg.Response, error) {
+		return c.access.QueryNode(ctx, "broker", brokers[attempt], new(*req)) // Sending sets the version, so attempts cannot share the request.
+	}}.Run(ctx)
 }
 
 // route finds the addresses to use. It prefers the bootstrap broker, and queries other brokers only if that broker is down or cannot forward.
