@@ -129,11 +129,21 @@ func (c *Core) watchHangs() {
 		return
 	}
 	for _, id := range c.hangs.tick(c.pending, c.now) {
-		for _, d := range c.deaths.livenessDial(id, c.hangs.checkTimeoutMs(id)) {
+		for _, d := range c.deaths.livenessDial(id, c.checkTimeoutMs(id)) {
 			c.hangs.checkStarted(d)
 			c.out.Dials = append(c.out.Dials, d)
 		}
 	}
+}
+
+// checkTimeoutMs returns the timeout of a broker's next liveness check. An early check is short, because a hung active controller is replaced only when its
+// broker should already be fenced. It is not short for a broker with a known, broken link, whose witness would otherwise turn a brief pause into a fencing.
+func (c *Core) checkTimeoutMs(id kafka.BrokerID) int64 {
+	b, reports := c.hangs.brokers[id], c.failover.reports
+	if !b.early || reports[id] != nil || reports.witnessedSilenceMs(id, kafka.NoLeader) >= 2*b.timeoutMs {
+		return LivenessTimeoutMs
+	}
+	return min(b.timeoutMs/earlyCheckDivisor, LivenessTimeoutMs)
 }
 
 // nextHangMs returns the time at which watchHangs must run next, or 0 if nothing is scheduled.

@@ -324,11 +324,13 @@ func TestSlowFencingsExpireNoHealthyBroker(t *testing.T) {
 // A hung or stalled active controller is replaced only when its timeout expires, so its successor must not start counting again.
 func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 	for name, tc := range map[string]struct {
-		fault func(*faultCluster)
-		want  string
+		fault   func(*faultCluster)
+		checkMs int64
+		want    string
 	}{
-		"stalled": {func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} }, "5:[5 6] 5:[5 6] 6:[6 5]"},
-		"hung":    {func(c *faultCluster) { c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}} }, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
+		"stalled": {func(c *faultCluster) { c.disks = map[kafka.BrokerID]protocol.DiskFaults{4: {Stalled: true}} }, 500, "5:[5 6] 5:[5 6] 6:[6 5]"},
+		"hung":    {func(c *faultCluster) { c.down, c.unreachable = dialResults{4: {}}, accusations{5: {4}, 6: {4}} }, 100, "5:[5 6] 5:[5 6] 6:[6 5] fenced:4"},
+		"cut off": {func(c *faultCluster) { c.unreachable = accusations{4: {5, 6}, 5: {4}, 6: {4}} }, 500, "5:[5 6] 5:[5 6] 6:[6 5]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFaultCluster(t, "2")
@@ -340,8 +342,8 @@ func TestNewControllerActsOnReportsThatItReceivedAsStandby(t *testing.T) {
 			c.run(1000)
 			c.want(healthyLayout)
 			c.step(Leadership{Term: 2, Self: true})
-			if !slices.ContainsFunc(c.dials, func(d Dial) bool { return d.Broker == 4 && d.LivenessTimeoutMs == 100 }) {
-				t.Errorf("got the dials %+v, want a short liveness check", c.dials)
+			if !slices.ContainsFunc(c.dials, func(d Dial) bool { return d.Broker == 4 && d.LivenessTimeoutMs == tc.checkMs }) {
+				t.Errorf("got the dials %+v, want a liveness check of %d ms", c.dials, tc.checkMs)
 			}
 			c.run(250)
 			c.want(tc.want)

@@ -143,15 +143,6 @@ func (b *steadyBroker) due(img *image.Image, id kafka.BrokerID) bool {
 	return reg != nil && !reg.Fenced && !reg.InControlledShutdown && b.checkNumber == 0
 }
 
-// checkTimeoutMs returns the timeout of the check that tick has requested. An early check is short, because it fences nothing without a witness, and
-// because a hung active controller is replaced only when its broker should already be fenced.
-func (w *hangWatch) checkTimeoutMs(id kafka.BrokerID) int64 {
-	if b := w.brokers[id]; b.early {
-		return min(b.timeoutMs/earlyCheckDivisor, LivenessTimeoutMs)
-	}
-	return LivenessTimeoutMs
-}
-
 // checkStarted records the liveness check in flight.
 func (w *hangWatch) checkStarted(d Dial) { w.brokers[d.Broker].checkNumber = d.Number }
 
