@@ -76,17 +76,21 @@ func (c *ControllerClient) send(ctx context.Context, req *protocol.DocumentReque
 	return nil, failed
 }
 
-// sendTo hedges a read-only request through other brokers, because the broker at address may have been isolated since it described the quorum.
+// sendTo hedges a status command's query through other brokers, because the broker at address may have been isolated since it described the quorum.
 func (c *ControllerClient) sendTo(ctx context.Context, address string, req *protocol.DocumentRequest) (kmsg.Response, error) {
 	if !c.access.ThroughBrokers {
 		return c.access.QueryNode(ctx, "controller", address, req)
 	}
 	brokers := []string{address}
-	if c.Key == protocol.KeyDescribeBalancer || c.Key == protocol.KeyDescribeGuardrails {
+	if c.access.Liveness != nil && (c.Key == protocol.KeyDescribeBalancer || c.Key == protocol.KeyDescribeGuardrails) {
 		brokers = append(brokers, slices.DeleteFunc(slices.Clone(c.access.peers), func(peer string) bool { return peer == address })...)
 	}
 	return Hedge[kmsg.Response]{Attempts: len(brokers), Send: func(ctx context.Context, attempt int) (kmsg.Response, error) {
-		return c.access.QueryNode(ctx, "broker", brokers[attempt], new(*req)) // Sending sets the version, so attempts cannot share the request.
+		resp, err := c.access.QueryNode(ctx, "broker", brokers[attempt], new(*req)) // Sending sets the version, so attempts cannot share the request.
+		if err == nil && attempt > 0 {
+			err = DocumentError(resp.(*protocol.DocumentResponse)) // A rejection by a peer must not cancel the first attempt.
+		}
+		return resp, err
 	}}.Run(ctx)
 }
 
