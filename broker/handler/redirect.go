@@ -105,7 +105,7 @@ func (c *call) withCurrentLeader(t *image.Topic, id kafka.PartitionID, p *image.
 // serveOrRedirect calls next, and redirects the requests that concern a coordinator or the whole broker. Handlers redirect single partitions themselves.
 func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Response, error) {
 	if s := c.redirects(); s != nil && coordinatorRedirected(s, c.image, c.Body) {
-		return c.notCoordinator(), nil
+		return c.notCoordinator(false), nil
 	}
 	resp, err := next(ctx, c)
 	s := c.redirects()
@@ -121,17 +121,38 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 		return resp, listener.ErrRedirected
 	}
 	if ctx.Err() != nil && coordinatorRedirected(s, c.image, c.Body) {
-		return c.notCoordinator(), nil
+		return c.notCoordinator(true), nil
 	}
 	return resp, err
 }
 
-func (c *call) notCoordinator() listener.Response {
-	return listener.Reply(protocol.Failure(c.Request.Request, errcode.NotCoordinator.Err()))
+// notCoordinator returns the response to a request for a redirected coordinator. pending is true if the request arrived before the redirection.
+func (c *call) notCoordinator(pending bool) listener.Response {
+	switch {
+	case listedTopic(c.Body) == "":
+		return listener.Reply(protocol.Failure(c.Request.Request, errcode.NotCoordinator.Err()))
+	case pending: // The new coordinators have responded before they took over, and a client would retry any retriable error only on this broker.
+		return listener.Reply(protocol.Failure(c.Request.Request, errcode.UnknownServerError.Err()))
+	}
+	return listener.Reply(c.Body.ResponseKind()) // Clients query every broker, and the new coordinators list the entries.
+}
+
+// listedTopic returns the state topic of a request that lists the entries of all local coordinators, or "" for any other request.
+func listedTopic(req kmsg.Request) string {
+	switch req.(type) {
+	case *kmsg.ListGroupsRequest:
+		return kafka.OffsetsTopic
+	case *kmsg.ListTransactionsRequest:
+		return kafka.TransactionsTopic
+	}
+	return ""
 }
 
 // coordinatorRedirected reports whether a request is for a coordinator whose state partition is redirected.
 func coordinatorRedirected(s *redirect.State, im *image.Image, req kmsg.Request) bool {
+	if topic := listedTopic(req); topic != "" {
+		return s.LeadsNone(im.TopicByName(topic))
+	}
 	topic, keys := kafka.OffsetsTopic, memberGroups(req)
 	if id := transactionalIDOf(req); id != nil {
 		topic, keys = kafka.TransactionsTopic, []string{*id}

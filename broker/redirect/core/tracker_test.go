@@ -201,3 +201,15 @@ func TestUnparkedFetchDoesNotDelayRedirection(t *testing.T) {
 		s.after(graceMs, Redirect)
 	}
 }
+
+func TestLeadsNoneNeedsASuccessorForEveryPartition(t *testing.T) {
+	s := newStory(t)
+	s.LeaseExpired, s.Unreachable = true, brokers{2, 3}
+	s.after(0)
+	for _, id := range []kafka.PartitionID{2, 1, 0} {
+		s.respond(id, Leader{3, 6})
+		if s.after(graceMs, Redirect); s.last.View.LeadsNone(s.Image.TopicByName("t")) != (id == 0) {
+			t.Errorf("wrong result after partition %d has moved", id)
+		}
+	}
+}

@@ -84,3 +84,16 @@ func (v *View) MayCommit(t *image.Topic, id kafka.PartitionID) bool {
 	p := t.Partition(id)
 	return p != nil && p.Leader == v.self
 }
+
+// LeadsNone reports whether every partition of t that this broker has led is known to have another leader. It is false if t is nil.
+func (v *View) LeadsNone(t *image.Topic) bool {
+	if t == nil {
+		return false
+	}
+	for id, p := range t.Partitions() {
+		if verdict, leader := v.Route(t, id); p.Leader == v.self && (verdict != Redirect || leader.ID == kafka.NoLeader) {
+			return false
+		}
+	}
+	return true
+}

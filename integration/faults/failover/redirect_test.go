@@ -46,6 +46,21 @@ func TestFailedBrokerRedirectsClients(t *testing.T) {
 	}
 }
 
+// TestListsAcrossAStall checks that a list that waits for a stalled coordinator is complete or fails, and that later lists succeed during the stall.
+func TestListsAcrossAStall(t *testing.T) {
+	testtier.Soak(t)
+	b := startTestbed(t, kvorum, reference)
+	complete := func(out string) bool { return strings.Count(out, "\nt") == len(b.load.copiers) }
+	stall(b, b.chooseTarget(false, 0))
+	if out, err := b.command("transaction list", nil); err == nil && !complete(out) {
+		t.Errorf("an incomplete list succeeded:\n%s", out)
+	}
+	b.WaitUntil("the list is complete", func() bool {
+		out, err := b.command("transaction list", nil)
+		return err == nil && complete(out)
+	})
+}
+
 // requireEarlyFailure sends an acks=all write with a timeout of an hour to a broker that has just failed. The broker must fail the write or disconnect,
 // and must then reject the next write.
 func (b *testbed) requireEarlyFailure(m *machine) {
