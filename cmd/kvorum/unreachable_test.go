@@ -87,3 +87,10 @@ func TestStatusAvoidsABrokerThatHoldsAForwardedRequest(t *testing.T) {
 	defer held.Remove()
 	done(t, "cluster", "balancer", "status", "-b", c.Bootstrap)
 }
+
+func TestHealthFailsIfACoordinatorDoesNotRespond(t *testing.T) {
+	t.Parallel()
+	c := kvorumtest.StartCluster(t, 1)
+	defer c.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListGroups}, Delay: time.Hour}).Remove()
+	want(t, kvorum(t, "cluster", "health", "-b", c.Bootstrap).stdout, "not healthy", "groups and transactions timed out")
+}

@@ -17,10 +17,9 @@ import (
 	"kvorum/protocol/rebalancelog"
 )
 
-// checkGroups warns about groups that rebalance repeatedly and names the responsible member. Only kvorum brokers report this.
-func (h *Report) checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) {
-	ctx, cancel := c.Within(ctx)
-	defer cancel()
+// checkGroups returns warnings about groups that rebalance repeatedly and names the responsible member. Only kvorum brokers report this.
+func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) (warnings []Finding, timedOut bool) {
+	late := make([]bool, len(brokers))
 	reported := make([][]rebalancelog.RebalanceLoop, len(brokers))
 	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		if b.State != cluster.BrokerUp {
@@ -29,8 +28,10 @@ func (h *Report) checkGroups(ctx context.Context, c *conn.Cluster, brokers []clu
 		req := kmsg.NewPtrListGroupsRequest()
 		req.StatesFilter = []string{"none"} // only the tag is needed, not the groups
 		req.UnknownTags.Set(protocol.TagRebalances, nil)
+		start := time.Now()
 		resp, err := c.Client.Broker(int(b.ID)).Request(ctx, req)
 		if err != nil {
+			late[i] = time.Since(start) >= conn.ResponseTimeout // franz-go can report its own timeout as a dead connection.
 			return
 		}
 		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, protocol.TagRebalances); ok {
@@ -40,8 +41,9 @@ func (h *Report) checkGroups(ctx context.Context, c *conn.Cluster, brokers []clu
 	all := slices.Concat(reported...)
 	slices.SortFunc(all, func(a, b rebalancelog.RebalanceLoop) int { return strings.Compare(a.Group, b.Group) })
 	for _, circle := range all {
-		h.Warnings = append(h.Warnings, rebalanceLoopFinding(&circle))
+		warnings = append(warnings, rebalanceLoopFinding(&circle))
 	}
+	return warnings, slices.Contains(late, true)
 }
 
 func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {

@@ -158,14 +158,30 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 			return nil, err
 		}
 	}
-	h.checkTransactions(ctx, c, topics)
-	h.checkGroups(ctx, c, brokers)
+	h.checkCoordinators(ctx, c, topics, brokers)
 	if !quorum.active {
 		h.postponeChanges()
 	}
 	h.sortFindings(quorum)
 	h.Healthy = len(h.Findings) == 0
 	return h, nil
+}
+
+// checkCoordinators runs the checks of groups and transactions, which skip brokers that fail. A timeout that no other finding explains is a finding.
+func (h *Report) checkCoordinators(ctx context.Context, c *conn.Cluster, topics kadm.TopicDetails, brokers []cluster.BrokerInfo) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	var checking sync.WaitGroup
+	checking.Go(func() { h.checkTransactions(ctx, c, topics) })
+	warnings, timedOut := checkGroups(ctx, c, brokers)
+	checking.Wait()
+	h.Warnings = append(h.Warnings, warnings...)
+	if (timedOut || ctx.Err() != nil) && len(h.Findings) == 0 {
+		h.Findings = append(h.Findings, Finding{
+			Of: OfGroups, Problem: "the check of groups and transactions timed out", Partitions: []string{},
+			Meaning: "a broker is overloaded, or has failed during this check", Remedy: "repeat the check, with a longer timeout if the cluster is large",
+		})
+	}
 }
 
 // sortFindings moves the findings that clients already notice to the front: offline partitions, and then partitions that reject writes. Only the loss

@@ -35,8 +35,6 @@ func (h *Report) checkTransactions(ctx context.Context, c *conn.Cluster, topics 
 	if !topics.Has(kafka.TransactionsTopic) {
 		return // the cluster has never had a transaction
 	}
-	ctx, cancel := c.Within(ctx)
-	defer cancel()
 	var unknown []string
 	var wg sync.WaitGroup
 	wg.Go(func() { unknown = listed(ctx, c, -1, transactions.StateUnknown) })
