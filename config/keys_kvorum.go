@@ -59,6 +59,11 @@ var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.serve.without.quorum.logins.max.ms", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnBroker,
 		Doc: "How long a broker that cannot reach a controller keeps authenticating SCRAM users and delegation tokens, whose credentials may have been revoked " +
 			"since. Super users can always authenticate, and the other brokers must be super users. -1 means no limit."},
+	{Name: "kvorum.scrub.interval.ms", Type: Long, Default: is("604800000"), Valid: between(0, 31536000000), Scopes: clusterWide, Effect: OnBroker,
+		Doc: "How often the scrubber reads each replica from the device and compares it with the other in-sync replicas. The default is one week. With 0, " +
+			"the broker scrubs only at the request of `kvorum cluster scrub` or of another broker."},
+	{Name: "kvorum.scrub.bytes.per.second", Type: Long, Default: is("16777216"), Valid: atLeast(1048576), Scopes: clusterWide, Effect: OnBroker,
+		Doc: "Limit on the scrubber's read throughput on one broker, also during `kvorum cluster scrub`. The default covers about 10 TB per week."},
 	{Name: "kvorum.disk.min.free.bytes", Type: Long, Default: is("67108864"), Valid: atLeast(0), Effect: OnController,
 		Doc: "Free disk space in a log directory below which a broker rejects client writes to that directory and a controller gives up leadership, until free " +
 			"space is 25% above the threshold. Capped at 1/32 of the disk. The threshold applies once the disk has also had enough space for the reserve. With 0, " +

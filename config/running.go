@@ -32,6 +32,7 @@ type Running struct {
 	ConnectionRate           float64
 	// CordonedDirs lists the entries of log.dirs that cordoned.log.dirs selects.
 	CordonedDirs []string
+	Scrub        Scrub
 
 	remote RemoteTuning
 }
@@ -47,6 +48,7 @@ func (l Layers) Running() Running {
 		DeadLetterPrefix:  l.value(nodeIndex["errors.deadletterqueue.topic.name.prefix"]).Text,
 		CreateDeadLetters: l.flag("errors.deadletterqueue.auto.create.topics.enable"),
 		CordonedDirs:      l.cordonedDirs(),
+		Scrub:             l.Scrub(),
 		remote:            l.remoteTuning(),
 	}
 	r.Hosts, _ = parseHostLimits(l.value(nodeIndex[hostLimitsKey]).Text) // invalid entries were already rejected or ignored
@@ -63,6 +65,14 @@ func (l Layers) Running() Running {
 		BytesPerSecond: rate, Backoff: l.millis("log.cleaner.backoff.ms"),
 	}
 	return r
+}
+
+// Scrub holds kvorum.scrub.interval.ms and kvorum.scrub.bytes.per.second.
+type Scrub struct{ IntervalMs, BytesPerSecond int64 }
+
+// Scrub returns the current configs of the scrubber.
+func (l Layers) Scrub() Scrub {
+	return Scrub{IntervalMs: l.Number("kvorum.scrub.interval.ms"), BytesPerSecond: l.Number("kvorum.scrub.bytes.per.second")}
 }
 
 func (l Layers) millis(name string) time.Duration { return milliseconds(l.Number(name)) }

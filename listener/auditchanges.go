@@ -143,7 +143,7 @@ var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRecoverQuorum: "recovery", protocol.KeyDeletedTopics: "topic", protocol.KeyRestoreTopic: "topic",
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
 	protocol.KeyAlterBalancer: "balancer", protocol.KeyAlterMirror: "mirror", protocol.KeySyncMirror: "mirror",
-	protocol.KeyAlterRetentionHolds: "retention-holds",
+	protocol.KeyAlterRetentionHolds: "retention-holds", protocol.KeyStartScrub: "scrub", protocol.KeySkipCorruptRecords: "topic",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -186,12 +186,12 @@ func (l *resourceList) addReleasedTopics(r *protocol.DocumentRequest) {
 }
 
 // documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a
-// guardrail, the balancer or a mirror, it is the change itself.
+// guardrail, the balancer, a mirror, a scrub or skipped records, it is the change itself.
 func documentDetail(r *protocol.DocumentRequest) string {
-	if key := protocol.Key(r.Key()); key == protocol.KeyAlterGuardrails || key == protocol.KeyAlterBalancer {
+	switch protocol.Key(r.Key()) {
+	case protocol.KeyAlterGuardrails, protocol.KeyAlterBalancer, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords:
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
-	}
-	if key := protocol.Key(r.Key()); key == protocol.KeyAlterMirror || key == protocol.KeySyncMirror {
+	case protocol.KeyAlterMirror, protocol.KeySyncMirror:
 		return mirrorDetail(r.Document)
 	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size

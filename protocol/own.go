@@ -36,6 +36,10 @@ const (
 	KeyDescribeRetentionHolds
 	KeyAlterRetentionHolds
 	KeyConfirmMetadata
+	KeyDescribeScrub
+	KeyStartScrub
+	KeyCompareReplica
+	KeySkipCorruptRecords
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -99,6 +103,10 @@ var own = [...]API{
 	{Key: KeyDescribeRetentionHolds, Name: "DescribeRetentionHolds", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
 	{Key: KeyAlterRetentionHolds, Name: "AlterRetentionHolds", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
 	{Key: KeyConfirmMetadata, Name: "ConfirmMetadata", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
+	{Key: KeyDescribeScrub, Name: "DescribeScrub", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
+	{Key: KeyStartScrub, Name: "StartScrub", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
+	{Key: KeyCompareReplica, Name: "CompareReplica", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
+	{Key: KeySkipCorruptRecords, Name: "SkipCorruptRecords", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -127,6 +135,10 @@ const ownShapes = `20000 0-0 T
 20022 0-0 cdT
 20023 0-0 cdT
 20024 0-0 cdT
+20025 0-0 cdT
+20026 0-0 cdT
+20027 0-0 cdT
+20028 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -140,7 +152,8 @@ func NewRequest(k Key) kmsg.Request {
 		return new(GetReplicaLogInfoRequest)
 	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
 		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients,
-		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds, KeyConfirmMetadata:
+		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds, KeyConfirmMetadata,
+		KeyDescribeScrub, KeyStartScrub, KeyCompareReplica, KeySkipCorruptRecords:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

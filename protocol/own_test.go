@@ -41,6 +41,10 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyDescribeRetentionHolds, "", []byte(`{}`)),
 		NewDocumentRequest(KeyAlterRetentionHolds, "", []byte(`{}`)),
 		ConfirmationQuery{Node: 1}.Request(),
+		NewDocumentRequest(KeyDescribeScrub, "", []byte(`{}`)),
+		NewDocumentRequest(KeyStartScrub, "", []byte(`{}`)),
+		NewDocumentRequest(KeyCompareReplica, "", []byte(`{}`)),
+		NewDocumentRequest(KeySkipCorruptRecords, "", []byte(`{}`)),
 	}
 }
 
