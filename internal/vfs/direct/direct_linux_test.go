@@ -1,0 +1,37 @@
+package direct
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"kvorum/internal/vfs"
+)
+
+func TestReadsNeitherUseNorChangeThePageCache(t *testing.T) {
+	const size = 4 << 20
+	f, data := randomFile(t, vfs.Default, t.TempDir(), size)
+	fromDevice := func(file vfs.File) bool {
+		var before, after unix.Rusage
+		_ = unix.Getrusage(unix.RUSAGE_SELF, &before)
+		if _, err := file.ReadAt(data, 0); err != nil {
+			t.Fatal(err)
+		}
+		_ = unix.Getrusage(unix.RUSAGE_SELF, &after)
+		return (after.Inblock-before.Inblock)*512 >= size
+	}
+	if vfs.DropCache(f, 0); !fromDevice(f) {
+		t.Skip("the temporary directory is not on a block device")
+	}
+	r := NewReader(f)
+	defer r.Release()
+	if !fromDevice(r) {
+		t.Error("the read was served from the page cache")
+	}
+	if fromDevice(f) {
+		t.Error("the read evicted the file")
+	}
+	if vfs.DropCache(f, 0); !fromDevice(r) || !fromDevice(f) {
+		t.Error("the read filled the page cache")
+	}
+}

@@ -1,0 +1,13 @@
+//go:build !linux
+
+package direct
+
+import (
+	"os"
+
+	"kvorum/internal/vfs"
+)
+
+func reopen(vfs.File) *os.File { return nil }
+
+func readOnce(f *os.File, p []byte, at int64) (int, error) { return f.ReadAt(p, at) }
