@@ -79,9 +79,9 @@ func (l stateLog) WaitCommitted(ctx context.Context, upTo kafka.Offset) error {
 	return l.partition.WaitCommitted(ctx, upTo, l.epoch)
 }
 
-// Yield implements statelog.Log.
-func (l stateLog) Yield(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
-	return l.partition.Yield(ctx, corrupt)
+// Repair implements statelog.Log.
+func (l stateLog) Repair(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+	return l.partition.Repair(ctx, corrupt)
 }
 
 func groupConfig(r config.GroupRules, restoreWindow time.Duration) groupcore.Config {

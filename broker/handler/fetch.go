@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/repair"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -31,6 +32,9 @@ import (
 //   - v16 reports the current leader and its endpoint (KIP-951).
 func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.FetchRequest)
+	if repair.IsRangeRead(req) && c.mayReplicate() {
+		return listener.Reply(h.cfg.Replicas.ServeRangeRead(req)), nil
+	}
 	replicates := (follower(req) >= 0 || isRepairCopy(req)) && c.mayReplicate()
 	plan, code := h.sessions.begin(req, replicates, h.steady.Ms(h.cfg.Clock.Now()))
 	offer, parks := protocol.OfferedParking(req)

@@ -41,7 +41,7 @@ func (f *fetchOp) fetchPastBarriers(ctx context.Context, o replica.FetchOptions)
 	}
 }
 
-// endOfBarriers returns the offset after the last batch, if all batches are producer barriers.
+// endOfBarriers returns the offset after the last batch, if all batches are producer barriers or stand in for skipped records.
 func endOfBarriers(records storage.Slice) (end kafka.Offset, found bool) {
 	if n := records.Len(); n == 0 || n%batch.HeaderSize != 0 || n > maxSkippedBarriers*batch.HeaderSize {
 		return 0, false
@@ -51,7 +51,7 @@ func endOfBarriers(records storage.Slice) (end kafka.Offset, found bool) {
 		return 0, false
 	}
 	for v, err := range batch.All(data) {
-		if err != nil || !v.Barrier() {
+		if err != nil || v.Count() > 0 || v.ProducerID() >= 0 {
 			return 0, false
 		}
 		end = v.EndOffset()

@@ -55,23 +55,12 @@ func (s *Service) copyNext(ctx context.Context, t *tracked) error {
 		}
 	})
 	if errors.Is(err, object.ErrCorrupt) {
-		s.findCorruption(r.log, segment)
+		err = errors.Join(err, r.log.Inspect(segment.Start, int64(segment.Size))) // This starts the repair.
 	}
 	if err != nil {
 		return fmt.Errorf("copy the segment at offset %d: %w", segment.Start, err)
 	}
 	return nil
-}
-
-// findCorruption reads a segment until the log records the corrupt batch, which starts the repair from another replica.
-func (s *Service) findCorruption(l *storage.Log, segment core.Segment) {
-	for at := max(segment.Start, l.LocalStart()); at <= segment.Last && l.Corruption() == nil && l.Inspect(at) == nil; {
-		batch, err := l.Locate(at)
-		if err != nil {
-			return
-		}
-		at = batch.Last + 1
-	}
 }
 
 // copySegment uploads a segment between the two records that start and finish its copy.

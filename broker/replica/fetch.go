@@ -91,7 +91,7 @@ type FetchResult struct {
 	Preferred kafka.BrokerID
 	// Leader is the current leader. It is set if Err indicates that this broker is not the leader.
 	Leader CurrentLeader
-	// Remote is true if the offset is only in remote storage. Records is empty while the download is in progress.
+	// Remote is true if the offset must be downloaded from remote storage or repaired from another replica. Records is empty until then.
 	Remote bool
 	// Note is the leader's note for a follower or a repair copy, or nil. It is also set with OFFSET_OUT_OF_RANGE.
 	Note *deletion.Note
@@ -228,6 +228,9 @@ func (ps *Partitions) readPartition(o *FetchOptions, in *FetchPartition, maxByte
 	}
 	r, err := p.read(o, in, maxBytes, minOne)
 	if err != nil {
+		if !o.isFollower() && p.awaitsRepair(err, in.Offset) {
+			r.Remote, err = true, errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is being repaired", in.Offset, p.name)
+		}
 		r.Records.Release()
 		failed := failedFetch(ps.failed(p, err))
 		failed.Note = r.Note

@@ -2,15 +2,18 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
@@ -30,6 +33,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 	}
 	var outside []outOfRange
 	var unflushed []*Partition
+	var reports []kmsg.Request
 	records := false
 	for i := range response.Topics {
 		t := &response.Topics[i]
@@ -42,7 +46,9 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				outside = append(outside, outOfRange{l, NoteIn(&p.UnknownTags)})
 			default:
-				f.processPartition(ctx, l, p)
+				if f.processPartition(ctx, l, p); l.failures > 0 && hasInvalidBatch(p.RecordBatches) {
+					reports = append(reports, f.corruptionReport(l, len(p.RecordBatches)))
+				}
 				if l.partition.Log().FlushDue() {
 					unflushed = append(unflushed, l.partition)
 				}
@@ -60,7 +66,35 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			return err
 		}
 	}
+	for _, report := range reports {
+		if _, err := f.send(ctx, report); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// hasInvalidBatch reports whether fetched records are corrupt or out of order. Apache Kafka may end them with a partial batch.
+func hasInvalidBatch(records []byte) bool {
+	var next kafka.Offset
+	for v, err := range batch.All(records) {
+		if err != nil {
+			return !errors.Is(err, batch.ErrShort)
+		}
+		if v.CheckCRC() != nil || v.BaseOffset() < next {
+			return true
+		}
+		next = v.EndOffset()
+	}
+	return false
+}
+
+// corruptionReport returns the request that makes the leader verify the records that it has sent without checking them.
+func (f *fetcher) corruptionReport(l *fetchState, bytes int) kmsg.Request {
+	if l.failures == 1 {
+		f.logger.Error("received corrupt records from the leader", "partition", l.partition.name, "offset", l.sent.Offset)
+	}
+	return repair.NewRangeRead(l.partition.topicID, l.partition.name, l.sent.Offset, bytes)
 }
 
 // processPartition passes one partition's response to its replica (AbstractFetcherThread.processFetchRequest in Apache Kafka). An error delays only

@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// A replica is incomplete if it lacks a prefix that another replica retains, or if it may have missed a purge. It is repaired like a corrupt replica, with
+// A replica is incomplete if it lacks a prefix that another replica retains, or if it may have missed a purge. It is repaired with
 // a copy of the leader's log. A leader that lacks a prefix must first become a follower.
 
 // stale reports whether this follower waits for a rebuild.
@@ -50,15 +50,12 @@ func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition
 	return d
 }
 
-// resignForPrefix gives up the leadership, like Yield, if an in-sync follower has the prefix and this broker has the disk space to fetch it.
+// resignForPrefix gives up the leadership if an in-sync follower has the prefix and this broker has the disk space to fetch it.
 func (p *Partition) resignForPrefix(ctx context.Context) error {
 	ps, holder := p.owner, kafka.NoLeader
 	im := ps.image.Load()
 	if state := im.Partition(p.topicID, p.name.Partition); state == nil || state.Directory(ps.self) == kafka.DirectoryLost {
 		return nil
-	}
-	if im.MetadataVersion().Before(image.MV37IV2) {
-		return fmt.Errorf("cannot give up the leadership below metadata.version 3.7; move the leadership of %s to another broker", p.name)
 	}
 	p.mu.Lock()
 	if p.leader != nil {
@@ -72,14 +69,13 @@ func (p *Partition) resignForPrefix(ctx context.Context) error {
 	if err == nil {
 		err = ps.dirs.CanRepair(p.name, size)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = p.resign("leader lacks its earliest records, transferring leadership to a replica that has them")
 	}
-	ps.logger.Error("leader lacks its earliest records, transferring leadership to a replica that has them", "partition", p.name,
-		"log_start", p.Log().LogStart())
-	p.resignedAt = p.Log().LogStart()
-	ps.dirAssignments.assign(p, kafka.DirectoryLost)
-	return nil
+	if err == nil {
+		p.resignedAt = p.Log().LogStart()
+	}
+	return err
 }
 
 func (p *Partition) awaitsPrefixHolder(isr []kafka.BrokerID) bool {

@@ -9,6 +9,7 @@ import (
 
 	faultscore "kvorum/broker/faults/core"
 	"kvorum/broker/remote/reader"
+	"kvorum/broker/repair"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -110,6 +111,7 @@ type Partitions struct {
 	fetchers                         *fetchers
 	journal                          *journal
 	truncationGuard                  *TruncationGuard
+	repairer                         *repair.Repairer
 	keepDeleted                      time.Duration
 	moves                            *moves
 	moveRate                         atomic.Int64 // bytes per second
@@ -152,6 +154,7 @@ func New(c Config) *Partitions {
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)
+	ps.repairer = repair.New(repair.Config{Self: c.Self, Dirs: c.Dirs, Replicas: repairHost{ps}, Clock: c.Clock, Log: c.Log})
 	ps.image.Store(image.Empty())
 	ps.moveRate.Store(ps.newSettings(image.Empty()).layers.Number(moveRateKey))
 	return ps

@@ -12,7 +12,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// A replica with corrupt records is repaired while this broker is a follower. One goroutine fetches a full copy of the leader's log alongside the
+// A replica that package repair cannot fix is rebuilt while it is a follower. One goroutine fetches a full copy of the leader's log alongside the
 // local log (logdirs.Dirs.BeginRepair), one replica at a time and within the rate limit for log directory moves. It swaps the two logs when core
 // decides that the copy is complete. Until then only the corrupt log is visible, and it keeps its readable records. Its files are deleted after the
 // swap, like the files of a moved replica, because every record in them is in the copy or was set aside.
@@ -79,7 +79,8 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		r.ps.dropCopy(p) // the log is not compacted while a copy exists
 	}
 	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
-	if remedy == core.NoRepair && !resigns {
+	yields := p.mustResign()
+	if remedy == core.NoRepair && !resigns && !yields {
 		return
 	}
 	rest := r.backoffs[p]
@@ -93,6 +94,10 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	subject := "a replica" // Only its copy shows that it needed a repair.
 	var err error
 	switch {
+	case yields:
+		if subject, err = "a corrupt leader", p.resign("corrupt leader can only be repaired as a follower, transferring leadership"); err == nil {
+			return
+		}
 	case resigns:
 		if subject, err = "a leader that lacks its earliest records", p.resignForPrefix(ctx); err == nil {
 			return
@@ -136,6 +141,9 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	none := core.RepairState{Self: ps.self, Leader: kafka.NoLeader}
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Repairing(p.name)
+	if corruption != nil && !p.needsCopy() {
+		corruption = nil
+	}
 	l := p.Log()
 	lacksPrefix := l != nil && l.LacksPrefix()
 	missesPrefix, stale := p.missesPrefix(), p.stale()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
@@ -33,6 +34,9 @@ func (r directPeer) DoInterruptible(ctx, _ context.Context, req kmsg.Request) (k
 func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	switch req := sent(req).(type) {
 	case *kmsg.FetchRequest:
+		if req.Version = 17; repair.IsRangeRead(req) {
+			return r.leader.ps.ServeRangeRead(req), nil
+		}
 		return r.fetch(ctx, req), nil
 	case *kmsg.ListOffsetsRequest:
 		return r.listOffsets(req), nil
@@ -218,6 +222,22 @@ func (w *pair) overwriteIn(t *testing.T, of *world, file string, at int64, data 
 	}
 }
 
+// corruptBeyondRangeRepair corrupts a batch of the follower that it cannot replace, because the other replica seems to have another history there.
+func (w *pair) corruptBeyondRangeRepair(t *testing.T) {
+	t.Helper()
+	l := w.replica(t).Log()
+	w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
+	if _, err := l.Read(15, 100, 60, true); errcode.CodeOf(err) != errcode.CorruptMessage {
+		t.Fatal("corruption was not detected", err)
+	}
+	epochs, wrong := l.Outline().Epochs, []kafka.EpochStart{{Epoch: 7}}
+	_, err := l.ReplaceEpochs(epochs, wrong)
+	w.follower.ps.repairer.RepairAll(t.Context())
+	if _, restoreErr := l.ReplaceEpochs(wrong, epochs); err != nil || restoreErr != nil || !w.replica(t).needsCopy() {
+		t.Fatal("the replica does not need a copy", err, restoreErr)
+	}
+}
+
 func (w *pair) maybeRepair(t *testing.T) { w.repairs.maybeRepair(t.Context(), w.replica(t)) }
 
 // checkLogsMatch checks that the follower's log is intact and matches the leader's byte for byte.
@@ -260,10 +280,7 @@ func TestCorruptFollowerIsRepaired(t *testing.T) {
 	if w.follower.dirs.Repairing(p.name) {
 		t.Fatal("an intact log is being repaired")
 	}
-	w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
-	if _, err := p.ReadLog(15, 100); errcode.CodeOf(err) != errcode.CorruptMessage {
-		t.Fatal("corruption was not detected", err)
-	}
+	w.corruptBeyondRangeRepair(t)
 	w.leader.mustProduce("orders", 10)
 	w.sync(t) // the third replica does not fetch, so these records are not committed
 	old := p.Log()
@@ -304,11 +321,8 @@ func TestARepairWaits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newPair(t)
-			w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
+			w.corruptBeyondRangeRepair(t)
 			old := w.replica(t).Log()
-			if _, err := old.Read(15, 100, 60, true); errcode.CodeOf(err) != errcode.CorruptMessage {
-				t.Fatal("corruption was not detected", err)
-			}
 			obstacle.begin(t, w)
 			w.maybeRepair(t)
 			if p := w.replica(t); p.Log() != old || w.follower.dirs.Repairing(p.name) != obstacle.begun {

@@ -54,7 +54,7 @@ func TestCorruptLogIsSuspectUntilItIsRepaired(t *testing.T) {
 	if _, err := p.ReadLog(15, 100); !w.follower.ps.SuspectLogs().Contains(p.topicID, 0) {
 		t.Errorf("the log is not suspect after a read that returned %v", err)
 	}
-	if w.maybeRepair(t); w.follower.ps.SuspectLogs().Contains(p.topicID, 0) {
+	if w.follower.ps.repairer.RepairAll(t.Context()); w.follower.ps.SuspectLogs().Contains(p.topicID, 0) {
 		t.Error("the repaired log is still suspect")
 	}
 }

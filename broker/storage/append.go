@@ -186,6 +186,7 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	l.noteEpochs(records, r)
 	l.noteAppend(s, records, r, c.FlushMessages)
 	l.end.Store(int64(r.last) + 1)
+	s.writes.Add(s.size.Load(), o.NowMs)
 	s.size.Add(r.size)
 	s.modified = o.NowMs
 	return a, nil

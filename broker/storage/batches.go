@@ -1,7 +1,8 @@
 package storage
 
 import (
-	"kvorum/broker/storage/internal/batchscan"
+	"io"
+
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -16,37 +17,30 @@ type Batch struct {
 }
 
 // Batches returns the batches of the Slice up to and including the first one that reaches offset upTo. It returns at least one batch unless the Slice
-// is empty.
+// is empty. Like AppendTo, it verifies them and stops before a corrupt one.
 func (s Slice) Batches(upTo kafka.Offset) ([]Batch, error) {
 	if s.length == 0 {
 		return nil, nil
 	}
 	if s.memory != nil {
-		return batchesInMemory(*s.memory, upTo)
+		return batchesInMemory(*s.memory, 0, upTo)
 	}
-	w := batchscan.Headers(s.f, s.file.Name())
-	defer w.Release()
 	var all []Batch
-	for position, limit := s.position, s.position+s.length; position < limit; {
-		h, err := w.Next(position, limit)
-		if err != nil {
-			return all, err
+	position := s.position
+	err := s.eachRun(func(run []byte) error {
+		some, err := batchesInMemory(run, position, upTo)
+		if all, position = append(all, some...), position+int64(len(run)); err == nil && all[len(all)-1].Last >= upTo {
+			return io.EOF
 		}
-		v := w.RawHeader(h)
-		all = append(all, Batch{
-			Base: h.Base, Last: h.Last, Producer: v.ProducerID(), Transactional: v.Transactional(), Control: v.Control(),
-			position: h.Position, size: h.Size,
-		})
-		if h.Last >= upTo {
-			break
-		}
-		position = h.End()
+		return err
+	})
+	if len(all) > 0 {
+		return all, nil
 	}
-	return all, nil
+	return nil, err
 }
 
-func batchesInMemory(batches []byte, upTo kafka.Offset) (all []Batch, _ error) {
-	var position int64
+func batchesInMemory(batches []byte, position int64, upTo kafka.Offset) (all []Batch, _ error) {
 	for v, err := range batch.All(batches) {
 		if err != nil {
 			return all, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"strings"
@@ -112,7 +111,6 @@ type cleaning struct {
 	nowMs       int64
 	r           DirtyRange
 	o           CleanerOptions
-	buf         []byte // read buffer
 	out         []byte // write buffer
 	throttle    Throttle
 	truncations int64 // Log.truncations at the start of the round
@@ -124,10 +122,7 @@ type cleaning struct {
 func (l *Log) Compact(ctx context.Context, r DirtyRange, o CleanerOptions, throttle Throttle, nowMs int64) (kafka.Offset, []string, error) {
 	c := &cleaning{l: l, nowMs: nowMs, r: r, o: o, throttle: throttle}
 	end, replaced, err := c.clean(ctx)
-	if errors.Is(err, filecache.ErrGone) {
-		err = ErrRewriteAborted
-	}
-	return end, replaced, err
+	return end, replaced, abortedIfGone(err)
 }
 
 func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
@@ -201,74 +196,42 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *compaction.OffsetMap) 
 	return nil
 }
 
-// read calls each for every batch of a segment, starting at position, until each returns false.
+// read verifies the batches of a segment from a position on, and calls each for them until it returns false.
 func (c *cleaning) read(ctx context.Context, s *segment, position int64, each func(batch.View) (bool, error)) error {
+	if err := s.corruptionFrom(position); err != nil {
+		return err
+	}
 	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
 	defer s.log.Release()
-	if c.buf == nil {
-		c.buf = make([]byte, c.o.buffer())
-	}
-	size := s.size.Load()
-	for position < size {
-		if ctx.Err() != nil {
-			return ErrRewriteAborted
+	c.l.appending.Lock()
+	state := c.l.stateOf(s)
+	c.l.appending.Unlock()
+	w := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: state.bytes, End: state.end}, batchscan.Cursor{Position: position, Offset: s.base})
+	defer w.Release()
+	for paid := position; w.Position < w.Size; {
+		if w.Position >= paid {
+			n := min(w.Position+int64(c.o.buffer()), w.Size) - paid
+			if paid += n; ctx.Err() != nil || c.throttle(ctx, int(n)) != nil {
+				return ErrRewriteAborted
+			}
 		}
-		n, err := f.ReadAt(c.buf[:min(int64(len(c.buf)), size-position)], position)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("read %s at position %d: %w", s.log.Name(), position, err)
-		}
-		if err := c.throttle(ctx, n); err != nil {
-			return ErrRewriteAborted
-		}
-		used, more, err := eachBatch(c.buf[:n], each)
+		h, v, err := w.Next()
 		if err != nil {
-			return fmt.Errorf("compact %s at position %d: %w", s.log.Name(), position+int64(used), err)
+			c.l.confirmCorruption(err)
+			return err
+		}
+		more, err := each(v)
+		if err != nil {
+			return fmt.Errorf("compact %s at position %d: %w", s.log.Name(), h.Position, err)
 		}
 		if !more {
 			return nil
 		}
-		if used == 0 {
-			if err := c.growBuffer(s, position, n, size); err != nil {
-				return err
-			}
-		}
-		position += int64(used)
 	}
-	return nil
-}
-
-// growBuffer grows the read buffer to fit the batch at position, of which n bytes have been read.
-func (c *cleaning) growBuffer(s *segment, position int64, n int, size int64) error {
-	h, err := batchscan.ParseHeader(c.buf[:n], s.log.Name(), position, size)
-	if err != nil {
-		return err
-	}
-	if int64(len(c.buf)) >= h.Size {
-		return fmt.Errorf("%w: cannot read the batch at position %d of %s", batch.ErrCorrupt, position, s.log.Name())
-	}
-	c.buf = make([]byte, h.Size)
-	return nil
-}
-
-// eachBatch calls each for every complete batch in data. used is the number of bytes consumed.
-func eachBatch(data []byte, each func(batch.View) (bool, error)) (used int, more bool, err error) {
-	for rest := data; len(rest) > 0; {
-		v, after, err := batch.Next(rest)
-		if errors.Is(err, batch.ErrShort) {
-			break
-		}
-		if err != nil {
-			return used, false, err
-		}
-		if more, err := each(v); !more || err != nil {
-			return used, false, err
-		}
-		used, rest = used+v.Size(), after
-	}
-	return used, true, nil
+	return c.l.checkEnd(s, w.Offset)
 }
 
 // groups divides the segments before end into groups that each become one segment. No group exceeds the size limits of a segment
@@ -314,7 +277,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 		}
 	}
 	if err == nil {
-		err = c.finish(cleaned)
+		err = cleaned.finish()
 	}
 	if err != nil {
 		return nil, errors.Join(err, cleaned.remove())
@@ -375,8 +338,8 @@ func (c *cleaning) write(ctx context.Context, to *segment) error {
 	return nil
 }
 
-// finish makes a compacted segment durable.
-func (c *cleaning) finish(s *segment) error {
+// finish makes a rewritten segment durable.
+func (s *segment) finish() error {
 	if err := s.seal(); err != nil {
 		return err
 	}

@@ -3,12 +3,11 @@ package storage
 import (
 	"errors"
 	"io"
-	"path/filepath"
+	"slices"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -48,70 +47,16 @@ func FaultOf(err error) Fault {
 	}
 }
 
-// Corruption describes a corrupt location in the files of a partition.
-type Corruption struct {
-	Partition kafka.TopicPartition
-	// File and Position locate the start of the corrupt batch, and Segment is the base offset of its segment. If the corrupt file is not a segment,
-	// there is no position.
-	File     string
-	Position int64
-	Segment  kafka.Offset
-	// From is at or before the first unreadable record. The log is intact below it.
-	From kafka.Offset
-	Err  error
-}
-
-// Corruption returns the corruption in the first segment that has been found corrupt since the log was opened, or nil if there is none.
-func (l *Log) Corruption() *Corruption {
-	for _, s := range *l.segments.Load() {
-		if d := s.corruption.Load(); d != nil {
-			return d
-		}
-	}
-	return nil
-}
-
-// recordCorruption records and logs corruption. Only the first corruption of each segment is reported, because every read would repeat it. The log is
-// known to be intact below offset from.
-func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
-	if errors.Is(cause, batch.ErrMagic) { // Messages in an old format may well be intact.
-		l.logger.Warn("cannot read stored messages in a format older than v2", "partition", l.options.Partition.String(),
-			"offset", int64(from), "error", cause)
-		return
-	}
-	d := CorruptionOf(l.options.Partition, cause, from)
-	if s.corruption.CompareAndSwap(nil, d) {
-		l.logger.Error("found corrupt records; run `kvorum storage verify` for details", "partition", d.Partition.String(),
-			"segment", int64(d.Segment), "position", d.Position, "offset", int64(from), "error", cause)
-		if l.options.NeedsRepair != nil {
-			l.options.NeedsRepair()
-		}
-	}
-}
-
-// CorruptionOf returns the corrupt location that an error refers to.
-func CorruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corruption {
-	d := &Corruption{Partition: p, From: from, Segment: kafka.NoOffset, Err: cause}
-	var where *batchscan.Error
-	if errors.As(cause, &where) {
-		d.File, d.Position = where.File, where.Position
-		if base, _, ok := logfile.Parse(filepath.Base(where.File)); ok {
-			d.Segment = base
-		}
-	}
-	return d
-}
-
 // readFailed converts the error of a read at offset from into the error for the client. Only a disk failure takes the log offline, because one
 // corrupt batch does not affect the others. l.appending must not be held.
 func (l *Log) readFailed(err error, from kafka.Offset) error {
 	if FaultOf(err) != CorruptionFault {
 		return l.searchFailed(err)
 	}
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if s := l.confirmCorruption(err); s != nil {
-		l.recordCorruption(s, err, from)
+	if errors.Is(err, batchscan.ErrLegacy) {
+		l.logger.Warn("cannot read stored messages in a format older than v2", "partition", l.options.Partition.String(), "offset", int64(from), "error", err)
+	} else {
+		l.confirmCorruption(err)
 	}
 	return wireError(err)
 }
@@ -133,29 +78,22 @@ func (l *Log) searchFailed(err error) error {
 	return l.fail(err)
 }
 
-// confirmCorruption rereads the batch that err refers to, and returns its segment if the batch is still corrupt. A read that raced with a truncation
-// may only have hit the new end of the file. l.appending must be held.
-func (l *Log) confirmCorruption(err error) *segment {
+// confirmCorruption examines the batch that err refers to, unless it is known to be corrupt, and reports whether there is corruption. l.appending must not be
+// held.
+func (l *Log) confirmCorruption(err error) bool {
 	var where *batchscan.Error
 	if !errors.As(err, &where) {
-		return nil
+		return false
 	}
 	for _, s := range *l.segments.Load() {
-		size := s.size.Load()
-		if s.log.Name() != where.File || where.Position >= size {
+		if s.log.Name() != where.File {
 			continue
 		}
-		f, err := s.log.Acquire()
-		if err != nil {
-			return nil
+		if slices.ContainsFunc(s.corruptions(), func(c Corruption) bool { return c.Position == where.Position || errors.Is(err, c.Err) }) {
+			return true
 		}
-		defer s.log.Release()
-		w := batchscan.Headers(f, where.File)
-		defer w.Release()
-		if _, err = w.Next(where.Position, size); batchscan.IsCorrupt(err) {
-			return s
-		}
-		return nil
+		found, _ := l.inspect(s, s.around(where.Position)) // The caller has an error already, and the next read repeats the examination.
+		return found
 	}
-	return nil
+	return false
 }

@@ -202,7 +202,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 		{"garbage in the epochs", "leader-epoch-checkpoint", func([]byte) []byte { return []byte("what\n") }, true, true, "leader-epoch"},
 		{"flipped length in a closed segment", "00000000000000000000.log", flip(10), true, false, "position 0"},
 		{"flipped magic in a closed segment", "00000000000000000000.log", flip(16), true, false, "position 0"},
-		{"flipped record in a closed segment", "00000000000000000000.log", flip(200), true, true, "checksum"},
+		{"flipped record in a closed segment", "00000000000000000000.log", flip(200), true, false, "checksum"},
 		{"zeros after the log", "*1.log", func(b []byte) []byte { return append(b, make([]byte, 5000)...) }, false, true, "magic byte 0"},
 		{"torn tail", "*1.log", func(b []byte) []byte { return append(b, b[:100]...) }, false, true, ""},
 		{"duplicate batch", "*1.log", func(b []byte) []byte { return append(b, b[len(b)-1072:]...) }, false, true, ""},
@@ -227,7 +227,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 				t.Fatal(err)
 			}
 			name := corruptFile(t, o.Dir, tc.file, tc.change)
-			want = changed(t, want, o.Dir, tc.name)
+			want = want
 			if report, err := verify.Partition(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
 				t.Errorf("verify of %s found %v, want %q: %v", name, report.Findings, tc.findings, err)
 			}
@@ -265,15 +265,6 @@ func corruptFile(t *testing.T, dir, pattern string, change func([]byte) []byte) 
 	return name
 }
 
-// changed returns the bytes that a reader should get. If records are corrupt, the reader gets their batch unchanged and detects the corruption by its
-// checksum.
-func changed(t *testing.T, want []byte, dir, name string) []byte {
-	if !strings.Contains(name, "flipped record") {
-		return want
-	}
-	return logBytes(t, dir)
-}
-
 func mentions(r verify.Report, name, text string) bool {
 	for _, f := range r.Findings {
 		if strings.HasSuffix(f.File, name) && strings.Contains(f.String(), text) {
@@ -295,7 +286,12 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	}
 	defer l.Close()
 	if !repaired {
-		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errcode.CodeOf(err) != errcode.CorruptMessage &&
+		s, err := l.Read(0, 1<<20, l.LogEnd(), true)
+		if err == nil {
+			_, err = s.AppendTo(nil)
+			s.Release()
+		}
+		if errcode.CodeOf(err) != errcode.CorruptMessage &&
 			errcode.CodeOf(err) != errcode.UnsupportedForMessageFormat {
 			t.Fatalf("read of a corrupt segment: unexpected result %v", err)
 		}

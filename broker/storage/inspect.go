@@ -1,68 +1,212 @@
 package storage
 
 import (
+	"errors"
+	"math"
+	"slices"
+
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 )
 
-// Inspect reads the entire batch that contains an offset, and records any corruption. Ordinary reads check only headers and leave checksum validation
-// to the user of the records. Inspect returns nil if there is no such batch.
-func (l *Log) Inspect(at kafka.Offset) error {
-	if err := l.check(); err != nil {
-		return err
-	}
-	l.appending.Lock() // Prevent a concurrent truncation.
-	defer l.appending.Unlock()
-	all := *l.segments.Load()
-	for _, s := range all[max(floor(all, at), 0):] {
-		found, err := s.inspect(at)
-		switch {
-		case batchscan.IsCorrupt(err):
-			l.recordCorruption(s, err, at)
-			return wireError(err)
-		case found || err != nil:
-			return l.searchFailed(err)
+// A failed read only raises a suspicion, because it may have raced with a truncation or followed a corrupt index. An examination decides: it reads the batches
+// again from a boundary that it has verified, and determines the exact range.
+
+// segmentState is the extent of a segment at one point in time.
+type segmentState struct {
+	*segment
+	bytes       int64
+	end         kafka.Offset
+	truncations int64
+}
+
+// stateOf returns the current state of a segment. l.appending must be held.
+func (l *Log) stateOf(s *segment) segmentState {
+	return segmentState{segment: s, bytes: s.size.Load(), end: l.endOfSegment(s), truncations: l.truncations.Load()}
+}
+
+// endOfSegment returns the base offset of the next segment, or the log end offset. It returns batchscan.NoEnd while Open does not know that offset yet.
+func (l *Log) endOfSegment(s *segment) kafka.Offset {
+	if all := l.segments.Load(); all != nil {
+		if next := floor(*all, s.base) + 1; next < len(*all) {
+			return (*all)[next].base
 		}
+	}
+	if end := l.LogEnd(); end > 0 && !l.truncating {
+		return end
+	}
+	return batchscan.NoEnd
+}
+
+// current reports whether the bytes that a state covers still belong to the log. l.appending must be held.
+func (l *Log) current(s segmentState) bool {
+	return l.check() == nil && l.truncations.Load() == s.truncations && slices.Contains(*l.segments.Load(), s.segment)
+}
+
+// examination selects the batches to examine.
+type examination struct {
+	// The examination covers the batch that contains or follows offset from, and all later batches that start within the given number of bytes.
+	from  kafka.Offset
+	bytes int64
+	// start, if it is not nil, is a known boundary at or before offset from. A positive value of to ends the examination at that offset.
+	start *batchscan.Cursor
+	to    kafka.Offset
+	// missing lists offsets at which a gap is corruption.
+	missing []kafka.Offset
+	// file replaces the segment's file if it is not nil.
+	file vfs.File
+	// each is called for every intact batch from offset from on. It may be nil.
+	each func(batchscan.Header, batch.View) error
+	// reached receives the cursor at which the examination ended. It may be nil.
+	reached *batchscan.Cursor
+}
+
+// wholeSegment is a number of bytes that covers any segment.
+const wholeSegment = math.MaxInt64 / 2
+
+// examine returns the corrupt ranges among the selected batches. It acquires no lock and records nothing.
+func (l *Log) examine(s segmentState, e examination) (found []Corruption, err error) {
+	if s.bytes > 0 && e.file == nil {
+		if e.file, err = s.log.Acquire(); err != nil {
+			return nil, err
+		}
+		defer s.log.Release()
+	}
+	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end}
+	if l.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
+		file.Epochs = l
+	}
+	if e.start == nil {
+		e.start = new(s.boundaryBefore(file, e.from))
+	}
+	w := batchscan.Walk(file, *e.start)
+	defer w.Release()
+	add := func(from, to batchscan.Cursor, cause error) {
+		found = merged(found, []Corruption{{
+			Partition: l.options.Partition, File: file.Path, Segment: s.base, Position: from.Position, Bytes: to.Position - from.Position,
+			From: from.Offset, To: to.Offset, Err: cause,
+		}})
+	}
+	checkGap := func(from batchscan.Cursor, to kafka.Offset, missing []kafka.Offset) {
+		if slices.ContainsFunc(missing, func(at kafka.Offset) bool { return from.Offset <= at && at < to }) {
+			add(from, batchscan.Cursor{Position: from.Position, Offset: to}, missingError(file.Path, from, to))
+		}
+	}
+	for stop := int64(wholeSegment); w.Position < s.bytes && w.Position <= stop && (e.to <= 0 || w.Offset < e.to); {
+		before := w.Cursor
+		h, v, err := w.Next()
+		switch {
+		case errors.Is(err, batchscan.ErrLegacy): // Such messages may well be intact, and no repair could replace them.
+			w.Cursor, err = batchscan.Cursor{Position: s.bytes, Offset: s.end}, nil
+		case batchscan.IsCorrupt(err):
+			cause := err
+			err = w.Skip()
+			add(before, w.Cursor, cause)
+		case err == nil:
+			if checkGap(before, h.Base, e.missing); e.each != nil && h.Last >= e.from {
+				err = e.each(h, v)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if w.Offset > e.from {
+			stop = min(stop, before.Position+e.bytes)
+		}
+	}
+	if w.Position >= s.bytes && s.end != batchscan.NoEnd {
+		checkGap(w.Cursor, s.end, slices.Concat(e.missing, s.indexedBeyond(s.bytes)))
+		w.Offset = s.end
+	}
+	if e.reached != nil {
+		*e.reached = w.Cursor
+	}
+	return found, nil
+}
+
+// indexedBeyond returns the last offset in the offset index if its batch lies beyond the given size, which suggests that the file was truncated.
+func (s *segment) indexedBeyond(size int64) []kafka.Offset {
+	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && last.Position > 0 && last.Position >= size {
+		return []kafka.Offset{last.Last}
 	}
 	return nil
 }
 
-// inspect implements Inspect for one segment. found is false if the segment ends before the offset.
-func (s *segment) inspect(at kafka.Offset) (found bool, err error) {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return false, err
-	}
-	defer s.log.Release()
-	size := s.size.Load()
-	h, found, err := s.seek(f, at, size, true)
-	if err != nil || !found {
-		return false, err
-	}
-	w := batchscan.Batches(f, s.log.Name())
-	if h, err = w.Next(h.Position, size); err == nil {
-		err = w.CheckCRC(h)
-	}
-	return true, err
-}
-
-// AfterCorruption returns the first readable offset after the corrupt offset at, or the log end offset if there is none. It uses an exponential search
-// followed by a binary search, so it may skip intact records between two corrupt ranges.
-func (l *Log) AfterCorruption(at kafka.Offset) kafka.Offset {
-	good := l.LogEnd()
-	for step := kafka.Offset(1); at+step < good; step *= 2 {
-		if l.Inspect(at+step) == nil {
-			good = at + step
+// boundaryBefore returns the start of an intact, indexed batch that ends before an offset, or the start of the segment.
+func (s *segment) boundaryBefore(file batchscan.Segment, at kafka.Offset) batchscan.Cursor {
+	for at > s.base {
+		entry, err := s.offsets.Lookup(at - 1)
+		if err != nil || entry.Position == 0 || entry.Last >= at {
 			break
 		}
-		at += step
+		w := batchscan.Walk(file, batchscan.Cursor{Position: entry.Position, Offset: s.base})
+		h, _, err := w.Next()
+		if w.Release(); err == nil && h.Last == entry.Last {
+			return batchscan.Cursor{Position: h.Position, Offset: h.Base}
+		}
+		at = entry.Last
 	}
-	for at+1 < good {
-		if middle := at + (good-at)/2; l.Inspect(middle) == nil {
-			good = middle
-		} else {
-			at = middle
+	return batchscan.Cursor{Offset: s.base}
+}
+
+// around returns an examination that covers the batch at a position.
+func (s *segment) around(position int64) examination {
+	entry, err := s.offsets.Before(position)
+	if err != nil || entry.Position == 0 {
+		return examination{from: s.base, bytes: position}
+	}
+	return examination{from: entry.Last, bytes: position - entry.Position}
+}
+
+// recordCorruption examines the batch that an error refers to, or else the batch at offset from, and records what it finds. l.appending must be held.
+func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
+	e := examination{from: from}
+	var where *batchscan.Error
+	if errors.As(cause, &where) && where.File == s.log.Name() {
+		e = s.around(where.Position)
+	}
+	found, _ := l.examine(l.stateOf(s), e) // The caller has an error already, and the next read repeats the examination.
+	l.addCorruptions(s, found)
+}
+
+// inspect examines a segment without blocking appends, and records what it finds. It returns filecache.ErrGone if the log has changed meanwhile.
+func (l *Log) inspect(s *segment, e examination) (found bool, err error) {
+	l.appending.Lock()
+	state := l.stateOf(s)
+	l.appending.Unlock()
+	ranges, err := l.examine(state, e)
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.current(state) {
+		return false, filecache.ErrGone
+	}
+	l.addCorruptions(s, ranges)
+	return len(ranges) > 0, err
+}
+
+// inspectAt is like inspect for the segment that contains offset e.from. Its errors are protocol errors.
+func (l *Log) inspectAt(e examination) error {
+	for {
+		if err := l.check(); err != nil {
+			return err
+		}
+		all := *l.segments.Load()
+		if _, err := l.inspect(all[max(floor(all, e.from), 0)], e); !errors.Is(err, filecache.ErrGone) {
+			return l.searchFailed(err)
 		}
 	}
-	return good
+}
+
+// Inspect verifies the batch that contains an offset, and the later batches of its segment that start within the given number of bytes. It records any
+// corruption, and fails only if it cannot read the segment.
+func (l *Log) Inspect(from kafka.Offset, bytes int64) error {
+	return l.inspectAt(examination{from: from, bytes: bytes})
+}
+
+// MarkMissing records the gap that contains an offset as corruption, because records are known to belong there. It does nothing if there is no such gap.
+func (l *Log) MarkMissing(at kafka.Offset) error {
+	return l.inspectAt(examination{from: at, missing: []kafka.Offset{at}})
 }

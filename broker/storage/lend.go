@@ -145,8 +145,8 @@ func (l *Log) readSealed(sealed *SealedSegment) (err error) {
 	if err != nil {
 		return err
 	}
-	if d := s.corruption.Load(); d != nil {
-		return d.Err
+	if err := s.corruptionFrom(0); err != nil {
+		return err
 	}
 	aborted, err := s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {

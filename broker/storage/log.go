@@ -73,7 +73,7 @@ type Options struct {
 	WantsFlush func(*Log)
 	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
 	FlushedByTime func()
-	// NeedsRepair is called the first time that corruption is found in a segment, and when the log may lack its prefix. NeedsRetention is called when
+	// NeedsRepair is called when corruption is found, and when the log may lack its prefix. NeedsRetention is called when
 	// another replica makes a new claim, which SelectExpired picks up. Both may be nil. They are called with the log's locks held and must not call the log.
 	NeedsRepair, NeedsRetention func()
 
@@ -143,6 +143,10 @@ type Log struct {
 	snapshots       []kafka.Offset // offsets of the producer snapshots, ascending
 	// rollMarkers holds the offsets of the roll markers that no Flush has taken over, ascending.
 	rollMarkers []kafka.Offset
+	// corruptMarkers holds the offsets of the corruption markers.
+	corruptMarkers []kafka.Offset
+	// truncating is true while the active segment has batches beyond the log end offset.
+	truncating bool
 
 	// producing guards producers. It is acquired after appending, and is held across neither write(2) nor fsync.
 	producing sync.Mutex

@@ -14,7 +14,8 @@ import (
 // bounds limits a read of one segment.
 type bounds struct {
 	from  kafka.Offset
-	limit int64 // number of bytes of the segment that may be read
+	limit int64        // number of bytes of the segment that may be read
+	end   kafka.Offset // above the offsets of the batches below limit
 	upTo  kafka.Offset
 	whole bool // every batch below limit starts below upTo
 
@@ -25,9 +26,15 @@ type bounds struct {
 
 // slice returns the batches within b. found is false if the segment has no batch that ends at or after b.from.
 func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bool, err error) {
+	if _, b.limit, err = s.intactRun(b.from, b.limit); err != nil {
+		return Slice{}, false, err
+	}
 	first, found := s.findRecent(b.from, b)
 	if !found {
 		first, found, err = s.seek(f, b.from, b.limit, exact)
+	}
+	if found && first.Last >= b.end {
+		err = batchscan.BeyondEnd(s.log.Name(), first, b.end)
 	}
 	if err != nil || !found || first.Base >= b.upTo {
 		return Slice{}, found, err
@@ -51,15 +58,14 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	default:
 		return Slice{}, true, nil
 	}
-	return Slice{file: s.log, f: f, position: first.Position, length: stop - first.Position, Base: first.Base}, true, nil
+	return Slice{segment: s, f: f, limit: b.limit, end: b.end, position: first.Position, length: stop - first.Position, Base: first.Base}, true, nil
 }
 
 // findRecent returns the batch that contains an offset without any file I/O, if it is the latest batch or a recent one that is not committed yet. Older
 // batches may have left the page cache, so their headers are read again, which detects corruption.
 func (s *segment) findRecent(at kafka.Offset, b bounds) (batchscan.Header, bool) {
 	h, latest, found := s.recent.Find(at)
-	// Everything after corruption counts as lost, even if its position is still known.
-	return h, found && (latest || at >= b.highWatermark) && h.Position < b.limit && s.corruption.Load() == nil
+	return h, found && (latest || at >= b.highWatermark) && h.Position < b.limit
 }
 
 // errIndexAhead marks an index entry that points past the segment size that a reader observed. The entry either belongs to a concurrently appended
@@ -70,12 +76,19 @@ var errIndexAhead = errors.New("the index is ahead of the segment")
 // that offset can lie beyond limit, for example because appends are locked out. If exact is false, an index entry that points beyond limit causes
 // errIndexAhead, and the caller retries with l.appending held.
 func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h batchscan.Header, found bool, err error) {
+	cursor, limit, err := s.intactRun(at, limit)
+	if err != nil {
+		return batchscan.Header{}, false, err
+	}
 	from, err := s.offsets.Lookup(at)
 	if err != nil {
 		return batchscan.Header{}, false, err
 	}
 	switch {
-	case from.Position == 0 || from.Position < limit:
+	case from.Position <= cursor.Position:
+		from = index.OffsetEntry{}
+	case from.Position < limit:
+		cursor.Position = from.Position
 	case exact:
 		return batchscan.Header{}, false, s.badIndexEntry(from)
 	default:
@@ -83,15 +96,28 @@ func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h 
 	}
 	w := batchscan.Headers(f, s.log.Name())
 	defer w.Release()
-	for position := from.Position; position < limit; position = h.End() {
-		if h, err = s.follow(w, from, position, limit); err != nil {
+	// A corrupt length or last offset looks like a gap, so the batch before a gap is verified.
+	var previous batchscan.Header
+	for ; cursor.Position < limit; cursor = h.After() {
+		if from.Position > 0 && cursor.Position == from.Position {
+			h, err = s.follow(w, from, cursor.Position, limit)
+		} else {
+			h, err = w.NextInOrder(cursor, limit, limit)
+		}
+		if err != nil {
 			return batchscan.Header{}, false, err
 		}
-		if h.Last >= at {
-			return h, true, nil
+		if h.Last >= at && h.Base > at && previous.Size > 0 {
+			err = w.CheckCRC(previous)
+		}
+		if previous = h; h.Last >= at {
+			return h, err == nil, err
 		}
 	}
-	return batchscan.Header{}, false, nil
+	if previous.Size > 0 {
+		err = w.CheckCRC(previous)
+	}
+	return batchscan.Header{}, false, err
 }
 
 // positionOf returns the position of the first batch that starts at or after an offset, capped at limit. start is the position of an earlier batch.

@@ -32,7 +32,10 @@ func Open(o Options) (*Log, error) {
 		err = l.verify()
 	}
 	if err == nil {
-		err = l.rollPastCorruption()
+		err = l.restoreCorruptions()
+	}
+	if err == nil {
+		err = l.rollPastCorruption(o.NowMs)
 	}
 	if err == nil {
 		err = l.flushTruncation()
@@ -91,6 +94,7 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
+	l.corruptMarkers = logfile.Offsets(names, corruptSuffix)
 	if l.epochs, err = checkpoint.ReadEpochs(l.fs(), l.dir); err != nil {
 		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err

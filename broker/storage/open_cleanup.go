@@ -50,7 +50,7 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 		base, suffix, ok := logfile.Parse(name)
 		_, holdsDeletions := parseDeletionsName(name)
 		switch {
-		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix):
+		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix || suffix == corruptSuffix):
 			continue
 		case strings.HasSuffix(name, logfile.Temporary):
 		case ok && strings.HasSuffix(suffix, logfile.Deleted):

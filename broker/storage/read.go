@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
@@ -14,8 +15,8 @@ import (
 // to read yet. Otherwise the caller must release it.
 //
 // upTo is the high watermark or the last stable offset for a consumer, and the log end offset for a follower. An offset outside the log causes
-// OFFSET_OUT_OF_RANGE, and an offset from LogStart up to LocalStart causes OFFSET_MOVED_TO_TIERED_STORAGE. A batch with an invalid header is never
-// returned and causes CORRUPT_MESSAGE.
+// OFFSET_OUT_OF_RANGE, and an offset from LogStart up to LocalStart causes OFFSET_MOVED_TO_TIERED_STORAGE. An offset that is known to be corrupt
+// causes CORRUPT_MESSAGE. The Slice verifies the batches when they are used.
 func (l *Log) Read(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOne bool) (Slice, error) {
 	s, _, err := l.readWith(from, maxBytes, upTo, minOne, false)
 	return s, err
@@ -81,10 +82,13 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		if i < len(all)-1 {
 			end = all[i+1].base
 		}
-		b := bounds{from: from, limit: limit, upTo: upTo, whole: upTo >= end, highWatermark: l.HighWatermark(), maxBytes: maxBytes, minOne: minOne}
+		b := bounds{from: from, limit: limit, end: end, upTo: upTo, whole: upTo >= end, highWatermark: l.HighWatermark(), maxBytes: maxBytes, minOne: minOne}
 		s, found, err := l.readSegment(all[i], b, i < len(all)-1)
 		if err != nil || found || i == len(all)-1 {
 			return s, err
+		}
+		if err := l.checkEnd(all[i], from); err != nil {
+			return Slice{}, err
 		}
 		if all[i+1].base >= upTo {
 			return Slice{}, nil
@@ -103,10 +107,18 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	if errors.Is(err, errIndexAhead) {
 		// While appends are locked out, the size covers every batch below the log end offset that the reader observed.
 		l.appending.Lock()
-		b.limit, b.whole = s.size.Load(), false
+		b.limit, b.end, b.whole = s.size.Load(), l.endOfSegment(s), false
 		l.appending.Unlock()
 		sealed = true
 		slice, found, err = s.slice(f, b, sealed)
+	}
+	if errors.Is(err, index.ErrCorrupt) || batchscan.IsCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) {
+		// The corrupt batch may precede or follow the requested one, and an index entry that does not match its batch may be right.
+		if _, known := s.corruptionAt(b.from); !known {
+			if damaged, _ := l.inspect(s, examination{from: b.from, bytes: min(b.maxBytes, wholeSegment)}); damaged {
+				slice, found, err = s.slice(f, b, sealed)
+			}
+		}
 	}
 	if errors.Is(err, index.ErrCorrupt) {
 		if err = l.reindex(s, err); err == nil {
@@ -115,14 +127,22 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	}
 	if err != nil || slice.length == 0 {
 		s.log.Release()
+		return Slice{}, found, err
 	}
-	return s.beforeCorruption(slice), found, err
+	slice.log = l
+	return slice, found, nil
 }
 
-// beforeCorruption shortens a Slice so that it ends before a batch that is known to be corrupt.
-func (s *segment) beforeCorruption(slice Slice) Slice {
-	if d := s.corruption.Load(); d != nil && slice.length > 0 && d.File == s.log.Name() && slice.position < d.Position {
-		slice.length = min(slice.length, d.Position-slice.position)
+// checkEnd returns an error if records are known to belong after the last batch of an inactive segment, which ends at or before an offset.
+func (l *Log) checkEnd(s *segment, at kafka.Offset) error {
+	size := s.size.Load()
+	if s.offsets.HasEntryAfter(size - 1) {
+		if _, err := l.inspect(s, examination{from: at}); err != nil {
+			return err
+		}
 	}
-	return slice
+	if c, corrupt := s.corruptionAt(max(at, s.base)); corrupt {
+		return c.Err
+	}
+	return nil
 }

@@ -36,6 +36,7 @@ func TestUncommittedBatchesAreLocatedWithoutReadingTheFile(t *testing.T) {
 	defer s.log.Release()
 	locate := func(b bounds) (where [3]int64, reads int) {
 		f := &countingFile{File: file}
+		b.end = end
 		slice, _, err := s.slice(f, b, true)
 		if err != nil {
 			t.Fatal(err)

@@ -176,7 +176,7 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 		end, err = l.findEnd(s)
 	}
 	if l.endsInsideBatch(s, err) { // The files are not as the clean shutdown left them.
-		s.corruption.Store(nil)
+		s.damage.Store(nil)
 		l.options.Clean = false
 		return l.recover(all)
 	}
@@ -211,14 +211,14 @@ func (l *Log) endFromCheckpoint(s *segment, good kafka.Offset, cause error) (kaf
 
 // rollPastCorruption rolls a new segment if the active segment is corrupt. New records can then be read, and the next startup can find the log end
 // offset, even after a crash. A full disk must not prevent reads, so in that case the roll is left to the next append.
-func (l *Log) rollPastCorruption() error {
+func (l *Log) rollPastCorruption(nowMs int64) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	s := l.active()
-	if s.corruption.Load() == nil || l.LogEnd() <= s.base {
+	if l.check() != nil || !s.corrupt() || l.LogEnd() <= s.base {
 		return nil
 	}
-	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !vfs.Exhausted(err) {
+	if _, err := l.roll(l.LogEnd(), nowMs); err != nil && !vfs.Exhausted(err) {
 		return err
 	}
 	return nil

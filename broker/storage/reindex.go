@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
@@ -10,6 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 )
 
 // reindex rebuilds the indexes of a segment because one of them is inconsistent with it. Concurrent reads continue, and scan further while entries
@@ -21,35 +23,29 @@ func (l *Log) reindex(s *segment, cause error) error {
 	return l.rebuildIndexes(s, s.size.Load())
 }
 
-// rebuildIndexes rebuilds the offset index and the time index for the first size bytes of a segment. It reads only batch headers. Batches after a
-// corrupt one cannot be located, so the indexes end there.
+// rebuildIndexes rebuilds the offset index and the time index from the intact batches in the first size bytes of a segment.
 func (l *Log) rebuildIndexes(s *segment, size int64) error {
+	state := l.stateOf(s)
+	state.bytes = size
+	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(size)}
 	if err := s.reset(); err != nil {
 		return err
 	}
-	f, err := s.log.Acquire()
-	if err != nil {
-		return err
-	}
-	defer s.log.Release()
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
+	var indexed int64
 	interval := l.config.Load().IndexIntervalBytes
-	for position := int64(0); position < size; {
-		h, err := w.Next(position, size)
-		if batchscan.IsCorrupt(err) {
-			l.recordCorruption(s, err, s.base)
-			s.unread, s.unindexed = err, err
-			break
-		}
-		if err != nil {
-			return fmt.Errorf("rebuild the indexes of %s: %w", s.log.Name(), err)
-		}
-		if err := s.indexBatch(h, interval); err != nil {
-			return err
-		}
-		position = h.End()
+	e.each = func(h batchscan.Header, _ batch.View) error {
+		indexed = h.End()
+		return s.indexBatch(h, interval)
 	}
+	found, err := l.examine(state, e)
+	if err != nil {
+		return fmt.Errorf("rebuild the indexes of %s: %w", s.log.Name(), err)
+	}
+	l.addCorruptions(s, found)
+	if s.unread = s.corruptionFrom(0); s.unread == nil && indexed < size {
+		s.unread = fmt.Errorf("%w: %w", batchscan.ErrLegacy, batch.ErrMagic)
+	}
+	s.unindexed = s.unread
 	return s.seal()
 }
 
@@ -74,7 +70,7 @@ func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err err
 	} else if err != nil {
 		return false, err
 	}
-	if s.corruption.Load() != nil {
+	if s.corrupt() {
 		return false, nil
 	}
 	if !hasProducerID {
@@ -110,9 +106,7 @@ func (s *segment) truncate(size int64) error {
 	s.reserved = 0
 	s.size.Store(size)
 	s.synced.Store(-1)
-	if d := s.corruption.Load(); d != nil && d.Position >= size {
-		s.corruption.Store(nil)
-	}
+	s.damage.Store(new(slices.DeleteFunc(slices.Clone(s.corruptions()), func(c Corruption) bool { return c.Position >= size })))
 	return nil
 }
 

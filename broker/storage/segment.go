@@ -33,6 +33,7 @@ type segment struct {
 	synced atomic.Int64
 
 	recent recent.Batches // empty once the segment is sealed
+	writes recent.Writes
 
 	// The remaining fields belong to the appender.
 
@@ -49,8 +50,9 @@ type segment struct {
 	modified     int64           // time of the last append in milliseconds
 	reserved     int64           // known end of the preallocated space; see reserve
 
-	// corruption is the first corruption found in the segment. Nothing is appended after it, because readers could not locate the new batches.
-	corruption atomic.Pointer[Corruption]
+	// damage is the copy-on-write list of known corrupt ranges. surveyed is true once a repair has examined the whole segment.
+	damage   atomic.Pointer[[]Corruption]
+	surveyed atomic.Bool
 }
 
 // noFirst means that the first timestamp has not been read yet.

@@ -88,7 +88,7 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	}
 	position, end, err := s.truncationPoint(f, min(max(start, firstUnexpired.Offset), hw))
 	x := Excess{selection: selected, segment: s, start: end, Bytes: position, aged: aged, Rest: s.size.Load() - position}
-	if d := s.corruption.Load(); d != nil && d.Position >= position {
+	if s.corruptionFrom(position) != nil {
 		return Excess{}, err // The remainder is corrupt and cannot be copied.
 	}
 	return x, err
@@ -183,7 +183,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 		err = c.copyFrom(ctx, s, x.Bytes, short)
 	}
 	if err == nil {
-		err = c.finish(short)
+		err = short.finish()
 	}
 	if err != nil {
 		return nil, errors.Join(err, short.remove())

@@ -1,13 +1,12 @@
 package storage
 
 import (
-	"fmt"
 	"io"
-	"sync"
+	"slices"
 	"syscall"
+	"time"
 
 	"kvorum/broker/storage/internal/batchscan"
-	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -16,11 +15,15 @@ import (
 // Slice refers to consecutive, complete batches in a segment file. It does not buffer them. It keeps the file open until Release, even if the segment
 // is deleted in the meantime. The zero Slice is empty.
 type Slice struct {
-	file     *filecache.File
+	log      *Log
+	segment  *segment
 	f        vfs.File
 	memory   *[]byte // replaces the file in a MemorySlice
 	position int64
 	length   int64
+	// limit and end are the size and the end offset of the segment at the time of the read.
+	limit int64
+	end   kafka.Offset
 
 	// Base is the base offset of the first batch, which may be below the requested offset.
 	Base kafka.Offset
@@ -46,7 +49,7 @@ func (s Slice) Next() (kafka.Offset, error) {
 	if s.memory != nil {
 		return nextInMemory(*s.memory, s.Base)
 	}
-	w := batchscan.Headers(s.f, s.file.Name())
+	w := batchscan.Headers(s.f, s.segment.log.Name())
 	defer w.Release()
 	next, limit := s.Base, s.position+s.length
 	for position := s.position; position < limit; {
@@ -69,7 +72,7 @@ func nextInMemory(batches []byte, next kafka.Offset) (kafka.Offset, error) {
 	return next, nil
 }
 
-// AppendTo appends the bytes to dst.
+// AppendTo verifies the batches and appends them to dst. It stops before a corrupt batch, and returns CORRUPT_MESSAGE only if that is the first one.
 func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	if s.length == 0 {
 		return dst, nil
@@ -77,25 +80,21 @@ func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	if s.memory != nil {
 		return append(dst, *s.memory...), nil
 	}
-	n := len(dst)
-	if cap(dst)-n < int(s.length) {
-		dst = append(make([]byte, 0, n+int(s.length)), dst...)
+	before := len(dst)
+	dst = slices.Grow(dst, s.Len())
+	err := s.eachRun(func(run []byte) error {
+		dst = append(dst, run...)
+		return nil
+	})
+	if len(dst) > before {
+		return dst, nil
 	}
-	dst = dst[:n+int(s.length)]
-	if got, err := s.f.ReadAt(dst[n:], s.position); err != nil && got < int(s.length) {
-		return dst[:n], fmt.Errorf("read %d bytes at position %d of %s: %w", s.length, s.position, s.file.Name(), err)
-	}
-	return dst, nil
+	return dst, err
 }
 
-// copyChunk is the buffer size of WriteTo when it cannot use sendfile, for example with TLS.
-const copyChunk = 64 << 10
-
-var copyBuffers = sync.Pool{New: func() any { b := make([]byte, copyChunk); return &b }}
-
-// WriteTo writes the bytes to w. It uses sendfile(2) if w is a socket (a *net.TCPConn), and copies through a buffer otherwise. It honors the
-// connection's write deadline.
-func (s Slice) WriteTo(w io.Writer) (int64, error) {
+// WriteTo writes the batches to w, and honors the write deadline of a connection. It uses sendfile(2) if w is a socket (a *net.TCPConn) and the batches were
+// written moments ago. Otherwise it verifies each batch before it writes any of its bytes, and fails at a corrupt one. Later reads end before that batch.
+func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
 	if s.length == 0 {
 		return 0, nil
 	}
@@ -103,29 +102,43 @@ func (s Slice) WriteTo(w io.Writer) (int64, error) {
 		n, err := w.Write(*s.memory)
 		return int64(n), err
 	}
-	if conn, ok := w.(syscall.Conn); ok {
+	if conn, ok := w.(syscall.Conn); ok && s.segment.writes.Covers(s.position, time.Now().UnixMilli()) {
 		if n, done, err := vfs.SendFile(conn, s.f, s.position, s.length); done {
 			return n, err
 		}
 	}
-	buf := copyBuffers.Get().(*[]byte)
-	defer copyBuffers.Put(buf)
-	n, err := io.CopyBuffer(onlyWriter{w}, onlyReader{io.NewSectionReader(s.f, s.position, s.length)}, *buf)
-	if err == nil && n < s.length {
-		err = fmt.Errorf("%s ends %d bytes early: %w", s.file.Name(), s.length-n, io.ErrUnexpectedEOF)
-	}
-	return n, err
+	err = s.eachRun(func(run []byte) error {
+		n, err := w.Write(run)
+		written += int64(n)
+		return err
+	})
+	return written, err
 }
 
-// onlyWriter and onlyReader force io.CopyBuffer to use the provided buffer.
-type (
-	onlyWriter struct{ io.Writer }
-	onlyReader struct{ io.Reader }
-)
+// eachRun passes the batches to use, several at a time, up to the first corrupt one.
+func (s Slice) eachRun(use func([]byte) error) error {
+	file := batchscan.Segment{File: s.f, Path: s.segment.log.Name(), Size: s.limit, End: s.end, Epochs: s.log}
+	w := batchscan.Walk(file, batchscan.Cursor{Position: s.position, Offset: s.Base})
+	defer w.Release()
+	for stop := s.position + s.length; w.Position < stop; {
+		run, err := w.Run(stop)
+		switch {
+		case err == nil:
+			if err := use(run); err != nil {
+				return err
+			}
+		case !batchscan.IsCorrupt(err) || w.Epochs == nil || s.log.confirmCorruption(err):
+			return s.log.searchFailed(err)
+		default:
+			w.Epochs = nil // The batches before the Slice may explain an unexpected leader epoch.
+		}
+	}
+	return nil
+}
 
 // Release releases the file. It must be called only once, and the Slice must not be used afterwards.
 func (s Slice) Release() {
-	if s.file != nil {
-		s.file.Release()
+	if s.segment != nil {
+		s.segment.log.Release()
 	}
 }

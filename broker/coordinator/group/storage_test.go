@@ -79,9 +79,10 @@ func (l *storedLog) WaitCommitted(context.Context, kafka.Offset) error {
 	return errors.New("unexpected WaitCommitted: appends are committed immediately")
 }
 
-// Yield skips the corrupt records, because no other replica could become the leader.
-func (l *storedLog) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
-	return l.AfterCorruption(corrupt), nil
+// Repair skips the corrupt records, because there is no other replica.
+func (l *storedLog) Repair(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+	c, _ := l.CorruptionAt(corrupt)
+	return c.To, nil
 }
 
 // childDir is the environment variable that holds the child process's data directory.

@@ -12,7 +12,7 @@ type Log interface {
 	core.Log
 	// WaitCommitted waits until the high watermark reaches an offset. It fails once this broker is no longer the leader in the epoch.
 	WaitCommitted(ctx context.Context, upTo kafka.Offset) error
-	// Yield transfers leadership to a replica that can read the entire log, because the local record at the given offset is corrupt, and waits for the
-	// transfer. If there is no such replica, it returns the next offset at which the local log is readable.
-	Yield(ctx context.Context, corrupt kafka.Offset) (next kafka.Offset, err error)
+	// Repair replaces the corrupt record at an offset with an intact copy, and returns that offset. If no in-sync replica has a copy, it returns the next
+	// offset at which the log is readable.
+	Repair(ctx context.Context, corrupt kafka.Offset) (next kafka.Offset, err error)
 }

@@ -32,8 +32,7 @@ type shard struct {
 	hasLoadSlot    bool       // whether the loop holds a slot of owner.loads
 	loadStart      time.Time  // when the load started
 	awaitingCommit bool       // whether a goroutine is waiting for the high watermark
-	yielding       bool       // whether a goroutine is waiting for a leadership transfer
-	retryingYield  bool       // whether a goroutine periodically retries the leadership transfer
+	repairing      bool       // whether a goroutine is waiting for Log.Repair
 
 	// tasks is the context of the loaded state's tasks, or nil if it has started none. The loop owns both fields.
 	tasks       context.Context
@@ -48,7 +47,7 @@ type shard struct {
 	pending   int   // requests in queue or waiting in the core
 	waited    bool  // whether the wait for the high watermark has finished
 	waitErr   error // the result of that wait
-	yielded   *gap  // the result of Log.Yield
+	repairs   []gap // the results of Log.Repair
 	// wake has a buffer of one, so any number of changes wake the loop once.
 	wake chan struct{}
 
@@ -156,12 +155,12 @@ func (s *shard) releaseLoadSlot() {
 // turn passes all pending input to the core.
 func (s *shard) turn() core.Wait {
 	s.mu.Lock()
-	queue, waited, err, g := s.queue, s.waited, s.waitErr, s.yielded
-	s.queue, s.waited, s.yielded = nil, false, nil
+	queue, waited, err, repairs := s.queue, s.waited, s.waitErr, s.repairs
+	s.queue, s.waited, s.repairs = nil, false, nil
 	s.mu.Unlock()
 	env := s.env()
-	if g != nil {
-		s.onYieldResult(g)
+	for _, g := range repairs {
+		s.onRepairResult(g)
 	}
 	if waited {
 		s.awaitingCommit = false
@@ -239,7 +238,7 @@ func (s *shard) notify(n core.Note) {
 		s.logger.Error("failed to load coordinator partition, retrying; clients receive COORDINATOR_LOAD_IN_PROGRESS", "error", n.Err,
 			"pause", core.ReloadAfterMs*time.Millisecond)
 		if n.Corrupt {
-			s.yield(n.Offset)
+			s.repair(n.Offset)
 		}
 	case core.RecordsSkipped:
 		s.logger.Error("skipping coordinator records that are corrupt on all replicas", "from", int64(n.Offset), "to", int64(n.Wanted))

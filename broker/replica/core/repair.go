@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A replica with corrupt records is repaired with a copy of its leader's log, which is built alongside the local log and replaces it when complete.
+// A replica that no range repair can fix is repaired with a copy of its leader's log, which is built alongside the local log and replaces it when complete.
 // The invariant at every moment is that the log this broker exposes lacks no record that may have been committed because this replica had it. The
 // controllers may elect the replica, from the ISR or the ELR (KIP-966), without checking its current state.
 
@@ -38,7 +38,7 @@ type RepairState struct {
 	Self, Leader kafka.BrokerID
 	// Closed is true if the log cannot be opened.
 	Closed bool
-	// Corrupt is true if corruption was found, and From is an offset at or before the first affected record. Records at or above HighWatermark need no
+	// Corrupt is true if the log has such corruption, and From is an offset at or before the first affected record. Records at or above HighWatermark need no
 	// repair, because they are not known to be committed and may still be truncated.
 	Corrupt             bool
 	From, HighWatermark kafka.Offset
@@ -65,6 +65,19 @@ func (a RepairState) Method() RepairMethod {
 	default:
 		return NoRepair
 	}
+}
+
+// CorruptLeader describes a leader whose range repair has failed.
+type CorruptLeader struct {
+	// NeedsCopy is true if the log must be replaced. Unreplicated is true if an in-sync follower waits for a corrupt batch that is not committed.
+	NeedsCopy, Unreplicated bool
+	ISR, MinISR             int
+}
+
+// Resigns reports whether the leader gives up its leadership, which also removes it from the ISR. It leaves the minimum ISR intact, unless nothing can be
+// committed anyway.
+func (c CorruptLeader) Resigns() bool {
+	return c.ISR > 1 && (c.Unreplicated || c.NeedsCopy && c.ISR > c.MinISR)
 }
 
 // AwaitsPrefixHolder reports whether a replica that has resigned at a log start offset must remain ineligible for elections, although its leader cannot supply

@@ -18,12 +18,11 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 	for name, change := range map[string]struct {
 		within int64
 		bytes  []byte
-		code   errcode.Code
 	}{
-		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errcode.CorruptMessage},
-		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}, errcode.CorruptMessage},
-		"old magic byte":         {16, []byte{1}, errcode.UnsupportedForMessageFormat},
-		"unknown magic byte":     {16, []byte{9}, errcode.CorruptMessage},
+		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}},
+		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}},
+		"old magic byte":         {16, []byte{1}},
+		"unknown magic byte":     {16, []byte{9}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -55,7 +54,7 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 					t.Errorf("read before the corruption: got %d bytes, %v; want %d", s.Len(), err, 3*size)
 				}
 				s.Release()
-				if _, err := l.Read(3, 1<<20, end, true); errcode.CodeOf(err) != change.code {
+				if _, err := l.Read(3, 1<<20, end, true); errcode.CodeOf(err) != errcode.CorruptMessage {
 					t.Errorf("read of the corrupt batch: unexpected result %v", err)
 				}
 				data := storagetest.Records(1, 100, testNow)

@@ -169,12 +169,12 @@ func (f *flipped) checkReads(t *rapid.T, l *storage.Log) {
 		}
 		data, err := s.AppendTo(nil)
 		s.Release()
-		if err != nil {
+		if err != nil && errcode.CodeOf(err) != errcode.CorruptMessage {
 			t.Fatal(err)
 		}
 		for v, err := range batch.All(data) {
 			if err != nil || v.CheckCRC() != nil {
-				break // The client detects this.
+				t.Fatalf("read at offset %d returned a corrupt batch", at)
 			}
 			if _, ours := f.batches[v.BaseOffset()]; f.uncovered || !ours {
 				continue

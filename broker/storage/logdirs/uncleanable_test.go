@@ -18,14 +18,24 @@ import (
 )
 
 // TestUncleanable checks that a log with a corrupt segment is not compacted, that the error is logged once, and that the metrics report the log for
-// as long as it is uncleanable. Once the corruption is gone, compaction resumes immediately if the segments changed, and after the backoff otherwise.
+// as long as it is uncleanable. Once the corruption is gone, compaction resumes immediately.
 func TestUncleanable(t *testing.T) {
 	for name, c := range map[string]struct {
 		repair func(testing.TB, *storage.Log, func())
 		within time.Duration
 		last   kafka.Offset // offset of the record that survives compaction
 	}{
-		"file restored": {func(_ testing.TB, _ *storage.Log, restore func()) { restore() }, maxUncleanableBackoff + time.Minute, 9},
+		"file restored": {func(t testing.TB, l *storage.Log, restore func()) {
+			restore()
+			r, err := l.BeginRepair(t.Context(), 0, testNow)
+			if err == nil {
+				defer r.Close()
+				err = r.Commit(t.Context(), 0, testNow)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}, 3 * time.Second, 9},
 		"corruption truncated": {func(t testing.TB, l *storage.Log, _ func()) {
 			if err := l.TruncateTo(5); err != nil {
 				t.Fatal(err)

@@ -56,8 +56,10 @@ type Core struct {
 	pendingBatch
 	committing
 	load
-	missing  map[kafka.Offset]kafka.Offset // see Missing
-	diverged bool                          // the log diverged from the state, which must be reloaded
+	missing map[kafka.Offset]kafka.Offset // see Missing
+	// restoredEnd is the offset after the one of the last call to Restored.
+	restoredEnd kafka.Offset
+	diverged    bool // the log diverged from the state, which must be reloaded
 }
 
 // Wait describes what a core is waiting for, in addition to requests.

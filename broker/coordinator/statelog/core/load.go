@@ -100,15 +100,28 @@ func isCorruption(err error) bool {
 }
 
 // Missing reports that the records from offset from up to next are corrupt and that no replica has an intact copy. A State that implements Incomplete
-// is then loaded without them.
-func (c *Core) Missing(from, next kafka.Offset) {
+// is then loaded without them, and the result is true.
+func (c *Core) Missing(from, next kafka.Offset) bool {
 	if _, can := c.state.(Incomplete); !can {
-		return // an immediate retry would fail again
+		return false // an immediate retry would fail again
 	}
 	if c.missing == nil {
 		c.missing = map[kafka.Offset]kafka.Offset{}
 	}
 	c.missing[from], c.retryAtMs = next, 0
+	return true
+}
+
+// Restored reports that the record at an offset is intact. A load that has failed there is retried immediately, but only once, because it may have failed for
+// another reason. A state that was loaded without the record is loaded again.
+func (c *Core) Restored(at kafka.Offset) {
+	_, skipped := c.missing[at]
+	if delete(c.missing, at); skipped && (c.phase == active || c.phase == loading) {
+		c.enter(backingOff, errcode.CoordinatorLoadInProgress)
+	}
+	if skipped || c.restoredEnd != at+1 {
+		c.retryAtMs, c.restoredEnd = 0, at+1
+	}
 }
 
 // skipMissing skips corrupt records that are known to be missing on all replicas.

@@ -226,8 +226,8 @@ func (l *Led) Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, error) 
 	return dst, nil
 }
 
-// Yield implements statelog.Log. There is never another replica to transfer leadership to.
-func (l *Led) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+// Repair implements statelog.Log. There is never another replica to repair from.
+func (l *Led) Repair(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, b := range l.batches {

@@ -28,6 +28,9 @@ type Header struct {
 // End returns the position after the batch.
 func (h Header) End() int64 { return h.Position + h.Size }
 
+// After returns the boundary after the batch.
+func (h Header) After() Cursor { return Cursor{h.End(), h.Last + 1} }
+
 // Scanner reads batch headers sequentially. It reads many small batches with one call, and only the header of a large batch.
 type Scanner struct {
 	path  string
@@ -97,17 +100,67 @@ func (s *Scanner) Next(position, limit int64) (Header, error) {
 	return h, nil
 }
 
-// BadBatch returns an *Error for the batch at position. The formatted text completes the phrase "the batch has".
-func (s *Scanner) BadBatch(position int64, kind error, format string, args ...any) error {
-	return &Error{kind: kind, File: s.path, Position: position, what: fmt.Sprintf(format, args...)}
+// NextInOrder is like Next, but also rejects a batch that overlaps the previous one, or that follows a gap and overlaps the next one. The batches of the file
+// end at position size.
+func (s *Scanner) NextInOrder(at Cursor, limit, size int64) (Header, error) {
+	h, err := s.Next(at.Position, limit)
+	switch {
+	case errors.Is(err, batch.ErrMagic):
+		return h, s.LegacyError(h, limit, err)
+	case err != nil || h.Base == at.Offset:
+		return h, err
+	case h.Base < at.Offset:
+		return h, s.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, at.Offset)
+	}
+	if next, ok := s.peek(h.End(), size); ok && next.Base > at.Offset && next.Base <= h.Last {
+		return h, s.BadBatch(h.Position, batch.ErrCorrupt, "last offset %d, but the next batch starts at offset %d", h.Last, next.Base)
+	}
+	return h, nil
 }
 
-// ParseHeader is like Scanner.Next for data that the caller has already read from position.
-func ParseHeader(data []byte, path string, position, limit int64) (Header, error) {
-	s := Headers(nil, path)
-	defer s.Release()
-	s.at, s.n = position, copy(s.buf, data)
-	return s.Next(position, limit)
+// peek returns the header at a position if it is valid. It does not change the buffer.
+func (s *Scanner) peek(position, limit int64) (Header, bool) {
+	if position >= limit {
+		return Header{}, false
+	}
+	if !s.holds(position, batch.HeaderSize) {
+		s = Headers(s.f, s.path)
+		defer s.Release()
+	}
+	h, err := s.Next(position, limit)
+	return h, err == nil
+}
+
+func (s *Scanner) holds(position, n int64) bool {
+	return position >= s.at && position+n <= s.at+int64(s.n)
+}
+
+// holdsBatch reports whether the batch at a position can be verified without another read.
+func (s *Scanner) holdsBatch(position int64) bool {
+	return s.holds(position, batch.HeaderSize) && s.holds(position, batch.LogOverhead+int64(binary.BigEndian.Uint32(s.buf[position-s.at+8:])))
+}
+
+// whole returns all bytes of a batch, and grows the buffer if necessary. It expects the next batches to have the same size, and ends its read with a header,
+// so that few bytes are read twice.
+func (s *Scanner) whole(h Header, limit int64) ([]byte, error) {
+	if !s.holds(h.Position, h.Size) {
+		if s.chunk = int(max((walkChunk-batch.HeaderSize)/h.Size, 1)*h.Size) + batch.HeaderSize; s.chunk > len(s.buf) {
+			s.buf, s.n = make([]byte, s.chunk+min(s.chunk/4, walkChunk)), 0
+		}
+	}
+	data, err := s.bytes(h.Position, int(h.Size), limit)
+	s.chunk = firstChunk
+	return data, err
+}
+
+// BadBatch returns an *Error for the batch at position. The formatted text completes the phrase "the batch has".
+func (s *Scanner) BadBatch(position int64, kind error, format string, args ...any) error {
+	return Errorf(s.path, position, kind, format, args...)
+}
+
+// Errorf is like Scanner.BadBatch for any file.
+func Errorf(path string, position int64, kind error, format string, args ...any) error {
+	return &Error{kind: kind, File: path, Position: position, what: fmt.Sprintf(format, args...)}
 }
 
 // RawHeader returns the header bytes of the batch that Next has just read. They are valid until the next read.
@@ -143,9 +196,10 @@ func (s *Scanner) bytes(position int64, n int, limit int64) ([]byte, error) {
 	if limit-position < int64(n) {
 		return nil, s.BadBatch(position, batch.ErrShort, "only %d of %d bytes", limit-position, n)
 	}
-	if s.n == 0 || position < s.at || position+int64(n) > s.at+int64(s.n) {
+	if !s.holds(position, int64(n)) {
 		got, err := s.f.ReadAt(s.buf[:min(int64(max(s.chunk, n)), limit-position)], position)
 		if err != nil && !errors.Is(err, io.EOF) {
+			s.n = 0
 			return nil, fmt.Errorf("read the batch at position %d of %s: %w", position, s.path, err)
 		}
 		s.at, s.n = position, got

@@ -22,19 +22,19 @@ type lossy struct {
 func (s lossy) Clone() core.State { return lossy{s.jobs.Clone().(*jobs), s.lost} }
 func (s lossy) Lose()             { *s.lost++ }
 
-// yieldCounter counts leadership transfer attempts.
-type yieldCounter struct {
+// repairCounter counts repair attempts.
+type repairCounter struct {
 	*memlog.Led
 	times atomic.Int32
 }
 
-func (l *yieldCounter) Yield(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+func (l *repairCounter) Repair(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
 	l.times.Add(1)
-	return l.Led.Yield(ctx, corrupt)
+	return l.Led.Repair(ctx, corrupt)
 }
 
-// If records are corrupt on all replicas, the partition is loaded without them if the State allows that, and otherwise not at all. Leadership
-// transfer is retried, because an offline replica may have the records.
+// If records are corrupt on all replicas, the partition is loaded without them if the State allows that, and otherwise not at all. The
+// repair is retried, because an offline replica may have the records.
 func TestCorruptRecords(t *testing.T) {
 	for _, tolerant := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -55,11 +55,11 @@ func TestCorruptRecords(t *testing.T) {
 				return newJobs()
 			}})
 			defer r.Close()
-			l := &yieldCounter{Led: m.Lead()}
+			l := &repairCounter{Led: m.Lead()}
 			r.Elect(0, l.Epoch, l)
-			time.Sleep(yieldRetryInterval + 10*time.Second)
+			time.Sleep(repairRetryInterval + 10*time.Second)
 			if times := l.times.Load(); times < 2 || tolerant && times != 2 {
-				t.Errorf("got %d leadership transfer attempts", times)
+				t.Errorf("got %d repair attempts", times)
 			}
 			for name, want := range map[add]int64{"a": 2, "b": 1, "c": 2} {
 				n, code := r.Submit(t.Context(), 0, core.Request{Event: name})

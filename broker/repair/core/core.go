@@ -1,0 +1,141 @@
+// Package core decides which copy of a corrupt range a replica may use (docs/internals/design/0027-corruption.md). Package repair carries out its decisions.
+//
+//kvorum:pure
+package core
+
+import "kvorum/internal/kafka"
+
+// Range is the offsets from From up to, but not including, To.
+type Range struct{ From, To kafka.Offset }
+
+// Answer is the kind of response that a source has given for an offset.
+type Answer uint8
+
+const (
+	// Unknown means that the source did not respond, or has the offset but does not know it to be committed.
+	Unknown Answer = iota
+	// Intact means that the source's first batch from the offset on starts at Offer.Next, and that it knows of no earlier one.
+	Intact
+	// Lacks means that the source's copy is corrupt or deleted up to Offer.Next.
+	Lacks
+	// Ends means that the source's log ends at or before the offset.
+	Ends
+	// OtherHistory means that the source has an intact batch that does not fit the damaged log.
+	OtherHistory
+)
+
+// Offer is a source's response for an offset.
+type Offer struct {
+	Answer Answer
+	Next   kafka.Offset
+	// InSync is true if the source is in the ISR.
+	InSync bool
+}
+
+// Supplies reports whether the offer has the batch at an offset, so that no other source needs to be asked.
+func (o Offer) Supplies(at kafka.Offset) bool { return o.Answer == Intact && o.Next <= at }
+
+// Choice is the way to continue at an offset.
+type Choice struct {
+	// Source is the index of the offer to use. If it is -1, no source that has responded has a batch below Next.
+	Source int
+	Next   kafka.Offset
+	// Doubtful is true if the chosen offer starts with a gap that another source cannot confirm.
+	Doubtful bool
+	// Silent and SilentInSync are true if the answer of any source, or of an in-sync replica, is Unknown.
+	Silent, SilentInSync bool
+	// Unreplicated is true if the log of an in-sync replica ends before the offset, and Conflict if such a replica has other records there.
+	Unreplicated, Conflict bool
+}
+
+// Choose selects the offer that leaves the smallest gap at the start of a range. Unless gaps is true, a gap counts as missing records.
+func Choose(offers []Offer, r Range, gaps bool) Choice {
+	c, unconfirmed := Choice{Source: -1, Next: r.To}, false
+	for i, o := range offers {
+		switch o.Answer {
+		case Intact:
+			if (gaps || o.Supplies(r.From)) && (c.Source < 0 || o.Next < offers[c.Source].Next) {
+				c.Source = i
+			}
+		case Unknown:
+			c.Silent, c.SilentInSync = true, c.SilentInSync || o.InSync
+		case Lacks:
+			unconfirmed = true
+		case Ends:
+			c.Unreplicated = c.Unreplicated || o.InSync
+		case OtherHistory:
+			c.Conflict = c.Conflict || o.InSync
+		}
+		if (o.Answer == Intact || o.Answer == Lacks) && o.Next > r.From {
+			c.Next = min(c.Next, o.Next)
+		}
+	}
+	c.Doubtful = c.Source >= 0 && !offers[c.Source].Supplies(r.From) && (unconfirmed || c.Silent)
+	return c
+}
+
+// Compaction is how far a log has been compacted.
+type Compaction struct {
+	// Known is false for Apache Kafka and earlier releases.
+	Known bool
+	// Cleaned is an offset below which no record has an earlier record with the same key. Purged is above every tombstone and marker that was removed.
+	Cleaned, Purged kafka.Offset
+}
+
+// Splice describes the batches that would replace a whole corrupt range.
+type Splice struct {
+	Range
+	// CorruptBytes is the size of the range in the damaged log, and Bytes is the size of the batches.
+	CorruptBytes, Bytes int64
+	// Gaps is true if the batches do not cover every offset, and Doubtful if any Choice was.
+	Gaps, Doubtful bool
+	// Transactional is true if any of the batches has records of a transaction. InTransaction is true if one is open at the start of the range.
+	Transactional, InTransaction bool
+	// Compacts is true if the topic's cleanup policy includes compaction.
+	Compacts bool
+	Own      Compaction
+	Sources  []Compaction
+}
+
+// Compacted reports whether compaction may have changed the range in any of the logs.
+func (s Splice) Compacted() bool {
+	compacted := s.Compacts || s.Own.Cleaned > s.From
+	for _, source := range s.Sources {
+		compacted = compacted || source.Cleaned > s.From
+	}
+	return compacted
+}
+
+// Identical reports whether the batches are the ones that were damaged. Compaction removes the same records on every replica in the same order, so two
+// versions of a range differ in size.
+func (s Splice) Identical() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes }
+
+// Safe reports whether the batches may replace the range. Unless they are identical, a compacted log must be compacted again from the start of the range.
+func (s Splice) Safe() bool {
+	switch {
+	case s.Identical():
+		return true
+	case !s.Compacted():
+		return !s.Gaps || !s.Doubtful && s.Bytes >= s.CorruptBytes
+	case s.Transactional: // The marker, or the entry in the transaction index, may be gone.
+		return false
+	}
+	for _, source := range s.Sources {
+		revives := s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
+		orphans := source.Purged > s.From && (s.InTransaction || s.Own.Cleaned < min(s.To, source.Purged))
+		if !source.Known || revives || orphans {
+			return false
+		}
+	}
+	return true
+}
+
+// Purged returns an offset above every tombstone and marker that the batches may lack although the range had it, or 0.
+func (s Splice) Purged() (end kafka.Offset) {
+	for _, source := range s.Sources {
+		if source.Purged > s.From && !s.Identical() {
+			end = max(end, min(s.To, source.Purged))
+		}
+	}
+	return end
+}

@@ -1,0 +1,204 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/broker/repair/core"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// maxLostRanges limits the unrecoverable ranges that are listed for one corrupt range. Later ones are found once those have been skipped.
+const maxLostRanges = 100
+
+// attempt is one try to repair a segment.
+type attempt struct {
+	log     *storage.Log
+	own     core.Compaction
+	sources []Source
+	// failures holds the sources that have not responded. They are not asked again.
+	failures map[string]error
+	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
+	skip    core.Range
+	force   bool
+	nowMs   int64
+	fetched int64
+}
+
+// filling is the result of one pass over a corrupt range.
+type filling struct {
+	core.Splice
+	patch *storage.Patch
+	// lost lists what no source has supplied, and blocked is the reason for the first of those ranges. The patch ends there.
+	lost    []core.Range
+	blocked core.Choice
+	skipped []core.Range
+	// incompatible is true if the sources have the range, but only in a version that the log must not use.
+	incompatible bool
+	// transactions is nil unless the attempt may skip records.
+	transactions transactions
+}
+
+// fill fills a patch as far as that is safe.
+func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
+	f, err := a.pass(ctx, p, a.sources, true)
+	if err != nil || p.Complete() && f.Safe() {
+		return f, err
+	}
+	if !f.Compacted() {
+		if f.Gaps {
+			return a.pass(ctx, p, a.sources, false)
+		}
+		return f, nil
+	}
+	if f.incompatible = p.Complete(); f.incompatible {
+		for i := 1; i < len(a.sources); i++ { // Another replica may be in the same state of compaction.
+			other, err := a.pass(ctx, p, slices.Concat(a.sources[i:], a.sources[:i]), true)
+			if err != nil || p.Complete() && other.Safe() {
+				return other, err
+			}
+		}
+	}
+	p.Reset()
+	f.skipped = nil
+	return f, nil
+}
+
+// pass fills a patch from the start, and continues after the first missing batch only to find the others.
+func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, gaps bool) (*filling, error) {
+	p.Reset()
+	f := &filling{patch: p, Splice: core.Splice{
+		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
+	}}
+	if a.skip.From < p.To && p.From < a.skip.To {
+		before, err := p.ProducersBefore()
+		if err != nil {
+			return nil, err
+		}
+		f.transactions = transactionsOf(before)
+	}
+	at := max(p.From, a.log.LogStart())
+	for at < p.To && len(f.lost) < maxLostRanges {
+		offers, replies := a.ask(ctx, p, sources, at)
+		c, err := core.Choose(offers, core.Range{From: at, To: p.To}, gaps), ctx.Err()
+		switch {
+		case err != nil:
+		case c.Source >= 0:
+			f.Doubtful = f.Doubtful || c.Doubtful
+			at, err = f.take(replies[c.Source], offers[c.Source], at, gaps)
+		default:
+			at, err = c.Next, a.miss(ctx, f, core.Range{From: at, To: c.Next}, c)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(f.lost) > 0 {
+		return f, nil
+	}
+	if p.Next, f.Bytes = p.To, p.Size; f.Purged() == 0 {
+		return f, nil
+	}
+	before, err := p.ProducersBefore()
+	f.InTransaction = slices.ContainsFunc(before, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset })
+	return f, err
+}
+
+// ask reads an offset from the sources until one has its batch.
+func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, at kafka.Offset) (offers []core.Offer, replies []Reply) {
+	size := int64(maxReadBytes)
+	if rest := p.Bytes - p.Size; rest > 0 {
+		size = min(size, rest)
+	}
+	for _, s := range sources {
+		var reply Reply
+		if a.failures[s.Name] == nil {
+			var err error
+			if reply, err = s.Read(ctx, at, int(size)); err == nil && len(reply.Records) == 0 && reply.Answer == core.Unknown {
+				err = fmt.Errorf("offset %d is not known to be committed", at)
+			} else if err != nil {
+				reply = Reply{}
+			}
+			a.failures[s.Name] = err
+		}
+		a.fetched += int64(len(reply.Records))
+		o := offerOf(reply, p, at)
+		o.InSync = s.InSync
+		if offers, replies = append(offers, o), append(replies, reply); o.Supplies(at) {
+			break
+		}
+	}
+	return offers, replies
+}
+
+// offerOf classifies a reply by its first batch. Apache Kafka and earlier releases send corrupt batches as they are.
+func offerOf(reply Reply, p *storage.Patch, at kafka.Offset) core.Offer {
+	if len(reply.Records) == 0 {
+		if reply.Answer == core.Intact && reply.Next <= at {
+			return core.Offer{Answer: core.Unknown}
+		}
+		return core.Offer{Answer: reply.Answer, Next: reply.Next}
+	}
+	v, _, err := batch.Next(reply.Records)
+	switch {
+	case err != nil || v.CheckCRC() != nil || v.EndOffset() <= at:
+		return core.Offer{Answer: core.Lacks, Next: at + 1}
+	case v.BaseOffset() < p.To && p.Check(v, p.Next) != nil:
+		return core.Offer{Answer: core.OtherHistory}
+	}
+	return core.Offer{Answer: core.Intact, Next: v.BaseOffset()}
+}
+
+// take uses the leading batches of a reply that fit the patch, and returns the offset after them.
+func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (kafka.Offset, error) {
+	if !slices.Contains(f.Sources, reply.Compaction) {
+		f.Sources = append(f.Sources, reply.Compaction)
+	}
+	f.Gaps = f.Gaps || o.Next > at
+	at = o.Next
+	for v, err := range batch.All(reply.Records) {
+		if err != nil || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
+			break
+		}
+		if len(f.lost) == 0 {
+			if err := f.patch.Append(v); err != nil {
+				return at, err
+			}
+			f.transactions.observe(v)
+		}
+		f.Gaps = f.Gaps || v.BaseOffset() > at
+		f.Transactional = f.Transactional || v.Transactional() && !v.Control()
+		at = v.EndOffset()
+	}
+	if at == o.Next && at < f.To && len(reply.Records) > 0 {
+		return at, errors.New("the log has changed during the repair")
+	}
+	return at, nil
+}
+
+// miss handles a range that no source has supplied.
+func (a *attempt) miss(ctx context.Context, f *filling, r core.Range, c core.Choice) error {
+	if len(f.lost) == 0 && a.skip.From <= r.From && r.To <= a.skip.To && (a.force || !c.Silent && !c.Conflict) {
+		f.skipped = extend(f.skipped, r)
+		return f.transactions.skip(ctx, a.log, f.patch, r, a.nowMs)
+	}
+	if len(f.lost) == 0 {
+		f.blocked = c
+	}
+	f.lost, f.blocked.Silent = extend(f.lost, r), f.blocked.Silent || c.Silent
+	return nil
+}
+
+// extend appends a range to a list, or joins it with the last one.
+func extend(all []core.Range, r core.Range) []core.Range {
+	if n := len(all); n > 0 && all[n-1].To == r.From {
+		all[n-1].To = r.To
+		return all
+	}
+	return append(all, r)
+}

@@ -1,0 +1,96 @@
+package repair
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+)
+
+const (
+	// repairNotice is how long health mentions a completed repair.
+	repairNotice = 24 * time.Hour
+	// A disk is unreliable if unreliableSegments corrupt segments were found on it within unreliableDays, which covers several scrubs.
+	unreliableSegments = 3
+	unreliableDays     = 30
+)
+
+// history holds the recent findings and repairs of this process.
+type history struct {
+	found    map[string][]time.Time // the latest findings, by log directory
+	repaired map[kafka.TopicPartition]time.Time
+}
+
+func (h *history) addFound(dir string, now time.Time) {
+	if h.found == nil {
+		h.found = map[string][]time.Time{}
+	}
+	times := h.found[dir]
+	h.found[dir] = append(times[max(len(times)+1-unreliableSegments, 0):], now)
+}
+
+func (h *history) addRepaired(tp kafka.TopicPartition, now time.Time) {
+	if h.repaired == nil {
+		h.repaired = map[kafka.TopicPartition]time.Time{}
+	}
+	maps.DeleteFunc(h.repaired, func(_ kafka.TopicPartition, at time.Time) bool { return now.Sub(at) > repairNotice })
+	h.repaired[tp] = now
+}
+
+// Problems reports the open corruption, the recent repairs and the unreliable disks. It does not block.
+func (r *Repairer) Problems() (all []problem.Problem) {
+	for _, d := range r.Status().Open {
+		all = append(all, d.problem(r.cfg.Self))
+	}
+	now := r.cfg.Clock.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, dir := range slices.Sorted(maps.Keys(r.history.found)) {
+		if times := r.history.found[dir]; len(times) == unreliableSegments && now.Sub(times[0]) < unreliableDays*24*time.Hour {
+			all = append(all, problem.Problem{
+				Kind: problem.DiskUnreliable, Warning: true,
+				Summary: fmt.Sprintf("broker %d has found at least %d corrupt segments in %s within %d days", r.cfg.Self, unreliableSegments, dir, unreliableDays),
+				Impact:  "the disk may be failing, and records are lost if their other copies fail too",
+				Remedy:  "check the kernel log and the disk's SMART data, and replace the disk",
+			})
+		}
+	}
+	repaired := problem.Problem{
+		Kind: problem.CorruptionRepaired, Warning: true,
+		Summary: fmt.Sprintf("broker %d has repaired corrupt records in the last 24 hours", r.cfg.Self),
+		Impact:  "the repaired replicas are intact again",
+		Remedy:  "find out what changed the files, and check the rest with `kvorum cluster scrub`",
+	}
+	for tp, at := range r.history.repaired {
+		if now.Sub(at) <= repairNotice {
+			repaired.Partitions = append(repaired.Partitions, tp.String())
+		}
+	}
+	if slices.Sort(repaired.Partitions); len(repaired.Partitions) > 0 {
+		all = append(all, repaired)
+	}
+	return all
+}
+
+func (d Damage) problem(self kafka.BrokerID) problem.Problem {
+	p := problem.Problem{
+		Kind: problem.LogCorrupt, Partitions: []string{d.Partition.String()},
+		Summary: fmt.Sprintf("broker %d has corrupt records: %s", self, d.explain()),
+		Impact:  "while this replica is the leader, consumers and new replicas wait at the corrupt records",
+		Remedy:  "wait for the repair",
+	}
+	switch d.State {
+	case Waiting:
+		p.Remedy = "start all replicas, and make sure that the broker has disk space for a copy of one segment"
+	case Rebuilding:
+		p.Remedy = "wait; if this persists, make sure that another broker is the leader, and that this one has disk space for a second copy of the partition"
+	case Unrecoverable:
+		p.Kind, p.Summary = problem.RecordsUnrecoverable, fmt.Sprintf("partition %s is corrupt: %s", d.Partition, d.explain())
+		p.Impact = "consumers and new replicas cannot read past these offsets"
+		p.Remedy = fmt.Sprintf("restore the segment from a backup, or give up the records with `kvorum partitions skip-corrupt %s`", d.Partition)
+	}
+	return p
+}

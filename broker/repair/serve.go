@@ -1,0 +1,59 @@
+package repair
+
+import (
+	"kvorum/broker/repair/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// maxReadBytes limits one range read, unless a single batch is larger.
+const maxReadBytes = 1 << 20
+
+// maxInspectedBytes limits what one range read verifies. It is the default size of a response to a follower.
+const maxInspectedBytes = 10 << 20
+
+// Serve answers another replica's range read from a local log. The log must not be truncated meanwhile.
+func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply Reply, err error) {
+	switch {
+	case from >= l.LogEnd():
+		return Reply{Answer: core.Ends}, nil
+	case from < l.LocalStart():
+		return Reply{Answer: core.Lacks, Next: l.LocalStart()}, nil
+	}
+	maxBytes = max(maxBytes, 0)
+	if _, known := l.CorruptionAt(from); !known {
+		if err := l.Inspect(from, int64(min(maxBytes, maxInspectedBytes))); err != nil {
+			return reply, err
+		}
+	}
+	if c, corrupt := l.CorruptionAt(from); corrupt {
+		return Reply{Answer: core.Lacks, Next: c.To}, nil
+	}
+	end := l.HighWatermark()
+	if gap, ok := l.Gap(); ok {
+		end = min(end, gap)
+	}
+	for _, c := range l.Corruptions() {
+		if c.From > from && c.To > c.From {
+			end = min(end, c.From)
+		}
+	}
+	if from >= end {
+		return Reply{Answer: core.Unknown}, nil
+	}
+	reply = Reply{Answer: core.Intact, Next: end, Compaction: r.compactionOf(l)}
+	s, err := l.Read(from, min(maxBytes, maxReadBytes), end, true)
+	if err != nil {
+		return reply, err
+	}
+	defer s.Release()
+	reply.Records, err = s.AppendTo(nil)
+	reply.Compaction.Purged = l.DeletionNote().Purge.End // Compaction may have run during the read.
+	return reply, err
+}
+
+// compactionOf returns how far a local log has been compacted. A log purges only what it has compacted in an earlier round.
+func (r *Repairer) compactionOf(l *storage.Log) core.Compaction {
+	purged := l.DeletionNote().Purge.End
+	return core.Compaction{Known: true, Cleaned: max(r.cfg.Dirs.Cleaned(l), purged), Purged: purged}
+}

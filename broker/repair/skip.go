@@ -1,0 +1,171 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"kvorum/broker/repair/core"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+	"kvorum/protocol/errcode"
+)
+
+// SkipOptions modifies Skip.
+type SkipOptions struct {
+	DryRun bool
+	// Force also skips records that a replica which does not respond may have, and records of the transaction state.
+	Force bool
+}
+
+// Skip replaces the corrupt offsets in [from, to) of which no intact copy exists with empty batches, and returns those offsets. It sets the corrupt bytes
+// aside first. This broker must be the leader, and the other replicas then repair themselves from it. The errors are protocol errors.
+func (r *Repairer) Skip(ctx context.Context, tp kafka.TopicPartition, from, to kafka.Offset, o SkipOptions) (skipped []core.Range, err error) {
+	l, err := r.cfg.Replicas.LeaderLog(tp)
+	if err != nil {
+		return nil, err
+	}
+	if tp.Topic == kafka.TransactionsTopic && !o.Force {
+		return nil, errcode.New(errcode.InvalidRequest, "skipping records of %s hides that the outcome of transactions is unknown; "+
+			"resolve all that `kvorum transaction list --states Unknown` shows, and then use --force", tp)
+	}
+	wanted := func(c storage.Corruption) bool { return c.From < to && from < c.To }
+	for _, base := range segmentsOf(l, wanted) {
+		some, err := r.try(ctx, l, base, core.Range{From: from, To: to}, o)
+		if err != nil {
+			return skipped, errcode.New(errcode.KafkaStorageError, "skip corrupt records of %s: %v", tp, err)
+		}
+		skipped = append(skipped, some...)
+	}
+	if len(skipped) > 0 {
+		return skipped, nil
+	}
+	why := "the leader knows of no corruption there; run `kvorum cluster scrub`"
+	if d, found := r.Find(l, func(d Damage) bool { return wanted(d.Corruption) }); found {
+		if why = d.explain(); d.State == Waiting && len(d.Lost) > 0 {
+			why += "; start all replicas, or give up their copies with --force"
+		}
+	}
+	return nil, errcode.New(errcode.InvalidRequest, "cannot skip corrupt records of %s: %s", tp, why)
+}
+
+// transactions is the state of the producers at the end of a patch.
+type transactions map[kafka.ProducerID]producer.Entry
+
+func transactionsOf(entries []producer.Entry) transactions {
+	t := transactions{}
+	for _, e := range entries {
+		t[e.ID] = e
+	}
+	return t
+}
+
+func (t transactions) observe(v batch.View) {
+	if t == nil || !v.Transactional() {
+		return
+	}
+	e, known := t[v.ProducerID()]
+	if e.Epoch = v.ProducerEpoch(); v.Control() {
+		e.TransactionFirst = kafka.NoOffset
+	} else if !known || e.TransactionFirst == kafka.NoOffset {
+		e.TransactionFirst = v.BaseOffset()
+	}
+	t[v.ProducerID()] = e
+}
+
+// skip appends batches without records for a range. It recreates the transaction markers of the range, because consumers and new replicas would otherwise
+// apply the outcome of one transaction to the next.
+func (t transactions) skip(ctx context.Context, l *storage.Log, p *storage.Patch, r core.Range, nowMs int64) error {
+	markers, err := t.markersIn(ctx, l, r)
+	if err != nil {
+		return err
+	}
+	boundaries := append(slices.Collect(maps.Keys(markers)), r.To)
+	for _, e := range l.Outline().Epochs {
+		boundaries = append(boundaries, e.Start)
+	}
+	slices.Sort(boundaries)
+	for at := r.From; at < r.To; at = p.Next {
+		var v batch.View
+		if m, ok := markers[at]; ok {
+			v = batch.AppendEndTxn(nil, at, l.EpochAt(at), nowMs, m)
+		} else {
+			next, _ := slices.BinarySearch(boundaries, at+1)
+			v = batch.AppendEmpty(nil, at, boundaries[next], l.EpochAt(at))
+		}
+		if err := p.Append(v); err != nil {
+			return err
+		}
+		t.observe(v)
+	}
+	return nil
+}
+
+// markersIn returns the markers that a lost range must have. The transaction index has the aborts. Any other transaction that is open before the range and
+// no longer open was committed.
+func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Range) (map[kafka.Offset]batch.EndTxn, error) {
+	open := l.OpenTransactions() // It is read first, so that the index has every transaction that has been aborted since.
+	aborted, err := l.AbortedTransactions(r.From, l.LogEnd())
+	if err != nil {
+		return nil, err
+	}
+	markers := map[kafka.Offset]batch.EndTxn{}
+	add := func(at kafka.Offset, id kafka.ProducerID, commit bool) {
+		markers[at] = batch.EndTxn{ProducerID: id, ProducerEpoch: t[id].Epoch, CoordinatorEpoch: t[id].CoordinatorEpoch, Commit: commit}
+	}
+	for _, a := range aborted {
+		if a.Last < r.To {
+			add(a.Last, a.Producer, false)
+		}
+	}
+	at := r.From
+	for _, id := range slices.Sorted(maps.Keys(t)) {
+		if t[id].TransactionFirst == kafka.NoOffset ||
+			slices.ContainsFunc(open, func(e producer.Entry) bool { return e.ID == id && e.TransactionFirst < r.From }) ||
+			slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.First < r.From }) {
+			continue
+		}
+		next, found, err := nextMarker(ctx, l, id, r.To)
+		if err != nil {
+			return nil, err
+		}
+		if found && !slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.Last <= next }) {
+			continue // A later commit marker ends the transaction.
+		}
+		for _, taken := markers[at]; taken; _, taken = markers[at] {
+			at++
+		}
+		if at >= r.To {
+			return nil, errors.New("the range has fewer offsets than transactions whose marker is missing; skip the later ranges first")
+		}
+		add(at, id, true)
+	}
+	return markers, nil
+}
+
+// nextMarker returns the offset of a producer's first intact marker from an offset on, or the log end offset.
+func nextMarker(ctx context.Context, l *storage.Log, id kafka.ProducerID, at kafka.Offset) (_ kafka.Offset, found bool, _ error) {
+	for end := l.LogEnd(); at < end && ctx.Err() == nil; {
+		if c, corrupt := l.CorruptionAt(at); corrupt {
+			at = c.To
+			continue
+		}
+		s, err := l.Read(at, maxReadBytes, end, true)
+		if err != nil {
+			return 0, false, err
+		}
+		batches, err := s.Batches(end)
+		if s.Release(); err != nil || len(batches) == 0 {
+			return end, false, err
+		}
+		for _, b := range batches {
+			if at = b.Last + 1; b.Control && b.Producer == id {
+				return b.Base, true, nil
+			}
+		}
+	}
+	return at, false, ctx.Err()
+}

@@ -1,0 +1,88 @@
+package repair
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/repair/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// Source is another replica of a partition, or the bucket.
+type Source struct {
+	// Name is the source's name in messages, such as "broker 2".
+	Name   string
+	InSync bool
+	// Read returns about maxBytes of committed batches from an offset on, but at least one batch. They are valid until the next call.
+	Read func(ctx context.Context, from kafka.Offset, maxBytes int) (Reply, error)
+}
+
+// Reply is the result of reading from a Source.
+type Reply struct {
+	// Answer and Next apply if there are no records. They have the same meaning as in core.Offer.
+	Answer     core.Answer
+	Next       kafka.Offset
+	Records    []byte
+	Compaction core.Compaction
+}
+
+// tagRangeRead is a tagged field of a partition in a Fetch request or response. In a request, it is empty and asks for a range read. In the response, it
+// holds the Answer, Next, Cleaned and Purged as varints. Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
+const tagRangeRead = 20018
+
+// NewRangeRead returns the request for a range read. The receiver first verifies the range, even if it is not committed.
+func NewRangeRead(topic kafka.TopicID, tp kafka.TopicPartition, from kafka.Offset, maxBytes int) *kmsg.FetchRequest {
+	req, t, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(tp.Partition), int64(from), int32(maxBytes)
+	p.UnknownTags.Set(tagRangeRead, nil)
+	t.Topic, t.TopicID, t.Partitions = tp.Topic, topic, []kmsg.FetchRequestTopicPartition{p}
+	req.ReplicaID, req.MaxBytes, req.Topics = -1, int32(maxBytes), []kmsg.FetchRequestTopic{t}
+	return req
+}
+
+// IsRangeRead reports whether NewRangeRead has built a request.
+func IsRangeRead(req *kmsg.FetchRequest) bool {
+	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].UnknownTags.Len() == 0 {
+		return false
+	}
+	_, tagged := protocol.Tagged(&req.Topics[0].Partitions[0].UnknownTags, tagRangeRead)
+	return tagged
+}
+
+// Encode stores the reply in the response to a range read.
+func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
+	var value []byte
+	for _, field := range [...]int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)} {
+		value = binary.AppendVarint(value, field)
+	}
+	p.RecordBatches = r.Records
+	p.UnknownTags.Set(tagRangeRead, value)
+}
+
+// ReplyIn returns the reply in the response to a range read from an offset.
+func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, error) {
+	value, tagged := protocol.Tagged(&p.UnknownTags, tagRangeRead)
+	switch code := errcode.Code(p.ErrorCode); {
+	case code == errcode.CorruptMessage:
+		return Reply{Answer: core.Lacks, Next: from + 1}, nil
+	case code == errcode.OffsetOutOfRange:
+		return Reply{Answer: core.Lacks}, nil
+	case code != errcode.None || !tagged:
+		return Reply{Records: p.RecordBatches}, code.Err()
+	}
+	var fields [4]kafka.Offset
+	for i := range fields {
+		field, size := binary.Varint(value)
+		if size <= 0 || i == 0 && (field < 0 || field > int64(core.Ends)) {
+			return Reply{}, errors.New("malformed response to a range read")
+		}
+		fields[i], value = kafka.Offset(field), value[size:]
+	}
+	compaction := core.Compaction{Known: true, Cleaned: fields[2], Purged: fields[3]}
+	return Reply{Answer: core.Answer(fields[0]), Next: fields[1], Records: p.RecordBatches, Compaction: compaction}, nil
+}

@@ -1,0 +1,206 @@
+package repair
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"kvorum/broker/repair/core"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// State is the progress of the repair of a corrupt range. The values are sent to clients.
+type State string
+
+const (
+	// Repairing means that no attempt has failed yet.
+	Repairing State = "repairing"
+	// Waiting means that a source has not responded, or that this broker cannot write the repaired segment.
+	Waiting State = "waiting"
+	// Rebuilding means that the replica must be replaced with a copy of the leader's log.
+	Rebuilding State = "rebuilding"
+	// Unrecoverable means that all sources have responded, and that none has some of the offsets.
+	Unrecoverable State = "unrecoverable"
+)
+
+// Verdict is the result of the last attempt to repair a range.
+type Verdict struct {
+	State State
+	// Lost lists the offsets that no source has supplied, and Reason explains the state Waiting.
+	Lost   []core.Range
+	Reason string
+	// Unreplicated is true if the range is not committed, and an in-sync replica waits to fetch it.
+	Unreplicated bool
+
+	lostInSync bool // all in-sync replicas have responded, and none has the first offset
+}
+
+// Damage is a corrupt range that has not been repaired.
+type Damage struct {
+	storage.Corruption
+	Verdict
+}
+
+// Counts holds totals since the broker started.
+type Counts struct {
+	// Found counts corrupt segments, and Repaired counts corrupt ranges.
+	Found, Repaired              int64
+	FetchedBytes, SkippedOffsets int64
+}
+
+// Status describes the corruption on a broker.
+type Status struct {
+	Open []Damage
+	Counts
+}
+
+// Status returns the current status. It does not block.
+func (r *Repairer) Status() (s Status) {
+	if r.cfg.Dirs.MayNeedRepair() {
+		for _, l := range r.cfg.Replicas.Logs() {
+			s.Open = append(s.Open, r.damagesOf(l)...)
+		}
+		for _, c := range r.cfg.Dirs.CorruptLogs() {
+			if !slices.ContainsFunc(s.Open, func(d Damage) bool { return d.Partition == c.Partition }) {
+				s.Open = append(s.Open, Damage{c, Verdict{State: Rebuilding}}) // The log is offline.
+			}
+		}
+	}
+	slices.SortStableFunc(s.Open, func(a, b Damage) int { return strings.Compare(a.Partition.String(), b.Partition.String()) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s.Counts = r.counts
+	return s
+}
+
+func (r *Repairer) damagesOf(l *storage.Log) (all []Damage) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range l.Corruptions() {
+		d := Damage{c, Verdict{State: Repairing}}
+		if p := r.segments[segmentKey{l, c.Segment}]; p != nil && p.verdicts[c.From].State != "" {
+			d.Verdict = p.verdicts[c.From]
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+// Blocking returns the corrupt range that makes a read from an offset fail.
+func (r *Repairer) Blocking(l *storage.Log, at kafka.Offset) (Damage, bool) {
+	s, err := l.Read(at, 1, l.LogEnd(), true)
+	if s.Release(); err == nil {
+		return Damage{}, false
+	}
+	return r.Find(l, func(d Damage) bool { return d.To > at })
+}
+
+// Find returns the first corrupt range of a log that satisfies a condition.
+func (r *Repairer) Find(l *storage.Log, matches func(Damage) bool) (Damage, bool) {
+	for _, d := range r.damagesOf(l) {
+		if matches(d) {
+			return d, true
+		}
+	}
+	return Damage{}, false
+}
+
+// explain describes why the range has not been repaired.
+func (v Verdict) explain() string {
+	switch {
+	case v.State == Unrecoverable:
+		return "no intact copy of offsets " + describe(v.Lost) + " exists"
+	case v.State == Waiting && len(v.Lost) > 0:
+		return fmt.Sprintf("the repair waits for an intact copy of offsets %s (%s)", describe(v.Lost), v.Reason)
+	case v.State == Waiting:
+		return "the repair has failed: " + v.Reason
+	case v.State == Rebuilding:
+		return "the replica must be copied from the leader"
+	}
+	return "the repair is in progress"
+}
+
+// describe lists ranges by their first and last offsets.
+func describe(ranges []core.Range) string {
+	texts := make([]string, len(ranges))
+	for i, r := range ranges {
+		texts[i] = fmt.Sprintf("%d-%d", r.From, r.To-1)
+	}
+	return strings.Join(texts, ", ")
+}
+
+// verdict returns the verdict for a patch that is not complete.
+func (a *attempt) verdict(f *filling) Verdict {
+	if f.incompatible || f.blocked.Conflict {
+		return Verdict{State: Rebuilding}
+	}
+	v := Verdict{
+		State: Unrecoverable, Lost: f.lost, lostInSync: !f.blocked.SilentInSync,
+		Unreplicated: f.blocked.Unreplicated && f.lost[0].From >= a.log.HighWatermark(),
+	}
+	var reasons []string
+	for _, s := range a.sources {
+		if err := a.failures[s.Name]; err != nil {
+			reasons = append(reasons, fmt.Sprintf("%s: %v", s.Name, err))
+		}
+	}
+	if v.Unreplicated {
+		reasons = append(reasons, "they are not committed, so another leader can replace them")
+	}
+	if f.blocked.Silent || v.Unreplicated {
+		v.State, v.Reason = Waiting, strings.Join(reasons, "; ")
+	}
+	return v
+}
+
+// record stores and logs the result of an attempt.
+func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, committed bool, failure error) {
+	now, tp := r.cfg.Clock.Now(), key.log.Partition()
+	log := r.cfg.Log.With("partition", tp, "segment", key.base)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.segments[key]
+	if p == nil {
+		p = new(progress)
+		r.segments[key] = p
+		r.counts.Found++
+		r.history.addFound(filepath.Dir(key.log.Dir()), now)
+	}
+	r.counts.FetchedBytes += a.fetched
+	verdicts := map[kafka.Offset]Verdict{}
+	for _, f := range fillings {
+		for _, s := range f.skipped {
+			r.counts.SkippedOffsets += int64(s.To - s.From)
+			log.Warn("skipped corrupt records at the request of an operator", "first_offset", s.From, "last_offset", s.To-1)
+		}
+		if !f.patch.Complete() {
+			verdicts[f.patch.Next] = a.verdict(f)
+		} else if len(f.skipped) == 0 {
+			r.counts.Repaired++
+			r.history.addRepaired(tp, now)
+			log.Info("repaired corrupt records", "first_offset", f.patch.From, "last_offset", f.patch.To-1, "bytes", f.patch.Size)
+		}
+	}
+	for _, c := range key.log.Corruptions() {
+		if failure != nil && c.Segment == key.base {
+			verdicts[c.From] = Verdict{State: Waiting, Reason: failure.Error()}
+		}
+	}
+	for at, v := range verdicts {
+		if v.State != p.verdicts[at].State {
+			log.Warn("cannot repair corrupt records, will retry", "offset", at, "reason", v.explain())
+		}
+	}
+	switch p.verdicts = verdicts; {
+	case len(verdicts) == 0:
+		delete(r.segments, key)
+	case committed:
+		p.backoff, p.retryAt = 0, now
+	default:
+		p.backoff = min(max(2*p.backoff, scanInterval/2), maxBackoff)
+		p.retryAt = now.Add(max(p.backoff, time.Duration(a.fetched/retryBytesPerSecond)*time.Second))
+	}
+}

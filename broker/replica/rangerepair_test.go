@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"testing"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/record"
+	"kvorum/protocol/errcode"
+)
+
+// home returns the replica's pending directory assignment.
+func (w *pair) home(t *testing.T) kafka.DirectoryID {
+	p, r := w.replica(t), w.follower.ps.dirAssignments
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.directories[p]
+}
+
+// placed returns a record that sets the directory of this broker's replica and the leader.
+func placed(dir kafka.DirectoryID, leader kafka.BrokerID) record.Record {
+	return &record.PartitionChangeRecord{TopicID: topicID("orders"), Leader: leader, LeaderRecoveryState: -1,
+		Directories: []kafka.DirectoryID{directoryOf(other), dir, directoryOf(third)}}
+}
+
+// consumeAt returns the error of a consumer's fetch from the pair's second broker.
+func (w *pair) consumeAt(t *testing.T, at kafka.Offset) errcode.Code {
+	got := w.follower.ps.Fetch(t.Context(), FetchOptions{Replica: Consumer, MaxBytes: 1 << 20}, []FetchPartition{from("orders", 0, at)}, nil)[0]
+	defer got.Records.Release()
+	if got.Err == nil {
+		_, got.Err = got.Records.AppendTo(nil)
+	}
+	return errcode.CodeOf(got.Err)
+}
+
+func TestCorruptLeaderIsRepairedInPlace(t *testing.T) {
+	w := newPair(t)
+	w.publish(elect("orders", 0, self))
+	w.corruptBatch(t, 15, 70, 0xff, 0xff) // not detectable from the batch header
+	if first, second := w.consumeAt(t, 15), w.consumeAt(t, 15); first != errcode.CorruptMessage || second != errcode.ReplicaNotAvailable {
+		t.Fatalf("got %v and then %v, want a failed read and then a retriable error", first, second)
+	}
+	w.repairs.repairAll(t.Context())
+	w.follower.ps.repairer.RepairAll(t.Context())
+	w.checkLogsMatch(t)
+	if w.home(t) == kafka.DirectoryLost {
+		t.Error("the leader has resigned")
+	}
+}
+
+func TestCoordinatorSkipsOnlyWhatNoInSyncReplicaHas(t *testing.T) {
+	w := newPair(t)
+	p := w.replica(t)
+	w.publish(elect("orders", 0, self))
+	for _, at := range []kafka.Offset{15, 35} {
+		w.corruptBatch(t, at, 70, 0xff, 0xff)
+		w.consumeAt(t, at)
+	}
+	where, err := w.leader.ps.known(p.name).Log().Locate(35)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.overwriteIn(t, w.leader, where.File, where.Position+70, 0xff, 0xff)
+	if next, err := p.Repair(t.Context(), 10); next != 10 || err != nil {
+		t.Errorf("got next readable offset %d, %v; want 10", next, err)
+	}
+	if _, err := p.Repair(t.Context(), 30); err == nil {
+		t.Error("the repair did not wait for the unreachable third replica")
+	}
+	w.publish(isr("orders", 0, other, self))
+	if next, err := p.Repair(t.Context(), 30); next != 40 || err != nil {
+		t.Errorf("got next readable offset %d, %v; want 40", next, err)
+	}
+}
+
+func TestLeaderThatNeedsACopyResignsOnlyAboveTheMinimumISR(t *testing.T) {
+	w := newPair(t)
+	w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "3"))
+	w.corruptBeyondRangeRepair(t)
+	if w.maybeRepair(t); w.home(t) == kafka.DirectoryLost {
+		t.Fatal("the leader has left an ISR of the minimum size")
+	}
+	w.publish(topicConfig("orders", "min.insync.replicas", "2"))
+	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {
+		t.Fatal("the leader has not resigned")
+	}
+	w.publish(placed(kafka.DirectoryLost, other))
+	w.sync(t)
+	w.repairs.repairAll(t.Context())
+	w.checkLogsMatch(t)
+	if w.repairs.repairAll(t.Context()); w.home(t) != directory {
+		t.Errorf("the repaired replica is assigned to directory %s", w.home(t))
+	}
+}

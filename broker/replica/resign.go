@@ -1,0 +1,64 @@
+package replica
+
+import (
+	"fmt"
+
+	"kvorum/broker/repair"
+	"kvorum/broker/replica/core"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+)
+
+// A leader that can only be repaired as a follower gives up the replica by assigning it to the lost directory. The controllers then remove it from the ISR and
+// elect another leader. When the replica has been repaired, or is needed as the leader after all, the broker reports its real directory again.
+
+// needsCopy reports whether a replica has corruption that no range repair can remove.
+func (p *Partition) needsCopy() bool {
+	l := p.Log()
+	if l == nil || l.Err() != nil {
+		return p.owner.dirs.CorruptionIn(p.name) != nil
+	}
+	_, found := p.owner.repairer.Find(l, func(d repair.Damage) bool { return d.State == repair.Rebuilding })
+	return found
+}
+
+// mustResign reports whether this broker leads a corrupt partition that needs another leader.
+func (p *Partition) mustResign() bool {
+	ps, l, im := p.owner, p.Log(), p.owner.image.Load()
+	state := im.Partition(p.topicID, p.name.Partition)
+	if l == nil || l.Corruption() == nil || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
+		return false
+	}
+	_, unreplicated := ps.repairer.Find(l, func(d repair.Damage) bool { return d.Unreplicated })
+	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
+	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Unreplicated: unreplicated, ISR: len(state.ISR), MinISR: minISR}.Resigns()
+}
+
+// resign makes the controllers elect another leader.
+func (p *Partition) resign(message string) error {
+	ps, im := p.owner, p.owner.image.Load()
+	if im.MetadataVersion().Before(image.MV37IV2) {
+		return fmt.Errorf("cannot give up the leadership below metadata.version 3.7; move the leadership of %s to another broker", p.name)
+	}
+	if state := im.Partition(p.topicID, p.name.Partition); state != nil && state.Directory(ps.self) != kafka.DirectoryLost {
+		ps.logger.Error(message, "partition", p.name, "log_start", p.Log().LogStart())
+		ps.dirAssignments.assign(p, kafka.DirectoryLost)
+	}
+	return nil
+}
+
+// restoreDirAssignment reports the real directory of a replica that was given up, once the replica is repaired or the partition has no leader. A
+// replica whose log is online is also restored if its repair has failed, because it can serve all other records.
+func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
+	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
+	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.refused() {
+		return
+	}
+	dir, ok := ps.dirs.DirectoryOf(p.name)
+	defective := p.missesPrefix() || p.needsCopy()
+	repaired := !ps.dirs.Repairing(p.name) && !defective && !p.awaitsPrefixHolder(state.ISR)
+	if ok && (state.Leader == kafka.NoLeader || repaired || repairFailed && defective && p.CheckOnline() == nil) {
+		p.resignedAt = 0
+		ps.dirAssignments.assign(p, dir)
+	}
+}

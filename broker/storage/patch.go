@@ -1,0 +1,227 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
+)
+
+// ErrOtherHistory is returned for an intact batch that cannot have been a part of a corrupt range.
+var ErrOtherHistory = errors.New("the batch does not match the offsets and leader epochs of the log")
+
+// SegmentRepair replaces the corrupt ranges of one segment. The caller fills the patches in order, and calls Commit, which writes and verifies a new segment
+// file. Until then the log is unchanged. The log must not be compacted or shortened meanwhile.
+type SegmentRepair struct {
+	Patches []*Patch
+
+	l       *Log
+	old     segmentState
+	spool   *filecache.File // holds the batches of all patches
+	spooled int64
+	swapped bool
+}
+
+// Patch holds the batches that replace a corrupt range, or a prefix of it.
+type Patch struct {
+	Corruption
+	// Next is the offset that the patch has reached, and Size is the size of its batches.
+	Next kafka.Offset
+	Size int64
+
+	repair *SegmentRepair
+	start  int64 // position in the spool
+}
+
+// BeginRepair finds all corrupt ranges in the segment with the given base offset. The caller must close the result.
+func (l *Log) BeginRepair(ctx context.Context, base kafka.Offset, nowMs int64) (*SegmentRepair, error) {
+	if err := l.rollPastCorruption(nowMs); err != nil {
+		return nil, l.searchFailed(err)
+	}
+	all := *l.segments.Load()
+	i := floor(all, base)
+	if i < 0 || all[i].base != base || !all[i].corrupt() {
+		return nil, ErrRewriteAborted
+	}
+	s := all[i]
+	if i == len(all)-1 && l.LogEnd() > base {
+		return nil, fmt.Errorf("roll the corrupt segment %s: %w", s.log.Name(), ErrNoSpace)
+	}
+	r := &SegmentRepair{l: l, spool: l.files.File(l.at(logfile.Name(base, ".patch"+logfile.Deleted)))}
+	err := r.survey(ctx, s)
+	if err != nil {
+		r.Close()
+		return nil, abortedIfGone(err)
+	}
+	return r, nil
+}
+
+func abortedIfGone(err error) error {
+	if errors.Is(err, filecache.ErrGone) {
+		return ErrRewriteAborted
+	}
+	return err
+}
+
+// survey creates the patches. A range that is intact when it is read again, for example from the page cache, fills its own patch.
+func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return err
+	}
+	defer s.log.Release()
+	f = vfs.ZeroUnreadable(f)
+	if !s.surveyed.Load() {
+		if _, err := r.l.inspect(s, examination{from: s.base, bytes: wholeSegment, file: f, each: until(ctx)}); err != nil {
+			return err
+		}
+		s.surveyed.Store(true)
+	}
+	r.l.appending.Lock()
+	r.old = r.l.stateOf(s)
+	ranges := s.corruptions()
+	r.l.appending.Unlock()
+	for _, c := range ranges {
+		p := &Patch{Corruption: c, Next: c.From, repair: r}
+		r.Patches = append(r.Patches, p)
+		p.fillFrom(f)
+	}
+	return nil
+}
+
+func until(ctx context.Context) func(batchscan.Header, batch.View) error {
+	return func(batchscan.Header, batch.View) error { return ctx.Err() }
+}
+
+// fillFrom fills the patch from the segment's own file if the whole range is intact there.
+func (p *Patch) fillFrom(f vfs.File) {
+	w := batchscan.Walk(batchscan.Segment{File: f, Path: p.File, Size: p.after().Position, End: p.To}, batchscan.Cursor{Position: p.Position, Offset: p.From})
+	defer w.Release()
+	for w.Position < w.Size {
+		if _, v, err := w.Next(); err != nil || p.Append(v) != nil {
+			break
+		}
+	}
+	if !p.Complete() {
+		p.Reset()
+	}
+}
+
+// Complete reports whether the patch covers its range.
+func (p *Patch) Complete() bool { return p.Next >= p.To }
+
+// Reset empties the patch.
+func (p *Patch) Reset() {
+	if p.Size > 0 && p.start+p.Size == p.repair.spooled {
+		p.repair.spooled = p.start
+	}
+	p.Next, p.Size = p.From, 0
+}
+
+// Check returns an error unless a batch is intact, starts at or after offset from, and fits the range and the log's leader epochs. Two logs with the same
+// leader epoch at an offset have the same history up to it (KIP-101).
+func (p *Patch) Check(v batch.View, from kafka.Offset) error {
+	if err := v.CheckCRC(); err != nil {
+		return err
+	}
+	l := p.repair.l
+	own := l.EpochAt(v.LastOffset())
+	sameHistory := own == v.Epoch() || (own == kafka.NoEpoch || v.Epoch() == kafka.NoEpoch) && v.LastOffset() < l.HighWatermark()
+	if !sameHistory || v.BaseOffset() < from || v.EndOffset() > p.To || v.LastOffset()-p.Segment > math.MaxInt32 {
+		return ErrOtherHistory
+	}
+	return nil
+}
+
+// Append adds a batch that passes Check.
+func (p *Patch) Append(v batch.View) error {
+	if err := p.Check(v, p.Next); err != nil {
+		return err
+	}
+	r := p.repair
+	if !r.l.HasSpaceFor(Followers, len(v)) {
+		return ErrNoSpace
+	}
+	f, err := r.spool.Acquire()
+	if err != nil {
+		return err
+	}
+	defer r.spool.Release()
+	if p.Size == 0 {
+		p.start = r.spooled
+	}
+	if _, err := f.WriteAt(v, r.spooled); err != nil {
+		return err
+	}
+	p.Next, p.Size, r.spooled = v.EndOffset(), p.Size+int64(len(v)), r.spooled+int64(len(v))
+	return nil
+}
+
+// Remains returns the corrupt bytes, so that they can be set aside.
+func (p *Patch) Remains() (Tail, error) {
+	l, file := p.repair.l, p.repair.old.log
+	t := Tail{
+		Partition: p.Partition, TopicID: l.TopicID(), Start: p.From, End: p.To, HighWatermark: l.HighWatermark(),
+		logDir: l.fs().PathDir(l.dir), disk: l.options.Disk,
+	}
+	info, err := l.fs().Stat(file.Name())
+	if errors.Is(err, errNotExist) {
+		return t, nil
+	}
+	if err == nil && info.Size() > p.Position {
+		t.ranges = []byteRange{{file: file, position: p.Position, size: min(info.Size(), p.after().Position)}}
+	}
+	return t, err
+}
+
+// ProducersBefore returns the state of the producers at the start of the range. It ignores the batches in earlier corrupt ranges.
+func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
+	l := p.repair.l
+	l.appending.Lock()
+	all := *l.segments.Load()
+	states, from := l.statesBefore(all[0].base, p.Segment)
+	l.appending.Unlock()
+	for i := max(floor(all, from), 0); i < len(all)-1 && all[i].base < p.From; i++ {
+		_, err := l.examine(segmentState{segment: all[i], bytes: all[i].size.Load(), end: all[i+1].base}, examination{
+			from: from, bytes: wholeSegment,
+			each: func(h batchscan.Header, v batch.View) error {
+				if h.Base >= p.From {
+					return io.EOF
+				}
+				states.Begin(producer.Replication)
+				if producer.AffectedBy(v) {
+					if _, _, err := states.Add(v, 0); err != nil {
+						return err
+					}
+				}
+				states.Commit(h.Last + 1)
+				return nil
+			},
+		})
+		if err != nil && !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+	}
+	return states.Entries(), nil
+}
+
+// Close removes the batches of the patches.
+func (r *SegmentRepair) Close() {
+	_ = r.spool.Invalidate()
+	_ = r.l.fs().Remove(r.spool.Name()) // The file may not exist, and the next Open removes a leftover.
+}
+
+// Progressed reports whether Commit would repair anything.
+func (r *SegmentRepair) Progressed() bool {
+	return slices.ContainsFunc(r.Patches, func(p *Patch) bool { return p.Complete() || p.Size > 0 })
+}

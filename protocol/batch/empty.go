@@ -1,0 +1,16 @@
+package batch
+
+import (
+	"encoding/binary"
+
+	"kvorum/internal/kafka"
+)
+
+// AppendEmpty appends a batch without records, producer or timestamps that uses the offsets from base up to end. Clients skip it like an empty batch that
+// compaction has left. It can span at most 2^31 offsets.
+func AppendEmpty(dst []byte, base, end kafka.Offset, epoch kafka.LeaderEpoch) []byte {
+	start := len(dst)
+	dst = appendHeader(dst, base, epoch, 0, 0, -1)
+	binary.BigEndian.PutUint32(dst[start+offLastDelta:], uint32(end-base-1))
+	return seal(dst, start)
+}
