@@ -117,6 +117,7 @@ type Replicas interface {
 	// Load describes a replica, whose files have the given size, for DescribeLoad.
 	Load(tp kafka.TopicPartition, size int64) (kafka.TopicID, load.Replica, bool)
 	TruncationGuard() *replica.TruncationGuard
+	ServeRangeRead(*kmsg.FetchRequest) *kmsg.FetchResponse
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
 		[]replica.DeleteRecordsResult) []replica.DeleteRecordsResult
