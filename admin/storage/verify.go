@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/internal/localdir"
 	"kvorum/broker/storage/verify"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol/batch"
 )
 
@@ -50,6 +51,11 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 	logDir := filepath.Dir(partitions[0].path)
 	v := &Verification{Findings: []FileFinding{}, Running: localdir.CheckStopped(logDir) != nil}
 	v.checkReplayed(logDir)
+	if filepath.Clean(dir) == logDir {
+		if err := v.checkDirectory(logDir); err != nil {
+			return nil, err
+		}
+	}
 	for _, p := range partitions {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -71,6 +77,18 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 		done(v, len(partitions))
 	}
 	return v, nil
+}
+
+// checkDirectory checks the files that belong to a log directory itself.
+func (v *Verification) checkDirectory(dir string) error {
+	findings, err := verify.LogDirectory(vfs.Default, dir)
+	for _, f := range findings {
+		v.Findings = append(v.Findings, FileFinding{f.File, f.Position, int64(f.Offset), f.Err.Error()})
+	}
+	if _, err := nodedir.ReadMeta(dir); err != nil && !errors.Is(err, nodedir.ErrNotFormatted) {
+		v.Findings = append(v.Findings, FileFinding{filepath.Join(dir, nodedir.MetaFile), 0, -1, err.Error()})
+	}
+	return err
 }
 
 // beingWritten reports whether a finding concerns data that a running broker may still be writing: an index of the last segment, or the end of its

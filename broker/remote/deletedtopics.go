@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"maps"
@@ -10,6 +9,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -49,7 +49,7 @@ func loadDeletedTopics(cfg Config) *deletedTopics {
 	var document deletedTopicsDocument
 	text, err := vfs.ReadStart(cfg.FS, d.path, maxDeletedTopicsFile)
 	if err == nil {
-		err = json.Unmarshal(text, &document)
+		err = textsum.Unmarshal(text, &document)
 	}
 	switch {
 	case err == nil && document.Version == 1:
@@ -106,7 +106,7 @@ func (d *deletedTopics) save() {
 	if maps.Equal(d.topics, d.saved) {
 		return
 	}
-	text, err := json.Marshal(deletedTopicsDocument{Version: 1, Topics: d.topics})
+	text, err := textsum.Marshal(deletedTopicsDocument{Version: 1, Topics: d.topics})
 	if err == nil {
 		err = vfs.Replace(d.cfg.FS, d.path, text)
 	}

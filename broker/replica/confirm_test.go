@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -140,7 +141,11 @@ func TestCheckJournal(t *testing.T) {
 	if err := CheckJournal(w.fs, "/logs"); err != nil {
 		t.Errorf("no journal: %v", err)
 	}
-	for content, corrupt := range map[string]bool{"": false, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true} {
+	written := string(appendJournal(nil, map[partitionKey]*core.Proposal{{}: {ISR: []core.Member{{ID: 2, Epoch: 50}}}}))
+	for content, corrupt := range map[string]bool{
+		"": true, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true,
+		written: false, strings.TrimSpace(written) + "\n": false, strings.Replace(written, "2:50", "3:50", 1): true,
+	} {
 		if err := vfs.Replace(w.fs, "/logs/"+journalName, []byte(content)); err != nil {
 			t.Fatal(err)
 		}

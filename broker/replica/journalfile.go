@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -41,6 +43,9 @@ func readJournal(fs vfs.FS, path string) ([]byte, error) {
 	}
 	if len(data) > maxJournal {
 		return nil, fmt.Errorf("%w: size exceeds the limit of %d bytes", errCorruptJournal, maxJournal)
+	}
+	if !bytes.HasSuffix(data, []byte("\n")) {
+		return []byte{}, fmt.Errorf("%w: the file is truncated", errCorruptJournal)
 	}
 	return data, nil
 }
@@ -77,7 +82,7 @@ func appendJournal(dst []byte, changes map[partitionKey]*core.Proposal) []byte {
 		}
 		dst = append(dst, '\n')
 	}
-	return dst
+	return checkpoint.Seal(dst, 1)
 }
 
 func parseJournal(data []byte) (map[partitionKey]*core.Proposal, error) {
@@ -98,6 +103,9 @@ func parseJournal(data []byte) (map[partitionKey]*core.Proposal, error) {
 			return nil, fmt.Errorf("%w: line %d: %w", errCorruptJournal, i+3, err)
 		}
 		out[key] = change
+	}
+	if _, err := textsum.Check(data); err != nil {
+		return nil, fmt.Errorf("%w: %w", errCorruptJournal, err)
 	}
 	return out, nil
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -210,6 +211,16 @@ func (w *pair) overwrite(t *testing.T, file string, at int64, data ...byte) {
 	w.overwriteIn(t, w.follower, file, at, data...)
 }
 
+// corruptTopicID corrupts both copies of the follower's topic ID, so that its log cannot be opened after a restart.
+func (w *pair) corruptTopicID(t *testing.T) {
+	t.Helper()
+	l, fs := w.replica(t).Log(), w.follower.fs
+	if err := errors.Join(l.Flush(), fs.Remove(fs.PathJoin(l.Dir(), "00000000000000000000.manifest.deleted"))); err != nil {
+		t.Fatal(err)
+	}
+	w.overwrite(t, fs.PathJoin(l.Dir(), "partition.metadata"), 0, 0xff)
+}
+
 func (w *pair) overwriteIn(t *testing.T, of *world, file string, at int64, data ...byte) {
 	t.Helper()
 	f, err := vfs.OpenReadWrite(of.fs, file)
@@ -386,7 +397,7 @@ func TestTruncatedCopyIsNotSwappedIn(t *testing.T) {
 // the image is confirmed.
 func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 	w := newPair(t)
-	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
+	w.corruptTopicID(t)
 	w.restart(t, true)
 	if p := w.replica(t); !p.lost() {
 		t.Fatal("the log was opened despite the corruption", p.fault())
@@ -404,7 +415,7 @@ func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 
 func TestReassignmentDoesNotRelyOnAnUnreadableFollower(t *testing.T) {
 	w := newPair(t)
-	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
+	w.corruptTopicID(t)
 	w.restart(t, false)
 	p := w.replica(t)
 	if !w.follower.ps.SuspectLogs().Contains(p.topicID, 0) {
@@ -430,7 +441,7 @@ func TestReassignmentDoesNotRelyOnAnUnreadableFollower(t *testing.T) {
 func TestLowDiskKeepsInSyncCopy(t *testing.T) {
 	for _, counts := range []bool{true, false} {
 		w := newPair(t)
-		w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
+		w.corruptTopicID(t)
 		d := newDisk(t)
 		w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 		w.restart(t, false)

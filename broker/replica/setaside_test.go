@@ -132,7 +132,7 @@ func TestAFollowerDoesNotTruncateWithoutSpaceForTheCopy(t *testing.T) {
 func TestRepairSetsAsideWhatOnlyTheUnreadableLogHas(t *testing.T) {
 	w := newPair(t)
 	before := content(t, w.replica(t).Log())
-	w.overwrite(t, w.follower.fs.PathJoin(w.replica(t).Log().Dir(), "partition.metadata"), 0, 0xff)
+	w.corruptTopicID(t)
 	w.restart(t, false)
 	w.loseFrom(t, 20)
 	for range 5 { // The leader's log grows past the lost records.

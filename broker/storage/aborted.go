@@ -24,7 +24,7 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 			continue // A segment was replaced or deleted, so retry.
 		}
 		if errors.Is(err, index.ErrCorruptTxn) {
-			if err = l.repairAborted(); err == nil {
+			if err = l.repairAborted(from); err == nil {
 				continue
 			}
 		}

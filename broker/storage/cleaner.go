@@ -371,7 +371,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
-	if err := l.unlist(replaced); err != nil {
+	if err := errors.Join(l.unlist(replaced), l.unrecord(group)); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}
@@ -405,7 +405,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 		err = vfs.SyncDir(l.fs(), l.dir)
 	}
 	if err == nil {
-		err = l.dropSnapshotsBetween(cleaned.base, next[at+1].base)
+		err = errors.Join(l.dropSnapshotsBetween(cleaned.base, next[at+1].base), l.saveManifest(false))
 	}
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))

@@ -15,6 +15,7 @@ import (
 
 	"kvorum/broker/storage/internal/compaction"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -437,6 +438,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		if !maps.Equal(got, want) || l.LogEnd() != before {
 			t.Fatalf("%s: end %d, %v", disk.At[i], l.LogEnd(), got)
 		}
+		wantNoFalseAlarm(t, disk.At[i], l)
 		if !sort.SliceIsSorted(records, func(a, b int) bool { return records[a].at < records[b].at }) {
 			t.Fatalf("%s: %s", disk.At[i], describe(records))
 		}
@@ -446,6 +448,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		names := storagetest.ListAll(t, image, "/log")
 		if slices.ContainsFunc(names, func(n string) bool {
 			_, isState := parseDeletionsName(n)
+			isState = isState || strings.HasSuffix(n, manifest.Suffix)
 			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted) && !isState
 		}) {
 			t.Fatalf("%s: temporary files remain in %v", disk.At[i], names)

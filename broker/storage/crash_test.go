@@ -90,6 +90,7 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
+	wantNoFalseAlarm(t, name, l)
 	var data []byte
 	if l.LogEnd() > l.LogStart() {
 		data = storagetest.ReadAll(t, l, 8000)

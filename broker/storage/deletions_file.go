@@ -16,7 +16,7 @@ import (
 )
 
 // The deletion state is stored in the name of an empty file, so that changing it needs no disk space (docs/internals/formats/partition-directory.md). The
-// name has a checksum, and takes precedence over log-start-offset-checkpoint, which has none. It ends in .deleted so that Apache Kafka and earlier releases
+// name has a checksum, and takes precedence over log-start-offset-checkpoint. It ends in .deleted so that Apache Kafka and earlier releases
 // remove the file when they open the log, and cannot leave it stale.
 const deletionsSuffix = ".deletions" + logfile.Deleted
 

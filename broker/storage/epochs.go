@@ -110,13 +110,18 @@ func (l *Log) ReplaceEpochs(old, replacement []kafka.EpochStart) (bool, error) {
 
 // storeEpochs durably replaces the leader epochs. l.flushing and l.appending must be held.
 func (l *Log) storeEpochs(epochs *checkpoint.Epochs) error {
-	if err := checkpoint.WriteEpochs(l.fs(), l.dir, epochs); err != nil {
+	if err := l.writeEpochs(epochs); err != nil {
 		return err
 	}
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	l.epochs, l.epochSum = epochs, sumOf(epochs)
 	return nil
+}
+
+// writeEpochs durably replaces the leader epoch checkpoint. l.flushing must be held.
+func (l *Log) writeEpochs(epochs *checkpoint.Epochs) error {
+	return checkpoint.Write(l.fs(), l.at(checkpoint.EpochsFile), epochs.Append(nil), l.derived.manifest)
 }
 
 // LatestEpoch returns the epoch of the last record, or a later epoch that this replica has started as leader. It returns NoEpoch if there is neither.

@@ -107,7 +107,7 @@ func TestEpochThatStartsInADeletedSegment(t *testing.T) {
 	stored := new(checkpoint.Epochs)
 	stored.Assign(6, 0)
 	stored.Assign(8, 5)
-	if err := checkpoint.WriteEpochs(mem, o.Dir, stored); err != nil {
+	if err := l.writeEpochs(stored); err != nil {
 		t.Fatal(err)
 	}
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.

@@ -34,7 +34,7 @@ func (l *Log) flush() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers))
+		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest())
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
@@ -100,7 +100,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	if w.epochs != nil {
-		if err := l.due.synced(checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs)); err != nil {
+		if err := l.due.synced(l.writeEpochs(w.epochs)); err != nil {
 			return err
 		}
 	}
@@ -207,6 +207,8 @@ func (l *Log) finish() error {
 	if l.check() != nil {
 		return nil // Leave the files to recovery.
 	}
+	l.flushing.Lock()
+	defer l.flushing.Unlock()
 	none, err := l.complete()
 	if err != nil {
 		return l.fail(fmt.Errorf("close log %s: %w", l.options.Partition, err))
@@ -214,10 +216,11 @@ func (l *Log) finish() error {
 	if none {
 		return nil
 	}
-	return l.Flush()
+	return l.flush()
 }
 
 // complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.
+// l.flushing must be held.
 func (l *Log) complete() (none bool, err error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -227,6 +230,9 @@ func (l *Log) complete() (none bool, err error) {
 	err = l.seal(l.active())
 	if err == nil && (len(l.snapshots) > 0 || l.hasProducers()) {
 		err = l.writeSnapshot(l.LogEnd())
+	}
+	if err == nil {
+		err = l.saveManifest(true)
 	}
 	return false, err
 }
@@ -254,9 +260,9 @@ func (l *Log) writeRest() error {
 		return err
 	}
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
-		return checkpoint.WriteEpochs(l.fs(), l.dir, w.epochs)
+		return l.writeEpochs(w.epochs)
 	}
-	return logfile.Write(l.fs(), l.at(checkpoint.EpochsFile), w.epochs.Append(nil))
+	return logfile.Write(l.fs(), l.at(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), l.derived.manifest.Revision(checkpoint.EpochsFile)+1))
 }
 
 func (l *Log) hasProducers() bool {

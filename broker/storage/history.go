@@ -29,7 +29,7 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 	var history []producer.Entry
 	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.History)))
 	if err == nil {
-		history, err = producer.ParseHistory(data)
+		history, err = l.derived.manifest.ParseHistory(at, data)
 	}
 	if errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt) {
 		history, err = l.scanBatches(at)
@@ -57,7 +57,7 @@ func (l *Log) scanBatches(end kafka.Offset) ([]producer.Entry, error) {
 	}
 	states := producer.New(all[first].base, l.options.ProducerExpirationMs)
 	for _, s := range all[first : last+1] {
-		if _, err := s.replay(states, position, s.base, end); err != nil {
+		if _, err := s.replay(states, position, s.base, end, false); err != nil {
 			return nil, err
 		}
 		position = 0

@@ -129,7 +129,7 @@ func (l *Log) examine(s segmentState, e examination) (found []Corruption, err er
 
 // indexedBeyond returns the last offset in the offset index if its batch lies beyond the given size, which suggests that the file was truncated.
 func (s *segment) indexedBeyond(size int64) []kafka.Offset {
-	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && last.Position > 0 && last.Position >= size {
+	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && last.Position > 0 && last.Position >= size && s.offsets.Verify() == nil {
 		return []kafka.Offset{last.Last}
 	}
 	return nil

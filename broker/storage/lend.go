@@ -9,8 +9,6 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -150,7 +148,7 @@ func (l *Log) readSealed(sealed *SealedSegment) (err error) {
 	}
 	aborted, err := s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {
-		if err = l.repairAborted(); err == nil {
+		if err = l.repairAbortedOf(s); err == nil {
 			aborted, err = s.aborted.All()
 		}
 	}
@@ -181,44 +179,4 @@ func (l *Log) epochsBefore(end kafka.Offset) []byte {
 		}
 	}
 	return epochs.Append(nil)
-}
-
-// snapshotAt returns the producer snapshot at the base offset of a segment. If that file is missing or corrupt, it replays the batches since the
-// previous snapshot. l.appending must not be held, and is not held during the replay.
-func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
-	if data, err := l.readSnapshot(base); !snapshotLost(err) {
-		return data, err
-	}
-	l.appending.Lock()
-	all := *l.segments.Load()
-	states, from := l.statesBefore(all[0].base, base)
-	l.appending.Unlock()
-	if base < all[0].base {
-		return nil, ErrSegmentGone
-	}
-	return replaySnapshot(all, states, from, base)
-}
-
-// readSnapshot returns the validated content of a producer snapshot file.
-func (l *Log) readSnapshot(at kafka.Offset) ([]byte, error) {
-	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
-	if err == nil {
-		_, err = producer.ParseSnapshot(data)
-	}
-	return data, err
-}
-
-// snapshotLost reports whether an error of readSnapshot means that the file is missing or corrupt.
-func snapshotLost(err error) bool {
-	return errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt)
-}
-
-// replaySnapshot advances the producer state at offset from to the base offset of a segment, and returns its snapshot.
-func replaySnapshot(all []*segment, states *producer.State, from, base kafka.Offset) ([]byte, error) {
-	for _, s := range all[floor(all, from):floor(all, base)] {
-		if _, err := s.replay(states, 0, from, base); err != nil {
-			return nil, fmt.Errorf("rebuild the producer snapshot at offset %d: %w", base, err)
-		}
-	}
-	return states.Snapshot(), nil
 }

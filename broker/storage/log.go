@@ -121,6 +121,7 @@ type Log struct {
 	topicConfirmed atomic.Bool
 
 	deletions deletions
+	derived   derivedFiles
 
 	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment

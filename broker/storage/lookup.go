@@ -126,6 +126,9 @@ func (s *segment) positionOf(f vfs.File, at kafka.Offset, start, limit int64) (i
 	if err != nil {
 		return 0, err
 	}
+	if from.Position >= s.size.Load() { // No batch can confirm the entry.
+		from = index.OffsetEntry{}
+	}
 	w := batchscan.Headers(f, s.log.Name())
 	defer w.Release()
 	for position := max(from.Position, start); position < limit; {

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 )
@@ -33,6 +34,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.restoreCorruptions()
+	}
+	if err == nil {
+		err = l.reconcileManifest()
 	}
 	if err == nil {
 		err = l.rollPastCorruption(o.NowMs)
@@ -62,6 +66,7 @@ func newLog(o Options) *Log {
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
+	l.derived.manifest = manifest.New(l.fs(), l.dir)
 	l.startFile.Store(int64(kafka.NoOffset))
 	l.deletions.state.Store(new(deletion.State))
 	l.due.from.Store(noneDue)
@@ -95,7 +100,10 @@ func (l *Log) load() error {
 		return err
 	}
 	l.corruptMarkers = logfile.Offsets(names, corruptSuffix)
-	if l.epochs, err = checkpoint.ReadEpochs(l.fs(), l.dir); err != nil {
+	if err := l.loadManifest(names); err != nil {
+		return err
+	}
+	if l.epochs, err = checkpoint.LoadEpochs(l.fs(), l.dir, l.derived.manifest); err != nil {
 		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err
 		}
@@ -119,7 +127,7 @@ func (l *Log) load() error {
 	}
 	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	lacksEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
-	if l.epochSum == 0 || l.epochFileLost(names) && l.hasFlushedRecords(all) {
+	if l.epochSum == 0 || l.epochs.Len() == 0 && l.hasFlushedRecords(all) {
 		damaged, err := l.rebuildEpochs(all)
 		if err != nil {
 			return err
@@ -172,6 +180,9 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 	exists := make(map[string]bool, len(names))
 	for _, name := range names {
 		exists[name] = true
+	}
+	if err := l.expectIndexes(all, exists); err != nil {
+		return err
 	}
 	for _, s := range all {
 		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {

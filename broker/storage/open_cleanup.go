@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -51,6 +52,8 @@ func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err
 		_, holdsDeletions := parseDeletionsName(name)
 		switch {
 		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix || suffix == corruptSuffix):
+			continue
+		case suffix == manifest.Suffix:
 			continue
 		case strings.HasSuffix(name, logfile.Temporary):
 		case ok && strings.HasSuffix(suffix, logfile.Deleted):

@@ -94,7 +94,9 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 	for _, c := range ranges {
 		p := &Patch{Corruption: c, Next: c.From, repair: r}
 		r.Patches = append(r.Patches, p)
-		p.fillFrom(f)
+		if !s.foreign.Load() {
+			p.fillFrom(f)
+		}
 	}
 	return nil
 }
@@ -189,8 +191,11 @@ func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
 	l := p.repair.l
 	l.appending.Lock()
 	all := *l.segments.Load()
-	states, from := l.statesBefore(all[0].base, p.Segment)
+	states, from, err := l.statesBefore(all[0].base, p.Segment)
 	l.appending.Unlock()
+	if err != nil {
+		return nil, err
+	}
 	for i := max(floor(all, from), 0); i < len(all)-1 && all[i].base < p.From; i++ {
 		_, err := l.examine(segmentState{segment: all[i], bytes: all[i].size.Load(), end: all[i+1].base}, examination{
 			from: from, bytes: wholeSegment,

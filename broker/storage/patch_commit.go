@@ -49,7 +49,7 @@ func (r *SegmentRepair) write(ctx context.Context, s *segment) error {
 	var position int64
 	for _, p := range r.Patches {
 		parts = append(parts, byteRange{r.old.log, position, p.Position}, byteRange{r.spool, p.start, p.start + p.Size})
-		if position = p.after().Position; !p.Complete() {
+		if position = p.after().Position; !p.Complete() && !r.old.foreign.Load() {
 			position = min(position, p.Position+p.Size)
 		}
 	}
@@ -139,7 +139,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	if !l.current(r.old) || old.size.Load() != r.old.bytes || !unchanged {
 		return ErrRewriteAborted
 	}
-	var err error
+	err := l.unrecord([]*segment{old})
 	for _, c := range s.corruptions() {
 		err = errors.Join(err, l.markCorrupt(c))
 	}
@@ -189,5 +189,8 @@ func (r *SegmentRepair) replace(s *segment) error {
 	if err != nil {
 		return err
 	}
-	return l.dropCorruptMarkers()
+	for _, later := range next { // Their rebuilds may have failed on the corrupt batches.
+		later.aborted.MarkLost(nil)
+	}
+	return errors.Join(l.dropCorruptMarkers(), l.saveManifest(false))
 }

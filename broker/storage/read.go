@@ -48,7 +48,7 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 		case errors.Is(err, filecache.ErrGone):
 			continue // The segment was deleted or the log was closed, so retry.
 		case errors.Is(err, index.ErrCorruptTxn):
-			if err := l.repairAborted(); err != nil {
+			if err := l.repairAborted(from); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
 		case errcode.CodeOf(err) != errcode.UnknownServerError:

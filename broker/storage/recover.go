@@ -186,7 +186,7 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(l.snapshots) == 0 { // Close writes a snapshot unless the log has never had a batch with a producer ID.
+	if len(l.snapshots) == 0 && l.closedWithoutProducers(end) { // Close writes a snapshot unless the log has never had a batch with a producer ID.
 		l.producing.Lock()
 		defer l.producing.Unlock()
 		l.producers.Clear(end)

@@ -26,7 +26,7 @@ func (l *Log) reindex(s *segment, cause error) error {
 // rebuildIndexes rebuilds the offset index and the time index from the intact batches in the first size bytes of a segment.
 func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	state := l.stateOf(s)
-	state.bytes = size
+	state.bytes, l.derived.saved = size, nil
 	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(size)}
 	if err := s.reset(); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err err
 	}
 	_, err = s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {
-		err = l.rebuildAborted()
+		err = l.rebuildAborted(s)
 	}
 	if err != nil && FaultOf(err) == CorruptionFault {
 		l.recordCorruption(s, err, s.base)

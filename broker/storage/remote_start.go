@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -151,10 +150,9 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.storeEpochs(epochs); err != nil {
 		return err
 	}
-	if err := vfs.Replace(l.fs(), l.at(logfile.Name(r.End, logfile.Snapshot)), r.ProducerSnapshot); err != nil {
+	if err := l.storeSnapshot(r.End, r.ProducerSnapshot); err != nil {
 		return err
 	}
-	l.snapshots = append(l.snapshots, r.End)
 	if err := l.createOnlySegment(r.LogStart, r.End); err != nil {
 		return err
 	}

@@ -47,23 +47,19 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 		if at > until {
 			continue
 		}
-		path := l.at(logfile.Name(at, logfile.Snapshot))
-		data, err := logfile.Read(l.fs(), path)
-		if err != nil {
+		switch _, entries, err := l.readSnapshot(at); {
+		case snapshotLost(err):
+			if err := l.discardSnapshot(at, err); err != nil {
+				return 0, err
+			}
+		case err != nil:
 			return 0, err
-		}
-		entries, err := producer.ParseSnapshot(data)
-		if err == nil {
+		case l.canReplayFrom(at, entries):
 			l.producing.Lock()
 			l.producers.Load(entries, at)
 			l.producing.Unlock()
 			return at, l.restoreBatches(at)
 		}
-		l.logger.Warn("deleting corrupt producer snapshot", "file", path, "error", err)
-		if err := l.removeSnapshots([]kafka.Offset{at}); err != nil {
-			return 0, err
-		}
-		l.snapshots = append(l.snapshots[:i:i], l.snapshots[i+1:]...)
 	}
 	// Also replay the batches that retention or DeleteRecords left below the log start offset, because their producers may still retry their last batch.
 	start := until
@@ -73,6 +69,9 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Clear(start)
+	if open, ok := l.derived.manifest.OpenTransactions(start); ok && l.MayBeTiered() {
+		l.producers.Load(open, start)
+	}
 	return start, nil
 }
 
@@ -107,20 +106,9 @@ func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 	if err != nil || !found {
 		return err
 	}
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
-	for position := h.Position; position < limit; position = h.End() {
-		if h, err = w.Next(position, limit); err != nil || h.Base >= to {
-			return err
-		}
-		if h.Base < from {
-			continue
-		}
-		if err := l.fold(s, w, h); err != nil {
-			return err
-		}
-	}
-	return nil
+	// A truncation replays the active segment during a leader change, and cannot wait for all of it to be read. Any other replay replaces a snapshot.
+	verify := !l.EverTruncated() || s != l.active()
+	return s.eachBatch(h.Position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error { return l.fold(s, w, h) })
 }
 
 // fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.
@@ -131,7 +119,10 @@ func (l *Log) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
 	if err != nil || planted.Is(planted.ForgetAborted) {
 		return err
 	}
-	return s.abort(ended)
+	if err := s.abort(ended); FaultOf(err) != CorruptionFault { // A corrupt index is rebuilt on its first use.
+		return err
+	}
+	return nil
 }
 
 // foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
@@ -164,6 +155,9 @@ func (s *segment) abort(ended []producer.Completed) error {
 func (l *Log) dropSnapshots(from kafka.Offset) error {
 	keep := sort.Search(len(l.snapshots), func(i int) bool { return l.snapshots[i] >= from })
 	err := l.removeSnapshots(l.snapshots[keep:])
+	if err == nil && keep < len(l.snapshots) { // Other snapshots may take their names.
+		err = l.derived.manifest.Rewrite()
+	}
 	l.snapshots = l.snapshots[:keep:keep]
 	return err
 }
@@ -180,10 +174,18 @@ func (l *Log) dropSnapshotsDurably(from kafka.Offset) error {
 
 func (l *Log) removeSnapshots(list []kafka.Offset) error {
 	for _, at := range list {
-		for _, suffix := range []string{logfile.Snapshot, logfile.History} {
-			if err := l.fs().Remove(l.at(logfile.Name(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
-				return err
-			}
+		l.derived.manifest.DeleteSnapshot(at)
+		if err := l.removeSnapshotFiles(at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Log) removeSnapshotFiles(at kafka.Offset) error {
+	for _, suffix := range []string{logfile.Snapshot, logfile.History} {
+		if err := l.fs().Remove(l.at(logfile.Name(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
+			return err
 		}
 	}
 	return nil

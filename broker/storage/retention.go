@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -297,5 +299,8 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	if err != nil {
 		return paths, err
 	}
-	return paths, l.dropOldSnapshots(kept[0].base)
+	for _, s := range all[:n] {
+		l.derived.manifest.Delete(logfile.Name(s.base, logfile.Log))
+	}
+	return paths, errors.Join(l.dropOldSnapshots(kept[0].base), l.derived.manifest.Compact())
 }

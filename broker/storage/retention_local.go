@@ -2,10 +2,7 @@ package storage
 
 import (
 	"fmt"
-	"slices"
 
-	"kvorum/broker/storage/internal/batchscan"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -138,7 +135,7 @@ func (l *Log) deleteLocal(n int) (paths []string, err error) {
 		err = l.saveStart(l.LogStart())
 	}
 	if all := *l.segments.Load(); err == nil && n > 0 && all[n].base > l.LogStart() {
-		err = l.persistSnapshot(all, all[n].base)
+		err = l.persistSnapshot(all[n].base)
 	}
 	if err == nil && n > 0 {
 		paths, err = l.deleteFirst(n)
@@ -151,25 +148,21 @@ func (l *Log) deleteLocal(n int) (paths []string, err error) {
 
 // persistSnapshot makes the producer snapshot at the base offset of a segment durable before the earlier segments are deleted. It rebuilds a snapshot that a
 // crash has torn, because recovery does not. l.appending must be held.
-func (l *Log) persistSnapshot(all []*segment, base kafka.Offset) error {
-	_, err := l.readSnapshot(base)
+func (l *Log) persistSnapshot(base kafka.Offset) error {
+	_, _, err := l.readSnapshot(base)
 	if err == nil {
 		return l.syncSnapshot(base)
 	}
 	if !snapshotLost(err) {
 		return err
 	}
-	states, from := l.statesBefore(all[0].base, base)
-	data, err := replaySnapshot(all, states, from, base)
+	data, err := l.planReplay(base, base).snapshot()
 	if err == nil {
-		err = vfs.Replace(l.fs(), l.at(logfile.Name(base, logfile.Snapshot)), data)
+		err = l.storeSnapshot(base, data)
 	}
-	if batchscan.IsCorrupt(err) || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
+	if FaultOf(err) == CorruptionFault || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
 		l.logger.Warn("cannot rebuild producer snapshot", "partition", l.options.Partition.String(), "offset", int64(base), "error", err)
 		return nil
-	}
-	if i, listed := slices.BinarySearch(l.snapshots, base); err == nil && !listed {
-		l.snapshots = slices.Insert(l.snapshots, i, base)
 	}
 	return err
 }

@@ -75,6 +75,7 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	snapshot, history := l.producers.Snapshot(), l.producers.History()
 	l.producing.Unlock()
 	if history != nil {
+		l.derived.manifest.SetHistory(at, history)
 		if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.History)), history); err != nil {
 			return err
 		}
@@ -82,6 +83,7 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)), snapshot); err != nil {
 		return err
 	}
+	l.derived.manifest.SetSnapshot(at, snapshot)
 	l.snapshots, l.newFiles = append(l.snapshots, at), true
 	return nil
 }

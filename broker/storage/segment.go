@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/internal/recent"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -34,6 +35,11 @@ type segment struct {
 
 	recent recent.Batches // empty once the segment is sealed
 	writes recent.Writes
+
+	// recorded is the segment's entry in the manifest, or nil. Log.flushing guards it.
+	recorded *manifest.Segment
+	// foreign is true if the file is another version of the segment, so that even its valid batches must be replaced.
+	foreign atomic.Bool
 
 	// The remaining fields belong to the appender.
 

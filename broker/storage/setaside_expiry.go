@@ -2,13 +2,13 @@ package storage
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -27,7 +27,7 @@ const (
 // readSetAsideAges returns the saved ages of the copies in a log directory. An unreadable file only delays their expiry.
 func readSetAsideAges(fs vfs.FS, logDir string) (ages map[string]int64) {
 	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, setAsideAgesFile), maxSetAsideAgesFile)
-	if err != nil || json.Unmarshal(text, &ages) != nil {
+	if err != nil || textsum.Unmarshal(text, &ages) != nil {
 		return nil
 	}
 	return ages
@@ -55,7 +55,7 @@ func (s *SetAsideStore) Age(elapsed time.Duration) (err error) {
 	}
 	s.unsavedMs = 0
 	for dir, ages := range byDir {
-		text, invalid := json.Marshal(ages)
+		text, invalid := textsum.Marshal(ages)
 		if err = errors.Join(err, invalid); invalid == nil {
 			err = errors.Join(err, vfs.Replace(s.fs, s.fs.PathJoin(dir, setAsideAgesFile), text))
 		}

@@ -5,12 +5,12 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -35,7 +35,7 @@ type setAsideHeader struct {
 
 // writeSetAside writes a copy to a temporary file, fsyncs it, and renames it durably. It fills in the ID and the path.
 func writeSetAside(fs vfs.FS, tmp string, a *SetAside, t Tail) (err error) {
-	header, err := json.Marshal(setAsideHeader{setAsideVersion, *a})
+	header, err := textsum.Marshal(setAsideHeader{setAsideVersion, *a})
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func readSetAsideHeader(fs vfs.FS, path string) (SetAside, error) {
 	}
 	line, _, _ := bytes.Cut(data, []byte{'\n'})
 	var h setAsideHeader
-	if err := json.Unmarshal(line, &h); err != nil {
+	if err := textsum.Unmarshal(line, &h); err != nil {
 		return SetAside{}, fmt.Errorf("the header of %s is corrupt: %w", path, err)
 	}
 	if h.Version != setAsideVersion {

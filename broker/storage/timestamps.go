@@ -186,7 +186,7 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 
 // searchTimestamp returns the first record of a segment that is at or after offset start and has a timestamp of at least target.
 func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exact bool) (TimestampOffset, error) {
-	entry, err := s.times.Lookup(target - 1) // All records up to the entry's offset are older than target.
+	entry, err := s.times.Start(target)
 	if err != nil {
 		return noRecord, err
 	}
@@ -205,38 +205,32 @@ func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exac
 	if err != nil || !found {
 		return noRecord, err
 	}
-	w := batchscan.Headers(f, s.log.Name())
+	w := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: limit, End: batchscan.NoEnd}, batchscan.Cursor{Position: h.Position, Offset: h.Base})
 	defer w.Release()
-	for position := h.Position; position < limit; position = h.End() {
-		if h, err = w.Next(position, limit); err != nil {
+	for {
+		if c, corrupt := s.corruptionAt(w.Offset); corrupt || w.Position >= limit {
+			return noRecord, c.Err
+		}
+		h, v, err := w.Next()
+		if err != nil {
 			return noRecord, err
 		}
 		if h.MaxTimestamp < target || h.Last < start {
 			continue
 		}
-		found, err := searchBatch(f, h, target, start)
-		if err != nil || found.Offset >= 0 {
+		if found, err := searchBatch(v, target, start); err != nil || found.Offset >= 0 {
 			return found, err
 		}
 	}
-	return noRecord, nil
 }
 
 // searchBatch returns the first record of a batch that is at or after offset start and has a timestamp of at least target.
-func searchBatch(f vfs.File, h batchscan.Header, target int64, start kafka.Offset) (TimestampOffset, error) {
-	data := make([]byte, h.Size)
-	if _, err := f.ReadAt(data, h.Position); err != nil {
-		return noRecord, fmt.Errorf("read the batch at offset %d: %w", h.Base, err)
-	}
-	v, _, err := batch.Next(data)
-	if err != nil {
-		return noRecord, err
-	}
+func searchBatch(v batch.View, target int64, start kafka.Offset) (TimestampOffset, error) {
 	if v.LogAppendTime() { // Every record has the batch's timestamp.
 		return TimestampOffset{TimestampMs: v.MaxTimestamp(), Offset: max(v.BaseOffset(), start), Epoch: v.Epoch()}, nil
 	}
 	found := noRecord
-	err = v.Outlines(func(r batch.Outline) bool {
+	err := v.Outlines(func(r batch.Outline) bool {
 		t, at := v.BaseTimestamp()+r.TimestampDelta, v.BaseOffset()+kafka.Offset(r.OffsetDelta)
 		if t < target || at < start {
 			return true

@@ -35,6 +35,9 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		l.truncateEpochs(to)
 		return nil
 	}
+	if err := l.checkTruncatable(to); err != nil {
+		return err
+	}
 	l.truncations.Add(1)
 	oldStart, restart := l.LogStart(), to < l.FirstSegmentBase()
 	if restart {
@@ -58,6 +61,18 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	l.noteTruncation(l.LogEnd())
 	l.RequestFlush()
 	return nil
+}
+
+// checkTruncatable returns CORRUPT_MESSAGE if the segment that would become active is corrupt below an offset. The truncation must then wait for the repair,
+// because it has to find its position and to replay the segment.
+func (l *Log) checkTruncatable(to kafka.Offset) error {
+	all := *l.segments.Load()
+	s := all[max(floor(all, to), 0)]
+	found, err := l.examine(l.stateOf(s), examination{from: to})
+	if l.addCorruptions(s, found); s.corrupt() && s.corruptions()[0].From < to {
+		err = s.corruptions()[0].Err
+	}
+	return l.searchFailed(err)
 }
 
 // TruncateFullyAndStartAt removes all records, and sets both the log start offset and the log end offset to at.
@@ -119,6 +134,9 @@ func (l *Log) truncateEpochs(end kafka.Offset) {
 
 // truncate truncates the log to an offset that is within its segments.
 func (l *Log) truncate(to kafka.Offset) error {
+	if err := l.unrecordFrom(to); err != nil {
+		return err
+	}
 	all := *l.segments.Load()
 	keep := floor(all, to) + 1
 	kept := all[:keep:keep]
@@ -129,7 +147,9 @@ func (l *Log) truncate(to kafka.Offset) error {
 	}
 	s := kept[keep-1]
 	marker := l.markerFor(s, to)
+	l.truncating = true
 	end, err := l.truncateSegment(s, to)
+	l.truncating = false
 	if err != nil {
 		return err
 	}
@@ -147,7 +167,7 @@ func (l *Log) truncate(to kafka.Offset) error {
 		l.start.Store(int64(end))
 	}
 	l.truncateEpochs(end)
-	if err := l.dropRollMarkers(end); err != nil {
+	if err := errors.Join(l.dropRollMarkers(end), l.dropCorruptMarkers()); err != nil {
 		return err
 	}
 	if err := l.rewindProducers(end); err != nil {
@@ -162,6 +182,9 @@ func (l *Log) truncate(to kafka.Offset) error {
 // truncationPoint finds the first batch that ends at or after offset to. It returns the position of that batch, or the segment size if there is none,
 // and the offset after the preceding batch.
 func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, end kafka.Offset, err error) {
+	if c, corrupt := s.corruptionAt(to); corrupt && c.From == to {
+		return c.Position, c.From, nil
+	}
 	position = s.size.Load()
 	h, found, err := s.seek(f, to, position, true)
 	if err != nil {
@@ -177,8 +200,9 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 // truncateSegment truncates the active segment before the first batch that ends at or after offset to. It returns the new log end offset. That is the
 // offset after the last remaining batch, which is also what the next Open would find.
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
-	if _, err := s.aborted.All(); errors.Is(err, index.ErrCorruptTxn) {
-		if err := l.rebuildAborted(); err != nil {
+	if _, err := s.aborted.All(); err != nil {
+		list, err := l.planReplay(s.base, to).run()
+		if err := l.storeAborted(s, list, err); err != nil {
 			return 0, err
 		}
 	}
@@ -187,6 +211,9 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 		return 0, err
 	}
 	size, end, err := s.truncationPoint(f, to)
+	if err == nil { // The remaining entries get new checksums.
+		err = errors.Join(s.offsets.Verify(), s.times.Verify())
+	}
 	if errors.Is(err, index.ErrCorrupt) {
 		if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
 			size, end, err = s.truncationPoint(f, to)
@@ -256,6 +283,9 @@ func (l *Log) dropAll() error {
 		return err
 	}
 	l.copied.Store(0)
+	if err := l.unrecord(*l.segments.Load()); err != nil {
+		return err
+	}
 	if err := l.drop(*l.segments.Load()); err != nil {
 		return err
 	}
@@ -273,7 +303,7 @@ func (l *Log) createOnlySegment(start, end kafka.Offset) error {
 	l.segmentCreated()
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
-	return nil
+	return l.dropCorruptMarkers()
 }
 
 // EverTruncated reports whether the log has been truncated since it was opened.

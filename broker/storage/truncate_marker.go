@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -43,7 +44,7 @@ func (l *Log) markerFor(s *segment, to kafka.Offset) *truncationMarker {
 func (l *Log) persistTruncation(m *truncationMarker) error {
 	if m != nil {
 		l.truncation.Store(m)
-		err := vfs.Replace(l.fs(), l.at(truncationFile), fmt.Appendf(nil, truncationFormat, m.base, m.epoch))
+		err := vfs.Replace(l.fs(), l.at(truncationFile), textsum.Seal(fmt.Appendf(nil, truncationFormat, m.base, m.epoch), 1))
 		if !vfs.Exhausted(err) {
 			return err
 		}
@@ -64,7 +65,10 @@ func (l *Log) loadTruncationMarker(names []string) error {
 		return err
 	}
 	m := new(truncationMarker)
-	if _, err := fmt.Sscanf(string(data), truncationFormat, &m.base, &m.epoch); err != nil {
+	if _, err = textsum.Check(data); err == nil {
+		_, err = fmt.Sscanf(string(data), truncationFormat, &m.base, &m.epoch)
+	}
+	if err != nil {
 		l.logger.Warn("ignoring a corrupt truncation marker", "file", l.at(truncationFile), "error", err)
 		m.base = kafka.NoOffset // It matches no batch, and the next Flush deletes the file.
 	}

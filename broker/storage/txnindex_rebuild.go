@@ -3,113 +3,164 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs/direct"
 )
 
-// repairAborted rebuilds all corrupt transaction indexes.
-func (l *Log) repairAborted() error {
+// repairAborted rebuilds the first corrupt transaction index from an offset on.
+func (l *Log) repairAborted(from kafka.Offset) error {
+	all := *l.segments.Load()
+	for _, s := range all[max(floor(all, from), 0):] {
+		if _, err := s.aborted.All(); errors.Is(err, index.ErrCorruptTxn) {
+			return l.repairAbortedOf(s)
+		}
+	}
+	return nil
+}
+
+// repairAbortedOf rebuilds the transaction index of a segment if it is corrupt, without blocking appends. It does nothing if the log changes meanwhile.
+func (l *Log) repairAbortedOf(s *segment) error {
+	l.derived.rebuilding.Lock()
+	defer l.derived.rebuilding.Unlock()
+	if _, err := s.aborted.All(); !errors.Is(err, index.ErrCorruptTxn) {
+		return nil
+	}
+	list, state, err := l.deriveUnlocked(s)
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	return l.rebuildAborted()
+	if !l.current(state) || errors.Is(err, filecache.ErrGone) {
+		return nil
+	}
+	return l.storeAborted(s, list, err)
 }
 
-// rebuildAborted is like repairAborted, but l.appending must be held. If corrupt batches prevent the rebuild, the index stays unavailable.
-// read_committed fetches from its segment then fail, because it is unknown which records are committed.
-func (l *Log) rebuildAborted() error {
+// rebuildAborted is like repairAbortedOf, but l.appending must be held.
+func (l *Log) rebuildAborted(s *segment) error {
+	list, err := l.planReplay(s.base, l.endOfSegment(s)).run()
+	return l.storeAborted(s, list, err)
+}
+
+// deriveUnlocked returns the aborted transactions whose markers are in a segment, as of the returned state. l.appending must not be held.
+func (l *Log) deriveUnlocked(s *segment) ([]AbortedTransaction, segmentState, error) {
+	l.appending.Lock()
+	state := l.stateOf(s)
+	r := l.planReplay(s.base, state.end)
+	l.appending.Unlock()
+	list, err := r.run()
+	return list, state, err
+}
+
+// storeAborted completes the rebuild of a transaction index with the result of a replay. If corrupt batches prevented it, read_committed fetches from the
+// segment fail until the repair, because it is unknown which records are committed. l.appending must be held.
+func (l *Log) storeAborted(s *segment, list []AbortedTransaction, failure error) error {
+	_, cause := s.aborted.All()
+	switch {
+	case cause == nil: // An append has rebuilt the index, and may have added entries.
+		return nil
+	case failure == nil:
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.File().Name(), "error", cause)
+		l.derived.saved = nil
+		return s.aborted.Replace(list)
+	case FaultOf(failure) == CorruptionFault:
+		l.recordReplayFailure(failure)
+		s.aborted.MarkLost(failure)
+	}
+	return failure
+}
+
+// recordReplayFailure starts the repair of the batch at which a replay has failed. l.appending must be held.
+func (l *Log) recordReplayFailure(err error) {
 	all := *l.segments.Load()
-	var lost error
-	for i, s := range all {
-		_, err := s.aborted.All()
-		if !errors.Is(err, index.ErrCorruptTxn) {
-			continue
-		}
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.File().Name(), "error", err)
-		list, err := l.findAborted(all, i)
-		switch {
-		case err == nil:
-			err = s.aborted.Replace(list)
-		case FaultOf(err) == CorruptionFault:
-			s.aborted.MarkLost(err)
-		}
-		lost = errors.Join(lost, err)
+	if i := floor(all, CorruptionOf(l.Partition(), err, 0).Segment); i >= 0 {
+		l.recordCorruption(all[i], err, all[i].base)
 	}
-	return lost
 }
 
-// findAborted returns the aborted transactions whose markers are in segment i. It replays the batches, starting from the latest producer snapshot
-// before that segment.
-func (l *Log) findAborted(all []*segment, i int) ([]AbortedTransaction, error) {
-	states, from := l.statesBefore(all[0].base, all[i].base)
-	var found []AbortedTransaction
-	for j := max(floor(all, from), 0); j <= i; j++ {
-		ended, err := all[j].replay(states, 0, from, math.MaxInt64)
+// replayPlan derives the producer state at offset to, and the transactions that are aborted from offset base on. It needs no lock.
+type replayPlan struct {
+	all            []*segment
+	states         *producer.State
+	from, base, to kafka.Offset
+	err            error // why there is no state at offset from
+}
+
+// planReplay selects the snapshot from which a replay starts. l.appending must be held.
+func (l *Log) planReplay(base, to kafka.Offset) replayPlan {
+	r := replayPlan{all: *l.segments.Load(), base: base, to: to}
+	r.states, r.from, r.err = l.statesBefore(r.all[0].base, base)
+	return r
+}
+
+func (r replayPlan) run() (aborted []AbortedTransaction, _ error) {
+	for i := max(floor(r.all, r.from), 0); r.err == nil && i < len(r.all) && r.all[i].base < r.to; i++ {
+		s := r.all[i]
+		if known := s.corruptions(); len(known) > 0 && known[0].From < r.to { // Missing batches fail no check.
+			return nil, known[0].Err
+		}
+		ended, err := s.replay(r.states, 0, r.from, r.to, true)
 		if err != nil {
-			return nil, fmt.Errorf("find the aborted transactions of %s: %w", all[i].log.Name(), err)
+			return nil, fmt.Errorf("replay the transactions of %s: %w", s.log.Name(), err)
 		}
-		if j == i {
-			found = ended
-		}
-	}
-	return found, nil
-}
-
-// statesBefore returns the producer state from the latest readable snapshot at or before base, and the offset of that snapshot. If there is no such
-// snapshot, it returns an empty state at offset first.
-func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Offset) {
-	states := producer.New(first, math.MaxInt64)
-	for i := len(l.snapshots) - 1; i >= 0; i-- {
-		at := l.snapshots[i]
-		if at > base || at < first {
-			continue
-		}
-		data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
-		if err != nil {
-			continue
-		}
-		if entries, err := producer.ParseSnapshot(data); err == nil {
-			states.Load(entries, at)
-			return states, at
+		if s.base >= r.base {
+			aborted = append(aborted, ended...)
 		}
 	}
-	return states, first
+	return aborted, r.err
 }
 
-// replay reads a segment from a position, folds the batches that start in the offset range [from, to)
-// into the producer states, and returns the aborted transactions that these batches end.
-func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset) ([]AbortedTransaction, error) {
+func (r replayPlan) snapshot() ([]byte, error) {
+	if _, err := r.run(); err != nil {
+		return nil, fmt.Errorf("rebuild the producer snapshot at offset %d: %w", r.to, err)
+	}
+	return r.states.Snapshot(), nil
+}
+
+// replay reads a segment from a position, folds the batches that start in the offset range [from, to) into the producer states, and returns the aborted
+// transactions that these batches end. Unless verify is true, it reads only headers and markers.
+func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset, verify bool) (found []AbortedTransaction, _ error) {
+	err := s.eachBatch(position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error {
+		ended, err := foldBatch(w, h, states)
+		found = append(found, abortedOf(ended)...)
+		return err
+	})
+	return found, err
+}
+
+// eachBatch calls each for the batches from a position on that start in the offset range [from, to). If verify is true, it first checks their CRCs and
+// their order.
+func (s *segment) eachBatch(position int64, from, to kafka.Offset, verify bool, each func(*batchscan.Scanner, batchscan.Header) error) error {
 	f, err := s.log.Acquire()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer s.log.Release()
 	w := batchscan.Headers(f, s.log.Name())
 	defer w.Release()
-	var found []AbortedTransaction
-	for size := s.size.Load(); position < size; {
-		h, err := w.Next(position, size)
-		if err != nil {
-			return nil, err
-		}
-		if h.Base >= to {
-			break
-		}
-		position = h.End()
-		if h.Base < from {
-			continue
-		}
-		ended, err := foldBatch(w, h, states)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, abortedOf(ended)...)
+	at, size := batchscan.Cursor{Position: position, Offset: s.base}, s.size.Load()
+	next := func() (batchscan.Header, error) { return w.Next(at.Position, size) }
+	if verify {
+		uncached := direct.NewReader(f)
+		defer uncached.Release()
+		checked := batchscan.Walk(batchscan.Segment{File: uncached, Path: s.log.Name(), Size: size, End: batchscan.NoEnd}, at)
+		defer checked.Release()
+		w, next = checked.Scanner(), func() (batchscan.Header, error) { h, _, err := checked.Next(); return h, err }
 	}
-	return found, nil
+	for at.Position < size && at.Offset < to {
+		h, err := next()
+		if err == nil && from <= h.Base && h.Base < to {
+			err = each(w, h)
+		}
+		if err != nil {
+			return err
+		}
+		at = h.After()
+	}
+	return nil
 }
 
 // abortedOf returns the aborted transactions among the completed ones.

@@ -8,6 +8,7 @@ package nodedir
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -68,7 +69,17 @@ func ReadMeta(dir string) (*MetaProperties, error) {
 	return m, nil
 }
 
+// checksumComment starts the first line of meta.properties. Apache Kafka and earlier releases drop the comment if they rewrite the file.
+const checksumComment = "# Remove this line if you edit the file. CRC-32C: "
+
+func checksumLine(rest string) string {
+	return fmt.Sprintf("%s%08x", checksumComment, crc32.Checksum([]byte(rest), crc32.MakeTable(crc32.Castagnoli)))
+}
+
 func parseMeta(text string) (*MetaProperties, error) {
+	if first, rest, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, checksumComment) && first != checksumLine(rest) {
+		return nil, errors.New("the file is corrupt: checksum mismatch; correct it and remove its first line, or replace the disk (docs/operate/repair.md)")
+	}
 	properties, err := config.Parse(text)
 	if err != nil {
 		return nil, err
@@ -125,7 +136,7 @@ func WriteMeta(dir string, m *MetaProperties) error {
 	if !m.DirectoryID.IsZero() {
 		fmt.Fprintf(&b, "directory.id=%s\n", m.DirectoryID)
 	}
-	return WriteFile(filepath.Join(dir, MetaFile), []byte(b.String()))
+	return WriteFile(filepath.Join(dir, MetaFile), []byte(checksumLine(b.String())+"\n"+b.String()))
 }
 
 // Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.

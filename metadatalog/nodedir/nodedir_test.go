@@ -140,3 +140,21 @@ func mustParse(t *testing.T, s string) kafka.UUID {
 	}
 	return u
 }
+
+func TestNoFlippedBitChangesMeta(t *testing.T) {
+	dir, want := t.TempDir(), MetaProperties{Version: 1, ClusterID: "cluster", NodeID: 2, DirectoryID: kafka.UUID{1, 2, 3}}
+	if err := WriteMeta(dir, &want); err != nil {
+		t.Fatal(err)
+	}
+	text, err := readSmall(filepath.Join(dir, MetaFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for bit := range 8 * len(text) {
+		flipped := []byte(text)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		if got, err := parseMeta(string(flipped)); err == nil && *got != want {
+			t.Errorf("%q was read as %+v", flipped, got)
+		}
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -76,6 +77,9 @@ func entries(path string, data []byte, each func(line int, fields []string) erro
 		if err := each(i+3, strings.Fields(line)); err != nil {
 			return err
 		}
+	}
+	if _, err := textsum.Check(data); err != nil {
+		return corruptf(path, len(lines), "%v", err)
 	}
 	return nil
 }

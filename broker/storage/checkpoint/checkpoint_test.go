@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	vfsync "kvorum/internal/vfs"
 )
@@ -165,8 +166,8 @@ func TestWritesAreDurable(t *testing.T) {
 		epochs := &Epochs{}
 		epochs.Assign(kafka.LeaderEpoch(i), i)
 		offsets := Offsets{{Topic: "a", Partition: 1}: i}
-		if err := errors.Join(vfsync.Replace(mem, HighWatermark, offsets.Append(nil)), WriteEpochs(mem, "", epochs), WriteTopicID(mem, "", id),
-			SyncTopicID(mem, ""), vfsync.SyncDir(mem, "")); err != nil {
+		if err := errors.Join(vfsync.Replace(mem, HighWatermark, offsets.Append(nil)), Write(mem, EpochsFile, epochs.Append(nil), manifest.New(mem, "")),
+			WriteTopicID(mem, "", id), SyncTopicID(mem, ""), vfsync.SyncDir(mem, "")); err != nil {
 			t.Fatal(err)
 		}
 		crashed := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(uint64(i), 1))})

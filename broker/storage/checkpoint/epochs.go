@@ -1,10 +1,12 @@
 package checkpoint
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/invariant"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -142,21 +144,21 @@ func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
 // ReadEpochs reads leader-epoch-checkpoint in a partition directory. A missing file yields an empty cache. If the file is corrupt, the log can
 // rebuild the epochs from its batches.
 func ReadEpochs(fs vfs.FS, dir string) (*Epochs, error) {
+	return LoadEpochs(fs, dir, manifest.New(fs, dir))
+}
+
+// LoadEpochs is like ReadEpochs, but also rejects a file that is older than the partition's manifest requires. Other programs remove that manifest, so a
+// file without a checksum is older too.
+func LoadEpochs(fs vfs.FS, dir string, m *manifest.Manifest) (*Epochs, error) {
 	path := fs.PathJoin(dir, EpochsFile)
-	data, _, err := read(fs, path)
+	data, revision, err := Read(fs, path, m)
 	if err != nil {
 		return nil, err
 	}
-	return ParseEpochs(path, data)
-}
-
-// WriteEpochs durably replaces leader-epoch-checkpoint in a partition directory.
-func WriteEpochs(fs vfs.FS, dir string, e *Epochs) error {
-	path := fs.PathJoin(dir, EpochsFile)
-	if err := vfs.Replace(fs, path, e.Append(nil)); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+	if data != nil && revision < m.Revision(EpochsFile) && !bytes.Equal(data, header(nil, 0)) {
+		return nil, fmt.Errorf("%s: %w: the checksum is missing", path, ErrCorrupt)
 	}
-	return nil
+	return ParseEpochs(path, data)
 }
 
 // ParseEpochs parses the content of leader-epoch-checkpoint, which has one "epoch offset" entry per line. path is used only in errors.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -23,12 +24,20 @@ const (
 	Cleaner = "cleaner-offset-checkpoint"
 )
 
+// OffsetFiles lists the offset checkpoint files.
+var OffsetFiles = []string{RecoveryPoint, LogStart, HighWatermark, Cleaner}
+
 // Offsets is the content of an offset checkpoint, with one offset per partition.
 type Offsets map[kafka.TopicPartition]kafka.Offset
 
 // ReadOffsets reads an offset checkpoint. A missing file yields an empty result.
 func ReadOffsets(fs vfs.FS, path string) (Offsets, error) {
-	data, _, err := read(fs, path)
+	return LoadOffsets(fs, path, manifest.New(fs, fs.PathDir(path)))
+}
+
+// LoadOffsets is like ReadOffsets, but also rejects a file that is older than the manifest of its directory requires.
+func LoadOffsets(fs vfs.FS, path string, m *manifest.Manifest) (Offsets, error) {
+	data, _, err := Read(fs, path, m)
 	if err != nil {
 		return nil, err
 	}

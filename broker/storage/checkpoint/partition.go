@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -15,9 +16,30 @@ import (
 // PartitionMetadata is the name of the file that contains the topic ID of a partition directory.
 const PartitionMetadata = "partition.metadata"
 
-// ReadTopicID reads partition.metadata in a partition directory. ok is false if the file is missing, or if it is empty or all zeros, as after a power
-// loss. A KRaft broker treats such a directory as a stray.
+// ReadTopicID returns the topic ID of a partition directory. The copy in the manifest has a checksum, and takes precedence over partition.metadata. Without
+// that copy, ok is false if the file is missing, or if it is empty or all zeros, as after a power loss. A KRaft broker treats such a directory as a stray.
 func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
+	names, err := fs.List(dir)
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		return id, false, fmt.Errorf("list %s: %w", dir, err)
+	}
+	m, err := manifest.Read(fs, dir, names)
+	if id, ok = m.TopicID(); ok || err != nil {
+		return id, ok, err
+	}
+	return readTopicIDFile(fs, dir)
+}
+
+// CheckTopicID returns ErrCorrupt unless partition.metadata has the given ID.
+func CheckTopicID(fs vfs.FS, dir string, want kafka.TopicID) error {
+	id, _, err := readTopicIDFile(fs, dir)
+	if err == nil && id != want {
+		return fmt.Errorf("%s: %w: it does not contain topic ID %s", fs.PathJoin(dir, PartitionMetadata), ErrCorrupt, want)
+	}
+	return err
+}
+
+func readTopicIDFile(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 	path := fs.PathJoin(dir, PartitionMetadata)
 	data, missing, err := read(fs, path)
 	if err != nil || missing || len(bytes.Trim(data, "\x00")) == 0 {

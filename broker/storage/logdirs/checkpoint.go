@@ -3,10 +3,10 @@ package logdirs
 import (
 	"fmt"
 	"hash/maphash"
+	"maps"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 var checkpointSeed = maphash.MakeSeed()
@@ -63,15 +63,20 @@ func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offs
 	}
 	delete(dir.written, name)
 	delete(dir.offsetsHash, name)
-	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content); err != nil {
+	if err := checkpoint.Write(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content, dir.manifest); err != nil {
 		return err
 	}
 	dir.written[name] = sum
-	return nil
+	return dir.manifest.Compact()
 }
 
 // offsets returns the current content for a checkpoint file of a directory.
 func (d *Dirs) offsets(dir *directory, name string) checkpoint.Offsets {
+	if name == checkpoint.Cleaner {
+		d.mu.RLock()
+		defer d.mu.RUnlock()
+		return maps.Clone(d.cleaner.offsets[dir])
+	}
 	offsets := checkpoint.Offsets{}
 	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir && !d.isRepairCopy(e) }) {
 		if at := e.offset(name); at != kafka.NoOffset {

@@ -251,9 +251,8 @@ func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) {
 			delete(offsets, p)
 		}
 	}
-	content := offsets.Append(nil)
 	d.mu.Unlock()
-	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+	if err := d.writeOffsets(e.parent, checkpoint.Cleaner, d.offsets(e.parent, checkpoint.Cleaner), true); err != nil {
 		d.diskError(e.parent, err)
 	}
 }
@@ -275,12 +274,11 @@ func (d *Dirs) dropCleaned(e *logEntry) {
 	offsets := d.cleaner.offsets[e.parent]
 	_, had := offsets[e.partition]
 	delete(offsets, e.partition)
-	content := offsets.Append(nil)
 	d.mu.Unlock()
 	if !had {
 		return
 	}
-	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+	if err := d.writeOffsets(e.parent, checkpoint.Cleaner, d.offsets(e.parent, checkpoint.Cleaner), true); err != nil {
 		d.diskError(e.parent, err)
 	}
 }

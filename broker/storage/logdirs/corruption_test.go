@@ -287,6 +287,7 @@ func TestCorruptTopicIDKeepsRecords(t *testing.T) {
 			if c.records == 0 {
 				overwriteFile(t, mem, "/a/t-0/00000000000000000000.log", "")
 			}
+			storagetest.RemoveManifest(t, mem, "/a/t-0")
 			overwriteFile(t, mem, "/a/t-0/"+checkpoint.PartitionMetadata, c.content)
 			d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 			if _, err := d.Create(part("t", 0), id, storage.LogConfig{}, kafka.DirectoryUnassigned); errcode.CodeOf(err) != c.want {

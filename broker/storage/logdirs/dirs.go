@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -169,8 +170,9 @@ type directory struct {
 
 	// writing serializes writes to the checkpoint files.
 	writing     sync.Mutex
-	written     map[string]uint64 // hash of each file's content
-	offsetsHash map[string]uint64 // hash of the offsets from which each file was generated
+	manifest    *manifest.Manifest // revision of each file
+	written     map[string]uint64  // hash of each file's content
+	offsetsHash map[string]uint64  // hash of the offsets from which each file was generated
 
 	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
@@ -225,6 +227,7 @@ func Open(o Options) (*Dirs, error) {
 	online := 0
 	for _, where := range o.Directories {
 		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
+		dir.manifest = manifest.New(o.FS, where.Path)
 		d.dirs = append(d.dirs, dir)
 		err := where.Err
 		if err == nil {
@@ -275,6 +278,9 @@ func (d *Dirs) scan(dir *directory) error {
 	names, err := d.o.FS.List(dir.Path)
 	if err != nil {
 		return fmt.Errorf("list log directory %s: %w", dir.Path, err)
+	}
+	if dir.manifest, err = manifest.Read(d.o.FS, dir.Path, names); err != nil {
+		return err
 	}
 	recovery, err1 := d.readOffsets(dir, checkpoint.RecoveryPoint)
 	start, err2 := d.readOffsets(dir, checkpoint.LogStart)
@@ -332,7 +338,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 // readOffsets reads a checkpoint file of a directory. A corrupt file is treated as missing. The logs are then recovered from the beginning, start at
 // their first segment unless they are tiered, and get a high watermark once they have a leader.
 func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
-	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
+	offsets, err := checkpoint.LoadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name), dir.manifest)
 	if errors.Is(err, checkpoint.ErrCorrupt) {
 		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
 		return checkpoint.Offsets{}, nil
@@ -412,6 +418,8 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	d.verifyOpened(e, l)
 	if e.high != kafka.NoOffset {
 		l.SetHighWatermark(e.high)
+	} else if high := l.ClosedHighWatermark(); high != kafka.NoOffset {
+		l.SetHighWatermark(high)
 	}
 	e.flushedMs.Store(d.nowMs())
 	e.log.Store(l)

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
@@ -15,6 +18,8 @@ type Directory struct {
 	ID   kafka.DirectoryID
 	// Err is the reason why the directory is unusable. The ID is unknown in that case.
 	Err error
+
+	meta nodedir.MetaProperties // zero unless Identify has read the file
 }
 
 // Identify reads meta.properties in each log directory and verifies that the directory belongs to this node and cluster (MetaPropertiesEnsemble). A
@@ -53,7 +58,23 @@ func Identify(paths []string, node kafka.NodeID, cluster string, random io.Reade
 			return nil, fmt.Errorf("log directories %s and %s have the same directory.id %s: one is a copy of the other", other, path, m.DirectoryID)
 		}
 		seen[m.DirectoryID] = path
-		all = append(all, Directory{Path: path, ID: m.DirectoryID})
+		all = append(all, Directory{Path: path, ID: m.DirectoryID, meta: *m})
 	}
 	return all, nil
+}
+
+// restoreMeta writes meta.properties again if it has changed since Identify read it. The next start would otherwise fail.
+func (d Directory) restoreMeta(logger *slog.Logger) error {
+	if d.meta.DirectoryID.IsZero() {
+		return nil
+	}
+	m, err := nodedir.ReadMeta(d.Path)
+	if err == nil && *m == d.meta {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(d.Path, nodedir.LockFile)); err != nil { // A wiped or unmounted directory must not regain its identity.
+		return fmt.Errorf("log directory %s has lost its %s and its lock file: %w", d.Path, nodedir.MetaFile, err)
+	}
+	logger.Warn("rewriting corrupt meta.properties", "path", d.Path, "error", err)
+	return nodedir.WriteMeta(d.Path, &d.meta)
 }

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -71,5 +73,19 @@ func TestIdentifyRejectsForeignDirectories(t *testing.T) {
 	}
 	if _, err := Identify([]string{one, t.TempDir()}, 7, testCluster, seeded(1)); !errors.Is(err, nodedir.ErrNotFormatted) {
 		t.Errorf("unformatted directory: got %v, want ErrNotFormatted", err)
+	}
+}
+
+func TestCheckFilesRestoresMeta(t *testing.T) {
+	dir := t.TempDir()
+	mustSucceed(t, nodedir.WriteMeta(dir, &nodedir.MetaProperties{Version: 1, ClusterID: "c", NodeID: 1}))
+	o := dirsOptions(t, vfs.Default)
+	var err error
+	o.Directories, err = Identify([]string{dir}, 1, "c", seeded(1))
+	mustSucceed(t, err)
+	d := mustOpenDirs(t, o)
+	mustSucceed(t, os.Remove(filepath.Join(dir, nodedir.MetaFile)), d.CheckFiles(), d.Close(1))
+	if again, err := Identify([]string{dir}, 1, "c", seeded(2)); err != nil || !slices.Equal(again, o.Directories) {
+		t.Errorf("got %+v, %v; want %+v", again, err, o.Directories)
 	}
 }

@@ -1,10 +1,10 @@
 package logdirs
 
 import (
-	"encoding/json"
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -89,7 +89,7 @@ func (d *Dirs) PurgedTopics() Purges {
 // loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
 func (d *Dirs) loadPurged(dir *directory) {
 	var topics Purges
-	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile); err == nil && json.Unmarshal(text, &topics) == nil {
+	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile); err == nil && textsum.Unmarshal(text, &topics) == nil {
 		for _, topic := range topics {
 			d.notePurged(topic)
 		}

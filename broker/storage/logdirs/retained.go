@@ -1,7 +1,6 @@
 package logdirs
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -11,6 +10,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -210,7 +210,7 @@ func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error
 
 // writeJSON writes a small file. If sync is true, it replaces the file atomically and durably.
 func (d *Dirs) writeJSON(path string, content any, sync bool) error {
-	text, err := json.Marshal(content)
+	text, err := textsum.Marshal(content)
 	if err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
 	}
 	var note retainedMetadata
 	if err == nil {
-		err = json.Unmarshal(text, &note)
+		err = textsum.Unmarshal(text, &note)
 	}
 	if err != nil || note.Name != "" && note.Name != name || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
 		return nil, err

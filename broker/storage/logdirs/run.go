@@ -264,6 +264,7 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
 		err = errors.Join(err, d.writeCheckpoint(dir, name, false))
 	}
+	err = errors.Join(err, d.checkCheckpoints(dir))
 	if dir.inventory != nil {
 		d.inventoryWritten(dir, dir.inventory.sync())
 	}

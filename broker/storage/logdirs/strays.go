@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
@@ -85,7 +85,7 @@ func (d *Dirs) describeAsStray(e *logEntry, name string) strayMetadata {
 func (d *Dirs) loadStray(e *logEntry) {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	var m strayMetadata
-	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(path, strayFile), maxStrayFile); err != nil || json.Unmarshal(text, &m) != nil || m.Name != e.name {
+	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(path, strayFile), maxStrayFile); err != nil || textsum.Unmarshal(text, &m) != nil || m.Name != e.name {
 		m = strayMetadata{Name: e.name, Topic: e.partition.Topic, Reason: deletion.StrayUnknown, HighWatermark: kafka.NoOffset}
 		if info, err := d.o.FS.Stat(path); err == nil {
 			m.CreatedMs = info.ModTime().UnixMilli()

@@ -66,6 +66,17 @@ func (s *State) Snapshot() []byte {
 	return AppendSnapshot(make([]byte, 0, snapshotHeader+snapshotEntry*len(s.producers)), s.Entries())
 }
 
+// OnlyOpen returns a snapshot with those entries of a valid snapshot that have an open transaction, and their number.
+func OnlyOpen(data []byte) (snapshot []byte, count int) {
+	var open []Entry
+	for rest := data[snapshotHeader:]; len(rest) > 0; rest = rest[snapshotEntry:] {
+		if e := parseEntry(rest); e.TransactionFirst != kafka.NoOffset {
+			open = append(open, e)
+		}
+	}
+	return AppendSnapshot(nil, open), len(open)
+}
+
 // ParseSnapshot parses the content of a .snapshot file. All errors wrap ErrCorrupt. The entries use about five times as much memory as data.
 func ParseSnapshot(data []byte) ([]Entry, error) {
 	entries, err := parseEntries(data)

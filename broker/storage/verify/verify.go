@@ -8,11 +8,10 @@ import (
 	"sort"
 	"strings"
 
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -47,34 +46,36 @@ type verifier struct {
 	dir    string
 	report Report
 	end    kafka.Offset // end offset of the batches checked so far
+
+	manifest    *manifest.Manifest
+	hasRecorded bool                      // the manifest describes a segment with records
+	open        map[kafka.ProducerID]bool // producers with an open transaction
+	aborts      []kafka.Offset            // abort markers of the current segment
 }
 
 // Partition checks every batch, record, index, snapshot and checkpoint in a partition directory, and reports the problems that it finds. It writes
 // nothing, and can run on a directory that no broker has open. It returns an error only for I/O failures.
 func Partition(fs vfs.FS, dir string) (Report, error) {
-	v := &verifier{fs: fs, dir: dir}
-	names, err := fs.List(dir)
+	v, names, err := newVerifier(fs, dir)
 	if err != nil {
 		return Report{}, err
 	}
-	sort.Strings(names)
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
 		switch {
 		case ok && suffix == logfile.Log:
 			err = v.segment(base)
 		case ok && suffix == logfile.Snapshot:
-			err = v.checkFile(name, func(data []byte) error { _, err := producer.ParseSnapshot(data); return err })
-		case name == checkpoint.EpochsFile:
-			err = v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseEpochs(name, data); return err })
-		case name == checkpoint.PartitionMetadata:
-			err = v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseTopicID(name, data); return err })
+			err = v.checkFile(name, func(data []byte) error { _, err := v.manifest.ParseSnapshot(base, data); return err })
+		case ok && suffix == logfile.History:
+			err = v.checkFile(name, func(data []byte) error { _, err := v.manifest.ParseHistory(base, data); return err })
 		}
 		if err != nil {
 			return v.report, fmt.Errorf("verify %s: %w", fs.PathJoin(dir, name), err)
 		}
 	}
-	return v.report, nil
+	err = v.partitionFiles(names)
+	return v.report, err
 }
 
 // found adds a finding, unless the report already has maxFindings.
@@ -108,7 +109,7 @@ func (v *verifier) segment(base kafka.Offset) error {
 		return err
 	}
 	v.report.Segments++
-	return v.indexes(base, headers)
+	return errors.Join(v.indexes(base, headers), v.recorded(base))
 }
 
 // batches checks the batches of a segment and their records. It stops at the first invalid header, because later batches cannot be located.
@@ -160,6 +161,7 @@ func (v *verifier) records(f vfs.File, w *batchscan.Scanner, h batchscan.Header)
 	if err != nil {
 		return err
 	}
+	v.trackTransactions(b)
 	last, orderErr := kafka.NoOffset, error(nil)
 	err = b.Outlines(func(r batch.Outline) bool {
 		at := b.BaseOffset() + kafka.Offset(r.OffsetDelta)
@@ -207,12 +209,7 @@ func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error 
 	if err != nil {
 		return err
 	}
-	name := logfile.Name(base, logfile.TxnIndex)
-	err = v.checkFile(name, func(data []byte) error { _, err := index.ParseAborted(data, base); return err })
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return err
+	return v.transactionIndex(base)
 }
 
 // entries calls check for each entry of an index, and reports a missing index as a finding. Trailing zeros in a file that Apache Kafka preallocated

@@ -69,7 +69,8 @@ func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
 				if err != nil || !strings.Contains(string(text), topic+" 0 1000") {
 					t.Fatalf("the checkpoint has %q: %v", text, err)
 				}
-				if err := os.WriteFile(path, []byte(strings.Replace(string(text), " 1000", " 9000", 1)), 0o644); err != nil {
+				unchecked := strings.TrimSpace(string(text)) + "\n" // Earlier releases write no checksum.
+				if err := os.WriteFile(path, []byte(strings.Replace(unchecked, " 1000", " 9000", 1)), 0o644); err != nil {
 					t.Fatal(err)
 				}
 				if onlyCheckpoint {

@@ -298,3 +298,6 @@ func (s *Scanner) LegacyError(h Header, size int64, err error) error {
 func IsCorrupt(err error) bool {
 	return errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrMagic)
 }
+
+// Scanner returns the Scanner that has buffered the batch that Next has just returned.
+func (w *Walker) Scanner() *Scanner { return w.scan }

@@ -154,6 +154,19 @@ func (h *File) CloseIfIdle() error {
 	return h.closeFD()
 }
 
+// Reopen makes the next Acquire open the path again, because the open file may have been deleted or replaced. Current users are not affected. It must
+// not run concurrently with Truncate.
+func (h *File) Reopen() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.users == 0 {
+		_ = h.closeFD() // The caller replaces the content.
+	} else if h.f != nil {
+		h.cache.remove(h)
+		h.stale, h.f = append(h.stale, h.f), nil
+	}
+}
+
 // Rename renames the file without affecting its current users.
 func (h *File) Rename(path string) error {
 	h.mu.Lock()

@@ -1,5 +1,5 @@
-// Package index implements the three indexes of a log segment in Apache Kafka's formats: Offset, Time and Txn. An index never reads its segment.
-// Package storage verifies the entries against the batches, and rebuilds an index that is corrupt.
+// Package index implements the three indexes of a log segment in Apache Kafka's formats: Offset, Time and Txn. Each index maintains the checksum of
+// its entries. Package storage stores those checksums, verifies the entries that it uses against the batches, and rebuilds an index that is corrupt.
 //
 // Lookups may run concurrently with one goroutine that modifies the index.
 package index
@@ -39,6 +39,9 @@ type entries struct {
 	uncreated bool // the file may not exist; Flush creates it even without entries
 	stored    int  // number of entries in the file
 	tail      []byte
+	sum       Sum // of the entries in the file
+	// rebuilding is true from Clear until the entries have been written. A full disk then leaves them in memory, so that the segment stays readable.
+	rebuilding bool
 }
 
 // column is one numeric field of an entry.
@@ -223,10 +226,10 @@ func (x *entries) last() (entry, bool, error) {
 func (x *entries) append(e []byte) error {
 	x.mu.Lock()
 	x.tail = append(x.tail, e...)
-	long := len(x.tail) > maxTail
+	long := len(x.tail) > maxTail && len(x.tail)%maxTail <= x.width // A deferred write is not retried for every entry.
 	x.mu.Unlock()
 	if long {
-		return x.write(len(x.tail) / x.width / 2)
+		return x.unlessDeferred(x.write(len(x.tail) / x.width / 2))
 	}
 	return nil
 }
@@ -236,10 +239,21 @@ func (x *entries) Flush() error {
 	x.mu.RLock()
 	n := len(x.tail) / x.width
 	x.mu.RUnlock()
-	if n == 0 && !x.uncreated {
+	if n > 0 || x.uncreated {
+		if err := x.write(n); err != nil {
+			return x.unlessDeferred(err)
+		}
+	}
+	x.rebuilding = false
+	return nil
+}
+
+// unlessDeferred returns the error of a write, or nil if the write can wait for disk space.
+func (x *entries) unlessDeferred(err error) error {
+	if x.rebuilding && vfs.NoSpace(err) {
 		return nil
 	}
-	return x.write(n)
+	return err
 }
 
 // write moves the first n entries of the tail to the file. Only one goroutine at a time may append, flush or truncate.
@@ -249,13 +263,13 @@ func (x *entries) write(n int) error {
 		return err
 	}
 	defer x.file.Release()
-	x.uncreated = false
 	data := x.tail[:n*x.width]
+	sum := x.sum.extend(data)
 	if _, err := f.WriteAt(data, int64(x.stored)*int64(x.width)); err != nil {
 		return fmt.Errorf("write %d entries to %s: %w", n, x.file.Name(), err)
 	}
 	x.mu.Lock()
-	x.stored += n
+	x.stored, x.sum, x.uncreated = x.stored+n, sum, false
 	x.tail = append(x.tail[:0], x.tail[n*x.width:]...)
 	x.mu.Unlock()
 	return nil
@@ -271,6 +285,13 @@ func (x *entries) truncate(n int) error {
 	if n >= x.stored {
 		x.tail = x.tail[:min(len(x.tail), (n-x.stored)*x.width)]
 	} else {
+		if x.sum != NoSum {
+			data, err := x.readStored()
+			if err != nil {
+				return err
+			}
+			x.sum = SumOf(data[:n*x.width])
+		}
 		x.stored, x.tail = n, nil
 	}
 	return x.file.Truncate(int64(x.stored) * int64(x.width))
@@ -288,8 +309,11 @@ func (x *entries) Full(bytes int64) bool {
 func (x *entries) Clear() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.stored, x.tail, x.loaded = 0, nil, true
-	return x.file.Truncate(0)
+	x.stored, x.tail, x.loaded, x.sum, x.rebuilding = 0, nil, true, Sum{}, true
+	x.file.Reopen()
+	err := x.file.Truncate(0)
+	x.uncreated = err != nil
+	return x.unlessDeferred(err)
 }
 
 // Bytes returns the size of the index entries, as far as it is known without reading the file.
@@ -303,7 +327,7 @@ func (x *entries) Bytes() int64 {
 func (x *entries) File() *filecache.File { return x.file }
 
 // MarkEmpty records that a new index has no entries, so that its file is not read. The index must not be shared yet.
-func (x *entries) MarkEmpty() { x.loaded = true }
+func (x *entries) MarkEmpty() { x.loaded, x.sum = true, Sum{} }
 
 // MarkUncreated records that the file may not exist, so that Flush creates it even without entries. The index must not be shared yet.
 func (x *entries) MarkUncreated() { x.uncreated = true }

@@ -26,7 +26,7 @@ var (
 
 // NewOffset returns the index of the segment with the given base offset. The file is read on first use.
 func NewOffset(f *filecache.File, base kafka.Offset) *Offset {
-	return &Offset{entries: entries{file: f, width: OffsetEntrySize}, base: base}
+	return &Offset{entries: entries{file: f, width: OffsetEntrySize, sum: NoSum}, base: base}
 }
 
 // OffsetEntry is a decoded entry of the offset index. The batch at Position ends with offset Last. Position 0 represents the start of the segment, for

@@ -18,6 +18,15 @@ func (x *entries) contents() ([]byte, error) {
 		return nil, err
 	}
 	defer x.mu.RUnlock()
+	data, err := x.readStored()
+	if err != nil {
+		return nil, err
+	}
+	return append(data, x.tail...), nil
+}
+
+// readStored reads and verifies the entries in the file. x.mu must be held.
+func (x *entries) readStored() ([]byte, error) {
 	data := make([]byte, x.stored*x.width, x.count()*x.width)
 	if x.stored > 0 {
 		f, err := x.file.Acquire()
@@ -29,7 +38,7 @@ func (x *entries) contents() ([]byte, error) {
 			return nil, err
 		}
 	}
-	return append(data, x.tail...), nil
+	return data, x.sum.Check(x.file.Name(), data)
 }
 
 // Export returns the content of the index of a sealed segment that has the given end offset and size. It returns ErrCorrupt unless the entries are in

@@ -13,6 +13,9 @@ import (
 type Time struct {
 	entries
 	base kafka.Offset
+	// latest is the timestamp of the last entry if hasLatest is true. With it, an append does not depend on the file.
+	latest    int64
+	hasLatest bool
 }
 
 // TimeEntrySize is the size of an encoded TimeEntry in bytes.
@@ -25,7 +28,7 @@ var (
 
 // NewTime returns the index of the segment with the given base offset. The file is read on first use.
 func NewTime(f *filecache.File, base kafka.Offset) *Time {
-	return &Time{entries: entries{file: f, width: TimeEntrySize}, base: base}
+	return &Time{entries: entries{file: f, width: TimeEntrySize, sum: NoSum}, base: base}
 }
 
 // TimeEntry is a timestamp in milliseconds and the last offset of the batch that contains it. Both are -1 if there is no timestamp.
@@ -66,10 +69,17 @@ func (x *Time) Max() (TimeEntry, error) {
 
 // Add appends an entry if its timestamp is larger than the timestamp of the last entry.
 func (x *Time) Add(t TimeEntry) error {
-	last, err := x.Max()
-	if err != nil || t.Timestamp <= last.Timestamp || t.Offset < x.base {
-		return err
+	if !x.hasLatest {
+		last, err := x.Max()
+		if err != nil {
+			return err
+		}
+		x.latest, x.hasLatest = last.Timestamp, true
 	}
+	if t.Timestamp <= x.latest || t.Offset < x.base {
+		return nil
+	}
+	x.latest = t.Timestamp
 	var e [TimeEntrySize]byte
 	binary.BigEndian.PutUint64(e[0:], uint64(t.Timestamp))
 	binary.BigEndian.PutUint32(e[8:], uint32(t.Offset-x.base))
@@ -78,5 +88,32 @@ func (x *Time) Add(t TimeEntry) error {
 
 // Truncate removes the entries at or after an offset.
 func (x *Time) Truncate(at kafka.Offset) error {
+	x.hasLatest = false
 	return x.truncateAbove(columnTimeOffset, int64(at-1-x.base))
+}
+
+// Clear removes all entries, regardless of the file's content.
+func (x *Time) Clear() error {
+	x.hasLatest = false
+	return x.entries.Clear()
+}
+
+// Expect is like Offset.Expect for an index that ends with the given entry.
+func (x *Time) Expect(s Sum, last TimeEntry) {
+	x.entries.Expect(s)
+	x.latest, x.hasLatest = last.Timestamp, true
+}
+
+// Start returns an entry up to which all records are older than target. It uses the lower of two entries, because a corrupt offset may point at a later
+// batch that has the same timestamp.
+func (x *Time) Start(target int64) (TimeEntry, error) {
+	t, err := x.Lookup(target - 1)
+	if err != nil || t.Timestamp <= 0 {
+		return t, err
+	}
+	before, err := x.Lookup(t.Timestamp - 1)
+	if err == nil && before.Offset > t.Offset {
+		err = fmt.Errorf("%w: %s has offset %d before offset %d", ErrCorrupt, x.file.Name(), before.Offset, t.Offset)
+	}
+	return before, err
 }

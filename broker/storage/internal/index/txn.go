@@ -33,6 +33,9 @@ type Txn struct {
 	lost   error // corruption that prevents rebuilding the entries
 	list   []AbortedTransaction
 	dirty  bool // some changes are not fsynced
+	sum    Sum
+	// expected is true if the file is valid only if it matches sum.
+	expected bool
 }
 
 const (
@@ -41,13 +44,13 @@ const (
 )
 
 // NewTxn returns the index of the segment with the given base offset. The file is read on first use.
-func NewTxn(f *filecache.File, base kafka.Offset) *Txn { return &Txn{file: f, base: base} }
+func NewTxn(f *filecache.File, base kafka.Offset) *Txn { return &Txn{file: f, base: base, sum: NoSum} }
 
 // File returns the file of the index.
 func (x *Txn) File() *filecache.File { return x.file }
 
 // MarkEmpty records that a new index has no entries, so that its file is not read. The index must not be shared yet.
-func (x *Txn) MarkEmpty() { x.loaded = true }
+func (x *Txn) MarkEmpty() { x.Expect(Sum{}) }
 
 func appendAborted(dst []byte, a AbortedTransaction) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, txnVersion)
@@ -86,18 +89,20 @@ func (x *Txn) load() error {
 		return x.lost
 	}
 	data, err := x.file.Contents()
-	if errors.Is(err, os.ErrNotExist) {
-		x.loaded = true
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("read %s: %w", x.file.Name(), err)
 	}
-	if x.list, err = ParseAborted(data, x.base); err != nil {
-		x.list = nil
+	list, err := ParseAborted(data, x.base)
+	if err == nil {
+		err = x.sum.Check("the file", data)
+	}
+	if err == nil && x.expected && x.sum == NoSum {
+		err = fmt.Errorf("%w: the file has no checksum", ErrCorrupt)
+	}
+	if err != nil {
 		return fmt.Errorf("read %s: %w: %w", x.file.Name(), ErrCorruptTxn, err)
 	}
-	x.loaded = true
+	x.loaded, x.list, x.sum = true, list, SumOf(data)
 	return nil
 }
 
@@ -133,7 +138,7 @@ func (x *Txn) Add(a AbortedTransaction) error {
 	if _, err := f.WriteAt(appendAborted(nil, a), int64(len(x.list))*txnEntrySize); err != nil {
 		return fmt.Errorf("write an aborted transaction to %s: %w", x.file.Name(), err)
 	}
-	x.list = append(x.list, a)
+	x.list, x.sum = append(x.list, a), x.sum.extend(appendAborted(nil, a))
 	x.dirty = true
 	return nil
 }
@@ -153,6 +158,7 @@ func (x *Txn) Truncate(at kafka.Offset) error {
 		return nil
 	}
 	x.list = x.list[:keep:keep]
+	x.sum = SumOf(EncodeAborted(x.list))
 	x.dirty = true
 	return x.file.Truncate(int64(keep) * txnEntrySize)
 }
@@ -173,7 +179,7 @@ func (x *Txn) Sync() error {
 func (x *Txn) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.loaded, x.lost, x.list, x.dirty = true, nil, nil, false
+	x.loaded, x.lost, x.list, x.dirty, x.sum = true, nil, nil, false, Sum{}
 	if _, err := x.file.FS().Stat(x.file.Name()); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -185,15 +191,21 @@ func (x *Txn) Reset() error {
 // (LogLoader.recoverSegment).
 var ErrCorruptTxn = errors.New("cannot read the aborted transactions")
 
-// Replace durably and atomically replaces the entries of a corrupt index. A partial index would expose aborted records.
+// Replace durably and atomically replaces the entries of a corrupt index. If the disk is full, it replaces them only in memory, and Verify continues to
+// fail.
 func (x *Txn) Replace(list []AbortedTransaction) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := vfs.Replace(x.file.FS(), x.file.Name(), EncodeAborted(list)); err != nil {
-		return fmt.Errorf("rebuild %s: %w", x.file.Name(), err)
+	data := EncodeAborted(list)
+	sum := SumOf(data)
+	if sum.checkFile(x.file, true) != nil {
+		if err := vfs.Replace(x.file.FS(), x.file.Name(), data); err != nil && !vfs.Exhausted(err) {
+			return fmt.Errorf("rebuild %s: %w", x.file.Name(), err)
+		}
 	}
-	x.loaded, x.lost, x.list, x.dirty = true, nil, list, false
-	return x.file.CloseIfIdle() // The next Acquire opens the new file.
+	x.loaded, x.lost, x.list, x.sum = true, nil, list, sum
+	x.file.Reopen()
+	return nil
 }
 
 // MarkLost records that the entries cannot be recovered.

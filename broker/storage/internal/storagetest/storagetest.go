@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -102,4 +103,17 @@ func ReadAll[S Slice](t testing.TB, l Log[S], maxBytes int) []byte {
 		}
 	}
 	return all
+}
+
+// RemoveManifest removes the manifest of a partition directory, as Apache Kafka and earlier releases do.
+func RemoveManifest(t testing.TB, fsys vfs.FS, dir string) {
+	t.Helper()
+	for _, name := range ListAll(t, fsys, dir) {
+		if !strings.HasSuffix(name, manifest.Suffix) {
+			continue
+		}
+		if err := fsys.Remove(fsys.PathJoin(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -1,0 +1,51 @@
+package checkpoint
+
+import (
+	"bytes"
+	"fmt"
+
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/textsum"
+	"kvorum/internal/vfs"
+)
+
+// Seal adds a checksum to the content of a checkpoint file. A file without entries gets none, because Apache Kafka rejects white space after the count.
+func Seal(content []byte, r textsum.Revision) []byte {
+	if bytes.Count(content, []byte("\n")) <= 2 {
+		return content
+	}
+	return textsum.Seal(content, r)
+}
+
+// Write durably replaces a checkpoint file with its next revision, and then records that revision in the directory's manifest.
+func Write(fs vfs.FS, path string, content []byte, m *manifest.Manifest) error {
+	name := fs.PathBase(path)
+	next := m.Revision(name) + 1
+	if err := vfs.Replace(fs, path, Seal(content, next)); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	m.SetRevision(name, next)
+	return m.Save()
+}
+
+// Read returns the content of a checkpoint file, or nil if the file is missing. It returns ErrCorrupt if the file is older than the directory's manifest
+// requires. The revision is 0 if the file has no entries or was written by Apache Kafka or an earlier release.
+func Read(fs vfs.FS, path string, m *manifest.Manifest) ([]byte, textsum.Revision, error) {
+	data, _, err := read(fs, path)
+	if err != nil {
+		return nil, 0, err
+	}
+	name := fs.PathBase(path)
+	found, err := textsum.Check(data)
+	switch want := m.Revision(name); {
+	case err != nil:
+		return nil, 0, fmt.Errorf("%s: %w: %w", path, ErrCorrupt, err)
+	case len(data) > 0 && !bytes.HasSuffix(data, []byte("\n")):
+		return nil, 0, fmt.Errorf("%s: %w: the last line is truncated", path, ErrCorrupt)
+	case found > want: // A crash took the entry.
+		m.SetRevision(name, found)
+	case found > 0 && found < want:
+		return nil, 0, fmt.Errorf("%s: %w: revision %d has replaced revision %d", path, ErrCorrupt, found, want)
+	}
+	return data, found, nil
+}

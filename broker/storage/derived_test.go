@@ -1,0 +1,31 @@
+package storage
+
+import (
+	"testing"
+
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/producer"
+)
+
+// wantNoFalseAlarm checks that the manifest of a log that has recovered from a crash declares nothing corrupt.
+func wantNoFalseAlarm(t interface{ Fatalf(string, ...any) }, name string, l *Log) {
+	if c := l.Corruption(); c != nil {
+		t.Fatalf("%s: false alarm: %v", name, c.Err)
+	}
+}
+
+// TestRemoteTransactionOutlivesAllSnapshots covers a transaction whose records are only in remote storage, so that no local batch reveals it.
+func TestRemoteTransactionOutlivesAllSnapshots(t *testing.T) {
+	x := newTail(t)
+	x.remove(logfile.Snapshot)
+	lent, err := x.LendSegment(20)
+	x.must(err)
+	lent.Release()
+	if open, err := producer.ParseSnapshot(lent.ProducerSnapshot); err != nil || len(open) != 1 || open[0].TransactionFirst != 1 {
+		t.Errorf("the uploaded snapshot has %+v, %v; want the transaction at offset 1", open, err)
+	}
+	x.must(x.TruncateTo(25))
+	if got := x.LastStable(); got != 1 {
+		t.Errorf("the last stable offset is %d after a truncation, want 1", got)
+	}
+}

@@ -1,0 +1,256 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
+)
+
+// A log records the sizes of its segments and the checksums of its derived files in a manifest (docs/internals/formats/checksums.md). Open takes the
+// checksums over without reading the files. The manifest is saved by the flush that follows a change, and by Close.
+
+// derivedFiles is the state that a log needs to verify and rebuild its derived files.
+type derivedFiles struct {
+	manifest *manifest.Manifest
+	// inherited is true if Open found no manifest, as after Apache Kafka or an earlier release.
+	inherited bool
+	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
+	saved *[]*segment
+	// rebuilding serializes the rebuilds that run without Log.appending, and is acquired before it.
+	rebuilding sync.Mutex
+}
+
+// loadManifest reads the manifest of a log that is being opened.
+func (l *Log) loadManifest(names []string) (err error) {
+	if l.derived.manifest, err = manifest.Read(l.fs(), l.dir, names); err != nil {
+		return err
+	}
+	l.derived.inherited = len(l.derived.manifest.Names()) == 0
+	if id, ok := l.derived.manifest.TopicID(); ok && id == l.TopicID() {
+		_, err = l.checkTopicID()
+	}
+	return unlessExhausted(err)
+}
+
+// unlessExhausted ignores a full disk, for a write that CheckDerived repeats.
+func unlessExhausted(err error) error {
+	if vfs.Exhausted(err) {
+		return nil
+	}
+	return err
+}
+
+// expectIndexes gives the segments of a log that is being opened the checksums of their indexes.
+func (l *Log) expectIndexes(all []*segment, exists map[string]bool) error {
+	for _, s := range all {
+		has := func(suffix string) bool { return exists[logfile.Name(s.base, suffix)] }
+		switch e, ok := l.derived.manifest.Segment(s.base); {
+		case ok && (e.Sealed || e.Size == s.size.Load()):
+			s.recorded = &e
+			s.aborted.Expect(e.Aborted)
+			s.expect(e)
+		case s.size.Load() == 0:
+			s.aborted.MarkEmpty()
+		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
+			s.aborted.Expect(index.NoSum)
+		case !has(logfile.TxnIndex): // An upgrade must not read every segment, so inherited indexes are trusted until CheckDerived has verified them.
+			s.aborted.MarkEmpty()
+		default:
+			if _, err := s.aborted.All(); err != nil && !errors.Is(err, index.ErrCorruptTxn) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// expect takes over the checksums of the offset index and the time index, if the entry has them.
+func (s *segment) expect(e manifest.Segment) {
+	if e.Offsets != index.NoSum && e.Times != index.NoSum {
+		s.offsets.Expect(e.Offsets)
+		s.times.Expect(e.Times, e.Largest)
+		s.largest, s.timeLoaded, s.timeVerified = e.Largest, true, true
+	}
+}
+
+// reconcileManifest makes the manifest match a log that was just loaded, and records the segments that do not have their sealed size as corrupt.
+func (l *Log) reconcileManifest() error {
+	m, all, outdated := l.derived.manifest, *l.segments.Load(), false
+	for _, name := range m.Names() {
+		base, suffix, _ := logfile.Parse(name)
+		if i := floor(all, base); suffix == logfile.Log {
+			e, _ := m.Segment(base)
+			if i < 0 || all[i].base != base || i == len(all)-1 && (e.Sealed || e.Size > all[i].size.Load()) {
+				m.Delete(name)
+				outdated = outdated || i >= 0 // A log that restarts below its first segment rewrites the manifest.
+			}
+		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots, base)) {
+			m.DeleteSnapshot(base)
+		}
+	}
+	if outdated {
+		if err := l.unrecord(all[len(all)-1:]); err != nil {
+			return err
+		}
+	}
+	for _, s := range all {
+		if err := l.checkSize(s, s.size.Load()); err != nil {
+			return err
+		}
+	}
+	return l.saveManifest(l.derived.inherited && l.options.Clean)
+}
+
+// saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. l.flushing and l.appending
+// must be held.
+func (l *Log) saveManifest(closed bool) error {
+	m, list := l.derived.manifest, l.segments.Load()
+	if l.fresh() {
+		return nil
+	}
+	if l.derived.saved == list && !closed {
+		return m.Save()
+	}
+	l.derived.saved = list
+	for i, s := range *list {
+		sealed := i < len(*list)-1
+		if sealed && s.synced.Load() < s.size.Load() && (*list)[i+1].base > l.RecoveryPoint() {
+			l.derived.saved = nil
+		} else if sealed || closed {
+			s.record(m, sealed)
+		}
+	}
+	if closed {
+		m.SetClosed(manifest.Closed{End: l.LogEnd(), HighWatermark: l.HighWatermark(), HasSnapshot: len(l.snapshots) > 0 || l.hasProducers()})
+	}
+	if !l.TopicID().IsZero() {
+		m.SetTopicID(l.TopicID())
+	}
+	return m.Save()
+}
+
+// record updates the segment's entry in the manifest. A corrupt segment retains its sealed size until the repair.
+func (s *segment) record(m *manifest.Manifest, sealed bool) {
+	e := manifest.Segment{Sealed: sealed, Size: s.size.Load(), Offsets: s.offsets.Sum(), Times: s.times.Sum(), Largest: s.largest, Aborted: s.aborted.Sum()}
+	if s.unread != nil || e.Offsets == index.NoSum || e.Times == index.NoSum {
+		e.Offsets, e.Times, e.Largest = index.NoSum, index.NoSum, index.NoTime
+	}
+	if s.recorded != nil && s.recorded.Sealed {
+		e.Size = s.recorded.Size
+	}
+	if s.recorded == nil || *s.recorded != e {
+		s.recorded = new(e)
+		m.SetSegment(s.base, e)
+	}
+}
+
+// updateManifest is like saveManifest for a caller that holds only l.flushing.
+func (l *Log) updateManifest() error {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if l.check() != nil { // The directory may already belong to another log.
+		return nil
+	}
+	return l.saveManifest(false)
+}
+
+// unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. l.flushing must be held until then.
+func (l *Log) unrecord(segments []*segment) error {
+	m := l.derived.manifest
+	for _, s := range segments {
+		s.recorded = nil
+		m.Delete(logfile.Name(s.base, logfile.Log))
+	}
+	m.DeleteClosed()
+	return m.Rewrite()
+}
+
+// unrecordFrom calls unrecord if a truncation to an offset may remove recorded bytes. Most truncations remove only recent appends.
+func (l *Log) unrecordFrom(to kafka.Offset) error {
+	all := *l.segments.Load()
+	affected := all[max(floor(all, to), 0):]
+	if !slices.ContainsFunc(affected, func(s *segment) bool {
+		if s.recorded == nil || s.recorded.Sealed {
+			return s.recorded != nil
+		}
+		h, found, err := s.find(max(to, s.base))
+		return err != nil || !found || h.Position < s.recorded.Size
+	}) {
+		return nil
+	}
+	return l.unrecord(affected)
+}
+
+// closedWithoutProducers reports whether a cleanly closed log that has no producer snapshot needed none. Every roll writes one.
+func (l *Log) closedWithoutProducers(end kafka.Offset) bool {
+	closed, ok := l.derived.manifest.Closed(end)
+	return ok && !closed.HasSnapshot || l.derived.inherited && l.SegmentCount() == 1
+}
+
+// ClosedHighWatermark returns the high watermark at the clean shutdown of a log that was just opened, or NoOffset if it is unknown.
+func (l *Log) ClosedHighWatermark() kafka.Offset {
+	if closed, ok := l.derived.manifest.Closed(l.LogEnd()); ok && l.options.Clean {
+		return closed.HighWatermark
+	}
+	return kafka.NoOffset
+}
+
+// checkSize records corruption if a sealed segment does not have its recorded size. Unless the file has only lost its end, it may be a version from before
+// a compaction or a truncation, so none of its batches can be trusted. l.flushing and l.appending must be held.
+func (l *Log) checkSize(s *segment, size int64) error {
+	if s.recorded == nil || s.recorded.CheckSize(size) == nil || s.foreign.Load() {
+		return nil
+	}
+	state := l.stateOf(s)
+	found, err := l.examine(state, examination{from: state.end - 1, bytes: wholeSegment, missing: []kafka.Offset{state.end - 1}})
+	if err != nil {
+		return err
+	}
+	// If the broker still has the right file open, the repair copies the batches from there.
+	open, err := s.openSize()
+	if err != nil {
+		return err
+	}
+	onlyEnd := len(found) > 0 && (found[len(found)-1].Position == s.recorded.Size || size < s.recorded.Size && s.matchesIndex(found[0].Position))
+	if !onlyEnd || open == s.recorded.Size {
+		s.foreign.Store(open != s.recorded.Size)
+		found = []Corruption{{
+			Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: state.bytes, From: s.base, To: state.end,
+			Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "an unknown origin: %v", s.recorded.CheckSize(size)),
+		}}
+	}
+	l.addCorruptions(s, found)
+	return nil
+}
+
+func (s *segment) openSize() (int64, error) {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	defer s.log.Release()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// matchesIndex reports whether the last batches before a position are where the offset index expects them.
+func (s *segment) matchesIndex(position int64) bool {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return false
+	}
+	defer s.log.Release()
+	_, err = s.endBefore(f, position)
+	return err == nil
+}

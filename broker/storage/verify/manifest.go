@@ -1,0 +1,198 @@
+package verify
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
+)
+
+// LogDirectory checks the files that belong to a log directory itself. It writes nothing, and returns an error only for I/O failures.
+func LogDirectory(fs vfs.FS, dir string) ([]Finding, error) {
+	v, names, err := newVerifier(fs, dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range checkpoint.OffsetFiles {
+		_, err := checkpoint.LoadOffsets(fs, fs.PathJoin(dir, name), v.manifest)
+		if err := v.foundIfCorrupt(name, err); err != nil {
+			return nil, err
+		}
+	}
+	for _, f := range sealedFiles {
+		if err := v.sealed(names, f); err != nil {
+			return nil, err
+		}
+	}
+	return v.report.Findings, nil
+}
+
+// sealedFile is a file with a checksum trailer. It is in the subdirectories whose names have the given suffix, or else in the log directory.
+type sealedFile struct {
+	dirSuffix, name string
+	isJSON          bool
+}
+
+var sealedFiles = []sealedFile{
+	{"", "kvorum-isr-journal", false}, {"", "kvorum-purged-topics", true}, {"", "kvorum-set-aside-ages", true}, {"", "kvorum-remote-deleted-topics", true},
+	{"-delete", "kvorum-deleted", true}, {"-stray", "kvorum-stray", true},
+}
+
+func (f sealedFile) check(data []byte) error {
+	_, err := textsum.Check(data)
+	if err == nil && (f.isJSON && !json.Valid(data) || !f.isJSON && !(bytes.HasPrefix(data, []byte("0\n")) && bytes.HasSuffix(data, []byte("\n")))) {
+		return checkpoint.ErrCorrupt
+	}
+	return err
+}
+
+// sealed checks every instance of a file.
+func (v *verifier) sealed(names []string, f sealedFile) error {
+	for _, name := range names {
+		if f.dirSuffix != "" && strings.HasSuffix(name, f.dirSuffix) {
+			name = v.fs.PathJoin(name, f.name)
+		} else if name != f.name {
+			continue
+		}
+		if err := v.checkFile(name, f.check); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// newVerifier returns the verifier of a directory, and the sorted names of the directory's files.
+func newVerifier(fs vfs.FS, dir string) (*verifier, []string, error) {
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	slices.Sort(names)
+	m, err := manifest.Read(fs, dir, names)
+	return &verifier{fs: fs, dir: dir, manifest: m, open: map[kafka.ProducerID]bool{}}, names, err
+}
+
+// foundIfCorrupt adds a finding for an error about the content of a checkpoint, and returns any other error.
+func (v *verifier) foundIfCorrupt(name string, err error) error {
+	if !errors.Is(err, checkpoint.ErrCorrupt) {
+		return err
+	}
+	v.found(name, 0, kafka.NoOffset, err)
+	return nil
+}
+
+// partitionFiles checks the files that belong to no segment, and reports those that the manifest shows to be missing.
+func (v *verifier) partitionFiles(names []string) error {
+	missing := func(name string) {
+		if _, exists := slices.BinarySearch(names, name); !exists {
+			v.found(name, 0, kafka.NoOffset, errors.New("file is missing"))
+		}
+	}
+	for i, base := range logfile.Offsets(names, logfile.Log) {
+		if i > 0 && v.manifest.HasSnapshot(base) {
+			missing(logfile.Name(base, logfile.Snapshot))
+		}
+	}
+	if closed, ok := v.manifest.Closed(v.end); ok && closed.HasSnapshot && len(logfile.Offsets(names, logfile.Snapshot)) == 0 {
+		missing(logfile.Name(v.end, logfile.Snapshot))
+	}
+	if v.hasRecorded && v.manifest.Revision(checkpoint.EpochsFile) > 0 {
+		missing(checkpoint.EpochsFile)
+	}
+	_, err := checkpoint.LoadEpochs(v.fs, v.dir, v.manifest)
+	if err := v.foundIfCorrupt(checkpoint.EpochsFile, err); err != nil {
+		return err
+	}
+	if id, ok := v.manifest.TopicID(); ok {
+		return v.foundIfCorrupt(checkpoint.PartitionMetadata, checkpoint.CheckTopicID(v.fs, v.dir, id))
+	}
+	if name := checkpoint.PartitionMetadata; slices.Contains(names, name) {
+		return v.checkFile(name, func(data []byte) error { _, err := checkpoint.ParseTopicID(name, data); return err })
+	}
+	return nil
+}
+
+// recorded compares a segment and its indexes with the manifest. It skips the files that already have a finding.
+func (v *verifier) recorded(base kafka.Offset) error {
+	name := logfile.Name(base, logfile.Log)
+	info, err := v.fs.Stat(v.fs.PathJoin(v.dir, name))
+	e, ok := v.manifest.Segment(base)
+	if err != nil || !ok || !e.Sealed && e.Size != info.Size() {
+		return err
+	}
+	v.hasRecorded = v.hasRecorded || e.Size > 0
+	if err := e.CheckSize(info.Size()); err != nil {
+		v.foundChanged(base, e, name, err)
+	}
+	sums := []index.Sum{e.Offsets, e.Times, e.Aborted}
+	for i, suffix := range []string{logfile.Index, logfile.TimeIndex, logfile.TxnIndex} {
+		name := logfile.Name(base, suffix)
+		data, err := logfile.Read(v.fs, v.fs.PathJoin(v.dir, name))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if err := sums[i].Check("the file", data); err != nil {
+			v.foundChanged(base, e, name, err)
+		}
+	}
+	return nil
+}
+
+// foundChanged reports a file that does not match a segment's entry, unless a running broker has replaced that entry meanwhile.
+func (v *verifier) foundChanged(base kafka.Offset, e manifest.Segment, name string, cause error) {
+	if again, _, err := newVerifier(v.fs, v.dir); err == nil {
+		if now, _ := again.manifest.Segment(base); now != e {
+			return
+		}
+	}
+	if path := v.fs.PathJoin(v.dir, name); !slices.ContainsFunc(v.report.Findings, func(f Finding) bool { return f.File == path }) {
+		v.found(name, 0, kafka.NoOffset, cause)
+	}
+}
+
+// trackTransactions notes the abort markers that end a transaction with records.
+func (v *verifier) trackTransactions(b batch.View) {
+	id := b.ProducerID()
+	if b.Transactional() && !b.Control() && b.Count() > 0 {
+		v.open[id] = true
+	} else if b.Control() && v.open[id] {
+		if marker, ok, _ := b.EndTxn(); ok && !marker.Commit {
+			v.aborts = append(v.aborts, b.LastOffset())
+		}
+		delete(v.open, id)
+	}
+}
+
+// transactionIndex checks that a segment's transaction index has an entry for each of those markers. That needs no checksum.
+func (v *verifier) transactionIndex(base kafka.Offset) error {
+	name, aborts := logfile.Name(base, logfile.TxnIndex), v.aborts
+	v.aborts = nil
+	data, err := logfile.Read(v.fs, v.fs.PathJoin(v.dir, name))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	list, err := index.ParseAborted(data, base)
+	for _, a := range list {
+		if len(aborts) > 0 && aborts[0] == a.Last {
+			aborts = aborts[1:]
+		}
+	}
+	if err != nil {
+		v.found(name, 0, kafka.NoOffset, err)
+	} else if len(aborts) > 0 {
+		v.found(name, 0, aborts[0], fmt.Errorf("%w: an aborted transaction has no entry", index.ErrCorrupt))
+	}
+	return nil
+}
