@@ -40,6 +40,8 @@ type filling struct {
 	skipped []core.Range
 	// incompatible is true if the sources have the range, but only in a version that the log must not use.
 	incompatible bool
+	// aborted lists the log's aborted transactions in the range whose marker the patch has not reached.
+	aborted []storage.AbortedTransaction
 	// transactions is nil unless the attempt may skip records.
 	transactions transactions
 }
@@ -47,14 +49,11 @@ type filling struct {
 // fill fills a patch as far as that is safe.
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
-	if err != nil || p.Complete() && f.Safe() {
-		return f, err
+	if err == nil && (f.MayLackRecords() || f.Gaps && !p.Complete() && !f.Compacted()) {
+		f, err = a.pass(ctx, p, a.sources, false)
 	}
-	if !f.Compacted() {
-		if f.Gaps {
-			return a.pass(ctx, p, a.sources, false)
-		}
-		return f, nil
+	if err != nil || f.Safe() {
+		return f, err
 	}
 	if f.incompatible = p.Complete(); f.incompatible {
 		for i := 1; i < len(a.sources); i++ { // Another replica may be in the same state of compaction.
@@ -75,6 +74,8 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 	f := &filling{patch: p, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
 	}}
+	aborted, err := a.log.AbortedTransactions(p.From, p.To)
+	f.aborted, f.AbortsDiffer = aborted, err != nil
 	if a.skip.From < p.To && p.From < a.skip.To {
 		before, err := p.ProducersBefore()
 		if err != nil {
@@ -98,10 +99,14 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 			return nil, err
 		}
 	}
-	if len(f.lost) > 0 {
-		return f, nil
+	if f.Bytes = p.Size; len(f.lost) > 0 {
+		f.To, f.CorruptBytes = p.Next, 0
 	}
-	if p.Next, f.Bytes = p.To, p.Size; f.Purged() == 0 {
+	p.Next = f.To
+	f.AbortsDiffer = f.AbortsDiffer || slices.ContainsFunc(f.aborted, func(t storage.AbortedTransaction) bool {
+		return t.Last < f.To && t.Last >= a.log.LogStart()
+	})
+	if f.Purged() == 0 {
 		return f, nil
 	}
 	before, err := p.ProducersBefore()
@@ -166,13 +171,11 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 			break
 		}
 		if len(f.lost) == 0 {
-			if err := f.patch.Append(v); err != nil {
+			if err := f.add(v, reply.Aborted); err != nil {
 				return at, err
 			}
-			f.transactions.observe(v)
 		}
 		f.Gaps = f.Gaps || v.BaseOffset() > at
-		f.Transactional = f.Transactional || v.Transactional() && !v.Control()
 		at = v.EndOffset()
 	}
 	if at == o.Next && at < f.To && len(reply.Records) > 0 {
@@ -181,11 +184,27 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 	return at, nil
 }
 
+// add appends a batch to the patch. aborted lists the aborted transactions of its source.
+func (f *filling) add(v batch.View, aborted []storage.AbortedTransaction) error {
+	covers := func(t storage.AbortedTransaction) bool {
+		return t.Producer == v.ProducerID() && t.First <= v.BaseOffset() && v.BaseOffset() <= t.Last
+	}
+	switch f.transactions.observe(v); {
+	case !v.Transactional():
+	case !v.Control():
+		f.Transactional = true
+		f.AbortsDiffer = f.AbortsDiffer || slices.ContainsFunc(aborted, covers) && !slices.ContainsFunc(f.aborted, covers)
+	case v.Count() > 0:
+		f.aborted = slices.DeleteFunc(f.aborted, covers)
+	}
+	return f.patch.Append(v)
+}
+
 // miss handles a range that no source has supplied.
 func (a *attempt) miss(ctx context.Context, f *filling, r core.Range, c core.Choice) error {
 	if len(f.lost) == 0 && a.skip.From <= r.From && r.To <= a.skip.To && (a.force || !c.Silent && !c.Conflict) {
 		f.skipped = extend(f.skipped, r)
-		return f.transactions.skip(ctx, a.log, f.patch, r, a.nowMs)
+		return f.skip(ctx, a.log, r, a.nowMs)
 	}
 	if len(f.lost) == 0 {
 		f.blocked = c

@@ -203,7 +203,9 @@ func (r *Repairer) repair(ctx context.Context, a *attempt, base kafka.Offset, dr
 }
 
 // changesVersion reports whether the patch may be in another state of compaction than the range that it replaces.
-func (f *filling) changesVersion() bool { return f.patch.Complete() && f.Compacted() && !f.Identical() }
+func (f *filling) changesVersion() bool {
+	return f.patch.Next > f.patch.From && f.Compacted() && !f.Identical()
+}
 
 func (r *Repairer) commit(ctx context.Context, a *attempt, segment *storage.SegmentRepair, fillings []*filling) error {
 	var purged kafka.Offset

@@ -42,7 +42,11 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 		return Reply{Answer: core.Unknown}, nil
 	}
 	reply = Reply{Answer: core.Intact, Next: end, Compaction: r.compactionOf(l)}
-	s, err := l.Read(from, min(maxBytes, maxReadBytes), end, true)
+	s, aborted, err := l.ReadCommitted(from, min(maxBytes, maxReadBytes), end, true)
+	if reply.Aborted = aborted; err != nil { // The transaction index may be waiting for a repair of this log.
+		reply.Compaction.Known = false
+		s, err = l.Read(from, min(maxBytes, maxReadBytes), end, true)
+	}
 	if err != nil {
 		return reply, err
 	}

@@ -78,8 +78,8 @@ func (t transactions) observe(v batch.View) {
 
 // skip appends batches without records for a range. It recreates the transaction markers of the range, because consumers and new replicas would otherwise
 // apply the outcome of one transaction to the next.
-func (t transactions) skip(ctx context.Context, l *storage.Log, p *storage.Patch, r core.Range, nowMs int64) error {
-	markers, err := t.markersIn(ctx, l, r)
+func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, nowMs int64) error {
+	markers, err := f.transactions.markersIn(ctx, l, r)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (t transactions) skip(ctx context.Context, l *storage.Log, p *storage.Patch
 		boundaries = append(boundaries, e.Start)
 	}
 	slices.Sort(boundaries)
-	for at := r.From; at < r.To; at = p.Next {
+	for at := r.From; at < r.To; at = f.patch.Next {
 		var v batch.View
 		if m, ok := markers[at]; ok {
 			v = batch.AppendEndTxn(nil, at, l.EpochAt(at), nowMs, m)
@@ -96,10 +96,9 @@ func (t transactions) skip(ctx context.Context, l *storage.Log, p *storage.Patch
 			next, _ := slices.BinarySearch(boundaries, at+1)
 			v = batch.AppendEmpty(nil, at, boundaries[next], l.EpochAt(at))
 		}
-		if err := p.Append(v); err != nil {
+		if err := f.add(v, nil); err != nil {
 			return err
 		}
-		t.observe(v)
 	}
 	return nil
 }

@@ -2,12 +2,13 @@ package repair
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/repair/core"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -29,10 +30,13 @@ type Reply struct {
 	Next       kafka.Offset
 	Records    []byte
 	Compaction core.Compaction
+	// Aborted lists the aborted transactions among the records. LastStable is not set.
+	Aborted []storage.AbortedTransaction
 }
 
 // tagRangeRead is a tagged field of a partition in a Fetch request or response. In a request, it is empty and asks for a range read. In the response, it
-// holds the Answer, Next, Cleaned and Purged as varints. Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
+// holds varints: the Answer, Next, Cleaned and Purged (-1 if unknown), and then the producer and the first and last offset of each aborted transaction.
+// Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
 const tagRangeRead = 20018
 
 // NewRangeRead returns the request for a range read. The receiver first verifies the range, even if it is not committed.
@@ -57,8 +61,15 @@ func IsRangeRead(req *kmsg.FetchRequest) bool {
 // Encode stores the reply in the response to a range read.
 func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
 	var value []byte
-	for _, field := range [...]int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)} {
-		value = binary.AppendVarint(value, field)
+	fields := []int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)}
+	if !r.Compaction.Known {
+		fields[3] = int64(kafka.NoOffset)
+	}
+	for _, a := range r.Aborted {
+		fields = append(fields, int64(a.Producer), int64(a.First), int64(a.Last))
+	}
+	for _, field := range fields {
+		value = kbin.AppendVarlong(value, field)
 	}
 	p.RecordBatches = r.Records
 	p.UnknownTags.Set(tagRangeRead, value)
@@ -75,14 +86,16 @@ func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, err
 	case code != errcode.None || !tagged:
 		return Reply{Records: p.RecordBatches}, code.Err()
 	}
-	var fields [4]kafka.Offset
-	for i := range fields {
-		field, size := binary.Varint(value)
-		if size <= 0 || i == 0 && (field < 0 || field > int64(core.Ends)) {
-			return Reply{}, errors.New("malformed response to a range read")
-		}
-		fields[i], value = kafka.Offset(field), value[size:]
+	in := kbin.Reader{Src: value}
+	offset := func() kafka.Offset { return kafka.Offset(in.Varlong()) }
+	r := Reply{Answer: core.Answer(in.Varlong()), Next: offset(), Records: p.RecordBatches}
+	r.Compaction = core.Compaction{Cleaned: offset(), Purged: offset()}
+	r.Compaction.Known = r.Compaction.Purged != kafka.NoOffset
+	for in.Ok() && len(in.Src) > 0 {
+		r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: kafka.ProducerID(in.Varlong()), First: offset(), Last: offset()})
 	}
-	compaction := core.Compaction{Known: true, Cleaned: fields[2], Purged: fields[3]}
-	return Reply{Answer: core.Answer(fields[0]), Next: fields[1], Records: p.RecordBatches, Compaction: compaction}, nil
+	if !in.Ok() || r.Answer > core.Ends {
+		return Reply{}, errors.New("malformed response to a range read")
+	}
+	return r, nil
 }

@@ -16,7 +16,7 @@ import (
 type State string
 
 const (
-	// Repairing means that no attempt has failed yet.
+	// Repairing means that the attempts are not conclusive yet.
 	Repairing State = "repairing"
 	// Waiting means that a source has not responded, or that this broker cannot write the repaired segment.
 	Waiting State = "waiting"
@@ -132,8 +132,8 @@ func describe(ranges []core.Range) string {
 	return strings.Join(texts, ", ")
 }
 
-// verdict returns the verdict for a patch that is not complete.
-func (a *attempt) verdict(f *filling) Verdict {
+// verdict returns the verdict for a patch that is not complete. previous is the verdict of the last attempt.
+func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
 	if f.incompatible || f.blocked.Conflict {
 		return Verdict{State: Rebuilding}
 	}
@@ -152,6 +152,8 @@ func (a *attempt) verdict(f *filling) Verdict {
 	}
 	if f.blocked.Silent || v.Unreplicated {
 		v.State, v.Reason = Waiting, strings.Join(reasons, "; ")
+	} else if len(a.sources) > 0 && !slices.Equal(v.Lost, previous.Lost) {
+		v.State = Repairing // The sources may just have found their own corruption, and a repair can uncover intact batches behind it.
 	}
 	return v
 }
@@ -177,7 +179,7 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 			log.Warn("skipped corrupt records at the request of an operator", "first_offset", s.From, "last_offset", s.To-1)
 		}
 		if !f.patch.Complete() {
-			verdicts[f.patch.Next] = a.verdict(f)
+			verdicts[f.patch.Next] = a.verdict(f, p.verdicts[f.patch.Next])
 		} else if len(f.skipped) == 0 {
 			r.counts.Repaired++
 			r.history.addRepaired(tp, now)
@@ -190,7 +192,7 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 		}
 	}
 	for at, v := range verdicts {
-		if v.State != p.verdicts[at].State {
+		if v.State != p.verdicts[at].State && v.State != Repairing {
 			log.Warn("cannot repair corrupt records, will retry", "offset", at, "reason", v.explain())
 		}
 	}

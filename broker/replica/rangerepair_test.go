@@ -3,6 +3,7 @@ package replica
 import (
 	"testing"
 
+	"kvorum/broker/repair"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -90,4 +91,20 @@ func TestLeaderThatNeedsACopyResignsOnlyAboveTheMinimumISR(t *testing.T) {
 	if w.repairs.repairAll(t.Context()); w.home(t) != directory {
 		t.Errorf("the repaired replica is assigned to directory %s", w.home(t))
 	}
+}
+
+func TestLeaderResignsForAnUnreplicatedCorruptBatch(t *testing.T) {
+	w := newPair(t)
+	w.publish(elect("orders", 0, self))
+	w.follower.mustProduce("orders", 10)
+	w.corruptBatch(t, 65, 70, 0xff, 0xff)
+	p := w.replica(t)
+	w.follower.ps.ServeRangeRead(repair.NewRangeRead(p.topicID, p.name, 60, 1000)) // This is a follower's report.
+	w.follower.ps.repairer.RepairAll(t.Context())
+	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {
+		t.Fatal("the leader has not resigned")
+	}
+	w.publish(placed(kafka.DirectoryLost, other))
+	w.sync(t)
+	w.checkLogsMatch(t)
 }

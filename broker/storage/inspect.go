@@ -75,7 +75,7 @@ func (l *Log) examine(s segmentState, e examination) (found []Corruption, err er
 		}
 		defer s.log.Release()
 	}
-	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end}
+	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end, Indexed: s.indexed}
 	if l.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
 		file.Epochs = l
 	}
@@ -127,6 +127,12 @@ func (l *Log) examine(s segmentState, e examination) (found []Corruption, err er
 	return found, nil
 }
 
+// indexed reports whether the offset index has an entry for a batch.
+func (s *segment) indexed(h batchscan.Header) bool {
+	entry, err := s.offsets.Lookup(h.Last)
+	return err == nil && entry.Last == h.Last && entry.Position == h.Position
+}
+
 // indexedBeyond returns the last offset in the offset index if its batch lies beyond the given size, which suggests that the file was truncated.
 func (s *segment) indexedBeyond(size int64) []kafka.Offset {
 	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && last.Position > 0 && last.Position >= size && s.offsets.Verify() == nil {
@@ -144,6 +150,9 @@ func (s *segment) boundaryBefore(file batchscan.Segment, at kafka.Offset) batchs
 		}
 		w := batchscan.Walk(file, batchscan.Cursor{Position: entry.Position, Offset: s.base})
 		h, _, err := w.Next()
+		for err == nil && h.Last < entry.Last { // Apache Kafka 3.x stores the position of an append's first batch with the offset of its last one.
+			h, _, err = w.Next()
+		}
 		if w.Release(); err == nil && h.Last == entry.Last {
 			return batchscan.Cursor{Position: h.Position, Offset: h.Base}
 		}

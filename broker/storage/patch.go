@@ -198,7 +198,7 @@ func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
 	}
 	for i := max(floor(all, from), 0); i < len(all)-1 && all[i].base < p.From; i++ {
 		_, err := l.examine(segmentState{segment: all[i], bytes: all[i].size.Load(), end: all[i+1].base}, examination{
-			from: from, bytes: wholeSegment,
+			from: from, to: p.From, bytes: wholeSegment,
 			each: func(h batchscan.Header, v batch.View) error {
 				if h.Base >= p.From {
 					return io.EOF

@@ -3,7 +3,11 @@
 //kvorum:pure
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+)
 
 // Range is the offsets from From up to, but not including, To.
 type Range struct{ From, To kafka.Offset }
@@ -76,21 +80,23 @@ func Choose(offers []Offer, r Range, gaps bool) Choice {
 
 // Compaction is how far a log has been compacted.
 type Compaction struct {
-	// Known is false for Apache Kafka and earlier releases.
+	// Known is false for Apache Kafka and earlier releases, and if the aborted transactions are unknown.
 	Known bool
 	// Cleaned is an offset below which no record has an earlier record with the same key. Purged is above every tombstone and marker that was removed.
 	Cleaned, Purged kafka.Offset
 }
 
-// Splice describes the batches that would replace a whole corrupt range.
+// Splice describes the batches that would replace a corrupt range, or a prefix of one.
 type Splice struct {
 	Range
-	// CorruptBytes is the size of the range in the damaged log, and Bytes is the size of the batches.
+	// CorruptBytes is the size of the range in the damaged log, or 0 if that is unknown. Bytes is the size of the batches.
 	CorruptBytes, Bytes int64
 	// Gaps is true if the batches do not cover every offset, and Doubtful if any Choice was.
 	Gaps, Doubtful bool
 	// Transactional is true if any of the batches has records of a transaction. InTransaction is true if one is open at the start of the range.
 	Transactional, InTransaction bool
+	// AbortsDiffer is true if the batches have aborted records that the log's transaction index lacks, or lack a marker that it lists.
+	AbortsDiffer bool
 	// Compacts is true if the topic's cleanup policy includes compaction.
 	Compacts bool
 	Own      Compaction
@@ -98,12 +104,15 @@ type Splice struct {
 }
 
 // Compacted reports whether compaction may have changed the range in any of the logs.
-func (s Splice) Compacted() bool {
-	compacted := s.Compacts || s.Own.Cleaned > s.From
-	for _, source := range s.Sources {
-		compacted = compacted || source.Cleaned > s.From
-	}
-	return compacted
+func (s Splice) Compacted() bool { return s.Compacts || s.Own.Cleaned > s.From || s.sourceCleaned() }
+
+func (s Splice) sourceCleaned() bool {
+	return slices.ContainsFunc(s.Sources, func(c Compaction) bool { return c.Cleaned > s.From })
+}
+
+// MayLackRecords reports whether a gap between the batches may be a source's own loss. A replica that has copied a compacted log has gaps that it did not make.
+func (s Splice) MayLackRecords() bool {
+	return s.Gaps && !s.Identical() && !s.sourceCleaned() && (s.Doubtful || !s.Compacted() && s.Bytes < s.CorruptBytes)
 }
 
 // Identical reports whether the batches are the ones that were damaged. Compaction removes the same records on every replica in the same order, so two
@@ -113,11 +122,11 @@ func (s Splice) Identical() bool { return s.Bytes > 0 && s.Bytes == s.CorruptByt
 // Safe reports whether the batches may replace the range. Unless they are identical, a compacted log must be compacted again from the start of the range.
 func (s Splice) Safe() bool {
 	switch {
-	case s.Identical():
+	case s.MayLackRecords():
+		return false
+	case s.Identical(), !s.Compacted():
 		return true
-	case !s.Compacted():
-		return !s.Gaps || !s.Doubtful && s.Bytes >= s.CorruptBytes
-	case s.Transactional: // The marker, or the entry in the transaction index, may be gone.
+	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
 		return false
 	}
 	for _, source := range s.Sources {

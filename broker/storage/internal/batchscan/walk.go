@@ -29,6 +29,8 @@ type Segment struct {
 	End  kafka.Offset
 	// Epochs may be nil.
 	Epochs Epochs
+	// Indexed reports whether the offset index has an entry for a batch. It may be nil.
+	Indexed func(Header) bool
 }
 
 // Cursor is a boundary between two batches.
@@ -120,13 +122,14 @@ func BeyondEnd(path string, h Header, end kafka.Offset) error {
 	return Errorf(path, h.Position, batch.ErrCorrupt, "last offset %d, but the segment ends before offset %d", h.Last, end)
 }
 
-// hasWrongEpoch reports whether the leader epoch of a batch contradicts both the log's history and the order of the batches. Either alone is not enough,
-// because the history of a log from another program may be incomplete.
+// hasWrongEpoch reports whether a batch contradicts the log's leader epoch history although the next batch does not. The history of a log from another
+// program may lack epochs, so a higher epoch must also be out of order.
 func (w *Walker) hasWrongEpoch(h Header) bool {
 	if w.Epochs == nil || h.Epoch == kafka.NoEpoch {
 		return false
 	}
-	if known := w.Epochs.EpochAt(h.Base); known == h.Epoch || known == kafka.NoEpoch {
+	known := w.Epochs.EpochAt(h.Base)
+	if known == h.Epoch || known == kafka.NoEpoch {
 		return false
 	}
 	highest := w.Epochs.LatestEpoch()
@@ -135,7 +138,7 @@ func (w *Walker) hasWrongEpoch(h Header) bool {
 			return false
 		}
 	}
-	return h.Epoch < w.epoch || h.Epoch > highest
+	return h.Epoch < known || h.Epoch > highest
 }
 
 // Skip advances past the batch that Next has rejected, to the next intact batch or to the end of the segment.
@@ -216,10 +219,10 @@ func (w *Walker) findHeader(position int64, after kafka.Offset) (Header, bool, e
 	return Header{}, false, nil
 }
 
-// chain follows the headers after h. A record's value can contain valid batches, so a header counts only if its chain reaches the end of the segment, or is
-// longer than an ordinary record. Otherwise, search is where to look next.
+// chain follows the headers after h. A record's value can contain valid batches, so a header counts only if its chain reaches an index entry or the end
+// of the segment, or is longer than an ordinary record. Otherwise, search is where to look next.
 func (w *Walker) chain(h Header) (search int64, long bool) {
-	for start := h.Position; h.End() < w.Size && h.Position-start < maxBuffered; {
+	for start := h.Position; h.End() < w.Size && h.Position-start < maxBuffered && (w.Indexed == nil || !w.Indexed(h)); {
 		next, ok := w.scan.peek(h.End(), w.Size)
 		if !ok {
 			return h.Position + 1, false
