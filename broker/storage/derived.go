@@ -104,7 +104,7 @@ func (l *Log) checkAborted(s *segment) error {
 	})
 }
 
-// checkInherited compares indexes that have no checksums with the batches, and gives them checksums. An active segment that grows waits for its roll.
+// checkInherited compares indexes that have no checksums with the batches, and gives them checksums. It gives up if the segment grows meanwhile.
 func (l *Log) checkInherited(s *segment) error {
 	if s.offsets.Sum() != index.NoSum || s.corrupt() {
 		return nil
@@ -135,8 +135,8 @@ func (l *Log) checkInherited(s *segment) error {
 		if err := s.aborted.Replace(aborted); err != nil || s.offsets.Sum() != index.NoSum {
 			return err
 		}
-		if mismatch != nil {
-			l.logRebuild(s.log.Name(), mismatch)
+		if mismatch != nil { // This is no evidence against the disk, because another program wrote the index.
+			l.logger.Info("rebuilding inherited index", "partition", l.options.Partition.String(), "file", s.log.Name(), "reason", mismatch)
 			return l.rebuildIndexes(s, state.bytes)
 		}
 		s.expect(manifest.Segment{Offsets: audit.Offsets, Times: audit.Times, Largest: audit.Largest})

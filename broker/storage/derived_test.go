@@ -1,9 +1,12 @@
 package storage
 
 import (
+	"encoding/binary"
 	"testing"
 
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
 )
 
@@ -27,5 +30,21 @@ func TestRemoteTransactionOutlivesAllSnapshots(t *testing.T) {
 	x.must(x.TruncateTo(25))
 	if got := x.LastStable(); got != 1 {
 		t.Errorf("the last stable offset is %d after a truncation, want 1", got)
+	}
+}
+
+func TestIndexOfAnApacheKafka3FollowerIsAdopted(t *testing.T) {
+	x := newTiered(t)
+	where, err := x.Locate(12)
+	x.must(err)
+	x.stop(true)
+	x.remove(manifest.Suffix)
+	// Offsets 12 to 19 arrived in one append.
+	name, entry := logfile.Name(10, logfile.Index), binary.BigEndian.AppendUint64(nil, 9<<32|uint64(where.Position))
+	x.overwrite(name, string(entry))
+	x.open()
+	x.must(x.CheckDerived(10))
+	if e, _ := x.derived.manifest.Segment(10); e.Offsets != index.SumOf(entry) {
+		t.Errorf("the manifest has %+v, want the checksum of the unchanged index", e.Offsets)
 	}
 }

@@ -81,6 +81,9 @@ func BenchmarkGetAll(b *testing.B) {
 	o := dirsOptions(b, vfs.Default, b.TempDir())
 	d := mustOpenDirs(b, o)
 	createMany(b, d, "t", n)
+	for i := range n {
+		appendN(b, mustGet(b, d, part("t", i)), 1, 1, 100, 0)
+	}
 	if err := d.Close(1); err != nil {
 		b.Fatal(err)
 	}

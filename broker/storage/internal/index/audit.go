@@ -39,6 +39,7 @@ func Audit(log *filecache.File, size, interval int64, offsets *Offset, times *Ti
 	defer w.Release()
 	a, last := Audited{Offsets: SumOf(o), Times: SumOf(t), Largest: NoTime}, NoTime
 	var unindexed, lastSize int64 // bytes after the last indexed batch
+	var reached bool              // a batch has started at the next entry's position
 	for position := int64(0); position < size; {
 		h, err := w.Next(position, size)
 		if err != nil {
@@ -47,8 +48,10 @@ func Audit(log *filecache.File, size, interval int64, offsets *Offset, times *Ti
 		if h.MaxTimestamp > a.Largest.Timestamp {
 			a.Largest = TimeEntry{Timestamp: h.MaxTimestamp, Offset: h.Last}
 		}
-		if len(o) > 0 && DecodeOffsetEntry(o, offsets.base) == (OffsetEntry{Last: h.Last, Position: position}) {
-			o, unindexed = o[OffsetEntrySize:], 0
+		// Apache Kafka 3 indexes the last offset of an append of many batches at the position of the first one.
+		reached = reached || len(o) > 0 && position > 0 && DecodeOffsetEntry(o, offsets.base).Position == position
+		if reached && DecodeOffsetEntry(o, offsets.base).Last == h.Last {
+			o, unindexed, reached = o[OffsetEntrySize:], 0, false
 		} else if position > 0 {
 			unindexed, lastSize = unindexed+h.Size, h.Size
 		}
