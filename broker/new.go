@@ -45,6 +45,10 @@ type Config struct {
 	Controller controllers.LocalController
 	// NodeProblems returns the problems of the node's external dependencies and of its own controller. It may be nil.
 	NodeProblems func() []problem.Problem
+	// CheckMetadata verifies the node's metadata log on the device. It returns any corruption, after reporting it and starting its repair. It may be nil.
+	CheckMetadata func(context.Context) error
+	// MetadataFailed is metadatalog.Options.OnFailure for the broker's own copy of the metadata log.
+	MetadataFailed func(error)
 	// Finder locates the active controller. If it is nil, the broker queries the controllers listed in Node.
 	Finder controllers.Finder
 	// Authorizer authorizes client requests. If it is nil, all requests are allowed.
@@ -166,6 +170,7 @@ func (b *Broker) openMetadata(c metadata.Config) error {
 	}
 	var err error
 	c.Node, c.ClusterID, c.Link, c.Disk, c.Logger = b.cfg.Node, b.cfg.ClusterID, b.toControllers(), b.cfg.Disk, b.logger
+	c.OnFailure = b.cfg.MetadataFailed
 	b.fetcher, err = metadata.Open(c)
 	if err == nil {
 		b.source = b.fetcher.Source()

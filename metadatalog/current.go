@@ -7,9 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
 )
 
 // FormatVersion is the version of the store's format: the keys and values in Pebble, and the file that names the database. It is incremented when an
@@ -24,9 +23,11 @@ const (
 	maxCurrentBytes = 4 << 10
 )
 
+var errNewerFormat = errors.New("run the newer kvorum release that wrote it")
+
 // openCurrent opens the database named by the current file in dir, and removes any other databases left by a crash. If the file does not exist, it
 // creates an empty store.
-func openCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
+func openCurrent(fsys vfs.FS, dir string, log pebbleLog) (*engine, error) {
 	path := fsys.PathJoin(dir, currentFile)
 	name, err := readCurrent(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +44,7 @@ func openCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 }
 
 // openReadOnly opens the database named by the current file in dir without modifying it.
-func openReadOnly(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
+func openReadOnly(fsys vfs.FS, dir string, log pebbleLog) (*engine, error) {
 	name, err := readCurrent(fsys, fsys.PathJoin(dir, currentFile))
 	if err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func openReadOnly(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 
 // createCurrent creates an empty store. If a database exists without a current file and is empty, it was left by a crash during an earlier attempt.
 // If it contains data, it belongs to a store that lost its current file and is left untouched.
-func createCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
+func createCurrent(fsys vfs.FS, dir string, log pebbleLog) (*engine, error) {
 	names, err := databases(fsys, dir)
 	if err != nil {
 		return nil, err
@@ -80,7 +81,7 @@ func createCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) 
 }
 
 func missingCurrentError(fsys vfs.FS, dir, name string) error {
-	return fmt.Errorf("open metadata store: %s is missing, but %s contains a database; restore the file, or remove the directory to start with an empty store",
+	return nodedir.Corruptf("open metadata store: %s is missing, but %s contains a database",
 		fsys.PathJoin(dir, currentFile), fsys.PathJoin(dir, name))
 }
 
@@ -128,11 +129,11 @@ func parseCurrent(text, path string) (string, error) {
 	lines := strings.Split(text, "\n")
 	format, err := strconv.Atoi(strings.TrimPrefix(lines[0], "format="))
 	if err != nil || !strings.HasPrefix(lines[0], "format=") || format < 1 {
-		return "", fmt.Errorf("open metadata store: %w: %s does not start with format=N; restore it from a backup", ErrCorrupt, path)
+		return "", fmt.Errorf("open metadata store: %w: %s does not start with format=N", ErrCorrupt, path)
 	}
 	if format > FormatVersion {
-		return "", fmt.Errorf("open metadata store: %s has format %d, but this release supports only up to %d; run the newer kvorum release that wrote it",
-			path, format, FormatVersion)
+		return "", fmt.Errorf("open metadata store: %s has format %d, but this release supports only up to %d; %w",
+			path, format, FormatVersion, errNewerFormat)
 	}
 	if len(lines) == 3 && lines[2] == "" {
 		if name, ok := strings.CutPrefix(lines[1], "database="); ok {
@@ -141,7 +142,7 @@ func parseCurrent(text, path string) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("open metadata store: %w: %s does not name a database; restore it from a backup", ErrCorrupt, path)
+	return "", fmt.Errorf("open metadata store: %w: %s does not name a database", ErrCorrupt, path)
 }
 
 // writeCurrent atomically and durably makes name the store's database.

@@ -54,7 +54,7 @@ const (
 var ErrLocked = errors.New("the store is in use by another process")
 
 // openEngine opens the database in dir and reads its state.
-func openEngine(fs vfs.FS, dir string, mode openMode, log pebble.Logger) (_ *engine, err error) {
+func openEngine(fs vfs.FS, dir string, mode openMode, log pebbleLog) (_ *engine, err error) {
 	e := &engine{fs: fs, dir: dir, state: emptyState()}
 	if err := guard(func() error {
 		e.db, err = pebble.Open(dir, pebbleOptions(fs, mode, log))
@@ -64,7 +64,7 @@ func openEngine(fs vfs.FS, dir string, mode openMode, log pebble.Logger) (_ *eng
 	} else if err != nil {
 		return nil, fmt.Errorf("open metadata store %s: %w", dir, err)
 	}
-	if err := e.load(); err != nil {
+	if err := guard(e.load); err != nil {
 		return nil, errors.Join(fmt.Errorf("open metadata store %s: %w", dir, err), e.db.Close())
 	}
 	return e, nil
@@ -75,10 +75,11 @@ func isLocked(err error) bool {
 	return err != nil && (errors.Is(err, syscall.EAGAIN) || strings.Contains(err.Error(), "lock held by current process"))
 }
 
-func pebbleOptions(fs vfs.FS, mode openMode, log pebble.Logger) *pebble.Options {
+func pebbleOptions(fs vfs.FS, mode openMode, log pebbleLog) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          fs,
 		Logger:                      log,
+		EventListener:               &pebble.EventListener{DataCorruption: func(i pebble.DataCorruptionInfo) { log.corrupt(i.Path, i.Details) }},
 		ErrorIfNotExists:            mode != openOrCreate,
 		ReadOnly:                    mode == openUnchanged,
 		CacheSize:                   blockCacheBytes,

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
 )
 
 // ErrClosed is returned by a store after Close.
@@ -31,6 +32,11 @@ type Options struct {
 	WaitForSpace func()
 	// Log receives Pebble's errors. If nil, they are discarded.
 	Log *slog.Logger
+	// Verify makes Open read the whole store first. If the store is corrupt, Open leaves it unchanged, and the error matches nodedir.ErrCorrupt.
+	Verify bool
+	// OnFailure is called if the open store finds a corrupt file or can no longer write, even in the background. It must not block. Calls to the store
+	// may never return afterward, so the process must end. It may be nil.
+	OnFailure func(error)
 	// ReadOnly opens an existing store without changing its directory. Writes return an error. A read-only store still takes the store's lock.
 	ReadOnly bool
 }
@@ -84,7 +90,12 @@ func Open(dir string, o Options) (*Store, error) {
 	} else if err := o.FS.MkdirAll(dir, vfs.RestrictedDir); err != nil {
 		return nil, fmt.Errorf("create metadata store: %w", err)
 	}
-	e, err := open(o.FS, dir, newPebbleLog(o.Log))
+	if o.Verify {
+		if err := verifyIfExists(o.FS, dir); err != nil {
+			return nil, err
+		}
+	}
+	e, err := open(o.FS, dir, newPebbleLog(o))
 	if err != nil {
 		return nil, err
 	}
@@ -248,10 +259,10 @@ func (s *Store) use() *shared {
 	return s.engine
 }
 
-// pebbleLog forwards Pebble's errors to slog. Fatalf panics, because Pebble requires it not to return, and guard converts the panic to an error on a
-// caller's goroutine. On one of Pebble's own goroutines the panic ends the process. In that case the database's manifest could not be written, and no
-// acknowledged write depends on it.
+// pebbleLog forwards Pebble's errors to slog and to Options.OnFailure. Pebble requires that Fatalf does not return, so it blocks after OnFailure.
+// Without OnFailure it panics, and guard converts the panic to an error if it is on a caller's goroutine.
 type pebbleLog struct {
+	onFailure  func(error)
 	log        *slog.Logger
 	lastLogged *sync.Map // format → time it was last logged
 }
@@ -259,7 +270,14 @@ type pebbleLog struct {
 // logInterval is the minimum time between repeats of the same Pebble error. Pebble retries a failed flush immediately, which would flood the log.
 const logInterval = time.Minute
 
-func newPebbleLog(log *slog.Logger) pebbleLog { return pebbleLog{log, &sync.Map{}} }
+func newPebbleLog(o Options) pebbleLog { return pebbleLog{o.OnFailure, o.Log, &sync.Map{}} }
+
+// corrupt reports a corrupt file. The read or compaction that found it also fails with an error.
+func (l pebbleLog) corrupt(path string, cause error) {
+	if l.onFailure != nil {
+		l.onFailure(nodedir.Corruptf("read %s: %w", path, cause))
+	}
+}
 
 type fatalError string
 
@@ -278,6 +296,10 @@ func (l pebbleLog) Errorf(format string, args ...any) {
 }
 
 func (l pebbleLog) Fatalf(format string, args ...any) {
+	if l.onFailure != nil {
+		l.onFailure(fmt.Errorf("metadata store can no longer write: "+format, args...))
+		select {}
+	}
 	l.Errorf(format, args...)
 	panic(fatalError(fmt.Sprintf(format, args...)))
 }

@@ -184,7 +184,7 @@ func (s *Store) swap(e *engine) {
 // buildRestored builds a durable database in dir from the stream r.
 func (s *Store) buildRestored(dir string, r io.Reader) (*engine, error) {
 	fs := s.opts.FS
-	e, err := openEngine(fs, dir, openOrCreate, newPebbleLog(s.opts.Log))
+	e, err := openEngine(fs, dir, openOrCreate, newPebbleLog(s.opts))
 	if err != nil {
 		return nil, err
 	}

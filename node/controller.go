@@ -65,7 +65,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err := rejoinIfRemoved(n.cfg, n.options.Logger); err != nil {
 		return nil, err
 	}
-	identity, _, err := ReadController(n.cfg)
+	identity, err := readIdentity(n.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 		return nil, err
 	}
 	autoJoin := identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed
-	raftConfig.Disk, raftConfig.ReplacesLost = n.disk, autoJoin
+	raftConfig.Disk, raftConfig.ReplacesLost, raftConfig.OnFailure = n.disk, autoJoin, n.integrity.fail
 	if err := n.disk.WaitForSpace(ctx); err != nil {
 		return nil, err
 	}
@@ -134,11 +134,11 @@ func ownAddress(a net.Addr) netip.Addr {
 
 // openLog opens the metadata log store and starts Raft on it.
 func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err error) {
-	o := metadatalog.Options{Log: cfg.Logger, WaitForSpace: c.disk.WaitToRetry}
+	o := metadatalog.Options{Log: cfg.Logger, WaitForSpace: c.disk.WaitToRetry, Verify: true, OnFailure: c.integrity.fail}
 	if c.store, err = metadatalog.Open(filepath.Join(cfg.Dir, nodedir.StoreDir), o); err != nil {
 		return err
 	}
-	if err := c.checkMark(); err != nil {
+	if err := c.checkMark(c.readMark(), c.store.EndOffset()); err != nil {
 		return err
 	}
 	if c.ahead, err = quorum.StartReadAhead(cfg.Dir); err != nil {
@@ -166,9 +166,7 @@ func rejoinIfRemoved(cfg *config.Node, logger *slog.Logger) error {
 		if err != nil {
 			return err
 		}
-		for old := identity.Instance; identity.Instance == old || identity.Instance == 0; {
-			identity.Instance = randomSeed()[0]
-		}
+		identity.Instance = newInstance(identity.Instance)
 		identity.Others = others
 		identity.Joins, identity.Removed, identity.Voters, identity.Bootstrap, identity.EpochBase = true, true, nil, nil, 0
 		return nodedir.WriteIdentity(dir, identity)
@@ -177,6 +175,15 @@ func rejoinIfRemoved(cfg *config.Node, logger *slog.Logger) error {
 		logger.Info("this controller was removed from the quorum, rejoining as an observer", "directory", dir)
 	}
 	return err
+}
+
+// newInstance returns a random formatting instance that differs from old.
+func newInstance(old uint64) uint64 {
+	for {
+		if instance := randomSeed()[0]; instance != 0 && instance != old {
+			return instance
+		}
+	}
 }
 
 // errStoppedDuringStartup reports that a controller was stopped while it was waiting for the other controllers.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -22,7 +23,7 @@ func DiskLimits(node *config.Node) diskspace.Limits {
 func openDisk(node *config.Node, logger *slog.Logger) (*diskspace.Disk, error) {
 	dir := node.MetadataLogDir
 	if node.Controller {
-		if _, _, err := ReadController(node); err != nil {
+		if _, err := readIdentity(node); err != nil && !errors.Is(err, nodedir.ErrCorrupt) {
 			return nil, err
 		}
 		dir = filepath.Join(dir, nodedir.MetadataDir)

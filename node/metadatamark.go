@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -41,38 +39,32 @@ func (c *controllerRole) markDirs() []string {
 	return append([]string{c.cfg.MetadataLogDir}, others...)
 }
 
-// checkMark fails if the metadata log ends before any copy of the mark.
-func (c *controllerRole) checkMark() error {
-	for _, dir := range c.markDirs() {
-		if err := c.checkMarkIn(dir); err != nil {
-			return err
-		}
+// checkMark fails if the metadata log ends before the mark.
+func (c *controllerRole) checkMark(mark, end kafka.Offset) error {
+	if end < mark {
+		return nodedir.Corruptf("the metadata log in %s ends at offset %d, but this node has applied it up to offset %d, so it was restored from an old copy "+
+			"or has lost data", c.cfg.MetadataLogDir, end, mark)
 	}
 	return nil
 }
 
-// checkMarkIn ignores a mark that it cannot read, so that a failed log directory does not prevent a start.
-func (c *controllerRole) checkMarkIn(dir string) error {
-	path := filepath.Join(dir, markFile)
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+// readMark returns the highest offset in any copy of the mark. It ignores a copy that it cannot read, so that a failed log directory does not prevent
+// a start.
+func (c *controllerRole) readMark() (end kafka.Offset) {
+	for _, dir := range c.markDirs() {
+		path := filepath.Join(dir, markFile)
+		var mark metadataMark
+		text, err := os.ReadFile(path)
+		if err == nil {
+			err = nodedir.DecodeJSON(path, text, &mark)
+		}
+		if err == nil && mark.Instance == c.instance {
+			end = max(end, mark.EndOffset)
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			c.options.Logger.Warn("ignoring an unreadable metadata mark", "path", path, "error", err)
+		}
 	}
-	var mark metadataMark
-	if err == nil {
-		err = json.Unmarshal(text, &mark)
-	}
-	if err != nil {
-		c.options.Logger.Warn("ignoring an unreadable metadata mark", "path", path, "error", err)
-		return nil
-	}
-	if end := c.store.EndOffset(); mark.Instance == c.instance && end < mark.EndOffset {
-		return fmt.Errorf("the metadata log in %s ends at offset %d, but this node has applied it up to offset %d, so it was restored from an old copy "+
-			"or has lost data: move %s out of that directory, then run `kvorum storage replace-controller -c server.properties`, "+
-			"or `kvorum quorum recover` if a majority of the controllers is affected (docs/operate/repair.md)",
-			c.cfg.MetadataLogDir, end, mark.EndOffset, nodedir.MetadataDir)
-	}
-	return nil
+	return end
 }
 
 // keepMark advances the mark periodically, and once more when ctx ends. A failed log directory does not affect the
@@ -108,9 +100,5 @@ func (c *controllerRole) writeMark(dir string, end kafka.Offset) error {
 	if _, err := nodedir.ReadMeta(dir); err != nil {
 		return err
 	}
-	text, err := json.Marshal(metadataMark{Instance: c.instance, EndOffset: end})
-	if err != nil {
-		return err
-	}
-	return nodedir.WriteFile(filepath.Join(dir, markFile), append(text, '\n'))
+	return nodedir.WriteJSON(filepath.Join(dir, markFile), metadataMark{Instance: c.instance, EndOffset: end})
 }

@@ -48,6 +48,7 @@ type statusSources struct {
 	certificates prometheus.Collector
 	meter        prometheus.Collector
 	trails       prometheus.Collector // audit log metrics
+	integrity    prometheus.Collector // corruption and repairs of the metadata log
 	logger       *slog.Logger
 }
 
@@ -59,7 +60,7 @@ func (o *statusSources) handler() *http.ServeMux {
 	if o.controller != nil {
 		registry.MustRegister(o.controller.Collector())
 	}
-	for _, more := range []prometheus.Collector{o.migration, o.expiry, o.certificates, o.trails} {
+	for _, more := range []prometheus.Collector{o.migration, o.expiry, o.certificates, o.trails, o.integrity} {
 		if more != nil {
 			registry.MustRegister(more)
 		}

@@ -69,6 +69,7 @@ type running struct {
 
 	authorizer *authorizer // nil if authorization is disabled
 
+	integrity       *integrity
 	dependencies    dependencies
 	monitoredBroker atomic.Pointer[broker.Broker] // nil if the node runs no broker
 }
@@ -97,27 +98,32 @@ func Run(ctx context.Context, cfg *config.Node, o Options) error {
 	}
 	reclaimDiskSpace(cfg, disk, o.Logger)
 	n := &running{cfg: cfg, options: o, meta: meta, disk: disk, budget: budgetOf(&cfg.Connections), meter: meter.New(), dialer: dialer}
+	n.monitorIntegrity()
 	defer n.openTrails()()
 	defer n.monitorDependencies(ctx, keys)()
 	n.authorizer = newAuthorizer(cfg)
 	warnIfPeersUnauthorized(cfg, o.Logger)
 	if port != nil {
-		sources := statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, problems: n.dependencyProblems, logger: o.Logger}
+		sources := statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, integrity: n.integrity, problems: n.dependencyProblems, logger: o.Logger}
 		n.web = serveHTTP(port, keys, sources, newConsolePort(cfg, &o, keys, func() RequestStats { return requestStats(n.meter) }))
 		defer n.web.close()
 	}
 	for {
 		once, end := context.WithCancelCause(ctx)
-		err := runUnlessStalled(once, disk, closeTimeout(cfg), func(ctx context.Context) error { return n.run(ctx, end) })
+		err := runUnlessStalled(once, disk, closeTimeout(cfg), func(ctx context.Context) error { return n.runAndRepair(ctx, end) })
 		end(nil)
 		if errors.Is(err, errStoppedDuringStartup) && ctx.Err() != nil {
 			o.Logger.Warn(err.Error())
 			return nil
 		}
-		if err != nil || ctx.Err() != nil || !errors.Is(context.Cause(once), errRemovedFromQuorum) {
+		switch cause := context.Cause(once); {
+		case err != nil || ctx.Err() != nil:
 			return err
+		case errors.Is(cause, errRemovedFromQuorum):
+			o.Logger.Warn("this controller was removed from the quorum, restarting the node as an observer")
+		case !errors.Is(cause, nodedir.ErrCorrupt):
+			return nil
 		}
-		o.Logger.Warn("this controller was removed from the quorum, restarting the node as an observer")
 		n.options.Ready = nil // Ready is called only once
 	}
 }
@@ -130,7 +136,7 @@ func budgetOf(own *config.Connections) *listener.Budget {
 	return listener.NewBudget(listener.DefaultBudget)
 }
 
-// run opens the node's roles and runs them until ctx is canceled. It calls end if the controller is removed from the quorum.
+// run opens the node's roles and runs them until ctx is canceled. It calls end if the roles must restart.
 func (n *running) run(ctx context.Context, end context.CancelCauseFunc) (err error) {
 	var c *controllerRole // nil on a broker-only node
 	if n.cfg.Controller {
@@ -155,6 +161,7 @@ func (n *running) run(ctx context.Context, end context.CancelCauseFunc) (err err
 			return err
 		}
 	}
+	defer n.watchMetadata(ctx, c, end)()
 	return n.runRoles(ctx, c, b)
 }
 

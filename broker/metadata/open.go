@@ -37,6 +37,8 @@ type Config struct {
 	Contact func(sent time.Time, end kafka.Offset)
 	// Successor is called while a controller's response is overdue. It may be nil.
 	Successor Successor
+	// OnFailure is metadatalog.Options.OnFailure.
+	OnFailure func(error)
 	Logger    *slog.Logger
 }
 
@@ -46,7 +48,9 @@ type Successor func(ctx context.Context, silent kafka.Endpoint, after kafka.Lead
 // Open opens this broker's copy of the metadata log. The caller must Close it.
 func Open(cfg Config) (*Fetcher, error) {
 	dir := filepath.Join(cfg.Node.MetadataLogDir, nodedir.MetadataDir)
-	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{Log: cfg.Logger, WaitForSpace: cfg.Disk.WaitToRetry})
+	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{
+		Log: cfg.Logger, WaitForSpace: cfg.Disk.WaitToRetry, Verify: true, OnFailure: cfg.OnFailure,
+	})
 	if err != nil {
 		return nil, err
 	}

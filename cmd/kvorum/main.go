@@ -56,13 +56,23 @@ import (
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/config/external"
+	"kvorum/node"
 )
+
+// restartProcess is the result of run for a node that needs a new process. It is never an exit status.
+const restartProcess = -1
 
 func main() {
 	// A dependency redirects package log to its own format. This restores one format for all libraries that use a default logger.
 	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), redact.Text))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, compat.ProgramArgs(os.Args), os.Environ(), os.Stdin, os.Stdout, os.Stderr)
+	if code == restartProcess {
+		code = exit.Failure
+		if ctx.Err() == nil {
+			output.Fprintln(os.Stderr, "kvorum: start the node again to repair its metadata log, because it cannot restart itself:", server.Restart())
+		}
+	}
 	stop()
 	os.Exit(code)
 }
@@ -84,6 +94,8 @@ func run(ctx context.Context, args []string, vars env.Vars, stdin io.Reader, std
 	switch {
 	case err == nil, errors.Is(err, cli.ErrVersionPrinted):
 		return exit.OK
+	case errors.Is(err, node.ErrRestart):
+		return restartProcess
 	case errors.As(err, new(exit.SilentError)):
 		return exit.Failure
 	case cmd.Name() == apply.DiffName && cmd.Parent() == root: // diff reserves exit.Failure for differences

@@ -1,7 +1,6 @@
 package nodedir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,13 +19,13 @@ import (
 // refuses to start if a log directory contains unknown subdirectories.
 const MetadataDir = "__cluster_metadata-0"
 
-// identityFile holds a controller's kvorum-specific identity.
-const identityFile = "kvorum.node"
+// IdentityFile holds a controller's kvorum-specific identity.
+const IdentityFile = "kvorum.node"
 
 // QuorumStateFile is the file in which Apache Kafka controllers store their votes (KafkaMetadataLog).
 const QuorumStateFile = "quorum-state"
 
-// identityVersion is the latest format of identityFile that this build supports.
+// identityVersion is the latest format of IdentityFile that this build supports.
 const identityVersion = 1
 
 // Identity is what `kvorum storage format` records for a controller in addition to meta.properties.
@@ -93,7 +92,7 @@ func (i *Identity) BootstrapRecords() ([]record.Message, error) {
 
 // ReadIdentity reads a controller's identity from its metadata directory.
 func ReadIdentity(metadataDir string) (*Identity, error) {
-	path := filepath.Join(metadataDir, identityFile)
+	path := filepath.Join(metadataDir, IdentityFile)
 	text, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(metadataDir, QuorumStateFile)); err == nil {
@@ -105,17 +104,17 @@ func ReadIdentity(metadataDir string) (*Identity, error) {
 			"`kvorum storage format` on an empty directory", metadataDir, ErrNotFormatted)
 	}
 	if err != nil {
-		return nil, err
+		return nil, AsCorrupt(err)
 	}
 	var id Identity
-	if err := json.Unmarshal([]byte(text), &id); err != nil {
-		return nil, fmt.Errorf("%s is corrupt: %w", path, err)
+	if err := DecodeJSON(path, []byte(text), &id); err != nil {
+		return nil, err
 	}
 	if id.Version != identityVersion {
 		return nil, fmt.Errorf("%s has format %d, but this release supports only format %d; use a newer kvorum release", path, id.Version, identityVersion)
 	}
 	if id.Instance == 0 || (len(id.Voters) == 0) != id.Joins {
-		return nil, fmt.Errorf("%s is corrupt: the formatting instance or the voters are missing", path)
+		return nil, Corruptf("%s is corrupt: the formatting instance or the voters are missing", path)
 	}
 	return &id, nil
 }
@@ -126,11 +125,7 @@ func WriteIdentity(metadataDir string, id *Identity) error {
 		return fmt.Errorf("create the metadata directory: %w", err)
 	}
 	id.Version = identityVersion
-	text, err := json.MarshalIndent(id, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode %s: %w", identityFile, err)
-	}
-	return WriteFile(filepath.Join(metadataDir, identityFile), append(text, '\n'))
+	return WriteJSON(filepath.Join(metadataDir, IdentityFile), id)
 }
 
 // ParseVoters parses the value of --initial-controllers, a comma-separated list of ID@HOST:PORT:DIRECTORY-ID. listener is the name of the controller
@@ -183,5 +178,5 @@ func parseVoter(item string) (v Voter, err error) {
 // FormattingFile reports whether name is a file that formatting writes to the metadata directory. The presence of such a file does not imply that a
 // log exists.
 func FormattingFile(name string) bool {
-	return name == identityFile || strings.HasPrefix(name, identityFile+".") && strings.HasSuffix(name, ".tmp")
+	return name == IdentityFile || strings.HasPrefix(name, IdentityFile+".") && strings.HasSuffix(name, ".tmp")
 }

@@ -123,7 +123,7 @@ func TestIdentityRoundTrip(t *testing.T) {
 	}
 	for content, want := range map[string]string{`{"version":2}`: "newer", `{`: "corrupt", `{"version":1}`: "corrupt",
 		`{"version":1,"formatting_instance":5}`: "corrupt"} {
-		if err := os.WriteFile(filepath.Join(dir, identityFile), []byte(content), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, IdentityFile), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := ReadIdentity(dir); err == nil || !strings.Contains(err.Error(), want) {

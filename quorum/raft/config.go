@@ -82,6 +82,9 @@ type Config struct {
 	// Disk monitors the disk that holds Dir, and may be nil. While the disk is full, writes block and this controller does not act as leader. While it
 	// is low on space, this controller prefers that another one leads.
 	Disk *diskspace.Disk
+	// OnFailure receives the errors after which Raft cannot continue, and must not block. The replica has stopped voting by then, Start and Close may
+	// never return, and the process must end. If it is nil, such errors cause a panic.
+	OnFailure func(error)
 	// Logger is required. The logger of the first Host in a process also receives dragonboat's log output.
 	Logger *slog.Logger
 

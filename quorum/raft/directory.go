@@ -58,7 +58,7 @@ func ResetRemoved(dir string, format func(others map[kafka.NodeID]string) error)
 	}
 	for _, e := range entries {
 		name := e.Name()
-		if name != raftFiles && name != nodedir.StoreDir && !checkpointName.MatchString(strings.TrimSuffix(name, ".part")) {
+		if !isLogFile(name) {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
@@ -72,6 +72,11 @@ func ResetRemoved(dir string, format func(others map[kafka.NodeID]string) error)
 		return false, fmt.Errorf("raft: delete the removal marker of this controller: %w", err)
 	}
 	return true, syncDir(dir)
+}
+
+// isLogFile reports whether an entry of a metadata log directory is the Raft log, the store or a checkpoint.
+func isLogFile(name string) bool {
+	return name == raftFiles || name == nodedir.StoreDir || checkpointName.MatchString(strings.TrimSuffix(name, ".part"))
 }
 
 // syncDir fsyncs a directory.

@@ -60,16 +60,20 @@ func (h *Host) handleExchange(request membership.Exchange) membership.Exchange {
 			return e
 		}
 	}
-	if request.Replace || request.Observe {
+	if request.Replace || request.Observe || request.Why == healthQuery {
 		e.Why = h.handleMemberRequest(request)
+		e.Members = *h.members.Load()
 	}
 	return e
 }
 
-// memberHandlers are the membership changes that the leader performs at another controller's request.
-type memberHandlers struct{ replace, observe func(Replica) error }
+// memberHandlers serve the requests of other controllers that need a running replica.
+type memberHandlers struct {
+	replace, observe func(Replica) error
+	health           func() string
+}
 
-// handleMemberRequest performs a replace or observe request. It returns the reason if the request fails.
+// handleMemberRequest performs a replace, observe or health request. It returns the reason if the request fails.
 func (h *Host) handleMemberRequest(request membership.Exchange) (why string) {
 	do := h.handlers.Load()
 	if do == nil {
@@ -81,6 +85,9 @@ func (h *Host) handleMemberRequest(request membership.Exchange) (why string) {
 			return err.Error()
 		}
 		return ""
+	}
+	if !request.Replace {
+		return do.health()
 	}
 	if err := do.replace(request.Self); err != nil {
 		h.cfg.Logger.Warn("raft: failed to replace a controller", "by", request.Self.String(), "error", err)

@@ -19,6 +19,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
+	"kvorum/metadatalog/nodedir"
 	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/internal/transport"
 	"kvorum/quorum/raft/internal/unstable"
@@ -77,6 +78,10 @@ type Host struct {
 	memberList atomic.Pointer[memberList]
 	// hasOtherVoters is set before another replica becomes a voter.
 	hasOtherVoters atomic.Bool
+	// leaving is set while this replica intends to stop for a repair.
+	leaving atomic.Bool
+	// ignorePanics ends the reports of dragonboat's panics to OnFailure. It may be nil.
+	ignorePanics func()
 	// formed is true if the quorum was created during this startup.
 	formed bool
 	// handlers serves join and replace requests between serve and Close. replacing is held during a membership change. It serializes changes and keeps
@@ -164,6 +169,9 @@ func (h *Host) Start(ctx context.Context) (err error) {
 		return err
 	}
 	h.machine.needsCopy = h.file.Join && h.file.OriginOffset > 0 && h.store.AppliedIndex() == 0
+	if h.cfg.OnFailure != nil {
+		h.ignorePanics = unstable.OnPanic(h.fail)
+	}
 	return h.run()
 }
 
@@ -187,21 +195,21 @@ func (h *Host) checkFiles() error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raft: check for raft files: %w", err)
 	}
-	const lost = "this controller's disk has lost data, so it must not vote with its old identity; run `kvorum storage replace-controller`"
+	const lost = "this controller's disk has lost data, so it must not vote with its old identity"
 	switch applied := h.store.AppliedIndex(); {
 	case h.file == nil && (hasRaft || applied > 0):
-		return fmt.Errorf("raft: %s contains a raft log or applied commands (raft log: %t, applied index: %d), but %s is missing: %s",
+		return nodedir.Corruptf("raft: %s contains a raft log or applied commands (raft log: %t, applied index: %d), but %s is missing: %s",
 			h.cfg.Dir, hasRaft, applied, membership.FileName, lost)
 	case h.file == nil:
 		return nil
 	case h.file.Started && !hasRaft:
-		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s is missing: %s",
+		return nodedir.Corruptf("raft: %s records that this controller has voted, but the raft log in %s is missing: %s",
 			membership.FileName, h.cfg.raftDir(), lost)
 	case !h.file.Started && applied > 0:
-		return fmt.Errorf("raft: the store has applied raft index %d, but %s records that this controller has never started: %s",
+		return nodedir.Corruptf("raft: the store has applied raft index %d, but %s records that this controller has never started: %s",
 			applied, membership.FileName, lost)
 	case applied == 0 && h.store.EndOffset() != h.file.OriginOffset && !h.file.Join:
-		return fmt.Errorf("raft: the store ends at offset %d, but the quorum started at offset %d: %s",
+		return nodedir.Corruptf("raft: the store ends at offset %d, but the quorum started at offset %d: %s",
 			h.store.EndOffset(), h.file.OriginOffset, lost)
 	}
 	return nil
@@ -234,10 +242,14 @@ func (h *Host) run() (err error) {
 	}
 	if h.unsupported != nil {
 		h.cfg.Logger.Warn("raft: unsupported dragonboat version, elections are slower and a full disk stops this controller", "error", h.unsupported)
+	} else if h.file.Started {
+		if err := unstable.Verify(h.cfg.raftDir(), h.id); err != nil {
+			return err
+		}
 	}
 	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {
-			err = fmt.Errorf("raft: the raft log in %s cannot be used: %s", h.cfg.raftDir(), unstable.PanicMessage(r))
+			err = nodedir.AsCorrupt(fmt.Errorf("raft: the raft log in %s cannot be used: %w", h.cfg.raftDir(), unstable.Recovered(r)))
 		}
 	}()
 	if h.node, err = dragonboat.NewNodeHost(h.nodeConfig()); err != nil {
@@ -249,8 +261,7 @@ func (h *Host) run() (err error) {
 	}
 	known := h.node.HasNodeInfo(membership.ShardID, uint64(h.id))
 	if h.file.Started && !known {
-		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s has no state for it: this disk has lost data; run `kvorum "+
-			"storage replace-controller`",
+		return nodedir.Corruptf("raft: %s records that this controller has voted, but the raft log in %s has no state for it: this disk has lost data",
 			membership.FileName, h.cfg.raftDir())
 	}
 	var first map[uint64]dragonboat.Target
@@ -323,6 +334,7 @@ func (h *Host) serve() {
 	h.handlers.Store(&memberHandlers{
 		replace: func(by Replica) error { return h.replace(ctx, by) },
 		observe: func(by Replica) error { return h.observe(ctx, by) },
+		health:  func() string { return h.health(ctx) },
 	})
 }
 
@@ -335,12 +347,12 @@ func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 	applied := h.store.AppliedIndex()
 	switch {
 	case applied > last:
-		return fmt.Errorf("raft: the raft log ends at index %d, but the store has applied index %d: the raft log was truncated and has lost entries that this "+
-			"controller acknowledged; run `kvorum storage replace-controller`",
+		return nodedir.Corruptf("raft: the raft log ends at index %d, but the store has applied index %d: the raft log was truncated and has lost entries that this "+
+			"controller acknowledged",
 			last, applied)
 	case applied < snapshot.OnDiskIndex && (snapshot.Dummy || unstable.IsShrunk(h.cfg.raftDir(), snapshot.Index)), applied+1 < first && snapshot.Index == 0:
-		return fmt.Errorf("raft: the store has applied raft index %d, but the raft log was compacted up to index %d: the store in %s was lost or restored from "+
-			"an old copy; run `kvorum storage replace-controller`",
+		return nodedir.Corruptf("raft: the store has applied raft index %d, but the raft log was compacted up to index %d: the store in %s was lost or "+
+			"restored from an old copy",
 			applied, max(snapshot.OnDiskIndex, first-1), h.cfg.Dir)
 	}
 	return nil
@@ -363,7 +375,11 @@ func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
 	logs.Shards = 1
 	var database dbconfig.LogDBFactory
 	if h.cfg.Disk != nil && h.unsupported == nil {
-		database = unstable.LogDB(h.cfg.Disk.WaitToRetry, h.recordSync)
+		hooks := unstable.Hooks{Wait: h.cfg.Disk.WaitToRetry, Synced: h.recordSync}
+		if h.cfg.OnFailure != nil {
+			hooks.Failed = h.fail
+		}
+		database = unstable.LogDB(hooks)
 	}
 	return dbconfig.NodeHostConfig{
 		NodeHostDir:         h.cfg.raftDir(),
@@ -410,6 +426,9 @@ func (h *Host) Close() {
 	}
 	h.replacing.Unlock()
 	h.transport.Close()
+	if h.ignorePanics != nil {
+		h.ignorePanics()
+	}
 }
 
 // State returns the committed state.

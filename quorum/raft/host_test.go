@@ -209,7 +209,7 @@ func TestStartRejectsWrongDirectories(t *testing.T) {
 		spoil func(n *testNode)
 		words []string
 	}{
-		{"raft log lost", func(n *testNode) { files(n, "raft") }, []string{"raft log", "missing", "replace-controller"}},
+		{"raft log lost", func(n *testNode) { files(n, "raft") }, []string{"raft log", "missing"}},
 		{"raft log restored from an older copy", func(n *testNode) {
 			files(n, "raft")
 			other := startCluster(t, 1).nodes[0]
@@ -217,7 +217,7 @@ func TestStartRejectsWrongDirectories(t *testing.T) {
 			if err := os.CopyFS(filepath.Join(n.cfg.Dir, "raft"), os.DirFS(filepath.Join(other.cfg.Dir, "raft"))); err != nil {
 				t.Fatal(err)
 			}
-		}, []string{"was truncated", "replace-controller"}},
+		}, []string{"was truncated"}},
 		{"membership lost", func(n *testNode) { files(n, membership.FileName) }, []string{membership.FileName, "missing"}},
 		{"raft log and membership lost", func(n *testNode) { files(n, membership.FileName, "raft") }, []string{membership.FileName, "missing"}},
 		{"another node's directory", func(n *testNode) { n.cfg.NodeID, n.cfg.Peers[0].NodeID = 9, 9 }, []string{"node 9", "node 1", "another controller's"}},

@@ -85,14 +85,7 @@ func (h *Host) join(ctx context.Context) error {
 			case err == nil && e.Why != "":
 				err = errors.New(e.Why)
 			case err == nil:
-				h.file = membership.NewFile(h.cfg.ClusterID, h.self, e.Members, e.Origin)
-				h.file.Join, h.file.Observer = true, true
-				if err := h.writeMembership(); err != nil {
-					return fmt.Errorf("raft: write the membership: %w", err)
-				}
-				h.publishMembers(e.Members)
-				h.cfg.Logger.Info("raft: joined the quorum as an observer", "voters", fmt.Sprint(e.Members))
-				return nil
+				return h.completeJoin(e)
 			}
 			b.RecordFailure(p.NodeID, err)
 		}
@@ -105,6 +98,21 @@ func (h *Host) join(ctx context.Context) error {
 		}
 	}
 }
+
+// completeJoin persists the membership to which this replica was added as an observer.
+func (h *Host) completeJoin(e membership.Exchange) error {
+	h.file = membership.NewFile(h.cfg.ClusterID, h.self, e.Members, e.Origin)
+	h.file.Join, h.file.Observer = true, true
+	if err := h.writeMembership(); err != nil {
+		return fmt.Errorf("raft: write the membership: %w", err)
+	}
+	h.publishMembers(e.Members)
+	h.cfg.Logger.Info("raft: joined the quorum as an observer", "voters", fmt.Sprint(e.Members))
+	return nil
+}
+
+// isVoter is part of the leader's response if the node of a new observer is already a voter. Other releases match this text.
+const isVoter = " is a voter;"
 
 // observe runs on the leader and adds a new replica as an observer. An earlier observer with the same node ID or directory ID is removed, provided
 // that it is not running.
@@ -121,7 +129,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 		}
 		for _, v := range r.voting {
 			if v.NodeID == by.NodeID || v.DirectoryID == by.DirectoryID {
-				return fmt.Errorf("%v is a voter; if its disk is lost, stop the new controller and run `kvorum storage replace-controller`", v)
+				return fmt.Errorf("%v"+isVoter+" if its disk is lost, stop the new controller and run `kvorum storage replace-controller`", v)
 			}
 		}
 		if err := h.compactImported(ctx); err != nil {

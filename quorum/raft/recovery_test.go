@@ -139,7 +139,7 @@ func TestLaggingController(t *testing.T) {
 	if err := os.CopyFS(store, os.DirFS(old)); err != nil {
 		t.Fatal(err)
 	}
-	lagging.refused("restored from an old copy", "replace-controller")
+	lagging.refused("restored from an old copy")
 }
 
 // writeCheckpoint writes a dummy checkpoint file for the given end offset and epoch.
@@ -209,7 +209,7 @@ func TestRaftLogIsCompacted(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(n.cfg.Dir, "store")); err != nil {
 		t.Fatal(err)
 	}
-	n.refused("was compacted", "replace-controller")
+	n.refused("was compacted")
 }
 
 // A lost store is rebuilt from a Raft log that has never been compacted.

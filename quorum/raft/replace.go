@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/internal/transport"
@@ -87,12 +88,9 @@ func (h *Host) requestReplacement(ctx context.Context) (membership.Exchange, err
 		if p.NodeID == h.self.NodeID {
 			continue
 		}
-		e, err := h.transport.Exchange(ctx, p.NodeID, membership.Exchange{Self: h.self, Replace: true})
-		switch {
-		case err == nil && e.Settled && slices.Contains(e.Members, h.self):
+		e, err := h.requestReplacementAt(ctx, p.NodeID)
+		if err == nil {
 			return e, nil
-		case err == nil:
-			err = fmt.Errorf("node %d: %q", p.NodeID, e.Why)
 		}
 		why = errors.Join(why, err)
 	}
@@ -100,6 +98,15 @@ func (h *Host) requestReplacement(ctx context.Context) (membership.Exchange, err
 		why = errors.New("no other controller is configured")
 	}
 	return membership.Exchange{}, why
+}
+
+// requestReplacementAt sends a replace request to one peer. It fails unless the peer responds that this replica is a member.
+func (h *Host) requestReplacementAt(ctx context.Context, peer kafka.NodeID) (membership.Exchange, error) {
+	e, err := h.transport.Exchange(ctx, peer, membership.Exchange{Self: h.self, Replace: true})
+	if err == nil && (!e.Settled || !slices.Contains(e.Members, h.self)) {
+		err = fmt.Errorf("node %d: %q", peer, e.Why)
+	}
+	return e, err
 }
 
 // replace performs a replacement on the leader. Each step is conditional on the membership that was read, and replace returns immediately if nothing
@@ -113,7 +120,8 @@ func (h *Host) replace(ctx context.Context, by Replica) error {
 	if l := h.leads.now.Load(); !l.Self {
 		return fmt.Errorf("node %d is not the leader; the leader may be node %d", h.self.NodeID, l.Leader)
 	}
-	if !slices.Contains(h.others(), by.NodeID) {
+	// After an interrupted replacement, the node is only in the voter set or the configuration.
+	if _, known := h.addresses.Others(h.self.NodeID, nil)[by.NodeID]; !known && !slices.Contains(h.others(), by.NodeID) {
 		if _, ok := h.cfg.peer(by.NodeID); !ok || by.NodeID == h.self.NodeID {
 			return fmt.Errorf("node %d is not a peer controller in this quorum", by.NodeID)
 		}

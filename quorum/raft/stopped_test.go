@@ -222,7 +222,7 @@ func TestStoppedIgnoresOverwrittenEntries(t *testing.T) {
 	log.State.Commit = old
 	cfg := leader.starting.Load().nodeConfig()
 	cfg.Expert.FS = dragonboatvfs.Default
-	db, err := unstable.LogDB(func() {}, func() {}).Create(cfg, nil, []string{filepath.Dir(logDBOf(t, dir))}, nil)
+	db, err := unstable.LogDB(unstable.Hooks{Wait: func() {}, Synced: func() {}}).Create(cfg, nil, []string{filepath.Dir(logDBOf(t, dir))}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

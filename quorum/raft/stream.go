@@ -13,6 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kvorum/metadatalog"
+	"kvorum/metadatalog/nodedir"
 )
 
 // A snapshot of a replica's state is streamed in this format:
@@ -189,7 +190,12 @@ type stoppableReader struct {
 }
 
 // Read implements io.Reader. It fails once the replica is closing.
-func (s *stoppableReader) Read(p []byte) (int, error) {
+func (s *stoppableReader) Read(p []byte) (_ int, err error) {
+	defer func() {
+		if r := recover(); r != nil { // Dragonboat's reader panics on a checksum mismatch.
+			err = nodedir.Corruptf("read the received snapshot: %v", r)
+		}
+	}()
 	select {
 	case <-s.stop:
 		return 0, statemachine.ErrSnapshotStopped

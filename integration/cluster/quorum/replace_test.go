@@ -112,9 +112,9 @@ func TestLostDisk(t *testing.T) {
 	}
 }
 
-// TestControllerWithOldDirectoryExits restores a controller's directory from a copy that lacks metadata that the controller has acknowledged. The
-// controller must exit and name a remedy, and the remedy must work.
-func TestControllerWithOldDirectoryExits(t *testing.T) {
+// TestControllerWithOldDirectoryRejoins restores a controller's directory from a copy that lacks metadata that the controller has acknowledged. The
+// controller must replace itself.
+func TestControllerWithOldDirectoryRejoins(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	s := startCluster(ctx, t)
@@ -130,15 +130,8 @@ func TestControllerWithOldDirectoryExits(t *testing.T) {
 	}
 	s.healthy()
 	n.Stop(t)
-	s.expectExitOnOldCopy(n, old)
-
-	if err := os.RemoveAll(n.DataDir()); err != nil {
-		t.Fatal(err)
-	}
-	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
-		t.Fatalf("replace-controller: exit status %d\n%s", code, out)
-	}
-	cluster.StartReady(ctx, t, n)
+	s.expectRepairOfOldCopy(n, old)
+	n.WaitReady(ctx, t)
 	s.healthy()
 	s.exists("since-0", "since-19")
 	for _, c := range s.Quorum.Controllers {
@@ -146,28 +139,21 @@ func TestControllerWithOldDirectoryExits(t *testing.T) {
 	}
 }
 
-// expectExitOnOldCopy starts a controller on an old copy of its directory, and checks that it exits with an explanation. The active controller knows
+// expectRepairOfOldCopy starts a controller on an old copy of its directory, and checks that it repairs its metadata log. The active controller knows
 // only what this controller has acknowledged to it, not to an earlier leader. If an election has just happened, as on a busy machine, the copy is
 // caught up instead, so the function retries.
-func (s *operator) expectExitOnOldCopy(n *cluster.Node, old string) {
+func (s *operator) expectRepairOfOldCopy(n *cluster.Node, old string) {
 	s.t.Helper()
 	for range 5 {
 		if err := errors.Join(os.RemoveAll(n.DataDir()), os.CopyFS(n.DataDir(), os.DirFS(old))); err != nil {
 			s.t.Fatal(err)
 		}
 		n.Start(s.t)
-		select {
-		case <-n.Process().Done():
-			for _, words := range []string{"restored from an old copy", "Move the directory __cluster_metadata-0", "storage replace-controller"} {
-				if output := n.Process().Tail(); !strings.Contains(output, words) {
-					s.t.Errorf("the controller exited without printing %q:\n%s", words, output)
-				}
-			}
+		if cluster.Until(s.t.Context(), 30*time.Second, func(context.Context) error { return repaired(n) }) == nil {
 			return
-		case <-time.After(30 * time.Second):
-			s.t.Log("the copy was caught up")
-			n.Kill()
 		}
+		s.t.Log("the copy was caught up")
+		n.Kill()
 	}
 	s.t.Fatal("the controller keeps running although its directory is an old copy")
 }

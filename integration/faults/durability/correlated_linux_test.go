@@ -245,6 +245,8 @@ func (r *round) await(what string, condition func(context.Context) error) {
 	})
 }
 
+var namesProcedure = regexp.MustCompile(`kvorum storage replace-controller|Corrupt metadata log`)
+
 // repairVictim follows the repair page for a damaged disk. The only node that may exit on its own is a controller with a damaged disk, and its error
 // must name the procedure.
 func (r *round) repairVictim() error {
@@ -253,7 +255,7 @@ func (r *round) repairVictim() error {
 		if exited.Running() {
 			continue
 		}
-		if exited != n || n.Address == "" || !strings.Contains(n.Process().Tail(), "kvorum storage replace-controller") {
+		if exited != n || n.Address == "" || !namesProcedure.MatchString(n.Process().Tail()) {
 			r.t.Fatalf("%s has exited: %v", exited, exited.Process().Err())
 		}
 		r.logf("%s refuses to run on its disk: %s", n, lastLine(n.Process().Tail()))

@@ -137,6 +137,8 @@ func TestAllMetadataLogsAreRestored(t *testing.T) {
 		p.removeMetadataLog(n)
 		p.NoError(os.Rename(oldLog(n), metadataLogOf(n)))
 		n.Start(t)
+	}
+	for _, n := range p.Nodes {
 		p.awaitExit("restored from an old copy", n)
 	}
 	p.recoverWithLogOf(p.Nodes[0])

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"strings"
@@ -47,7 +48,7 @@ func (f *logFlags) withLogger(stderr io.Writer, run func(*slog.Logger) error) er
 	slog.SetDefault(external.RedactingLogger(logger, redact.Text))
 	if err = run(logger); err != nil && f.format == cli.JSONLogs {
 		logger.Error("exiting", "error", advice.Message(err))
-		return exit.SilentError{}
+		return errors.Join(exit.SilentError{}, err)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -107,11 +106,7 @@ func (m *File) IsAtOrBefore(members []Replica, change uint64) bool {
 
 // Write persists the membership atomically. If it succeeds, the file and its directory entry are fsynced. Otherwise the old file is intact.
 func (m *File) Write(dir string) error {
-	text, err := json.MarshalIndent(m, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode %s: %w", FileName, err)
-	}
-	return nodedir.WriteFile(filepath.Join(dir, FileName), append(text, '\n'))
+	return nodedir.WriteJSON(filepath.Join(dir, FileName), m)
 }
 
 // Read reads a directory's membership file. It returns nil without an error if the file does not exist. It rejects a file from another
@@ -139,11 +134,11 @@ func Load(dir string) (m *File, path string, err error) {
 		text, err = os.ReadFile(path)
 	}
 	if err != nil {
-		return nil, path, fmt.Errorf("raft: read %s: %w", path, err)
+		return nil, path, nodedir.AsCorrupt(fmt.Errorf("raft: read %s: %w", path, err))
 	}
 	m = new(File)
-	if err := json.Unmarshal(text, m); err != nil {
-		return nil, path, fmt.Errorf("raft: %s is corrupt: %w", path, err)
+	if err := nodedir.DecodeJSON(path, text, m); err != nil {
+		return nil, path, fmt.Errorf("raft: %w", err)
 	}
 	return m, path, nil
 }
@@ -155,9 +150,11 @@ func (m *File) Check(path, cluster string, self Replica) error {
 		return fmt.Errorf("raft: %s has format version %d, but this binary supports versions up to %d; use the newer binary",
 			path, m.Version, membershipVersion)
 	case m.Version < 1 || len(m.Members) > MaxControllers:
-		return fmt.Errorf("raft: %s is corrupt: version %d, %d members", path, m.Version, len(m.Members))
+		return nodedir.Corruptf("raft: %s is corrupt: version %d, %d members", path, m.Version, len(m.Members))
 	case m.ClusterID != cluster:
 		return fmt.Errorf("raft: %s belongs to cluster %q, not to %q: this is another cluster's directory", path, m.ClusterID, cluster)
+	case m.Self.NodeID == self.NodeID && m.Self.DirectoryID == self.DirectoryID && m.Self.Instance != self.Instance:
+		return nodedir.Corruptf("raft: %s belongs to %v, not to %v: a file is outdated, or the directory was reformatted in place", path, Replica(m.Self), self)
 	case Replica(m.Self) != self:
 		return fmt.Errorf("raft: %s belongs to %v, not to %v: this is another controller's directory, or it was copied or reformatted in place",
 			path, Replica(m.Self), self)
@@ -165,5 +162,5 @@ func (m *File) Check(path, cluster string, self Replica) error {
 	if m.Observer || slices.Contains(m.Replicas(), self) {
 		return nil
 	}
-	return fmt.Errorf("raft: %s is corrupt: its members do not include %v", path, self)
+	return nodedir.Corruptf("raft: %s is corrupt: its members do not include %v", path, self)
 }

@@ -82,7 +82,7 @@ func forgetHostname(path string) error {
 	}
 	var status raftpb.RaftDataStatus
 	if len(content) < 8 || !bytes.Equal(content[:8], flagSum(content[8:])) || status.Unmarshal(content[8:]) != nil {
-		return fmt.Errorf("raft: %s is corrupt: this controller's disk has lost data; see `kvorum storage replace-controller`", path)
+		return nodedir.Corruptf("raft: %s is corrupt", path)
 	}
 	if status.Hostname == "" {
 		return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -60,18 +59,9 @@ func (b *slogAdapter) Warningf(format string, args ...any) {
 // Errorf logs at warning level, at most once per format and logSuppressInterval.
 func (b *slogAdapter) Errorf(format string, args ...any) { b.emit(slog.LevelWarn, format, args) }
 
-// invalidCommitFormat is dragonboat's panic message when the leader relies on entries that this controller acknowledged but no longer has.
-const invalidCommitFormat = "invalid commitTo index %d, lastIndex() %d"
-
-// Panicf logs and panics, because dragonboat cannot continue. If the cause is a directory that was restored from an old copy, a stack trace is
-// useless, so the process exits with instructions instead.
+// Panicf does not return, because dragonboat cannot continue. It panics only if there is no handler (see OnPanic).
 func (b *slogAdapter) Panicf(format string, args ...any) {
-	if format == invalidCommitFormat && len(args) == 2 {
-		b.log.Error(fmt.Sprintf("this controller acknowledged metadata up to raft index %v, but its directory has entries only up to %v: the directory was "+
-			"restored from an old copy or truncated. It cannot continue, because the other controllers rely on the missing entries. Move the directory "+
-			"__cluster_metadata-0 out of the log directory and run `kvorum storage replace-controller`", args...))
-		os.Exit(1)
-	}
+	haltIfHandled(panicError(format, args))
 	text := fmt.Sprintf(format, args...)
 	b.log.Error(text)
 	panic(text)

@@ -69,7 +69,12 @@ func OpenStoppedLog(dir string, replica membership.ReplicaID) (l *StoppedLog, er
 	if l.db, err = pebble.Open(path, &pebble.Options{ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}}); err != nil {
 		return l, err
 	}
-	err = l.get(l.key(keyState), l.State.Unmarshal)
+	return l, l.readState()
+}
+
+// readState sets State, Last and Snapshot.
+func (l *StoppedLog) readState() error {
+	err := l.get(l.key(keyState), l.State.Unmarshal)
 	if err == nil {
 		err = l.get(l.key(keyLastIndex), func(b []byte) error {
 			if len(b) != 8 {
@@ -82,7 +87,7 @@ func OpenStoppedLog(dir string, replica membership.ReplicaID) (l *StoppedLog, er
 	if err == nil {
 		err = l.readSnapshot()
 	}
-	return l, err
+	return err
 }
 
 // readSnapshot reads the metadata of the latest snapshot. Snapshot keys include the index.
@@ -135,7 +140,7 @@ func (l *StoppedLog) Entries(from, to uint64) iter.Seq2[statemachine.Entry, erro
 			next++
 		}
 		if err := it.Error(); err != nil || next <= to {
-			yield(statemachine.Entry{}, errors.Join(fmt.Errorf("raft log entry %d is missing or corrupt (reading entries %d to %d)", next, from, to), err))
+			yield(statemachine.Entry{}, errors.Join(fmt.Errorf("raft log entry %d is missing or corrupt", next), err))
 		}
 	}
 }

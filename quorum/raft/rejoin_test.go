@@ -1,0 +1,108 @@
+package raft
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"kvorum/metadatalog/nodedir"
+	"kvorum/quorum/raft/internal/unstable"
+)
+
+func TestVerifyTellsCorruptionFromATornWrite(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.giveDisks()
+	for range 2 { // The second start moves the first entries to a table.
+		c.start()
+		n, claim := c.lead()
+		c.write(n, claim, 20, 3000)
+		if err := n.host.Verify(); err != nil {
+			t.Fatalf("a running replica: %v", err)
+		}
+		n.stop()
+	}
+	const wal, db = "*/*/logdb-0/*.log", "*/*/logdb-0/"
+	flip := func(b []byte) []byte { b[len(b)/2] ^= 1; return b }
+	halve := func(b []byte) []byte { return b[:len(b)/2] }
+	for _, test := range []struct {
+		name, file     string
+		damage         func([]byte) []byte
+		noMark, intact bool
+	}{
+		{name: "torn write", file: wal, damage: func(b []byte) []byte { return append(b, b[:12]...) }, intact: true},
+		{name: "corrupt mark", file: unstable.SyncMarkFile, damage: flip, intact: true},
+		{name: "truncated WAL", file: wal, damage: halve},
+		{name: "empty WAL", file: wal, damage: func([]byte) []byte { return nil }},
+		{name: "last entry", file: wal, damage: func(b []byte) []byte { clear(b[len(b)-1000:]); return b }},
+		{name: "flipped bit without a mark", file: wal, damage: flip, noMark: true},
+		{name: "zeroed page without a mark", file: wal, damage: func(b []byte) []byte { clear(b[:4096]); return b }, noMark: true},
+		{name: "table", file: db + "*.sst", damage: flip},
+		{name: "manifest", file: db + "MANIFEST-*", damage: flip},
+		{name: "truncated manifest", file: db + "MANIFEST-*", damage: halve},
+		{name: "host ID", file: "NODEHOST.ID", damage: flip},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			cfg, dir := &c.nodes[0].cfg, t.TempDir()
+			if err := os.CopyFS(dir, os.DirFS(cfg.raftDir())); err != nil {
+				t.Fatal(err)
+			}
+			damageLast(t, filepath.Join(dir, test.file), test.damage)
+			if test.noMark {
+				damageLast(t, filepath.Join(dir, unstable.SyncMarkFile), halve)
+			}
+			if err := unstable.Verify(dir, cfg.replica().ID()); test.intact && err != nil || !test.intact && !errors.Is(err, nodedir.ErrCorrupt) {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+// damageLast rewrites the last file that matches a pattern.
+func damageLast(t *testing.T, pattern string, damage func([]byte) []byte) {
+	t.Helper()
+	paths, _ := filepath.Glob(pattern)
+	if len(paths) == 0 {
+		t.Fatalf("no file matches %s", pattern)
+	}
+	b, err := os.ReadFile(paths[len(paths)-1])
+	if err == nil {
+		err = os.WriteFile(paths[len(paths)-1], damage(b), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyOneReplicaLeavesAtATime(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	c.lead()
+	leaving := make(chan *testNode, len(c.nodes))
+	try := func(n *testNode) {
+		if n.host.PrepareToLeave(t.Context()) == nil {
+			leaving <- n
+		}
+	}
+	var all sync.WaitGroup
+	for _, n := range c.nodes {
+		all.Go(func() { try(n) })
+	}
+	all.Wait()
+	until(t, "a replica may leave", func() bool {
+		if len(leaving) == 0 {
+			try(c.nodes[0])
+		}
+		return len(leaving) > 0
+	})
+	first := <-leaving
+	second := c.nodes[int(first.cfg.NodeID)%len(c.nodes)]
+	try(second)
+	first.stop()
+	try(second)
+	if len(leaving) > 0 {
+		t.Error("two replicas may leave")
+	}
+}
