@@ -317,6 +317,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.logs(out)
 	c.setAside(out)
 	c.strays(out)
+	collect(out, scrubMetrics, c.b.scrubber.Stats())
 	collect(out, retentionHoldMetrics, c.b.visible.Load())
 	c.tiering(out)
 	c.mirrors(out)

@@ -24,6 +24,7 @@ import (
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
+	"kvorum/broker/scrub"
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
@@ -46,6 +47,7 @@ type services struct {
 	ownDisks    []*diskspace.Disk          // the disks whose monitors this broker runs
 	dirs        *logdirs.Dirs
 	replicas    *replica.Partitions
+	scrubber    *scrub.Scrubber
 	mirroring   *mirroring.Service
 	mirrorSync  *syncer.Syncer
 	groups      *group.Groups
@@ -117,6 +119,7 @@ func (b *Broker) openServices() {
 	b.openShares()
 	b.mirrorSync = b.newMirrorSync()
 	b.redirector = b.newRedirector()
+	b.scrubber = b.newScrubber()
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
@@ -130,7 +133,7 @@ func (b *Broker) openServices() {
 		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
 		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
 		RemoteStatus: b.remoteStatus, DescribeMirrors: b.describeMirrors, MirrorSync: b.mirrorSync, RetentionHolds: b.describeRetentionHolds,
-		Redirects: b.redirector, Clock: clock.System, Log: b.logger.With("component", "handler"),
+		Scrubber: b.scrubber, Redirects: b.redirector, Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
 
@@ -239,6 +242,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, faultObserver{b.replicas, b.redirector}) })
+	running.Go(func() { b.scrubber.Run(ctx) })
 	running.Go(func() { b.redirector.Run(ctx) })
 	running.Go(func() { b.markRequiredRelease(ctx) })
 	running.Go(func() { b.mirroring.Run(ctx) })

@@ -16,6 +16,7 @@ import (
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
+	"kvorum/protocol/scrubbing"
 )
 
 var brokerRoutes = web.Routes{
@@ -59,6 +60,7 @@ type brokerList struct {
 type brokerDetails struct {
 	brokerStatus
 	Configs  configform.Form   `json:"configs"`
+	Scrub    *scrubbing.Status `json:"scrub,omitempty"`
 	Problems map[string]string `json:"problems,omitempty"`
 }
 
@@ -148,6 +150,7 @@ func loadBroker(v *web.Request) (d brokerDetails, err error) {
 		d.Problems[configsPart] = "The configs are unavailable, because the broker is not responding."
 		return d, nil
 	}
+	d.loadScrub(v)
 	switch d.Configs, err = loadBrokerConfigs(v); {
 	case web.IsDenied(err):
 		d.Problems[configsPart] = "Viewing the configs requires " + web.DescribeClusterConfigs + "."
@@ -213,7 +216,7 @@ func showBroker(v *web.Request, d brokerDetails) markup.Part {
 			widget.StatOf("Replicas", widget.Grouped(d.Replicas)), widget.StatOf("Size", widget.Size(d.size())),
 			widget.StatOf("Records produced", recordRate(d.ProducedRate, d.Unmeasured)),
 			widget.StatOf("Records replicated", recordRate(d.ReplicatedRate, d.Unmeasured))),
-		brokerFigures(), dirs, brokerTopicsTable(v, &d.brokerStatus), configs,
+		brokerFigures(), dirs, d.showScrub(v), brokerTopicsTable(v, &d.brokerStatus), configs,
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/loadmeter"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/broker/repair"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/storage/producer"
@@ -83,6 +84,8 @@ type Config struct {
 	Problems func() []problem.Problem
 	// RemoteStatus reports on the tiered partitions that this broker leads. If it is nil, there are none.
 	RemoteStatus func() []remotestatus.Partition
+	// Scrubber serves DescribeScrub, StartScrub and CompareReplica.
+	Scrubber Scrubber
 	// RetentionHolds lists the held topics, and measures the partitions that this broker leads.
 	RetentionHolds func(context.Context, protocol.RetentionHoldsQuery) protocol.RetentionHolds
 	// DescribeMirrors returns the mirrors with the status of this broker's work on them.
@@ -117,6 +120,7 @@ type Replicas interface {
 	// Load describes a replica, whose files have the given size, for DescribeLoad.
 	Load(tp kafka.TopicPartition, size int64) (kafka.TopicID, load.Replica, bool)
 	TruncationGuard() *replica.TruncationGuard
+	Repairs() *repair.Repairer
 	ServeRangeRead(*kmsg.FetchRequest) *kmsg.FetchResponse
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
@@ -207,6 +211,10 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeGuardrails, h.guard(kind, h.describeGuardrails))
 	out.Bind(protocol.KeyAlterGuardrails, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeRetentionHolds, h.guard(kind, reply(h.describeRetentionHolds)))
+	out.Bind(protocol.KeyDescribeScrub, h.guard(kind, reply(h.scrub)))
+	out.Bind(protocol.KeyStartScrub, h.guard(kind, reply(h.scrub)))
+	out.Bind(protocol.KeyCompareReplica, h.guard(kind, reply(h.compareReplica)))
+	out.Bind(protocol.KeySkipCorruptRecords, h.guard(kind, reply(h.skipCorruptRecords)))
 	out.Bind(protocol.KeyAlterRetentionHolds, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))

@@ -16,7 +16,7 @@ import (
 )
 
 // Fault classifies a storage error by its scope. FaultOf is the only classifier, and it decides whether a log or a log directory goes offline.
-// docs/operate/repair.md shows the classes as a table.
+// docs/operate/corruption.md describes the classes.
 type Fault int8
 
 const (

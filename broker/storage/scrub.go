@@ -6,6 +6,8 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/direct"
 	"kvorum/protocol/batch"
 )
 
@@ -17,24 +19,80 @@ type BatchSum struct {
 	Size       int64
 }
 
-// Scrub verifies about maxBytes of one segment from an offset on, and records any corruption. It calls each for every intact batch, and returns the offset
-// at which to continue and the size of those batches. It returns ErrRewriteAborted if the segment has changed meanwhile.
-func (l *Log) Scrub(from kafka.Offset, maxBytes int64, each func(BatchSum)) (next kafka.Offset, read int64, err error) {
+// Scrub reads about maxBytes of one segment from the device, within the offsets [from, to), and records any corruption. An unreadable sector counts as
+// corruption. Scrub calls each for every intact batch, and returns the offset at which to continue and the number of bytes read. It returns
+// ErrRewriteAborted if the segment has changed meanwhile.
+func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(BatchSum)) (next kafka.Offset, read int64, err error) {
 	if err := l.check(); err != nil {
 		return from, 0, err
 	}
+	l.appending.Lock()
 	all := *l.segments.Load()
+	s := l.stateOf(all[max(floor(all, from), 0)])
+	l.appending.Unlock()
 	var reached batchscan.Cursor
-	_, err = l.inspect(all[max(floor(all, from), 0)], examination{
-		from: from, bytes: maxBytes, reached: &reached,
+	found, read, err := l.examineDevice(s, examination{
+		from: from, to: to, bytes: maxBytes, reached: &reached,
 		each: func(h batchscan.Header, v batch.View) error {
-			read += h.Size
 			each(BatchSum{Base: h.Base, Last: h.Last, Epoch: h.Epoch, CRC: v.CRC(), Size: h.Size})
 			return nil
 		},
 	})
-	if errors.Is(err, filecache.ErrGone) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.current(s) || errors.Is(err, filecache.ErrGone) {
 		return from, read, ErrRewriteAborted
 	}
+	l.addCorruptions(s.segment, found)
 	return max(from, reached.Offset), read, l.searchFailed(err)
+}
+
+// examineDevice is like examine, but bypasses the page cache.
+func (l *Log) examineDevice(s segmentState, e examination) (found []Corruption, read int64, _ error) {
+	if s.bytes > 0 {
+		if f, err := s.log.Acquire(); err == nil { // Otherwise, examine handles the error.
+			defer s.log.Release()
+			device := direct.NewReader(f)
+			defer device.Release()
+			e.file = vfs.ZeroUnreadable(device)
+			e.start = s.batchStartingAt(e.file, e.from)
+			found, err = l.examine(s, e)
+			return found, device.BytesRead, err
+		}
+	}
+	found, err := l.examine(s, e)
+	return found, 0, err
+}
+
+// batchStartingAt returns the boundary before the batch whose base offset is at, or nil. It reads only headers, so that consecutive calls of Scrub read no
+// large batch twice.
+func (s segmentState) batchStartingAt(f vfs.File, at kafka.Offset) *batchscan.Cursor {
+	if at <= s.base {
+		return nil
+	}
+	entry, err := s.offsets.Lookup(at - 1)
+	if err != nil {
+		return nil
+	}
+	headers := batchscan.Headers(f, s.log.Name())
+	defer headers.Release()
+	for previous := (batchscan.Header{Position: entry.Position, Last: kafka.NoOffset}); previous.Last < at; {
+		h, err := headers.Next(previous.End(), s.bytes)
+		if err != nil {
+			break
+		}
+		if h.Base == at && previous.Last == at-1 {
+			return &batchscan.Cursor{Position: h.Position, Offset: at}
+		}
+		previous = h
+	}
+	return nil
+}
+
+// SegmentBases returns the base offsets of the local segments in ascending order.
+func (l *Log) SegmentBases() (bases []kafka.Offset) {
+	for _, s := range *l.segments.Load() {
+		bases = append(bases, s.base)
+	}
+	return bases
 }

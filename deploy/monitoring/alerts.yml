@@ -167,9 +167,46 @@ groups:
         annotations:
           summary: Topic {{ $labels.topic }} has corrupt records on {{ $labels.instance }}
           description: >-
-            A follower repairs corrupt records automatically, but a leader does not. Move leadership off the broker with
-            `kvorum cluster maintenance start --broker ID`. When this alert clears, run `kvorum cluster maintenance stop --broker ID`.
-          manual: docs/operate/repair.md#corrupt-log-segments
+            The automatic repair has not finished. `kvorum cluster health` shows why, for example a stopped replica or a full disk.
+          manual: docs/operate/corruption.md#scrubbing
+
+      - alert: KvorumRecordsUnrecoverable
+        expr: kvorum_log_unrecoverable_ranges > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Corrupt records have no intact copy on {{ $labels.instance }}
+          description: >-
+            Consumers cannot read past the records. `kvorum cluster health` lists the offsets, and `kvorum partitions skip-corrupt` skips them.
+          manual: docs/operate/corruption.md#no-intact-copy
+
+      - alert: KvorumReplicasDiffer
+        expr: kvorum_scrub_mismatched_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A replica differs from another in-sync replica on {{ $labels.instance }}
+          description: >-
+            All checksums are valid, so the brokers cannot tell which replica is right. `kvorum cluster health` lists the brokers and offsets.
+          manual: docs/operate/corruption.md#replica-mismatch
+
+      - alert: KvorumRepeatedCorruption
+        expr: increase(kvorum_log_corrupt_segments_total[7d]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: Corruption was found repeatedly on {{ $labels.instance }}
+          description: >-
+            A disk may be failing. Check the kernel log and the SMART data, run `kvorum cluster scrub`, and replace the disk.
+          manual: docs/operate/repair.md#broker-disk-failure
+
+      - alert: KvorumScrubOverdue
+        expr: kvorum_scrub_oldest_unscrubbed_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Scrubbing is overdue on {{ $labels.instance }}
+          description: >-
+            Corruption can remain undetected. Raise kvorum.scrub.bytes.per.second, and check `kvorum cluster scrub --dry-run` for errors.
+          manual: docs/operate/corruption.md#scrubbing
 
       - alert: KvorumRecordsSetAside
         expr: sum by (cluster, instance) (kvorum_set_aside_copies{committed="true"}) > 0

@@ -3,15 +3,12 @@ package durability
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/cluster"
@@ -23,7 +20,6 @@ import (
 var procedures = map[string]func(*procedure){
 	lostBrokerDisk:                    (*procedure).brokerDiskIsLost,
 	"Broker disk full":                (*procedure).brokerDiskIsFull,
-	"Corrupt log segments":            (*procedure).recordsAreCorrupt,
 	"Topic undelete":                  (*procedure).topicWasDeleted,
 	"Controller down":                 (*procedure).controllerIsDown,
 	lostControllerDisk:                (*procedure).controllerDiskIsLost,
@@ -205,30 +201,6 @@ func (p *procedure) brokerDiskIsFull() {
 	p.once()
 	small.Free() // Removing the filler file simulates the space freed by deleting the topic.
 	p.repeat(nil)
-}
-
-func (p *procedure) recordsAreCorrupt() {
-	p.start(p.reference())
-	p.quiesce()
-	n := p.Nodes[0]
-	p.Must(p.ctx, "kvorum partitions elect")
-	topics, err := p.Admin().ListTopics(p.ctx, cluster.Topic)
-	p.NoError(err)
-	partitions := topics[cluster.Topic].Partitions.Sorted()
-	led := slices.IndexFunc(partitions, func(d kadm.PartitionDetail) bool { return d.Leader == n.ID })
-	if led < 0 {
-		p.t.Fatalf("%s leads no partition: %v", n, partitions)
-	}
-	segment, err := os.OpenFile(glob(p.t, n.DataDir(), fmt.Sprintf("%s-%d/*.log", cluster.Topic, led))[0], os.O_WRONLY, 0)
-	p.NoError(err)
-	_, err = segment.WriteAt([]byte{0xff, 0xff, 0xff, 0xff}, 8) // The length of the first batch.
-	p.NoError(errors.Join(err, segment.Close()))
-	if out, err := p.Run(p.ctx, fmt.Sprintf("kvorum topic consume %s -p %d -o :end", cluster.Topic, led)); err == nil {
-		p.t.Fatalf("a consumer does not notice the corrupt batch:\n%s", out)
-	}
-	p.once()
-	p.repeat(n)
-	p.once()
 }
 
 // topicWasDeleted gives each node its own disk, because brokers retain deleted topics only while 20% of the disk is free.

@@ -96,7 +96,7 @@ func TestAlerts(t *testing.T) {
 	_, rules := alerts(t)
 	for _, r := range rules {
 		// The disks of this test are tmpfs, which cannot be frozen. Tiered storage and mirrors have tests of their own.
-		if !s.fired[r.Alert] && r.Alert != "KvorumDiskStalled" && !(query{expr: r.Expr}).optional() {
+		if !s.fired[r.Alert] && r.Alert != "KvorumDiskStalled" && !(query{expr: r.Expr}).optional() && !strings.Contains(string(read(t, scrubAlertTests)), r.Alert) {
 			t.Errorf("%s never fired", r.Alert)
 		}
 	}
@@ -154,23 +154,30 @@ func (s *testCluster) brokerDies() {
 	s.resolves(func() { s.run("partitions elect") }, "KvorumLeadersMoved")
 }
 
-// recordsAreCorrupt corrupts a leader's log segment. The replica is repaired once leadership has moved to another broker.
+// recordsAreCorrupt corrupts a batch on every replica, and then skips it.
 func (s *testCluster) recordsAreCorrupt() {
-	topics, err := s.admin.ListTopics(s.ctx, topic)
-	if err != nil {
-		s.Fatal(err)
-	}
-	leader := topics[topic].Partitions[0].Leader
 	for _, b := range s.brokers {
-		if b.ID == leader {
-			corruptFirstBatch(s.T, b.DataDir())
+		corruptFirstBatch(s.T, b.DataDir())
+	}
+	s.run("cluster scrub --topics " + topic)
+	s.fires(nil, "KvorumRecordsDamaged", "KvorumRecordsUnrecoverable")
+	s.run("partitions skip-corrupt " + topic + "-0 --yes")
+	s.resolves(nil, "KvorumRecordsDamaged", "KvorumRecordsUnrecoverable")
+	for _, b := range s.brokers {
+		copies, _ := filepath.Glob(filepath.Join(b.DataDir(), "kvorum-set-aside-*.records")) // The pattern is valid.
+		for _, path := range copies {
+			s.run("partitions set-aside delete --yes " + strings.TrimSuffix(strings.TrimPrefix(filepath.Base(path), "kvorum-set-aside-"), ".records"))
 		}
 	}
-	corrupt := firstPartitionConsumer(s.T, s.seeds[0])
-	s.fires(func() { readCorruptBatch(s.ctx, corrupt) }, "KvorumRecordsDamaged")
-	s.run(fmt.Sprint("cluster maintenance start --broker ", leader))
-	s.resolves(nil, "KvorumRecordsDamaged")
-	s.run(fmt.Sprint("cluster maintenance stop --broker ", leader))
+}
+
+const scrubAlertTests = "testdata/scrub-alerts.yml"
+
+func TestScrubAlerts(t *testing.T) {
+	requirePrometheus(t)
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", scrubAlertTests).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 }
 
 // foreignNodeAppears starts a single-node cluster that Prometheus scrapes as part of this cluster. The node's certificates are about to expire, and

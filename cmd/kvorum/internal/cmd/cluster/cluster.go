@@ -29,7 +29,7 @@ func Command() *cobra.Command {
 	connect.AddAsNode(cmd.PersistentFlags())
 	cmd.AddCommand(infoCommand(&flags), brokersCommand(&flags), healthCommand(&flags), configCommand(&flags), logDirsCommand(&flags),
 		balancerCommand(&flags), maintenanceCommand(&flags), decommissionCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags),
-		restoreCommand(&flags))
+		restoreCommand(&flags), scrubCommand(&flags))
 	return cmd
 }
 

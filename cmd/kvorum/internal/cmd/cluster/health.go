@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/scrub"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -22,7 +23,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  - that a controller is active, and how far the other controllers lag\n" +
 			"  - that each broker responds, and its disk usage\n" +
 			"  - for offline, under-min-ISR, at-min-ISR and under-replicated partitions\n" +
-			"  - for problems that only a kvorum node itself can detect, such as a lost log\n" +
+			"  - for problems that only a kvorum node itself can detect, such as a lost or corrupt log\n" +
 			"  - for mirrors that have stopped or cannot reach their source\n\n" +
 			"For offline partitions, it lists the replicas that the leader election is waiting for. Partitions\n" +
 			"that are not led by their preferred replica are counted, but are not a problem.\n\n" +
@@ -39,7 +40,8 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || send-alert",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				probe := balancing.Probe(ctx, c)
+				probe, unscrubbed := balancing.Probe(ctx, c), scrub.ProbeAge(ctx, c)
+				defer unscrubbed()
 				defer probe()
 				h, err := c.Health(ctx)
 				if err != nil {
@@ -64,9 +66,10 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 					err = out.Print(cmd, struct {
 						*admin.Health
 						Advisories []advisory `json:"advisories,omitempty"`
-					}{h, advisories}, nil)
+						Unscrubbed int        `json:"oldest_unscrubbed_hours,omitempty"`
+					}{h, advisories, int(unscrubbed().Hours())}, nil)
 				} else {
-					showHealth(cmd, flags, h)
+					showHealth(cmd, flags, h, int(unscrubbed().Hours()))
 					showAdvisories(cmd.OutOrStdout(), advisories)
 				}
 				if err == nil && !h.Healthy {
@@ -80,13 +83,16 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health) {
+func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health, unscrubbedHours int) {
 	w := cmd.OutOrStdout()
 	state, brokers := "healthy", "brokers"
 	if !h.Healthy {
 		state, brokers = "not healthy", "available brokers"
 	}
 	output.Fprintf(w, "%s: %s, %s %s\n", state, output.Count(h.Partitions, "partition"), brokers, output.IDs(h.Brokers))
+	if unscrubbedHours > 0 {
+		output.Fprintf(w, "oldest unscrubbed data: %s\n", output.Count(unscrubbedHours, "hour"))
+	}
 	for _, f := range groupFindings(h.Findings) {
 		output.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f.Finding), f.Meaning, f.Remedy)
 		if len(f.Partitions) > 0 {

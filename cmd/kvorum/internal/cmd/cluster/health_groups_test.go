@@ -27,7 +27,7 @@ func TestBucketOutageIsPrintedOnce(t *testing.T) {
 	var out strings.Builder
 	cmd := new(cobra.Command)
 	cmd.SetOut(&out)
-	showHealth(cmd, nil, h)
+	showHealth(cmd, nil, h, 0)
 	want := `
 broker 1: get probe/1: refused: consumers wait; full in 9 hours
   action: fix it

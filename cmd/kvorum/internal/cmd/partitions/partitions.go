@@ -27,7 +27,8 @@ func Command() *cobra.Command {
 	}
 	flags.Add(cmd)
 	cmd.AddCommand(listCommand(&flags), moveCommand(&flags), balanceCommand(&flags), statusCommand(&flags),
-		waitCommand(&flags), throttleCommand(&flags), cancelCommand(&flags), electCommand(&flags), setAsideCommand(&flags), straysCommand(&flags))
+		waitCommand(&flags), throttleCommand(&flags), cancelCommand(&flags), electCommand(&flags), setAsideCommand(&flags), straysCommand(&flags),
+		skipCorruptCommand(&flags))
 	return cmd
 }
 

@@ -1,0 +1,34 @@
+package handler
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/repair"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+	"kvorum/protocol/scrubbing"
+)
+
+// skipCorruptRecords handles a kvorum-specific request. The leader gives up records of which no intact copy exists.
+func (h *Handlers) skipCorruptRecords(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
+	return serveScrubbing(c, req, func(q scrubbing.Skip) (any, []byte, error) {
+		switch {
+		case !c.mayTopic(kmsg.ACLOperationDelete, req.Subject):
+			return nil, nil, errcode.New(errcode.TopicAuthorizationFailed, "skipping corrupt records requires DELETE on the topic")
+		case q.From < 0 || q.To <= q.From:
+			return nil, nil, errcode.New(errcode.InvalidRequest, "invalid offset range %d to %d", q.From, q.To)
+		case q.ValidateOnly:
+			c.AuditOnlyIfDenied()
+		}
+		p := kafka.TopicPartition{Topic: req.Subject, Partition: q.Partition}
+		skipped, err := h.cfg.Replicas.Repairs().Skip(ctx, p, q.From, q.To, repair.SkipOptions{DryRun: q.ValidateOnly, Force: q.Force})
+		ranges := make([]scrubbing.Range, len(skipped))
+		for i, r := range skipped {
+			ranges[i] = scrubbing.Range(r)
+		}
+		return ranges, nil, err
+	})
+}

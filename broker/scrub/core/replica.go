@@ -1,0 +1,182 @@
+// Package core makes the decisions of the scrubber: when a replica is due, which broker drives its pass, and which differences between replicas are
+// legitimate. Package scrub does the I/O. Times are wall clock milliseconds, because they are stored.
+package core
+
+import (
+	"hash/crc32"
+	"slices"
+	"strconv"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol/scrubbing"
+)
+
+// LeaseMs is how long a broker leaves a pass to another broker after that broker's last request.
+const LeaseMs = 10_000
+
+// Key identifies a partition.
+type Key struct {
+	TopicID   kafka.TopicID     `json:"topic_id"`
+	Partition kafka.PartitionID `json:"partition"`
+}
+
+// NodeFiles is the key of the entry that schedules the check of the metadata log, and of the other files that belong to no replica.
+var NodeFiles = Key{TopicID: kafka.MetadataTopicID}
+
+// Pass is an unfinished scrub of one replica. The zero value means that there is none.
+type Pass struct {
+	StartedMs int64 `json:"started_ms"`
+	// Every local offset below Next has been read. End is the log end offset at the start of the pass.
+	Next  kafka.Offset `json:"next"`
+	End   kafka.Offset `json:"end"`
+	Bytes int64        `json:"bytes"`
+}
+
+// ReadAll reports whether the pass has read all of its records.
+func (p Pass) ReadAll() bool { return p.StartedMs != 0 && p.Next >= p.End }
+
+// Mismatch spans all known conflicts with one other replica.
+type Mismatch struct {
+	Peer kafka.BrokerID `json:"peer"`
+	scrubbing.Range
+}
+
+// Replica is the scrubber's state of one local replica.
+type Replica struct {
+	Key
+	// SinceMs is the start of the last complete pass, or the time at which the scrubber first saw the replica.
+	SinceMs int64 `json:"since_ms"`
+	Pass    Pass  `json:"pass,omitzero"`
+	// Requested is true while an operator waits for a pass.
+	Requested bool `json:"requested,omitempty"`
+	// Uncompared is true if some step of the latest pass found none of the other replicas available.
+	Uncompared bool `json:"uncompared,omitempty"`
+	// CompactedEnd is the offset below which any replica may have been compacted. It outlasts a change of the cleanup policy.
+	CompactedEnd kafka.Offset `json:"compacted_end,omitempty"`
+	Mismatches   []Mismatch   `json:"mismatches,omitempty"`
+	// Failure is the error that ended the latest attempt.
+	Failure string `json:"failure,omitempty"`
+
+	Topic string `json:"-"`
+	// Size is the size of the log when the replica was last queued, or -1 if it could not be measured.
+	Size int64 `json:"-"`
+
+	driver   kafka.BrokerID // the broker whose request last advanced the pass, at drivenMs
+	drivenMs int64
+}
+
+// Name returns the topic name and the partition.
+func (r *Replica) Name() kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+}
+
+// Due reports whether the replica needs a pass. Each partition has a fixed time within the interval, which spreads the reads and is the same on all
+// brokers. A pass shortly before that time counts, so that clock skew causes no second pass.
+func (r *Replica) Due(nowMs, intervalMs int64) bool {
+	switch {
+	case r.Requested:
+		return true
+	case intervalMs <= 0:
+		return false
+	case r.Pass.StartedMs != 0 || r.Failure != "":
+		return true
+	}
+	hash := crc32.ChecksumIEEE([]byte(r.TopicID.String() + strconv.Itoa(int(r.Partition))))
+	phase := int64(float64(hash) / (1 << 32) * float64(intervalMs))
+	latest := nowMs - (nowMs+intervalMs-phase)%intervalMs
+	return latest > r.SinceMs+intervalMs/10
+}
+
+// Request asks for a pass that starts now. A pass that an operator has already requested continues.
+func (r *Replica) Request() {
+	if !r.Requested {
+		r.Requested, r.Pass, r.Failure, r.drivenMs = true, Pass{}, "", 0
+	}
+}
+
+// Step is one read of a pass.
+type Step struct {
+	Read   scrubbing.Range
+	Bytes  int64
+	LogEnd kafka.Offset
+	// Uncompared is true if the partition has other replicas, but none took part.
+	Uncompared bool
+}
+
+// Advance records a step, and reports whether it continues the pass. A step from offset 0 starts a pass if there is none.
+func (r *Replica) Advance(s Step, nowMs int64) bool {
+	if s.Read.From > r.Pass.Next {
+		return false
+	}
+	if r.Pass.StartedMs == 0 {
+		r.Pass, r.Uncompared = Pass{StartedMs: nowMs, End: s.LogEnd}, false
+	}
+	r.Pass.End = min(r.Pass.End, s.LogEnd) // The log may have been truncated.
+	if s.Read.To > r.Pass.Next {
+		r.Pass.Next, r.Pass.Bytes, r.Uncompared = s.Read.To, r.Pass.Bytes+s.Bytes, r.Uncompared || s.Uncompared
+	}
+	return true
+}
+
+// Follow records a step that another broker drove, so that this broker need not read the range again. A replica with a mismatch drives its own pass,
+// because only the driver learns that the mismatch is gone.
+func (r *Replica) Follow(s Step, driver kafka.BrokerID, last bool, nowMs int64) {
+	if len(r.Mismatches) > 0 || !r.Advance(s, nowMs) {
+		return
+	}
+	if r.driver, r.drivenMs = driver, nowMs; last {
+		r.drivenMs = 0
+	}
+}
+
+// Yields reports whether this broker leaves the pass to another. Of two brokers that are both driving, the one with the lower ID continues.
+func (r *Replica) Yields(self kafka.BrokerID, driving bool, nowMs int64) bool {
+	leased := r.drivenMs != 0 && nowMs >= r.drivenMs && nowMs < r.drivenMs+LeaseMs
+	return leased && (!driving || r.driver < self)
+}
+
+// Finish completes the pass if it has read everything. A request may have restarted it.
+func (r *Replica) Finish() bool {
+	if !r.Pass.ReadAll() {
+		return false
+	}
+	r.SinceMs, r.Pass, r.Requested, r.Failure = r.Pass.StartedMs, Pass{}, false, ""
+	return true
+}
+
+// FinishEmpty completes a pass that has no records to read.
+func (r *Replica) FinishEmpty(nowMs int64) {
+	r.Pass, r.Uncompared = Pass{StartedMs: nowMs}, false
+	r.Finish()
+}
+
+// Fail ends an attempt. The replica keeps its age, and the next attempt continues the pass.
+func (r *Replica) Fail(reason string) { r.Requested, r.Failure = false, reason }
+
+// Compared records the conflicts with a peer in a range, and reports whether they open a mismatch. A pass moves upward, so it resolves a mismatch from its
+// start.
+func (r *Replica) Compared(peer kafka.BrokerID, compared scrubbing.Range, conflicts []scrubbing.Range) (opened bool) {
+	var open scrubbing.Range
+	i := slices.IndexFunc(r.Mismatches, func(m Mismatch) bool { return m.Peer == peer })
+	if i >= 0 {
+		if open = r.Mismatches[i].Range; compared.From <= open.From {
+			open.From = max(open.From, compared.To)
+		}
+		r.Mismatches = slices.Delete(r.Mismatches, i, i+1)
+	}
+	for _, c := range conflicts {
+		if open.From >= open.To {
+			open = c
+		}
+		open = span(open, c)
+	}
+	if open.From < open.To {
+		r.Mismatches = append(r.Mismatches, Mismatch{Peer: peer, Range: open})
+	}
+	return i < 0 && len(conflicts) > 0
+}
+
+// DropObsolete forgets the mismatches with brokers that are no longer replicas, and in records that are no longer local.
+func (r *Replica) DropObsolete(replicas []kafka.BrokerID, localStart kafka.Offset) {
+	r.Mismatches = slices.DeleteFunc(r.Mismatches, func(m Mismatch) bool { return m.To <= localStart || !slices.Contains(replicas, m.Peer) })
+}

@@ -1,0 +1,90 @@
+package core
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+)
+
+const (
+	hour int64 = 3_600_000
+	day        = 24 * hour
+	week       = 7 * day
+	now        = 3000 * week
+)
+
+func step(from, to kafka.Offset) Step { return Step{Read: offsets(from, to)[0], LogEnd: 100} }
+
+func TestPassesAreWeeklyAndSpread(t *testing.T) {
+	var perDay [7]int
+	for p := range kafka.PartitionID(140) {
+		r := Replica{Key: Key{Partition: p}, SinceMs: now}
+		for at := now; at < now+4*week; at += hour {
+			if r.Due(at, 0) || at-r.SinceMs > week*11/10+hour {
+				t.Fatalf("partition %d at hour %d: %+v", p, (at-now)/hour, r)
+			}
+			if r.Due(at, week) {
+				r.Advance(step(0, 100), at)
+				r.Finish()
+				perDay[at/day%7]++
+			}
+		}
+	}
+	if slices.Min(perDay[:]) < 40 || slices.Max(perDay[:]) > 120 {
+		t.Errorf("passes per weekday: %v, want about 80", perDay)
+	}
+}
+
+func TestFollowerDrivesWhatItMissed(t *testing.T) {
+	var r Replica
+	r.Follow(step(0, 10), 2, false, now)
+	if !r.Yields(1, false, now) || r.Yields(1, true, now) || !r.Yields(3, true, now) {
+		t.Error("only a driver with a lower ID may continue")
+	}
+	r.Follow(step(20, 100), 2, false, now+LeaseMs)
+	if r.Pass.Next != 10 || r.Finish() || r.Yields(3, false, now+LeaseMs) {
+		t.Errorf("after a missed step: %+v", r)
+	}
+	if r.Request(); r.Advance(step(10, 100), now) {
+		t.Error("reads before a request counted")
+	}
+	r.Advance(step(0, 60), now)
+	if r.Advance(Step{Read: offsets(60, 60)[0], LogEnd: 50}, now+1); !r.Finish() || r.Requested || r.SinceMs != now {
+		t.Errorf("after a truncation: %+v", r)
+	}
+}
+
+func TestMismatchLastsUntilItsWholeRangeMatches(t *testing.T) {
+	r := Replica{SinceMs: now}
+	if !r.Compared(2, offsets(0, 50)[0], offsets(40, 50)) || r.Compared(2, offsets(50, 100)[0], offsets(60, 70)) {
+		t.Error("only the first conflict opens a mismatch")
+	}
+	r.Compared(3, offsets(0, 100)[0], nil)
+	r.Compared(2, offsets(45, 100)[0], nil)
+	if want := []Mismatch{{2, offsets(40, 70)[0]}}; !slices.Equal(r.Mismatches, want) {
+		t.Errorf("got %v, want %v", r.Mismatches, want)
+	}
+	r.Compared(2, offsets(0, 50)[0], nil)
+	r.Compared(2, offsets(50, 100)[0], nil)
+	if got := r.Problems(1, now+3*week, week); len(got) != 1 || got[0].Kind != problem.ScrubOverdue {
+		t.Errorf("got %+v, want only an overdue scrub", got)
+	}
+}
+
+func TestStateFileDetectsEveryFlippedBit(t *testing.T) {
+	want := []Replica{{SinceMs: now, Pass: Pass{now, 1, 2, 3}, Requested: true, Failure: "<a>", Mismatches: []Mismatch{{2, offsets(4, 7)[0]}}}}
+	data, _ := EncodeState(want)
+	if got, err := DecodeState(data); !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	for bit := range 8 * len(data) {
+		flipped := slices.Clone(data)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		if got, err := DecodeState(flipped); err == nil && !reflect.DeepEqual(got, want) {
+			t.Errorf("accepted %s", flipped)
+		}
+	}
+}

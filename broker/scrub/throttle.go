@@ -1,0 +1,35 @@
+package scrub
+
+import (
+	"context"
+	"time"
+
+	"kvorum/internal/clock"
+)
+
+// minCharge is the least that a read counts, which also limits the operations per second on many small files.
+const minCharge = 32 << 10
+
+// throttle runs one read at a time, within a rate. Idle time earns no burst.
+type throttle struct {
+	rate func() int64 // bytes per second
+	turn chan struct{}
+	next time.Time // belongs to the holder of turn
+}
+
+// do waits until the rate allows another read, and calls read, which returns its size.
+func (t *throttle) do(ctx context.Context, read func() (int64, error)) error {
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if wait := time.Until(t.next); wait > 0 && !clock.Sleep(ctx, wait) {
+		return ctx.Err()
+	}
+	started := time.Now()
+	bytes, err := read()
+	t.next = started.Add(time.Duration(float64(max(bytes, minCharge)) / float64(t.rate()) * float64(time.Second)))
+	return err
+}

@@ -1,0 +1,36 @@
+package scrubbing
+
+import "kvorum/internal/kafka"
+
+// Compare is the document of a CompareReplica request. The receiver scrubs a range of its replica and returns a Summary. Both brokers must be in the ISR.
+type Compare struct {
+	Sender      kafka.BrokerID    `json:"sender"`
+	TopicID     kafka.TopicID     `json:"topic_id"`
+	Partition   kafka.PartitionID `json:"partition"`
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+	// Read is the range to scrub.
+	Read Range `json:"read"`
+	// CompactedEnd is the same as in Summary, for the sender.
+	CompactedEnd kafka.Offset `json:"compacted_end"`
+	// Comparable is the part of Read that is local and committed on the sender.
+	Comparable Range `json:"comparable"`
+	// ListBatches requests the input of the digest, in the Data of the response.
+	ListBatches bool `json:"list_batches,omitempty"`
+	// Last is true if the sender's pass ends with this range.
+	Last bool `json:"last,omitempty"`
+	// Missing, if set, is an offset that the receiver lacks although the sender has it. The receiver starts a repair and reads nothing.
+	Missing *kafka.Offset `json:"missing,omitempty"`
+}
+
+// Summary is the document of a CompareReplica response.
+type Summary struct {
+	// Next is the first offset that was not read. A broker limits the bytes that it reads for one request.
+	Next kafka.Offset `json:"next"`
+	// Comparable is the part of the request's comparable range that was read, and is local and committed. Digest covers the batches that overlap it.
+	Comparable Range  `json:"comparable"`
+	Digest     []byte `json:"digest"`
+	// Corrupt lists the known corruption in the range.
+	Corrupt []Range `json:"corrupt,omitempty"`
+	// CompactedEnd is the offset below which compaction may have removed or rewritten batches.
+	CompactedEnd kafka.Offset `json:"compacted_end"`
+}
