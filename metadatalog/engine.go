@@ -264,7 +264,8 @@ func (e *engine) rewrite(from, to kafka.Offset, next state, a Append, wait bool)
 	for _, entry := range next.epochs {
 		err = errors.Join(err, b.Set(epochKey(lo[:0], entry.Epoch), offsetValue(entry.Start), nil))
 	}
-	err = errors.Join(err, b.Set(keyStart, startValue(next.start, next.startEpoch), nil),
+	// All private values are written again. If the table with the removed batches is lost, no gap reveals that these values were lost with it.
+	err = errors.Join(err, setSmall(b, next.applied, next.private), b.Set(keyStart, startValue(next.start, next.startEpoch), nil),
 		b.Set(keyBytes, bytesValue(next.bytes), nil), setSmall(b, a.AppliedIndex, a.Private))
 	if err != nil {
 		return err

@@ -34,8 +34,8 @@ type Options struct {
 	Log *slog.Logger
 	// Verify makes Open read the whole store first. If the store is corrupt, Open leaves it unchanged, and the error matches nodedir.ErrCorrupt.
 	Verify bool
-	// OnFailure is called if the open store finds a corrupt file or can no longer write, even in the background. It must not block. Calls to the store
-	// may never return afterward, so the process must end. It may be nil.
+	// OnFailure receives errors from the open store, even in the background, and must not block. After an error that matches nodedir.ErrCorrupt, the
+	// store keeps running. After any other error, calls to the store may never return, so the process must end. It may be nil.
 	OnFailure func(error)
 	// ReadOnly opens an existing store without changing its directory. Writes return an error. A read-only store still takes the store's lock.
 	ReadOnly bool

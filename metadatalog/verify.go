@@ -51,7 +51,7 @@ func verifyBatches(e *engine) error {
 		return err
 	}
 	defer it.Close()
-	next := e.state.start
+	next, size := e.state.start, int64(0)
 	for valid := it.First(); valid; valid = it.Next() {
 		v, err := storedBatch(it.Key(), it.Value())
 		if err != nil {
@@ -60,7 +60,10 @@ func verifyBatches(e *engine) error {
 		if v.BaseOffset() != next {
 			return fmt.Errorf("%w: expected offset %d, found offset %d", ErrCorrupt, next, v.BaseOffset())
 		}
-		next = v.EndOffset()
+		next, size = v.EndOffset(), size+int64(len(v))
+	}
+	if it.Error() == nil && size != e.state.bytes {
+		return fmt.Errorf("%w: the size of its batches differs from the recorded size", ErrCorrupt)
 	}
 	return it.Error()
 }

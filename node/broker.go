@@ -27,7 +27,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		Node: n.cfg, ClusterID: n.meta.ClusterID, Dialer: n.dialer, Budget: n.budget, Events: n.meter.Events(),
 		Disk: n.disk, ShutdownTimeout: n.options.ShutdownTimeout, Intercept: n.options.Intercept, Trail: n.trails,
 		Ready: func() { close(serving) }, Logger: n.options.Logger, NodeProblems: n.dependencyProblems,
-		CheckMetadata: n.integrity.check, MetadataFailed: n.integrity.fail,
+		CheckMetadata: n.integrity.check, MetadataFailed: n.integrity.storeFailed,
 	}
 	if n.authorizer != nil {
 		cfg.Authorizer = n.authorizer

@@ -75,6 +75,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	}
 	autoJoin := identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed
 	raftConfig.Disk, raftConfig.ReplacesLost, raftConfig.OnFailure = n.disk, autoJoin, n.integrity.fail
+	raftConfig.VerifyCheckpoint = n.integrity.checkCheckpoint
 	if err := n.disk.WaitForSpace(ctx); err != nil {
 		return nil, err
 	}
@@ -134,11 +135,11 @@ func ownAddress(a net.Addr) netip.Addr {
 
 // openLog opens the metadata log store and starts Raft on it.
 func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err error) {
-	o := metadatalog.Options{Log: cfg.Logger, WaitForSpace: c.disk.WaitToRetry, Verify: true, OnFailure: c.integrity.fail}
+	o := metadatalog.Options{Log: cfg.Logger, WaitForSpace: c.disk.WaitToRetry, Verify: true, OnFailure: c.integrity.storeFailed}
 	if c.store, err = metadatalog.Open(filepath.Join(cfg.Dir, nodedir.StoreDir), o); err != nil {
 		return err
 	}
-	if err := c.checkMark(c.readMark(), c.store.EndOffset()); err != nil {
+	if err := c.checkMark(c.readMark(c.instance).Offset, c.store.EndOffset()); err != nil {
 		return err
 	}
 	if c.ahead, err = quorum.StartReadAhead(cfg.Dir); err != nil {

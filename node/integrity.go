@@ -14,6 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/snapshot"
 )
 
 const (
@@ -67,19 +68,49 @@ func (i *integrity) check(ctx context.Context) error {
 		return nil
 	}
 	err := files.verify(ctx)
-	if errors.Is(err, nodedir.ErrCorrupt) && i.damage.CompareAndSwap(nil, &metadataDamage{cause: newRepair(err).Cause}) {
-		offer(i.found, err)
+	if errors.Is(err, nodedir.ErrCorrupt) {
+		i.report(err)
 	}
 	return err
 }
 
-// watchMetadata checks the open metadata log until stop is called. It calls end to restart the roles for a repair.
-func (n *running) watchMetadata(ctx context.Context, c *controllerRole, end context.CancelCauseFunc) (stop func()) {
+// checkCheckpoint is like check for one .checkpoint file.
+func (i *integrity) checkCheckpoint(path string) error {
+	err := verifyCheckpoint(path)
+	if errors.Is(err, snapshot.ErrCorrupt) {
+		i.report(nodedir.AsCorrupt(err))
+	}
+	return err
+}
+
+// storeFailed implements metadatalog.Options.OnFailure. The store survives a compaction that finds corruption.
+func (i *integrity) storeFailed(err error) {
+	if errors.Is(err, nodedir.ErrCorrupt) {
+		i.report(err)
+	} else {
+		i.fail(err)
+	}
+}
+
+// report publishes latent corruption and starts its repair.
+func (i *integrity) report(damage error) {
+	if i.damage.CompareAndSwap(nil, &metadataDamage{cause: newRepair(damage).Cause}) {
+		offer(i.found, damage)
+	}
+}
+
+// reset forgets the files of roles that have stopped.
+func (i *integrity) reset() {
 	select {
-	case <-n.integrity.found: // It concerns the files of the previous roles.
+	case <-i.found:
 	default:
 	}
-	n.integrity.damage.Store(nil)
+	i.files.Store(nil)
+	i.damage.Store(nil)
+}
+
+// watchMetadata checks the open metadata log until stop is called. It calls end to restart the roles for a repair.
+func (n *running) watchMetadata(ctx context.Context, c *controllerRole, end context.CancelCauseFunc) (stop func()) {
 	n.integrity.files.Store(&metadataFiles{cfg: n.cfg, controller: c})
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup

@@ -38,7 +38,7 @@ func (n *running) runAndRepair(ctx context.Context, end context.CancelCauseFunc)
 func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFunc) (*repairRecord, error) {
 	roles, stop := context.WithCancel(ctx)
 	defer stop()
-	n.integrity.files.Store(nil)
+	n.integrity.reset()
 	ended := make(chan error, 1)
 	go func() { ended <- n.run(roles, end) }()
 	select {

@@ -31,12 +31,14 @@ type metadataMark struct {
 	// Instance is the controller's formatting instance. A controller that was formatted again starts with an empty log.
 	Instance  uint64       `json:"instance"`
 	EndOffset kafka.Offset `json:"end_offset"`
+	// Epoch is the epoch of the last record before EndOffset, or 0 if it is unknown.
+	Epoch kafka.LeaderEpoch `json:"epoch,omitempty"`
 }
 
 // markDirs returns the directories that hold a copy of the mark.
-func (c *controllerRole) markDirs() []string {
-	others := slices.DeleteFunc(slices.Clone(c.cfg.LogDirs), func(dir string) bool { return dir == c.cfg.MetadataLogDir })
-	return append([]string{c.cfg.MetadataLogDir}, others...)
+func (n *running) markDirs() []string {
+	others := slices.DeleteFunc(slices.Clone(n.cfg.LogDirs), func(dir string) bool { return dir == n.cfg.MetadataLogDir })
+	return append([]string{n.cfg.MetadataLogDir}, others...)
 }
 
 // checkMark fails if the metadata log ends before the mark.
@@ -50,18 +52,18 @@ func (c *controllerRole) checkMark(mark, end kafka.Offset) error {
 
 // readMark returns the highest offset in any copy of the mark. It ignores a copy that it cannot read, so that a failed log directory does not prevent
 // a start.
-func (c *controllerRole) readMark() (end kafka.Offset) {
-	for _, dir := range c.markDirs() {
+func (n *running) readMark(instance uint64) (end kafka.EpochOffset) {
+	for _, dir := range n.markDirs() {
 		path := filepath.Join(dir, markFile)
 		var mark metadataMark
 		text, err := os.ReadFile(path)
 		if err == nil {
 			err = nodedir.DecodeJSON(path, text, &mark)
 		}
-		if err == nil && mark.Instance == c.instance {
-			end = max(end, mark.EndOffset)
+		if err == nil && mark.Instance == instance && mark.EndOffset > end.Offset {
+			end = kafka.EpochOffset{Offset: mark.EndOffset, Epoch: mark.Epoch}
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			c.options.Logger.Warn("ignoring an unreadable metadata mark", "path", path, "error", err)
+			n.options.Logger.Warn("ignoring an unreadable metadata mark", "path", path, "error", err)
 		}
 	}
 	return end
@@ -70,10 +72,10 @@ func (c *controllerRole) readMark() (end kafka.Offset) {
 // keepMark advances the mark periodically, and once more when ctx ends. A failed log directory does not affect the
 // other copies, and is logged only once.
 func (c *controllerRole) keepMark(ctx context.Context) {
-	marked, failing := map[string]kafka.Offset{}, map[string]bool{}
+	marked, failing := map[string]kafka.EpochOffset{}, map[string]bool{}
 	for running := true; running; {
 		running = clock.Sleep(ctx, markInterval)
-		end := c.store.EndOffset()
+		end := c.store.EpochEnd(c.store.LastEpoch())
 		behind := slices.DeleteFunc(c.markDirs(), func(dir string) bool { return marked[dir] == end })
 		if len(behind) == 0 || c.disk.Status().State != diskspace.Enough || c.storageLost() {
 			continue
@@ -96,9 +98,9 @@ func (c *controllerRole) keepMark(ctx context.Context) {
 }
 
 // writeMark writes only to a formatted directory, because any other may be the mount point of a missing disk.
-func (c *controllerRole) writeMark(dir string, end kafka.Offset) error {
+func (c *controllerRole) writeMark(dir string, end kafka.EpochOffset) error {
 	if _, err := nodedir.ReadMeta(dir); err != nil {
 		return err
 	}
-	return nodedir.WriteJSON(filepath.Join(dir, markFile), metadataMark{Instance: c.instance, EndOffset: end})
+	return nodedir.WriteJSON(filepath.Join(dir, markFile), metadataMark{Instance: c.instance, EndOffset: end.Offset, Epoch: end.Epoch})
 }

@@ -36,6 +36,8 @@ type repairRecord struct {
 	Cause string    `json:"cause"`
 	// Voter is true if the controller was a voter when the repair started.
 	Voter bool `json:"voter,omitempty"`
+	// Peers holds Raft addresses of voters, which the configuration may lack.
+	Peers map[kafka.NodeID]string `json:"peers,omitempty"`
 }
 
 func newRepair(damage error) *repairRecord {
@@ -93,6 +95,9 @@ func (n *running) scheduleRepair(damage error) error {
 		return err
 	}
 	r := newRepair(damage)
+	if f := n.integrity.files.Load(); f != nil && f.controller != nil {
+		r.Peers = f.controller.log.PeerAddresses()
+	}
 	if err := nodedir.WriteJSON(pendingRepairPath(n.cfg), r); err != nil {
 		return err
 	}
@@ -114,7 +119,6 @@ func (n *running) repairMetadata(ctx context.Context, r *repairRecord) error {
 	} else if err != nil {
 		return n.cannotRepair(r, err)
 	}
-	n.integrity.damage.Store(nil)
 	n.dependencies.refresh(repairCheck, n.repairProblems)
 	n.options.Logger.Warn("set the corrupt metadata log aside, copying the metadata from the quorum", "directory", corruptDir(n.cfg))
 	return nil
@@ -163,8 +167,10 @@ func (n *running) rejoinQuorum(ctx context.Context, r *repairRecord) error {
 	} else if err != nil {
 		return err
 	}
+	applied := n.readMark(identity.Instance)
 	identity.Instance = newInstance(identity.Instance)
 	joining := joiningIdentity(identity)
+	maps.Copy(joining.Others, r.Peers)
 	if len(joining.Others) == 0 && len(n.cfg.Raft.Voters) < 2 {
 		return errors.New("kvorum.raft.voters lists no other controller; add the others, or use `kvorum quorum recover` if there are none")
 	}
@@ -173,16 +179,16 @@ func (n *running) rejoinQuorum(ctx context.Context, r *repairRecord) error {
 		return err
 	}
 	rejoin := raft.Rejoin{
-		WasVoter: r.Voter,
-		RecordVoter: func() error {
-			r.Voter = true
+		Applied: applied, WasVoter: r.Voter,
+		RecordVoter: func(others map[kafka.NodeID]string) error {
+			r.Voter, r.Peers = true, others
 			return nodedir.WriteJSON(pendingRepairPath(n.cfg), r)
 		},
 		Reset: func(voter bool) error {
 			if err := setAside(n.cfg, r); err != nil {
 				return err
 			}
-			if !voter {
+			if !voter || identity.Joins {
 				identity = joining
 			}
 			return nodedir.WriteIdentity(cfg.Dir, identity)

@@ -35,7 +35,7 @@ type metadataFiles struct {
 func (f *metadataFiles) verify(ctx context.Context) error {
 	var mark kafka.Offset
 	if f.controller != nil {
-		mark = f.controller.readMark()
+		mark = f.controller.readMark(f.controller.instance).Offset
 	}
 	last, repeats := "", 0
 	for range verifyAttempts {
@@ -98,7 +98,10 @@ func verifyCheckpoints(dir string, logStart kafka.Offset) error {
 	if latest.Offset == 0 {
 		return nil
 	}
-	path := filepath.Join(dir, snapshot.Name(latest))
+	return verifyCheckpoint(filepath.Join(dir, snapshot.Name(latest)))
+}
+
+func verifyCheckpoint(path string) error {
 	file, err := vfs.Default.Open(path)
 	if err != nil {
 		return err

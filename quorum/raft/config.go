@@ -82,6 +82,8 @@ type Config struct {
 	// Disk monitors the disk that holds Dir, and may be nil. While the disk is full, writes block and this controller does not act as leader. While it
 	// is low on space, this controller prefers that another one leads.
 	Disk *diskspace.Disk
+	// VerifyCheckpoint checks a .checkpoint file before it is sent to another replica. It may be nil.
+	VerifyCheckpoint func(path string) error
 	// OnFailure receives the errors after which Raft cannot continue, and must not block. The replica has stopped voting by then, Start and Close may
 	// never return, and the process must end. If it is nil, such errors cause a panic.
 	OnFailure func(error)

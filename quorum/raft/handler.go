@@ -63,6 +63,8 @@ func (h *Host) handleExchange(request membership.Exchange) membership.Exchange {
 	if request.Replace || request.Observe || request.Why == healthQuery {
 		e.Why = h.handleMemberRequest(request)
 		e.Members = *h.members.Load()
+	} else if h.lacks(request.Why) {
+		e.Why = logLacks
 	}
 	return e
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,8 @@ type Host struct {
 	memberList atomic.Pointer[memberList]
 	// hasOtherVoters is set before another replica becomes a voter.
 	hasOtherVoters atomic.Bool
+	// cannotSend has capacity 1. It signals that a peer needs a snapshot, and that this replica's checkpoint is corrupt.
+	cannotSend chan struct{}
 	// leaving is set while this replica intends to stop for a repair.
 	leaving atomic.Bool
 	// ignorePanics ends the reports of dragonboat's panics to OnFailure. It may be nil.
@@ -112,7 +115,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 		membersChanged: make(chan struct{}, 1), removal: make(chan struct{}, 1), removalRecorded: make(chan struct{}), leaderDisconnected: make(chan struct{}, 1),
 		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}), peersSilent: make(chan struct{}, 1),
 		contradicted: make(chan string, 1), diverged: make(chan error, 1), peerDiverged: make(chan Replica, membership.MaxControllers),
-		addresses: transport.NewAddresses(cfg.addressOf, cfg.TLS != nil), unsupported: unstable.Check(),
+		addresses: transport.NewAddresses(cfg.addressOf, cfg.TLS != nil), unsupported: unstable.Check(), cannotSend: make(chan struct{}, 1),
 	}
 	h.addresses.SetLogged(cfg.Logged)
 	own, _ := cfg.peer(cfg.NodeID)
@@ -249,7 +252,10 @@ func (h *Host) run() (err error) {
 	}
 	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {
-			err = nodedir.AsCorrupt(fmt.Errorf("raft: the raft log in %s cannot be used: %w", h.cfg.raftDir(), unstable.Recovered(r)))
+			err = fmt.Errorf("raft: the raft log in %s cannot be used: %w", h.cfg.raftDir(), unstable.Recovered(r))
+			if _, bug := r.(runtime.Error); !bug {
+				err = nodedir.AsCorrupt(err)
+			}
 		}
 	}()
 	if h.node, err = dragonboat.NewNodeHost(h.nodeConfig()); err != nil {
@@ -322,6 +328,8 @@ func (h *Host) serve() {
 		h.machine.awaitSpace = func() { _ = h.cfg.Disk.WaitForSpace(ctx) } // on shutdown, continue without waiting
 		h.wait.Go(func() { h.watchDisk(ctx) })
 	}
+	h.machine.maySend = h.maySendCheckpoint
+	h.wait.Go(func() { h.yieldToIntact(ctx) })
 	close(h.machine.ready)
 	h.wait.Go(func() { h.redeliverTimeoutNow(ctx, h.transport.Deliver) })
 	if h.injector != nil {

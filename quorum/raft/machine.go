@@ -42,6 +42,9 @@ type machine struct {
 	// awaitSpace blocks until the disk has free space. It is nil if the disk is not monitored.
 	awaitSpace func()
 
+	// maySend reports whether a checkpoint is intact. It may be nil.
+	maySend func(path string) bool
+
 	state atomic.Pointer[State]
 	// applied is the Raft index of the last applied command. Unlike the store's applied index, it can be read without waiting for a write.
 	applied atomic.Uint64
@@ -169,6 +172,9 @@ func (m *machine) PrepareSnapshot() (any, error) { return takeCopy(m.store, m.di
 func (m *machine) SaveSnapshot(taken any, w io.Writer, stop <-chan struct{}) error {
 	c := taken.(*stateCopy)
 	defer c.close()
+	if c.checkpoint != nil && m.maySend != nil && !m.maySend(c.checkpoint.Name()) {
+		return statemachine.ErrSnapshotAborted
+	}
 	err := c.write(&stoppableWriter{w: w, stop: stop})
 	for _, sentinel := range []error{statemachine.ErrSnapshotStreaming, statemachine.ErrSnapshotStopped, statemachine.ErrSnapshotAborted} {
 		if errors.Is(err, sentinel) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,6 +38,52 @@ func (h *Host) Verify() error {
 func (h *Host) fail(err error) {
 	h.leads.withdraw()
 	h.cfg.OnFailure(fmt.Errorf("raft: %w", err))
+}
+
+// maySendCheckpoint keeps a corrupt checkpoint from spreading to another replica.
+func (h *Host) maySendCheckpoint(path string) bool {
+	if h.cfg.VerifyCheckpoint == nil {
+		return true
+	}
+	err := h.cfg.VerifyCheckpoint(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // A newer checkpoint can replace it at any time.
+		wake(h.cannotSend)
+	}
+	return err == nil
+}
+
+// yieldToIntact offers leadership to each other voter in turn while this replica cannot send a snapshot.
+func (h *Host) yieldToIntact(ctx context.Context) {
+	for attempt := 0; ; attempt++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.cannotSend:
+		}
+		if others := h.others(); len(others) > 0 && h.leads.now.Load().Self {
+			_ = h.TransferLeadership(others[attempt%len(others)]) // The next failed snapshot causes another attempt.
+		}
+		clock.Sleep(ctx, transferTimeout)
+	}
+}
+
+// The values of Exchange.Why with which a node checks that the quorum has the metadata that the node has applied.
+const (
+	logQuery = "has offset %d of epoch %d?"
+	logLacks = "missing"
+)
+
+// lacks reports whether text is a logQuery for records that this replica does not have. Epoch 0 matches any epoch.
+func (h *Host) lacks(text string) bool {
+	var at kafka.EpochOffset
+	if _, err := fmt.Sscanf(text, logQuery, &at.Offset, &at.Epoch); err != nil || at.Offset <= h.store.LogStart() {
+		return false
+	}
+	if at.Epoch == 0 {
+		return h.store.EndOffset() < at.Offset
+	}
+	end := h.store.EpochEnd(at.Epoch)
+	return end.Epoch != at.Epoch || end.Offset < at.Offset
 }
 
 // The values of Exchange.Why with which a replica finds out whether it may leave. A healthy voter responds with no text, as releases up to 0.9.0 always do.
@@ -81,6 +129,11 @@ func (h *Host) PrepareToLeave(ctx context.Context) (err error) {
 	return nil
 }
 
+// PeerAddresses returns the Raft addresses of the other voters.
+func (h *Host) PeerAddresses() map[kafka.NodeID]string {
+	return h.addresses.Others(h.self.NodeID, *h.members.Load())
+}
+
 // CheckReplaceable returns an error if the membership file in dir shows that the replica must not be replaced automatically.
 func CheckReplaceable(dir string) error {
 	file, _, _ := membership.Load(dir) // If the file is corrupt, the other controllers decide.
@@ -101,10 +154,12 @@ func IsReplicaFile(name string) bool {
 
 // Rejoin replaces a node's stopped replica with a new one in the same role. It keeps the directory ID.
 type Rejoin struct {
+	// Applied is the end of the metadata that the node is known to have applied. The node does not join a quorum that has lost any of it.
+	Applied kafka.EpochOffset
 	// WasVoter is true if an earlier attempt has called RecordVoter, and may therefore have removed the old replica.
 	WasVoter bool
-	// RecordVoter must durably record that the old replica is a voter. It is called before the membership changes.
-	RecordVoter func() error
+	// RecordVoter must durably record that the old replica is a voter, and the other voters' addresses. It is called before the membership changes.
+	RecordVoter func(others map[kafka.NodeID]string) error
 	// Reset must durably replace the old replica's files with the new identity. It is called after a majority has committed the change.
 	Reset func(voter bool) error
 }
@@ -117,48 +172,66 @@ func (r *Rejoin) Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer h.transport.Close()
-	reasons := make([]string, len(cfg.Peers))
+	reasons := map[kafka.NodeID]string{} // Its keys are the peers to contact.
+	for _, p := range cfg.Peers {
+		reasons[p.NodeID] = ""
+	}
+	delete(reasons, cfg.NodeID)
 	for ok := true; ok; ok = clock.Sleep(ctx, replaceEvery) {
-		for i, p := range cfg.Peers {
-			if p.NodeID == cfg.NodeID {
-				continue
-			}
-			e, err := r.request(ctx, h, p.NodeID)
+		for _, peer := range slices.Sorted(maps.Keys(reasons)) {
+			e, err := r.request(ctx, h, peer)
 			if err == nil {
 				return r.complete(ctx, h, e)
 			}
-			if ctx.Err() == nil {
-				reasons[i] = fmt.Sprintf("controller %d: %v", p.NodeID, err)
+			if ctx.Err() == nil || reasons[peer] == "" {
+				reasons[peer] = fmt.Sprintf("controller %d: %v", peer, err)
+			}
+			if _, known := reasons[e.Self.NodeID]; e.Settled && !known && len(reasons) < MaxControllers {
+				reasons[e.Self.NodeID] = "" // The peer has redirected the request to the leader.
 			}
 		}
 	}
-	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })
-	return fmt.Errorf("no majority of the controllers has accepted a new replica (%s)", strings.Join(reasons, "; "))
+	return fmt.Errorf("no majority of the controllers has accepted a new replica (%s)", strings.Join(slices.Sorted(maps.Values(reasons)), "; "))
 }
 
 // request makes one attempt through a peer. Only a leader that a majority has confirmed accepts an observer or responds with isVoter.
 func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membership.Exchange, error) {
-	if r.WasVoter {
-		return h.requestReplacementAt(ctx, peer)
-	}
-	e, err := h.requestObserveAtLeader(ctx, peer)
+	e, err := h.transport.Exchange(ctx, peer, membership.Exchange{Self: h.self, Why: fmt.Sprintf(logQuery, r.Applied.Offset, r.Applied.Epoch)})
 	switch {
 	case err != nil:
 		return e, err
 	case !e.Settled:
 		return e, errors.New("its quorum has not formed yet")
-	case e.Why == "":
+	case e.Why == logLacks:
+		return e, errors.New("it lacks metadata that this node has applied")
+	case h.hasSuccessor(e.Members):
+		return e, errSuperseded
+	case r.WasVoter:
+		return h.requestReplacementAt(ctx, peer)
+	}
+	e, err = h.requestObserveAtLeader(ctx, peer)
+	switch {
+	case err != nil:
+		return e, err
+	case e.Settled && e.Why == "":
 		return e, nil
 	case !strings.Contains(e.Why, isVoter):
 		return e, errors.New(e.Why)
-	case indexOf(e.Members, h.self.NodeID, h.self.DirectoryID) < 0:
-		return e, errors.New("another directory has replaced this one")
+	case h.hasSuccessor(e.Members):
+		return e, errSuperseded
 	}
-	if err := r.RecordVoter(); err != nil {
+	if err := r.RecordVoter(h.addresses.Others(h.self.NodeID, e.Members)); err != nil {
 		return e, err
 	}
 	r.WasVoter = true
 	return h.requestReplacementAt(ctx, e.Self.NodeID)
+}
+
+var errSuperseded = errors.New("another directory has replaced this one")
+
+// hasSuccessor reports whether this node is a voter with another directory.
+func (h *Host) hasSuccessor(voters []Replica) bool {
+	return slices.ContainsFunc(voters, func(v Replica) bool { return v.NodeID == h.self.NodeID && v.DirectoryID != h.self.DirectoryID })
 }
 
 func (r *Rejoin) complete(ctx context.Context, h *Host, e membership.Exchange) error {

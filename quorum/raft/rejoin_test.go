@@ -1,12 +1,18 @@
 package raft
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/quorum/raft/internal/unstable"
 )
@@ -105,4 +111,79 @@ func TestOnlyOneReplicaLeavesAtATime(t *testing.T) {
 	if len(leaving) > 0 {
 		t.Error("two replicas may leave")
 	}
+}
+
+// rejoin replaces a stopped node's replica, and returns whether the new one is a voter.
+func (n *testNode) rejoin(timeout time.Duration, applied kafka.EpochOffset) (voter bool, err error) {
+	n.cfg.Instance, n.cfg.Dir = n.cfg.Instance+100, n.t.TempDir()
+	ctx, cancel := context.WithTimeout(n.t.Context(), timeout)
+	defer cancel()
+	r := Rejoin{Applied: applied, RecordVoter: func(map[kafka.NodeID]string) error { return nil }, Reset: func(bool) error { return nil }}
+	if err := r.Run(ctx, n.cfg); err != nil {
+		return false, err
+	}
+	return r.WasVoter, n.start()
+}
+
+func TestRejoinKeepsTheRoleAndNeedsACompleteMajority(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	_, claim := c.lead()
+	observer, first := c.joining(4), c.nodes[0]
+	if err := observer.start(); err != nil {
+		t.Fatal(err)
+	}
+	applied := kafka.EpochOffset{Offset: claim.End, Epoch: claim.Epoch}
+	for _, n := range []*testNode{observer, first} {
+		n.stop()
+		if voter, err := n.rejoin(testTimeout, applied); err != nil || voter != (n == first) {
+			t.Fatalf("node %d: got voter=%t, %v", n.cfg.NodeID, voter, err)
+		}
+		c.caughtUp(claim.End)
+	}
+	first.stop()
+	if _, err := first.rejoin(time.Second, kafka.EpochOffset{Offset: claim.End + 1, Epoch: claim.Epoch}); err == nil {
+		t.Fatal("the node joined a quorum that lacks its metadata")
+	}
+	c.nodes[1].stop()
+	if _, err := first.rejoin(time.Second, applied); err == nil || !strings.Contains(err.Error(), "no majority") {
+		t.Errorf("without a majority: got %v", err)
+	}
+}
+
+func TestRejoinReceivesAnIntactSnapshot(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	var corrupt, sender atomic.Int32 // The first node that tries to send its checkpoint has a corrupt one.
+	for _, n := range c.nodes {
+		id := int32(n.cfg.NodeID)
+		n.cfg.SnapshotEntries, n.cfg.CompactionOverhead = 20, 5
+		n.cfg.VerifyCheckpoint = func(string) error {
+			if corrupt.CompareAndSwap(0, id); corrupt.Load() == id {
+				return syscall.EIO
+			}
+			sender.Store(id)
+			return nil
+		}
+	}
+	c.start()
+	leader, claim := c.lead()
+	_, claim = c.write(leader, claim, 60, 100)
+	c.caughtUp(claim.End)
+	for _, n := range c.nodes {
+		n.awaitCompaction(func(first, _ uint64) bool { return first > 1 })
+		writeCheckpoint(t, n, claim.End, claim.Epoch)
+	}
+	n := c.nodes[0]
+	n.stop()
+	if _, err := n.rejoin(testTimeout, kafka.EpochOffset{}); err != nil {
+		t.Fatal(err)
+	}
+	c.caughtUp(claim.End)
+	if sender.Load() == 0 {
+		t.Error("the snapshot did not come from the intact replica")
+	}
+	n.stop()
+	damageLast(t, filepath.Join(n.cfg.raftDir(), "*/*/snapshot-part-*/*/*/*.gbsnap"), func(b []byte) []byte { b[1030] ^= 1; return b })
+	n.refused("checksum mismatch")
 }

@@ -41,7 +41,7 @@ func withDirectoryHint(s *configfile.Settings, err error) error {
 	if !errors.As(err, &rejected) {
 		return err
 	}
-	below := func(dir string) bool { return strings.HasPrefix(rejected.Path, dir) }
+	below := func(dir string) bool { return strings.HasPrefix(filepath.Clean(rejected.Path), filepath.Clean(dir)) }
 	switch {
 	case errors.Is(err, fs.ErrPermission) && slices.ContainsFunc(s.Node.Directories(), below):
 		return fmt.Errorf("%w: the log directories must be owned by the user that runs this process (UID %d)", err, os.Getuid())
