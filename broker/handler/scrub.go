@@ -60,6 +60,9 @@ func (h *Handlers) compareReplica(ctx context.Context, c *call, req *protocol.Do
 		if q.Read.From < 0 || q.Read.To <= q.Read.From {
 			return nil, nil, errcode.New(errcode.InvalidRequest, "invalid offset range %d to %d", q.Read.From, q.Read.To)
 		}
+		if len(q.FindLive) > scrubbing.MaxFindLive {
+			return nil, nil, errcode.New(errcode.InvalidRequest, "the request can list at most %d ranges", scrubbing.MaxFindLive)
+		}
 		return h.cfg.Scrubber.Compare(ctx, q)
 	})
 }

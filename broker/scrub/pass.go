@@ -1,7 +1,6 @@
 package scrub
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -46,14 +45,15 @@ func (s *Scrubber) scrub(ctx context.Context, key core.Key) (done bool) {
 		l, err := s.open(key)
 		switch {
 		case err != nil && s.cfg.Dirs.CorruptionIn(r.Name()) != nil: // The repair reports this log, and replaces it.
-			s.state.update(key, func(r *core.Replica) { r.Fail("") })
+			s.state.update(key, func(r *core.Replica) { r.Requested, r.Failure = false, "" })
 			return true
 		case err != nil:
 			failures = maxAttempts
 		case r.Pass.ReadAll() && s.awaitsRepair(l): // Rebuilding a derived file needs intact records.
 			return false
 		case r.Pass.ReadAll():
-			done, err = s.finish(ctx, l)
+			done, err = s.finish(ctx, l, r.Pass.Checked)
+			failures = max(failures, maxAttempts-2) // This check is too expensive for more than one retry.
 		default:
 			err = s.step(ctx, l, r.Pass)
 		}
@@ -65,13 +65,18 @@ func (s *Scrubber) scrub(ctx context.Context, key core.Key) (done bool) {
 			failures = 0
 		case failures >= maxAttempts:
 			s.cfg.Logger.Warn("cannot scrub a replica", "partition", r.Name().String(), "error", err)
-			s.state.update(key, func(r *core.Replica) { r.Fail(err.Error()) })
+			s.fail(key, err)
 			return true
 		default:
 			clock.Sleep(ctx, stagger)
 		}
 	}
 	return false
+}
+
+func (s *Scrubber) fail(key core.Key, err error) {
+	s.failed = true
+	s.state.update(key, func(r *core.Replica) { r.Fail(err.Error(), nowMs(), s.cfg.IntervalMs()) })
 }
 
 // rejoining reports whether a replica is likely to return to the ISR soon. Its pass waits for that, because only in-sync replicas are compared.
@@ -90,17 +95,26 @@ func (s *Scrubber) checkNodeFiles(ctx context.Context) (done bool) {
 		return false
 	case err != nil:
 		s.cfg.Logger.Warn("the check of the metadata log and the checkpoint files failed", "error", err)
-		s.state.update(core.NodeFiles, func(r *core.Replica) { r.Fail(err.Error()) })
+		s.fail(core.NodeFiles, err)
 	default:
 		s.state.update(core.NodeFiles, func(r *core.Replica) { r.FinishEmpty(nowMs()) })
 	}
 	return true
 }
 
-// finish checks the derived files of a log whose records have been read, and completes the pass.
-func (s *Scrubber) finish(ctx context.Context, l *storage.Log) (done bool, _ error) {
+// finish checks the derived files of a log whose records have been read, and completes the pass. It starts with the segment at offset from.
+func (s *Scrubber) finish(ctx context.Context, l *storage.Log, from kafka.Offset) (done bool, _ error) {
 	var failure error
 	for _, base := range l.SegmentBases() {
+		if base < from {
+			continue
+		}
+		if failure == nil {
+			s.state.update(keyOf(l), func(r *core.Replica) { r.Check(base) })
+			if s.saveIfDue(); base > from && s.interrupted(ctx) {
+				return false, nil
+			}
+		}
 		started := time.Now()
 		failure = cmp.Or(failure, l.CheckDerived(base))
 		if !clock.Sleep(ctx, min(derivedPause*time.Since(started), maxDerivedPause)) {
@@ -132,84 +146,9 @@ func (s *Scrubber) step(ctx context.Context, l *storage.Log, pass core.Pass) err
 		Last:        local.Next >= local.step.LogEnd || pass.StartedMs != 0 && local.Next >= pass.End,
 	}
 	local.step.Uncompared = len(p.Replicas) > 1
-	for _, peer := range p.ISR {
-		if peer == s.cfg.Self {
-			continue
-		}
-		if err := s.compareWith(ctx, l, peer, q, local.Reading); err != nil {
-			s.cfg.Logger.Debug("cannot compare replicas", "partition", l.Partition().String(), "broker", int32(peer), "error", err)
-		} else {
-			local.step.Uncompared = false
-		}
-	}
+	s.compareStep(ctx, l, p.ISR, q, &local)
 	if ctx.Err() == nil {
 		s.state.update(key, func(r *core.Replica) { r.Advance(local.step, nowMs()) })
 	}
 	return ctx.Err()
-}
-
-// compareWith compares a step with one peer. That takes several requests if the peer has much more data in the range.
-func (s *Scrubber) compareWith(ctx context.Context, l *storage.Log, peer kafka.BrokerID, q scrubbing.Compare, local core.Reading) error {
-	for q.Read.From < q.Read.To {
-		if err := s.checkInSync(q, peer); err != nil {
-			return err
-		}
-		theirs, err := s.peers.compare(ctx, peer, q)
-		if err != nil {
-			return err
-		}
-		var conflicts []scrubbing.Range
-		if !bytes.Equal(theirs.Digest, local.Batches.Within(theirs.Comparable).Digest()) && (!q.ListBatches || !core.Compare(local, theirs).None()) {
-			if conflicts, err = s.resolve(ctx, l, peer, q, theirs.Comparable); err != nil {
-				return err
-			}
-		}
-		var opened bool
-		s.state.update(keyOf(l), func(r *core.Replica) {
-			r.CompactedEnd = max(r.CompactedEnd, local.CompactedEnd, theirs.CompactedEnd)
-			opened = r.Compared(peer, scrubbing.Range{From: q.Read.From, To: theirs.Comparable.To}, conflicts)
-		})
-		if opened {
-			s.cfg.Logger.Error("replicas differ although their checksums are valid; see docs/operate/corruption.md",
-				"partition", l.Partition().String(), "broker", int32(peer), "offset", int64(conflicts[0].From))
-			s.state.save()
-		}
-		if theirs.Next <= q.Read.From { // The peer's log ends here.
-			break
-		}
-		q.Read.From = theirs.Next
-	}
-	return nil
-}
-
-// resolve reads a range with different digests again on both brokers, because a repair or a truncation may have changed a log between the first reads. It
-// starts the repair of gaps, and returns the other differences.
-func (s *Scrubber) resolve(
-	ctx context.Context, l *storage.Log, peer kafka.BrokerID, q scrubbing.Compare, differing scrubbing.Range,
-) (conflicts []scrubbing.Range, _ error) {
-	local, err := s.read(ctx, l, core.Intersect(q.Read, differing), maxCompareBytes)
-	if err != nil {
-		return nil, err
-	}
-	q.Read, q.Comparable, q.ListBatches = local.step.Read, local.Comparable, true
-	theirs, err := s.peers.compare(ctx, peer, q)
-	if err == nil {
-		err = s.checkInSync(q, peer)
-	}
-	if err != nil {
-		return nil, err
-	}
-	d := core.Compare(local.Reading, theirs)
-	for _, gap := range d.LocalGaps {
-		if l.MarkMissing(gap.From) != nil {
-			d.Conflicts = append(d.Conflicts, gap)
-		}
-	}
-	for _, gap := range d.PeerGaps {
-		q.Missing = &gap.From
-		if _, err := s.peers.compare(ctx, peer, q); err != nil { // No repair has started, so the gap must stay visible.
-			d.Conflicts = append(d.Conflicts, gap)
-		}
-	}
-	return d.Conflicts, nil
 }

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/scrub/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/scrubbing"
 )
@@ -46,17 +47,22 @@ func (s *Scrubber) open(key core.Key) (*storage.Log, error) {
 }
 
 // read scrubs a range, and stops early after about limit bytes.
-func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64) (r reading, _ error) {
+func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64) (reading, error) {
+	var batches core.Batches
+	r, err := s.scan(ctx, l, want, limit, func(v batch.View) { batches = append(batches, core.BatchOf(v)) })
+	r.Batches = batches
+	return r, err
+}
+
+// scan is like read, but passes the batches to a function.
+func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64, each func(batch.View)) (r reading, _ error) {
 	committed, end := l.HighWatermark(), l.LogEnd()
 	next := max(want.From, l.LocalStart())
-	add := func(b storage.BatchSum) {
-		r.Batches = append(r.Batches, core.Batch{Base: b.Base, Last: b.Last, Epoch: b.Epoch, CRC: b.CRC, Size: uint32(b.Size)})
-	}
 	for charged := int64(0); next < min(want.To, end) && charged < limit; {
 		from := next
 		err := s.throttle.do(ctx, func() (bytes int64, err error) {
 			before := l.Corruptions() // A repair can complete at any time.
-			next, bytes, err = l.Scrub(from, want.To, limit-charged, add)
+			next, bytes, err = l.Scrub(from, want.To, limit-charged, each)
 			for _, c := range slices.Concat(before, l.Corruptions()) {
 				if known := (scrubbing.Range{From: c.From, To: c.To}); known.Overlaps(want) && !slices.Contains(r.Corrupt, known) {
 					r.Corrupt = append(r.Corrupt, known)
@@ -77,18 +83,25 @@ func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Rang
 	r.step.Read, r.step.LogEnd = scrubbing.Range{From: want.From, To: r.Next}, end
 	// Retention and truncation may have removed batches during the read.
 	r.Comparable = core.Intersect(r.step.Read, scrubbing.Range{From: l.LocalStart(), To: min(committed, l.HighWatermark())})
-	r.CompactedEnd = s.compactedEnd(l)
+	r.CleanedEnd, r.CompactedEnd = s.compaction(l)
 	return r, nil
 }
 
-// compactedEnd returns the offset below which compaction may have changed the log. That is all of a compacted topic, because a follower can fetch compacted
-// records into its active segment.
-func (s *Scrubber) compactedEnd(l *storage.Log) kafka.Offset {
-	if l.Config().Compact || s.cfg.Dirs.BeingCleaned(l) {
-		return l.LogEnd()
-	}
+// compaction returns the offsets below which this broker's cleaner, and any cleaner, may have changed the log. The latter is all of a compacted topic, because
+// a follower can fetch compacted records into its active segment.
+func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd, compactedEnd kafka.Offset) {
 	r, _ := s.state.get(keyOf(l))
-	return max(r.CompactedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.DeletionNote().Purge.End)
+	if s.cfg.Dirs.BeingCleaned(l) {
+		cleanedEnd = l.ActiveBase()
+	}
+	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.DeletionNote().Purge.End)
+	if compactedEnd = max(r.CompactedEnd, cleanedEnd); l.Config().Compact {
+		compactedEnd = l.LogEnd()
+	}
+	if r.Pass.FutileSearches >= core.MaxFutileSearches {
+		cleanedEnd = compactedEnd
+	}
+	return cleanedEnd, compactedEnd
 }
 
 // checkInSync returns an error unless this broker and a peer are in the ISR in the leader epoch of a comparison. Other replicas can have records that they
@@ -114,6 +127,10 @@ func (s *Scrubber) Compare(ctx context.Context, q scrubbing.Compare) (summary sc
 	if q.Missing != nil {
 		return summary, nil, l.MarkMissing(*q.Missing)
 	}
+	if len(q.FindLive) > 0 {
+		summary.Live, err = s.findLive(ctx, l, q.FindLive)
+		return summary, nil, err
+	}
 	r, err := s.read(ctx, l, q.Read, maxCompareBytes)
 	if err == nil {
 		err = s.checkInSync(q, q.Sender)
@@ -123,7 +140,9 @@ func (s *Scrubber) Compare(ctx context.Context, q scrubbing.Compare) (summary sc
 	}
 	s.state.update(key, func(state *core.Replica) {
 		state.CompactedEnd = max(state.CompactedEnd, r.CompactedEnd, q.CompactedEnd)
-		state.Follow(r.step, q.Sender, q.Last && r.Next >= min(q.Read.To, r.step.LogEnd), nowMs())
+		if !q.Reread {
+			state.Follow(r.step, q.Sender, q.Last && r.Next >= min(q.Read.To, r.step.LogEnd), nowMs())
+		}
 	})
 	r.Comparable = core.Intersect(r.Comparable, q.Comparable)
 	compared := r.Batches.Within(r.Comparable)

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -34,18 +35,21 @@ type fixture struct {
 	client  *kgo.Client
 }
 
+var oneSegment = []kvorumtest.Option{kvorumtest.PropertyOf(1, "log.segment.bytes", "10000000"), kvorumtest.PropertyOf(2, "log.segment.bytes", "10000000")}
+
 func start(t *testing.T, brokers int, options ...kvorumtest.Option) *fixture {
 	t.Parallel()
 	f := &fixture{T: t, dirs: map[int]string{}}
 	for id := 1; id <= brokers; id++ {
 		f.dirs[id] = t.TempDir()
-		options = append(options, kvorumtest.PropertyOf(id, "log.dirs", filepath.ToSlash(f.dirs[id])),
+		options = slices.Insert(options, 0, kvorumtest.PropertyOf(id, "log.dirs", filepath.ToSlash(f.dirs[id])),
 			kvorumtest.PropertyOf(id, "log.segment.bytes", fmt.Sprint(800_000+id*300_000)))
 	}
 	f.brokers = kvorumtest.StartCluster(t, brokers, append(options, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Replicas: brokers}))...)
 	f.connect()
 	for i := range 80 {
-		f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte{byte(i % 7)}, Value: make([]byte, 50_000)}).FirstErr())
+		key := byte(min(i, 13+i%7)) // Only the keys from offset 13 on recur.
+		f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte{key}, Value: make([]byte, 50_000)}).FirstErr())
 	}
 	return f
 }
@@ -145,24 +149,75 @@ func TestBackgroundScrubRepairs(t *testing.T) {
 	testwait.Until(t, "the segment is repaired", f.edit(2, 3, flipBit))
 }
 
+// editStopped is like edit, and leaves no local evidence of the change.
+func (f *fixture) editStopped(broker, offset int, change func([]byte) []byte) (restored func() bool) {
+	f.restart(broker, func() {
+		restored = f.edit(broker, offset, change)
+		indexes, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*index"))
+		manifests, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*.manifest.deleted"))
+		for _, path := range slices.Concat(indexes, manifests) {
+			f.check(os.Remove(path))
+		}
+	})
+	return restored
+}
+
+func remove([]byte) []byte { return nil }
+
 func TestGapsThatOnlyAnotherReplicaRevealsAreRepaired(t *testing.T) {
 	f := start(t, 2)
-	var restored []func() bool
-	for broker := range f.dirs {
-		f.restart(broker, func() {
-			restored = append(restored, f.edit(broker, 5*broker, func([]byte) []byte { return nil }))
-			indexes, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*index"))
-			manifests, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*.manifest.deleted"))
-			for _, path := range slices.Concat(indexes, manifests) {
-				f.check(os.Remove(path))
-			}
-		})
-	}
-	testwait.Until(t, "the gaps are filled", func() bool { // A restarted broker may not know yet that it is in sync.
+	first, second := f.editStopped(1, 5, remove), f.editStopped(2, 10, remove)
+	testwait.Until(t, "the gaps are filled", func() bool { // A broker may not know yet that the other one is in sync.
 		f.await(f.request(false))
-		return restored[0]() && restored[1]()
+		return first() && second()
 	})
 	f.scrubFindsNothing()
+}
+
+func TestGapInCompactedTopicIsCorruptionOnlyIfItsKeyIsLost(t *testing.T) {
+	f := start(t, 2, kvorumtest.Property("log.cleanup.policy", "compact"), kvorumtest.Property("log.cleaner.enable", "false"))
+	f.editStopped(2, 15, remove)
+	f.scrubFindsNothing()
+	f.editStopped(2, 10, remove)
+	testwait.Until(t, "offset 10 is restored", func() bool {
+		f.await(f.request(false))
+		data, _ := os.ReadFile(f.firstSegment(2))
+		for v, err := range batch.All(data) {
+			if err == nil && v.BaseOffset() == 10 {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func TestBatchShiftedAcrossStepsIsNotCopied(t *testing.T) {
+	f := start(t, 2, oneSegment...)
+	f.editStopped(2, 21, remove) // The first step ends after offset 20.
+	f.editStopped(2, 20, func(b []byte) []byte { b[7]++; return b })
+	f.editStopped(1, 21, remove)
+	for range 2 { // Each broker drives once.
+		testwait.Until(t, "the mismatch is found", func() bool {
+			findings, repairs := f.await(f.request(false))
+			if repairs > 0 {
+				t.Fatal("a batch was copied")
+			}
+			return len(findings) > 0 && findings[0].State == scrubbing.Mismatch
+		})
+		f.restart(2, func() { f.check(os.Remove(filepath.Join(f.dirs[2], "kvorum-scrub-state"))) })
+	}
+}
+
+func TestDeletedActiveSegmentIsRestored(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reports that an open file was deleted")
+	}
+	f := start(t, 2, oneSegment...)
+	restored := f.edit(2, -1, nil)
+	f.check(os.Remove(f.firstSegment(2)))
+	if findings, _ := f.await(f.request(false)); len(findings) > 0 || !restored() {
+		t.Fatalf("restored: %v, findings %+v", restored(), findings)
+	}
 }
 
 func TestMismatchSurvivesRestartsAndIsNotRepaired(t *testing.T) {

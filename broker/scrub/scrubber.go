@@ -29,6 +29,8 @@ const (
 	plansPerInterval = 7 * 24
 	// saveInterval limits the progress that a crash loses. An idle scrubber also rereads its configs at this interval.
 	saveInterval = time.Minute
+	// retryPeriod is the longest time between two plans after a failure.
+	retryPeriod = 5 * time.Minute
 	// rejoinTimeout is how long after startup a pass waits for its replica to return to the ISR.
 	rejoinTimeout = 30 * time.Second
 	// stagger is the delay between the replicas of a partition that become due together, so that one of them drives the pass for all. The first replica
@@ -66,6 +68,7 @@ type Scrubber struct {
 
 	// The remaining fields belong to Run.
 	peers                         peers
+	failed                        bool // an attempt has failed since the last plan
 	startedAt, plannedAt, savedAt time.Time
 }
 
@@ -79,8 +82,8 @@ func New(cfg Config) *Scrubber {
 
 // task is a due replica.
 type task struct {
-	key     core.Key
-	sinceMs int64
+	key                  core.Key
+	sinceMs, requestedMs int64
 	// rank is 0 on the leader, and orders the followers.
 	rank int
 }
@@ -104,9 +107,12 @@ func (s *Scrubber) Run(ctx context.Context) {
 				queue = s.plan()
 			}
 		}
-		busy := len(queue) > 0
+		busy, latest := len(queue) > 0, int64(0)
+		if busy {
+			latest = queue[0].requestedMs // Earlier requests wait for the latest one.
+		}
 		queue = slices.DeleteFunc(queue, func(t task) bool {
-			return time.Since(s.plannedAt) >= time.Duration(t.rank+1)*stagger && !s.interrupted(ctx) && s.scrub(ctx, t.key)
+			return t.requestedMs >= latest && time.Since(s.plannedAt) >= time.Duration(t.rank+1)*stagger && !s.interrupted(ctx) && s.scrub(ctx, t.key)
 		})
 		if wait = stagger / 4; len(queue) == 0 {
 			s.peers.close()
@@ -119,10 +125,14 @@ func (s *Scrubber) Run(ctx context.Context) {
 }
 
 func (s *Scrubber) planPeriod() time.Duration {
-	if interval := time.Duration(s.cfg.IntervalMs()) * time.Millisecond; interval > 0 {
-		return min(max(interval/plansPerInterval, 5*time.Second), time.Hour)
+	period := time.Hour
+	if s.failed {
+		period = retryPeriod
 	}
-	return time.Hour
+	if interval := time.Duration(s.cfg.IntervalMs()) * time.Millisecond; interval > 0 {
+		return min(max(interval/plansPerInterval, 5*time.Second), period)
+	}
+	return period
 }
 
 func (s *Scrubber) planExpired() bool { return time.Since(s.plannedAt) >= s.planPeriod() }
@@ -154,17 +164,20 @@ func (s *Scrubber) plan() []task {
 			t.rank = 1 + slices.Index(p.Replicas, s.cfg.Self)
 		}
 		if due[r.Name()] = true; r.Requested {
+			t.requestedMs = r.RequestedMs
 			requested = append(requested, t)
 		} else {
 			regular = append(regular, t)
 		}
 	})
-	slices.SortFunc(requested, func(a, b task) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortFunc(requested, func(a, b task) int {
+		return cmp.Or(cmp.Compare(b.requestedMs, a.requestedMs), cmp.Compare(a.rank, b.rank))
+	})
 	slices.SortFunc(regular, func(a, b task) int { return cmp.Or(cmp.Compare(a.sinceMs, b.sinceMs), cmp.Compare(a.rank, b.rank)) })
 	if len(due) > 0 {
 		s.measure(func(p kafka.TopicPartition) bool { return due[p] })
 	}
-	s.plannedAt = time.Now()
+	s.plannedAt, s.failed = time.Now(), false
 	if len(requested) > 0 { // A long regular pass must not start while a requested one waits for another broker.
 		return requested
 	}

@@ -31,6 +31,8 @@ type state struct {
 	dirty    bool
 	// lost is true if the file was unreadable. The first replicas are then scrubbed immediately, to find their mismatches again.
 	lost bool
+	// missing is true if there was no file, as after an upgrade. The first replicas are then scrubbed soon.
+	missing bool
 }
 
 func loadState(files vfs.FS, dir string, logger *slog.Logger) *state {
@@ -40,7 +42,7 @@ func loadState(files vfs.FS, dir string, logger *slog.Logger) *state {
 	if err == nil {
 		stored, err = core.DecodeState(data)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if s.missing = errors.Is(err, fs.ErrNotExist); err != nil && !s.missing {
 		logger.Warn("cannot read the scrub state, scrubbing all replicas", "file", s.path, "error", err)
 		s.lost, s.dirty = true, true
 	}
@@ -58,7 +60,7 @@ func (s *state) track(hosted func() []*replica.Partition, visit func(*core.Repli
 	add := func(key core.Key, topic string) *core.Replica {
 		r := s.replicas[key]
 		if r == nil {
-			r, s.dirty = &core.Replica{Key: key, SinceMs: now, Requested: s.lost}, true
+			r, s.dirty = &core.Replica{Key: key, SinceMs: now, Requested: s.lost, Unknown: s.missing}, true
 		}
 		r.Topic, r.SinceMs = topic, min(r.SinceMs, now) // The clock may have been set back.
 		current[key] = r
@@ -71,7 +73,7 @@ func (s *state) track(hosted func() []*replica.Partition, visit func(*core.Repli
 		visit(r, p)
 		s.dirty = s.dirty || len(r.Mismatches) != mismatches || r.CompactedEnd != compactedEnd
 	}
-	s.replicas, s.dirty, s.lost = current, s.dirty || len(current) != len(s.replicas), false
+	s.replicas, s.dirty, s.lost, s.missing = current, s.dirty || len(current) != len(s.replicas), false, false
 }
 
 // each calls visit for every entry. It does not mark the state as changed.
@@ -111,9 +113,10 @@ func (s *state) update(key core.Key, change func(*core.Replica)) {
 
 // request requests a pass of the selected topics.
 func (s *state) request(selected func(topic string) bool) {
+	now := nowMs()
 	s.each(func(r *core.Replica) {
 		if selected(r.Topic) || r.Key == core.NodeFiles {
-			r.Request()
+			r.Request(now)
 			s.dirty = true
 		}
 	})

@@ -66,6 +66,8 @@ func (s *Scrubber) eachAssigned(visit func(core.Replica)) {
 			current.Topic = im.Topic(r.TopicID).Name
 			current.DropObsolete(p.Replicas, 0)
 			visit(current)
+		} else if r.Key == core.NodeFiles {
+			visit(*r)
 		}
 	})
 }

@@ -11,18 +11,10 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// BatchSum identifies the content of an intact batch.
-type BatchSum struct {
-	Base, Last kafka.Offset
-	Epoch      kafka.LeaderEpoch
-	CRC        uint32
-	Size       int64
-}
-
 // Scrub reads about maxBytes of one segment from the device, within the offsets [from, to), and records any corruption. An unreadable sector counts as
-// corruption. Scrub calls each for every intact batch, and returns the offset at which to continue and the number of bytes read. It returns
-// ErrRewriteAborted if the segment has changed meanwhile.
-func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(BatchSum)) (next kafka.Offset, read int64, err error) {
+// corruption. Scrub calls each for every intact batch, which is valid only during the call. It returns the offset at which to continue and the number of
+// bytes read, or ErrRewriteAborted if the segment has changed meanwhile.
+func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)) (next kafka.Offset, read int64, err error) {
 	if err := l.check(); err != nil {
 		return from, 0, err
 	}
@@ -33,8 +25,8 @@ func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(BatchSum)) 
 	var reached batchscan.Cursor
 	found, read, err := l.examineDevice(s, examination{
 		from: from, to: to, bytes: maxBytes, reached: &reached,
-		each: func(h batchscan.Header, v batch.View) error {
-			each(BatchSum{Base: h.Base, Last: h.Last, Epoch: h.Epoch, CRC: v.CRC(), Size: h.Size})
+		each: func(_ batchscan.Header, v batch.View) error {
+			each(v)
 			return nil
 		},
 	})
@@ -56,7 +48,12 @@ func (l *Log) examineDevice(s segmentState, e examination) (found []Corruption, 
 			defer device.Release()
 			e.file = vfs.ZeroUnreadable(device)
 			e.start = s.batchStartingAt(e.file, e.from)
-			found, err = l.examine(s, e)
+			if found, err = l.examine(s, e); device.Unlinked() { // The records would disappear when the file is closed.
+				found = []Corruption{{
+					Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: s.bytes, From: s.base, To: s.end,
+					Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "lost its file, which was deleted or replaced"),
+				}}
+			}
 			return found, device.BytesRead, err
 		}
 	}

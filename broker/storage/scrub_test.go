@@ -11,12 +11,13 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 )
 
 func scrubInSteps(t *testing.T, l *Log) (batches int, total int64) {
 	t.Helper()
 	for at := kafka.Offset(0); at < l.LogEnd(); {
-		next, read, err := l.Scrub(at, math.MaxInt64, 1<<20, func(BatchSum) { batches++ })
+		next, read, err := l.Scrub(at, math.MaxInt64, 1<<20, func(batch.View) { batches++ })
 		if err != nil || next <= at {
 			t.Fatalf("at offset %d: next %d, %v", at, next, err)
 		}

@@ -198,6 +198,16 @@ groups:
             A disk may be failing. Check the kernel log and the SMART data, run `kvorum cluster scrub`, and replace the disk.
           manual: docs/operate/repair.md#broker-disk-failure
 
+      - alert: KvorumMetadataLogCorrupt
+        expr: kvorum_metadata_log_corrupt > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The metadata log is corrupt on {{ $labels.instance }}
+          description: >-
+            The automatic repair needs a healthy majority of the other controllers. Check `kvorum cluster health` and `kvorum quorum status`.
+          manual: docs/operate/repair.md
+
       - alert: KvorumScrubOverdue
         expr: kvorum_scrub_oldest_unscrubbed_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
         for: 1h

@@ -2,6 +2,9 @@ package scrubbing
 
 import "kvorum/internal/kafka"
 
+// MaxFindLive limits Compare.FindLive.
+const MaxFindLive = 100
+
 // Compare is the document of a CompareReplica request. The receiver scrubs a range of its replica and returns a Summary. Both brokers must be in the ISR.
 type Compare struct {
 	Sender      kafka.BrokerID    `json:"sender"`
@@ -18,6 +21,10 @@ type Compare struct {
 	ListBatches bool `json:"list_batches,omitempty"`
 	// Last is true if the sender's pass ends with this range.
 	Last bool `json:"last,omitempty"`
+	// Reread is true if the read does not count toward the receiver's pass.
+	Reread bool `json:"reread,omitempty"`
+	// FindLive, if set, lists ascending ranges that the sender lacks. The receiver returns only Summary.Live.
+	FindLive []Range `json:"find_live,omitempty"`
 	// Missing, if set, is an offset that the receiver lacks although the sender has it. The receiver starts a repair and reads nothing.
 	Missing *kafka.Offset `json:"missing,omitempty"`
 }
@@ -31,6 +38,9 @@ type Summary struct {
 	Digest     []byte `json:"digest"`
 	// Corrupt lists the known corruption in the range.
 	Corrupt []Range `json:"corrupt,omitempty"`
-	// CompactedEnd is the offset below which compaction may have removed or rewritten batches.
+	// CleanedEnd is the offset that this replica's cleaner has reached. CompactedEnd is at least as high, and covers what any cleaner may have changed.
+	CleanedEnd   kafka.Offset `json:"cleaned_end"`
 	CompactedEnd kafka.Offset `json:"compacted_end"`
+	// Live lists the ranges of FindLive that contain the latest value of a key.
+	Live []Range `json:"live,omitempty"`
 }

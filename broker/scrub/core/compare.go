@@ -15,6 +15,8 @@ type Batch struct {
 	Base, Last kafka.Offset
 	Epoch      kafka.LeaderEpoch
 	CRC, Size  uint32
+	// Rewritten is true if a cleaner has changed the batch. A cleaner copies other batches byte for byte.
+	Rewritten bool
 }
 
 func (b Batch) offsets() scrubbing.Range { return scrubbing.Range{From: b.Base, To: b.Last + 1} }
@@ -22,7 +24,7 @@ func (b Batch) offsets() scrubbing.Range { return scrubbing.Range{From: b.Base, 
 // Batches is a list of batches in offset order.
 type Batches []Batch
 
-const encodedBatchSize = 28
+const encodedBatchSize = 29
 
 // Within returns a copy of the batches that overlap r.
 func (bs Batches) Within(r scrubbing.Range) Batches {
@@ -35,6 +37,9 @@ func (bs Batches) Encode() []byte {
 	for _, b := range bs {
 		data = be.AppendUint64(be.AppendUint64(data, uint64(b.Base)), uint64(b.Last))
 		data = be.AppendUint32(be.AppendUint32(be.AppendUint32(data, uint32(b.Epoch)), b.CRC), b.Size)
+		if data = append(data, 0); b.Rewritten {
+			data[len(data)-1] = 1
+		}
 	}
 	return data
 }
@@ -46,9 +51,12 @@ func DecodeBatches(data []byte) (Batches, error) {
 	}
 	be, bs := binary.BigEndian, make(Batches, 0, len(data)/encodedBatchSize)
 	for b := range slices.Chunk(data, encodedBatchSize) {
+		if b[28] > 1 {
+			return nil, fmt.Errorf("the batch list has unknown flags %#x", b[28])
+		}
 		bs = append(bs, Batch{
 			Base: kafka.Offset(be.Uint64(b)), Last: kafka.Offset(be.Uint64(b[8:])), Epoch: kafka.LeaderEpoch(be.Uint32(b[16:])),
-			CRC: be.Uint32(b[20:]), Size: be.Uint32(b[24:]),
+			CRC: be.Uint32(b[20:]), Size: be.Uint32(b[24:]), Rewritten: b[28] == 1,
 		})
 	}
 	return bs, nil
@@ -66,16 +74,52 @@ type Reading struct {
 	Batches Batches
 }
 
+// Append adds a reading that starts at r.Next.
+func (r *Reading) Append(next Reading) {
+	if r.Comparable.From < r.Comparable.To && next.Comparable.From <= r.Comparable.To {
+		next.Comparable.From = r.Comparable.From
+	} else if r.Comparable.From < r.Comparable.To {
+		next.Comparable = r.Comparable
+	}
+	if len(r.Batches) > 0 && len(next.Batches) > 0 && r.Batches[len(r.Batches)-1] == next.Batches[0] {
+		next.Batches = next.Batches[1:]
+	}
+	next.Batches, next.Corrupt = append(r.Batches, next.Batches...), append(r.Corrupt, next.Corrupt...)
+	*r = next
+}
+
 // Differences lists the offsets at which two replicas differ without a legitimate reason.
 type Differences struct {
 	// LocalGaps and PeerGaps are batches that only the other replica has.
 	LocalGaps, PeerGaps []scrubbing.Range
+	// LocalSuspects and PeerSuspects are gaps that the cleaner of a third replica may have caused. A LiveSearch decides.
+	LocalSuspects, PeerSuspects []scrubbing.Range
 	// Conflicts are ranges in which the replicas have different batches. Nothing shows which replica is right.
 	Conflicts []scrubbing.Range
 }
 
 // None reports whether the replicas agree.
-func (d Differences) None() bool { return len(d.LocalGaps)+len(d.PeerGaps)+len(d.Conflicts) == 0 }
+func (d Differences) None() bool {
+	return len(d.LocalGaps)+len(d.PeerGaps)+len(d.LocalSuspects)+len(d.PeerSuspects)+len(d.Conflicts) == 0
+}
+
+// Within returns the differences that overlap a range. A gap that overlaps a conflict, or a mismatch that is already known, becomes a conflict.
+func (d Differences) Within(r scrubbing.Range, known []scrubbing.Range) Differences {
+	known = slices.Concat(known, d.Conflicts)
+	outside := func(x scrubbing.Range) bool { return !x.Overlaps(r) }
+	d.Conflicts = slices.DeleteFunc(d.Conflicts, outside)
+	for _, gaps := range []*[]scrubbing.Range{&d.LocalGaps, &d.PeerGaps, &d.LocalSuspects, &d.PeerSuspects} {
+		*gaps = slices.DeleteFunc(slices.DeleteFunc(*gaps, outside), func(gap scrubbing.Range) bool {
+			disputed := slices.ContainsFunc(known, gap.Overlaps)
+			if disputed {
+				d.Conflicts = append(d.Conflicts, gap)
+			}
+			return disputed
+		})
+		*gaps = (*gaps)[:min(len(*gaps), scrubbing.MaxFindLive)]
+	}
+	return d
+}
 
 // Intersect returns the offsets that are in both ranges.
 func Intersect(a, b scrubbing.Range) scrubbing.Range {
@@ -94,6 +138,7 @@ func Compare(local, peer Reading) (d Differences) {
 	known := func(b Batch) bool { return slices.ContainsFunc(corrupt, b.offsets().Overlaps) }
 	ours, theirs := slices.DeleteFunc(local.Batches.Within(both), known), slices.DeleteFunc(peer.Batches.Within(both), known)
 	var run unmatched
+	var runs []unmatched
 	for len(ours)+len(theirs) > 0 {
 		switch {
 		case len(theirs) == 0 || len(ours) > 0 && ours[0].Last < theirs[0].Base:
@@ -103,15 +148,22 @@ func Compare(local, peer Reading) (d Differences) {
 		default:
 			a, b := ours[0], theirs[0]
 			ours, theirs = ours[1:], theirs[1:]
-			if a == b || a.Base < compactedEnd && a.offsets() == b.offsets() && a.Epoch == b.Epoch {
-				d.classify(run, compactedEnd)
+			if a == b || (a.Rewritten || b.Rewritten) && a.offsets() == b.offsets() && a.Epoch == b.Epoch {
+				if a != b { // The topic has been compacted, even if no replica remembers that.
+					compactedEnd = max(compactedEnd, both.To)
+				}
+				if len(run.ours)+len(run.theirs) > 0 {
+					runs = append(runs, run)
+				}
 				run = unmatched{}
 			} else {
 				d.Conflicts, run.conflict = append(d.Conflicts, span(a.offsets(), b.offsets())), true
 			}
 		}
 	}
-	d.classify(run, compactedEnd)
+	for _, run := range append(runs, run) {
+		d.classify(run, max(local.CleanedEnd, peer.CleanedEnd), compactedEnd)
+	}
 	return d
 }
 
@@ -121,7 +173,7 @@ type unmatched struct {
 	conflict     bool // the replicas also have overlapping batches that differ
 }
 
-func (d *Differences) classify(run unmatched, compactedEnd kafka.Offset) {
+func (d *Differences) classify(run unmatched, cleanedEnd, compactedEnd kafka.Offset) {
 	if len(run.ours) > 0 && len(run.theirs) > 0 {
 		d.findShifted(run)
 	}
@@ -131,6 +183,10 @@ func (d *Differences) classify(run unmatched, compactedEnd kafka.Offset) {
 		return
 	}
 	d.PeerGaps, d.LocalGaps = append(d.PeerGaps, ours...), append(d.LocalGaps, theirs...)
+	if len(ours)+len(theirs) == 0 {
+		d.PeerSuspects = append(d.PeerSuspects, uncompacted(run.ours, cleanedEnd)...)
+		d.LocalSuspects = append(d.LocalSuspects, uncompacted(run.theirs, cleanedEnd)...)
+	}
 }
 
 // findShifted reports the batches that the replicas store at different offsets. A corrupt base offset can move a batch within a gap that compaction left.

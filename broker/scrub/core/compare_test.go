@@ -37,7 +37,10 @@ func TestCompare(t *testing.T) {
 		"compacted gap":           {remove, 20, Differences{}},
 		"known corruption":        {func(r *Reading) { remove(r); r.Corrupt = offsets(10, 40) }, 0, Differences{}},
 		"records":                 {func(r *Reading) { r.Batches[1].CRC++ }, 0, conflict},
-		"compacted records":       {func(r *Reading) { r.Batches[1].CRC++ }, 20, Differences{}},
+		"compacted records":       {func(r *Reading) { r.Batches[1].Rewritten = true }, 20, Differences{}},
+		"records, not rewritten":  {func(r *Reading) { r.Batches[1].CRC++ }, 60, conflict},
+		"gap above the cleaner":   {func(r *Reading) { remove(r); r.CompactedEnd = 60 }, 0, Differences{PeerSuspects: offsets(10, 20)}},
+		"forgotten compaction":    {func(r *Reading) { remove(r); r.Batches[1].Rewritten = true }, 0, Differences{PeerSuspects: offsets(10, 20)}},
 		"epoch, though compacted": {func(r *Reading) { r.Batches[1].Epoch++ }, 60, conflict},
 		"shift, though compacted": {shift, 60, Differences{Conflicts: offsets(10, 36)}},
 		"gaps on both": {func(r *Reading) { shift(r); r.Batches[1].CRC++ }, 0,
@@ -45,7 +48,7 @@ func TestCompare(t *testing.T) {
 	} {
 		local, peer := readingOf(0, 10, 40, 50), readingOf(0, 10, 40, 50)
 		c.change(&peer)
-		peer.CompactedEnd = c.compactedEnd
+		peer.CleanedEnd, peer.CompactedEnd = c.compactedEnd, max(peer.CompactedEnd, c.compactedEnd)
 		if got := Compare(local, peer); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
@@ -63,9 +66,10 @@ func TestRetentionCompactionAndUncommittedRecordsAreNoDifference(t *testing.T) {
 		offset := func() kafka.Offset { return kafka.Offset(rapid.IntRange(0, 80).Draw(t, "offset")) }
 		replica := func() (r Reading) {
 			r.Comparable, r.CompactedEnd = scrubbing.Range{From: offset(), To: 80 - offset()}, offset()
+			r.CleanedEnd = r.CompactedEnd
 			for _, b := range readingOf(0, 10, 20, 40, 50, 60, 70).Batches {
 				if b.Last < r.CompactedEnd || !b.offsets().Overlaps(r.Comparable) {
-					if b.Size = rapid.Uint32Range(0, 2).Draw(t, "size"); b.Size == 0 {
+					if b.Rewritten, b.Size = true, rapid.Uint32Range(0, 2).Draw(t, "size"); b.Size == 0 {
 						continue
 					}
 				}
@@ -81,7 +85,7 @@ func TestRetentionCompactionAndUncommittedRecordsAreNoDifference(t *testing.T) {
 
 func FuzzDecodeBatches(f *testing.F) {
 	f.Add([]byte("short"))
-	f.Add(Batches{{1, 2, 3, 4, 5}}.Encode())
+	f.Add(Batches{{1, 2, 3, 4, 5, true}}.Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if bs, err := DecodeBatches(data); err == nil && !bytes.Equal(bs.Encode(), data) {
 			t.Errorf("%x decoded as %v", data, bs)

@@ -3,6 +3,7 @@
 package core
 
 import (
+	"cmp"
 	"hash/crc32"
 	"slices"
 	"strconv"
@@ -13,6 +14,12 @@ import (
 
 // LeaseMs is how long a broker leaves a pass to another broker after that broker's last request.
 const LeaseMs = 10_000
+
+// MaxFutileSearches limits the searches for live records in one pass that find none. Further gaps then count as compaction.
+const MaxFutileSearches = 3
+
+// unknownDelayMs is the delay before the scrub of a replica with an unknown history. It keeps the reads out of a rolling upgrade.
+const unknownDelayMs = 3_600_000
 
 // Key identifies a partition.
 type Key struct {
@@ -30,6 +37,11 @@ type Pass struct {
 	Next  kafka.Offset `json:"next"`
 	End   kafka.Offset `json:"end"`
 	Bytes int64        `json:"bytes"`
+	// Checked is the base offset of the first segment whose derived files remain to be checked.
+	Checked kafka.Offset `json:"checked,omitempty"`
+	// PeerFailure is the last unexpected error of a comparison.
+	PeerFailure    string `json:"peer_failure,omitempty"`
+	FutileSearches int    `json:"-"`
 }
 
 // ReadAll reports whether the pass has read all of its records.
@@ -49,6 +61,11 @@ type Replica struct {
 	Pass    Pass  `json:"pass,omitzero"`
 	// Requested is true while an operator waits for a pass.
 	Requested bool `json:"requested,omitempty"`
+	// Unknown is true until the first pass of a replica that existed without a state file.
+	Unknown bool `json:"unknown,omitempty"`
+	// PeerFailures counts the consecutive passes with a Pass.PeerFailure, and PeerFailure is the latest one.
+	PeerFailures int    `json:"peer_failures,omitempty"`
+	PeerFailure  string `json:"peer_failure,omitempty"`
 	// Uncompared is true if some step of the latest pass found none of the other replicas available.
 	Uncompared bool `json:"uncompared,omitempty"`
 	// CompactedEnd is the offset below which any replica may have been compacted. It outlasts a change of the cleanup policy.
@@ -58,6 +75,8 @@ type Replica struct {
 	Failure string `json:"failure,omitempty"`
 
 	Topic string `json:"-"`
+	// RequestedMs is the time of the latest request, which determines the priority.
+	RequestedMs int64 `json:"-"`
 	// Size is the size of the log when the replica was last queued, or -1 if it could not be measured.
 	Size int64 `json:"-"`
 
@@ -74,11 +93,11 @@ func (r *Replica) Name() kafka.TopicPartition {
 // brokers. A pass shortly before that time counts, so that clock skew causes no second pass.
 func (r *Replica) Due(nowMs, intervalMs int64) bool {
 	switch {
-	case r.Requested:
+	case r.Requested || r.Failure != "":
 		return true
 	case intervalMs <= 0:
 		return false
-	case r.Pass.StartedMs != 0 || r.Failure != "":
+	case r.Pass.StartedMs != 0 || r.Unknown && nowMs >= r.SinceMs+unknownDelayMs:
 		return true
 	}
 	hash := crc32.ChecksumIEEE([]byte(r.TopicID.String() + strconv.Itoa(int(r.Partition))))
@@ -88,8 +107,8 @@ func (r *Replica) Due(nowMs, intervalMs int64) bool {
 }
 
 // Request asks for a pass that starts now. A pass that an operator has already requested continues.
-func (r *Replica) Request() {
-	if !r.Requested {
+func (r *Replica) Request(nowMs int64) {
+	if r.RequestedMs = nowMs; !r.Requested {
 		r.Requested, r.Pass, r.Failure, r.drivenMs = true, Pass{}, "", 0
 	}
 }
@@ -100,7 +119,8 @@ type Step struct {
 	Bytes  int64
 	LogEnd kafka.Offset
 	// Uncompared is true if the partition has other replicas, but none took part.
-	Uncompared bool
+	Uncompared  bool
+	PeerFailure string
 }
 
 // Advance records a step, and reports whether it continues the pass. A step from offset 0 starts a pass if there is none.
@@ -112,6 +132,7 @@ func (r *Replica) Advance(s Step, nowMs int64) bool {
 		r.Pass, r.Uncompared = Pass{StartedMs: nowMs, End: s.LogEnd}, false
 	}
 	r.Pass.End = min(r.Pass.End, s.LogEnd) // The log may have been truncated.
+	r.Pass.PeerFailure = cmp.Or(s.PeerFailure, r.Pass.PeerFailure)
 	if s.Read.To > r.Pass.Next {
 		r.Pass.Next, r.Pass.Bytes, r.Uncompared = s.Read.To, r.Pass.Bytes+s.Bytes, r.Uncompared || s.Uncompared
 	}
@@ -140,7 +161,10 @@ func (r *Replica) Finish() bool {
 	if !r.Pass.ReadAll() {
 		return false
 	}
-	r.SinceMs, r.Pass, r.Requested, r.Failure = r.Pass.StartedMs, Pass{}, false, ""
+	if r.PeerFailure, r.PeerFailures = r.Pass.PeerFailure, r.PeerFailures+1; r.PeerFailure == "" {
+		r.PeerFailures = 0
+	}
+	r.SinceMs, r.Pass, r.Requested, r.Unknown, r.Failure = r.Pass.StartedMs, Pass{}, false, false, ""
 	return true
 }
 
@@ -150,8 +174,29 @@ func (r *Replica) FinishEmpty(nowMs int64) {
 	r.Finish()
 }
 
-// Fail ends an attempt. The replica keeps its age, and the next attempt continues the pass.
-func (r *Replica) Fail(reason string) { r.Requested, r.Failure = false, reason }
+// Check records that the derived files below a segment are intact.
+func (r *Replica) Check(base kafka.Offset) {
+	if r.Pass.ReadAll() {
+		r.Pass.Checked = base
+	}
+}
+
+// Fail ends an attempt. The replica keeps its age. The next attempt continues the pass, unless its records are due again.
+func (r *Replica) Fail(reason string, nowMs, intervalMs int64) {
+	if r.Requested, r.Failure = false, reason; intervalMs > 0 && nowMs-r.Pass.StartedMs > intervalMs {
+		r.Pass = Pass{}
+	}
+}
+
+// MismatchWith returns the range of the mismatch with a peer, or no range.
+func (r *Replica) MismatchWith(peer kafka.BrokerID) []scrubbing.Range {
+	for _, m := range r.Mismatches {
+		if m.Peer == peer {
+			return []scrubbing.Range{m.Range}
+		}
+	}
+	return nil
+}
 
 // Compared records the conflicts with a peer in a range, and reports whether they open a mismatch. A pass moves upward, so it resolves a mismatch from its
 // start.

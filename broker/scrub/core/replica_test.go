@@ -48,7 +48,7 @@ func TestFollowerDrivesWhatItMissed(t *testing.T) {
 	if r.Pass.Next != 10 || r.Finish() || r.Yields(3, false, now+LeaseMs) {
 		t.Errorf("after a missed step: %+v", r)
 	}
-	if r.Request(); r.Advance(step(10, 100), now) {
+	if r.Request(now); r.Advance(step(10, 100), now) {
 		t.Error("reads before a request counted")
 	}
 	r.Advance(step(0, 60), now)
@@ -75,7 +75,7 @@ func TestMismatchLastsUntilItsWholeRangeMatches(t *testing.T) {
 }
 
 func TestStateFileDetectsEveryFlippedBit(t *testing.T) {
-	want := []Replica{{SinceMs: now, Pass: Pass{now, 1, 2, 3}, Requested: true, Failure: "<a>", Mismatches: []Mismatch{{2, offsets(4, 7)[0]}}}}
+	want := []Replica{{SinceMs: now, Pass: Pass{StartedMs: now, Next: 1, End: 2}, Requested: true, Failure: "<a>", Mismatches: []Mismatch{{2, offsets(4, 7)[0]}}}}
 	data, _ := EncodeState(want)
 	if got, err := DecodeState(data); !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -86,5 +86,28 @@ func TestStateFileDetectsEveryFlippedBit(t *testing.T) {
 		if got, err := DecodeState(flipped); err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("accepted %s", flipped)
 		}
+	}
+}
+
+func TestFailuresAreReportedAndDoNotEndScrubbing(t *testing.T) {
+	r := Replica{SinceMs: now}
+	r.Advance(step(0, 100), now)
+	if r.Fail("bad index", now, week); !r.Pass.ReadAll() || !r.Due(now, 0) || len(r.Problems(1, now, week)) != 1 {
+		t.Errorf("after a failure: %+v", r)
+	}
+	if r.Fail("bad index", now+week+1, week); r.Pass.ReadAll() {
+		t.Error("the records are not read again")
+	}
+	for want := range 2 {
+		r.Advance(Step{PeerFailure: "denied"}, now)
+		if r.Finish(); len(r.Problems(1, now, week)) != want {
+			t.Errorf("after %d failed comparisons: %+v", want+1, r)
+		}
+	}
+}
+
+func TestReplicaWithUnknownHistoryIsDueSoon(t *testing.T) {
+	if r := (Replica{SinceMs: now, Unknown: true}); r.Due(now, week) || !r.Due(now+hour, week) {
+		t.Error("the replica must become due after one hour")
 	}
 }

@@ -36,3 +36,9 @@ func readOnce(f *os.File, p []byte, at int64) (int, error) {
 		}
 	}
 }
+
+// Unlinked reports whether the file has been deleted or replaced, so that the device retains its contents only while it is open.
+func (r *Reader) Unlinked() bool {
+	var stat unix.Stat_t
+	return r.Fd() != pebble.InvalidFd && unix.Fstat(int(r.Fd()), &stat) == nil && stat.Nlink == 0
+}

@@ -3,6 +3,7 @@ rule_files: [../../../../deploy/monitoring/alerts.yml]
 tests:
   - interval: 1m
     input_series:
+      - {series: 'kvorum_metadata_log_corrupt{instance="bad"}', values: 1x70}
       - {series: 'kvorum_scrub_mismatched_replicas{instance="bad"}', values: 1x70}
       - {series: 'kvorum_log_corrupt_segments_total{instance="bad"}', values: 0x30 3x40}
       - {series: 'kvorum_log_corrupt_segments_total{instance="once"}', values: 0x30 1x40}
@@ -16,6 +17,7 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 65m
         exp_samples:
+          - {labels: '{alertname="KvorumMetadataLogCorrupt", instance="bad"}', value: 1}
           - {labels: '{alertname="KvorumReplicasDiffer", instance="bad"}', value: 1}
           - {labels: '{alertname="KvorumRepeatedCorruption", instance="bad"}', value: 1}
           - {labels: '{alertname="KvorumScrubOverdue", instance="bad"}', value: 1}
