@@ -27,6 +27,9 @@ func (b *Broker) initIncarnation() error {
 		return err
 	}
 	found := b.inspectDirs()
+	if incarnation.Intact(found) {
+		b.dirs.AssumeNoLostWrites()
+	}
 	b.identity = incarnation.Begin(b.cfg.Node.Broker.ServeWithoutQuorum, found, fresh)
 	if b.identity.Resumes() {
 		b.logger.Info("resuming the previous broker incarnation", "incarnation", b.identity.ID, "epoch", b.identity.Epoch)

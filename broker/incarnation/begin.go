@@ -108,6 +108,12 @@ func moved(dirs []Directory) bool {
 	})
 }
 
+// Intact reports whether the directories have everything that the previous process wrote, even without an fsync.
+func Intact(dirs []Directory) bool {
+	m, _ := intactRecord(dirs)
+	return m != nil
+}
+
 // intactRecord returns the recorded identity if the directories are intact, meaning that all belong to one incarnation and none is missing anything
 // that this incarnation wrote. Otherwise it returns nil and the reason.
 func intactRecord(dirs []Directory) (*Record, string) {

@@ -74,7 +74,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 	f := &filling{patch: p, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
 	}}
-	aborted, err := a.log.AbortedTransactions(p.From, p.To)
+	aborted, _, err := a.log.RecordedAborts(p.From, p.To)
 	f.aborted, f.AbortsDiffer = aborted, err != nil
 	if a.skip.From < p.To && p.From < a.skip.To {
 		before, err := p.ProducersBefore()

@@ -100,6 +100,7 @@ func (r *Repairer) Run(ctx context.Context) {
 func (r *Repairer) RepairAll(ctx context.Context) {
 	corrupt := map[segmentKey]bool{}
 	for _, l := range r.cfg.Replicas.Logs() {
+		_ = l.ResumeProducers() // Retention may have deleted the corrupt range. The log reports its own failure.
 		for _, base := range segmentsOf(l, func(storage.Corruption) bool { return true }) {
 			key := segmentKey{l, base}
 			if corrupt[key] = true; r.due(key) {

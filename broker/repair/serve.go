@@ -44,7 +44,11 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	reply = Reply{Answer: core.Intact, Next: end, Compaction: r.compactionOf(l)}
 	s, aborted, err := l.ReadCommitted(from, min(maxBytes, maxReadBytes), end, true)
 	if reply.Aborted = aborted; err != nil { // The transaction index may be waiting for a repair of this log.
-		reply.Compaction.Known = false
+		var lost bool
+		end = min(end, from+maxReadBytes) // This limits the number of transactions.
+		reply.Next = end
+		reply.Aborted, lost, err = l.RecordedAborts(from, end)
+		reply.Compaction.Known = err == nil && !lost
 		s, err = l.Read(from, min(maxBytes, maxReadBytes), end, true)
 	}
 	if err != nil {

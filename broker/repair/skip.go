@@ -104,10 +104,11 @@ func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, nowMs 
 }
 
 // markersIn returns the markers that a lost range must have. The transaction index has the aborts. Any other transaction that is open before the range and
-// no longer open was committed.
+// no longer open was committed, or is aborted if the index is lost too. While the producer state is unknown, a transaction without a later marker stays open.
 func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Range) (map[kafka.Offset]batch.EndTxn, error) {
 	open := l.OpenTransactions() // It is read first, so that the index has every transaction that has been aborted since.
-	aborted, err := l.AbortedTransactions(r.From, l.LogEnd())
+	unknown := l.CheckProducers() != nil
+	aborted, indexLost, err := l.RecordedAborts(r.From, l.LogEnd())
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 	at := r.From
 	for _, id := range slices.Sorted(maps.Keys(t)) {
 		if t[id].TransactionFirst == kafka.NoOffset ||
-			slices.ContainsFunc(open, func(e producer.Entry) bool { return e.ID == id && e.TransactionFirst < r.From }) ||
+			!unknown && slices.ContainsFunc(open, func(e producer.Entry) bool { return e.ID == id && e.TransactionFirst < r.From }) ||
 			slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.First < r.From }) {
 			continue
 		}
@@ -131,8 +132,9 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 		if err != nil {
 			return nil, err
 		}
-		if found && !slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.Last <= next }) {
-			continue // A later commit marker ends the transaction.
+		abortFollows := slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.Last <= next })
+		if (found || unknown) && !abortFollows && !indexLost {
+			continue // A later marker ends the transaction.
 		}
 		for _, taken := markers[at]; taken; _, taken = markers[at] {
 			at++
@@ -140,7 +142,7 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 		if at >= r.To {
 			return nil, errors.New("the range has fewer offsets than transactions whose marker is missing; skip the later ranges first")
 		}
-		add(at, id, true)
+		add(at, id, !indexLost)
 	}
 	return markers, nil
 }

@@ -334,7 +334,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	case toLogEnd:
 		return r, p.Log().LogEnd(), nil
 	case toLastStable:
-		return r, r.LastStable, nil
+		return r, r.LastStable, p.Log().CheckProducers()
 	default:
 		return r, core.ReadableTo(r.HighWatermark, p.Log().LogEnd()), nil
 	}
@@ -376,6 +376,9 @@ func (p *Partition) diverging(in *FetchPartition) (kafka.EpochOffset, error) {
 	if epoch == kafka.NoEpoch || end == kafka.NoOffset {
 		return noDivergence, errcode.New(errcode.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
 			p.name, in.LastEpoch)
+	}
+	if err := p.Log().CheckEpochEnd(end, in.Offset); err != nil {
+		return noDivergence, err
 	}
 	if epoch < in.LastEpoch || end < in.Offset {
 		return kafka.EpochOffset{Epoch: epoch, Offset: end}, nil

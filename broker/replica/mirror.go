@@ -13,6 +13,9 @@ func (p *Partition) CheckMirrorAppend(bytes int, epoch kafka.LeaderEpoch, origin
 	if _, _, err := p.mayAppend(AppendOptions{Acks: acksAll, LeaderEpoch: epoch, EvenIfReadOnly: true}); err != nil {
 		return err
 	}
+	if err := p.Log().CheckProducers(); err != nil { // The mirror derives markers from the open transactions.
+		return err
+	}
 	return p.checkDiskSpace(origin, bytes)
 }
 

@@ -55,6 +55,9 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	highWatermark, end := p.Log().HighWatermark(), p.Log().LogEnd()
 	if q.Consumer {
 		if end = highWatermark; q.Isolation == ReadCommitted {
+			if err := p.Log().CheckProducers(); err != nil && q.TimestampMs != Earliest {
+				return noOffsetResult, err
+			}
 			end = p.Log().LastStable()
 		}
 	}
@@ -121,6 +124,9 @@ func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffs
 		return noDivergence, err
 	}
 	epoch, end := p.Log().EpochEnd(wanted)
+	if err := p.Log().CheckEpochEnd(end, end); err != nil {
+		return noDivergence, err
+	}
 	return kafka.EpochOffset{Epoch: epoch, Offset: end}, nil
 }
 

@@ -67,6 +67,9 @@ func (p *Partition) awaitsRepair(err error, at kafka.Offset) bool {
 		return false
 	}
 	d, found := p.owner.repairer.Find(p.Log(), func(d repair.Damage) bool { return d.To > at })
+	if !found { // The aborted transactions can depend on an earlier range.
+		d, found = p.owner.repairer.Find(p.Log(), func(repair.Damage) bool { return true })
+	}
 	return found && d.State != repair.Unrecoverable
 }
 

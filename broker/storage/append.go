@@ -163,7 +163,11 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 		return Appended{}, errcode.New(errcode.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
 			r.size, c.SegmentBytes)
 	}
-	if r.hasProducerID {
+	unfolded := r.hasProducerID && !l.producersKnown()
+	if unfolded && o.Origin != producer.Replication {
+		return Appended{}, l.CheckProducers()
+	}
+	if r.hasProducerID = r.hasProducerID && !unfolded; r.hasProducerID {
 		earlier, duplicate, err := l.validateProducers(records, o)
 		if err != nil {
 			return Appended{}, err
@@ -176,6 +180,9 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	s, err := l.maybeRoll(r, c, o.NowMs)
 	if err != nil {
 		return Appended{}, l.fail(err)
+	}
+	if unfolded {
+		s.aborted.Distrust()
 	}
 	if err := s.append(records, c.IndexIntervalBytes); err != nil {
 		return Appended{}, l.fail(err)
@@ -227,7 +234,9 @@ func (l *Log) commitProducers(s *segment, r appendSummary) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	if !r.hasProducerID {
-		l.producers.SetEnd(r.last + 1)
+		if l.producersKnown() {
+			l.producers.SetEnd(r.last + 1)
+		}
 		return nil
 	}
 	if err := s.abort(l.producers.Commit(r.last + 1)); err != nil {
@@ -292,5 +301,8 @@ func wireError(err error) error {
 func (l *Log) Guard(b producer.GuardRequest, nowMs int64) (kafka.Guard, error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
+	if err := l.CheckProducers(); err != nil {
+		return 0, err
+	}
 	return l.producers.Guard(b, nowMs)
 }

@@ -195,26 +195,26 @@ func (l *Log) dropCorruptMarkers() (err error) {
 	return l.syncNames()
 }
 
-// restoreCorruptions completes the lists of a log that was just loaded. It sets the end offsets that were unknown, and examines the marked offsets again.
+// restoreCorruptions examines the marked offsets that loading the log has not explained, and removes the markers of those that are intact.
 func (l *Log) restoreCorruptions() error {
 	all := *l.segments.Load()
-	for _, s := range all {
-		if known := slices.Clone(s.corruptions()); len(known) > 0 {
-			last := &known[len(known)-1]
-			last.To = max(last.From, min(last.To, l.endOfSegment(s)))
-			s.damage.Store(&known)
-		}
-	}
 	for _, at := range slices.Clone(l.corruptMarkers) {
 		if i := floor(all, at); i >= 0 && at < l.LogEnd() {
-			found, err := l.examine(l.stateOf(all[i]), examination{from: at, missing: []kafka.Offset{at}})
-			if err != nil {
+			if err := l.restoreCorruption(all[i], at); err != nil {
 				return err
 			}
-			l.addCorruptions(all[i], found)
 		}
 	}
 	return l.dropCorruptMarkers()
+}
+
+func (l *Log) restoreCorruption(s *segment, marked kafka.Offset) error {
+	if _, known := s.corruptionAt(marked); known {
+		return nil
+	}
+	found, err := l.examine(l.stateOf(s), examination{from: marked, missing: []kafka.Offset{marked}})
+	l.addCorruptions(s, found)
+	return err
 }
 
 // missingError describes batches that are missing from a file.

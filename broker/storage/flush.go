@@ -268,7 +268,7 @@ func (l *Log) writeRest() error {
 func (l *Log) hasProducers() bool {
 	l.producing.Lock()
 	defer l.producing.Unlock()
-	return l.producers.Len() > 0
+	return l.producers.Len() > 0 || !l.producersKnown()
 }
 
 // errRemoved is the reason why a removed log is offline.

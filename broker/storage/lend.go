@@ -38,6 +38,9 @@ func (l *Log) Layout() core.Log {
 			t.Timestamp = max(t.Timestamp, s.modified)
 		}
 		layout.Segments[i] = core.LocalSegment{Base: s.base, Size: s.size.Load(), MaxTimestampMs: t.Timestamp, ModifiedMs: s.modified}
+		if s.corrupt() { // An upload must not skip a missing segment as empty.
+			layout.Segments[i].Size = max(s.size.Load(), 1)
+		}
 	}
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
@@ -114,7 +117,7 @@ func (l *Log) acquireSealed(base kafka.Offset) (*SealedSegment, *lentFile, error
 	if i < 0 || all[i].base != base {
 		return nil, nil, ErrSegmentGone
 	}
-	for i < len(all)-1 && all[i].size.Load() == 0 {
+	for i < len(all)-1 && all[i].size.Load() == 0 && !all[i].corrupt() {
 		i++
 	}
 	if i == len(all)-1 {

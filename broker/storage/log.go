@@ -48,9 +48,11 @@ type Options struct {
 	Directory kafka.DirectoryID
 	// Clean is true if the broker shut down cleanly, so that the files are as Close left them.
 	Clean bool
+	// NoLostWrites is true if only the process was killed, so that nothing but its last write can be incomplete.
+	NoLostWrites bool
 
 	// HighWatermark is the directory's checkpoint, and HadSegments is true if the log is known to have had a segment file.
-	// Both serve only to detect a loss.
+	// Both serve only to detect a loss or corruption.
 	HighWatermark kafka.Offset
 	HadSegments   bool
 	// Lost is called by Open if the log has lost records, before the evidence changes. If Lost is nil, the log neither
@@ -152,6 +154,9 @@ type Log struct {
 	// producing guards producers. It is acquired after appending, and is held across neither write(2) nor fsync.
 	producing sync.Mutex
 	producers *producer.State
+	// suspended is the corrupt range that prevents a replay of the producer state, or nil. replaying is true during a replay, and producing guards it.
+	suspended atomic.Pointer[Corruption]
+	replaying bool
 
 	// epochLock guards the leader epochs, which requests read concurrently with appends.
 	epochLock        sync.Mutex
@@ -159,6 +164,7 @@ type Log struct {
 	newEpochs        bool               // the checkpoint file is out of date
 	epochSum         uint64             // sumOf the checkpoint file; 0 if unknown
 	unverifiedEpochs []kafka.EpochStart // during recovery, the checkpointed epochs past the recovery point
+	hidden           []hiddenEpochs     // does not change after the log is opened
 
 	// flushing serializes fsyncs. It is acquired before appending.
 	flushing      sync.Mutex
@@ -242,11 +248,21 @@ func (l *Log) SetHighWatermark(hw kafka.Offset) kafka.Offset {
 // publishUnstable publishes the first unstable offset. l.producing must be held. The value is at least the log start offset, because retention does
 // not wait for open transactions, and consumers that were directed below the log start offset could never make progress.
 func (l *Log) publishUnstable() {
-	if first, ok := l.producers.FirstUnstable(); ok {
-		l.unstable.Store(int64(max(first, l.LogStart())))
-	} else {
-		l.unstable.Store(noUnstable)
+	if !l.replaying {
+		l.publishUnstableBefore(l.suspended.Load())
 	}
+}
+
+// publishUnstableBefore is like publishUnstable for a state that is suspended at a corrupt range, unless c is nil.
+func (l *Log) publishUnstableBefore(c *Corruption) {
+	first, ok := l.producers.FirstUnstable()
+	if !ok {
+		first = kafka.Offset(noUnstable)
+	}
+	if c != nil { // A transaction may start anywhere after the batches that were replayed.
+		first = min(first, l.producers.End(), c.From)
+	}
+	l.unstable.Store(int64(max(first, l.LogStart())))
 }
 
 // active returns the active segment.

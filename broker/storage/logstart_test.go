@@ -112,7 +112,6 @@ func TestLostStateOfRemoteRecords(t *testing.T) {
 		"corrupt epochs":    func(x *tiered) { x.overwrite(checkpoint.EpochsFile, "garbage") },
 		"all evidence":      func(x *tiered) { x.asApacheKafka(); x.remove(checkpoint.EpochsFile) },
 		"missing snapshots": func(x *tiered) { x.remove(logfile.Snapshot) },
-		"missing segment":   func(x *tiered) { x.remove(logfile.Name(20, logfile.Log)) },
 		"no segments":       func(x *tiered) { x.remove(logfile.Log) },
 	} {
 		forBothShutdowns(t, name, func(t *testing.T, clean bool) {
@@ -139,10 +138,21 @@ func TestCorruptFirstSegmentRetainsLogStart(t *testing.T) {
 	x.o.RecoveryPoint = 0
 	x.open()
 	x.wantStarts(0, 20)
-	if x.LogEnd() != 20 {
-		t.Fatalf("got log end offset %d, want 20", x.LogEnd())
+	if x.LogEnd() != 40 || x.Corruption() == nil {
+		t.Fatalf("got log end offset %d and corruption %v", x.LogEnd(), x.Corruption())
 	}
-	x.wantHistory()
+}
+
+func TestMissingFirstLocalSegmentIsCorruption(t *testing.T) {
+	forBothShutdowns(t, "tiered", func(t *testing.T, clean bool) {
+		x := newTail(t)
+		x.stop(clean)
+		x.remove(logfile.Name(20, logfile.Log))
+		x.open()
+		if c := x.Corruption(); c == nil || c.From != 20 || x.LogStart() != 0 || x.Loss() != nil {
+			t.Fatalf("got corruption %+v, log start %d and loss %+v", c, x.LogStart(), x.Loss())
+		}
+	})
 }
 
 func TestTruncationRetainsLogStart(t *testing.T) {

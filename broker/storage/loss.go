@@ -107,25 +107,6 @@ func (l *Log) lossReason() string {
 	return ""
 }
 
-// findGap records the first offset of a listed segment that is missing or empty although a later segment exists.
-func (l *Log) findGap(found []*segment) {
-	for _, base := range l.list.bases {
-		i := floor(found, base)
-		if i == len(found)-1 {
-			return
-		}
-		next := found[i+1].base
-		// A power loss can empty a segment that still has its roll marker, and recovery truncates the log there. Without a marker, the segment was flushed,
-		// even if the checkpoint is older. The exception is an interrupted roll of an empty segment, which has not listed the next segment yet.
-		flushed := l.options.Clean || next <= l.options.RecoveryPoint || !l.hasRollMarker(base, next) && slices.Contains(l.list.bases, next)
-		missing := i < 0 || found[i].base != base || found[i].size.Load() == 0 && flushed
-		if missing && next > l.options.LogStart {
-			l.list.lowerGap(base)
-			return
-		}
-	}
-}
-
 // Gap returns the offset from which the log is incomplete although it has later records, and whether there is one.
 // The gap is durable. It remains until AcceptGap is called or the log is replaced.
 func (l *Log) Gap() (kafka.Offset, bool) {

@@ -81,7 +81,7 @@ func (s *segment) expect(e manifest.Segment) {
 	}
 }
 
-// reconcileManifest makes the manifest match a log that was just loaded, and records the segments that do not have their sealed size as corrupt.
+// reconcileManifest makes the manifest match a log that was just loaded.
 func (l *Log) reconcileManifest() error {
 	m, all, outdated := l.derived.manifest, *l.segments.Load(), false
 	for _, name := range m.Names() {
@@ -98,11 +98,6 @@ func (l *Log) reconcileManifest() error {
 	}
 	if outdated {
 		if err := l.unrecord(all[len(all)-1:]); err != nil {
-			return err
-		}
-	}
-	for _, s := range all {
-		if err := l.checkSize(s, s.size.Load()); err != nil {
 			return err
 		}
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // Open opens the log in a directory, or starts a new log if the directory is empty (LogLoader). After an unclean shutdown, it validates the data past
-// the recovery point, truncates the log before the first torn or corrupt batch, and rebuilds the indexes of the segments that it read. A directory
-// must not be opened twice at the same time.
+// the recovery point, truncates the log before the first torn batch, and rebuilds the indexes of the segments that it read. Corrupt batches and missing
+// segments do not prevent that (see Corruptions). A directory must not be opened twice at the same time.
 func Open(o Options) (*Log, error) {
 	l := newLog(o)
 	err := l.releaseWAL() // Recovery may truncate a log that this process has written to before.
@@ -39,6 +39,7 @@ func Open(o Options) (*Log, error) {
 		err = l.reconcileManifest()
 	}
 	if err == nil {
+		l.findHiddenEpochs()
 		err = l.rollPastCorruption(o.NowMs)
 	}
 	if err == nil {
@@ -116,16 +117,16 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
-	if err := l.readList(names); err != nil {
+	if err := l.loadDeletions(names, all); err != nil {
 		return err
 	}
-	if err := l.loadDeletions(names, all); err != nil {
+	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
+	if all, err = l.restoreMissing(all); err != nil {
 		return err
 	}
 	if err := l.loadStart(names, all); err != nil {
 		return err
 	}
-	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
 	lacksEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
 	if l.epochSum == 0 || l.epochs.Len() == 0 && l.hasFlushedRecords(all) {
 		damaged, err := l.rebuildEpochs(all)
@@ -137,7 +138,6 @@ func (l *Log) load() error {
 	if err := l.loadTruncationMarker(names); err != nil {
 		return err
 	}
-	l.findGap(all)
 	end, err := l.findLog(all, names)
 	if err != nil {
 		return err
@@ -166,13 +166,14 @@ func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 		return l.initEmptyAt(l.options.LogStart), nil
 	}
 	l.newDir = !l.options.Clean
+	l.segments.Store(&all)
 	if err := l.completeIndexes(all, names); err != nil {
 		return 0, err
 	}
 	if l.options.Clean {
 		return l.loadClean(all)
 	}
-	return l.recover(all)
+	return l.recover(all, false)
 }
 
 // completeIndexes rebuilds missing indexes.
@@ -184,12 +185,16 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 	if err := l.expectIndexes(all, exists); err != nil {
 		return err
 	}
-	for _, s := range all {
+	scanned := len(all) // Recovery rebuilds the indexes from this segment on.
+	if !l.options.Clean {
+		scanned = max(floor(all, l.options.RecoveryPoint), 0)
+	}
+	if err := l.findShortSegments(all, scanned); err != nil {
+		return err
+	}
+	for _, s := range all[:scanned] {
 		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {
 			continue
-		}
-		if !l.options.Clean && s.base >= l.options.RecoveryPoint {
-			continue // Recovery rebuilds them.
 		}
 		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {

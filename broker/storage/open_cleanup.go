@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 
 	"kvorum/broker/storage/internal/batchscan"
@@ -31,6 +32,9 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 		}
 	}
 	if names, err = l.fs().List(l.dir); err != nil {
+		return nil, err
+	}
+	if err := l.readList(names); err != nil {
 		return nil, err
 	}
 	orphans, err := l.removeOrphans(names)
@@ -152,8 +156,12 @@ func (l *Log) removeOrphans(names []string) (changed bool, err error) {
 	for _, name := range names {
 		exists[name] = true
 	}
+	logs := logfile.Offsets(names, logfile.Log)
 	for _, name := range names {
 		base, suffix, _ := logfile.Parse(name)
+		if _, listed := slices.BinarySearch(l.list.bases, base); listed && suffix == logfile.TxnIndex && len(logs) > 0 && base < logs[len(logs)-1] {
+			continue // If the segment is missing and cannot be repaired, only this file has the outcome of its transactions.
+		}
 		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] || suffix == logfile.History && !exists[logfile.Name(base, logfile.Snapshot)] {
 			changed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))

@@ -41,6 +41,8 @@ type Patch struct {
 
 	repair *SegmentRepair
 	start  int64 // position in the spool
+	// revealed lists the leader epochs that start in the patch, and that the log lacks there.
+	revealed []kafka.EpochStart
 }
 
 // BeginRepair finds all corrupt ranges in the segment with the given base offset. The caller must close the result.
@@ -114,7 +116,7 @@ func (p *Patch) fillFrom(f vfs.File) {
 			break
 		}
 	}
-	if !p.Complete() {
+	if !p.Complete() || len(p.revealed) > 0 { // The CRC does not cover the epochs.
 		p.Reset()
 	}
 }
@@ -127,7 +129,7 @@ func (p *Patch) Reset() {
 	if p.Size > 0 && p.start+p.Size == p.repair.spooled {
 		p.repair.spooled = p.start
 	}
-	p.Next, p.Size = p.From, 0
+	p.Next, p.Size, p.revealed = p.From, 0, nil
 }
 
 // Check returns an error unless a batch is intact, starts at or after offset from, and fits the range and the log's leader epochs. Two logs with the same
@@ -139,7 +141,10 @@ func (p *Patch) Check(v batch.View, from kafka.Offset) error {
 	l := p.repair.l
 	own := l.EpochAt(v.LastOffset())
 	sameHistory := own == v.Epoch() || (own == kafka.NoEpoch || v.Epoch() == kafka.NoEpoch) && v.LastOffset() < l.HighWatermark()
-	if !sameHistory || v.BaseOffset() < from || v.EndOffset() > p.To || v.LastOffset()-p.Segment > math.MaxInt32 {
+	if next := l.EpochAt(p.To); next != kafka.NoEpoch && v.Epoch() > next {
+		sameHistory = false
+	}
+	if !sameHistory && !l.hidesEpochOf(v) || v.BaseOffset() < from || v.EndOffset() > p.To || v.LastOffset()-p.Segment > math.MaxInt32 {
 		return ErrOtherHistory
 	}
 	return nil
@@ -164,6 +169,9 @@ func (p *Patch) Append(v batch.View) error {
 	}
 	if _, err := f.WriteAt(v, r.spooled); err != nil {
 		return err
+	}
+	if n := len(p.revealed); (n == 0 || p.revealed[n-1].Epoch < v.Epoch()) && r.l.hidesEpochOf(v) {
+		p.revealed = append(p.revealed, kafka.EpochStart{Epoch: v.Epoch(), Start: v.BaseOffset()})
 	}
 	p.Next, p.Size, r.spooled = v.EndOffset(), p.Size+int64(len(v)), r.spooled+int64(len(v))
 	return nil

@@ -27,6 +27,9 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 	if err := l.Flush(); err != nil { // Neither a roll marker nor the write-ahead log may refer to the old file.
 		return err
 	}
+	if err := r.revealEpochs(); err != nil {
+		return err
+	}
 	s, err := createSegment(l.files, l.dir, r.old.base, logfile.Cleaned, nowMs)
 	if err != nil {
 		return err
@@ -36,6 +39,9 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 	}
 	if err == nil {
 		err = r.swap(s, purgedEnd, nowMs)
+	}
+	if err == nil {
+		err = l.ResumeProducers()
 	}
 	if err != nil && !r.swapped {
 		err = errors.Join(err, s.remove())

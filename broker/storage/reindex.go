@@ -110,15 +110,12 @@ func (s *segment) truncate(size int64) error {
 	return nil
 }
 
-// truncateIndexes removes the index entries for the data from position onward. end is the offset at that position.
+// truncateIndexes removes the offset and time index entries for the data from position onward. end is the offset at that position.
 func (s *segment) truncateIndexes(position int64, end kafka.Offset) error {
 	if err := s.offsets.Truncate(position); err != nil {
 		return err
 	}
 	if err := s.times.Truncate(end); err != nil {
-		return err
-	}
-	if err := s.aborted.Truncate(end); err != nil {
 		return err
 	}
 	s.timeLoaded, s.timeVerified, s.sinceIndex, s.unread, s.unindexed = false, false, 0, nil, nil

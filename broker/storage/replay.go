@@ -23,20 +23,7 @@ func (l *Log) rewindProducers(end kafka.Offset) error {
 	if err := l.dropSnapshots(end + 1); err != nil {
 		return err
 	}
-	at, err := l.loadSnapshot(end)
-	if err != nil {
-		return err
-	}
-	if err := l.replay(at, end); err != nil {
-		return err
-	}
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.LogStart(l.LogStart())
-	l.high.Store(min(max(l.high.Load(), int64(l.LocalStart())), int64(end)))
-	l.producers.HighWatermark(l.HighWatermark())
-	l.publishUnstable()
-	return nil
+	return l.loadProducers(end)
 }
 
 // loadSnapshot loads the latest snapshot at or before offset until, and returns the snapshot's offset. It deletes corrupt snapshots. If there is no
@@ -75,19 +62,47 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	return start, nil
 }
 
-// replay folds the batches in the offset range [from, to) into the producer state.
-func (l *Log) replay(from, to kafka.Offset) error {
-	all := *l.segments.Load()
-	for i := max(floor(all, from), 0); from < to && i < len(all) && all[i].base < to; i++ {
-		if err := l.replaySegment(all[i], from, to); err != nil {
-			return fmt.Errorf("rebuild producer state from %s: %w", all[i].log.Name(), err)
+// loadProducers loads the latest snapshot, and folds the batches from there up to an offset into the producer state. It suspends the state if any of them is
+// corrupt.
+func (l *Log) loadProducers(to kafka.Offset) error {
+	l.producing.Lock()
+	l.replaying = true // A concurrent SetHighWatermark must not publish the last stable offset of a partial state.
+	l.producing.Unlock()
+	from, err := l.loadSnapshot(to)
+	if err != nil {
+		return err
+	}
+	all, corrupt := *l.segments.Load(), l.corruptionIn(from, to)
+	for i := max(floor(all, from), 0); corrupt == nil && from < to && i < len(all) && all[i].base < to; i++ {
+		s := all[i]
+		if err = l.replaySegment(s, from, to); batchscan.IsCorrupt(err) {
+			l.recordCorruption(s, err, from)
+			if s.corrupt() && l.corruptionIn(from, to) == nil { // The search for the first batch has failed, and now skips the range.
+				err = l.replaySegment(s, from, to)
+			}
+		}
+		if s.corrupt() {
+			corrupt = l.corruptionIn(from, to)
+		}
+		if err != nil && corrupt == nil {
+			return fmt.Errorf("rebuild producer state from %s: %w", s.log.Name(), err)
 		}
 	}
 	l.producing.Lock()
 	defer l.producing.Unlock()
-	l.producers.SetEnd(to)
+	if l.replaying = false; corrupt == nil {
+		l.producers.SetEnd(to)
+	}
+	l.producers.LogStart(l.LogStart())
+	l.high.Store(min(max(l.high.Load(), int64(l.LocalStart())), int64(to)))
+	l.producers.HighWatermark(l.HighWatermark())
+	l.publishUnstableBefore(corrupt)
+	l.suspended.Store(corrupt)
 	return nil
 }
+
+// maxVerifiedOnTruncation is the size up to which a truncation checks the CRCs of all batches that it replays.
+const maxVerifiedOnTruncation = 16 << 20
 
 func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 	f, err := s.log.Acquire()
@@ -107,7 +122,7 @@ func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 		return err
 	}
 	// A truncation replays the active segment during a leader change, and cannot wait for all of it to be read. Any other replay replaces a snapshot.
-	verify := !l.EverTruncated() || s != l.active()
+	verify := !l.EverTruncated() || s != l.active() || !l.producersKnown() || limit-h.Position <= maxVerifiedOnTruncation
 	return s.eachBatch(h.Position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error { return l.fold(s, w, h) })
 }
 

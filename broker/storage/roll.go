@@ -67,7 +67,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 // writeSnapshot writes a producer snapshot at an offset that is at or after the log end offset. l.appending must be held. The next Flush fsyncs the
 // file, and Open discards a torn snapshot.
 func (l *Log) writeSnapshot(at kafka.Offset) error {
-	if n := len(l.snapshots); n > 0 && l.snapshots[n-1] >= at {
+	if n := len(l.snapshots); n > 0 && l.snapshots[n-1] >= at || !l.producersKnown() {
 		return nil
 	}
 	l.producing.Lock()

@@ -87,7 +87,7 @@ func (l *Log) relist() error {
 	all := *l.segments.Load()
 	var bases []kafka.Offset
 	for i, s := range all {
-		if s.size.Load() > 0 || i == len(all)-1 && !l.fresh() {
+		if s.size.Load() > 0 || s.corrupt() || i == len(all)-1 && !l.fresh() {
 			bases = append(bases, s.base)
 		}
 	}

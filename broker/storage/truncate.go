@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -63,14 +64,17 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 	return nil
 }
 
-// checkTruncatable returns CORRUPT_MESSAGE if the segment that would become active is corrupt below an offset. The truncation must then wait for the repair,
-// because it has to find its position and to replay the segment.
+// checkTruncatable returns CORRUPT_MESSAGE if there is corruption between an offset and the index entry before it. The truncation must then wait for the
+// repair, because it cannot find its position.
 func (l *Log) checkTruncatable(to kafka.Offset) error {
 	all := *l.segments.Load()
 	s := all[max(floor(all, to), 0)]
 	found, err := l.examine(l.stateOf(s), examination{from: to})
-	if l.addCorruptions(s, found); s.corrupt() && s.corruptions()[0].From < to {
-		err = s.corruptions()[0].Err
+	l.addCorruptions(s, found)
+	for _, c := range s.corruptions() {
+		if entry, failure := s.offsets.Lookup(to - 1); c.From < to && (failure != nil || entry.Last < c.To || entry.Position < c.after().Position) {
+			return l.searchFailed(c.Err)
+		}
 	}
 	return l.searchFailed(err)
 }
@@ -202,7 +206,9 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 	if _, err := s.aborted.All(); err != nil {
 		list, err := l.planReplay(s.base, to).run()
-		if err := l.storeAborted(s, list, err); err != nil {
+		if err := l.storeAborted(s, list, err); batchscan.IsCorrupt(err) {
+			s.aborted.Distrust()
+		} else if err != nil {
 			return 0, err
 		}
 	}
@@ -226,7 +232,12 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 	if err := s.truncateIndexes(size, end); err != nil {
 		return 0, err
 	}
-	return end, s.truncate(size)
+	if _, unknown := s.aborted.All(); unknown == nil {
+		err = s.aborted.Truncate(end)
+	}
+	err = errors.Join(err, s.truncate(size))
+	s.unread, s.unindexed = s.corruptionFrom(0), s.corruptionFrom(0)
+	return end, err
 }
 
 // startAt removes all segments and creates an empty one with base offset at.
@@ -303,6 +314,7 @@ func (l *Log) createOnlySegment(start, end kafka.Offset) error {
 	l.segmentCreated()
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
+	l.suspended.Store(nil)
 	return l.dropCorruptMarkers()
 }
 

@@ -144,9 +144,12 @@ func (s *segment) eachBatch(position int64, from, to kafka.Offset, verify bool, 
 	at, size := batchscan.Cursor{Position: position, Offset: s.base}, s.size.Load()
 	next := func() (batchscan.Header, error) { return w.Next(at.Position, size) }
 	if verify {
-		uncached := direct.NewReader(f)
-		defer uncached.Release()
-		checked := batchscan.Walk(batchscan.Segment{File: uncached, Path: s.log.Name(), Size: size, End: batchscan.NoEnd}, at)
+		if s.synced.Load() >= size { // A direct read would wait for the write-back of unflushed records.
+			uncached := direct.NewReader(f)
+			defer uncached.Release()
+			f = uncached
+		}
+		checked := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: size, End: batchscan.NoEnd}, at)
 		defer checked.Release()
 		w, next = checked.Scanner(), func() (batchscan.Header, error) { h, _, err := checked.Next(); return h, err }
 	}

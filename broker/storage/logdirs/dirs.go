@@ -178,6 +178,8 @@ type directory struct {
 	syncing groupSync
 
 	wal *wal.WAL // nil if the directory failed at startup
+	// walCorrupt is true if a part of the write-ahead log was unreadable at startup. noLostWrites is set by AssumeNoLostWrites.
+	walCorrupt, noLostWrites bool
 
 	inventory *inventory // nil unless losses are detected
 	listedAt  time.Time  // the directory's modification time when findVanished last listed it

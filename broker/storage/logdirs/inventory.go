@@ -36,6 +36,8 @@ type inventory struct {
 	path string
 	// previousStartNs is when the previous process opened the directory, or 0 if that is unknown.
 	previousStartNs int64
+	// wasRecovered is true if the previous process left no log that an earlier power loss may have torn. recovered is the same for this process.
+	wasRecovered, recovered bool
 
 	mu      sync.Mutex
 	startNs int64
@@ -72,8 +74,11 @@ func (inv *inventory) apply(fields []string) bool {
 	switch {
 	case fields[0] == "start":
 		ns, err := strconv.ParseInt(fields[1], 10, 64)
-		inv.previousStartNs = ns
+		inv.previousStartNs, inv.wasRecovered = ns, false
 		return err == nil
+	case fields[0] == "recovered":
+		inv.wasRecovered = fields[1] == strconv.FormatInt(inv.previousStartNs, 10)
+		return inv.wasRecovered
 	case fields[0] == "remove" && named:
 		delete(inv.entries, p)
 		return true
@@ -94,6 +99,14 @@ func (inv *inventory) start(nowNs int64) error {
 	defer inv.mu.Unlock()
 	inv.startNs = nowNs
 	return inv.write(fmt.Appendf(nil, "start %d\n", nowNs))
+}
+
+// markRecovered records that no log of the directory has writes that a power loss has torn.
+func (inv *inventory) markRecovered() error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.recovered = true
+	return inv.write(fmt.Appendf(nil, "recovered %d\n", inv.startNs))
 }
 
 func (inv *inventory) get(p kafka.TopicPartition) (inventoryEntry, bool) {
@@ -153,6 +166,9 @@ func (inv *inventory) write(line []byte) error {
 // rewrite durably replaces the file with the current entries. inv.mu must be held.
 func (inv *inventory) rewrite() error {
 	text := fmt.Appendf(nil, "start %d\n", inv.startNs)
+	if inv.recovered {
+		text = fmt.Appendf(text, "recovered %d\n", inv.startNs)
+	}
 	for p, e := range inv.entries {
 		text = e.appendLine(text, p)
 	}

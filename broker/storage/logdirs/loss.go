@@ -37,6 +37,24 @@ func (d *Dirs) openInventory(dir *directory, checkpoints ...checkpoint.Offsets) 
 	return nil
 }
 
+// AssumeNoLostWrites declares that the directories have everything that the previous process wrote, so that recovery can tell corruption from torn writes. It
+// must be called before any log is opened.
+func (d *Dirs) AssumeNoLostWrites() {
+	for _, dir := range d.dirs {
+		if dir.noLostWrites = dir.inventory != nil && dir.inventory.wasRecovered; dir.noLostWrites {
+			d.markRecovered(dir)
+		}
+	}
+}
+
+// markRecovered records that the directory has no torn log, unless one still waits for its recovery.
+func (d *Dirs) markRecovered(dir *directory) {
+	waits := func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil }
+	if dir.inventory != nil && dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.list(waits)) == 0) {
+		d.inventoryWritten(dir, dir.inventory.markRecovered())
+	}
+}
+
 // dropStaleCheckpoints removes partitions without a directory from the checkpoints while the directory is scanned. The
 // inventory retains the evidence of the loss, and a new log of such a partition must not inherit the old recovery point.
 func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Offsets) {
@@ -107,7 +125,7 @@ func (d *Dirs) watchLoss(e *logEntry, o storage.Options) storage.Options {
 		o.Lost = func(storage.Loss) {}
 	default:
 		_, o.HadSegments = e.parent.listed(e.partition, o.TopicID)
-		o.HighWatermark = e.high
+		o.HighWatermark, o.NoLostWrites = e.high, e.killed && e.parent.noLostWrites
 		o.Lost = func(loss storage.Loss) { d.o.Lost(e.partition, loss) }
 		o.FirstSegment = func(l *storage.Log) { d.addToInventory(e.parent, l) }
 	}
@@ -135,6 +153,9 @@ func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
 	}
 	if e.killed && l.Loss() == nil && d.replaced(e.parent, l) {
 		l.SuspectLoss("another program replaced or modified the files after the broker was killed")
+	}
+	if e.killed && l.Loss() == nil && e.parent.walCorrupt && !e.parent.noLostWrites && l.Config().FlushMessages == 1 {
+		l.SuspectLoss("the write-ahead log was corrupt after a power loss")
 	}
 	e.killed = false
 	if !l.HasSegmentFile() {

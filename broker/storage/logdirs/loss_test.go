@@ -93,16 +93,14 @@ func (w *watched) truncateBy(base kafka.Offset, bytes int64) {
 	w.must(os.Truncate(w.segment(base), info.Size()-bytes))
 }
 
-func TestMissingSegmentsAreALoss(t *testing.T) {
+func TestMissingLastSegmentsAreALoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		remove []kafka.Offset
 		end    kafka.Offset
 		intact kafka.EpochOffset
 	}{
-		"first":  {[]kafka.Offset{0}, 40, kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: 40}},
-		"middle": {[]kafka.Offset{20}, 40, kafka.EpochOffset{Epoch: 1, Offset: 20}},
-		"last":   {[]kafka.Offset{30}, 30, kafka.EpochOffset{Epoch: 2, Offset: 30}},
-		"all":    {[]kafka.Offset{0, 10, 20, 30}, 0, kafka.EpochOffset{Epoch: kafka.NoEpoch}},
+		"last": {[]kafka.Offset{30}, 30, kafka.EpochOffset{Epoch: 2, Offset: 30}},
+		"all":  {[]kafka.Offset{0, 10, 20, 30}, 0, kafka.EpochOffset{Epoch: kafka.NoEpoch}},
 	} {
 		for _, clean := range []bool{true, false} { // After the kill, no checkpoint lists the partition.
 			w := newWatched(t)
@@ -124,12 +122,11 @@ func TestShortSegmentsAfterAKill(t *testing.T) {
 		flushed        bool
 		damage         func(*watched)
 		end, intactEnd kafka.Offset
-		losses         int
 	}{
-		"an empty flushed segment is a gap":       {flushed: true, damage: empty, end: 40, intactEnd: 10, losses: 1},
+		"an empty flushed segment is corrupt":     {flushed: true, damage: empty, end: 40, intactEnd: 10},
 		"an empty unflushed segment ends the log": {damage: empty, end: 10, intactEnd: 10},
-		"lost writes before a missing segment extend the gap": {
-			damage: func(w *watched) { empty(w); w.removeSegments(20) }, end: 40, intactEnd: 10, losses: 1,
+		"lost writes before a missing segment are corrupt too": {
+			damage: func(w *watched) { empty(w); w.removeSegments(20) }, end: 40, intactEnd: 10,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,8 +139,12 @@ func TestShortSegmentsAfterAKill(t *testing.T) {
 			for range 2 { // The result must survive another kill.
 				w.start()
 				l := w.log()
-				if intact, _ := l.IntactEnd(); len(w.losses) != c.losses || l.LogEnd() != c.end || intact.Offset != c.intactEnd {
-					t.Errorf("losses %v, log end %d, intact to %d; want %d losses, %d, %d", w.losses, l.LogEnd(), intact.Offset, c.losses, c.end, c.intactEnd)
+				intact := l.LogEnd()
+				if first := l.Corruption(); first != nil {
+					intact = first.From
+				}
+				if len(w.losses) != 0 || l.LogEnd() != c.end || intact != c.intactEnd {
+					t.Errorf("losses %v, log end %d, intact to %d; want none, %d, %d", w.losses, l.LogEnd(), intact, c.end, c.intactEnd)
 				}
 				w.must(l.Flush())
 				w.stop(false)
@@ -153,10 +154,32 @@ func TestShortSegmentsAfterAKill(t *testing.T) {
 	}
 }
 
+// TestAKillDoesNotHideAnEarlierPowerLoss kills a broker before it has recovered a torn log. The same damage after a completed recovery is corruption.
+func TestAKillDoesNotHideAnEarlierPowerLoss(t *testing.T) {
+	for recovered, end := range map[bool]kafka.Offset{false: 30, true: 40} {
+		w := newWatched(t)
+		w.stop(false)
+		w.start()
+		ctx, cancel := context.WithCancel(t.Context())
+		if !recovered {
+			cancel()
+		}
+		w.recoverAll(ctx, w.dirs[0])
+		cancel()
+		w.stop(false)
+		storagetest.Overwrite(t, vfs.Default, w.segment(30), 0, make([]byte, 40)...)
+		w.start()
+		w.AssumeNoLostWrites()
+		if l := w.log(); l.LogEnd() != end || (l.Corruption() != nil) != recovered {
+			t.Errorf("recovered %t: got log end offset %d and corruption %v", recovered, l.LogEnd(), l.Corruption())
+		}
+	}
+}
+
 func TestAGapRemainsUntilItIsAccepted(t *testing.T) {
 	w := newWatched(t)
+	w.must(w.log().MarkGap(10))
 	w.stop(true)
-	w.must(os.Truncate(w.segment(10), 0))
 	for range 2 {
 		w.start()
 		if gap, ok := w.log().Gap(); !ok || gap != 10 || len(w.losses) != 1 {

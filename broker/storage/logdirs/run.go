@@ -99,6 +99,7 @@ func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func(
 
 // recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean.
 func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
+	defer d.markRecovered(dir)
 	if dir.clean {
 		return
 	}

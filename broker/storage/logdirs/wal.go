@@ -2,8 +2,6 @@ package logdirs
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"kvorum/broker/storage/wal"
@@ -19,13 +17,13 @@ const (
 
 // openWAL replays the write-ahead log that a crash has left in a directory, and gives the directory a new one.
 func (d *Dirs) openWAL(dir *directory) error {
-	r, err := wal.Replay(d.o.FS, dir.Path, wal.ReplayOptions{})
-	if errors.Is(err, wal.ErrCorrupt) {
-		return fmt.Errorf("%w; to start without the affected records, check that other brokers have them, stop this broker and run "+
-			"`kvorum storage replay --skip-corrupt %s` (docs/operate/flushing.md)", err, dir.Path)
-	}
+	// After a kill, the segments have every entry. After a power loss, the broker registers as unclean and fetches what it lacks.
+	r, err := wal.Replay(d.o.FS, dir.Path, wal.ReplayOptions{SkipCorrupt: true})
 	if err != nil {
 		return err
+	}
+	if dir.walCorrupt = r.Corrupt; r.Corrupt {
+		d.o.Logger.Error("the write-ahead log is corrupt, skipping its earlier entries", "path", dir.Path, "set_aside", r.SetAside, "missing", r.Missing)
 	}
 	if r.Marked {
 		d.o.Logger.Info("replayed the write-ahead log", "path", dir.Path, "entries", r.Entries, "restored", r.Restored, "unmatched", r.Unmatched)

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/kafka"
 )
 
 // flushingDir is a log directory with one log that has flush.messages=1, on a disk that can fail operations and lose power.
@@ -80,6 +81,21 @@ func (f *flushingDir) wantAfterPowerLoss(want []byte) {
 	d := mustOpenDirs(f.t, dirsOptions(f.t, f.mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/a"))
 	if got := storagetest.ReadAll(f.t, mustGet(f.t, d, flushed), 1<<20); !bytes.Equal(got, want) {
 		f.t.Errorf("after a power loss, the log has %d bytes that differ from the %d acknowledged bytes", len(got), len(want))
+	}
+}
+
+func TestCorruptWALIsSetAsideAndReportedAsALoss(t *testing.T) {
+	f := newFlushingDir(t)
+	want := f.commit(1, 100)
+	f.commit(1, 100)
+	f.commit(1, 100)
+	mem := f.mem.CrashClone(pebblevfs.CrashCloneCfg{})
+	storagetest.Overwrite(t, mem, "/a/kvorum-wal/"+mem.PathBase(storagetest.ListAll(t, mem, "/a/kvorum-wal")[0]), 100, 0xa5)
+	o := dirsOptions(t, mem, "/a")
+	o.Config, o.Lost = func(string) storage.LogConfig { return f.log.Config() }, func(kafka.TopicPartition, storage.Loss) {}
+	l := mustGet(t, mustOpenDirs(t, o), flushed)
+	if !bytes.Equal(storagetest.ReadAll(t, l, 1<<20), want) || l.Loss() == nil || storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), ".wal") == 0 {
+		t.Errorf("got log end offset %d, loss %v and the files %v", l.LogEnd(), l.Loss(), storagetest.ListAll(t, mem, "/a"))
 	}
 }
 

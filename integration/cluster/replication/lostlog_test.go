@@ -106,8 +106,8 @@ func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
 	for _, topic := range restart((*cluster.Node).Kill, "-killed", 1, 2, 3) {
 		awaitComplete(ctx, t, d, topic)
 	}
-	if strays, _ := filepath.Glob(filepath.Join(victim.DataDir(), "middle-killed-0.*-stray", "*.log")); len(strays) != 3 {
-		t.Errorf("the incomplete log was not retained: %v", strays)
+	if strays, _ := filepath.Glob(filepath.Join(victim.DataDir(), "middle-killed-0.*-stray", "*.log")); len(strays) > 0 {
+		t.Errorf("a missing segment has caused a copy of the whole log: %v", strays)
 	}
 
 	// The follower stops last, so it is eligible for the next election.

@@ -1,0 +1,70 @@
+package storage
+
+import (
+	"cmp"
+	"slices"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+	"kvorum/protocol/errcode"
+)
+
+// hiddenEpochs is a run of corrupt offsets that Open found directly before the start of a leader epoch. Recovery may have derived that start from the first
+// intact batch, so this epoch and others may really start within the run. The repair corrects the epochs.
+type hiddenEpochs struct{ from, to kafka.Offset }
+
+// findHiddenEpochs sets l.hidden for a log that was just loaded.
+func (l *Log) findHiddenEpochs() {
+	for _, c := range slices.Backward(l.Corruptions()) {
+		if n := len(l.hidden); n > 0 && l.hidden[n-1].from == c.To {
+			l.hidden[n-1].from = c.From
+		} else if l.EpochAt(c.To) != l.EpochAt(c.To-1) {
+			l.hidden = append(l.hidden, hiddenEpochs{c.From, c.To})
+		}
+	}
+}
+
+// CheckEpochEnd returns a retriable protocol error if an end offset from EpochEnd may be too high for a reader at the given position, because of corruption.
+func (l *Log) CheckEpochEnd(end, position kafka.Offset) error {
+	for _, h := range l.hidden {
+		if c := l.corruptionIn(h.from, min(end, position)); c != nil && end <= h.to {
+			return errcode.New(errcode.KafkaStorageError, "the end of the leader epoch in %s is unknown until the corrupt offsets %d to %d are repaired",
+				c.Partition, c.From, c.To-1)
+		}
+	}
+	return nil
+}
+
+// hidesEpochOf reports whether a committed batch belongs to this log although the leader epochs do not show it. That holds if the intact batch after the
+// run has the same epoch, or is committed too.
+func (l *Log) hidesEpochOf(v batch.View) bool {
+	return slices.ContainsFunc(l.hidden, func(h hiddenEpochs) bool {
+		next := l.EpochAt(h.to)
+		return h.from <= v.BaseOffset() && v.EndOffset() <= h.to && h.to < l.LogEnd() && v.Epoch() > l.EpochAt(v.BaseOffset()) &&
+			(v.Epoch() == next || v.Epoch() < next && h.to < l.HighWatermark())
+	})
+}
+
+// revealEpochs durably adds the leader epochs that start in the patches.
+func (r *SegmentRepair) revealEpochs() error {
+	var starts []kafka.EpochStart
+	for _, p := range r.Patches {
+		starts = append(starts, p.revealed...)
+	}
+	if len(starts) == 0 {
+		return nil
+	}
+	old := r.l.Outline().Epochs
+	starts = slices.Concat(old, starts)
+	slices.SortStableFunc(starts, func(a, b kafka.EpochStart) int { return cmp.Compare(a.Start, b.Start) })
+	var epochs checkpoint.Epochs
+	for _, e := range starts {
+		epochs.Assign(e.Epoch, e.Start)
+	}
+	replaced, err := r.l.ReplaceEpochs(old, epochs.All())
+	if err == nil && !replaced {
+		return ErrRewriteAborted
+	}
+	return err
+}
