@@ -24,8 +24,10 @@ type attempt struct {
 	// failures holds the sources that have not responded. They are not asked again.
 	failures map[string]error
 	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
-	skip    core.Range
-	force   bool
+	skip  core.Range
+	force bool
+	// vacant lists offsets that no source can vouch for, but that the corrupt bytes show to be a gap.
+	vacant  []core.Range
 	nowMs   int64
 	fetched int64
 }
@@ -38,6 +40,8 @@ type filling struct {
 	lost    []core.Range
 	blocked core.Choice
 	skipped []core.Range
+	// offered is the size of all batches that the sources have, including those after the end of the patch.
+	offered int64
 	// incompatible is true if the sources have the range, but only in a version that the log must not use.
 	incompatible bool
 	// aborted lists the log's aborted transactions in the range whose marker the patch has not reached.
@@ -49,6 +53,11 @@ type filling struct {
 // fill fills a patch as far as that is safe.
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
+	if err == nil && len(f.lost) > 0 && !f.blocked.Silent && !f.blocked.Conflict {
+		if a.vacant = core.Vacant(f.lost, f.offered, p.Bytes, core.Range{From: p.From, To: p.FirstOffset}); len(a.vacant) > 0 {
+			f, err = a.pass(ctx, p, a.sources, true)
+		}
+	}
 	if err == nil && (f.MayLackRecords() || f.Gaps && !p.Complete() && !f.Compacted()) {
 		f, err = a.pass(ctx, p, a.sources, false)
 	}
@@ -75,7 +84,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
 	}}
 	aborted, _, err := a.log.RecordedAborts(p.From, p.To)
-	f.aborted, f.AbortsDiffer = aborted, err != nil
+	f.aborted, f.AbortsUnknown = aborted, err != nil
 	if a.skip.From < p.To && p.From < a.skip.To {
 		before, err := p.ProducersBefore()
 		if err != nil {
@@ -164,7 +173,7 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 	if !slices.Contains(f.Sources, reply.Compaction) {
 		f.Sources = append(f.Sources, reply.Compaction)
 	}
-	f.Gaps = f.Gaps || o.Next > at
+	f.Gaps, f.AbortsUnknown = f.Gaps || o.Next > at, f.AbortsUnknown || reply.AbortsUnknown
 	at = o.Next
 	for v, err := range batch.All(reply.Records) {
 		if err != nil || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
@@ -176,7 +185,7 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 			}
 		}
 		f.Gaps = f.Gaps || v.BaseOffset() > at
-		at = v.EndOffset()
+		at, f.offered = v.EndOffset(), f.offered+int64(len(v))
 	}
 	if at == o.Next && at < f.To && len(reply.Records) > 0 {
 		return at, errors.New("the log has changed during the repair")
@@ -193,7 +202,7 @@ func (f *filling) add(v batch.View, aborted []storage.AbortedTransaction) error 
 	case !v.Transactional():
 	case !v.Control():
 		f.Transactional = true
-		f.AbortsDiffer = f.AbortsDiffer || slices.ContainsFunc(aborted, covers) && !slices.ContainsFunc(f.aborted, covers)
+		f.AbortsDiffer = f.AbortsDiffer || !f.AbortsUnknown && slices.ContainsFunc(aborted, covers) && !slices.ContainsFunc(f.aborted, covers)
 	case v.Count() > 0:
 		f.aborted = slices.DeleteFunc(f.aborted, covers)
 	}
@@ -202,7 +211,10 @@ func (f *filling) add(v batch.View, aborted []storage.AbortedTransaction) error 
 
 // miss handles a range that no source has supplied.
 func (a *attempt) miss(ctx context.Context, f *filling, r core.Range, c core.Choice) error {
-	if len(f.lost) == 0 && a.skip.From <= r.From && r.To <= a.skip.To && (a.force || !c.Silent && !c.Conflict) {
+	if slices.ContainsFunc(a.vacant, func(v core.Range) bool { return v.Contains(r) }) {
+		return nil
+	}
+	if len(f.lost) == 0 && a.skip.Contains(r) && (a.force || !c.Silent && !c.Conflict) {
 		f.skipped = extend(f.skipped, r)
 		return f.skip(ctx, a.log, r, a.nowMs)
 	}

@@ -73,6 +73,34 @@ func TestOneIntactCopyOfEachBatchHealsAllReplicas(t *testing.T) {
 	})
 }
 
+// No replica has the batches on both sides of the gap. Without a gap, the same damage must not hide that a batch is lost.
+func TestGapBetweenCorruptBatchesIsNotLost(t *testing.T) {
+	for _, damage := range []func([]byte){func(b []byte) { clear(b) }, func(b []byte) { b[40] ^= 1 }} {
+		for _, bases := range [][]kafka.Offset{{0, 2, 6, 8}, {0, 2, 4, 6, 8}} {
+			p := newPartition(t, 2, true)
+			for _, r := range p {
+				for _, base := range bases {
+					_, err := r.log.AppendFollower(batch.AppendEmpty(nil, base, base+2, 1), testNow)
+					must(t, err)
+				}
+				r.log.SetHighWatermark(10)
+			}
+			want, gap := p[0].content(), len(bases) == 4
+			for i, r := range p {
+				own, middle := r.locate(kafka.Offset(2+4*i)), r.locate(4)
+				if r.edit(own, damage); !gap {
+					r.edit(middle, damage)
+				}
+			}
+			if p.heal(); gap {
+				p.expect(want)
+			} else if open := p[0].Status().Open; len(open) != 1 || describe(open[0].Lost) != "4-5" {
+				t.Errorf("got %+v, want offsets 4-5 to be lost", open)
+			}
+		}
+	}
+}
+
 func TestRepairFetchesOnlyTheCorruptBatch(t *testing.T) {
 	p := newPartition(t, 3, false)
 	p.fill(60)

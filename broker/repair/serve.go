@@ -48,7 +48,7 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 		end = min(end, from+maxReadBytes) // This limits the number of transactions.
 		reply.Next = end
 		reply.Aborted, lost, err = l.RecordedAborts(from, end)
-		reply.Compaction.Known = err == nil && !lost
+		reply.AbortsUnknown = err != nil || lost
 		s, err = l.Read(from, min(maxBytes, maxReadBytes), end, true)
 	}
 	if err != nil {

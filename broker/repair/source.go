@@ -30,12 +30,13 @@ type Reply struct {
 	Next       kafka.Offset
 	Records    []byte
 	Compaction core.Compaction
-	// Aborted lists the aborted transactions among the records. LastStable is not set.
-	Aborted []storage.AbortedTransaction
+	// Aborted lists the aborted transactions among the records, unless AbortsUnknown is true. LastStable is not set.
+	Aborted       []storage.AbortedTransaction
+	AbortsUnknown bool
 }
 
 // tagRangeRead is a tagged field of a partition in a Fetch request or response. In a request, it is empty and asks for a range read. In the response, it
-// holds varints: the Answer, Next, Cleaned and Purged (-1 if unknown), and then the producer and the first and last offset of each aborted transaction.
+// holds AbortsUnknown and then varints: the Answer, Next, Cleaned, Purged, and the producer and the first and last offset of each aborted transaction.
 // Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
 const tagRangeRead = 20018
 
@@ -60,11 +61,8 @@ func IsRangeRead(req *kmsg.FetchRequest) bool {
 
 // Encode stores the reply in the response to a range read.
 func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
-	var value []byte
+	value := kbin.AppendBool(nil, r.AbortsUnknown)
 	fields := []int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)}
-	if !r.Compaction.Known {
-		fields[3] = int64(kafka.NoOffset)
-	}
 	for _, a := range r.Aborted {
 		fields = append(fields, int64(a.Producer), int64(a.First), int64(a.Last))
 	}
@@ -88,9 +86,8 @@ func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, err
 	}
 	in := kbin.Reader{Src: value}
 	offset := func() kafka.Offset { return kafka.Offset(in.Varlong()) }
-	r := Reply{Answer: core.Answer(in.Varlong()), Next: offset(), Records: p.RecordBatches}
-	r.Compaction = core.Compaction{Cleaned: offset(), Purged: offset()}
-	r.Compaction.Known = r.Compaction.Purged != kafka.NoOffset
+	r := Reply{AbortsUnknown: in.Bool(), Answer: core.Answer(in.Varlong()), Next: offset(), Records: p.RecordBatches}
+	r.Compaction = core.Compaction{Known: true, Cleaned: offset(), Purged: offset()}
 	for in.Ok() && len(in.Src) > 0 {
 		r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: kafka.ProducerID(in.Varlong()), First: offset(), Last: offset()})
 	}

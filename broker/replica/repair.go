@@ -26,6 +26,7 @@ type repairs struct {
 // repairBackoff is the retry backoff of one replica.
 type repairBackoff struct {
 	untilMs, backoffMs int64
+	leadUntilMs        int64  // see core.CorruptLeader.Resigned
 	why                string // last logged error
 	started            bool   // the start of the repair has been logged
 }
@@ -79,11 +80,11 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		r.ps.dropCopy(p) // the log is not compacted while a copy exists
 	}
 	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
-	yields := p.mustResign()
+	rest := r.backoffs[p]
+	yields := p.mustResign(rest != nil && r.ps.nowMs() < rest.leadUntilMs)
 	if remedy == core.NoRepair && !resigns && !yields {
 		return
 	}
-	rest := r.backoffs[p]
 	if rest != nil && r.ps.nowMs() < rest.untilMs {
 		return
 	}
@@ -96,6 +97,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	switch {
 	case yields:
 		if subject, err = "a corrupt leader", p.resign("corrupt leader can only be repaired as a follower, transferring leadership"); err == nil {
+			rest.leadUntilMs = r.ps.nowMs() + lastRepairRetryMs
 			return
 		}
 	case resigns:

@@ -23,7 +23,7 @@ func (p *Partition) needsCopy() bool {
 }
 
 // mustResign reports whether this broker leads a corrupt partition that needs another leader.
-func (p *Partition) mustResign() bool {
+func (p *Partition) mustResign(resigned bool) bool {
 	ps, l, im := p.owner, p.Log(), p.owner.image.Load()
 	state := im.Partition(p.topicID, p.name.Partition)
 	if l == nil || l.Corruption() == nil || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
@@ -31,7 +31,7 @@ func (p *Partition) mustResign() bool {
 	}
 	_, unreplicated := ps.repairer.Find(l, func(d repair.Damage) bool { return d.Unreplicated })
 	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
-	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Unreplicated: unreplicated, ISR: len(state.ISR), MinISR: minISR}.Resigns()
+	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Unreplicated: unreplicated, Resigned: resigned, ISR: len(state.ISR), MinISR: minISR}.Resigns()
 }
 
 // resign makes the controllers elect another leader.

@@ -38,6 +38,8 @@ type Patch struct {
 	// Next is the offset that the patch has reached, and Size is the size of its batches.
 	Next kafka.Offset
 	Size int64
+	// FirstOffset is the base offset in the header of the first corrupt batch if that is plausible, and otherwise From.
+	FirstOffset kafka.Offset
 
 	repair *SegmentRepair
 	start  int64 // position in the spool
@@ -94,7 +96,7 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 	ranges := s.corruptions()
 	r.l.appending.Unlock()
 	for _, c := range ranges {
-		p := &Patch{Corruption: c, Next: c.From, repair: r}
+		p := &Patch{Corruption: c, Next: c.From, FirstOffset: c.From, repair: r}
 		r.Patches = append(r.Patches, p)
 		if !s.foreign.Load() {
 			p.fillFrom(f)
@@ -112,7 +114,11 @@ func (p *Patch) fillFrom(f vfs.File) {
 	w := batchscan.Walk(batchscan.Segment{File: f, Path: p.File, Size: p.after().Position, End: p.To}, batchscan.Cursor{Position: p.Position, Offset: p.From})
 	defer w.Release()
 	for w.Position < w.Size {
-		if _, v, err := w.Next(); err != nil || p.Append(v) != nil {
+		h, v, err := w.Next()
+		if h.Position == p.Position && p.contains(h.Base) && p.contains(h.Last) {
+			p.FirstOffset = h.Base
+		}
+		if err != nil || p.Append(v) != nil {
 			break
 		}
 	}

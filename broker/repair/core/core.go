@@ -12,6 +12,21 @@ import (
 // Range is the offsets from From up to, but not including, To.
 type Range struct{ From, To kafka.Offset }
 
+// Contains reports whether r has all offsets of another range.
+func (r Range) Contains(other Range) bool { return r.From <= other.From && other.To <= r.To }
+
+// Vacant returns the missing ranges that never had a batch. A source can vouch for a gap only if it has the batches on both sides. Otherwise the evidence is
+// that the offered batches fill the corrupt bytes exactly, or that the header of the first corrupt batch shows the same gap.
+func Vacant(missing []Range, offeredBytes, corruptBytes int64, beforeHeader Range) []Range {
+	switch {
+	case offeredBytes > 0 && offeredBytes == corruptBytes:
+		return missing
+	case missing[0] == beforeHeader:
+		return missing[:1]
+	}
+	return nil
+}
+
 // Answer is the kind of response that a source has given for an offset.
 type Answer uint8
 
@@ -80,7 +95,7 @@ func Choose(offers []Offer, r Range, gaps bool) Choice {
 
 // Compaction is how far a log has been compacted.
 type Compaction struct {
-	// Known is false for Apache Kafka and earlier releases, and if the aborted transactions are unknown.
+	// Known is false for Apache Kafka and earlier releases.
 	Known bool
 	// Cleaned is an offset below which no record has an earlier record with the same key. Purged is above every tombstone and marker that was removed.
 	Cleaned, Purged kafka.Offset
@@ -96,7 +111,8 @@ type Splice struct {
 	// Transactional is true if any of the batches has records of a transaction. InTransaction is true if one is open at the start of the range.
 	Transactional, InTransaction bool
 	// AbortsDiffer is true if the batches have aborted records that the log's transaction index lacks, or lack a marker that it lists.
-	AbortsDiffer bool
+	// AbortsUnknown is true if corruption has made one of the indexes unavailable.
+	AbortsDiffer, AbortsUnknown bool
 	// Compacts is true if the topic's cleanup policy includes compaction.
 	Compacts bool
 	Own      Compaction
@@ -127,6 +143,8 @@ func (s Splice) Safe() bool {
 	case s.Identical(), !s.Compacted():
 		return true
 	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
+		return false
+	case s.AbortsUnknown && (s.Transactional && s.Own.Cleaned > s.From || s.Purged() > 0):
 		return false
 	}
 	for _, source := range s.Sources {

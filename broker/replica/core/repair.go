@@ -71,13 +71,15 @@ func (a RepairState) Method() RepairMethod {
 type CorruptLeader struct {
 	// NeedsCopy is true if the log must be replaced. Unreplicated is true if an in-sync follower waits for a corrupt batch that is not committed.
 	NeedsCopy, Unreplicated bool
-	ISR, MinISR             int
+	// Resigned is true if a recent resignation has not led to a repair. Corrupt replicas would otherwise pass the leadership back and forth.
+	Resigned    bool
+	ISR, MinISR int
 }
 
 // Resigns reports whether the leader gives up its leadership, which also removes it from the ISR. It leaves the minimum ISR intact, unless nothing can be
 // committed anyway.
 func (c CorruptLeader) Resigns() bool {
-	return c.ISR > 1 && (c.Unreplicated || c.NeedsCopy && c.ISR > c.MinISR)
+	return c.ISR > 1 && (c.Unreplicated || c.NeedsCopy && !c.Resigned && c.ISR > c.MinISR)
 }
 
 // AwaitsPrefixHolder reports whether a replica that has resigned at a log start offset must remain ineligible for elections, although its leader cannot supply
