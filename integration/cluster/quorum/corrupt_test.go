@@ -103,3 +103,14 @@ func TestSeparateNodesRepairTheirMetadataLogs(t *testing.T) {
 	broker.Start(t)
 	d.awaitRepair(controller, broker)
 }
+
+// Stopping these controllers together would lose the quorum permanently.
+func TestScrubRepairsEveryControllerInTurn(t *testing.T) {
+	d := startDisaster(t)
+	d.produce()
+	for i, pattern := range []string{raftWAL, storeManifest, "controllers.json"} {
+		d.flipBit(d.Nodes[i], pattern)
+	}
+	_, _ = d.Run(d.ctx, "kvorum cluster scrub") // It fails because it finds corruption.
+	d.awaitRepair(d.Nodes...)
+}
