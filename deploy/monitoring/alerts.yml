@@ -206,7 +206,7 @@ groups:
           summary: The metadata log is corrupt on {{ $labels.instance }}
           description: >-
             The automatic repair needs a healthy majority of the other controllers. Check `kvorum cluster health` and `kvorum quorum status`.
-          manual: docs/operate/repair.md
+          manual: docs/operate/repair.md#corrupt-metadata-log
 
       - alert: KvorumScrubOverdue
         expr: kvorum_scrub_oldest_unscrubbed_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
