@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -215,7 +216,14 @@ func (w *pair) overwrite(t *testing.T, file string, at int64, data ...byte) {
 func (w *pair) corruptTopicID(t *testing.T) {
 	t.Helper()
 	l, fs := w.replica(t).Log(), w.follower.fs
-	if err := errors.Join(l.Flush(), fs.Remove(fs.PathJoin(l.Dir(), "00000000000000000000.manifest.deleted"))); err != nil {
+	flushed := l.Flush()
+	names, err := fs.List(l.Dir())
+	for _, name := range names {
+		if strings.HasSuffix(name, ".manifest.deleted") {
+			err = fs.Remove(fs.PathJoin(l.Dir(), name))
+		}
+	}
+	if err := errors.Join(flushed, err); err != nil {
 		t.Fatal(err)
 	}
 	w.overwrite(t, fs.PathJoin(l.Dir(), "partition.metadata"), 0, 0xff)

@@ -132,6 +132,9 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	if err := c.l.Flush(); err != nil {
 		return 0, nil, err
 	}
+	if err := c.l.auditAborted(*c.l.segments.Load()...); err != nil {
+		return 0, nil, err
+	}
 	offsets := compaction.NewOffsetMap(c.o.share(), c.o.load())
 	offsets.Latest = c.r.First - 1
 	if err := c.readKeys(ctx, offsets); err != nil {

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -24,7 +25,7 @@ func (l *Log) CheckDerived(at kafka.Offset) error {
 	all := *l.segments.Load()
 	i := max(floor(all, at), 0)
 	s := all[i]
-	err := errors.Join(l.exclusively(s, l.checkFileSize), l.checkSnapshots(s), l.checkInherited(s), l.checkIndexes(s), l.checkAborted(s))
+	err := errors.Join(l.exclusively(s, l.checkFileSize), l.checkSnapshots(s), l.checkInherited(s), l.checkIndexes(s), l.auditAborted(s), l.checkAborted(s))
 	err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.saveManifest(false) }))
 	if i == len(all)-1 {
 		err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.checkPartitionFiles() }))
@@ -121,19 +122,16 @@ func (l *Log) checkInherited(s *segment) error {
 	if mismatch != nil && !errors.Is(mismatch, index.ErrCorrupt) {
 		return mismatch
 	}
-	var aborted []AbortedTransaction
-	if audit.HasMarkers || mismatch != nil {
-		if aborted, _, err = l.deriveUnlocked(s); err != nil {
-			return err
-		}
-	}
 	return l.exclusively(s, func(s *segment) error {
 		if l.stateOf(s) != state {
 			return nil
 		}
 		l.derived.saved = nil
-		if err := s.aborted.Replace(aborted); err != nil || s.offsets.Sum() != index.NoSum {
-			return err
+		if s.offsets.Sum() != index.NoSum {
+			return nil
+		}
+		if mismatch == nil && !audit.HasMarkers && s.aborted.Sum() == (index.Sum{}) { // This saves auditAborted a second pass.
+			s.aborted.Inherited.Store(false)
 		}
 		if mismatch != nil { // This is no evidence against the disk, because another program wrote the index.
 			l.logger.Info("rebuilding inherited index", "partition", l.options.Partition.String(), "file", s.log.Name(), "reason", mismatch)
@@ -142,6 +140,47 @@ func (l *Log) checkInherited(s *segment) error {
 		s.expect(manifest.Segment{Offsets: audit.Offsets, Times: audit.Times, Largest: audit.Largest})
 		return nil
 	})
+}
+
+// auditAborted derives the inherited transaction indexes of segments again. A compaction or an upload would make a missing entry permanent. l.appending must
+// not be held.
+func (l *Log) auditAborted(segments ...*segment) error {
+	for _, s := range segments {
+		if !s.aborted.Inherited.Load() {
+			continue
+		}
+		list, state, err := l.deriveUnlocked(s)
+		if errors.Is(err, batchscan.ErrLegacy) || errors.Is(err, producer.ErrCorrupt) { // No repair would make the index derivable.
+			continue
+		}
+		if err := l.storeAudited(state, list, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storeAudited replaces the entries that a replay has covered, and retains those of later appends.
+func (l *Log) storeAudited(s segmentState, list []AbortedTransaction, failure error) error {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.current(s) {
+		return filecache.ErrGone
+	}
+	if failure != nil {
+		l.recordReplayFailure(failure)
+		return failure
+	}
+	stored, _ := s.aborted.All() // An append has loaded the index if it has added an entry.
+	for _, a := range stored {
+		if s.end <= a.Last && a.Last < l.endOfSegment(s.segment) {
+			list = append(list, a)
+		}
+	}
+	err := s.aborted.Replace(list)
+	s.aborted.Inherited.Store(err != nil)
+	l.derived.saved = nil
+	return err
 }
 
 // checkPartitionFiles writes the damaged files that belong to no segment again from memory. l.flushing and l.appending must be held.

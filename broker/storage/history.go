@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"math"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
@@ -27,7 +28,7 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 		return nil
 	}
 	var history []producer.Entry
-	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.History)))
+	data, err := logfile.ReadChecked(l.fs(), l.at(logfile.Name(at, logfile.History)), math.MaxInt64)
 	if err == nil {
 		history, err = l.derived.manifest.ParseHistory(at, data)
 	}

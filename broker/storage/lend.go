@@ -149,6 +149,9 @@ func (l *Log) readSealed(sealed *SealedSegment) (err error) {
 	if err := s.corruptionFrom(0); err != nil {
 		return err
 	}
+	if err := l.auditAborted(s); err != nil {
+		return err
+	}
 	aborted, err := s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {
 		if err = l.repairAbortedOf(s); err == nil {

@@ -5,13 +5,11 @@ import (
 	"slices"
 	"sync"
 
-	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/batch"
 )
 
 // A log records the sizes of its segments and the checksums of its derived files in a manifest (docs/internals/formats/checksums.md). Open takes the
@@ -33,9 +31,15 @@ func (l *Log) loadManifest(names []string) (err error) {
 	if l.derived.manifest, err = manifest.Read(l.fs(), l.dir, names); err != nil {
 		return err
 	}
-	l.derived.inherited = len(l.derived.manifest.Names()) == 0
-	if id, ok := l.derived.manifest.TopicID(); ok && id == l.TopicID() {
+	m := l.derived.manifest
+	l.derived.inherited = !m.StartAt(l.options.NowMs)
+	if id, ok := m.TopicID(); ok && id == l.TopicID() {
 		_, err = l.checkTopicID()
+	} else if ok && !l.TopicID().IsZero() { // The manifest describes another topic.
+		for _, name := range m.Names() {
+			m.Delete(name)
+		}
+		return m.Rewrite()
 	}
 	return unlessExhausted(err)
 }
@@ -56,14 +60,22 @@ func (l *Log) expectIndexes(all []*segment, exists map[string]bool) error {
 		case ok && (e.Sealed || e.Size == s.size.Load()):
 			s.recorded = &e
 			s.aborted.Expect(e.Aborted)
+			s.aborted.Inherited.Store(e.Inherited)
 			s.expect(e)
 		case s.size.Load() == 0:
 			s.aborted.MarkEmpty()
 		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
 			s.aborted.Expect(index.NoSum)
+			if l.wasFlushed(s.base) { // After a crash, the rebuilt indexes must not make the segment look inherited and complete.
+				if err := unlessExhausted(l.derived.manifest.Create()); err != nil {
+					return err
+				}
+			}
 		case !has(logfile.TxnIndex): // An upgrade must not read every segment, so inherited indexes are trusted until CheckDerived has verified them.
 			s.aborted.MarkEmpty()
+			s.aborted.Inherited.Store(true)
 		default:
+			s.aborted.Inherited.Store(true)
 			if _, err := s.aborted.All(); err != nil && !errors.Is(err, index.ErrCorruptTxn) {
 				return err
 			}
@@ -135,6 +147,7 @@ func (l *Log) saveManifest(closed bool) error {
 // record updates the segment's entry in the manifest. A corrupt segment retains its sealed size until the repair.
 func (s *segment) record(m *manifest.Manifest, sealed bool) {
 	e := manifest.Segment{Sealed: sealed, Size: s.size.Load(), Offsets: s.offsets.Sum(), Times: s.times.Sum(), Largest: s.largest, Aborted: s.aborted.Sum()}
+	e.Inherited = s.aborted.Inherited.Load()
 	if s.unread != nil || e.Offsets == index.NoSum || e.Times == index.NoSum {
 		e.Offsets, e.Times, e.Largest = index.NoSum, index.NoSum, index.NoTime
 	}
@@ -196,56 +209,4 @@ func (l *Log) ClosedHighWatermark() kafka.Offset {
 		return closed.HighWatermark
 	}
 	return kafka.NoOffset
-}
-
-// checkSize records corruption if a sealed segment does not have its recorded size. Unless the file has only lost its end, it may be a version from before
-// a compaction or a truncation, so none of its batches can be trusted. l.flushing and l.appending must be held.
-func (l *Log) checkSize(s *segment, size int64) error {
-	if s.recorded == nil || s.recorded.CheckSize(size) == nil || s.foreign.Load() {
-		return nil
-	}
-	state := l.stateOf(s)
-	found, err := l.examine(state, examination{from: state.end - 1, bytes: wholeSegment, missing: []kafka.Offset{state.end - 1}})
-	if err != nil {
-		return err
-	}
-	// If the broker still has the right file open, the repair copies the batches from there.
-	open, err := s.openSize()
-	if err != nil {
-		return err
-	}
-	onlyEnd := len(found) > 0 && (found[len(found)-1].Position == s.recorded.Size || size < s.recorded.Size && s.matchesIndex(found[0].Position))
-	if !onlyEnd || open == s.recorded.Size {
-		s.foreign.Store(open != s.recorded.Size)
-		found = []Corruption{{
-			Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: state.bytes, From: s.base, To: state.end,
-			Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "an unknown origin: %v", s.recorded.CheckSize(size)),
-		}}
-	}
-	l.addCorruptions(s, found)
-	return nil
-}
-
-func (s *segment) openSize() (int64, error) {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return 0, err
-	}
-	defer s.log.Release()
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
-}
-
-// matchesIndex reports whether the last batches before a position are where the offset index expects them.
-func (s *segment) matchesIndex(position int64) bool {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return false
-	}
-	defer s.log.Release()
-	_, err = s.endBefore(f, position)
-	return err == nil
 }

@@ -68,6 +68,7 @@ func newLog(o Options) *Log {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
 	l.derived.manifest = manifest.New(l.fs(), l.dir)
+	l.derived.manifest.StartAt(o.NowMs)
 	l.startFile.Store(int64(kafka.NoOffset))
 	l.deletions.state.Store(new(deletion.State))
 	l.due.from.Store(noneDue)

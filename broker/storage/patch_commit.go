@@ -145,7 +145,10 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	if !l.current(r.old) || old.size.Load() != r.old.bytes || !unchanged {
 		return ErrRewriteAborted
 	}
-	err := l.unrecord([]*segment{old})
+	var err error
+	if !old.foreign.Load() { // Otherwise, the recorded size is the only evidence against the file, and must outlive it.
+		err = l.unrecord([]*segment{old})
+	}
 	for _, c := range s.corruptions() {
 		err = errors.Join(err, l.markCorrupt(c))
 	}
@@ -191,6 +194,9 @@ func (r *SegmentRepair) replace(s *segment) error {
 		if err == nil {
 			err = l.syncNames()
 		}
+	}
+	if err == nil && old.foreign.Load() {
+		err = l.unrecord([]*segment{old})
 	}
 	if err != nil {
 		return err

@@ -163,6 +163,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if x.Rest == 0 {
 		return l.dropShortened(x)
 	}
+	inherited := s.aborted.Inherited.Load()
 	aborted, err := l.AbortedTransactions(x.start, all[1].base)
 	if err != nil {
 		return nil, err
@@ -174,6 +175,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	short.aborted.Inherited.Store(inherited)
 	for _, a := range aborted {
 		if a.Last < all[1].base && err == nil {
 			err = short.aborted.Add(a)

@@ -11,11 +11,12 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
 )
 
 // readSnapshot returns the verified content of a producer snapshot file, and its entries.
 func (l *Log) readSnapshot(at kafka.Offset) ([]byte, []producer.Entry, error) {
-	data, err := logfile.Read(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
+	data, err := logfile.ReadChecked(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)), math.MaxInt64)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -28,10 +29,21 @@ func snapshotLost(err error) bool {
 	return errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt)
 }
 
-// canReplayFrom reports whether the batches after a snapshot still end its open transactions. Compaction may have removed their markers.
+// canReplayFrom reports whether the batches after a snapshot still end its open transactions. Compaction or shortening may have removed their markers.
 func (l *Log) canReplayFrom(at kafka.Offset, entries []producer.Entry) bool {
-	return at >= l.deletions.state.Load().Purge.End || l.MayBeTiered() ||
-		!slices.ContainsFunc(entries, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset })
+	if !slices.ContainsFunc(entries, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset }) {
+		return true
+	}
+	return (at >= l.deletions.state.Load().Purge.End || l.MayBeTiered()) && !l.wasShortened(at)
+}
+
+// wasShortened reports whether a segment has lost its first batches because they are below the log start offset.
+func (l *Log) wasShortened(base kafka.Offset) bool {
+	if base >= max(l.LogStart(), l.options.LogStart) {
+		return false
+	}
+	header, _ := vfs.ReadStart(l.fs(), l.at(logfile.Name(base, logfile.Log)), batch.HeaderSize) // The replay reports an error.
+	return len(header) == batch.HeaderSize && batch.View(header).BaseOffset() > base
 }
 
 // statesBefore returns the producer state from the latest usable snapshot at or before base, and the offset of that snapshot. If there is no such
@@ -141,7 +153,7 @@ func (l *Log) checkSnapshot(at kafka.Offset) error {
 	}
 	l.derived.manifest.SetSnapshot(at, data)
 	path := l.at(logfile.Name(at, logfile.History))
-	if data, err = logfile.Read(l.fs(), path); err == nil {
+	if data, err = logfile.ReadChecked(l.fs(), path, math.MaxInt64); err == nil {
 		if _, err = l.derived.manifest.ParseHistory(at, data); err != nil {
 			l.logger.Warn("deleting corrupt producer snapshot", "file", path, "error", err)
 			return l.fs().Remove(path)

@@ -78,7 +78,7 @@ func checksumLine(rest string) string {
 
 func parseMeta(text string) (*MetaProperties, error) {
 	if first, rest, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, checksumComment) && first != checksumLine(rest) {
-		return nil, errors.New("the file is corrupt: checksum mismatch; correct it and remove its first line, or replace the disk (docs/operate/repair.md)")
+		return nil, errors.New("the file is corrupt: checksum mismatch; correct it and remove its first line (docs/operate/corruption.md)")
 	}
 	properties, err := config.Parse(text)
 	if err != nil {
@@ -127,6 +127,20 @@ func parseMeta(text string) (*MetaProperties, error) {
 
 // WriteMeta durably writes dir's meta.properties. The file and its directory entry are on disk when it returns.
 func WriteMeta(dir string, m *MetaProperties) error {
+	return WriteFile(filepath.Join(dir, MetaFile), m.encode())
+}
+
+// RestoreMeta is like WriteMeta for a corrupt file. It writes in place, because a new inode would make the directory look like a copy.
+func RestoreMeta(dir string, m *MetaProperties) error {
+	f, err := os.OpenFile(filepath.Join(dir, MetaFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(m.encode())
+	return errors.Join(err, f.Sync(), f.Close(), vfs.SyncDir(vfs.Default, dir))
+}
+
+func (m *MetaProperties) encode() []byte {
 	var b strings.Builder
 	idKey := "node.id"
 	if m.Version == 0 {
@@ -136,7 +150,7 @@ func WriteMeta(dir string, m *MetaProperties) error {
 	if !m.DirectoryID.IsZero() {
 		fmt.Fprintf(&b, "directory.id=%s\n", m.DirectoryID)
 	}
-	return WriteFile(filepath.Join(dir, MetaFile), []byte(checksumLine(b.String())+"\n"+b.String()))
+	return []byte(checksumLine(b.String()) + "\n" + b.String())
 }
 
 // Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.

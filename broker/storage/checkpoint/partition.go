@@ -16,18 +16,34 @@ import (
 // PartitionMetadata is the name of the file that contains the topic ID of a partition directory.
 const PartitionMetadata = "partition.metadata"
 
-// ReadTopicID returns the topic ID of a partition directory. The copy in the manifest has a checksum, and takes precedence over partition.metadata. Without
-// that copy, ok is false if the file is missing, or if it is empty or all zeros, as after a power loss. A KRaft broker treats such a directory as a stray.
+// ReadTopicID returns the topic ID of a partition directory. The copy in the manifest has a checksum, and applies unless partition.metadata has an
+// unrelated ID. Without that copy, ok is false if the file is missing, or if it is empty or all zeros, as after a power loss. A KRaft broker treats
+// such a directory as a stray.
 func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 	names, err := fs.List(dir)
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return id, false, fmt.Errorf("list %s: %w", dir, err)
 	}
 	m, err := manifest.Read(fs, dir, names)
-	if id, ok = m.TopicID(); ok || err != nil {
-		return id, ok, err
+	if err != nil {
+		return id, false, err
 	}
-	return readTopicIDFile(fs, dir)
+	id, ok, err = readTopicIDFile(fs, dir)
+	if recorded, has := m.TopicID(); has && (!ok || resembles(id, recorded)) {
+		return recorded, true, nil
+	}
+	return id, ok, err
+}
+
+// resembles reports whether two IDs have at least half of their bytes in common, which those of two topics never do.
+func resembles(a, b kafka.TopicID) bool {
+	same := 0
+	for i := range a {
+		if a[i] == b[i] {
+			same++
+		}
+	}
+	return same >= len(a)/2
 }
 
 // CheckTopicID returns ErrCorrupt unless partition.metadata has the given ID.

@@ -2,7 +2,9 @@ package checkpoint
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"syscall"
 
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/textsum"
@@ -32,6 +34,9 @@ func Write(fs vfs.FS, path string, content []byte, m *manifest.Manifest) error {
 // requires. The revision is 0 if the file has no entries or was written by Apache Kafka or an earlier release.
 func Read(fs vfs.FS, path string, m *manifest.Manifest) ([]byte, textsum.Revision, error) {
 	data, _, err := read(fs, path)
+	if errors.Is(err, syscall.EIO) { // If the whole disk has failed, writing the file again fails too.
+		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if err != nil {
 		return nil, 0, err
 	}

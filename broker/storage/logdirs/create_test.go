@@ -71,7 +71,7 @@ func TestCreateTouchesNoFile(t *testing.T) {
 		} {
 			var kinds []string
 			for _, name := range storagetest.ListAll(t, mem, dir) {
-				kinds = append(kinds, strings.TrimPrefix(name, "00000000000000000000"))
+				kinds = append(kinds, strings.TrimLeft(name, "0123456789"))
 			}
 			slices.Sort(kinds)
 			if got := strings.Join(kinds, " "); got != want {

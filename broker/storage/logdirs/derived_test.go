@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -23,6 +24,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/verify"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
 	"kvorum/protocol/batch"
@@ -35,12 +37,23 @@ type ledger struct {
 	d   *Dirs
 	l   *storage.Log
 	// full makes every write fail for lack of space.
-	full   atomic.Bool
+	full atomic.Bool
+	// inject may fail an operation. It may be nil.
+	inject func(errorfs.Op) error
 	logged bytes.Buffer
 	// versions has the distinct contents that each file has had, oldest first.
 	versions  map[string][][]byte
 	sequences map[kafka.ProducerID]int32
+	starts    int64
 }
+
+// stoppedClock gives the manifests of all ledgers the same names.
+type stoppedClock struct {
+	clock.Clock
+	now time.Time
+}
+
+func (c stoppedClock) Now() time.Time { return c.now }
 
 const ledgerDir = "/a/t-0"
 
@@ -71,17 +84,24 @@ func (x *ledger) open() {
 		if x.full.Load() && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.HasPrefix(op.Path, ledgerDir) {
 			return syscall.ENOSPC
 		}
+		if x.inject != nil {
+			return x.inject(op)
+		}
 		return nil
 	})), "/a")
 	c := defaultConfig()
 	c.IndexIntervalBytes = 1
 	o.Config = func(string) storage.LogConfig { return c }
+	x.starts++
+	o.Clock = stoppedClock{o.Clock, time.UnixMilli(testNow + 1000*x.starts)}
 	o.Logger = slog.New(slog.NewTextHandler(&x.logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	o.Lost = func(_ kafka.TopicPartition, loss storage.Loss) { x.t.Errorf("reported a loss: %s", loss.Reason) }
 	x.d = mustOpenDirs(x.t, o)
 	var err error
 	x.l, err = x.d.Create(part("t", 0), topicA, c, kafka.DirectoryUnassigned)
-	mustSucceed(x.t, err)
+	if err != nil {
+		x.t.Fatalf("%v\n%s", err, &x.logged)
+	}
 }
 
 func (x *ledger) append(data []byte, epoch kafka.LeaderEpoch) {
@@ -449,16 +469,19 @@ func TestOlderSegmentIsRepaired(t *testing.T) {
 }
 
 func TestOlderManifestIsNoEvidence(t *testing.T) {
-	x, first := newLedger(t), ledgerDir+"/"+logfile.Name(0, manifest.Suffix)
+	x, first := newLedger(t), ledgerDir+"/"+logfile.Name(testNow+1000, manifest.Suffix)
 	old := x.read(first)
 	x.compact()
+	x.stop()
+	x.remove(manifest.Suffix) // as if another program had compacted the log
+	x.open()
 	x.stop()
 	for _, path := range append(x.files(), first) {
 		if strings.HasPrefix(path, ledgerDir) && strings.HasSuffix(path, manifest.Suffix) {
 			overwriteFile(t, x.mem, path, string(old))
 		}
 	}
-	if x.open(); x.scrub() != nil || x.logged.Len() > 0 {
+	if x.open(); x.scrub() != nil || x.l.Corruption() != nil {
 		t.Errorf("false alarm: %s", &x.logged)
 	}
 }

@@ -76,5 +76,5 @@ func (d Directory) restoreMeta(logger *slog.Logger) error {
 		return fmt.Errorf("log directory %s has lost its %s and its lock file: %w", d.Path, nodedir.MetaFile, err)
 	}
 	logger.Warn("rewriting corrupt meta.properties", "path", d.Path, "error", err)
-	return nodedir.WriteMeta(d.Path, &d.meta)
+	return nodedir.RestoreMeta(d.Path, &d.meta)
 }

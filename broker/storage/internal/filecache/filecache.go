@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/vfs"
 )
 
@@ -185,7 +186,7 @@ func (h *File) SetName(path string) {
 	h.path.Store(&path)
 }
 
-// Contents reads the entire file. It returns ErrGone once the file has been removed from its log, because the path may then refer to another file or
+// Contents is like logfile.ReadChecked. It returns ErrGone once the file has been removed from its log, because the path may then refer to another file or
 // to none.
 func (h *File) Contents() ([]byte, error) {
 	h.mu.Lock() // Prevent a rename between reading the path and opening the file.
@@ -193,7 +194,7 @@ func (h *File) Contents() ([]byte, error) {
 	if h.gone {
 		return nil, ErrGone
 	}
-	return vfs.ReadStart(h.cache.fs, h.Name(), math.MaxInt64)
+	return logfile.ReadChecked(h.cache.fs, h.Name(), math.MaxInt64)
 }
 
 // Truncate truncates the file to size bytes.

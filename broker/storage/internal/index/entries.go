@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"syscall"
 
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/vfs"
@@ -97,6 +98,9 @@ func (x *entries) read(f vfs.File, i int, dst []byte) error {
 	if _, err := f.ReadAt(dst, int64(i)*int64(x.width)); err != nil {
 		if errors.Is(err, io.EOF) {
 			return fmt.Errorf("%w: %s ends before entry %d", ErrCorrupt, x.file.Name(), i)
+		}
+		if errors.Is(err, syscall.EIO) { // If the whole disk has failed, the rebuild fails too.
+			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
 		return fmt.Errorf("read entry %d of %s: %w", i, x.file.Name(), err)
 	}

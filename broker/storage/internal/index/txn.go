@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
@@ -25,6 +26,9 @@ type AbortedTransaction struct {
 // had an aborted transaction. Entries are written immediately and fsynced together with the segment, because nothing else reveals which records
 // read_committed consumers must skip.
 type Txn struct {
+	// Inherited is true if another program wrote the entries, and they have not been compared with the batches.
+	Inherited atomic.Bool
+
 	file *filecache.File
 	base kafka.Offset
 

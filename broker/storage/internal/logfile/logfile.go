@@ -77,6 +77,25 @@ func Read(fsys vfs.FS, path string) ([]byte, error) {
 	return data, errors.Join(err, f.Close())
 }
 
+// ReadChecked reads at most limit bytes of a file whose content the caller verifies. A bad sector reads as zeros, so it counts as corruption of that file.
+func ReadChecked(fsys vfs.FS, path string, limit int64) ([]byte, error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, min(info.Size(), limit))
+	n, err := vfs.ZeroUnreadable(f).ReadAt(data, 0)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return data[:n], err
+}
+
 // Write creates or overwrites a file without an fsync.
 func Write(fsys vfs.FS, path string, data []byte) error {
 	f, err := vfs.Create(fsys, path)

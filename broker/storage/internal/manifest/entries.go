@@ -23,21 +23,24 @@ type Segment struct {
 	Largest        index.TimeEntry
 	// Aborted is index.NoSum if the transaction index must be rebuilt.
 	Aborted index.Sum
+	// Inherited is true until a transaction index from another program has been compared with the batches.
+	Inherited bool
 }
 
 // Segment returns the entry of a segment.
 func (m *Manifest) Segment(base kafka.Offset) (Segment, bool) {
-	n, ok := m.numbers(logfile.Name(base, logfile.Log), 10)
+	n, ok := m.numbers(logfile.Name(base, logfile.Log), 11)
 	sum := func(i int) index.Sum { return index.Sum{Size: n[i], CRC: uint32(n[i+1])} }
 	return Segment{
 		Sealed: n[0] == 1, Size: n[1], Offsets: sum(2), Times: sum(4), Aborted: sum(6), Largest: index.TimeEntry{Timestamp: n[8], Offset: kafka.Offset(n[9])},
+		Inherited: n[10] == 1,
 	}, ok
 }
 
 // SetSegment sets the entry of a segment.
 func (m *Manifest) SetSegment(base kafka.Offset, s Segment) {
 	m.set(logfile.Name(base, logfile.Log), fmt.Sprint(flag(s.Sealed), s.Size, s.Offsets.Size, s.Offsets.CRC, s.Times.Size, s.Times.CRC,
-		s.Aborted.Size, s.Aborted.CRC, s.Largest.Timestamp, int64(s.Largest.Offset)))
+		s.Aborted.Size, s.Aborted.CRC, s.Largest.Timestamp, int64(s.Largest.Offset), flag(s.Inherited)))
 }
 
 // CheckSize returns an error if the entry shows that a sealed segment does not have the given size.

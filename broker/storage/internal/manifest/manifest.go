@@ -35,8 +35,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Manifest is the manifest of one directory. Changes stay in memory until Save or Rewrite. It is safe for concurrent use.
 type Manifest struct {
-	fs  vfs.FS
-	dir string
+	fs    vfs.FS
+	dir   string
+	first kafka.Offset // the generation of a new file
 
 	// writing is held during file I/O, and is acquired before mu.
 	writing     sync.Mutex
@@ -63,10 +64,28 @@ func Read(fs vfs.FS, dir string, names []string) (*Manifest, error) {
 	return m, err
 }
 
+// StartAt sets the generation of a new file to the time, so that it differs from the generations of a manifest that was removed. It reports whether a file
+// exists already. The manifest must not be shared yet.
+func (m *Manifest) StartAt(nowMs int64) (exists bool) {
+	m.first = kafka.Offset(max(nowMs, 0))
+	return len(m.generations) > 0
+}
+
+// Create durably creates the file unless it exists. The manifest must not be shared yet.
+func (m *Manifest) Create() error {
+	if len(m.generations) > 0 {
+		return nil
+	}
+	if err := logfile.Write(m.fs, m.path(m.generation()), nil); err != nil {
+		return err
+	}
+	return vfs.SyncDir(m.fs, m.dir)
+}
+
 // read returns the valid entries of the file, and the size and number of its complete lines.
 func (m *Manifest) read() (entries map[string]string, size int64, lines int, err error) {
 	generation := m.generation()
-	text, err := vfs.ReadStart(m.fs, m.path(generation), maxFile)
+	text, err := logfile.ReadChecked(m.fs, m.path(generation), maxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, 0, fmt.Errorf("read %s: %w", m.path(generation), err)
 	}
@@ -91,7 +110,7 @@ func appendLine(dst []byte, generation kafka.Offset, name, value string) []byte 
 
 func (m *Manifest) generation() kafka.Offset {
 	if len(m.generations) == 0 {
-		m.generations = []kafka.Offset{0}
+		m.generations = []kafka.Offset{m.first}
 	}
 	return m.generations[len(m.generations)-1]
 }

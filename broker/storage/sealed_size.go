@@ -1,0 +1,82 @@
+package storage
+
+import (
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// checkSize records corruption if a sealed segment does not have its recorded size. l.flushing and l.appending must be held.
+func (l *Log) checkSize(s *segment, size int64) error {
+	if s.recorded == nil || s.recorded.CheckSize(size) == nil || s.foreign.Load() {
+		return nil
+	}
+	state := l.stateOf(s)
+	open, err := s.openSize()
+	if err != nil {
+		return err
+	}
+	var found []Corruption
+	if open != s.recorded.Size {
+		if found, err = l.explainSize(state, size); err != nil {
+			return err
+		}
+	}
+	if len(found) == 0 || s.foreign.Load() { // Unless the file is foreign, the repair copies the batches from the open file.
+		found = []Corruption{{
+			Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: state.bytes, From: s.base, To: state.end,
+			Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "an unknown origin: %v", s.recorded.CheckSize(size)),
+		}}
+	}
+	l.addCorruptions(s, found)
+	return nil
+}
+
+// explainSize returns the ranges that a segment with a wrong size may lack. It marks the segment as foreign if the file is from before a truncation, as its
+// leader epochs show, or may be from before a compaction, so that its records could outlive their tombstones.
+func (l *Log) explainSize(s segmentState, size int64) ([]Corruption, error) {
+	purge, start := l.deletions.state.Load().Purge, max(l.LogStart(), l.options.LogStart)
+	compacted, diverged := purge.ID != 0 || purge.End > 0 || l.options.Cleaned > 0, false
+	next, missing := s.base, []kafka.Offset{s.end - 1}
+	found, err := l.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing, each: func(h batchscan.Header, _ batch.View) error {
+		if !compacted && h.Base > max(next, start) && len(missing) < maxCorruptRanges {
+			missing = append(missing, next)
+		}
+		known := l.EpochAt(h.Base)
+		next, diverged = h.Last+1, diverged || known != kafka.NoEpoch && h.Epoch != kafka.NoEpoch && h.Epoch < known
+		return nil
+	}})
+	if err == nil && len(missing) > 1 {
+		found, err = l.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing})
+	}
+	if err != nil {
+		return nil, err
+	}
+	onlyEnd := len(found) > 0 && (found[len(found)-1].Position == s.recorded.Size || size < s.recorded.Size && s.matchesIndex(found[0].Position))
+	s.foreign.Store(diverged || compacted && !onlyEnd)
+	return found, nil
+}
+
+func (s *segment) openSize() (int64, error) {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	defer s.log.Release()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// matchesIndex reports whether the last batches before a position are where the offset index expects them.
+func (s *segment) matchesIndex(position int64) bool {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return false
+	}
+	defer s.log.Release()
+	_, err = s.endBefore(f, position)
+	return err == nil
+}
