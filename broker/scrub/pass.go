@@ -16,7 +16,7 @@ import (
 	"kvorum/protocol/scrubbing"
 )
 
-// maxAttempts limits the consecutive failures of a step. A step can fail because the log was replaced or truncated meanwhile.
+// maxAttempts limits the consecutive failures of a step. A step can fail because the log was replaced or truncated concurrently.
 const maxAttempts = 3
 
 // The size of a check of derived files is unknown, so it is throttled by time: a pause of derivedPause times its duration follows it.

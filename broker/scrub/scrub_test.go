@@ -177,7 +177,11 @@ func TestGapsThatOnlyAnotherReplicaRevealsAreRepaired(t *testing.T) {
 func TestGapInCompactedTopicIsCorruptionOnlyIfItsKeyIsLost(t *testing.T) {
 	f := start(t, 2, kvorumtest.Property("log.cleanup.policy", "compact"), kvorumtest.Property("log.cleaner.enable", "false"))
 	f.editStopped(2, 15, remove)
+	before, _ := os.ReadFile(f.firstSegment(2))
 	f.scrubFindsNothing()
+	if after, _ := os.ReadFile(f.firstSegment(2)); !bytes.Equal(before, after) {
+		t.Fatal("a superseded record was restored")
+	}
 	f.editStopped(2, 10, remove)
 	testwait.Until(t, "offset 10 is restored", func() bool {
 		f.await(f.request(false))
@@ -262,7 +266,7 @@ func TestFormerCompactionAndDeletedRecordsAreNoMismatch(t *testing.T) {
 }
 
 func TestScrubResumesAfterRestart(t *testing.T) {
-	f := start(t, 1, kvorumtest.Property("kvorum.scrub.bytes.per.second", "1048576"))
+	f := start(t, 1, oneSegment[0], kvorumtest.Property("kvorum.scrub.bytes.per.second", "1048576"))
 	s := f.request(false)
 	testwait.Until(t, "the scrub has begun", func() bool { b := f.request(true).Brokers[0]; return b.PendingBytes < b.Bytes })
 	path := filepath.Join(f.dirs[1], "kvorum-scrub-state")
@@ -272,10 +276,11 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 			t.Fatalf("the state has no progress: %s, %v", data, err)
 		}
 		f.edit(1, 10, flipBit)
+		f.edit(1, 70, flipBit)
 	})
-	if findings, _ := f.await(s); len(findings) > 0 {
-		t.Fatalf("the scrub started again from the beginning: %+v", findings)
+	if findings, _ := f.await(s); len(findings) != 1 || findings[0].From != 70 {
+		t.Fatalf("the scrub did not continue where it stopped: %+v", findings)
 	}
 	f.restart(1, func() { f.check(os.WriteFile(path, []byte("corrupt"), 0o600)) })
-	testwait.Until(t, "a corrupt state file has caused a full scrub", func() bool { return len(f.request(true).Brokers[0].Findings) > 0 })
+	testwait.Until(t, "a corrupt state file has caused a full scrub", func() bool { return len(f.request(true).Brokers[0].Findings) == 2 })
 }
