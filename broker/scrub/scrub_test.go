@@ -101,9 +101,15 @@ func (f *fixture) firstSegment(broker int) string {
 	return filepath.Join(f.dirs[broker], "orders-0", "00000000000000000000.log")
 }
 
-// edit replaces a batch in a broker's first segment. The returned function reports whether the segment has its original contents.
+// edit replaces a batch in a broker's log. The returned function reports whether the segment has its original contents.
 func (f *fixture) edit(broker, offset int, change func([]byte) []byte) (restored func() bool) {
 	path := f.firstSegment(broker)
+	segments, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "*.log"))
+	for _, segment := range segments {
+		if filepath.Base(segment) <= fmt.Sprintf("%020d.log", offset) {
+			path = segment
+		}
+	}
 	original, err := os.ReadFile(path)
 	f.check(err)
 	var edited []byte
@@ -266,7 +272,7 @@ func TestFormerCompactionAndDeletedRecordsAreNoMismatch(t *testing.T) {
 }
 
 func TestScrubResumesAfterRestart(t *testing.T) {
-	f := start(t, 1, oneSegment[0], kvorumtest.Property("kvorum.scrub.bytes.per.second", "1048576"))
+	f := start(t, 1, kvorumtest.Property("kvorum.scrub.bytes.per.second", "1048576"))
 	s := f.request(false)
 	testwait.Until(t, "the scrub has begun", func() bool { b := f.request(true).Brokers[0]; return b.PendingBytes < b.Bytes })
 	path := filepath.Join(f.dirs[1], "kvorum-scrub-state")
