@@ -64,7 +64,7 @@ func awaitComplete(ctx context.Context, t *testing.T, d *cluster.Deployment, top
 		}
 		return nil
 	}))
-	if keys := d.Must(ctx, "kvorum topic consume "+topic+` -o :end -f '%o\n'`); len(strings.Fields(keys)) != lossRecords {
+	if keys := d.Must(ctx, "kvorum topic consume "+topic+` -o :end -f '%o\n' 2>/dev/null`); len(strings.Fields(keys)) != lossRecords {
 		t.Errorf("%s has the offsets %s, want %d records", topic, strings.Fields(keys), lossRecords)
 	}
 }

@@ -71,7 +71,7 @@ var remedies = []struct {
 	{kerr.NotLeaderForPartition, "", checkHealth},
 	{kerr.BrokerNotAvailable, "", checkHealth},
 	{kerr.ReplicaNotAvailable, "", checkHealth},
-	{kerr.KafkaStorageError, "", "a log directory has failed or is full: check `kvorum cluster log-dirs`"},
+	{kerr.KafkaStorageError, "", "a log directory has failed or is full: check `kvorum cluster log-dirs`, and `kvorum cluster health` for corruption"},
 }
 
 // Explain adds an action to each error in err that has none. err must be the result of requests to a cluster that has accepted the connection.
