@@ -16,6 +16,9 @@ import (
 // maxLostRanges limits the unrecoverable ranges that are listed for one corrupt range. Later ones are found once those have been skipped.
 const maxLostRanges = 100
 
+// maxConfirmedGaps limits the gaps of one range for which all sources are asked. The scrubber compares the others.
+const maxConfirmedGaps = 16
+
 // attempt is one try to repair a segment.
 type attempt struct {
 	log     *storage.Log
@@ -41,7 +44,12 @@ type filling struct {
 	blocked core.Choice
 	skipped []core.Range
 	// offered is the size of all batches that the sources have, including those after the end of the patch.
-	offered int64
+	// endsAlike is true if the corrupt bytes resemble the last of them, and unlike if they differ from any.
+	offered           int64
+	endsAlike, unlike bool
+	confirmedGaps     int
+	// indexLost is true if the segment's transaction index will be rebuilt after the repair.
+	indexLost bool
 	// incompatible is true if the sources have the range, but only in a version that the log must not use.
 	incompatible bool
 	// aborted lists the log's aborted transactions in the range whose marker the patch has not reached.
@@ -54,7 +62,7 @@ type filling struct {
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
 	if err == nil && len(f.lost) > 0 && !f.blocked.Silent && !f.blocked.Conflict {
-		if a.vacant = core.Vacant(f.lost, f.offered, p.Bytes, core.Range{From: p.From, To: p.FirstOffset}); len(a.vacant) > 0 {
+		if a.vacant = f.Vacant(f.lost, f.offered > 0 && f.offered == p.Bytes && !f.unlike, f.endsAlike, core.Range{From: p.From, To: p.FirstOffset}); len(a.vacant) > 0 {
 			f, err = a.pass(ctx, p, a.sources, true)
 		}
 	}
@@ -64,12 +72,11 @@ func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) 
 	if err != nil || f.Safe() {
 		return f, err
 	}
-	if f.incompatible = p.Complete(); f.incompatible {
-		for i := 1; i < len(a.sources); i++ { // Another replica may be in the same state of compaction.
-			other, err := a.pass(ctx, p, slices.Concat(a.sources[i:], a.sources[:i]), true)
-			if err != nil || p.Complete() && other.Safe() {
-				return other, err
-			}
+	f.incompatible = p.Complete()
+	for i := 1; i < len(a.sources) && f.To > f.From; i++ { // Another replica may be in the same state of compaction.
+		other, err := a.pass(ctx, p, slices.Concat(a.sources[i:], a.sources[:i]), true)
+		if err != nil || other.To >= f.To && other.Safe() {
+			return other, err
 		}
 	}
 	p.Reset()
@@ -82,9 +89,10 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 	p.Reset()
 	f := &filling{patch: p, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
+		EverCleaned: a.log.DeletionNote().Purge.ID != 0,
 	}}
-	aborted, _, err := a.log.RecordedAborts(p.From, p.To)
-	f.aborted, f.AbortsUnknown = aborted, err != nil
+	aborted, lost, err := a.log.RecordedAborts(p.From, p.To)
+	f.aborted, f.indexLost, f.AbortsUnknown = aborted, lost, err != nil
 	if a.skip.From < p.To && p.From < a.skip.To {
 		before, err := p.ProducersBefore()
 		if err != nil {
@@ -99,7 +107,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 		switch {
 		case err != nil:
 		case c.Source >= 0:
-			f.Doubtful = f.Doubtful || c.Doubtful
+			f.Doubtful = f.Doubtful || c.Doubtful && at >= replies[c.Source].Compaction.Cleaned
 			at, err = f.take(replies[c.Source], offers[c.Source], at, gaps)
 		default:
 			at, err = c.Next, a.miss(ctx, f, core.Range{From: at, To: c.Next}, c)
@@ -109,7 +117,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 		}
 	}
 	if f.Bytes = p.Size; len(f.lost) > 0 {
-		f.To, f.CorruptBytes = p.Next, 0
+		f.To, f.CorruptBytes, f.Partial = p.Next, 0, true
 	}
 	p.Next = f.To
 	f.AbortsDiffer = f.AbortsDiffer || slices.ContainsFunc(f.aborted, func(t storage.AbortedTransaction) bool {
@@ -179,7 +187,13 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 		if err != nil || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
 			break
 		}
-		if len(f.lost) == 0 {
+		if v.BaseOffset() > at && at >= reply.Compaction.Cleaned && f.confirmedGaps < maxConfirmedGaps {
+			f.confirmedGaps++
+			break
+		}
+		resembles, differs := f.patch.Resembles(v, f.offered)
+		if f.endsAlike, f.unlike = resembles, f.unlike || differs; len(f.lost) == 0 {
+			f.Aligned, f.Differs = resembles, f.unlike
 			if err := f.add(v, reply.Aborted); err != nil {
 				return at, err
 			}
@@ -202,7 +216,9 @@ func (f *filling) add(v batch.View, aborted []storage.AbortedTransaction) error 
 	case !v.Transactional():
 	case !v.Control():
 		f.Transactional = true
-		f.AbortsDiffer = f.AbortsDiffer || !f.AbortsUnknown && slices.ContainsFunc(aborted, covers) && !slices.ContainsFunc(f.aborted, covers)
+		if i := slices.IndexFunc(aborted, covers); i >= 0 && !f.AbortsUnknown && (!f.indexLost || aborted[i].Last >= f.patch.To) {
+			f.AbortsDiffer = f.AbortsDiffer || !slices.ContainsFunc(f.aborted, covers)
+		}
 	case v.Count() > 0:
 		f.aborted = slices.DeleteFunc(f.aborted, covers)
 	}

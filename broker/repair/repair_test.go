@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -99,6 +100,40 @@ func TestGapBetweenCorruptBatchesIsNotLost(t *testing.T) {
 			}
 		}
 	}
+}
+
+// appendAt appends batches of equal size that have one offset each.
+func (r *replica) appendAt(offsets ...kafka.Offset) {
+	for _, at := range offsets {
+		b := batch.NewBuilder(batch.Compression{})
+		b.Add(testNow, fmt.Append(nil, at), []byte("value"))
+		_, err := r.log.AppendFollower(b.AppendTo(nil, at, 1), testNow)
+		must(r.t, err)
+		r.log.SetHighWatermark(at + 1)
+	}
+}
+
+func TestOtherBatchesOfTheSameSizeDoNotHideALoss(t *testing.T) {
+	p := newPartition(t, 2, true)
+	p[0].appendAt(0, 2, 3)
+	p[1].appendAt(0, 1, 2, 3)
+	p[0].corrupt(2)
+	p[1].corrupt(2)
+	if p.heal(); len(p[0].Status().Open) != 1 {
+		t.Error("offset 1 has replaced the lost offset 2")
+	}
+}
+
+func TestUndetectedGapOfASourceIsNotCopied(t *testing.T) {
+	p := newPartition(t, 3, true)
+	p[0].appendAt(0, 1, 2, 3, 4)
+	p[1].appendAt(0, 1, 3, 4)
+	p[2].appendAt(0, 1, 2, 3, 4)
+	for _, at := range []kafka.Offset{3, 2, 1} {
+		p[0].corrupt(at)
+	}
+	p.heal()
+	p[:1].expect(p[2].content())
 }
 
 func TestRepairFetchesOnlyTheCorruptBatch(t *testing.T) {
@@ -271,7 +306,7 @@ func TestSkipLosesOnlyWhatNoReplicaHas(t *testing.T) {
 	p[2].down = false
 	p.heal()
 	for _, dryRun := range []bool{true, false} {
-		if got := r.Problems()[0]; got.Kind != problem.RecordsUnrecoverable || got.Summary != "partition orders-0 is corrupt: no intact copy of offsets 12-13 exists" {
+		if got := r.Problems()[0]; got.Kind != problem.RecordsUnrecoverable || !strings.Contains(got.Summary, "offsets 12-13 ") {
 			t.Fatalf("got problem %+v", got)
 		}
 		if got, err := r.Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{DryRun: dryRun}); err != nil || describe(got) != "12-13" {

@@ -138,7 +138,7 @@ func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
 		return Verdict{State: Rebuilding}
 	}
 	v := Verdict{
-		State: Unrecoverable, Lost: f.lost, lostInSync: !f.blocked.SilentInSync,
+		State: Unrecoverable, Lost: f.lost, lostInSync: !f.blocked.SilentInSync && f.To == f.patch.Next,
 		Unreplicated: f.blocked.Unreplicated && f.lost[0].From >= a.log.HighWatermark(),
 	}
 	var reasons []string

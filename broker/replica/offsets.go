@@ -81,6 +81,8 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	}
 	found, err := p.searchTiers(ctx, q.TimestampMs)
 	switch {
+	case p.awaitsRepair(err, 0):
+		return noOffsetResult, errcode.New(errcode.ReplicaNotAvailable, "partition %s is being repaired", p.name)
 	case err != nil:
 		return noOffsetResult, p.owner.failed(p, err)
 	case found.Offset != kafka.NoOffset && found.Offset < end:

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -181,6 +182,21 @@ func (p *Patch) Append(v batch.View) error {
 	}
 	p.Next, p.Size, r.spooled = v.EndOffset(), p.Size+int64(len(v)), r.spooled+int64(len(v))
 	return nil
+}
+
+// Resembles reports whether the corrupt bytes are a damaged copy of a batch, a given number of bytes into the range. Their CRC field or their last bytes must
+// then be intact. differs is true if they are evidently another batch.
+func (p *Patch) Resembles(v batch.View, after int64) (resembles, differs bool) {
+	if after+int64(len(v)) > p.Bytes {
+		return false, false
+	}
+	own := make(batch.View, len(v))
+	if readOrZero(p.repair.old.log, own, p.Position+after) != nil {
+		return false, false
+	}
+	half := len(v) / 2
+	differs = own.CRC() != v.CRC() && own.CRC() != 0 && own.BaseOffset() != v.BaseOffset() && p.contains(own.BaseOffset())
+	return !differs && (own.CRC() == v.CRC() || bytes.Equal(own[half:], v[half:])), differs
 }
 
 // Remains returns the corrupt bytes, so that they can be set aside.

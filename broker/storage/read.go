@@ -103,6 +103,14 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	if err != nil {
 		return Slice{}, false, err
 	}
+	if sealed && !s.corrupt() { // All batches are valid in a file that was overwritten with another version.
+		if info, err := f.Stat(); err == nil && info.Size() != b.limit {
+			if err := l.exclusively(s, l.checkFileSize); err != nil {
+				s.log.Release()
+				return Slice{}, false, err
+			}
+		}
+	}
 	slice, found, err = s.slice(f, b, sealed)
 	if errors.Is(err, errIndexAhead) {
 		// While appends are locked out, the size covers every batch below the log end offset that the reader observed.

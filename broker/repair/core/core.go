@@ -15,18 +15,6 @@ type Range struct{ From, To kafka.Offset }
 // Contains reports whether r has all offsets of another range.
 func (r Range) Contains(other Range) bool { return r.From <= other.From && other.To <= r.To }
 
-// Vacant returns the missing ranges that never had a batch. A source can vouch for a gap only if it has the batches on both sides. Otherwise the evidence is
-// that the offered batches fill the corrupt bytes exactly, or that the header of the first corrupt batch shows the same gap.
-func Vacant(missing []Range, offeredBytes, corruptBytes int64, beforeHeader Range) []Range {
-	switch {
-	case offeredBytes > 0 && offeredBytes == corruptBytes:
-		return missing
-	case missing[0] == beforeHeader:
-		return missing[:1]
-	}
-	return nil
-}
-
 // Answer is the kind of response that a source has given for an offset.
 type Answer uint8
 
@@ -106,13 +94,19 @@ type Splice struct {
 	Range
 	// CorruptBytes is the size of the range in the damaged log, or 0 if that is unknown. Bytes is the size of the batches.
 	CorruptBytes, Bytes int64
-	// Gaps is true if the batches do not cover every offset, and Doubtful if any Choice was.
+	// Gaps is true if the batches do not cover every offset, and Doubtful if a gap that its source has not compacted came from a doubtful Choice.
 	Gaps, Doubtful bool
 	// Transactional is true if any of the batches has records of a transaction. InTransaction is true if one is open at the start of the range.
 	Transactional, InTransaction bool
 	// AbortsDiffer is true if the batches have aborted records that the log's transaction index lacks, or lack a marker that it lists.
 	// AbortsUnknown is true if corruption has made one of the indexes unavailable.
 	AbortsDiffer, AbortsUnknown bool
+	// Differs is true if the corrupt bytes hold another batch where one of the batches would be. Aligned is true if they resemble the last batch there.
+	Differs, Aligned bool
+	// Partial is true if the range is a prefix of the corrupt one.
+	Partial bool
+	// EverCleaned is true if the log has ever been compacted. Own.Cleaned is only a lower bound.
+	EverCleaned bool
 	// Compacts is true if the topic's cleanup policy includes compaction.
 	Compacts bool
 	Own      Compaction
@@ -120,20 +114,32 @@ type Splice struct {
 }
 
 // Compacted reports whether compaction may have changed the range in any of the logs.
-func (s Splice) Compacted() bool { return s.Compacts || s.Own.Cleaned > s.From || s.sourceCleaned() }
+func (s Splice) Compacted() bool { return s.Compacts || s.cleaned() }
 
-func (s Splice) sourceCleaned() bool {
-	return slices.ContainsFunc(s.Sources, func(c Compaction) bool { return c.Cleaned > s.From })
+func (s Splice) cleaned() bool {
+	return s.Own.Cleaned > s.From || slices.ContainsFunc(s.Sources, func(c Compaction) bool { return c.Cleaned > s.From })
+}
+
+// Vacant returns the missing ranges that never had a batch. A source can vouch for a gap only if it has the batches on both sides. Otherwise the evidence is
+// that all offered batches fill the corrupt bytes exactly, or that the header of the first corrupt batch shows the same gap.
+func (s Splice) Vacant(missing []Range, filled, endsAlike bool, beforeHeader Range) []Range {
+	switch {
+	case filled && (endsAlike || !s.cleaned() && !s.EverCleaned):
+		return missing
+	case missing[0] == beforeHeader && s.cleaned():
+		return missing[:1]
+	}
+	return nil
 }
 
 // MayLackRecords reports whether a gap between the batches may be a source's own loss. A replica that has copied a compacted log has gaps that it did not make.
 func (s Splice) MayLackRecords() bool {
-	return s.Gaps && !s.Identical() && !s.sourceCleaned() && (s.Doubtful || !s.Compacted() && s.Bytes < s.CorruptBytes)
+	return s.Gaps && !s.Identical() && (s.Doubtful || !s.Compacted() && s.Bytes < s.CorruptBytes)
 }
 
 // Identical reports whether the batches are the ones that were damaged. Compaction removes the same records on every replica in the same order, so two
 // versions of a range differ in size.
-func (s Splice) Identical() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes }
+func (s Splice) Identical() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes && !s.Differs }
 
 // Safe reports whether the batches may replace the range. Unless they are identical, a compacted log must be compacted again from the start of the range.
 func (s Splice) Safe() bool {
@@ -142,9 +148,11 @@ func (s Splice) Safe() bool {
 		return false
 	case s.Identical(), !s.Compacted():
 		return true
+	case s.Partial && (s.Differs || s.cleaned() && !s.Aligned): // The rest of the corrupt bytes would no longer match the rest of the range.
+		return false
 	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
 		return false
-	case s.AbortsUnknown && (s.Transactional && s.Own.Cleaned > s.From || s.Purged() > 0):
+	case s.AbortsUnknown && (s.Transactional && (s.EverCleaned || s.cleaned()) || s.Purged() > 0):
 		return false
 	}
 	for _, source := range s.Sources {
