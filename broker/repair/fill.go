@@ -232,7 +232,7 @@ func (a *attempt) miss(ctx context.Context, f *filling, r core.Range, c core.Cho
 	}
 	if len(f.lost) == 0 && a.skip.Contains(r) && (a.force || !c.Silent && !c.Conflict) {
 		f.skipped = extend(f.skipped, r)
-		return f.skip(ctx, a.log, r, a.nowMs)
+		return f.skip(ctx, a.log, r, a.force, a.nowMs)
 	}
 	if len(f.lost) == 0 {
 		f.blocked = c

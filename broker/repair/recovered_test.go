@@ -14,8 +14,8 @@ import (
 
 // TestSkipRebuildsTheProducerState loses a commit marker and an abort marker that recovery needs for the producer state.
 func TestSkipRebuildsTheProducerState(t *testing.T) {
-	for _, compact := range []bool{false, true} {
-		p := newPartition(t, 1, compact)
+	for _, c := range []struct{ compact, indexDeleted bool }{{}, {compact: true}, {indexDeleted: true}} {
+		p := newPartition(t, 1, c.compact)
 		r := p[0]
 		for i, commit := range []bool{true, false, true} {
 			b := batch.NewBuilder(batch.Compression{})
@@ -29,6 +29,9 @@ func TestSkipRebuildsTheProducerState(t *testing.T) {
 		must(t, r.log.Flush())
 		crashed := r.options.FS.(*pebblevfs.MemFS).CrashClone(pebblevfs.CrashCloneCfg{})
 		must(t, vfs.Replace(crashed, "/logs/"+checkpoint.RecoveryPoint, checkpoint.Offsets{orders: 6}.Append(nil)))
+		if c.indexDeleted {
+			must(t, crashed.Remove("/logs/orders-0/00000000000000000000.txnindex"))
+		}
 		r.stop()
 		r.options.FS = crashed
 		r.start()
@@ -36,6 +39,14 @@ func TestSkipRebuildsTheProducerState(t *testing.T) {
 			t.Fatal("the producer state is served although two markers are corrupt")
 		}
 		_, err := r.Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{})
+		if c.indexDeleted {
+			if err == nil {
+				t.Error("the skip has guessed the outcome of a transaction without --force")
+			}
+			_, err = r.Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{Force: true})
+			must(t, err)
+			continue
+		}
 		must(t, err)
 		must(t, r.log.CheckProducers())
 		aborted, err := r.log.AbortedTransactions(0, 6)

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -17,7 +18,7 @@ import (
 // SkipOptions modifies Skip.
 type SkipOptions struct {
 	DryRun bool
-	// Force also skips records that a replica which does not respond may have, and records of the transaction state.
+	// Force also skips records that a replica which does not respond may have, records of the transaction state, and markers with an unknown outcome.
 	Force bool
 }
 
@@ -78,8 +79,8 @@ func (t transactions) observe(v batch.View) {
 
 // skip appends batches without records for a range. It recreates the transaction markers of the range, because consumers and new replicas would otherwise
 // apply the outcome of one transaction to the next.
-func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, nowMs int64) error {
-	markers, err := f.transactions.markersIn(ctx, l, r)
+func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, force bool, nowMs int64) error {
+	markers, err := f.transactions.markersIn(ctx, l, r, force)
 	if err != nil {
 		return err
 	}
@@ -105,9 +106,10 @@ func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, nowMs 
 
 // markersIn returns the markers that a lost range must have. The transaction index has the aborts. Any other transaction that is open before the range and
 // no longer open was committed, or is aborted if the index is lost too. While the producer state is unknown, a transaction without a later marker stays open.
-func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Range) (map[kafka.Offset]batch.EndTxn, error) {
+func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Range, force bool) (map[kafka.Offset]batch.EndTxn, error) {
 	open := l.OpenTransactions() // It is read first, so that the index has every transaction that has been aborted since.
 	unknown := l.CheckProducers() != nil
+	_, unverified := l.AbortedTransactions(r.From, l.LogEnd())
 	aborted, indexLost, err := l.RecordedAborts(r.From, l.LogEnd())
 	if err != nil {
 		return nil, err
@@ -133,6 +135,10 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 			return nil, err
 		}
 		abortFollows := slices.ContainsFunc(aborted, func(a storage.AbortedTransaction) bool { return a.Producer == id && a.Last <= next })
+		if !force && (indexLost || !abortFollows && (unverified != nil || unknown && !found)) {
+			return nil, fmt.Errorf("the lost offsets may have the marker of producer %d's transaction from offset %d, and no verified file has its outcome; "+
+				"use --force to accept that it may be committed or aborted wrongly", id, t[id].TransactionFirst)
+		}
 		if (found || unknown) && !abortFollows && !indexLost {
 			continue // A later marker ends the transaction.
 		}

@@ -272,7 +272,7 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 		return r, err
 	}
 	if in.LastEpoch != kafka.NoEpoch {
-		if r.Diverging, err = p.diverging(in); err != nil || r.Diverging.Epoch != kafka.NoEpoch {
+		if r.Diverging, err = p.diverging(o, in); err != nil || r.Diverging.Epoch != kafka.NoEpoch {
 			return r, err
 		}
 	}
@@ -371,13 +371,14 @@ func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPar
 }
 
 // diverging returns the diverging epoch for a reader whose last record has epoch LastEpoch (Partition.readRecords in Apache Kafka, KIP-595).
-func (p *Partition) diverging(in *FetchPartition) (kafka.EpochOffset, error) {
+func (p *Partition) diverging(o *FetchOptions, in *FetchPartition) (kafka.EpochOffset, error) {
 	epoch, end := p.Log().EpochEnd(in.LastEpoch)
 	if epoch == kafka.NoEpoch || end == kafka.NoOffset {
 		return noDivergence, errcode.New(errcode.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
 			p.name, in.LastEpoch)
 	}
 	if err := p.Log().CheckEpochEnd(end, in.Offset); err != nil {
+		p.noteBlockedFollower(o.Replica)
 		return noDivergence, err
 	}
 	if epoch < in.LastEpoch || end < in.Offset {

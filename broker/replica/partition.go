@@ -49,6 +49,8 @@ type Partition struct {
 	gone error
 	// forkedAt is where the log may diverge from a follower's within one leader epoch, until hold has recorded that.
 	forkedAt *kafka.Offset
+	// blockingLeader is the last leadership in which corruption has kept an in-sync follower from fetching. mu guards it.
+	blockingLeader *core.Leader
 	// stable is the last stable offset of which waiting requests have been notified.
 	stable kafka.Offset
 	// uncommittedBytes counts the appended bytes above the high watermark.

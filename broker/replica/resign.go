@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
@@ -29,9 +30,24 @@ func (p *Partition) mustResign(resigned bool) bool {
 	if l == nil || l.Corruption() == nil || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
 		return false
 	}
-	_, unreplicated := ps.repairer.Find(l, func(d repair.Damage) bool { return d.Unreplicated })
+	p.mu.Lock()
+	blocks := p.leader != nil && p.blockingLeader == p.leader
+	p.mu.Unlock()
+	_, unreplicated := ps.repairer.Find(l, func(d repair.Damage) bool {
+		return d.Unreplicated || blocks && d.State == repair.Waiting && l.CheckEpochEnd(d.To, d.To) != nil
+	})
 	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
 	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Unreplicated: unreplicated, Resigned: resigned, ISR: len(state.ISR), MinISR: minISR}.Resigns()
+}
+
+// noteBlockedFollower records that corruption hides whether a follower has diverged. Such a follower never learns that the range is committed, so it may be
+// unable to supply it.
+func (p *Partition) noteBlockedFollower(id kafka.BrokerID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader != nil && slices.Contains(p.leader.ISR(), id) {
+		p.blockingLeader = p.leader
+	}
 }
 
 // resign makes the controllers elect another leader.

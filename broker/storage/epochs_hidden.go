@@ -19,10 +19,11 @@ func (l *Log) findHiddenEpochs() {
 	for _, c := range slices.Backward(l.Corruptions()) {
 		if n := len(l.hidden); n > 0 && l.hidden[n-1].from == c.To {
 			l.hidden[n-1].from = c.From
-		} else if l.EpochAt(c.To) != l.EpochAt(c.To-1) {
+		} else if e := l.EpochAt(c.To); e != l.EpochAt(c.To-1) && !slices.Contains(l.confirmedEpochs, kafka.EpochStart{Epoch: e, Start: c.To}) {
 			l.hidden = append(l.hidden, hiddenEpochs{c.From, c.To})
 		}
 	}
+	l.confirmedEpochs = nil
 }
 
 // CheckEpochEnd returns a retriable protocol error if an end offset from EpochEnd may be too high for a reader at the given position, because of corruption.

@@ -164,6 +164,7 @@ type Log struct {
 	newEpochs        bool               // the checkpoint file is out of date
 	epochSum         uint64             // sumOf the checkpoint file; 0 if unknown
 	unverifiedEpochs []kafka.EpochStart // during recovery, the checkpointed epochs past the recovery point
+	confirmedEpochs  []kafka.EpochStart // during Open, the checkpointed epochs, unless they may have been derived from a corrupt log
 	hidden           []hiddenEpochs     // does not change after the log is opened
 
 	// flushing serializes fsyncs. It is acquired before appending.

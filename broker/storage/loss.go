@@ -171,5 +171,16 @@ func (l *Log) endsInsideBatch(s *segment, err error) bool {
 		return false
 	}
 	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))
-	return !batchscan.ChecksumMatches(rest) && !bytes.Contains(rest[batch.HeaderSize:], nextBase)
+	return !batchscan.ChecksumMatches(rest) && !containsHeader(rest[batch.HeaderSize:], nextBase)
+}
+
+// containsHeader reports whether data has the start of a batch with an encoded base offset. The offset alone may be the value of a record.
+func containsHeader(data, base []byte) bool {
+	for i := bytes.Index(data, base); i >= 0; i = bytes.Index(data, base) {
+		if _, _, err := batch.Next(data[i:]); err == nil {
+			return true
+		}
+		data = data[i+1:]
+	}
+	return false
 }

@@ -114,6 +114,9 @@ func (l *Log) load() error {
 	} else {
 		l.epochSum = sumOf(l.epochs)
 	}
+	if len(l.corruptMarkers) == 0 {
+		l.confirmedEpochs = l.epochs.All()
+	}
 	all, err := l.openSegments(names)
 	if err != nil {
 		return err

@@ -185,7 +185,10 @@ func TestRecoveryTruncatesWhatACrashExplains(t *testing.T) {
 		committed kafka.Offset
 		loss      bool
 	}{
-		"interrupted write":     {"kill", 26, func(data []byte, position int64) []byte { return data[:position+100] }, 20, false},
+		"interrupted write": {"kill", 26, func(data []byte, position int64) []byte { return data[:position+100] }, 20, false},
+		"interrupted write of the next offset": {"kill", 26, func(data []byte, position int64) []byte {
+			return slices.Concat(data[:position+100], []byte{7: 27}, data[position+108:position+300])
+		}, 20, false},
 		"corrupt last batch":    {"kill", 29, flipAt(70), 20, true},
 		"wrong last offset":     {"kill", 29, flipAt(6), 30, true},
 		"lost committed sector": {"power loss", 24, zeroSector, 30, true},
@@ -201,6 +204,31 @@ func TestRecoveryTruncatesWhatACrashExplains(t *testing.T) {
 				t.Errorf("got log end offset %d, corruption %v and loss %v", l.LogEnd(), l.Corruption(), l.Loss())
 			}
 		})
+	}
+}
+
+func TestLostSectorThatChangesOneByteIsATornWrite(t *testing.T) {
+	l := transactionalLog(t, 0)
+	b := batch.NewBuilder(batch.Compression{})
+	b.Add(testNow, nil, bytes.Repeat([]byte("x"), 444)) // Only the last byte of the value and the header count are in the second sector.
+	_, err := l.AppendFollower(b.AppendTo(nil, 0, 0), testNow)
+	succeed(t, err, l.Roll(testNow))
+	l.SetHighWatermark(1)
+	damage, o := damageBatch(t, l, 0, func(data []byte, _ int64) []byte { clear(data[512:]); return data }), stopAs(t, l, "power loss")
+	damage()
+	if l = mustOpen(t, o); l.LogEnd() != 0 || l.Corruption() != nil {
+		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.Corruption())
+	}
+}
+
+func TestOnlyAnEpochEndWithoutACheckpointIsUnknown(t *testing.T) {
+	for how, unknown := range map[string]bool{"kill": true, "power loss after a flush": false} {
+		l := transactionalLog(t, 30)
+		damage, o := damageBatch(t, l, 27, flipAt(70)), stopAs(t, l, how)
+		damage()
+		if err := mustOpen(t, o).CheckEpochEnd(28, 28); (err != nil) != unknown {
+			t.Errorf("%s: got %v", how, err)
+		}
 	}
 }
 

@@ -294,6 +294,7 @@ func (d *Dirs) scan(dir *directory) error {
 	if err := d.openInventory(dir, recovery, high); err != nil {
 		return err
 	}
+	dir.recallCorruptWAL(names)
 	d.cleaner.offsets[dir] = cleaned
 	d.loadPurged(dir)
 	for _, name := range names {

@@ -2,6 +2,8 @@ package logdirs
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"kvorum/broker/storage/wal"
@@ -34,6 +36,12 @@ func (d *Dirs) openWAL(dir *directory) error {
 		Failed: func(err error) { d.fail(dir, err) },
 	})
 	return nil
+}
+
+// recallCorruptWAL sets walCorrupt if the previous process may have set WAL files aside, and has stopped before it opened all logs.
+func (dir *directory) recallCorruptWAL(names []string) {
+	setAside := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, wal.SetAsidePrefix) })
+	dir.walCorrupt = dir.walCorrupt || setAside && dir.inventory != nil && !dir.inventory.wasRecovered
 }
 
 // flushNamed flushes the open log in a partition directory, and reports whether it succeeded.

@@ -21,8 +21,8 @@ func (w *Walker) HasFlippedByte(end int64) bool {
 	if n, _ := w.File.ReadAt(data, w.Position); n < len(data) {
 		return false
 	}
-	for from, to := 0, int(sectorSize-w.Position%sectorSize); to <= len(data); from, to = to, to+sectorSize {
-		if len(bytes.TrimLeft(data[from:to], "\x00")) == 0 {
+	for from, to := 0, int(sectorSize-w.Position%sectorSize); from < len(data); from, to = to, to+sectorSize {
+		if len(bytes.TrimLeft(data[from:min(to, len(data))], "\x00")) == 0 {
 			return false
 		}
 	}
