@@ -44,7 +44,12 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	corruptSegment(t, corrupt, 0, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
+	manifests, _ := filepath.Glob(filepath.Join(partitionDir(corrupt, loadTopic), "*.manifest.deleted"))
+	for _, path := range append(manifests, filepath.Join(partitionDir(corrupt, loadTopic), "partition.metadata")) { // Both files have the topic ID.
+		if err := os.WriteFile(path, bytes.Repeat([]byte{0xa5}, 40), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	halve(t, filepath.Join(behind.DataDir(), loadTopic+"-0", "00000000000000000000.log"))
 	for _, b := range brokers {
 		b.Start(t)
