@@ -70,9 +70,11 @@ func writeBatches(t *testing.T, broker, topic string, batches int) {
 // TestConsumeCorruptRecords checks that a consumer receives the records before a corrupt batch, and then an error that locates the corruption and explains
 // how to skip it.
 func TestConsumeCorruptRecords(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "node")
 	broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))
-	for topic, next := range map[string]int{"length": 30, "checksum": 20} { // a corrupt length hides the rest of the segment
+	const next = 20
+	for _, topic := range []string{"length", "checksum"} {
 		if r := kvorum(t, "topic", "create", topic, "-p", "1", "-b", broker); r.code != exit.OK {
 			t.Fatalf("create: %+v", r)
 		}
@@ -98,9 +100,9 @@ func TestConsumeCorruptRecords(t *testing.T) {
 				t.Errorf("%s: after %v %s\nwant %s", words, time.Since(begun), r.stderr, want)
 			}
 		}
-	}
-	if r := kvorum(t, "topic", "consume", "checksum", "-p", "0", "-o", "20:end", "-f", "%o ", "-b", broker); r.code != exit.OK ||
-		r.stdout != "20 21 22 23 24 25 26 27 28 29 " {
-		t.Errorf("after the corrupt batch: %+v", r)
+		if r := kvorum(t, "topic", "consume", topic, "-p", "0", "-o", "20:end", "-f", "%o ", "-b", broker); r.code != exit.OK ||
+			r.stdout != "20 21 22 23 24 25 26 27 28 29 " {
+			t.Errorf("after the corrupt batch: %+v", r)
+		}
 	}
 }
