@@ -89,10 +89,17 @@ func (d *Dirs) PurgedTopics() Purges {
 // loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
 func (d *Dirs) loadPurged(dir *directory) {
 	var topics Purges
-	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile); err == nil && textsum.Unmarshal(text, &topics) == nil {
-		for _, topic := range topics {
-			d.notePurged(topic)
-		}
+	text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile)
+	if err != nil {
+		return
+	}
+	if err := textsum.Unmarshal(text, &topics); err != nil {
+		d.o.Logger.Warn("replacing the corrupt list of purged topics", "path", dir.Path, "error", err)
+		d.purgedChanged = true
+		return
+	}
+	for _, topic := range topics {
+		d.notePurged(topic)
 	}
 }
 

@@ -59,8 +59,8 @@ func Read(fs vfs.FS, dir string, names []string) (*Manifest, error) {
 	if len(m.generations) == 0 {
 		return m, nil
 	}
-	var err error
-	m.entries, m.size, m.lines, err = m.read()
+	stored, err := m.read()
+	m.entries, m.size, m.lines = stored.entries, stored.size, stored.lines
 	return m, err
 }
 
@@ -82,25 +82,35 @@ func (m *Manifest) Create() error {
 	return vfs.SyncDir(m.fs, m.dir)
 }
 
-// read returns the valid entries of the file, and the size and number of its complete lines.
-func (m *Manifest) read() (entries map[string]string, size int64, lines int, err error) {
+// content holds the valid entries of a file, and the size and number of its complete lines.
+type content struct {
+	entries map[string]string
+	size    int64
+	lines   int
+	damaged bool // A line is invalid or incomplete.
+}
+
+func (m *Manifest) read() (content, error) {
 	generation := m.generation()
 	text, err := logfile.ReadChecked(m.fs, m.path(generation), maxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, 0, fmt.Errorf("read %s: %w", m.path(generation), err)
+		return content{}, fmt.Errorf("read %s: %w", m.path(generation), err)
 	}
-	entries = map[string]string{}
+	c := content{entries: map[string]string{}}
 	for line := range strings.Lines(string(text)) {
 		rest, complete := strings.CutSuffix(line, "\n")
 		if !complete {
+			c.damaged = true
 			break
 		}
-		size, lines = size+int64(len(line)), lines+1
+		c.size, c.lines = c.size+int64(len(line)), c.lines+1
 		if f := strings.SplitN(rest, " ", 3); len(f) == 3 && string(appendLine(nil, generation, f[1], f[2])) == line {
-			entries[f[1]] = f[2]
+			c.entries[f[1]] = f[2]
+		} else {
+			c.damaged = true
 		}
 	}
-	return entries, size, lines, nil
+	return c, nil
 }
 
 func appendLine(dst []byte, generation kafka.Offset, name, value string) []byte {
@@ -238,15 +248,15 @@ func (m *Manifest) Compact() error {
 	return m.Rewrite()
 }
 
-// Check reads the file again, and rewrites it if it lacks an entry.
+// Check reads the file again, and rewrites it if it lacks an entry or has an invalid line.
 func (m *Manifest) Check() error {
 	m.writing.Lock()
-	stored, _, _, err := m.read()
+	stored, err := m.read()
 	m.writing.Unlock()
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(m.Names(), func(name string) bool { return stored[name] != m.get(name) }) {
+	if stored.damaged || slices.ContainsFunc(m.Names(), func(name string) bool { return stored.entries[name] != m.get(name) }) {
 		return m.Rewrite()
 	}
 	return m.Compact()
