@@ -1,6 +1,7 @@
 package kvorumtest_test
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -15,9 +16,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestCorruptCoordinatorFailsOver corrupts the log of a transaction coordinator and forces a reload. Another broker must take over, and the corrupt
-// replica must be repaired so that it can lead again. Producers must see no error.
-func TestCorruptCoordinatorFailsOver(t *testing.T) {
+// TestCorruptCoordinatorIsRepaired corrupts the log of a transaction coordinator and forces a reload. The broker must repair its log and remain
+// the leader. Producers must see no error.
+func TestCorruptCoordinatorIsRepaired(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -67,19 +68,18 @@ func TestCorruptCoordinatorFailsOver(t *testing.T) {
 	commit()
 	inSync := func(p kadm.PartitionDetail) bool { return len(p.ISR) == 3 && len(p.OfflineReplicas) == 0 }
 	first := await("all replicas are in sync", inSync).Leader
-	corruptSegment(t, filepath.Join(dirs[first], kafka.TransactionsTopic+"-0", "00000000000000000000.log"))
-	forceReload(ctx, t, cluster.Bootstrap)
-	commit()
-	await("another broker leads", func(p kadm.PartitionDetail) bool { return p.Leader != first })
-	commit()
-	await("the replica is repaired", inSync)
-	in := kadm.TopicsSet{}
-	in.Add(kafka.TransactionsTopic, 0)
-	if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, in); err != nil {
+	segment := filepath.Join(dirs[first], kafka.TransactionsTopic+"-0", "00000000000000000000.log")
+	intact, err := os.ReadFile(segment)
+	if err != nil {
 		t.Fatal(err)
 	}
-	await("the original leader leads again", func(p kadm.PartitionDetail) bool { return p.Leader == first })
+	corruptSegment(t, segment)
+	forceReload(ctx, t, cluster.Bootstrap)
 	commit()
+	if repaired, err := os.ReadFile(segment); !bytes.HasPrefix(repaired, intact) {
+		t.Errorf("the segment is not repaired: %v", err)
+	}
+	await("the leader is unchanged", func(p kadm.PartitionDetail) bool { return p.Leader == first && inSync(p) })
 }
 
 // corruptSegment overwrites record bytes in the first batch of a segment.

@@ -62,7 +62,8 @@ type filling struct {
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
 	if err == nil && len(f.lost) > 0 && !f.blocked.Silent && !f.blocked.Conflict {
-		if a.vacant = f.Vacant(f.lost, f.offered > 0 && f.offered == p.Bytes && !f.unlike, f.endsAlike, core.Range{From: p.From, To: p.FirstOffset}); len(a.vacant) > 0 {
+		filled := f.offered > 0 && f.offered == p.Bytes && !f.unlike
+		if a.vacant = f.Vacant(f.lost, filled, f.endsAlike, core.Range{From: p.From, To: p.FirstOffset}); len(a.vacant) > 0 {
 			f, err = a.pass(ctx, p, a.sources, true)
 		}
 	}

@@ -90,7 +90,7 @@ func (d Damage) problem(self kafka.BrokerID) problem.Problem {
 	case Unrecoverable:
 		p.Kind, p.Summary = problem.RecordsUnrecoverable, fmt.Sprintf("partition %s is corrupt: %s", d.Partition, d.explain())
 		p.Impact = "consumers and new replicas cannot read past these offsets"
-		p.Remedy = fmt.Sprintf("restore the segment from a backup, or give up the records with `kvorum partitions skip-corrupt %s`", d.Partition)
+		p.Remedy = fmt.Sprintf("give up the records with `kvorum partitions skip-corrupt %s`", d.Partition)
 	}
 	return p
 }

@@ -97,7 +97,8 @@ func Command(a admin.Advice) string {
 	case admin.LeadElsewhere:
 		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` moves leadership to other brokers", a.Broker)
 	case admin.ReadAfterDamage:
-		return fmt.Sprintf("skip them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists the corrupt records",
+		return fmt.Sprintf("skip them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists the corrupt records, "+
+			"and `kvorum cluster health` shows how to unblock other consumers",
 			a.Topic, a.Partition, a.Offset, a.Broker)
 	}
 	return commands[a.Step]

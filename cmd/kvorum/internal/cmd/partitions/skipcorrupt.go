@@ -61,7 +61,7 @@ func skipCorruptCommand(flags *connect.BrokerFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&f.force, "force", false, "skip even if a replica does not respond, or if the topic is __transaction_state")
+	cmd.Flags().BoolVar(&f.force, "force", false, "skip even if a replica does not respond, or if the outcome of a transaction is unknown")
 	cli.AddDryRun(cmd, &f.dryRun)
 	cli.AddYes(cmd, &f.yes)
 	f.out.Add(cmd)
