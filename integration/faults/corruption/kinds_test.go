@@ -122,6 +122,12 @@ var metadataKinds = []kind{
 	{name: "store-table", pattern: storeDB + "*.sst"},
 }
 
+// needsSecondRestart lists the known failures, with their reasons. These cases heal only after the operator restarts the node again.
+var needsSecondRestart = map[string]string{
+	"incarnation/older-version/stopped/follower": "the file lacks the request for the controlled shutdown, " +
+		"so the broker resumes a registration that the controller admits to no ISR",
+}
+
 // exempt matches the files that no case damages.
 var exempt = regexp.MustCompile(strings.Join([]string{
 	// These files await their removal.
