@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/cockroachdb/pebble"
+	pebblevfs "github.com/cockroachdb/pebble/vfs"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/dragonboat/v4/statemachine"
 
@@ -51,6 +52,13 @@ type quiet struct{}
 func (quiet) Infof(string, ...any)           {}
 func (quiet) Fatalf(format string, a ...any) { panic(fmt.Errorf(format, a...)) }
 
+// openReadOnly opens a Raft log database. If a WAL ends with a batch of at least half of MemTableSize, this version of Pebble replays the next WAL into a
+// memtable that precedes the batch, and Get returns outdated values. MemTableSize is therefore far above the size of any batch. It is only a limit:
+// memtables start at 256 KiB and double as needed.
+func openReadOnly(path string, files pebblevfs.FS) (*pebble.DB, error) {
+	return pebble.Open(path, &pebble.Options{ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}, FS: files, MemTableSize: math.MaxInt32})
+}
+
 // OpenStoppedLog opens the Raft log in dragonboat's directory.
 func OpenStoppedLog(dir string, replica membership.ReplicaID) (l *StoppedLog, err error) {
 	path, err := findLog(dir)
@@ -66,7 +74,7 @@ func OpenStoppedLog(dir string, replica membership.ReplicaID) (l *StoppedLog, er
 			l, err = nil, errors.Join(fmt.Errorf("read the raft log in %s: %w", path, err), l.Close())
 		}
 	}()
-	if l.db, err = pebble.Open(path, &pebble.Options{ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}}); err != nil {
+	if l.db, err = openReadOnly(path, pebblevfs.Default); err != nil {
 		return l, err
 	}
 	return l, l.readState()

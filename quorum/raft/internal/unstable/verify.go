@@ -43,7 +43,7 @@ func Verify(dir string, replica membership.ReplicaID) (err error) {
 		return err
 	}
 	l := &StoppedLog{replica: replica}
-	if l.db, err = pebble.Open(path, &pebble.Options{ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}, FS: unlockedFS{pebblevfs.Default}}); err != nil {
+	if l.db, err = openReadOnly(path, unlockedFS{pebblevfs.Default}); err != nil {
 		return err
 	}
 	defer l.Close()
