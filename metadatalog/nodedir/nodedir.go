@@ -132,11 +132,14 @@ func WriteMeta(dir string, m *MetaProperties) error {
 
 // RestoreMeta is like WriteMeta for a corrupt file. It writes in place, because a new inode would make the directory look like a copy.
 func RestoreMeta(dir string, m *MetaProperties) error {
-	f, err := os.OpenFile(filepath.Join(dir, MetaFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := os.OpenFile(filepath.Join(dir, MetaFile), os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(m.encode())
+	n, err := f.Write(m.encode())
+	if err == nil { // Truncating first would leave an empty file after a failed write or a crash.
+		err = f.Truncate(int64(n))
+	}
 	return errors.Join(err, f.Sync(), f.Close(), vfs.SyncDir(vfs.Default, dir))
 }
 

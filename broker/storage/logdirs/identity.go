@@ -72,6 +72,9 @@ func (d Directory) restoreMeta(logger *slog.Logger) error {
 	if err == nil && *m == d.meta {
 		return nil
 	}
+	if err != nil && !errors.Is(nodedir.AsCorrupt(err), nodedir.ErrCorrupt) {
+		return fmt.Errorf("check the identity of log directory %s: %w", d.Path, err)
+	}
 	if _, err := os.Stat(filepath.Join(d.Path, nodedir.LockFile)); err != nil { // A wiped or unmounted directory must not regain its identity.
 		return fmt.Errorf("log directory %s has lost its %s and its lock file: %w", d.Path, nodedir.MetaFile, err)
 	}
