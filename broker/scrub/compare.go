@@ -168,21 +168,21 @@ func (c *comparison) markGaps(ctx context.Context, d core.Differences) error {
 	return nil
 }
 
-// findLive returns the ranges that contain the latest value of a key. It returns none if it cannot read the rest of the log in time.
+// findLive returns the ranges that contain a live record. Only records without a key count if it cannot read the rest of the log in time.
 func (s *Scrubber) findLive(ctx context.Context, l *storage.Log, ranges []scrubbing.Range) ([]scrubbing.Range, error) {
 	if len(ranges) == 0 {
 		return nil, nil
 	}
-	search, deadline := core.LiveSearch{Ranges: ranges}, time.Now().Add(searchTimeout)
+	search, deadline := core.LiveSearch{Ranges: ranges, Compact: l.Config().Compact}, time.Now().Add(searchTimeout)
 	for rest := (scrubbing.Range{From: ranges[0].From, To: l.LogEnd()}); time.Now().Before(deadline); {
 		r, err := s.scan(ctx, l, rest, stepBytes, search.Observe)
 		if err != nil || len(r.Corrupt) > 0 || r.CleanedEnd > ranges[0].From || r.step.LogEnd < rest.To { // The search may have missed a tombstone.
-			return nil, err
+			return search.Certain(), err
 		}
-		if live := search.Live(); r.Next >= rest.To || r.Next >= ranges[len(ranges)-1].To && len(live) == 0 {
+		if live := search.Live(); r.Next >= rest.To || r.Next >= ranges[len(ranges)-1].To && len(live) == len(search.Certain()) {
 			return live, nil
 		}
 		rest.From = r.Next
 	}
-	return nil, nil
+	return search.Certain(), nil
 }

@@ -88,14 +88,14 @@ func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Rang
 }
 
 // compaction returns the offsets below which this broker's cleaner, and any cleaner, may have changed the log. The latter is all of a compacted topic, because
-// a follower can fetch compacted records into its active segment.
+// a follower can fetch compacted records into its active segment. It is also all of a replica that is not tracked yet.
 func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd, compactedEnd kafka.Offset) {
 	r, _ := s.state.get(keyOf(l))
 	if s.cfg.Dirs.BeingCleaned(l) {
 		cleanedEnd = l.ActiveBase()
 	}
 	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.DeletionNote().Purge.End)
-	if compactedEnd = max(r.CompactedEnd, cleanedEnd); l.Config().Compact {
+	if compactedEnd = max(r.CompactedEnd, cleanedEnd); l.Config().Compact || !r.Tracked {
 		compactedEnd = l.LogEnd()
 	}
 	if r.Pass.FutileSearches >= core.MaxFutileSearches {

@@ -201,6 +201,41 @@ func TestGapInCompactedTopicIsCorruptionOnlyIfItsKeyIsLost(t *testing.T) {
 	})
 }
 
+func TestGapFromBeforeTrackingMayBeCompaction(t *testing.T) {
+	f := start(t, 2, oneSegment...)
+	produce := func(keys ...[]byte) {
+		for _, key := range keys {
+			f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: key, Value: []byte("v")}).FirstErr())
+		}
+	}
+	has := func(offset int) bool {
+		segments, _ := filepath.Glob(filepath.Join(f.dirs[2], "orders-0", "*.log"))
+		for _, path := range segments {
+			data, _ := os.ReadFile(path)
+			for v, err := range batch.All(data) {
+				if err == nil && int(v.BaseOffset()) == offset {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	loseAndRestore := func(offset int) {
+		f.editStopped(2, offset, remove)
+		testwait.Until(t, fmt.Sprintf("offset %d is restored", offset), func() bool { f.await(f.request(false)); return has(offset) })
+	}
+	produce(nil, nil)
+	f.restart(1, func() { f.check(os.RemoveAll(filepath.Join(f.dirs[1], "kvorum-scrub-state"))) })
+	f.editStopped(2, 15, remove)
+	loseAndRestore(80) // It has no key.
+	f.await(f.request(false))
+	produce([]byte("k"), []byte("k"), []byte("k"))
+	loseAndRestore(83) // It is superseded, but was written after tracking began.
+	if has(15) {
+		t.Fatal("a superseded record was restored")
+	}
+}
+
 func TestBatchShiftedAcrossStepsIsNotCopied(t *testing.T) {
 	f := start(t, 2, oneSegment...)
 	f.editStopped(2, 21, remove) // The first step ends after offset 20.
@@ -289,4 +324,27 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	}
 	f.restart(1, func() { f.check(os.WriteFile(path, []byte("corrupt"), 0o600)) })
 	testwait.Until(t, "a corrupt state file has caused a full scrub", func() bool { return len(f.request(true).Brokers[0].Findings) == 2 })
+}
+
+func TestFailureIsRetriedAfterRestartDuringRequestedScrub(t *testing.T) {
+	f := start(t, 1)
+	s := f.request(false)
+	f.restart(1, func() {
+		path := filepath.Join(f.dirs[1], "kvorum-scrub-state")
+		data, _ := os.ReadFile(path)
+		stored, err := core.DecodeState(data)
+		f.check(err)
+		for i := range stored {
+			r := &stored[i]
+			if r.Requested = true; r.Key == core.NodeFiles {
+				r.Fail("the metadata log is corrupt", 0, 0)
+			}
+		}
+		data, err = core.EncodeState(stored)
+		f.check(err)
+		f.check(os.WriteFile(path, data, 0o600))
+	})
+	if findings, _ := f.await(s); len(findings) > 0 {
+		t.Fatalf("got findings %+v", findings)
+	}
 }

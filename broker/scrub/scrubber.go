@@ -189,12 +189,12 @@ func (s *Scrubber) refresh() {
 	im := s.cfg.Image()
 	s.state.track(s.cfg.Replicas.Hosted, func(r *core.Replica, p *replica.Partition) {
 		var start kafka.Offset
+		assigned := im.Partition(r.TopicID, r.Partition)
 		if l := p.Log(); l != nil {
-			if start = l.LocalStart(); l.Config().Compact {
-				r.CompactedEnd = max(r.CompactedEnd, l.LogEnd())
-			}
+			start = l.LocalStart()
+			r.ObserveLog(l.LogEnd(), l.Config().Compact, assigned != nil && slices.Contains(assigned.ISR, s.cfg.Self))
 		}
-		if assigned := im.Partition(r.TopicID, r.Partition); assigned != nil {
+		if assigned != nil {
 			r.DropObsolete(assigned.Replicas, start)
 		}
 	})

@@ -47,6 +47,7 @@ func loadState(files vfs.FS, dir string, logger *slog.Logger) *state {
 		s.lost, s.dirty = true, true
 	}
 	for _, r := range stored {
+		r.Resume(nowMs())
 		s.replicas[r.Key] = &r
 	}
 	return s
@@ -69,9 +70,9 @@ func (s *state) track(hosted func() []*replica.Partition, visit func(*core.Repli
 	add(core.NodeFiles, kafka.MetadataTopic)
 	for _, p := range hosted() {
 		r := add(core.Key{TopicID: p.TopicID(), Partition: p.Name().Partition}, p.Name().Topic)
-		mismatches, compactedEnd := len(r.Mismatches), r.CompactedEnd
+		mismatches, compactedEnd, tracked := len(r.Mismatches), r.CompactedEnd, r.Tracked
 		visit(r, p)
-		s.dirty = s.dirty || len(r.Mismatches) != mismatches || r.CompactedEnd != compactedEnd
+		s.dirty = s.dirty || len(r.Mismatches) != mismatches || r.CompactedEnd != compactedEnd || r.Tracked != tracked
 	}
 	s.replicas, s.dirty, s.lost, s.missing = current, s.dirty || len(current) != len(s.replicas), false, false
 }

@@ -17,6 +17,16 @@ type Batch struct {
 	CRC, Size  uint32
 	// Rewritten is true if a cleaner has changed the batch. A cleaner copies other batches byte for byte.
 	Rewritten bool
+	// Skipped is true for the empty batch that replaces offsets that an operator has skipped (batch.AppendEmpty). Rewritten is then false.
+	Skipped bool
+}
+
+// compactionExplains reports whether two batches can be versions of the same batch.
+func compactionExplains(a, b Batch) bool {
+	if (a.Skipped || b.Skipped) && a.Size != b.Size { // The other batch has records.
+		return false
+	}
+	return (a.Rewritten || b.Rewritten) && a.offsets() == b.offsets() && a.Epoch == b.Epoch
 }
 
 func (b Batch) offsets() scrubbing.Range { return scrubbing.Range{From: b.Base, To: b.Last + 1} }
@@ -25,6 +35,9 @@ func (b Batch) offsets() scrubbing.Range { return scrubbing.Range{From: b.Base, 
 type Batches []Batch
 
 const encodedBatchSize = 29
+
+// The last byte of an encoded batch has at most one of these flags.
+const flagRewritten, flagSkipped = 1, 2
 
 // Within returns a copy of the batches that overlap r.
 func (bs Batches) Within(r scrubbing.Range) Batches {
@@ -38,7 +51,9 @@ func (bs Batches) Encode() []byte {
 		data = be.AppendUint64(be.AppendUint64(data, uint64(b.Base)), uint64(b.Last))
 		data = be.AppendUint32(be.AppendUint32(be.AppendUint32(data, uint32(b.Epoch)), b.CRC), b.Size)
 		if data = append(data, 0); b.Rewritten {
-			data[len(data)-1] = 1
+			data[len(data)-1] = flagRewritten
+		} else if b.Skipped {
+			data[len(data)-1] = flagSkipped
 		}
 	}
 	return data
@@ -51,12 +66,12 @@ func DecodeBatches(data []byte) (Batches, error) {
 	}
 	be, bs := binary.BigEndian, make(Batches, 0, len(data)/encodedBatchSize)
 	for b := range slices.Chunk(data, encodedBatchSize) {
-		if b[28] > 1 {
+		if b[28] > flagSkipped {
 			return nil, fmt.Errorf("the batch list has unknown flags %#x", b[28])
 		}
 		bs = append(bs, Batch{
 			Base: kafka.Offset(be.Uint64(b)), Last: kafka.Offset(be.Uint64(b[8:])), Epoch: kafka.LeaderEpoch(be.Uint32(b[16:])),
-			CRC: be.Uint32(b[20:]), Size: be.Uint32(b[24:]), Rewritten: b[28] == 1,
+			CRC: be.Uint32(b[20:]), Size: be.Uint32(b[24:]), Rewritten: b[28] == flagRewritten, Skipped: b[28] == flagSkipped,
 		})
 	}
 	return bs, nil
@@ -148,7 +163,7 @@ func Compare(local, peer Reading) (d Differences) {
 		default:
 			a, b := ours[0], theirs[0]
 			ours, theirs = ours[1:], theirs[1:]
-			if a == b || (a.Rewritten || b.Rewritten) && a.offsets() == b.offsets() && a.Epoch == b.Epoch {
+			if a == b || compactionExplains(a, b) {
 				if a != b { // The topic has been compacted, even if no replica remembers that.
 					compactedEnd = max(compactedEnd, both.To)
 				}

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/scrubbing"
 )
 
@@ -83,9 +84,26 @@ func TestRetentionCompactionAndUncommittedRecordsAreNoDifference(t *testing.T) {
 	})
 }
 
+func TestSkippedOffsetsConflictWithRecords(t *testing.T) {
+	empty := BatchOf(batch.AppendEmpty(nil, 0, 10, 0))
+	skipped, other := readingOf(), readingOf()
+	skipped.Batches, _ = DecodeBatches(Batches{empty}.Encode())
+	for b, want := range map[Batch]int{
+		empty:                                 0,
+		{Last: 9, Size: 100}:                  1,
+		{Last: 9, Size: 100, Rewritten: true}: 1,
+		{Last: 9, Size: empty.Size, Rewritten: true}: 0,
+	} {
+		other.Batches = Batches{b}
+		if d := Compare(skipped, other); len(d.Conflicts) != want || len(Compare(other, skipped).Conflicts) != want {
+			t.Errorf("%+v: got %+v, want %d conflicts", b, d, want)
+		}
+	}
+}
+
 func FuzzDecodeBatches(f *testing.F) {
 	f.Add([]byte("short"))
-	f.Add(Batches{{1, 2, 3, 4, 5, true}}.Encode())
+	f.Add(Batches{{Base: 1, Last: 2, Epoch: 3, CRC: 4, Size: 5, Rewritten: true}}.Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if bs, err := DecodeBatches(data); err == nil && !bytes.Equal(bs.Encode(), data) {
 			t.Errorf("%x decoded as %v", data, bs)

@@ -19,9 +19,10 @@ const (
 
 // BatchOf summarizes an intact batch.
 func BatchOf(v batch.View) Batch {
+	skipped := v.Count() == 0 && v.ProducerID() < 0 && v.BaseTimestamp() == -1 && v.MaxTimestamp() == -1
 	return Batch{
 		Base: v.BaseOffset(), Last: v.LastOffset(), Epoch: v.Epoch(), CRC: v.CRC(), Size: uint32(v.Size()),
-		Rewritten: v.Attributes()&deleteHorizonBit != 0 || kafka.Offset(v.Count()) != v.EndOffset()-v.BaseOffset(),
+		Skipped: skipped, Rewritten: !skipped && (v.Attributes()&deleteHorizonBit != 0 || kafka.Offset(v.Count()) != v.EndOffset()-v.BaseOffset()),
 	}
 }
 
@@ -29,7 +30,10 @@ func BatchOf(v batch.View) Batch {
 // nothing, because they may be aborted. The search must observe every batch from its first range to the end of the log.
 type LiveSearch struct {
 	Ranges []scrubbing.Range
+	// Compact is true if the topic is compacted now. Its cleaner removes records without a key. In other topics, such records count as live.
+	Compact bool
 
+	keyless    map[int]bool              // the indexes of Ranges with a live record that has no key
 	latest     map[[sha256.Size]byte]int // indexes of Ranges, by the hash of a key
 	inflated   []byte
 	unreadable bool
@@ -41,7 +45,7 @@ func (s *LiveSearch) Observe(v batch.View) {
 		return
 	}
 	if s.latest == nil {
-		s.latest = map[[sha256.Size]byte]int{}
+		s.latest, s.keyless = map[[sha256.Size]byte]int{}, map[int]bool{}
 	}
 	within := slices.IndexFunc(s.Ranges, BatchOf(v).offsets().Overlaps)
 	var err error
@@ -49,6 +53,9 @@ func (s *LiveSearch) Observe(v batch.View) {
 	records := v.RecordsIn(s.inflated)
 	for err == nil && records.Next() {
 		r := records.Record()
+		if r.Key == nil && within >= 0 && !s.Compact {
+			s.keyless[within] = true
+		}
 		key := sha256.Sum256(r.Key)
 		if delete(s.latest, key); within >= 0 && r.Key != nil && r.Value != nil && !v.Transactional() && len(s.latest) < maxLiveKeys {
 			s.latest[key] = within
@@ -64,7 +71,17 @@ func (s *LiveSearch) Live() (live []scrubbing.Range) {
 		found[i] = !s.unreadable
 	}
 	for i, r := range s.Ranges {
-		if found[i] {
+		if found[i] || s.keyless[i] {
+			live = append(live, r)
+		}
+	}
+	return live
+}
+
+// Certain returns the live ranges that no later record can supersede. It is valid even if the search is incomplete.
+func (s *LiveSearch) Certain() (live []scrubbing.Range) {
+	for i, r := range s.Ranges {
+		if s.keyless[i] {
 			live = append(live, r)
 		}
 	}

@@ -70,7 +70,9 @@ type Replica struct {
 	Uncompared bool `json:"uncompared,omitempty"`
 	// CompactedEnd is the offset below which any replica may have been compacted. It outlasts a change of the cleanup policy.
 	CompactedEnd kafka.Offset `json:"compacted_end,omitempty"`
-	Mismatches   []Mismatch   `json:"mismatches,omitempty"`
+	// Tracked is true once CompactedEnd covers the records that the replica had when the scrubber first saw it open and in sync.
+	Tracked    bool       `json:"tracked,omitempty"`
+	Mismatches []Mismatch `json:"mismatches,omitempty"`
 	// Failure is the error that ended the latest attempt.
 	Failure string `json:"failure,omitempty"`
 
@@ -87,6 +89,15 @@ type Replica struct {
 // Name returns the topic name and the partition.
 func (r *Replica) Name() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+}
+
+// ObserveLog raises CompactedEnd. Records that predate tracking count as compacted, because a compaction under an earlier cleanup policy may have left no
+// evidence. A replica that is not in sync may still be copying such records.
+func (r *Replica) ObserveLog(end kafka.Offset, compact, inSync bool) {
+	if compact || !r.Tracked {
+		r.CompactedEnd = max(r.CompactedEnd, end)
+	}
+	r.Tracked = r.Tracked || inSync
 }
 
 // Due reports whether the replica needs a pass. Each partition has a fixed time within the interval, which spreads the reads and is the same on all
@@ -110,6 +121,14 @@ func (r *Replica) Due(nowMs, intervalMs int64) bool {
 func (r *Replica) Request(nowMs int64) {
 	if r.RequestedMs = nowMs; !r.Requested {
 		r.Requested, r.Pass, r.Failure, r.drivenMs = true, Pass{}, "", 0
+	}
+}
+
+// Resume requests a retry of an attempt that failed before a restart, because the restart may have repaired the cause. The check of the node's files is
+// short, so it runs first.
+func (r *Replica) Resume(nowMs int64) {
+	if r.Requested = r.Requested || r.Failure != ""; r.Requested && r.Key == NodeFiles {
+		r.RequestedMs = nowMs
 	}
 }
 
