@@ -15,6 +15,10 @@ var corruptionMetrics = []metric[int64]{
 		func(at int64) int64 { return at }, "topic", "partition", "segment", "offset"),
 }
 
+var rebuildMetrics = []metric[int64]{
+	counter("kvorum_log_file_rebuilds_total", "Rebuilds of corrupt or missing indexes, snapshots and checkpoints.", func(n int64) int64 { return n }),
+}
+
 var repairMetrics = []metric[repair.Status]{
 	gauge("kvorum_log_corrupt_ranges", "Corrupt ranges of offsets that have not been repaired.", func(s repair.Status) int64 { return int64(len(s.Open)) }),
 	gauge("kvorum_log_unrecoverable_ranges", "Corrupt ranges with offsets of which no intact copy exists.", func(s repair.Status) (n int64) {

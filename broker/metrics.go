@@ -357,6 +357,7 @@ func (c collector) logs(out chan<- prometheus.Metric) {
 		collect(out, walMetrics, stats, path)
 	}
 	c.corruption(out, dirs.CorruptLogs())
+	collect(out, rebuildMetrics, dirs.Rebuilds())
 	collect(out, repairMetrics, c.b.replicas.Repairs().Status())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return

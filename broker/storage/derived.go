@@ -53,6 +53,13 @@ func (l *Log) exclusively(s *segment, f func(*segment) error) error {
 
 func (l *Log) logRebuild(path string, cause error) {
 	l.logger.Warn("rebuilding corrupt file", "partition", l.options.Partition.String(), "file", path, "error", cause)
+	l.countRebuild()
+}
+
+func (l *Log) countRebuild() {
+	if n := l.options.Rebuilds; n != nil {
+		n.Add(1)
+	}
 }
 
 func (l *Log) checkFileSize(s *segment) error {

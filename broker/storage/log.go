@@ -78,6 +78,8 @@ type Options struct {
 	// NeedsRepair is called when corruption is found, and when the log may lack its prefix. NeedsRetention is called when
 	// another replica makes a new claim, which SelectExpired picks up. Both may be nil. They are called with the log's locks held and must not call the log.
 	NeedsRepair, NeedsRetention func()
+	// Rebuilds counts the rebuilds of corrupt or missing derived files. It may be nil.
+	Rebuilds *atomic.Int64
 
 	Failed func(*Log, error)
 	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when

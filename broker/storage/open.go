@@ -201,6 +201,7 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 			continue
 		}
 		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
+		l.countRebuild()
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return err
 		}

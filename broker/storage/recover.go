@@ -79,6 +79,7 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	if _, closed := l.derived.manifest.Closed(end); err != nil || s.corrupt() || !closed && end != o.RecoveryPoint && s.size.Load() > 0 {
 		if errors.Is(err, index.ErrCorrupt) {
 			l.logger.Warn("rebuilding corrupt index", "partition", o.Partition.String(), "file", s.log.Name(), "error", err)
+			l.countRebuild()
 		}
 		s.damage.Store(nil)
 		// A clean shutdown flushes everything, and takes the last snapshot at the log end offset.

@@ -20,6 +20,7 @@ func (l *Log) reindex(s *segment, cause error) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", cause)
+	l.countRebuild()
 	return l.rebuildIndexes(s, s.size.Load())
 }
 
@@ -54,6 +55,7 @@ func (l *Log) seal(s *segment) error {
 	err := s.seal()
 	if errors.Is(err, index.ErrCorrupt) {
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
+		l.countRebuild()
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	return err
@@ -64,6 +66,7 @@ func (l *Log) seal(s *segment) error {
 func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
 	if err := s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
+		l.countRebuild()
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return false, err
 		}

@@ -106,6 +106,7 @@ func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 	}
 	if errors.Is(err, index.ErrCorrupt) {
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
+		l.countRebuild()
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	if batchscan.IsCorrupt(err) {

@@ -64,6 +64,7 @@ func (l *Log) storeAborted(s *segment, list []AbortedTransaction, failure error)
 		return nil
 	case failure == nil:
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.File().Name(), "error", cause)
+		l.countRebuild()
 		l.derived.saved = nil
 		return s.aborted.Replace(list)
 	case FaultOf(failure) == CorruptionFault:

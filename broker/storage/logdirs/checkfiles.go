@@ -44,6 +44,7 @@ func (d *Dirs) checkCheckpoints(dir *directory) error {
 		}
 		if errors.Is(err, checkpoint.ErrCorrupt) {
 			d.o.Logger.Warn("rewriting corrupt checkpoint file", "error", err)
+			d.rebuilds.Add(1)
 			err = d.writeOffsets(dir, name, d.offsets(dir, name), true)
 		}
 		if err != nil {
@@ -52,3 +53,6 @@ func (d *Dirs) checkCheckpoints(dir *directory) error {
 	}
 	return nil
 }
+
+// Rebuilds returns the number of times that corrupt or missing derived files were rebuilt.
+func (d *Dirs) Rebuilds() int64 { return d.rebuilds.Load() }

@@ -184,3 +184,20 @@ func TestRecoveryDerivesNothingFromACorruptBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestRebuildsAreCounted(t *testing.T) {
+	x := newLedger(t)
+	want := func(n int64) {
+		t.Helper()
+		if mustSucceed(t, x.scrub()); x.d.Rebuilds() != n {
+			t.Errorf("got %d rebuilds, want %d", x.d.Rebuilds(), n)
+		}
+	}
+	want(0)
+	x.stop()
+	x.remove("12" + logfile.Index)
+	x.open()
+	want(1)
+	x.damage("/a/"+checkpoint.RecoveryPoint, "zeroed")
+	want(2)
+}

@@ -137,6 +137,7 @@ type Dirs struct {
 	unflushed, exhausted map[*storage.Log]bool
 	uncreated            []*logEntry  // new logs that may not have a directory yet
 	lastRetentionMs      atomic.Int64 // time of the last retention check
+	rebuilds             atomic.Int64
 	cleaner              cleanState
 
 	tuning atomic.Pointer[Tuning]
@@ -444,7 +445,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
 		NeedsRetention:     func() { d.retentionDue.Store(true) },
-		Disk:               e.parent.disk, Directory: e.parent.ID,
+		Disk:               e.parent.disk, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
 	}
 	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
 		o.WAL = e.parent.wal
