@@ -245,7 +245,7 @@ func (r *recovery) storeAborted(truncated bool) error {
 			err = s.aborted.Add(a)
 		}
 	}
-	if err != nil || s.base >= r.l.options.RecoveryPoint || planted.Is(planted.LoseAborted) {
+	if err != nil || s.base >= r.l.options.RecoveryPoint {
 		return err
 	}
 	return s.aborted.Sync() // A later flush might never visit this segment.

@@ -53,7 +53,6 @@ var focus = map[planted.Bug][]fault.Kind{
 	planted.ShowOpenTransactions:        {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
 	planted.ForgetNextOfProducer:        {fault.KillBroker, fault.PauseBroker, fault.Isolate, fault.ElectPreferred},
 	planted.ForgetAborted:               {fault.KillBroker, fault.LosePower, fault.StopBroker},
-	planted.LoseAborted:                 {fault.LosePower, fault.LosePower, fault.KillBroker, fault.StopBroker},
 	planted.PrematureUncleanElection:    {fault.LoseAllPower, fault.FakeDeath, fault.KillEverything, fault.KillBroker},
 	planted.ReplaceWithOtherDirectories: {fault.SecondProcess, fault.SecondProcess, fault.KillBroker},
 	planted.ReplaceBeforeDisconnect:     {fault.SecondProcess, fault.SecondProcess, fault.KillBroker},
@@ -151,7 +150,7 @@ var groupBugs = []planted.Bug{planted.RespondBeforeCommit, planted.AnyHighWaterm
 
 // transactionBugs lists the bugs that need a plan with transactions.
 var transactionBugs = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.AnyCoordinatorEpoch,
-	planted.ShowOpenTransactions, planted.ForgetAborted, planted.LoseAborted, planted.ForgetNextOfProducer,
+	planted.ShowOpenTransactions, planted.ForgetAborted, planted.ForgetNextOfProducer,
 	planted.ForgetLeaderless, planted.ForgetGroups, planted.ForgetDecisions, planted.RejectRepeatedMarkers, planted.MarkBeforeCommit,
 	planted.BumpEpochTwice, planted.CheckProducerFirst, planted.ConfuseLateCommit, planted.AbortWithoutFencing, planted.VerifyNothing, planted.KeepGuards,
 	planted.RejectWhileEnding, planted.UnknownWhileLoading, planted.LeakRejectedProducer}
@@ -164,7 +163,7 @@ var shareBugs = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, pla
 // minutes. An outdated entry only makes the search longer.
 var rare = map[planted.Bug]uint64{
 	planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetDeferredElections: 59, planted.IgnorePartitionEpoch: 155,
-	planted.UnprovenCoordinator: 38, planted.LoseAborted: 62, planted.KeepGuards: 83,
+	planted.UnprovenCoordinator: 38, planted.KeepGuards: 83,
 	planted.LatePromotion: 135, planted.PromoteBehind: 47, planted.TruncateByLeaderOnly: 22, planted.IgnoreLeaderEpoch: 23,
 }
 

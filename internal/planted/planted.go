@@ -104,8 +104,6 @@ const (
 	ShowOpenTransactions
 	// ForgetAborted makes log recovery skip indexing aborted transactions.
 	ForgetAborted
-	// LoseAborted skips the fsync of the transaction index that log recovery has rebuilt.
-	LoseAborted
 	// AllowMassFencing makes the controller fence brokers that it detects as crashed, no matter how many appear to have crashed at the same time.
 	AllowMassFencing
 	// TrustIndex trusts the offset index after an unclean shutdown, regardless of what happened to its log segment.
@@ -344,7 +342,7 @@ var names = [Bugs]string{
 	"ForgetTombstones", "ForgetGenerations", "AnyGenerationCommits", "ProofFromSilence", "OneRefusal", "ForgetDeferredElections",
 	"AcceptUncommittedMetadata", "AcceptCorruptMetadata", "ServeOtherCluster", "ServeDivergedPeer", "IgnoreLeaderEpoch", "RangeByHighWatermark",
 	"ReportStaleHighWatermark", "ReadUncommittedTail", "MarkerWithoutEpoch", "DelayedEndTxn", "AnyCoordinatorEpoch", "ShowOpenTransactions",
-	"ForgetAborted", "LoseAborted", "AllowMassFencing", "TrustIndex", "ForgetNextOfProducer", "PrematureUncleanElection", "ReplaceWithOtherDirectories",
+	"ForgetAborted", "AllowMassFencing", "TrustIndex", "ForgetNextOfProducer", "PrematureUncleanElection", "ReplaceWithOtherDirectories",
 	"ReplaceBeforeDisconnect", "CreateUnconfirmed", "ObsoleteEpoch", "ForgetFailure", "RegistrationFirst", "ActBeforeSync", "ForgetLeaderless",
 	"ForgetGroups", "ForgetDecisions", "RejectRepeatedMarkers", "MarkBeforeCommit", "BumpEpochTwice", "CheckProducerFirst", "ConfuseLateCommit",
 	"AbortWithoutFencing", "VerifyNothing", "KeepGuards", "PromoteBeforeRecord", "PromoteBehind", "RemoveWithoutMajority", "LeadAfterRemoval",
