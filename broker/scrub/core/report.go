@@ -11,9 +11,6 @@ import (
 // minOverdueMs prevents warnings under intervals that are too short for any pass.
 const minOverdueMs = 3_600_000
 
-// ScrubFailed is a replica that cannot be scrubbed, or repeatedly cannot be compared with a kvorum broker that is in sync.
-const ScrubFailed problem.Kind = "scrub-failed"
-
 // PeerFailure describes a failed comparison.
 func PeerFailure(peer kafka.BrokerID, err error) string {
 	return fmt.Sprintf("broker %d: %v", peer, err)
@@ -55,13 +52,13 @@ func (r *Replica) Problems(self kafka.BrokerID, nowMs, intervalMs int64) (all []
 	}
 	if r.Failure != "" {
 		all = append(all, problem.Problem{
-			Kind: ScrubFailed, Partitions: []string{r.Name().String()}, Summary: fmt.Sprintf("a scrub has failed on broker %d: %s", self, r.Failure),
+			Kind: problem.ScrubFailed, Partitions: []string{r.Name().String()}, Summary: fmt.Sprintf("a scrub has failed on broker %d: %s", self, r.Failure),
 			Impact: "files may be corrupt", Remedy: "check the broker's log and disk; the broker retries, and `kvorum cluster scrub` does so immediately",
 		})
 	}
 	if r.PeerFailures > 1 {
 		all = append(all, problem.Problem{
-			Kind: ScrubFailed, Warning: true, Partitions: []string{r.Name().String()},
+			Kind: problem.ScrubFailed, Warning: true, Partitions: []string{r.Name().String()},
 			Summary: fmt.Sprintf("broker %d has repeatedly failed to compare its replicas with %s", self, r.PeerFailure),
 			Impact:  "differences between the replicas can remain undetected",
 			Remedy:  "check the connection between the brokers and their CLUSTER_ACTION permission, and run `kvorum cluster scrub`",
