@@ -67,7 +67,8 @@ func TestEveryChangeNamesItsResourcesAndNoSecrets(t *testing.T) {
 		resp := req.ResponseKind()
 		populate(reflect.ValueOf(req).Elem(), "")
 		populate(reflect.ValueOf(resp).Elem(), "")
-		if api.Key == protocol.KeyAlterBalancer || api.Key == protocol.KeyAlterGuardrails { // Their documents are the change, and hold no secrets.
+		switch api.Key { // These documents are the change, and hold no secrets.
+		case protocol.KeyAlterBalancer, protocol.KeyAlterGuardrails, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords:
 			req.(*protocol.DocumentRequest).Document = []byte("{}")
 		}
 		out, record := audited(false)
