@@ -18,17 +18,22 @@ type incarnations struct{ broker *Broker }
 // Lost implements replica.Incarnations.
 func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
 	b := i.broker
-	fresh, err := kafka.RandomUUID(rand.Reader)
-	if err != nil {
-		b.fail(fmt.Errorf("generate an incarnation ID after %s lost records: %w", p, err))
-		return
-	}
-	switch renewed := b.registrar.RenewAfterLoss(b.incarnationFiles, fresh, loss.Running); {
-	case renewed:
+	switch {
+	case b.renewIncarnation(loss.Running):
 		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", loss.Reason)
 	case !loss.Suspected:
 		b.logger.Warn("a replica has lost records", "partition", p, "reason", loss.Reason)
 	}
+}
+
+// renewIncarnation makes the broker register as after an unclean shutdown, and reports whether that needed a new incarnation.
+func (b *Broker) renewIncarnation(served bool) bool {
+	fresh, err := kafka.RandomUUID(rand.Reader)
+	if err != nil {
+		b.fail(fmt.Errorf("generate an incarnation ID: %w", err))
+		return false
+	}
+	return b.registrar.RenewAfterLoss(b.incarnationFiles, fresh, served)
 }
 
 // Registered implements replica.Incarnations.

@@ -89,8 +89,11 @@ func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
 		b.registrar.Notify(core.Started{})
 		return false
 	}
-	ok, reason := b.identity.Serves(b.ownRegistration(ctx))
-	if !ok {
+	own := b.ownRegistration(ctx)
+	if ok, reason := b.identity.Serves(own); !ok {
+		if b.identity.Outdated(own) && b.renewIncarnation(false) {
+			b.logger.Warn("the incarnation file is older than the metadata log; registering again as after an unclean shutdown")
+		}
 		b.requireController(reason)
 		b.registrar.Notify(core.Started{})
 		return false

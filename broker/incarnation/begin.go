@@ -174,6 +174,11 @@ func (p Place) sameFile(q Place) bool {
 	return p.Inode == q.Inode && p.Born == q.Born && (p.Device == q.Device || p.Boot != q.Boot)
 }
 
+// Outdated reports whether the resumed incarnation has requested a controlled shutdown. It records that first, so its file must be an older version.
+func (s Start) Outdated(r *Registration) bool {
+	return r != nil && r.ID == s.ID && r.InControlledShutdown
+}
+
 // Serves reports whether a resumed broker may serve from an image that no controller has confirmed. r is the broker's registration in that image, or
 // nil if it has none. If ok is false, why is a human-readable reason.
 func (s Start) Serves(r *Registration) (ok bool, why string) {

@@ -22,8 +22,8 @@ type kind struct {
 	empty, constant bool
 	// unread is true if no program depends on the content, so the damage may remain.
 	unread bool
-	// refusal matches the error with which the node may exit. The operator then runs remedy, or else restores the file.
-	refusal, remedy string
+	// refusal matches the error with which the node may exit. The operator then restores the file.
+	refusal string
 	// change creates a new version of the file, if the common workload does not.
 	change func(*nodeTest)
 	// properties are the configs without which a short test does not create the file.
@@ -79,10 +79,7 @@ var brokerKinds = []kind{
 	{name: "metadata-mark", pattern: "kvorum-metadata-mark"},
 	{name: "purged-topics", pattern: "kvorum-purged-topics", change: (*nodeTest).purgeTopic},
 	{name: "scrub-state", pattern: "kvorum-scrub-state", change: (*nodeTest).scrub},
-	{
-		name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL,
-		refusal: "--skip-corrupt", remedy: "kvorum storage replay --skip-corrupt data",
-	},
+	{name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL},
 	{name: "release-mark", pattern: "kvorum*+DO-NOT-REMOVE+*", states: unclean, empty: true, constant: true, change: (*nodeTest).useWAL},
 }
 
@@ -120,12 +117,6 @@ var metadataKinds = []kind{
 	{name: "store-options", pattern: storeDB + "OPTIONS-*"},
 	{name: "store-log", pattern: storeDB + "*.log"},
 	{name: "store-table", pattern: storeDB + "*.sst"},
-}
-
-// needsSecondRestart lists the known failures, with their reasons. These cases heal only after the operator restarts the node again.
-var needsSecondRestart = map[string]string{
-	"incarnation/older-version/stopped/follower": "the file lacks the request for the controlled shutdown, " +
-		"so the broker resumes a registration that the controller admits to no ISR",
 }
 
 // exempt matches the files that no case damages.

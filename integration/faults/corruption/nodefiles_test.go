@@ -206,11 +206,6 @@ func (x *nodeTest) run(c nodeCase) error {
 		}
 		x.enter(stopped, x.victim) // The node may have served from memory so far.
 	}
-	if reason, known := needsSecondRestart[c.String()]; known {
-		x.t.Logf("known failure of case %s: %s", c, reason)
-		cluster.StartReady(x.ctx, x.t, x.victim)
-		x.victim.Stop(x.t)
-	}
 	x.victim.Start(x.t)
 	if err := x.heal(c, before); err != nil {
 		return fmt.Errorf("after a start: %w", err)
@@ -256,7 +251,7 @@ func (x *nodeTest) heal(c nodeCase, intact version) error {
 	return errors.Join(x.verifyEverywhere(x.topics...), x.checkCommitted(0, x.step), x.checkProducerID())
 }
 
-// checkRunning fails if the victim has exited, unless it has printed the expected error. It then applies the remedy and starts the node.
+// checkRunning fails if the victim has exited, unless it has printed the expected error. It then restores the file and starts the node.
 func (x *nodeTest) checkRunning(c nodeCase, intact version) error {
 	if x.victim.Running() {
 		return nil
@@ -267,11 +262,7 @@ func (x *nodeTest) checkRunning(c nodeCase, intact version) error {
 		return fmt.Errorf("the node has exited:\n%s", message)
 	}
 	x.t.Log("the node has refused to run:", lines[len(lines)-1])
-	if c.kind.remedy != "" {
-		x.On(x.victim).Must(x.ctx, c.kind.remedy)
-	} else {
-		x.NoError(os.WriteFile(intact.path, intact.data, 0o644))
-	}
+	x.NoError(os.WriteFile(intact.path, intact.data, 0o644))
 	x.victim.Start(x.t)
 	return nil
 }
