@@ -231,7 +231,6 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 				t.Fatal(err)
 			}
 			name := corruptFile(t, o.Dir, tc.file, tc.change)
-			want = want
 			if report, err := verify.Partition(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
 				t.Errorf("verify of %s found %v, want %q: %v", name, report.Findings, tc.findings, err)
 			}
