@@ -146,7 +146,7 @@ func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	return kafka.EpochOffset{Epoch: l.EpochAt(gap - 1), Offset: gap}, epochs
 }
 
-// maxPartialBatch limits how many bytes endsInsideBatch reads. A longer remainder is treated as corruption.
+// maxPartialBatch limits how many bytes endsInsideBatch reads, unless max.message.bytes is larger. A longer remainder is treated as corruption.
 const maxPartialBatch = 16 << 20
 
 // endsInsideBatch reports whether err means that the segment file was truncated in the middle of a batch. A corrupt
@@ -158,7 +158,7 @@ func (l *Log) endsInsideBatch(s *segment, err error) bool {
 		return false
 	}
 	n := s.size.Load() - where.Position
-	if n < batch.HeaderSize || n > maxPartialBatch {
+	if n < batch.HeaderSize || n > max(maxPartialBatch, l.Config().MaxMessageBytes) {
 		return n < batch.HeaderSize
 	}
 	f, err := s.log.Acquire()
@@ -171,16 +171,20 @@ func (l *Log) endsInsideBatch(s *segment, err error) bool {
 		return false
 	}
 	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))
-	return !batchscan.ChecksumMatches(rest) && !containsHeader(rest[batch.HeaderSize:], nextBase)
+	return !batchscan.ChecksumMatches(rest) && !containsHeader(rest, nextBase)
 }
 
-// containsHeader reports whether data has the start of a batch with an encoded base offset. The offset alone may be the value of a record.
+// containsHeader reports whether a batch with an encoded base offset follows the one at the start of data. The offset alone may be the value of a record, so
+// the second batch must be complete, or the first one must end there according to its CRC.
 func containsHeader(data, base []byte) bool {
-	for i := bytes.Index(data, base); i >= 0; i = bytes.Index(data, base) {
-		if _, _, err := batch.Next(data[i:]); err == nil {
+	const maxChecksums = 16
+	for at, tries := batch.HeaderSize, 0; ; at, tries = at+1, tries+1 {
+		i := bytes.Index(data[at:], base)
+		if at += i; i < 0 {
+			return false
+		}
+		if _, _, err := batch.Next(data[at:]); err == nil || tries < maxChecksums && batchscan.ChecksumMatches(data[:at]) {
 			return true
 		}
-		data = data[i+1:]
 	}
-	return false
 }

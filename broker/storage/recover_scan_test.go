@@ -221,10 +221,38 @@ func TestLostSectorThatChangesOneByteIsATornWrite(t *testing.T) {
 	}
 }
 
+func TestFinalZeroInItsOwnSectorIsNotATornWrite(t *testing.T) {
+	l := transactionalLog(t, 0)
+	b := batch.NewBuilder(batch.Compression{})
+	b.Add(testNow, nil, bytes.Repeat([]byte("x"), 443)) // Only the header count is in the second sector.
+	_, err := l.AppendFollower(b.AppendTo(b.AppendTo(nil, 0, 0), 1, 0), testNow)
+	succeed(t, err)
+	l.SetHighWatermark(2)
+	damage, o := damageBatch(t, l, 0, flipAt(100)), stopAs(t, l, "power loss")
+	damage()
+	if l = mustOpen(t, o); l.LogEnd() != 2 || l.Corruption() == nil {
+		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.Corruption())
+	}
+}
+
+func TestCorruptLengthIsRecognizedBeforeATornBatch(t *testing.T) {
+	data := batch.AppendEmpty(batch.AppendEmpty(nil, 0, 1, 0), 1, 2, 0)[:batch.HeaderSize+20]
+	if data[9] = 1; !containsHeader(data, []byte{7: 1}) {
+		t.Error("the complete batch counts as torn")
+	}
+}
+
+func TestIntactHeaderShowsTheEpochEnd(t *testing.T) {
+	l := transactionalLog(t, 30)
+	damage, o := damageBatch(t, l, 27, flipAt(70)), stopAs(t, l, "kill")
+	damage()
+	succeed(t, mustOpen(t, o).CheckEpochEnd(28, 28))
+}
+
 func TestOnlyAnEpochEndWithoutACheckpointIsUnknown(t *testing.T) {
 	for how, unknown := range map[string]bool{"kill": true, "power loss after a flush": false} {
 		l := transactionalLog(t, 30)
-		damage, o := damageBatch(t, l, 27, flipAt(70)), stopAs(t, l, how)
+		damage, o := damageBatch(t, l, 27, flipAt(16)), stopAs(t, l, how)
 		damage()
 		if err := mustOpen(t, o).CheckEpochEnd(28, 28); (err != nil) != unknown {
 			t.Errorf("%s: got %v", how, err)

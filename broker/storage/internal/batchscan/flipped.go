@@ -21,9 +21,12 @@ func (w *Walker) HasFlippedByte(end int64) bool {
 	if n, _ := w.File.ReadAt(data, w.Position); n < len(data) {
 		return false
 	}
+	zeroTail := 0 // Most batches end with a zero, which may be alone in its sector.
 	for from, to := 0, int(sectorSize-w.Position%sectorSize); from < len(data); from, to = to, to+sectorSize {
 		if len(bytes.TrimLeft(data[from:min(to, len(data))], "\x00")) == 0 {
-			return false
+			if zeroTail = len(data) - from; to <= len(data) {
+				return false
+			}
 		}
 	}
 	// A CRC is linear, so running the difference backward leaves only the wrong bits when it reaches their byte. The stored CRC counts as the last 4 bytes.
@@ -31,9 +34,9 @@ func (w *Walker) HasFlippedByte(end int64) bool {
 	for range 3 {
 		diff = castagnoli[byte(diff)] ^ diff>>8
 	}
-	for range len(data) - crcAt {
+	for back := range len(data) - crcAt {
 		if diff <= 0xff {
-			return true
+			return back < crc32.Size || back >= crc32.Size+zeroTail
 		}
 		for range 8 {
 			top := diff >> 31
