@@ -124,7 +124,7 @@ var exempt = regexp.MustCompile(strings.Join([]string{
 	// These files await their removal.
 	`\.(log|index|timeindex|txnindex|snapshot|batches)\.deleted$`,
 	// These files exist only during an operation. The crash tests of their packages cover them.
-	`\.(tmp|dbtmp|part|cleaned|swap|rolled\.deleted)$`, `kvorum-(truncation|probe)$`,
+	`\.(tmp|dbtmp|part|cleaned|swap|(rolled|patch)\.deleted)$`, `kvorum-(truncation|probe)$`,
 	// These files result from the damage of another file.
 	`\.(corrupt\.deleted|checkpoint\.damaged)$`, `^[0-9-]+\.checkpoint$`, `/kvorum-stray$`, `kvorum-(set-aside|wal-corrupt)-`,
 	`^` + metadataDir + `(corrupt/|kvorum-repair\.json$)`,
