@@ -102,7 +102,7 @@ func Write(fsys vfs.FS, path string, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
-	_, err = f.Write(data)
+	_, err = f.Write(slices.Clone(data)) // A vfs.File may modify the buffer.
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
