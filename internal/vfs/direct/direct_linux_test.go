@@ -5,10 +5,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 )
 
 func TestReadsNeitherUseNorChangeThePageCache(t *testing.T) {
+	testtier.Soak(t) // .ci/run keeps temporary files in memory, and this test needs a disk.
 	const size = 4 << 20
 	f, data := randomFile(t, vfs.Default, t.TempDir(), size)
 	fromDevice := func(file vfs.File) bool {
