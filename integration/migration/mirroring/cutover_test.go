@@ -196,7 +196,9 @@ func (r *round) reverse(open *kgo.Client) {
 	if open != nil { // The coordinator's markers must not reach the mirror topic, whatever it responds to the producer.
 		r.t.Log("the commit of the old transaction returns:", open.EndTransaction(r.source.context(), kgo.TryCommit))
 	}
-	r.destination.end(r.destination.begin(r.topic), kgo.TryCommit)
+	// A new producer could get an ID with which collisions.check has written. Its batch would be dropped as a duplicate, so settledLogs would not wait for
+	// that partition's marker.
+	r.destination.end(r.destination.beginWith(r.collisions.transactional, r.topic), kgo.TryCommit)
 	logs := r.destination.settledLogs(r.topic)
 	back.repeat("promote", "--yes")
 	r.source.awaitLogs(r.topic, logs, checkPromoted)

@@ -62,7 +62,12 @@ func transactional() []kgo.Opt {
 // begin writes a record to each loaded partition in a transaction, and returns the producer with that transaction open.
 func (s *site) begin(topic string) *kgo.Client {
 	s.t.Helper()
-	producer := s.NewClient(transactional()...)
+	return s.beginWith(s.NewClient(transactional()...), topic)
+}
+
+// beginWith is like begin for an existing producer.
+func (s *site) beginWith(producer *kgo.Client, topic string) *kgo.Client {
+	s.t.Helper()
 	s.Eventually("a transaction to begin", func(context.Context) error { return producer.BeginTransaction() })
 	s.produce(producer, newRecords(topic, 1)...)
 	return producer
