@@ -23,6 +23,7 @@ func TestNested(t *testing.T)  { t.Run("root", func(t *testing.T) { t.Skip("miss
 func TestSilent(t *testing.T)  { t.SkipNow() }
 func TestFail(t *testing.T)    { t.Error("loud") }
 func TestExit(t *testing.T)    { t.Log("last words"); os.Exit(3) }
+func TestLong(t *testing.T)    { t.Error("cause"); for i := 0; i < 200; i++ { println("noise") } }
 func BenchmarkOne(*testing.B) {}
 
 var ended = make(chan bool)
@@ -44,6 +45,7 @@ func TestReportsRealRuns(t *testing.T) {
 		{"-run=Pass|Soak", "skipped (soak tier: later) in sample: TestSoak\n1 passed, 0 failed, 1 skipped\n", ""},
 		{"-run=Nested|Silent", "skipped (no reason given) in sample: TestSilent\n", "TestNested/root in sample was skipped unexpectedly"},
 		{"-run=Pass|Fail|Exit", "loud", "some tests failed"},
+		{"-run=Long", "cause\n--- FAIL: TestLong", "some tests failed"},
 		{"-run=Pass|Exit", "last words", "some tests failed"},
 		{"-run=End|Hang -parallel=2 -timeout=200ms", "panic: test timed out", "some tests failed"},
 		{"-run=Soak", "0 passed", "no test ran"},

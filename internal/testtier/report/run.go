@@ -104,7 +104,7 @@ func (r *run) printPending(pkg string) {
 	tests := r.pending[pkg]
 	for _, name := range slices.Sorted(maps.Keys(tests)) {
 		if name != "" {
-			fmt.Fprintf(r.out, "=== %s\n%s", name, strings.Join(tests[name], ""))
+			fmt.Fprintf(r.out, "=== %s\n%s", name, strings.Join(withMessagesRepeated(tests[name]), ""))
 		}
 	}
 	fmt.Fprint(r.out, strings.Join(tests[""], ""))
@@ -121,6 +121,17 @@ func (r *run) printUnfinished() (err error) {
 
 // logLine matches the first line of a message that a test has logged.
 var logLine = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
+
+// withMessagesRepeated repeats the first line of the last messages from test files above the result line, if the output is long. The logs of a cluster
+// otherwise push the cause of a failure out of any excerpt.
+func withMessagesRepeated(output []string) []string {
+	const long, repeated = 100, 8
+	if len(output) < long {
+		return output
+	}
+	messages := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !logLine.MatchString(line) || !strings.Contains(line, "_test.go:") })
+	return slices.Insert(output, len(output)-1, messages[max(len(messages)-repeated, 0):]...)
+}
 
 func lastMessage(output []string) string {
 	for _, line := range slices.Backward(output) {
