@@ -35,7 +35,7 @@ type attempt struct {
 	fetched int64
 }
 
-// filling is the result of one pass over a corrupt range.
+// filling is the result of one attempt to fill a corrupt range.
 type filling struct {
 	core.Splice
 	patch *storage.Patch
@@ -192,9 +192,9 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 			f.confirmedGaps++
 			break
 		}
-		resembles, differs := f.patch.Resembles(v, f.offered)
-		if f.endsAlike, f.unlike = resembles, f.unlike || differs; len(f.lost) == 0 {
-			f.Aligned, f.Differs = resembles, f.unlike
+		likeness := f.patch.Compare(v, f.offered)
+		if f.endsAlike, f.unlike = likeness >= storage.SimilarBatch, f.unlike || likeness == storage.OtherBatch; len(f.lost) == 0 {
+			f.Aligned, f.Differs, f.Unconfirmed = f.endsAlike, f.unlike, f.Unconfirmed || likeness != storage.SameBatch
 			if err := f.add(v, reply.Aborted); err != nil {
 				return at, err
 			}

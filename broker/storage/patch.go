@@ -22,7 +22,7 @@ import (
 var ErrOtherHistory = errors.New("the batch does not match the offsets and leader epochs of the log")
 
 // SegmentRepair replaces the corrupt ranges of one segment. The caller fills the patches in order, and calls Commit, which writes and verifies a new segment
-// file. Until then the log is unchanged. The log must not be compacted or shortened meanwhile.
+// file. Until then the log is unchanged. The log must not be compacted or shortened concurrently.
 type SegmentRepair struct {
 	Patches []*Patch
 
@@ -184,19 +184,39 @@ func (p *Patch) Append(v batch.View) error {
 	return nil
 }
 
-// Resembles reports whether the corrupt bytes are a damaged copy of a batch, a given number of bytes into the range. Their CRC field or their last bytes must
-// then be intact. differs is true if they are evidently another batch.
-func (p *Patch) Resembles(v batch.View, after int64) (resembles, differs bool) {
+// Likeness is what corrupt bytes show about a batch that would replace them.
+type Likeness uint8
+
+const (
+	// Unrecognizable bytes show nothing.
+	Unrecognizable Likeness = iota
+	// OtherBatch means that the bytes evidently hold other offsets.
+	OtherBatch
+	// SimilarBatch means that the second half is equal, as it can also be in another state of compaction.
+	SimilarBatch
+	// SameBatch means that the CRC field is equal, or everything that it covers.
+	SameBatch
+)
+
+// Compare compares a batch with the corrupt bytes, a given number of bytes into the range.
+func (p *Patch) Compare(v batch.View, after int64) Likeness {
 	if after+int64(len(v)) > p.Bytes {
-		return false, false
+		return Unrecognizable
 	}
-	own := make(batch.View, len(v))
-	if readOrZero(p.repair.old.log, own, p.Position+after) != nil {
-		return false, false
+	const crcEnd = 21
+	own, half := make(batch.View, len(v)), len(v)/2
+	switch {
+	case readOrZero(p.repair.old.log, own, p.Position+after) != nil:
+	case own.CRC() == v.CRC():
+		return SameBatch
+	case own.CRC() != 0 && own.BaseOffset() != v.BaseOffset() && p.contains(own.BaseOffset()):
+		return OtherBatch
+	case bytes.Equal(own[crcEnd:], v[crcEnd:]):
+		return SameBatch
+	case bytes.Equal(own[half:], v[half:]):
+		return SimilarBatch
 	}
-	half := len(v) / 2
-	differs = own.CRC() != v.CRC() && own.CRC() != 0 && own.BaseOffset() != v.BaseOffset() && p.contains(own.BaseOffset())
-	return !differs && (own.CRC() == v.CRC() || bytes.Equal(own[half:], v[half:])), differs
+	return Unrecognizable
 }
 
 // Remains returns the corrupt bytes, so that they can be set aside.

@@ -103,6 +103,8 @@ type Splice struct {
 	AbortsDiffer, AbortsUnknown bool
 	// Differs is true if the corrupt bytes hold another batch where one of the batches would be. Aligned is true if they resemble the last batch there.
 	Differs, Aligned bool
+	// Unconfirmed is true unless the corrupt bytes confirm the checksum of every batch.
+	Unconfirmed bool
 	// Partial is true if the range is a prefix of the corrupt one.
 	Partial bool
 	// EverCleaned is true if the log has ever been compacted. Own.Cleaned is only a lower bound.
@@ -134,12 +136,15 @@ func (s Splice) Vacant(missing []Range, filled, endsAlike bool, beforeHeader Ran
 
 // MayLackRecords reports whether a gap between the batches may be a source's own loss. A replica that has copied a compacted log has gaps that it did not make.
 func (s Splice) MayLackRecords() bool {
-	return s.Gaps && !s.Identical() && (s.Doubtful || !s.Compacted() && s.Bytes < s.CorruptBytes)
+	return s.Gaps && !s.fits() && (s.Doubtful || !s.Compacted() && s.Bytes < s.CorruptBytes)
 }
 
-// Identical reports whether the batches are the ones that were damaged. Compaction removes the same records on every replica in the same order, so two
-// versions of a range differ in size.
-func (s Splice) Identical() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes && !s.Differs }
+// fits reports whether the batches fill the corrupt bytes exactly. Compaction removes the same records on every replica in the same order, so two versions of
+// a range nearly always differ in size. The exception is a delete horizon, whose longer timestamps can make up for a removed record.
+func (s Splice) fits() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes && !s.Differs }
+
+// Identical reports whether the batches are the ones that were damaged.
+func (s Splice) Identical() bool { return s.fits() && !s.Unconfirmed }
 
 // Safe reports whether the batches may replace the range. Unless they are identical, a compacted log must be compacted again from the start of the range.
 func (s Splice) Safe() bool {
@@ -148,6 +153,8 @@ func (s Splice) Safe() bool {
 		return false
 	case s.Identical(), !s.Compacted():
 		return true
+	case s.fits():
+		return !slices.ContainsFunc(s.Sources, s.outOfStep)
 	case s.Partial && (s.Differs || s.cleaned() && !s.Aligned): // The rest of the corrupt bytes would no longer match the rest of the range.
 		return false
 	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
@@ -155,14 +162,16 @@ func (s Splice) Safe() bool {
 	case s.AbortsUnknown && (s.Transactional && (s.EverCleaned || s.cleaned()) || s.Purged() > 0):
 		return false
 	}
-	for _, source := range s.Sources {
-		revives := s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
-		orphans := source.Purged > s.From && (s.InTransaction || s.Own.Cleaned < min(s.To, source.Purged))
-		if !source.Known || revives || orphans {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.Sources, func(source Compaction) bool {
+		return !source.Known || s.outOfStep(source) || source.Purged > s.From && s.InTransaction
+	})
+}
+
+// outOfStep reports whether one of the two logs has purged tombstones that the other may not have applied yet.
+func (s Splice) outOfStep(source Compaction) bool {
+	revives := s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
+	orphans := source.Purged > s.From && s.Own.Cleaned < min(s.To, source.Purged)
+	return revives || orphans
 }
 
 // Purged returns an offset above every tombstone and marker that the batches may lack although the range had it, or 0.
