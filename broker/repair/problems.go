@@ -6,38 +6,20 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
 
-const (
-	// repairNotice is how long health mentions a completed repair.
-	repairNotice = 24 * time.Hour
-	// A disk is unreliable if unreliableSegments corrupt segments were found on it within unreliableDays, which covers several scrubs.
-	unreliableSegments = 3
-	unreliableDays     = 30
-)
+// repairNotice is how long health mentions a completed repair.
+const repairNotice = 24 * time.Hour
 
-// history holds the recent findings and repairs of this process.
-type history struct {
-	found    map[string][]time.Time // the latest findings, by log directory
-	repaired map[kafka.TopicPartition]time.Time
-}
+// recentRepairs holds the time of each partition's last repair by this process.
+type recentRepairs map[kafka.TopicPartition]time.Time
 
-func (h *history) addFound(dir string, now time.Time) {
-	if h.found == nil {
-		h.found = map[string][]time.Time{}
-	}
-	times := h.found[dir]
-	h.found[dir] = append(times[max(len(times)+1-unreliableSegments, 0):], now)
-}
-
-func (h *history) addRepaired(tp kafka.TopicPartition, now time.Time) {
-	if h.repaired == nil {
-		h.repaired = map[kafka.TopicPartition]time.Time{}
-	}
-	maps.DeleteFunc(h.repaired, func(_ kafka.TopicPartition, at time.Time) bool { return now.Sub(at) > repairNotice })
-	h.repaired[tp] = now
+func (r recentRepairs) add(tp kafka.TopicPartition, now time.Time) {
+	maps.DeleteFunc(r, func(_ kafka.TopicPartition, at time.Time) bool { return now.Sub(at) > repairNotice })
+	r[tp] = now
 }
 
 // Problems reports the open corruption, the recent repairs and the unreliable disks. It does not block.
@@ -45,26 +27,25 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 	for _, d := range r.Status().Open {
 		all = append(all, d.problem(r.cfg.Self))
 	}
+	for _, dir := range r.cfg.Dirs.Unreliable() {
+		all = append(all, problem.Problem{
+			Kind: problem.DiskUnreliable, Warning: true,
+			Summary: fmt.Sprintf("broker %d has found at least %d corrupt segments in %s within %d days",
+				r.cfg.Self, logdirs.UnreliableSegments, dir, logdirs.UnreliableDays),
+			Impact: "the disk may be failing, and records are lost if their other copies fail too",
+			Remedy: "check the kernel log and the disk's SMART data, and replace the disk",
+		})
+	}
 	now := r.cfg.Clock.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, dir := range slices.Sorted(maps.Keys(r.history.found)) {
-		if times := r.history.found[dir]; len(times) == unreliableSegments && now.Sub(times[0]) < unreliableDays*24*time.Hour {
-			all = append(all, problem.Problem{
-				Kind: problem.DiskUnreliable, Warning: true,
-				Summary: fmt.Sprintf("broker %d has found at least %d corrupt segments in %s within %d days", r.cfg.Self, unreliableSegments, dir, unreliableDays),
-				Impact:  "the disk may be failing, and records are lost if their other copies fail too",
-				Remedy:  "check the kernel log and the disk's SMART data, and replace the disk",
-			})
-		}
-	}
 	repaired := problem.Problem{
 		Kind: problem.CorruptionRepaired, Warning: true,
 		Summary: fmt.Sprintf("broker %d has repaired corrupt records in the last 24 hours", r.cfg.Self),
 		Impact:  "the repaired replicas are intact again",
 		Remedy:  "find out what changed the files, and check the rest with `kvorum cluster scrub`",
 	}
-	for tp, at := range r.history.repaired {
+	for tp, at := range r.repaired {
 		if now.Sub(at) <= repairNotice {
 			repaired.Partitions = append(repaired.Partitions, tp.String())
 		}

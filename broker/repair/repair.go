@@ -58,7 +58,7 @@ type Repairer struct {
 
 	mu       sync.Mutex // never held during I/O
 	segments map[segmentKey]*progress
-	history  history
+	repaired recentRepairs
 	counts   Counts
 }
 
@@ -76,7 +76,7 @@ type progress struct {
 
 // New returns a Repairer that does nothing until Run is called.
 func New(c Config) *Repairer {
-	return &Repairer{cfg: c, busy: make(chan struct{}, 1), segments: map[segmentKey]*progress{}}
+	return &Repairer{cfg: c, busy: make(chan struct{}, 1), segments: map[segmentKey]*progress{}, repaired: recentRepairs{}}
 }
 
 // Run repairs corrupt logs until ctx is done.
@@ -159,7 +159,9 @@ func (r *Repairer) try(ctx context.Context, l *storage.Log, base kafka.Offset, s
 		skipped = append(skipped, f.skipped...)
 	}
 	if !o.DryRun && ctx.Err() == nil && !errors.Is(err, storage.ErrRewriteAborted) {
-		r.record(segmentKey{l, base}, a, fillings, committed, err)
+		if first := r.record(segmentKey{l, base}, a, fillings, committed, err); first {
+			r.cfg.Dirs.NoteCorruptSegment(l, base)
+		}
 	}
 	return skipped, err
 }

@@ -154,6 +154,21 @@ func TestRepairFetchesOnlyTheCorruptBatch(t *testing.T) {
 	}
 }
 
+func TestAdviceToReplaceADiskCountsEachSegmentOnceAcrossRestarts(t *testing.T) {
+	p := newPartition(t, 1, false)
+	p.fill(60)
+	for i, at := range []kafka.Offset{10, 50, 100} {
+		p[0].corrupt(at)
+		p[0].scrub()
+		p[0].retry()
+		p[0].stop()
+		p[0].start()
+		if got := kindsOf(p[0]); slices.Contains(got, problem.DiskUnreliable) != (i == 2) {
+			t.Errorf("after %d corrupt segments: got problems %v", i+1, got)
+		}
+	}
+}
+
 func kindsOf(r *replica) (kinds []problem.Kind) {
 	for _, p := range r.Problems() {
 		kinds = append(kinds, p.Kind)
@@ -278,7 +293,12 @@ func TestRepairNeverRevivesDeletedOrAbortedRecords(t *testing.T) {
 			}
 		}
 		r, want := p[0], p[0].table()
-		r.corrupt(kafka.Offset(rapid.Int64Range(0, int64(r.log.LogEnd())-1).Draw(t, "offset")))
+		at := kafka.Offset(rapid.Int64Range(0, int64(r.log.LogEnd())-1).Draw(t, "offset"))
+		if rapid.Bool().Draw(t, "zeroed") {
+			r.edit(r.locate(at), func(b []byte) { clear(b) })
+		} else {
+			r.corrupt(at)
+		}
 		p.heal()
 		if open := r.Status().Open; len(open) == 1 && open[0].State == Rebuilding {
 			return
@@ -344,5 +364,31 @@ func TestSkipRecreatesTransactionMarkers(t *testing.T) {
 	}
 	if !slices.Equal(got, outcomes) {
 		t.Errorf("the markers have the outcomes %v, want %v", got, outcomes)
+	}
+}
+
+func TestBatchOfTheSameSizeWithoutItsTombstoneIsNotUsed(t *testing.T) {
+	p := newPartition(t, 2, true)
+	for _, records := range [][]string{{"a=1"}, {"a", "b=1", "c=1"}, {"d=1"}} {
+		b := batch.NewBuilder(batch.Compression{})
+		for _, record := range records {
+			if key, value, found := strings.Cut(record, "="); found {
+				b.Add(testNow, []byte(key), []byte(value))
+			} else {
+				b.Add(testNow, []byte(key), nil)
+			}
+		}
+		p.append(b.AppendTo(nil, 0, 0))
+	}
+	for day := 3; day < 8; day++ {
+		p[1].compact(day)
+	}
+	if own, source := p[0].locate(2).Size, p[1].locate(2).Size; own != source {
+		t.Fatalf("the delete horizon should make up for the tombstone, but the batches have %d and %d bytes", own, source)
+	}
+	p[0].corrupt(2)
+	p.heal()
+	if open := p[0].Status().Open; len(open) != 1 || open[0].State != Rebuilding {
+		t.Errorf("got %+v, want a range that needs a copy of the whole log", open)
 	}
 }

@@ -12,7 +12,7 @@ const maxReadBytes = 1 << 20
 // maxInspectedBytes limits what one range read verifies. It is the default size of a response to a follower.
 const maxInspectedBytes = 10 << 20
 
-// Serve answers another replica's range read from a local log. The log must not be truncated meanwhile.
+// Serve answers another replica's range read from a local log. The log must not be truncated concurrently.
 func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply Reply, err error) {
 	switch {
 	case from >= l.LogEnd():

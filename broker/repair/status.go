@@ -2,7 +2,6 @@ package repair
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -158,18 +157,17 @@ func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
 	return v
 }
 
-// record stores and logs the result of an attempt.
-func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, committed bool, failure error) {
+// record stores and logs the result of an attempt, and reports whether it was the first one for the segment.
+func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, committed bool, failure error) (first bool) {
 	now, tp := r.cfg.Clock.Now(), key.log.Partition()
 	log := r.cfg.Log.With("partition", tp, "segment", key.base)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.segments[key]
-	if p == nil {
+	if first = p == nil; first {
 		p = new(progress)
 		r.segments[key] = p
 		r.counts.Found++
-		r.history.addFound(filepath.Dir(key.log.Dir()), now)
 	}
 	r.counts.FetchedBytes += a.fetched
 	verdicts := map[kafka.Offset]Verdict{}
@@ -182,7 +180,7 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 			verdicts[f.patch.Next] = a.verdict(f, p.verdicts[f.patch.Next])
 		} else if len(f.skipped) == 0 {
 			r.counts.Repaired++
-			r.history.addRepaired(tp, now)
+			r.repaired.add(tp, now)
 			log.Info("repaired corrupt records", "first_offset", f.patch.From, "last_offset", f.patch.To-1, "bytes", f.patch.Size)
 		}
 	}
@@ -205,4 +203,5 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 		p.backoff = min(max(2*p.backoff, scanInterval/2), maxBackoff)
 		p.retryAt = now.Add(max(p.backoff, time.Duration(a.fetched/retryBytesPerSecond)*time.Second))
 	}
+	return first
 }

@@ -3,6 +3,7 @@ package manifest
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -153,6 +154,40 @@ func (m *Manifest) SetClosed(c Closed) {
 
 // DeleteClosed is like Delete for the entry of a clean shutdown.
 func (m *Manifest) DeleteClosed() { m.Delete(closedEntry) }
+
+// findingsEntry describes the disk of a log directory.
+const findingsEntry = "corruption"
+
+// Finding identifies a corrupt segment, and tells when it was first found.
+type Finding struct {
+	ID   uint32
+	AtMs int64
+}
+
+// Findings lists the latest corruption on a disk, oldest first. Unused elements are zero.
+type Findings [3]Finding
+
+// Findings returns the findings of a log directory.
+func (m *Manifest) Findings() (all Findings) {
+	n, _ := m.numbers(findingsEntry, 2*len(all))
+	for i := range all {
+		all[i] = Finding{ID: uint32(n[2*i]), AtMs: n[2*i+1]}
+	}
+	return all
+}
+
+// AddFinding replaces the oldest finding, unless the segment is already listed. Calls must not overlap.
+func (m *Manifest) AddFinding(added Finding) {
+	all := m.Findings()
+	if slices.ContainsFunc(all[:], func(f Finding) bool { return f.ID == added.ID }) {
+		return
+	}
+	var fields []string
+	for _, f := range append(all[1:], added) {
+		fields = append(fields, fmt.Sprint(f.ID, f.AtMs))
+	}
+	m.set(findingsEntry, strings.Join(fields, " "))
+}
 
 // numbers returns the first count fields of an entry. A later release may add fields.
 func (m *Manifest) numbers(name string, count int) (n []int64, ok bool) {
