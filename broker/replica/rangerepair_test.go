@@ -1,11 +1,15 @@
 package replica
 
 import (
+	"context"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/repair"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -73,14 +77,54 @@ func TestCoordinatorSkipsOnlyWhatNoInSyncReplicaHas(t *testing.T) {
 	}
 }
 
-func TestLeaderThatNeedsACopyResignsOnlyAboveTheMinimumISR(t *testing.T) {
-	w := newPair(t)
-	w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "3"))
-	w.corruptBeyondRangeRepair(t)
-	if w.maybeRepair(t); w.home(t) == kafka.DirectoryLost {
-		t.Fatal("the leader has left an ISR of the minimum size")
+// handoverController counts the requests for a handover, and gives each the same response.
+type handoverController struct {
+	code     errcode.Code
+	requests int
+}
+
+func (c *handoverController) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if protocol.RequestsHandover(&req.(*kmsg.AlterPartitionRequest).Topics[0].Partitions[0]) {
+		c.requests++
 	}
-	w.publish(topicConfig("orders", "min.insync.replicas", "2"))
+	partitions := []kmsg.AlterPartitionResponseTopicPartition{{ErrorCode: int16(c.code)}}
+	return &kmsg.AlterPartitionResponse{Topics: []kmsg.AlterPartitionResponseTopic{{Partitions: partitions}}}, nil
+}
+
+func TestCorruptLeaderStaysInAnISROfTheMinimumSize(t *testing.T) {
+	for name, test := range map[string]struct {
+		corrupt  func(*pair, *testing.T)
+		response errcode.Code
+		leaves   bool
+	}{
+		"needs a copy":                     {(*pair).corruptBeyondRangeRepair, errcode.NewLeaderElected, false},
+		"needs a copy, earlier controller": {(*pair).corruptBeyondRangeRepair, errcode.InvalidRequest, false},
+		"stalled":                          {(*pair).corruptUnreplicated, errcode.NewLeaderElected, false},
+		"stalled, no successor":            {(*pair).corruptUnreplicated, errcode.EligibleLeadersNotAvailable, false},
+		"stalled, earlier controller":      {(*pair).corruptUnreplicated, errcode.InvalidRequest, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, controller := newPair(t), &handoverController{code: test.response}
+			w.follower.ps.controller = controller
+			w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "3"))
+			test.corrupt(w, t)
+			if w.maybeRepair(t); controller.requests != 1 || (w.home(t) == kafka.DirectoryLost) != test.leaves {
+				t.Fatalf("got %d requests for a handover, and directory %s", controller.requests, w.home(t))
+			}
+			if test.response == errcode.NewLeaderElected {
+				w.publish(elect("orders", 0, other))
+				w.sync(t)
+				w.repairs.repairAll(t.Context())
+				w.checkLogsMatch(t)
+			}
+		})
+	}
+}
+
+func TestLeaderThatNeedsACopyLeavesTheISRUntilItIsRepaired(t *testing.T) {
+	w := newPair(t)
+	w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "2"))
+	w.corruptBeyondRangeRepair(t)
 	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {
 		t.Fatal("the leader has not resigned")
 	}
@@ -93,14 +137,19 @@ func TestLeaderThatNeedsACopyResignsOnlyAboveTheMinimumISR(t *testing.T) {
 	}
 }
 
-func TestLeaderResignsForAnUnreplicatedCorruptBatch(t *testing.T) {
-	w := newPair(t)
-	w.publish(elect("orders", 0, self))
+// corruptUnreplicated appends a batch to the second broker, which must be the leader, and corrupts it before any follower has it.
+func (w *pair) corruptUnreplicated(t *testing.T) {
 	w.follower.mustProduce("orders", 10)
 	w.corruptBatch(t, 65, 70, 0xff, 0xff)
 	p := w.replica(t)
 	w.follower.ps.ServeRangeRead(repair.NewRangeRead(p.topicID, p.name, 60, 1000)) // This is a follower's report.
 	w.follower.ps.repairer.RepairAll(t.Context())
+}
+
+func TestLeaderResignsForAnUnreplicatedCorruptBatch(t *testing.T) {
+	w := newPair(t)
+	w.publish(elect("orders", 0, self))
+	w.corruptUnreplicated(t)
 	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {
 		t.Fatal("the leader has not resigned")
 	}

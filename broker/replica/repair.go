@@ -80,9 +80,9 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		r.ps.dropCopy(p) // the log is not compacted while a copy exists
 	}
 	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
-	rest := r.backoffs[p]
-	yields := p.mustResign(rest != nil && r.ps.nowMs() < rest.leadUntilMs)
-	if remedy == core.NoRepair && !resigns && !yields {
+	rest, im := r.backoffs[p], r.ps.image.Load()
+	resignation := p.resignation(im, rest != nil && r.ps.nowMs() < rest.leadUntilMs)
+	if remedy == core.NoRepair && !resigns && resignation == core.KeepLeading {
 		return
 	}
 	if rest != nil && r.ps.nowMs() < rest.untilMs {
@@ -95,8 +95,8 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	subject := "a replica" // Only its copy shows that it needed a repair.
 	var err error
 	switch {
-	case yields:
-		if subject, err = "a corrupt leader", p.resign("corrupt leader can only be repaired as a follower, transferring leadership"); err == nil {
+	case resignation != core.KeepLeading:
+		if subject, err = "a corrupt leader", p.resignCorrupt(ctx, im, resignation); err == nil {
 			rest.leadUntilMs = r.ps.nowMs() + lastRepairRetryMs
 			return
 		}

@@ -1,17 +1,24 @@
 package replica
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 )
 
 // A leader that can only be repaired as a follower gives up the replica by assigning it to the lost directory. The controllers then remove it from the ISR and
 // elect another leader. When the replica has been repaired, or is needed as the leader after all, the broker reports its real directory again.
+// If the ISR cannot spare the replica, a corrupt leader asks for a handover instead.
 
 // needsCopy reports whether a replica has corruption that no range repair can remove.
 func (p *Partition) needsCopy() bool {
@@ -23,21 +30,62 @@ func (p *Partition) needsCopy() bool {
 	return found
 }
 
-// mustResign reports whether this broker leads a corrupt partition that needs another leader.
-func (p *Partition) mustResign(resigned bool) bool {
-	ps, l, im := p.owner, p.Log(), p.owner.image.Load()
+// resignation decides whether this broker leads a corrupt partition that needs another leader.
+func (p *Partition) resignation(im *image.Image, resigned bool) core.Resignation {
+	ps, l := p.owner, p.Log()
 	state := im.Partition(p.topicID, p.name.Partition)
 	if l == nil || l.Corruption() == nil || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
-		return false
+		return core.KeepLeading
 	}
 	p.mu.Lock()
 	blocks := p.leader != nil && p.blockingLeader == p.leader
 	p.mu.Unlock()
-	_, unreplicated := ps.repairer.Find(l, func(d repair.Damage) bool {
+	_, stalled := ps.repairer.Find(l, func(d repair.Damage) bool {
 		return d.Unreplicated || blocks && d.State == repair.Waiting && l.CheckEpochEnd(d.To, d.To) != nil
 	})
 	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
-	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Unreplicated: unreplicated, Resigned: resigned, ISR: len(state.ISR), MinISR: minISR}.Resigns()
+	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Stalled: stalled, Resigned: resigned, ISR: len(state.ISR), MinISR: minISR}.Resignation()
+}
+
+// resignCorrupt carries out a resignation that was decided for an image.
+func (p *Partition) resignCorrupt(ctx context.Context, im *image.Image, how core.Resignation) error {
+	const message = "corrupt leader can only be repaired as a follower, transferring leadership"
+	if how == core.LeaveISR {
+		return p.resign(message)
+	}
+	switch err := p.requestHandover(ctx, im.Partition(p.topicID, p.name.Partition)); errcode.CodeOf(err) {
+	case errcode.NewLeaderElected:
+		p.owner.logger.Error(message, "partition", p.name)
+		return nil
+	case errcode.InvalidRequest:
+		if how == core.HandOverOrLeaveISR {
+			return p.resign(message)
+		}
+		return fmt.Errorf("the active controller cannot transfer the leadership without shrinking the ISR; move the leadership of %s to another broker", p.name)
+	default:
+		return fmt.Errorf("transfer the leadership: %w", err)
+	}
+}
+
+// requestHandover returns the controller's response, which is an error even after a handover.
+func (p *Partition) requestHandover(ctx context.Context, state *image.Partition) error {
+	ps, req := p.owner, kmsg.NewPtrAlterPartitionRequest()
+	change := ps.encodeProposal(p, &core.Proposal{LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch})
+	protocol.RequestHandover(&change)
+	req.BrokerID, req.BrokerEpoch = int32(ps.self), int64(ps.brokerEpoch())
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: p.topicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{change}}}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	body, err := ps.controller.Do(ctx, req)
+	if err != nil {
+		return err
+	}
+	resp := body.(*kmsg.AlterPartitionResponse)
+	code := resp.ErrorCode
+	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+		code = cmp.Or(code, resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	return cmp.Or(errcode.Code(code), errcode.UnknownServerError).Err()
 }
 
 // noteBlockedFollower records that corruption hides whether a follower has diverged. Such a follower never learns that the range is committed, so it may be

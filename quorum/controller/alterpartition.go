@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -99,6 +100,10 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 		result.ErrorCode = int16(code)
 		return result
 	}
+	if protocol.RequestsHandover(requested) {
+		result.ErrorCode = int16(p.handOver(ref, part))
+		return result
+	}
 	c := p.change(ref, part)
 	c.isr, c.mayComplete = memberIDs(isr), true
 	c.recovery = image.RecoveryState(requested.LeaderRecoveryState)
@@ -118,6 +123,19 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 		result.ISR = append(result.ISR, int32(id))
 	}
 	return result
+}
+
+// handOver elects the next healthy in-sync replica after the leader. Repeated handovers therefore reach every replica.
+func (p *partitionPass) handOver(ref partitionRef, part *image.Partition) errcode.Code {
+	c, at := p.change(ref, part), slices.Index(part.Replicas, part.Leader)
+	for i := 1; i < len(part.Replicas); i++ {
+		if id := part.Replicas[(at+i)%len(part.Replicas)]; c.validLeader(id) && !p.faults.Silent[id] && !p.impaired(part, id) {
+			c.successor = id
+			p.apply(ref, c)
+			return errcode.NewLeaderElected
+		}
+	}
+	return errcode.EligibleLeadersNotAvailable
 }
 
 func memberIDs(members []memberEpoch) []kafka.BrokerID {
@@ -147,6 +165,8 @@ func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition,
 		return errcode.InvalidRequest
 	case partitionEpoch < part.PartitionEpoch && !planted.Is(planted.IgnorePartitionEpoch):
 		return errcode.InvalidUpdateVersion
+	case protocol.RequestsHandover(requested):
+		return errcode.None
 	case len(ids) == 0 || len(ids) > len(part.Replicas) || hasDuplicates(ids) || !containsAll(part.Replicas, ids) || !slices.Contains(ids, part.Leader):
 		return errcode.InvalidRequest
 	case recovery != image.Recovered && recovery != image.Recovering:

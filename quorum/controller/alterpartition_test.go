@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -142,5 +143,43 @@ func TestAlterPartitionReturnsNewLeaderElected(t *testing.T) {
 	if p := w.partition("a", 0); p.Leader != 3 || p.Reassigning() || !slices.Equal(p.Replicas, []kafka.BrokerID{3, 2}) ||
 		!slices.Equal(p.ISR, []kafka.BrokerID{2, 3}) {
 		t.Error(partitionText(p))
+	}
+}
+
+func TestHandoverRotatesTheLeadershipWithinTheISR(t *testing.T) {
+	w := newWorld(t, image.MV39IV0, nil)
+	w.start(1, 2, 3, 4)
+	w.topic(1, "a", nil, []kafka.BrokerID{1, 2, 3, 4})
+	send := func(sent *kmsg.AlterPartitionRequest) errcode.Code {
+		received := &kmsg.AlterPartitionRequest{Version: sent.Version}
+		if err := received.ReadFrom(sent.AppendTo(nil)); err != nil {
+			t.Fatal(err)
+		}
+		d, resp := AlterPartition(w.in, received)
+		w.apply(d)
+		return errcode.Code(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	handover := func(sender kafka.BrokerID) *kmsg.AlterPartitionRequest {
+		req, p := alterRequest(w, sender, "a")
+		protocol.RequestHandover(p)
+		return req
+	}
+	isr := []kafka.BrokerID{1, 2, 4}
+	shrink, _ := alterRequest(w, 1, "a", isr...)
+	send(shrink)
+	for i, leader := range isr {
+		req, next := handover(leader), isr[(i+1)%len(isr)]
+		got := []errcode.Code{send(handover(next)), send(req), send(req)}
+		if want := []errcode.Code{errcode.InvalidRequest, errcode.NewLeaderElected, errcode.FencedLeaderEpoch}; !slices.Equal(got, want) {
+			t.Errorf("a follower's, the leader's and a repeated request: got %v, want %v", got, want)
+		}
+		if p := w.partition("a", 0); p.Leader != next || !slices.Equal(p.ISR, isr) {
+			t.Fatalf("got leader %d and ISR %v, want %d and %v", p.Leader, p.ISR, next, isr)
+		}
+	}
+	shrink, _ = alterRequest(w, 1, "a", 1)
+	send(shrink)
+	if got := send(handover(1)); got != errcode.EligibleLeadersNotAvailable || w.partition("a", 0).Leader != 1 {
+		t.Errorf("without a successor: got %v and leader %d", got, w.partition("a", 0).Leader)
 	}
 }

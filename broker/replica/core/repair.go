@@ -69,17 +69,40 @@ func (a RepairState) Method() RepairMethod {
 
 // CorruptLeader describes a leader whose range repair has failed.
 type CorruptLeader struct {
-	// NeedsCopy is true if the log must be replaced. Unreplicated is true if an in-sync follower waits for a corrupt batch that is not committed.
-	NeedsCopy, Unreplicated bool
+	// NeedsCopy is true if the log must be replaced.
+	NeedsCopy bool
+	// Stalled is true if the corruption blocks an in-sync follower, so that nothing can be committed.
+	Stalled bool
 	// Resigned is true if a recent resignation has not led to a repair. Corrupt replicas would otherwise pass the leadership back and forth.
 	Resigned    bool
 	ISR, MinISR int
 }
 
-// Resigns reports whether the leader gives up its leadership, which also removes it from the ISR. It leaves the minimum ISR intact, unless nothing can be
-// committed anyway.
-func (c CorruptLeader) Resigns() bool {
-	return c.ISR > 1 && (c.Unreplicated || c.NeedsCopy && !c.Resigned && c.ISR > c.MinISR)
+// Resignation is the way in which a corrupt leader gives up its leadership.
+type Resignation uint8
+
+const (
+	// KeepLeading means that the leader stays.
+	KeepLeading Resignation = iota
+	// LeaveISR also keeps the replica from being elected again before it has been repaired.
+	LeaveISR
+	// HandOver leaves the ISR unchanged.
+	HandOver
+	// HandOverOrLeaveISR falls back to LeaveISR if the controller does not support handovers.
+	HandOverOrLeaveISR
+)
+
+// Resignation returns what the leader must do.
+func (c CorruptLeader) Resignation() Resignation {
+	switch {
+	case c.ISR <= 1, !c.Stalled && (!c.NeedsCopy || c.Resigned):
+		return KeepLeading
+	case c.ISR > c.MinISR:
+		return LeaveISR
+	case c.Stalled:
+		return HandOverOrLeaveISR
+	}
+	return HandOver
 }
 
 // AwaitsPrefixHolder reports whether a replica that has resigned at a log start offset must remain ineligible for elections, although its leader cannot supply
