@@ -3,6 +3,8 @@ package logdirs
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
@@ -70,4 +72,30 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOldDamageInTheActiveSegmentIsNotATornWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions, batches = 3, 20
+		mem := pebblevfs.NewCrashableMem()
+		d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+		stop := runDirs(d)
+		for p := range partitions {
+			appendN(t, mustCreate(t, d, part("t", p)), batches, 1, 1000, 0)
+		}
+		time.Sleep(10 * time.Minute)
+		stop()
+		crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
+		mustSucceed(t, d.Close(1))
+		for p := range partitions {
+			storagetest.Overwrite(t, crashed, "/a/"+part("t", p).String()+"/00000000000000000000.log", 4096, make([]byte, 4096)...)
+		}
+		d = mustOpenDirs(t, dirsOptions(t, crashed, "/a"))
+		for p := range partitions {
+			if l := mustGet(t, d, part("t", p)); l.LogEnd() != batches || l.Corruption() == nil {
+				t.Errorf("partition %d: got log end offset %d and corruption %v, want %d and a range to repair", p, l.LogEnd(), l.Corruption(), batches)
+			}
+		}
+		mustSucceed(t, d.Close(1))
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -19,6 +18,7 @@ func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
 		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
+		work.Go(func() { d.every(ctx, sweepPause, sweepPause, func() { d.sweep(ctx, dir) }) })
 		if dir.wal != nil {
 			work.Go(func() { d.maintainWAL(ctx, dir) })
 		}
@@ -97,6 +97,18 @@ func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func(
 	}
 }
 
+// pause waits for a duration. It returns false if ctx is done first.
+func (d *Dirs) pause(ctx context.Context, duration time.Duration) bool {
+	timer := d.o.Clock.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean.
 func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
 	defer d.markRecovered(dir)
@@ -145,66 +157,11 @@ func parallel(all []*logEntry, concurrency int, f func(*logEntry) error) error {
 	return errors.Join(errs...)
 }
 
-// noteUnflushed queues a log for a background flush. The log's locks are held.
-func (d *Dirs) noteUnflushed(l *storage.Log) {
-	d.mu.Lock()
-	d.unflushed[l] = true
-	d.mu.Unlock()
-	signal(d.wake)
-}
-
 // signal wakes the current or next receiver on c without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default: // A signal is already pending.
-	}
-}
-
-// flushWanted flushes logs that have rolled a segment, so that a crash leaves little to
-// recover (UnifiedLog.roll). It also flushes truncated logs. The truncation is already
-// durable, and the flush syncs the remaining records and removes the truncation marker.
-func (d *Dirs) flushWanted(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.wake:
-		}
-		for l := d.nextUnflushed(); l != nil && ctx.Err() == nil; l = d.nextUnflushed() {
-			_ = l.Flush() // logFailed handles a failure.
-		}
-	}
-}
-
-func (d *Dirs) nextUnflushed() *storage.Log {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for l := range d.unflushed {
-		delete(d.unflushed, l)
-		return l
-	}
-	return nil
-}
-
-// flushOld flushes the logs whose flush.ms has elapsed. Without that config, a log is flushed when it rolls and when it is closed, and durability
-// relies on replication.
-func (d *Dirs) flushOld(ctx context.Context) {
-	if !d.flushes.Load() {
-		return
-	}
-	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().FlushesByTime() }) {
-		l, now := e.log.Load(), d.nowMs()
-		if l.LogEnd() == l.RecoveryPoint() {
-			e.flushedMs.Store(now)
-			continue
-		}
-		if now-e.flushedMs.Load() < l.Config().FlushMs || ctx.Err() != nil || l.Err() != nil {
-			continue
-		}
-		if l.Flush() == nil {
-			e.flushedMs.Store(now)
-		}
 	}
 }
 
@@ -227,7 +184,7 @@ const closeConcurrency = 64
 // dirtyLogs returns the number of logs that have unflushed records.
 func dirtyLogs(all []*logEntry) (n int) {
 	for _, e := range all {
-		if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
+		if e.dirtyLog() != nil {
 			n++
 		}
 	}

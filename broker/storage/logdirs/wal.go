@@ -84,14 +84,8 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 
 // pauseCheckpoint waits between two of a checkpoint's flushes, unless the disk needs the space.
 func (d *Dirs) pauseCheckpoint(ctx context.Context, dir *directory, steps int) {
-	if dir.low() {
-		return
-	}
-	timer := d.o.Clock.NewTimer(min(walCheckpointSpread/time.Duration(steps), d.o.Times.Probe))
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-ctx.Done():
+	if !dir.low() {
+		d.pause(ctx, min(walCheckpointSpread/time.Duration(steps), d.o.Times.Probe))
 	}
 }
 
