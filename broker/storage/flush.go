@@ -74,7 +74,11 @@ func (l *Log) pending() (pendingWork, error) {
 	}
 	point := l.RecoveryPoint()
 	all := *l.segments.Load()
-	for _, s := range all[max(floor(all, point), 0):] {
+	first := floor(all, point)
+	if l.rolled { // A segment whose records were flushed before the roll still needs the fsyncs of its indexes.
+		first = floor(all, point-1)
+	}
+	for _, s := range all[max(first, 0):] {
 		if err := errors.Join(s.offsets.Flush(), s.times.Flush()); err != nil {
 			return w, err
 		}
@@ -87,7 +91,7 @@ func (l *Log) pending() (pendingWork, error) {
 	}
 	w.epochs = l.changedEpochs(w.end)
 	w.rollMarkers, l.rollMarkers = l.rollMarkers, nil
-	l.newFiles, l.newDir, l.unflushed = false, false, 0
+	l.newFiles, l.newDir, l.rolled, l.unflushed = false, false, false, 0
 	return w, nil
 }
 

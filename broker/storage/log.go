@@ -145,6 +145,7 @@ type Log struct {
 	idSynced        bool           // persistTopicID has fsynced partition.metadata, so Flush need not
 	unflushed       int64          // number of records since a Flush was last started or due
 	newFiles        bool           // the directory has entries that are not fsynced
+	rolled          bool           // a segment was sealed since the last Flush
 	snapshots       []kafka.Offset // offsets of the producer snapshots, ascending
 	// rollMarkers holds the offsets of the roll markers that no Flush has taken over, ascending.
 	rollMarkers []kafka.Offset

@@ -40,7 +40,7 @@ func (r *recovery) scan(s *segment, later []*segment) error {
 		return err
 	}
 	defer s.log.Release()
-	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: s.size.Load(), End: batchscan.NoEnd}
+	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: s.size.Load(), End: batchscan.NoEnd, Indexed: r.endsAtCheckpoint}
 	if len(later) > 0 {
 		file.End = later[0].base
 	}
@@ -58,6 +58,12 @@ func (r *recovery) scan(s *segment, later []*segment) error {
 		}
 	}
 	return err
+}
+
+// endsAtCheckpoint confirms a batch in place of the offset index, which is being rebuilt. A torn tail would otherwise hide the intact batches that follow a
+// corrupt header.
+func (r *recovery) endsAtCheckpoint(h batchscan.Header) bool {
+	return h.Last+1 == r.l.options.RecoveryPoint || h.Last+1 == r.l.options.HighWatermark
 }
 
 // step handles the batch at the cursor.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"syscall"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -13,6 +14,7 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -271,5 +273,61 @@ func TestTruncationAfterACorruptBatchSuspendsTheProducers(t *testing.T) {
 			t.Errorf("field %d: got %v, want a retriable error", field, err)
 		}
 		wantRepair(t, l, transactionalLog(t, 27), 1)
+	}
+}
+
+func TestTornTailDoesNotHideTheBatchesAfterACorruptHeader(t *testing.T) {
+	l := transactionalLog(t, 8)
+	_, err := l.AppendFollower(transactionalBatch(8), testNow)
+	succeed(t, err)
+	damage := damageBatch(t, l, 2, func(data []byte, position int64) []byte {
+		clear(data[position:][:batch.HeaderSize])
+		return data[:len(data)-100]
+	})
+	o := stopAs(t, l, "kill")
+	damage()
+	l = mustOpen(t, o)
+	l.SetHighWatermark(l.LogEnd())
+	wantRepair(t, l, transactionalLog(t, 8), 1)
+}
+
+func TestFlippedBitIsRecognizedAtEveryPositionInASector(t *testing.T) {
+	for size := 420; size < 450; size++ { // The second batch starts around position 512.
+		l := transactionalLog(t, 0)
+		for at := range kafka.Offset(3) {
+			b := batch.NewBuilder(batch.None.Default())
+			b.Add(testNow, nil, bytes.Repeat([]byte("x"), size))
+			_, err := l.AppendFollower(b.AppendTo(nil, at, 1), testNow)
+			succeed(t, err)
+		}
+		l.SetHighWatermark(3)
+		damage := damageBatch(t, l, 1, flipAt(100))
+		o := stopAs(t, l, "power loss")
+		if damage(); mustOpen(t, o).LogEnd() != 3 {
+			t.Errorf("a log with values of %d bytes was truncated", size)
+		}
+	}
+}
+
+func TestRecoveryPointStaysUntilItsCheckpointIsLowered(t *testing.T) {
+	l := transactionalLog(t, 8)
+	succeed(t, l.Flush())
+	l.options.LowerRecoveryPoint = func(*Log, kafka.Offset) error { return syscall.ENOSPC }
+	if err := l.TruncateTo(6); err == nil || l.RecoveryPoint() != 8 {
+		t.Errorf("got recovery point %d, %v; want 8 and an error", l.RecoveryPoint(), err)
+	}
+}
+
+func TestIndexesOfASegmentThatWasFlushedBeforeItsRollAreDurable(t *testing.T) {
+	mem := pebblevfs.NewCrashableMem()
+	o := testOptions(t, mem, "/orders-3")
+	o.Config.IndexIntervalBytes = 1
+	l := mustOpen(t, o)
+	followUpTo(t, l, 8)
+	succeed(t, l.Flush(), l.Roll(testNow), l.Flush(), vfs.SyncDir(mem, "/"))
+	for _, suffix := range []string{logfile.Index, logfile.TimeIndex} {
+		if data, err := logfile.Read(mem.CrashClone(pebblevfs.CrashCloneCfg{}), l.at(logfile.Name(0, suffix))); len(data) == 0 {
+			t.Errorf("the %s file is empty after a power loss: %v", suffix, err)
+		}
 	}
 }

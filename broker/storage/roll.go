@@ -53,7 +53,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	if err := l.syncNames(); err != nil {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir, err)
 	}
-	l.newFiles = false
+	l.newFiles, l.rolled = false, true
 	if err := l.listRolled(old, s); err != nil {
 		return nil, err
 	}

@@ -123,11 +123,15 @@ func (l *Log) beginTruncation(to kafka.Offset) error {
 		return err
 	}
 	// Lower the in-memory value first, so that a concurrent checkpoint cannot restore the higher recovery point.
-	l.recoveryPoint.Store(int64(to))
-	if l.options.LowerRecoveryPoint != nil {
-		return l.options.LowerRecoveryPoint(l, to)
+	stored := l.recoveryPoint.Swap(int64(to))
+	if l.options.LowerRecoveryPoint == nil {
+		return nil
 	}
-	return nil
+	err := l.options.LowerRecoveryPoint(l, to)
+	if err != nil && to < l.LogEnd() { // The log is reopened with this value, and the next attempt must write the checkpoint again.
+		l.recoveryPoint.Store(stored)
+	}
+	return err
 }
 
 func (l *Log) truncateEpochs(end kafka.Offset) {

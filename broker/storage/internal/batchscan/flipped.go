@@ -21,8 +21,12 @@ func (w *Walker) HasFlippedByte(end int64) bool {
 	if n, _ := w.File.ReadAt(data, w.Position); n < len(data) {
 		return false
 	}
+	const offsetSize = 8
 	zeroTail := 0 // Most batches end with a zero, which may be alone in its sector.
 	for from, to := 0, int(sectorSize-w.Position%sectorSize); from < len(data); from, to = to, to+sectorSize {
+		if to <= offsetSize && batch.View(data).BaseOffset() == w.Offset { // A base offset starts with zeros.
+			continue
+		}
 		if len(bytes.TrimLeft(data[from:min(to, len(data))], "\x00")) == 0 {
 			if zeroTail = len(data) - from; to <= len(data) {
 				return false

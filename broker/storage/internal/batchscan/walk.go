@@ -29,14 +29,14 @@ type Segment struct {
 	End  kafka.Offset
 	// Epochs may be nil.
 	Epochs Epochs
-	// Indexed reports whether the offset index has an entry for a batch. It may be nil.
+	// Indexed reports whether the offset index or a checkpoint confirms a batch. It may be nil.
 	Indexed func(Header) bool
 }
 
 // Cursor is a boundary between two batches.
 type Cursor struct {
 	Position int64
-	// Offset is above the offsets of the earlier batches, and at or below those of the later ones.
+	// Offset is above the offsets of the earlier batches, and at or below the offsets of the later ones.
 	Offset kafka.Offset
 }
 
