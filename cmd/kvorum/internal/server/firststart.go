@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"kvorum/admin/storage"
+	"kvorum/broker/incarnation"
 	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/config"
@@ -66,8 +67,10 @@ func unformattedDirs(s *configfile.Settings, logger *slog.Logger) (fresh []strin
 			used, cluster = dir, meta.ClusterID
 		}
 	}
-	clusterID := s.Environment.ClusterID
+	clusterID, lost := s.Environment.ClusterID, slices.IndexFunc(fresh, usedByBroker)
 	switch {
+	case lost >= 0 && (used != "" || clusterID == ""):
+		return nil, fmt.Errorf("%s has a broker's data, but no meta.properties: restore that file (docs/operate/corruption.md#other-storage-faults)", fresh[lost])
 	case used == "" && clusterID == "":
 		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or set %s to the ID of the cluster that this new node joins; for a controller that "+
 			"has lost its disk, run `kvorum storage replace-controller` instead (docs/operate/repair.md)",
@@ -83,6 +86,11 @@ func unformattedDirs(s *configfile.Settings, logger *slog.Logger) (fresh []strin
 	}
 	return nil, fmt.Errorf("%s is not formatted, but %s is in use: check that the disk is mounted, or add an empty disk with `kvorum storage format "+
 		"--ignore-formatted`", fresh[0], used)
+}
+
+func usedByBroker(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, incarnation.FileName))
+	return err == nil
 }
 
 // formatDirs formats new directories.

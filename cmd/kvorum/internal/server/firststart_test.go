@@ -96,6 +96,10 @@ func TestInterruptedFirstStart(t *testing.T) {
 	if err := start(); err == nil || !strings.Contains(err.Error(), base+"/b is not formatted, but "+base+"/a is in use") {
 		t.Errorf("a new directory alongside one in use: %v", err)
 	}
+	clitest.WriteFile(t, base+"/b/kvorum-incarnation", "")
+	if err := start(); err == nil || !strings.Contains(err.Error(), "no meta.properties: restore that file") {
+		t.Errorf("a used directory that has lost the file: %v", err)
+	}
 	format := storage.Command()
 	format.SetArgs([]string{"format", "-t", clitest.ClusterID, "-c", file, "--ignore-formatted"})
 	format.SetOut(t.Output())
