@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,37 +36,16 @@ func query(ctx context.Context, c *conn.Cluster, wanted []int32, q documents.Que
 	if q.ClientID != nil {
 		q.ClientID = new(documents.Text(*q.ClientID)) // JSON cannot carry invalid UTF-8, and a client ID can exceed the limit of a query.
 	}
-	document, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
+	api := conn.BrokerAPI{Key: protocol.KeyDescribeClients, Unsupported: ErrNotSupported} // Its version check does not appear as another client.
 	results := make([]result, len(brokers))
 	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		results[i].broker = b.ID
-		results[i].err = queryBroker(ctx, c.Access, b.Address(), document, &results[i].response)
+		results[i].err = api.Query(ctx, c.Access, b.Address(), q, &results[i].response)
 	})
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	return merge(results)
-}
-
-func queryBroker(ctx context.Context, a conn.Access, address string, document []byte, response *documents.Response) error {
-	// A separate connection for the version check would appear in the response as another client.
-	resp, err := a.QueryBrokerIfServed(ctx, address, protocol.NewDocumentRequest(protocol.KeyDescribeClients, "", document))
-	if err != nil {
-		return err
-	}
-	if resp == nil {
-		return ErrNotSupported
-	}
-	if err := conn.DocumentError(resp); err != nil {
-		return err
-	}
-	if err := json.Unmarshal(resp.Document, response); err != nil {
-		return fmt.Errorf("invalid DescribeClients response: %w", err)
-	}
-	return nil
 }
 
 // merge combines the results of the brokers. It returns an error if none of them is a response.

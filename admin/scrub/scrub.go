@@ -3,7 +3,6 @@ package scrub
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -136,22 +135,5 @@ func (s *Scrub) poll(ctx context.Context) {
 }
 
 func request(ctx context.Context, access conn.Access, address string, key protocol.Key, subject string, query, result any) error {
-	document, err := json.Marshal(query)
-	if err != nil {
-		return err
-	}
-	resp, err := access.QueryBrokerIfServed(ctx, address, protocol.NewDocumentRequest(key, subject, document))
-	if err != nil {
-		return err
-	}
-	if resp == nil {
-		return ErrUnsupported
-	}
-	if err := conn.DocumentError(resp); err != nil {
-		return err
-	}
-	if err := json.Unmarshal(resp.Document, result); err != nil {
-		return fmt.Errorf("invalid response from %s: %w", address, err)
-	}
-	return nil
+	return conn.BrokerAPI{Key: key, Subject: subject, Unsupported: ErrUnsupported}.Query(ctx, access, address, query, result)
 }

@@ -2,6 +2,8 @@ package conn
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,4 +28,34 @@ func (a Access) QueryBrokerIfServed(ctx context.Context, address string, req *pr
 		return nil, err
 	}
 	return resp.(*protocol.DocumentResponse), nil
+}
+
+// BrokerAPI is a request that only kvorum brokers serve, with a JSON document in each direction.
+type BrokerAPI struct {
+	Key     protocol.Key
+	Subject string
+	// Unsupported is the error for a broker that does not serve the request.
+	Unsupported error
+}
+
+// Query sends a document to one broker, and decodes the response into result.
+func (api BrokerAPI) Query(ctx context.Context, a Access, address string, document, result any) error {
+	encoded, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	resp, err := a.QueryBrokerIfServed(ctx, address, protocol.NewDocumentRequest(api.Key, api.Subject, encoded))
+	if err != nil {
+		return err
+	}
+	if resp == nil {
+		return api.Unsupported
+	}
+	if err := DocumentError(resp); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(resp.Document, result); err != nil {
+		return fmt.Errorf("invalid response from the broker at %s: %w", address, err)
+	}
+	return nil
 }
