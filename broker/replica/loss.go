@@ -285,7 +285,7 @@ func (p *Partition) trackLoss(state *image.Partition) {
 	case !ok || r.stage != lossRecovering || state.Leader == kafka.NoLeader:
 	case state.Leader == p.owner.self:
 		p.owner.losses.set(p, r.Loss, lossPermanent)
-		p.owner.logger.Error("a replica that has lost records was elected leader; the records cannot be restored by replication",
+		p.owner.logger.Error("a replica that has lost records was elected leader; replication cannot restore records beyond its log end offset",
 			"partition", p.name, "reason", r.Reason, "log_end", p.Log().LogEnd())
 	case slices.Contains(state.ISR, p.owner.self):
 		p.owner.losses.remove(p)

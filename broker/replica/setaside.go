@@ -180,7 +180,7 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 		if a.Committed {
 			all = append(all, problem.Problem{
 				Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()},
-				Summary: "committed records were truncated and set aside",
+				Summary: "committed records were removed from the log and set aside",
 				Impact:  "consumers cannot read these acknowledged records, and their offsets may now hold other records",
 				Remedy: "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies " +
 					"(docs/operate/set-aside-records.md)",

@@ -222,7 +222,7 @@ groups:
         expr: sum by (cluster, instance) (kvorum_set_aside_copies{committed="true"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: Committed records were truncated and set aside on {{ $labels.instance }}
+          summary: Committed records were removed from the log and set aside on {{ $labels.instance }}
           description: >-
             Consumers cannot read these acknowledged records. Find them with `kvorum partitions set-aside list`, and save them with
             `kvorum partitions set-aside export ID`. Then `kvorum partitions set-aside delete ID` clears this alert.

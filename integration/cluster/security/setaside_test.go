@@ -35,7 +35,7 @@ func TestSetAsideRecords(t *testing.T) {
 	follower.Start(t)
 	d.Await(ctx, "kvorum partitions elect --unclean --topics payments; kvorum topic consume payments -o :end -f '<%v>' --timeout 2s", "<10>")
 	leader.Start(t)
-	d.Await(ctx, "kvorum cluster health", "committed records were truncated and set aside")
+	d.Await(ctx, "kvorum cluster health", "committed records were removed from the log and set aside")
 	const logged = `level=ERROR msg="committed records are missing from the leader's log and were set aside`
 	if log, err := os.ReadFile(leader.Process().Log()); !strings.Contains(string(log), logged) {
 		t.Errorf("the log of %s lacks the error (%v)", leader, err)
