@@ -11,7 +11,7 @@ type CleanerOptions struct {
 	KeyMemory int64
 	// KeyLoad is log.cleaner.io.buffer.load.factor, the maximum load factor of the offset map. 0 selects Apache Kafka's default.
 	KeyLoad float64
-	// IOMemory is log.cleaner.io.buffer.size, shared by all threads. Half is used for reads and half for writes. The buffers grow to fit a larger batch.
+	// IOMemory is log.cleaner.io.buffer.size, shared by all threads. Half buffers the writes, and reads are throttled in steps of the same size.
 	// 0 selects Apache Kafka's default.
 	IOMemory int64
 	// BytesPerSecond is log.cleaner.io.max.bytes.per.second, which covers the reads and writes of all threads. 0 means no limit.
@@ -26,7 +26,7 @@ func (o CleanerOptions) share() int64 { return o.KeyMemory / int64(max(o.Threads
 const (
 	defaultKeyLoad  = 0.9
 	defaultIOMemory = 512 << 10
-	// minCleanerBuffer is one page. With a smaller buffer, the overhead of each read would dominate.
+	// minCleanerBuffer is one page. With a smaller buffer, the overhead of each write would dominate.
 	minCleanerBuffer = 4 << 10
 )
 
@@ -38,7 +38,7 @@ func (o CleanerOptions) load() float64 {
 	return min(max(o.KeyLoad, 0.01), 0.99)
 }
 
-// buffer returns the size of each of a thread's two I/O buffers.
+// buffer returns the size of a thread's write buffer.
 func (o CleanerOptions) buffer() int {
 	if o.IOMemory == 0 {
 		o.IOMemory = defaultIOMemory

@@ -112,7 +112,7 @@ func (l *Log) checkAborted(s *segment) error {
 	})
 }
 
-// checkInherited compares indexes that have no checksums with the batches, and gives them checksums. It gives up if the segment grows meanwhile.
+// checkInherited compares indexes that have no checksums with the batches, and gives them checksums. It gives up if the segment grows concurrently.
 func (l *Log) checkInherited(s *segment) error {
 	if s.offsets.Sum() != index.NoSum || s.corrupt() {
 		return nil
@@ -167,7 +167,7 @@ func (l *Log) auditAborted(segments ...*segment) error {
 	return nil
 }
 
-// storeAudited replaces the entries that a replay has covered, and retains those of later appends.
+// storeAudited replaces the entries that a replay has covered, and retains the entries of later appends.
 func (l *Log) storeAudited(s segmentState, list []AbortedTransaction, failure error) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()

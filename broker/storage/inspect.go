@@ -181,7 +181,7 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 	l.addCorruptions(s, found)
 }
 
-// inspect examines a segment without blocking appends, and records what it finds. It returns filecache.ErrGone if the log has changed meanwhile.
+// inspect examines a segment without blocking appends, and records what it finds. It returns filecache.ErrGone if the log has changed concurrently.
 func (l *Log) inspect(s *segment, e examination) (found bool, err error) {
 	l.appending.Lock()
 	state := l.stateOf(s)

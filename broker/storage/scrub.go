@@ -13,7 +13,7 @@ import (
 
 // Scrub reads about maxBytes of one segment from the device, within the offsets [from, to), and records any corruption. An unreadable sector counts as
 // corruption. Scrub calls each for every intact batch, which is valid only during the call. It returns the offset at which to continue and the number of
-// bytes read, or ErrRewriteAborted if the segment has changed meanwhile.
+// bytes read, or ErrRewriteAborted if the segment has changed concurrently.
 func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)) (next kafka.Offset, read int64, err error) {
 	if err := l.check(); err != nil {
 		return from, 0, err

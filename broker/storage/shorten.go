@@ -168,9 +168,6 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.checkRest(x); err != nil {
-		return nil, err
-	}
 	short, err := createSegment(l.files, l.dir, s.base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
@@ -218,26 +215,4 @@ func (c *cleaning) copyFrom(ctx context.Context, s *segment, position int64, to 
 		return err
 	}
 	return c.write(ctx, to)
-}
-
-// checkRest scans the part to be copied for corruption and records any that it finds. A corrupt segment is not shortened.
-func (l *Log) checkRest(x Excess) error {
-	f, err := x.segment.log.Acquire()
-	if err != nil {
-		return err
-	}
-	defer x.segment.log.Release()
-	w := batchscan.Headers(f, x.segment.log.Name())
-	defer w.Release()
-	for position, size := x.Bytes, x.segment.size.Load(); position < size; {
-		h, err := w.Next(position, size)
-		if batchscan.IsCorrupt(err) {
-			l.recordCorruption(x.segment, err, x.start)
-		}
-		if err != nil {
-			return err
-		}
-		position = h.End()
-	}
-	return nil
 }

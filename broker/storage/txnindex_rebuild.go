@@ -23,7 +23,7 @@ func (l *Log) repairAborted(from kafka.Offset) error {
 	return nil
 }
 
-// repairAbortedOf rebuilds the transaction index of a segment if it is corrupt, without blocking appends. It does nothing if the log changes meanwhile.
+// repairAbortedOf rebuilds the transaction index of a segment if it is corrupt, without blocking appends. It does nothing if the log changes concurrently.
 func (l *Log) repairAbortedOf(s *segment) error {
 	l.derived.rebuilding.Lock()
 	defer l.derived.rebuilding.Unlock()

@@ -164,7 +164,7 @@ func (d *Dirs) clean(all context.Context, s selected[storage.DirtyRange], permit
 	d.cleaner.took = took
 	delete(d.cleaner.failed, l)
 	d.mu.Unlock()
-	d.setCleaned(e, end)
+	_ = d.setCleaned(e, end)
 	return true
 }
 
@@ -239,8 +239,8 @@ func (d *Dirs) cleaned(e *logEntry) kafka.Offset {
 }
 
 // setCleaned durably records how far a log has been compacted. If the broker crashes before that, the cleaner compacts the log again with the same
-// result.
-func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) {
+// result, so only a caller that lowers the offset needs the error.
+func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) error {
 	e.parent.writing.Lock()
 	defer e.parent.writing.Unlock()
 	d.mu.Lock()
@@ -252,9 +252,11 @@ func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) {
 		}
 	}
 	d.mu.Unlock()
-	if err := d.writeOffsets(e.parent, checkpoint.Cleaner, d.offsets(e.parent, checkpoint.Cleaner), true); err != nil {
+	err := d.writeOffsets(e.parent, checkpoint.Cleaner, d.offsets(e.parent, checkpoint.Cleaner), true)
+	if err != nil {
 		d.diskError(e.parent, err)
 	}
+	return err
 }
 
 // lowerCleaned lowers the cleaner checkpoint after a truncation, so that records appended from offset to are compacted.

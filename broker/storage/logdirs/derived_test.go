@@ -72,7 +72,7 @@ func newLedger(t *testing.T) *ledger {
 		x.produce(8, epoch)
 		x.end(8, true, epoch)
 		mustSucceed(t, x.l.AdvanceStartDurably(kafka.Offset(min(epoch, 3))))
-		x.d.setCleaned(x.d.partitions[part("t", 0)], kafka.Offset(epoch))
+		mustSucceed(t, x.d.setCleaned(x.d.partitions[part("t", 0)], kafka.Offset(epoch)))
 		x.persist()
 	}
 	return x

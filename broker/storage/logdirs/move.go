@@ -240,7 +240,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 	}
 	d.dropCleaned(e)
 	if cleaned != kafka.NoOffset {
-		d.setCleaned(moved, cleaned)
+		_ = d.setCleaned(moved, cleaned)
 	}
 	moved.mu.Lock()
 	defer moved.mu.Unlock()

@@ -1,12 +1,12 @@
 package logdirs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 )
@@ -55,13 +55,5 @@ func (d *Dirs) MarkDirty(l *storage.Log, from kafka.Offset) error {
 	if e == nil {
 		return fmt.Errorf("%s: %w", l.Partition(), ErrNoLog)
 	}
-	d.setCleaned(e, max(min(d.cleaned(e), from), 0))
-	stored, err := d.readOffsets(e.parent, checkpoint.Cleaner)
-	if err == nil && stored[e.partition] > from {
-		err = fmt.Errorf("cannot write %s in %s", checkpoint.Cleaner, e.parent.Path)
-	}
-	if err != nil {
-		return err
-	}
-	return e.parent.offline()
+	return cmp.Or(d.setCleaned(e, max(min(d.cleaned(e), from), 0)), e.parent.offline())
 }

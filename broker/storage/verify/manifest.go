@@ -150,7 +150,7 @@ func (v *verifier) recorded(base kafka.Offset) error {
 	return nil
 }
 
-// foundChanged reports a file that does not match a segment's entry, unless a running broker has replaced that entry meanwhile.
+// foundChanged reports a file that does not match a segment's entry, unless a running broker has replaced that entry concurrently.
 func (v *verifier) foundChanged(base kafka.Offset, e manifest.Segment, name string, cause error) {
 	if again, _, err := newVerifier(v.fs, v.dir); err == nil {
 		if now, _ := again.manifest.Segment(base); now != e {
