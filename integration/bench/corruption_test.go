@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -9,11 +10,11 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
@@ -43,18 +44,22 @@ func TestScrubLatency(t *testing.T) {
 	p50, p99, rates := map[bool][]float64{}, map[bool][]float64{}, map[bool][]float64{}
 	alternate(pairs+1, true, false, func(pair int, scrubbing bool) {
 		syncDisks()
-		var command errgroup.Group
 		if idle := scrubbed(); scrubbing {
-			command.Go(func() error {
-				_, err := d.Run(t.Context(), "kvorum cluster scrub --topics "+stored.name)
-				return err
-			})
+			// The command is interrupted, because its polls authenticate with every broker. A background pass has no such cost.
+			ctx, interrupt := context.WithCancel(t.Context())
+			var command sync.WaitGroup
+			command.Go(func() { _, _ = d.Run(ctx, "exec kvorum cluster scrub --topics "+stored.name) })
 			d.WaitUntil("the scrub starts", func() bool { return scrubbed() > idle })
+			interrupt()
+			command.Wait()
 		}
 		before, start := scrubbed(), time.Now()
 		latencies := steady(t, live.bootstrap, live.name, recordsPerSecond, round, live.options()...)
 		rate := (scrubbed() - before) / time.Since(start).Seconds()
-		if d.NoError(command.Wait()); pair > 0 { // The first pair is a warm-up.
+		for last := before; scrubbed() > last; time.Sleep(time.Second) { // The pass must end before the next round.
+			last = scrubbed()
+		}
+		if pair > 0 { // The first pair is a warm-up.
 			p50[scrubbing] = append(p50[scrubbing], quantile(latencies, 0.5).Seconds()*1e3)
 			p99[scrubbing] = append(p99[scrubbing], quantile(latencies, 0.99).Seconds()*1e3)
 			rates[scrubbing] = append(rates[scrubbing], rate)
