@@ -136,6 +136,7 @@ func (g *TruncationGuard) run(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
+		g.ForgetRemoved()
 		if err := g.Age(expiryInterval); err != nil {
 			g.ps.logger.Warn("failed to save the ages of set-aside records", "error", err)
 		}
@@ -173,7 +174,7 @@ func (g *TruncationGuard) Counts() SetAsideCounts {
 	return c
 }
 
-// Problems reports committed records that were set aside, and followers that cannot truncate.
+// Problems reports committed records that were set aside, unreadable copies, and followers that cannot truncate.
 func (g *TruncationGuard) Problems() []problem.Problem {
 	var all []problem.Problem
 	for _, a := range g.List() {
@@ -186,6 +187,13 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 					"(docs/operate/set-aside-records.md)",
 			})
 		}
+	}
+	for _, path := range g.Unreadable() {
+		all = append(all, problem.Problem{
+			Kind: problem.RecordsSetAside, Summary: "the header of the set-aside records in " + path + " is unreadable",
+			Impact: "the file may have the only copy of committed records, and cannot be listed or exported",
+			Remedy: fmt.Sprintf("check the disk of broker %d, and move the file out of the log directory (docs/operate/set-aside-records.md)", g.ps.self),
+		})
 	}
 	for p, why := range g.blockedTruncations() {
 		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", g.ps.self, why.cause)

@@ -66,11 +66,13 @@ type SetAsideStore struct {
 
 	mu     sync.Mutex          // never held during I/O
 	copies map[string]SetAside // by path
+	// unreadable holds the paths of the files that Load could not describe.
+	unreadable map[string]bool
 }
 
 // NewSetAsideStore returns an empty store. Load adds the copies of an earlier process.
 func NewSetAsideStore(fs vfs.FS) *SetAsideStore {
-	return &SetAsideStore{fs: fs, copies: map[string]SetAside{}}
+	return &SetAsideStore{fs: fs, copies: map[string]SetAside{}, unreadable: map[string]bool{}}
 }
 
 // Load finds the copies in a log directory and removes those that a crash left unfinished. It must be called
@@ -89,6 +91,10 @@ func (s *SetAsideStore) Load(logDir string) error {
 			if err = errors.Join(err, readErr); readErr == nil {
 				a.ageMs = ages[a.ID]
 				s.put(a)
+			} else {
+				s.mu.Lock()
+				s.unreadable[path] = true
+				s.mu.Unlock()
 			}
 		}
 	}
@@ -126,6 +132,25 @@ func (s *SetAsideStore) put(a SetAside) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.copies[a.Path] = a
+	delete(s.unreadable, a.Path)
+}
+
+// Unreadable returns the paths of the copies that List omits because of their headers. It does no I/O.
+func (s *SetAsideStore) Unreadable() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.unreadable))
+}
+
+// ForgetRemoved forgets the unreadable copies that an operator has removed.
+func (s *SetAsideStore) ForgetRemoved() {
+	for _, path := range s.Unreadable() {
+		if _, err := s.fs.Stat(path); errors.Is(err, errNotExist) {
+			s.mu.Lock()
+			delete(s.unreadable, path)
+			s.mu.Unlock()
+		}
+	}
 }
 
 // List returns all copies, oldest first. It does no I/O.
@@ -160,10 +185,14 @@ func (s *SetAsideStore) Read(a SetAside, position, maxBytes int64) ([]byte, erro
 	}
 	defer f.Close()
 	data := make([]byte, min(maxBytes, a.Bytes-position))
-	if _, err := io.ReadFull(io.NewSectionReader(f, a.headerBytes+position, int64(len(data))), data); err != nil {
-		return nil, fmt.Errorf("read %s: %w", a.Path, err)
+	n, err := io.ReadFull(io.NewSectionReader(f, a.headerBytes+position, int64(len(data))), data)
+	switch {
+	case err == nil || n > 0: // The next read reports the error.
+		return data[:n], nil
+	case errors.Is(err, io.EOF):
+		return nil, fmt.Errorf("%s is incomplete: its batches end after %d of %d bytes", a.Path, position, a.Bytes)
 	}
-	return data, nil
+	return nil, fmt.Errorf("read %s: %w", a.Path, err)
 }
 
 // Delete removes a copy durably.

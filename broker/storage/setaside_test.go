@@ -136,6 +136,43 @@ func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
 	}
 }
 
+func TestCorruptAgesExpireNothing(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s := NewSetAsideStore(fsys)
+	mustSetAside(t, s, l, 0, false, testNow)
+	mustSucceed(t, s.Age(SetAsideRetention-time.Minute))
+	const path = "/logs/" + setAsideAgesFile
+	intact, err := logfile.Read(fsys, path)
+	mustSucceed(t, err)
+	for bit := range 8 * len(intact) {
+		flipped := bytes.Clone(intact)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		for _, text := range [][]byte{flipped, intact[:bit/8], make([]byte, len(intact))} {
+			mustSucceed(t, vfs.Replace(fsys, path, text))
+			if s := loadSetAside(t, fsys); len(s.List()) != 1 || len(s.Expired(func(string) bool { return false })) > 0 {
+				t.Fatalf("the copy is lost with the ages %q", text)
+			}
+		}
+	}
+}
+
+func TestUnreadableCopyIsReportedUntilItIsRemoved(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	a := mustSetAside(t, NewSetAsideStore(fsys), l, 0, true, testNow)
+	mustSucceed(t, vfs.Replace(fsys, a.Path, make([]byte, 100)))
+	s := NewSetAsideStore(fsys)
+	err := s.Load("/logs")
+	if s.ForgetRemoved(); err == nil || len(s.Unreadable()) != 1 {
+		t.Fatalf("got the unreadable copies %q, %v", s.Unreadable(), err)
+	}
+	mustSucceed(t, fsys.Remove(a.Path))
+	if s.ForgetRemoved(); len(s.Unreadable()) > 0 {
+		t.Error("the removed file is still reported")
+	}
+}
+
 func TestCopyMadeUnderAWrongClockIsTheNewest(t *testing.T) {
 	fsys := pebblevfs.NewMem()
 	l, _ := logWithSegments(t, fsys)

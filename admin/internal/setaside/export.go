@@ -22,10 +22,13 @@ const maxExportedBatch = 128 << 20
 // Copy writes the record batches of a copy that List returned, in the format of a log segment.
 // It requires READ on the topic.
 func Copy(ctx context.Context, c *conn.Cluster, a Entry, to io.Writer) error {
-	for position := int64(0); position < a.Bytes; {
+	for position := int64(0); ; { // The read at the end makes the broker report missing batches.
 		resp, err := cluster.RequestSetAside(ctx, c, a.address, "", protocol.SetAsideQuery{Action: protocol.ReadSetAside, ID: a.ID, Position: position})
 		if err == nil && len(resp.Data) == 0 {
-			err = io.ErrUnexpectedEOF
+			if position >= a.Bytes {
+				return nil
+			}
+			err = fmt.Errorf("%s is incomplete: it has %d of %d bytes: %w", a.Path, position, a.Bytes, io.ErrUnexpectedEOF)
 		}
 		if err != nil {
 			return fmt.Errorf("read set-aside records %s from broker %d: %w", a.ID, a.Broker, err)
@@ -35,7 +38,6 @@ func Copy(ctx context.Context, c *conn.Cluster, a Entry, to io.Writer) error {
 		}
 		position += int64(len(resp.Data))
 	}
-	return nil
 }
 
 // Export calls each for every record of a copy, in offset order. Records of aborted and open transactions
@@ -60,7 +62,7 @@ func Export(ctx context.Context, c *conn.Cluster, a Entry, each func(*kgo.FetchP
 		return nil
 	}}
 	if err := Copy(ctx, c, a, &splitter); err != nil {
-		return err
+		return errors.Join(err, splitter.split(true)) // A corrupt length may hold intact batches back.
 	}
 	return splitter.Close()
 }
@@ -97,6 +99,7 @@ func (s *batchSplitter) split(atEnd bool) error {
 			continue
 		}
 		if err := s.each(v); err != nil {
+			s.pending = nil // No batch is delivered after a failure.
 			return err
 		}
 		s.pending = rest

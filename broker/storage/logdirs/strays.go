@@ -223,12 +223,16 @@ func (d *Dirs) forgetStray(s *strayEntry) {
 	}
 }
 
-// ReadStray returns a part of a stray's record batches. See storage.ReadStray.
+// ReadStray returns a part of a stray's record batches. See storage.ReadStray. A read at the end fails if the stray has lost batches.
 func (d *Dirs) ReadStray(a storage.SetAside, position, maxBytes int64) ([]byte, error) {
 	if position < 0 {
 		return nil, fmt.Errorf("position %d is outside %s", position, a.Path)
 	}
-	return storage.ReadStray(d.o.FS, a.Path, position, maxBytes)
+	data, err := storage.ReadStray(d.o.FS, a.Path, position, maxBytes)
+	if err == nil && len(data) == 0 {
+		err = storage.CheckStraySegments(d.o.FS, a.Path)
+	}
+	return data, err
 }
 
 // MeasureStrayPrefix describes the records that a stray has below an offset. See storage.MeasureStrayPrefix.
