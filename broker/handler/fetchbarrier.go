@@ -23,11 +23,13 @@ func (f *fetchOp) hidesBarriers(o replica.FetchOptions) bool {
 	return f.req.Version == kafkaGoFetchVersion && f.req.SessionEpoch == -1 && o.Replica == replica.Consumer && len(f.in) == 1
 }
 
-// fetchPastBarriers fetches one partition, and again from the next offset while the response has only producer barriers.
+// fetchPastBarriers fetches one partition, and again from the next offset while the response starts with empty batches. It also ends a
+// response before two adjacent empty batches, because kafka-go parses the header after them as a record.
 func (f *fetchOp) fetchPastBarriers(ctx context.Context, o replica.FetchOptions) {
 	requested, deadline := f.in[0].Offset, f.cfg.Clock.Now().Add(o.MaxWait)
 	f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
 	for {
+		f.results[0].Records = f.results[0].Records.CutAtEmptyBatches(maxSkippedBarriers)
 		end, found := endOfBarriers(f.results[0].Records)
 		if !found {
 			return
@@ -41,7 +43,7 @@ func (f *fetchOp) fetchPastBarriers(ctx context.Context, o replica.FetchOptions)
 	}
 }
 
-// endOfBarriers returns the offset after the last batch, if all batches are producer barriers or stand in for skipped records.
+// endOfBarriers returns the offset after the last batch, if all batches are empty: producer barriers, skipped records or remains of compaction.
 func endOfBarriers(records storage.Slice) (end kafka.Offset, found bool) {
 	if n := records.Len(); n == 0 || n%batch.HeaderSize != 0 || n > maxSkippedBarriers*batch.HeaderSize {
 		return 0, false
@@ -51,7 +53,7 @@ func endOfBarriers(records storage.Slice) (end kafka.Offset, found bool) {
 		return 0, false
 	}
 	for v, err := range batch.All(data) {
-		if err != nil || v.Count() > 0 || v.ProducerID() >= 0 {
+		if err != nil || v.Count() > 0 {
 			return 0, false
 		}
 		end = v.EndOffset()

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -158,18 +159,28 @@ func TestDiskIsRebuiltPastADamagedLeader(t *testing.T) {
 	cluster.SameBytes(f.ctx, t, cluster.DataDirs(f.Nodes...), to.name, len(to.partitions))
 }
 
-// TestNoIntactCopy follows the manual after one batch was corrupted on every replica.
+// TestNoIntactCopy follows the manual after two adjacent batches were corrupted on every replica. Their leader epochs differ, so each is
+// replaced by its own empty batch.
 func TestNoIntactCopy(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
 	to := f.createTopic(trimmed, []int32{1, 2, 3})
-	f.fill(func() {}, to)
 	p := to.partitions[0]
-	var lost storedBatch
+	var from, last int64
+	f.fill(sync.OnceFunc(func() {
+		to.send(to.plain, false, "lost")
+		from = p.end(readUncommitted) - 1
+		f.restart(f.Nodes[0], to)
+		to.write(to.plain)
+		last = p.end(readUncommitted) - 1
+	}), to)
 	for _, n := range f.Nodes {
-		lost = f.corruptOffset(p.dir(n), p.records[len(p.records)/2].Offset)
+		for _, b := range f.batches(p.dir(n)) {
+			if at := int64(b.BaseOffset()); from <= at && at <= last {
+				f.corrupt(b)
+			}
+		}
 	}
-	from, last := int64(lost.BaseOffset()), int64(lost.LastOffset())
 
 	out, err := f.Run(f.ctx, `kvorum topic consume trimmed -o :end -f '<%o>\n'`)
 	if want := fmt.Sprintf("from offset %d to %d are corrupt", from, last); err == nil || !strings.Contains(out, want) ||
@@ -195,8 +206,9 @@ func TestNoIntactCopy(t *testing.T) {
 			out = f.Must(f.ctx, strings.NewReplacer("orders-0", p.String(), "ID", id).Replace(c.Line))
 		}
 	}
-	p.records = slices.DeleteFunc(p.records, func(r record) bool { return lost.contains(r.Offset) })
+	p.records = slices.DeleteFunc(p.records, func(r record) bool { return from <= r.Offset && r.Offset <= last })
 	f.consume(p)
+	f.consumeWithOtherClients(p, p.start, from, last)
 	f.NoError(f.verifyEverywhere(to))
 	f.AwaitHealthy(f.ctx)
 	cluster.SameBytes(f.ctx, t, cluster.DataDirs(f.Nodes...), to.name, 1)
