@@ -56,12 +56,12 @@ func (v version) remains() bool {
 // history holds the earlier versions of the files in each directory, oldest first.
 type history map[string][]version
 
-var retainedSuffix = regexp.MustCompile(`\.[0-9a-f]{32}-delete$`)
+var renamedSuffix = regexp.MustCompile(`\.[0-9a-f]{32}-(delete|stray)$`)
 
 // older returns the latest other version of a file, or else of a preceding file of the same kind.
 func (h history) older(now version, k kind) (old version, found bool) {
 	dir, name := filepath.Dir(now.path), filepath.Base(now.path)
-	for _, v := range slices.Backward(h[retainedSuffix.ReplaceAllString(dir, "")]) {
+	for _, v := range slices.Backward(h[renamedSuffix.ReplaceAllString(dir, "")]) {
 		other := filepath.Base(v.path)
 		if v.path = filepath.Join(dir, other); other == name && !bytes.Equal(v.data, now.data) {
 			return v, true

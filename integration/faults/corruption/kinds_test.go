@@ -22,6 +22,10 @@ type kind struct {
 	empty, constant bool
 	// unread is true if no program depends on the content, so the damage may remain.
 	unread bool
+	// tiered is true if the file exists only with tiered storage.
+	tiered bool
+	// lazy is true if the node may leave the damage until the content changes and the node stops.
+	lazy bool
 	// refusal matches the error with which the node may exit. The operator then restores the file.
 	refusal string
 	// change creates a new version of the file, if the common workload does not.
@@ -35,7 +39,7 @@ func first(paths []string) string { return paths[0] }
 // sealed returns the file of the second segment, or of the first one if compaction has merged them.
 func sealed(paths []string) string { return paths[max(min(1, len(paths)-2), 0)] }
 
-var uncompacted = []string{trimmed, flushed, retained}
+var uncompacted = []string{trimmed, flushed, retained, tiered, stray}
 
 // partitionKinds are the files in a partition's directory.
 var partitionKinds = []kind{
@@ -46,8 +50,10 @@ var partitionKinds = []kind{
 	{name: "active-index", pattern: "*.index"},
 	{name: "sealed-timeindex", pattern: "*.timeindex", pick: sealed},
 	{name: "active-timeindex", pattern: "*.timeindex"},
+	{name: "first-txnindex", pattern: "*.txnindex", pick: first, topics: []string{tiered}, constant: true},
 	{name: "sealed-txnindex", pattern: "*.txnindex", pick: sealed, topics: uncompacted},
 	{name: "active-txnindex", pattern: "*.txnindex"},
+	{name: "first-snapshot", pattern: "*.snapshot", pick: first, topics: []string{tiered}, constant: true},
 	{name: "earlier-snapshot", pattern: "*.snapshot", pick: sealed, topics: uncompacted},
 	{name: "latest-snapshot", pattern: "*.snapshot"},
 	{name: "producer-history", pattern: "*.batches"},
@@ -55,9 +61,11 @@ var partitionKinds = []kind{
 	{name: "topic-id", pattern: "partition.metadata", constant: true},
 	{name: "segment-list", pattern: "*.segments.deleted"},
 	{name: "manifest", pattern: "*.manifest.deleted"},
-	{name: "deletion-state", pattern: "*.deletions.deleted", topics: []string{trimmed}, empty: true},
+	{name: "deletion-state", pattern: "*.deletions.deleted", topics: []string{trimmed, tiered}, empty: true},
+	{name: "log-start", pattern: "*.logstart.deleted", topics: []string{tiered}, empty: true},
 	{name: "purge-state", pattern: "*.deletions.deleted", topics: []string{compacted}, empty: true, constant: true},
 	{name: "retained-topic", pattern: "kvorum-deleted", topics: []string{retained}, constant: true},
+	{name: "stray-description", pattern: "kvorum-stray", topics: []string{stray}, constant: true},
 }
 
 var unclean = []state{running, killed}
@@ -82,6 +90,15 @@ var brokerKinds = []kind{
 	{name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL},
 	{name: "release-mark", pattern: "kvorum*+DO-NOT-REMOVE+*", states: unclean, empty: true, constant: true, change: (*nodeTest).useWAL},
 }
+
+// tieringKinds are the files that tiered storage adds to a log directory.
+var tieringKinds = []kind{
+	{name: "remote-catalog", pattern: "kvorum-remote-catalog.?", tiered: true, lazy: true, change: (*nodeTest).upload},
+	{name: "remote-deleted-topics", pattern: "kvorum-remote-deleted-topics", tiered: true, change: (*nodeTest).deleteTiered, lazy: true},
+	{name: "required-release", pattern: "kvorum-required-release", tiered: true, constant: true, unread: true},
+}
+
+var setAsideKind = kind{name: "set-aside-records", pattern: "kvorum-set-aside-*.records", constant: true}
 
 const (
 	walFiles    = "kvorum-wal/*.wal"
@@ -126,13 +143,15 @@ var exempt = regexp.MustCompile(strings.Join([]string{
 	// These files exist only during an operation. The crash tests of their packages cover them.
 	`\.(tmp|dbtmp|part|cleaned|swap|(rolled|patch)\.deleted)$`, `kvorum-(truncation|probe)$`,
 	// These files result from the damage of another file.
-	`\.(corrupt\.deleted|checkpoint\.damaged)$`, `^[0-9-]+\.checkpoint$`, `/kvorum-stray$`, `kvorum-(set-aside|wal-corrupt)-`,
+	`\.(corrupt\.deleted|checkpoint\.damaged)$`, `^[0-9-]+\.checkpoint$`, `kvorum-wal-corrupt-`,
 	`^` + metadataDir + `(corrupt/|kvorum-repair\.json$)`,
+	// A broker first writes this file after ten minutes, so package storage tests it.
+	`^kvorum-set-aside-ages$`,
 }, "|"))
 
 // classify returns the kind of a file in a log directory. An exempt file has the zero kind.
 func classify(name string) (_ kind, known bool) {
-	for i, k := range slices.Concat(partitionKinds, brokerKinds, metadataKinds) {
+	for i, k := range slices.Concat(partitionKinds, brokerKinds, metadataKinds, tieringKinds, []kind{setAsideKind}) {
 		pattern := k.pattern
 		if i < len(partitionKinds) {
 			pattern = "*-[0-9]*/" + pattern

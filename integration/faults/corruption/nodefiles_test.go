@@ -92,7 +92,12 @@ func damageNodes(t *testing.T, cases []nodeCase) {
 			for _, c := range cases {
 				maps.Copy(properties, c.kind.properties)
 			}
-			x := startNodeTest(t, properties)
+			names := []string{trimmed, flushed, compacted}
+			if cases[0].kind.tiered {
+				names = []string{tiered}
+				maps.Copy(properties, tieredStorage(t))
+			}
+			x := startNodeTest(t, properties, names)
 			for _, c := range cases {
 				cases = cases[1:]
 				t.Log("running", c)
@@ -115,13 +120,15 @@ type nodeTest struct {
 	step int64
 	// producerIDs holds the IDs that the victims have issued.
 	producerIDs map[int64]bool
+	// deleted holds the topics that must be restorable at the end of the case.
+	deleted []*topic
 }
 
 const stepConfig = "delete.retention.ms"
 
-func startNodeTest(t *testing.T, properties map[string]string) *nodeTest {
+func startNodeTest(t *testing.T, properties map[string]string, topics []string) *nodeTest {
 	x := &nodeTest{fixture: start(t, properties), producerIDs: map[int64]bool{}}
-	for _, name := range []string{trimmed, flushed, compacted} {
+	for _, name := range topics {
 		assignment := [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
 		if name == flushed {
 			assignment = slices.Repeat(assignment, 3)
@@ -138,7 +145,9 @@ func (x *nodeTest) advance() {
 	for _, to := range x.topics {
 		to.write(to.plain)
 	}
-	x.topics[0].trim()
+	if x.topics[0].name == trimmed { // A tiered topic must retain its remote records.
+		x.topics[0].trim()
+	}
 	x.commit(0, x.step)
 	x.setConfig(cluster.Topic, stepConfig, fmt.Sprint(x.step))
 }
@@ -209,6 +218,13 @@ func (x *nodeTest) run(c nodeCase) error {
 	x.victim.Start(x.t)
 	if err := x.heal(c, before); err != nil {
 		return fmt.Errorf("after a start: %w", err)
+	}
+	if err := x.restoreDeleted(); err != nil {
+		return err
+	}
+	if c.kind.lazy && c.checkRewritten(after) != nil {
+		c.kind.change(x)
+		x.restart(x.victim, x.topics...)
 	}
 	if err := x.until(func(context.Context) error { return c.checkRewritten(after) }); err != nil {
 		return err

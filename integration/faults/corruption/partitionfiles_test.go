@@ -50,11 +50,15 @@ const (
 	scrubber finder = "scrubber"
 )
 
-// TestEveryPartitionFile runs the cases whose names match the regular expression in KVORUM_CASES, by default all of them.
 func TestEveryPartitionFile(t *testing.T) {
 	testtier.Soak(t)
+	damageTopics(t, topicNames...)
+}
+
+// damageTopics runs the cases whose names match the regular expression in KVORUM_CASES, by default all of them.
+func damageTopics(t *testing.T, names ...string) {
 	selected := regexp.MustCompile(os.Getenv("KVORUM_CASES"))
-	for _, name := range topicNames {
+	for _, name := range names {
 		cases := slices.DeleteFunc(partitionCases(name), func(c partitionCase) bool { return !selected.MatchString(c.String()) })
 		if len(cases) == 0 {
 			continue
@@ -92,7 +96,11 @@ type partitionTest struct {
 
 func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase) {
 	t.Parallel()
-	x := &partitionTest{fixture: start(t, nil), cases: map[*partition]partitionCase{}, damaged: map[*partition]version{}}
+	var properties map[string]string
+	if cases[0].topic == tiered {
+		properties = tieredStorage(t)
+	}
+	x := &partitionTest{fixture: start(t, properties), cases: map[*partition]partitionCase{}, damaged: map[*partition]version{}}
 	x.prepare(cases)
 	x.enter(s, x.victim)
 	x.once("setup", x.damage)
@@ -130,7 +138,7 @@ func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase) {
 // prepare creates and fills the partitions, and leaves a transaction open in those that are not deleted.
 func (x *partitionTest) prepare(cases []partitionCase) {
 	x.victim = x.Nodes[0]
-	for _, name := range topicNames {
+	for _, name := range slices.Concat(topicNames, []string{tiered}) {
 		own := slices.DeleteFunc(slices.Clone(cases), func(c partitionCase) bool { return c.topic != name })
 		if len(own) == 0 {
 			continue
@@ -189,11 +197,11 @@ func (x *partitionTest) checkFiles(p *partition) error {
 	return p.checkSegments(x.victim)
 }
 
-// checkSegments checks that a node's segment files have valid CRCs and every record.
+// checkSegments checks that a node's segment files have valid CRCs and every local record.
 func (p *partition) checkSegments(n *cluster.Node) error {
 	batches, err := batchesIn(p.dir(n))
 	for i, r := range p.records {
-		if err == nil && !p.removable(i) && !slices.ContainsFunc(batches, func(b storedBatch) bool { return b.contains(r.Offset) }) {
+		if err == nil && r.Offset >= p.localStart && !p.removable(i) && !slices.ContainsFunc(batches, func(b storedBatch) bool { return b.contains(r.Offset) }) {
 			return fmt.Errorf("the segments of %s lack offset %d", n, r.Offset)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 
 func TestRepairFromTheBucket(t *testing.T) {
 	t.Parallel()
-	const latestTiered = -5 // the ListOffsets timestamp of KIP-1005
 	f := start(t, tiering.NewDirectory(t).Properties(tiering.Prompt, tiering.CatalogOn(3)))
 	to := tiering.Connect(t, f.Bootstrap(), f.Security...).CreateTopic("tiered", map[string]string{"local.retention.bytes": "-2"}, 1, 2, 3)
 	to.Produce(tiering.SegmentRecords + 10)

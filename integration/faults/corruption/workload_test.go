@@ -22,6 +22,8 @@ const (
 	flushed   = "flushed"   // It has flush.messages=1, so it uses the write-ahead log.
 	compacted = "compacted" // Compaction removes records and their tombstones.
 	retained  = "retained"  // It is deleted before the damage, and restored afterwards.
+	tiered    = "tiered"    // It is trimmed, and its first segment is only in the bucket.
+	stray     = "stray"     // Its replicas on one node become stray logs.
 )
 
 // segmentAge is segment.ms. The workload rolls a segment by advancing its timestamps. They are in the future, so that transaction markers affect neither the
@@ -42,11 +44,12 @@ type topic struct {
 }
 
 type partition struct {
-	topic    *topic
-	index    int32
-	replicas []int32
-	start    int64
-	records  []record // from start on
+	topic      *topic
+	index      int32
+	replicas   []int32
+	start      int64
+	localStart int64    // Earlier records are only in the bucket.
+	records    []record // from start on
 }
 
 type record struct {
@@ -149,6 +152,11 @@ func (to *topic) writeMixed(roll bool) {
 // fill writes four segments to each topic. It calls midway in the middle of the second and the last one.
 func (f *fixture) fill(midway func(), topics ...*topic) {
 	f.t.Helper()
+	for _, to := range topics {
+		if to.name == tiered {
+			to.tier()
+		}
+	}
 	for segment := range 4 {
 		for _, to := range topics {
 			if to.writeMixed(segment > 0); segment < 2 {
@@ -162,7 +170,7 @@ func (f *fixture) fill(midway func(), topics ...*topic) {
 		}
 		midway()
 		for _, to := range topics {
-			if to.writeMixed(false); to.name == trimmed {
+			if to.writeMixed(false); to.name == trimmed || to.name == tiered {
 				to.trim()
 			}
 		}
