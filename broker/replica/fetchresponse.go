@@ -46,7 +46,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				outside = append(outside, outOfRange{l, NoteIn(&p.UnknownTags)})
 			default:
-				if f.processPartition(ctx, l, p); l.failures > 0 && hasInvalidBatch(p.RecordBatches) {
+				if f.processPartition(ctx, l, p); l.rejected(p.RecordBatches) && hasInvalidBatch(p.RecordBatches, l.sent.FetchRequest) {
 					reports = append(reports, f.corruptionReport(l, len(p.RecordBatches)))
 				}
 				if l.partition.Log().FlushDue() {
@@ -74,14 +74,20 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 	return nil
 }
 
-// hasInvalidBatch reports whether fetched records are corrupt or out of order. Apache Kafka may end them with a partial batch.
-func hasInvalidBatch(records []byte) bool {
-	var next kafka.Offset
+// rejected reports whether the replica has failed to append fetched records. It ignores a partial batch and a later leader epoch without an error.
+func (l *fetchState) rejected(records []byte) bool {
+	return len(records) > 0 && (l.failures > 0 || l.partition.Log().LogEnd() == l.sent.Offset)
+}
+
+// hasInvalidBatch reports whether fetched records are corrupt, out of order or from a later leader epoch. Apache Kafka may end them with a partial batch,
+// but never starts with one.
+func hasInvalidBatch(records []byte, sent core.FetchRequest) bool {
+	next := sent.Offset
 	for v, err := range batch.All(records) {
 		if err != nil {
-			return !errors.Is(err, batch.ErrShort)
+			return next == sent.Offset || !errors.Is(err, batch.ErrShort)
 		}
-		if v.CheckCRC() != nil || v.BaseOffset() < next {
+		if v.CheckCRC() != nil || v.BaseOffset() < next || v.Epoch() > sent.LeaderEpoch {
 			return true
 		}
 		next = v.EndOffset()
