@@ -141,13 +141,7 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 	for _, s := range sources {
 		var reply Reply
 		if a.failures[s.Name] == nil {
-			var err error
-			if reply, err = s.Read(ctx, at, int(size)); err == nil && len(reply.Records) == 0 && reply.Answer == core.Unknown {
-				err = fmt.Errorf("offset %d is not known to be committed", at)
-			} else if err != nil {
-				reply = Reply{}
-			}
-			a.failures[s.Name] = err
+			reply, a.failures[s.Name] = read(ctx, s, p, at, int(size))
 		}
 		a.fetched += int64(len(reply.Records))
 		o := offerOf(reply, p, at)
@@ -157,6 +151,27 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 		}
 	}
 	return offers, replies
+}
+
+// read returns a source's reply, or an error if the reply proves nothing.
+//
+// An uncommitted batch may belong to another history, so it counts only if it is provably the damaged one. Without such batches, a follower could wait
+// forever: its truncation needs the repair, and the high watermark needs that follower.
+func read(ctx context.Context, s Source, p *storage.Patch, at kafka.Offset, size int) (Reply, error) {
+	reply, err := s.Read(ctx, at, size)
+	if err != nil {
+		return Reply{}, err
+	}
+	if reply.Answer == core.Uncommitted {
+		v, _, err := batch.Next(reply.Records)
+		if reply.Answer, reply.Records = core.Unknown, nil; err == nil && p.IsOwn(v) {
+			reply.Records = v
+		}
+	}
+	if len(reply.Records) == 0 && reply.Answer == core.Unknown {
+		return reply, fmt.Errorf("offset %d is not known to be committed", at)
+	}
+	return reply, nil
 }
 
 // offerOf classifies a reply by its first batch. Apache Kafka and earlier releases send corrupt batches as they are.
@@ -194,7 +209,10 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 		}
 		likeness := f.patch.Compare(v, f.offered)
 		if f.endsAlike, f.unlike = likeness >= storage.SimilarBatch, f.unlike || likeness == storage.OtherBatch; len(f.lost) == 0 {
-			f.Aligned, f.Differs, f.Unconfirmed = f.endsAlike, f.unlike, f.Unconfirmed || likeness != storage.SameBatch
+			if f.Aligned, f.Differs = f.endsAlike, f.unlike; likeness != storage.SameBatch {
+				_, hasHorizon := v.DeleteHorizon()
+				f.Unconfirmed, f.Regrown = true, f.Regrown || hasHorizon || v.Codec() != batch.None
+			}
 			if err := f.add(v, reply.Aborted); err != nil {
 				return at, err
 			}

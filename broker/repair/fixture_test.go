@@ -49,6 +49,7 @@ type replica struct {
 	log      *storage.Log
 	peers    *partition
 	down     bool
+	untagged bool // responds like Apache Kafka or an earlier release
 	setAside int64
 }
 
@@ -113,7 +114,9 @@ func (r *replica) serve(_ context.Context, from kafka.Offset, maxBytes int) (Rep
 		return reply, err
 	}
 	var response kmsg.FetchResponseTopicPartition
-	reply.Encode(&response)
+	if response.RecordBatches = reply.Records; !r.untagged {
+		reply.Encode(&response)
+	}
 	return ReplyIn(&response, from)
 }
 

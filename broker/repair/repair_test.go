@@ -387,8 +387,32 @@ func TestBatchOfTheSameSizeWithoutItsTombstoneIsNotUsed(t *testing.T) {
 		t.Fatalf("the delete horizon should make up for the tombstone, but the batches have %d and %d bytes", own, source)
 	}
 	p[0].corrupt(2)
-	p.heal()
-	if open := p[0].Status().Open; len(open) != 1 || open[0].State != Rebuilding {
-		t.Errorf("got %+v, want a range that needs a copy of the whole log", open)
+	for _, p[1].untagged = range []bool{false, true} {
+		p.heal()
+		if open := p[0].Status().Open; len(open) != 1 || open[0].State != Rebuilding {
+			t.Errorf("untagged %t: got %+v, want a range that needs a copy of the whole log", p[1].untagged, open)
+		}
+	}
+}
+
+func TestUncommittedBatchIsUsedOnlyFromTheSameLeaderEpoch(t *testing.T) {
+	for _, sourceEpoch := range []kafka.LeaderEpoch{2, 3} {
+		p := newPartition(t, 2, false)
+		p.fill(2)
+		for i, epoch := range []kafka.LeaderEpoch{2, sourceEpoch} {
+			for at := kafka.Offset(4); at < 6; at++ {
+				b := batch.NewBuilder(batch.Compression{})
+				b.Add(testNow, nil, fmt.Append(nil, "epoch ", epoch))
+				_, err := p[i].log.AppendFollower(b.AppendTo(nil, at, epoch), testNow)
+				must(t, err)
+			}
+		}
+		p[0].corrupt(4)
+		p.heal()
+		if open := p[0].Status().Open; sourceEpoch == 2 {
+			must(t, p[0].log.TruncateTo(5))
+		} else if len(open) != 1 || open[0].State != Waiting {
+			t.Errorf("got %+v, want a repair that waits for a committed batch", open)
+		}
 	}
 }

@@ -29,7 +29,10 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	if c, corrupt := l.CorruptionAt(from); corrupt {
 		return Reply{Answer: core.Lacks, Next: c.To}, nil
 	}
-	end := l.HighWatermark()
+	answer, end := core.Intact, l.HighWatermark()
+	if from >= end {
+		answer, end, maxBytes = core.Uncommitted, l.LogEnd(), 1 // The receiver checks these batches one at a time.
+	}
 	if gap, ok := l.Gap(); ok {
 		end = min(end, gap)
 	}
@@ -41,7 +44,7 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	if from >= end {
 		return Reply{Answer: core.Unknown}, nil
 	}
-	reply = Reply{Answer: core.Intact, Next: end, Compaction: r.compactionOf(l)}
+	reply = Reply{Answer: answer, Next: end, Compaction: r.compactionOf(l)}
 	s, aborted, err := l.ReadCommitted(from, min(maxBytes, maxReadBytes), end, true)
 	if reply.Aborted = aborted; err != nil { // The transaction index may be waiting for a repair of this log.
 		var lost bool

@@ -19,13 +19,13 @@ type Source struct {
 	// Name is the source's name in messages, such as "broker 2".
 	Name   string
 	InSync bool
-	// Read returns about maxBytes of committed batches from an offset on, but at least one batch. They are valid until the next call.
+	// Read returns about maxBytes of batches from an offset on, but at least one batch. They are valid until the next call.
 	Read func(ctx context.Context, from kafka.Offset, maxBytes int) (Reply, error)
 }
 
 // Reply is the result of reading from a Source.
 type Reply struct {
-	// Answer and Next apply if there are no records. They have the same meaning as in core.Offer.
+	// Answer and Next apply if there are no records. They have the same meaning as in core.Offer. Records are committed unless Answer is Uncommitted.
 	Answer     core.Answer
 	Next       kafka.Offset
 	Records    []byte
@@ -91,7 +91,7 @@ func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, err
 	for in.Ok() && len(in.Src) > 0 {
 		r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: kafka.ProducerID(in.Varlong()), First: offset(), Last: offset()})
 	}
-	if !in.Ok() || r.Answer > core.Ends {
+	if !in.Ok() || r.Answer > core.Uncommitted {
 		return Reply{}, errors.New("malformed response to a range read")
 	}
 	return r, nil

@@ -16,7 +16,7 @@ func TestLeaderResignsIfCorruptionHidesAFollowersEpochEnd(t *testing.T) {
 	w.sync(t)
 	w.publish(elect("orders", 0, self))
 	w.follower.mustProduce("orders", 10)
-	w.corruptBatch(t, 65, 16, 0xff, 0xff)
+	w.corruptBatch(t, 65, 16, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff) // Neither the CRC nor the content identifies the batch.
 	old := w.replica(t).Log()
 	old.Fail(errors.New("killed"))
 	l, err := storage.Open(storage.Options{

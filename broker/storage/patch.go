@@ -219,6 +219,14 @@ func (p *Patch) Compare(v batch.View, after int64) Likeness {
 	return Unrecognizable
 }
 
+// IsOwn reports whether a batch continues the patch, and the log had that batch even if it was never committed. One leader writes each offset of its epoch
+// once, but corruption can hide the start of an epoch.
+func (p *Patch) IsOwn(v batch.View) bool {
+	l := p.repair.l
+	hidden := slices.ContainsFunc(l.hidden, func(h hiddenEpochs) bool { return h.from < p.To && p.From < h.to })
+	return v.BaseOffset() == p.Next && p.Check(v, p.Next) == nil && (!hidden && v.Epoch() == l.EpochAt(p.Next) || p.Compare(v, p.Size) == SameBatch)
+}
+
 // Remains returns the corrupt bytes, so that they can be set aside.
 func (p *Patch) Remains() (Tail, error) {
 	l, file := p.repair.l, p.repair.old.log

@@ -173,6 +173,14 @@ func (v View) Attributes() int16 { return v.i16(offAttributes) }
 // Compression returns the ID of the batch's compression codec.
 func (v View) Compression() int8 { return int8(v.Attributes() & attrCompression) }
 
+// AttrDeleteHorizon is the bit of the attributes that makes the base timestamp a delete horizon.
+const AttrDeleteHorizon = 0x40
+
+// DeleteHorizon returns the time from which compaction may remove the batch's tombstones or marker (KIP-534), and whether the batch has such a time.
+func (v View) DeleteHorizon() (int64, bool) {
+	return v.BaseTimestamp(), v.Attributes()&AttrDeleteHorizon != 0
+}
+
 // Control reports whether the batch holds control records.
 func (v View) Control() bool { return v.Attributes()&attrControl != 0 }
 

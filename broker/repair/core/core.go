@@ -27,6 +27,8 @@ const (
 	Lacks
 	// Ends means that the source's log ends at or before the offset.
 	Ends
+	// Uncommitted means that the source has sent batches that it does not know to be committed. It occurs only in replies, never in an Offer.
+	Uncommitted
 	// OtherHistory means that the source has an intact batch that does not fit the damaged log.
 	OtherHistory
 )
@@ -103,8 +105,9 @@ type Splice struct {
 	AbortsDiffer, AbortsUnknown bool
 	// Differs is true if the corrupt bytes hold another batch where one of the batches would be. Aligned is true if they resemble the last batch there.
 	Differs, Aligned bool
-	// Unconfirmed is true unless the corrupt bytes confirm the checksum of every batch.
-	Unconfirmed bool
+	// Unconfirmed is true unless the corrupt bytes confirm the checksum of every batch. Regrown is true if compaction may have enlarged an
+	// unconfirmed batch, by adding a delete horizon or by compressing it again.
+	Unconfirmed, Regrown bool
 	// Partial is true if the range is a prefix of the corrupt one.
 	Partial bool
 	// EverCleaned is true if the log has ever been compacted. Own.Cleaned is only a lower bound.
@@ -154,7 +157,7 @@ func (s Splice) Safe() bool {
 	case s.Identical(), !s.Compacted():
 		return true
 	case s.fits():
-		return !slices.ContainsFunc(s.Sources, s.outOfStep)
+		return !slices.ContainsFunc(s.Sources, func(source Compaction) bool { return s.revives(source) || s.Regrown && s.orphans(source) })
 	case s.Partial && (s.Differs || s.cleaned() && !s.Aligned): // The rest of the corrupt bytes would no longer match the rest of the range.
 		return false
 	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
@@ -163,21 +166,27 @@ func (s Splice) Safe() bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.Sources, func(source Compaction) bool {
-		return !source.Known || s.outOfStep(source) || source.Purged > s.From && s.InTransaction
+		return !source.Known || s.revives(source) || s.orphans(source) || source.Purged > s.From && s.InTransaction
 	})
 }
 
-// outOfStep reports whether one of the two logs has purged tombstones that the other may not have applied yet.
-func (s Splice) outOfStep(source Compaction) bool {
-	revives := s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
-	orphans := source.Purged > s.From && s.Own.Cleaned < min(s.To, source.Purged)
-	return revives || orphans
+// revives reports whether the log has purged tombstones that a source may not have applied yet.
+func (s Splice) revives(source Compaction) bool {
+	return s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
+}
+
+// orphans reports whether a source may have purged tombstones in the range that the log has not applied yet.
+func (s Splice) orphans(source Compaction) bool {
+	if !source.Known {
+		source.Purged = s.To
+	}
+	return source.Purged > s.From && s.Own.Cleaned < min(s.To, source.Purged)
 }
 
 // Purged returns an offset above every tombstone and marker that the batches may lack although the range had it, or 0.
 func (s Splice) Purged() (end kafka.Offset) {
 	for _, source := range s.Sources {
-		if source.Purged > s.From && !s.Identical() {
+		if source.Purged > s.From && (!s.fits() || s.Regrown) {
 			end = max(end, min(s.To, source.Purged))
 		}
 	}

@@ -13,10 +13,6 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// horizonBit is bit 6 of the batch attributes. If it is set, the base timestamp is the delete horizon, which is the time from which the batch's
-// tombstones or transaction marker may be removed (KIP-534). Record timestamps remain relative to the base timestamp.
-const horizonBit = 0x40
-
 // Positions of the header fields that change when a batch is rewritten.
 const (
 	lengthAt        = 8
@@ -26,11 +22,6 @@ const (
 	maxTimestampAt  = 35
 	countAt         = 57
 )
-
-// deleteHorizon returns the delete horizon of a batch, and whether the batch has one.
-func deleteHorizon(v batch.View) (int64, bool) {
-	return v.BaseTimestamp(), v.Attributes()&horizonBit != 0
-}
 
 // Filter decides which records survive compaction (Cleaner.cleanInto and MemoryRecords.filterTo in Apache Kafka 4.3). It must receive the batches of
 // one log in order.
@@ -62,7 +53,7 @@ func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
-	horizon, has := deleteHorizon(v)
+	horizon, has := v.DeleteHorizon()
 	discard := discardable && (!v.Control() || has && f.purge(v.LastOffset(), horizon))
 	keepEmpty := f.isLastOfProducer(v) || v.EndOffset() == f.End
 	if discard && !keepEmpty {
@@ -199,7 +190,7 @@ func (f *Filter) rewrite(dst []byte, v batch.View, k *survivors) ([]byte, error)
 	}
 	b := dst[from:]
 	if k.hasHorizon {
-		b[attributesAt+1] |= horizonBit
+		b[attributesAt+1] |= batch.AttrDeleteHorizon
 	}
 	binary.BigEndian.PutUint64(b[baseTimestampAt:], uint64(base))
 	if !v.LogAppendTime() {
@@ -242,7 +233,7 @@ func appendEmpty(dst []byte, v batch.View) []byte {
 	dst = append(dst, v[:batch.HeaderSize]...)
 	b := dst[from:]
 	const codecBits = 0x07
-	b[attributesAt+1] &^= codecBits | horizonBit
+	b[attributesAt+1] &^= codecBits | batch.AttrDeleteHorizon
 	binary.BigEndian.PutUint64(b[baseTimestampAt:], ^uint64(0))
 	binary.BigEndian.PutUint32(b[countAt:], 0)
 	seal(b)
