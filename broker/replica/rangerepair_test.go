@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/repair"
+	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
@@ -100,7 +101,7 @@ func TestCorruptLeaderStaysInAnISROfTheMinimumSize(t *testing.T) {
 		"needs a copy":                     {(*pair).corruptBeyondRangeRepair, errcode.NewLeaderElected, false},
 		"needs a copy, earlier controller": {(*pair).corruptBeyondRangeRepair, errcode.InvalidRequest, false},
 		"stalled":                          {(*pair).corruptUnreplicated, errcode.NewLeaderElected, false},
-		"stalled, no successor":            {(*pair).corruptUnreplicated, errcode.EligibleLeadersNotAvailable, false},
+		"stalled, no successor":            {(*pair).corruptUnreplicated, errcode.EligibleLeadersNotAvailable, true},
 		"stalled, earlier controller":      {(*pair).corruptUnreplicated, errcode.InvalidRequest, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -119,6 +120,30 @@ func TestCorruptLeaderStaysInAnISROfTheMinimumSize(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCopyOutlastsAPreferredElection(t *testing.T) {
+	w, controller := newPair(t), &handoverController{code: errcode.NewLeaderElected}
+	p, ps := w.replica(t), w.follower.ps
+	ps.controller = controller
+	w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "3"))
+	w.corruptBeyondRangeRepair(t)
+	w.maybeRepair(t)
+	w.publish(elect("orders", 0, other))
+	c, err := ps.newRepairCopy(t.Context(), p, core.CopyAsConsumer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.link.Close()
+	*w.repairs.backoffs[p].resignedMs -= minResignationIntervalMs
+	w.publish(elect("orders", 0, self))
+	if w.maybeRepair(t); controller.requests != 2 || !ps.dirs.Repairing(p.name) {
+		t.Fatalf("got %d requests for a handover, and the copy exists: %t", controller.requests, ps.dirs.Repairing(p.name))
+	}
+	w.publish(elect("orders", 0, other))
+	w.sync(t)
+	w.maybeRepair(t)
+	w.checkLogsMatch(t)
 }
 
 func TestLeaderThatNeedsACopyLeavesTheISRUntilItIsRepaired(t *testing.T) {

@@ -26,12 +26,25 @@ type repairs struct {
 // repairBackoff is the retry backoff of one replica.
 type repairBackoff struct {
 	untilMs, backoffMs int64
-	leadUntilMs        int64  // see core.CorruptLeader.Resigned
+	resignedMs         *int64 // time of the last resignation because of corruption
 	why                string // last logged error
 	started            bool   // the start of the repair has been logged
 }
 
+// failed reports whether an attempt has failed. b may be nil.
+func (b *repairBackoff) failed() bool { return b != nil && b.backoffMs > 0 }
+
+// resignedRecently returns core.CorruptLeader.Resigned. b may be nil.
+func (b *repairBackoff) resignedRecently(nowMs int64) bool {
+	if b == nil || b.resignedMs == nil {
+		return false
+	}
+	return nowMs-*b.resignedMs < minResignationIntervalMs || b.failed() && nowMs-*b.resignedMs < lastRepairRetryMs
+}
+
 const (
+	// minResignationIntervalMs is well below the default interval of preferred elections, so that a long copy outlasts them.
+	minResignationIntervalMs = 60_000
 	// repairScanInterval is the interval between scans for corrupt replicas.
 	repairScanInterval                    = time.Second
 	firstRepairRetryMs, lastRepairRetryMs = 1_000, 300_000
@@ -65,7 +78,7 @@ func (r *repairs) repairAll(ctx context.Context) {
 	}
 	for _, p := range hosted {
 		if ctx.Err() == nil {
-			r.ps.restoreDirAssignment(p, r.backoffs[p] != nil && r.backoffs[p].backoffMs > 0)
+			r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
 			r.maybeRepair(ctx, p)
 		}
 	}
@@ -76,12 +89,12 @@ func (r *repairs) repairAll(ctx context.Context) {
 func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	a := r.ps.repairState(p)
 	remedy := a.Method()
-	if a.CopyExists && a.Leader == a.Self && !a.Closed {
-		r.ps.dropCopy(p) // the log is not compacted while a copy exists
-	}
 	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
 	rest, im := r.backoffs[p], r.ps.image.Load()
-	resignation := p.resignation(im, rest != nil && r.ps.nowMs() < rest.leadUntilMs)
+	resignation := p.resignation(im, rest.resignedRecently(r.ps.nowMs()))
+	if a.CopyExists && a.Leader == a.Self && !a.Closed && (resignation == core.KeepLeading || rest.failed()) {
+		r.ps.dropCopy(p) // the log is not compacted while a copy exists
+	}
 	if remedy == core.NoRepair && !resigns && resignation == core.KeepLeading {
 		return
 	}
@@ -97,7 +110,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	switch {
 	case resignation != core.KeepLeading:
 		if subject, err = "a corrupt leader", p.resignCorrupt(ctx, im, resignation); err == nil {
-			rest.leadUntilMs = r.ps.nowMs() + lastRepairRetryMs
+			rest.resignedMs, rest.backoffMs = new(r.ps.nowMs()), 0
 			return
 		}
 	case resigns:

@@ -53,18 +53,17 @@ func (p *Partition) resignCorrupt(ctx context.Context, im *image.Image, how core
 	if how == core.LeaveISR {
 		return p.resign(message)
 	}
-	switch err := p.requestHandover(ctx, im.Partition(p.topicID, p.name.Partition)); errcode.CodeOf(err) {
-	case errcode.NewLeaderElected:
+	err := p.requestHandover(ctx, im.Partition(p.topicID, p.name.Partition))
+	switch code := errcode.CodeOf(err); {
+	case code == errcode.NewLeaderElected:
 		p.owner.logger.Error(message, "partition", p.name)
 		return nil
-	case errcode.InvalidRequest:
-		if how == core.HandOverOrLeaveISR {
-			return p.resign(message)
-		}
-		return fmt.Errorf("the active controller cannot transfer the leadership without shrinking the ISR; move the leadership of %s to another broker", p.name)
-	default:
+	case code != errcode.InvalidRequest && code != errcode.EligibleLeadersNotAvailable:
 		return fmt.Errorf("transfer the leadership: %w", err)
+	case how == core.HandOverOrLeaveISR:
+		return p.resign(message)
 	}
+	return fmt.Errorf("cannot transfer the leadership without shrinking the ISR (%w); move the leadership of %s to another broker", err, p.name)
 }
 
 // requestHandover returns the controller's response, which is an error even after a handover.

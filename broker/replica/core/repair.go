@@ -88,7 +88,7 @@ const (
 	LeaveISR
 	// HandOver leaves the ISR unchanged.
 	HandOver
-	// HandOverOrLeaveISR falls back to LeaveISR if the controller does not support handovers.
+	// HandOverOrLeaveISR falls back to LeaveISR if the controller does not support handovers, or finds no healthy successor.
 	HandOverOrLeaveISR
 )
 
