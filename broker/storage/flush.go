@@ -104,6 +104,9 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	if w.epochs != nil {
+		if err := l.check(); err != nil { // The directory may belong to another log by now.
+			return err
+		}
 		if err := l.due.synced(l.writeEpochs(w.epochs)); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/vfs"
 )
 
 // noteUnflushed queues a log for a background flush. The log's locks are held.
@@ -76,8 +77,9 @@ func (d *Dirs) sweep(ctx context.Context, dir *directory) {
 		if !d.pause(ctx, sweepSpread/time.Duration(len(dirty))) {
 			return
 		}
-		if l := e.dirtyLog(); l != nil && !dir.low() { // A flush can need space for indexes and checkpoints.
-			_ = l.Flush() // logFailed handles a failure.
+		// A log that lacks disk space or file descriptors for a flush goes offline for a while, which a sweep is not worth.
+		if l := e.dirtyLog(); dir.low() || l != nil && l.Err() == nil && vfs.Exhausted(l.Flush()) {
+			return
 		}
 	}
 }
