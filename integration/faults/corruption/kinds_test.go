@@ -26,6 +26,8 @@ type kind struct {
 	tiered bool
 	// lazy is true if the node may leave the damage until the content changes and the node stops.
 	lazy bool
+	// superseded is true if the damage may remain once a later file of this kind exists.
+	superseded bool
 	// refusal matches the error with which the node may exit. The operator then restores the file.
 	refusal string
 	// change creates a new version of the file, if the common workload does not.
@@ -101,10 +103,11 @@ var tieringKinds = []kind{
 var setAsideKind = kind{name: "set-aside-records", pattern: "kvorum-set-aside-*.records", constant: true}
 
 const (
-	walFiles    = "kvorum-wal/*.wal"
-	metadataDir = "__cluster_metadata-0/"
-	raftDB      = metadataDir + "raft/*/*/logdb-0/"
-	storeDB     = metadataDir + "store/db-*/"
+	walFiles     = "kvorum-wal/*.wal"
+	metadataDir  = "__cluster_metadata-0/"
+	raftDB       = metadataDir + "raft/*/*/logdb-0/"
+	raftSnapshot = metadataDir + "raft/*/*/snapshot-part-*/*/snapshot-????????????????/"
+	storeDB      = metadataDir + "store/db-*/"
 )
 
 var frequentSnapshots = map[string]string{"metadata.log.max.snapshot.interval.ms": "700"}
@@ -115,7 +118,7 @@ var metadataKinds = []kind{
 	{name: "membership", pattern: metadataDir + "controllers.json", constant: true},
 	{name: "inode", pattern: metadataDir + "kvorum-inode", constant: true},
 	{name: "reserve", pattern: metadataDir + "kvorum-reserve", constant: true, unread: true},
-	{name: "snapshot", pattern: metadataDir + "*.checkpoint", properties: frequentSnapshots},
+	{name: "snapshot", pattern: metadataDir + "*.checkpoint", properties: frequentSnapshots, superseded: true},
 	{name: "raft-lock", pattern: metadataDir + "raft/LOCK", empty: true, constant: true},
 	{name: "raft-host", pattern: metadataDir + "raft/NODEHOST.ID", constant: true},
 	{name: "raft-binding", pattern: metadataDir + "raft/dragonboat.ds", constant: true},
@@ -136,12 +139,18 @@ var metadataKinds = []kind{
 	{name: "store-table", pattern: storeDB + "*.sst"},
 }
 
+// raftSnapshotKinds are the files of the metadata log that exist only after thousands of commits.
+var raftSnapshotKinds = []kind{
+	{name: "raft-snapshot", pattern: raftSnapshot + "*.gbsnap", constant: true, unread: true, change: (*nodeTest).snapshotRaft},
+	{name: "raft-snapshot-metadata", pattern: raftSnapshot + "snapshot.metadata", constant: true, unread: true, change: (*nodeTest).snapshotRaft},
+}
+
 // exempt matches the files that no case damages.
 var exempt = regexp.MustCompile(strings.Join([]string{
 	// These files await their removal.
 	`\.(log|index|timeindex|txnindex|snapshot|batches)\.deleted$`,
 	// These files exist only during an operation. The crash tests of their packages cover them.
-	`\.(tmp|dbtmp|part|cleaned|swap|(rolled|patch)\.deleted)$`, `kvorum-(truncation|probe)$`,
+	`\.(tmp|dbtmp|part|cleaned|swap|(rolled|patch)\.deleted)$`, `kvorum-(truncation|probe)$`, `\.(generating|receiving)/|\.snapshot\.message$`,
 	// These files result from the damage of another file.
 	`\.(corrupt\.deleted|checkpoint\.damaged)$`, `^[0-9-]+\.checkpoint$`, `kvorum-wal-corrupt-`,
 	`^` + metadataDir + `(corrupt/|kvorum-repair\.json$)`,
@@ -151,7 +160,7 @@ var exempt = regexp.MustCompile(strings.Join([]string{
 
 // classify returns the kind of a file in a log directory. An exempt file has the zero kind.
 func classify(name string) (_ kind, known bool) {
-	for i, k := range slices.Concat(partitionKinds, brokerKinds, metadataKinds, tieringKinds, []kind{setAsideKind}) {
+	for i, k := range slices.Concat(partitionKinds, brokerKinds, metadataKinds, raftSnapshotKinds, tieringKinds, []kind{setAsideKind}) {
 		pattern := k.pattern
 		if i < len(partitionKinds) {
 			pattern = "*-[0-9]*/" + pattern

@@ -41,6 +41,13 @@ func TestEveryMetadataFile(t *testing.T) {
 	damageEach(t, metadataKinds, leader, follower)
 }
 
+func TestEveryRaftSnapshotFile(t *testing.T) {
+	testtier.Soak(t)
+	for _, k := range raftSnapshotKinds {
+		damageEach(t, []kind{k}, leader, follower)
+	}
+}
+
 func TestSampleOfNodeFiles(t *testing.T) {
 	t.Parallel()
 	named := func(kinds []kind, name string) kind {
@@ -168,6 +175,20 @@ func (x *nodeTest) expandISRs() {
 	}
 }
 
+// snapshotRaft commits changes until every controller has a new Raft snapshot.
+func (x *nodeTest) snapshotRaft() {
+	latest := func(n *cluster.Node) string { return kind{pattern: raftSnapshot + "*.gbsnap"}.find(n.DataDir()) }
+	before := map[*cluster.Node]string{}
+	for _, n := range x.Nodes {
+		before[n] = latest(n)
+	}
+	for slices.ContainsFunc(x.Nodes, func(n *cluster.Node) bool { return latest(n) <= before[n] }) {
+		for i := range 100 {
+			x.setConfig(cluster.Topic, stepConfig, fmt.Sprint(i))
+		}
+	}
+}
+
 func (x *nodeTest) scrub() { x.NoError(x.succeeds("kvorum cluster scrub")) }
 
 func (x *nodeTest) purgeTopic() {
@@ -222,18 +243,21 @@ func (x *nodeTest) run(c nodeCase) error {
 	if err := x.restoreDeleted(); err != nil {
 		return err
 	}
-	if c.kind.lazy && c.checkRewritten(after) != nil {
+	if c.kind.lazy && c.checkRewritten(after, x.victim) != nil {
 		c.kind.change(x)
 		x.restart(x.victim, x.topics...)
 	}
-	if err := x.until(func(context.Context) error { return c.checkRewritten(after) }); err != nil {
+	if err := x.until(func(context.Context) error { return c.checkRewritten(after, x.victim) }); err != nil {
 		return err
 	}
 	// As the health report advises, remove the files of a repair. A second repair would otherwise stop the node.
 	return os.RemoveAll(filepath.Join(x.victim.DataDir(), metadataDir, "corrupt"))
 }
 
-func (c nodeCase) checkRewritten(damaged version) error {
+func (c nodeCase) checkRewritten(damaged version, n *cluster.Node) error {
+	if c.kind.superseded && c.kind.find(n.DataDir()) > damaged.path {
+		return nil
+	}
 	if !c.kind.unread && c.damage != olderVersion && damaged.remains() { // A file can legitimately return to an older version.
 		return fmt.Errorf("%s is still damaged", damaged.path)
 	}
