@@ -24,7 +24,8 @@ func (f *fetchOp) hidesBarriers(o replica.FetchOptions) bool {
 }
 
 // fetchPastBarriers fetches one partition, and again from the next offset while the response starts with empty batches. It also ends a
-// response before two adjacent empty batches, because kafka-go parses the header after them as a record.
+// response between two adjacent empty batches, because kafka-go parses the header after them as a record. It needs the first one to advance past a
+// compressed batch whose last record was compacted.
 func (f *fetchOp) fetchPastBarriers(ctx context.Context, o replica.FetchOptions) {
 	requested, deadline := f.in[0].Offset, f.cfg.Clock.Now().Add(o.MaxWait)
 	f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)

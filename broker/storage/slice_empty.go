@@ -6,7 +6,7 @@ import (
 )
 
 // CutAtEmptyBatches separates batches without records from the others. If the Slice starts with empty batches, the result has only those, and at most limit
-// of them. Otherwise it ends before the first two adjacent empty batches. The result replaces the Slice, so the caller releases only the result.
+// of them. Otherwise it ends between the first two adjacent empty batches. The result replaces the Slice, so the caller releases only the result.
 //
 // CutAtEmptyBatches reads only headers, and leaves any corruption to the read that follows.
 func (s Slice) CutAtEmptyBatches(limit int) Slice {
@@ -43,7 +43,7 @@ func cutAtEmpty(length int64, limit int, sizeAt func(position int64) (int64, err
 		case !empty:
 			run = 0
 		case run > 0 && !leading:
-			return at - run
+			return at
 		default:
 			run += size
 		}

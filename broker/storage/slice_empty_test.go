@@ -8,7 +8,7 @@ import (
 
 func TestCutAtEmptyBatches(t *testing.T) {
 	// Each letter is a batch: e is empty, r has records, and x is corrupt.
-	for batches, want := range map[string]int{"rr": 2, "rere": 4, "reer": 1, "reree": 3, "er": 1, "eer": 2, "ee": 2, "eeee": 3, "ex": 1, "rxee": 4} {
+	for batches, want := range map[string]int{"rr": 2, "rere": 4, "reer": 2, "reree": 4, "er": 1, "eer": 2, "ee": 2, "eeee": 3, "ex": 1, "rxee": 4} {
 		ends, sizes := []int64{0}, map[int64]int64{}
 		for i, letter := range batches {
 			size := map[rune]int64{'e': batch.HeaderSize, 'r': 100, 'x': 1}[letter]
