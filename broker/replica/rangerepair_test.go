@@ -135,8 +135,9 @@ func TestCopyOutlastsAPreferredElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.link.Close()
-	*w.repairs.backoffs[p].resignedMs -= minResignationIntervalMs
 	w.publish(elect("orders", 0, self))
+	w.maybeRepair(t) // It is too early for another handover.
+	*w.repairs.backoffs[p].resignedMs -= minResignationIntervalMs
 	if w.maybeRepair(t); controller.requests != 2 || !ps.dirs.Repairing(p.name) {
 		t.Fatalf("got %d requests for a handover, and the copy exists: %t", controller.requests, ps.dirs.Repairing(p.name))
 	}

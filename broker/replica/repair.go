@@ -91,8 +91,9 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	remedy := a.Method()
 	resigns := a.MissesPrefix && a.Leader == a.Self && !a.Unconfirmed
 	rest, im := r.backoffs[p], r.ps.image.Load()
-	resignation := p.resignation(im, rest.resignedRecently(r.ps.nowMs()))
-	if a.CopyExists && a.Leader == a.Self && !a.Closed && (resignation == core.KeepLeading || rest.failed()) {
+	resigned := rest.resignedRecently(r.ps.nowMs())
+	resignation := p.resignation(im, resigned)
+	if a.CopyExists && a.Leader == a.Self && !a.Closed && (rest.failed() || resignation == core.KeepLeading && !resigned) {
 		r.ps.dropCopy(p) // the log is not compacted while a copy exists
 	}
 	if remedy == core.NoRepair && !resigns && resignation == core.KeepLeading {
@@ -138,6 +139,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		delete(r.backoffs, p)
 		r.ps.logger.Info("repaired "+subject, "partition", p.name)
 	case ctx.Err() != nil, errors.Is(err, errLeaderChanged):
+		rest.backoffMs = 0 // The copy was running, so an earlier failure is over.
 	default:
 		if errors.Is(err, errRepairFull) {
 			r.ps.dropCopy(p) // free the disk space for other partitions
