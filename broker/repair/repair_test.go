@@ -395,24 +395,35 @@ func TestBatchOfTheSameSizeWithoutItsTombstoneIsNotUsed(t *testing.T) {
 	}
 }
 
-func TestUncommittedBatchIsUsedOnlyFromTheSameLeaderEpoch(t *testing.T) {
-	for _, sourceEpoch := range []kafka.LeaderEpoch{2, 3} {
+func TestUncommittedBatchIsUsedOnlyIfTheLogHadIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		sourceEpoch      kafka.LeaderEpoch
+		at               kafka.Offset
+		zeroed, repaired bool
+	}{
+		"confirmed by the next batch": {2, 4, true, true},
+		"confirmed by its header":     {2, 5, false, true},
+		"unconfirmed":                 {2, 5, true, false},
+		"from another leader":         {3, 4, false, false},
+	} {
 		p := newPartition(t, 2, false)
 		p.fill(2)
-		for i, epoch := range []kafka.LeaderEpoch{2, sourceEpoch} {
+		for i, epoch := range []kafka.LeaderEpoch{2, test.sourceEpoch} {
 			for at := kafka.Offset(4); at < 6; at++ {
 				b := batch.NewBuilder(batch.Compression{})
-				b.Add(testNow, nil, fmt.Append(nil, "epoch ", epoch))
+				b.Add(testNow, nil, []byte("retried"))
 				_, err := p[i].log.AppendFollower(b.AppendTo(nil, at, epoch), testNow)
 				must(t, err)
 			}
 		}
-		p[0].corrupt(4)
+		if test.zeroed {
+			p[0].edit(p[0].locate(test.at), func(b []byte) { clear(b) })
+		} else {
+			p[0].corrupt(test.at)
+		}
 		p.heal()
-		if open := p[0].Status().Open; sourceEpoch == 2 {
-			must(t, p[0].log.TruncateTo(5))
-		} else if len(open) != 1 || open[0].State != Waiting {
-			t.Errorf("got %+v, want a repair that waits for a committed batch", open)
+		if open := p[0].Status().Open; (len(open) == 0) != test.repaired || len(open) > 0 && open[0].State != Waiting {
+			t.Errorf("%s: got the open ranges %+v", name, open)
 		}
 	}
 }

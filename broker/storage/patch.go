@@ -219,12 +219,18 @@ func (p *Patch) Compare(v batch.View, after int64) Likeness {
 	return Unrecognizable
 }
 
-// IsOwn reports whether a batch continues the patch, and the log had that batch even if it was never committed. One leader writes each offset of its epoch
-// once, but corruption can hide the start of an epoch.
+// IsOwn reports whether a batch continues the patch, and the log had that batch even if it was never committed. The leader epoch checkpoint is no proof,
+// because corruption can hide the start of an epoch. Either the damaged header identifies the batch, or the same leader wrote the next intact batch.
 func (p *Patch) IsOwn(v batch.View) bool {
-	l := p.repair.l
-	hidden := slices.ContainsFunc(l.hidden, func(h hiddenEpochs) bool { return h.from < p.To && p.From < h.to })
-	return v.BaseOffset() == p.Next && p.Check(v, p.Next) == nil && (!hidden && v.Epoch() == l.EpochAt(p.Next) || p.Compare(v, p.Size) == SameBatch)
+	if p.Check(v, p.Next) != nil {
+		return false
+	}
+	l, header := p.repair.l, make(batch.View, batch.HeaderSize)
+	if _, corrupt := l.CorruptionAt(p.To); !corrupt && p.To < l.LogEnd() && l.EpochAt(p.To) == v.Epoch() && v.BaseOffset() == p.Next {
+		return true
+	}
+	return p.Compare(v, p.Size) == SameBatch && readOrZero(p.repair.old.log, header, p.Position+p.Size) == nil &&
+		header.BaseOffset() == v.BaseOffset() && header.Epoch() == v.Epoch()
 }
 
 // Remains returns the corrupt bytes, so that they can be set aside.
