@@ -28,7 +28,9 @@ func (l *Log) checkSize(s *segment, size int64) error {
 			Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "an unknown origin: %v", s.recorded.CheckSize(size)),
 		}}
 	}
-	l.addCorruptions(s, found)
+	if l.addCorruptions(s, found); s.foreign.Load() { // The manifest may be the outdated file, so lookups and retention cannot rely on its largest timestamp.
+		s.unread, s.unindexed = found[0].Err, found[0].Err
+	}
 	return nil
 }
 

@@ -201,3 +201,14 @@ func TestRebuildsAreCounted(t *testing.T) {
 	x.damage("/a/"+checkpoint.RecoveryPoint, "zeroed")
 	want(2)
 }
+
+func TestLookupDoesNotSkipASegmentThatContradictsTheManifest(t *testing.T) {
+	x := newLedger(t)
+	x.compact()
+	x.stop()
+	x.damage(segmentPath(12), "older")
+	x.open()
+	if got, err := x.l.OffsetForTimestamp(2 * testNow); err == nil {
+		t.Errorf("got %+v, want an error until the repair", got)
+	}
+}
