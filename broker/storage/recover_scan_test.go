@@ -331,3 +331,13 @@ func TestIndexesOfASegmentThatWasFlushedBeforeItsRollAreDurable(t *testing.T) {
 		}
 	}
 }
+
+func TestTailStartsAtItsCorruptBatch(t *testing.T) {
+	l := transactionalLog(t, 8)
+	want, err := l.Tail(7)
+	damageBatch(t, l, 7, flipAt(70))()
+	succeed(t, err, l.Inspect(7, 1))
+	if got, err := l.Tail(7); err != nil || got.Start != 7 || !slices.Equal(got.ranges, want.ranges) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}

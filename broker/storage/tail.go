@@ -79,6 +79,10 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	if len(t.ranges) == 0 || t.ranges[0].file != all[0].log {
 		return t, nil
 	}
+	if c, corrupt := all[0].corruptionAt(t.Start); corrupt && c.Position < t.ranges[0].size {
+		t.Start, t.ranges[0].position = c.From, c.Position
+		return t, nil
+	}
 	h, found, err := all[0].find(t.Start)
 	switch {
 	case batchscan.IsCorrupt(err) || errors.Is(err, index.ErrCorrupt):
