@@ -64,7 +64,7 @@ func ReadMeta(dir string) (*MetaProperties, error) {
 	}
 	m, err := parseMeta(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w (docs/operate/corruption.md#other-storage-faults)", path, err)
 	}
 	return m, nil
 }
@@ -78,7 +78,10 @@ func checksumLine(rest string) string {
 
 func parseMeta(text string) (*MetaProperties, error) {
 	if first, rest, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, checksumComment) && first != checksumLine(rest) {
-		return nil, errors.New("the file is corrupt: checksum mismatch; correct it and remove its first line (docs/operate/corruption.md)")
+		return nil, errors.New("the file is corrupt: checksum mismatch; correct it and remove its first line")
+	}
+	if strings.Trim(text, "\x00") == "" {
+		return nil, errors.New("the file is corrupt: it is empty or has only zeros; write it again")
 	}
 	properties, err := config.Parse(text)
 	if err != nil {

@@ -55,7 +55,9 @@ func TestMetaErrors(t *testing.T) {
 		"version=1\ncluster.id=x\nnode.id=99999999999":                            "not a non-negative integer",
 		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=zz":                     "directory.id",
 		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ": "reserved",
-		"junk": "line 1",
+		"junk":     "line 1",
+		"":         "corrupt",
+		"\x00\x00": "corrupt",
 	} {
 		if _, err := parseMeta(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("parseMeta(%q) = %v, want an error with %q", text, err, want)
