@@ -182,7 +182,7 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 			all = append(all, problem.Problem{
 				Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()},
 				Summary: "committed records were removed from the log and set aside",
-				Impact:  "consumers cannot read these acknowledged records, and their offsets may now hold other records",
+				Impact:  "consumers cannot read these acknowledged records, and after a truncation their offsets may hold other records",
 				Remedy: "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies " +
 					"(docs/operate/set-aside-records.md)",
 			})
