@@ -109,6 +109,9 @@ func verifyCheckpoint(path string) error {
 	defer file.Close()
 	vfs.DropCache(file, 0)
 	r, err := snapshot.NewReader(file)
+	if id, named := snapshot.ParseName(filepath.Base(path)); err == nil && named {
+		err = r.CheckID(id)
+	}
 	if err == nil {
 		err = r.Verify()
 	}

@@ -155,7 +155,7 @@ func (d *Dir) end(id kafka.EpochOffset) {
 	d.snapshots = slices.Insert(d.snapshots, at, Info{ID: id, Size: info.Size()})
 }
 
-// Install stores a snapshot received from another node. While copying r, it verifies the contents and that the epoch matches id; an invalid snapshot
+// Install stores a snapshot received from another node. While copying r, it verifies the contents and that they match id; an invalid snapshot
 // is not installed. The snapshot is durable when Install returns.
 func (d *Dir) Install(id kafka.EpochOffset, r io.Reader) error {
 	if err := d.begin(id); err != nil {
@@ -178,8 +178,8 @@ func verifyInto(w io.Writer, r io.Reader, id kafka.EpochOffset) error {
 	if err != nil {
 		return err
 	}
-	if s.Epoch() != id.Epoch {
-		return fmt.Errorf("%w: unexpected epoch %d", ErrCorrupt, s.Epoch())
+	if err := s.CheckID(id); err != nil {
+		return err
 	}
 	return s.Verify()
 }
@@ -196,11 +196,11 @@ func (d *Dir) Open(id kafka.EpochOffset) (*Reader, error) {
 		return nil, err
 	}
 	r, err := OpenFile(d.fs, path)
-	if err == nil && r.Epoch() != id.Epoch {
-		err = errors.Join(fmt.Errorf("%s: %w: its batches have unexpected epoch %d", path, ErrCorrupt, r.Epoch()), r.Close())
-	}
 	if err != nil {
 		return nil, err
+	}
+	if err := r.CheckID(id); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())
 	}
 	return r, nil
 }

@@ -1,9 +1,11 @@
 package snapshot
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 )
@@ -11,10 +13,15 @@ import (
 // ErrCorrupt is returned for a file that is not a complete, valid snapshot.
 var ErrCorrupt = errors.New("snapshot is corrupt")
 
+// tagEndOffset is the tagged field of a SnapshotHeader that holds Header.EndOffset. Apache Kafka and earlier releases ignore it.
+const tagEndOffset = 20020
+
 // Header is the contents of a snapshot's first batch.
 type Header struct {
 	// LastContainedLogTimestampMs is the timestamp of the last log batch that the snapshot covers. Time-based retention uses it.
 	LastContainedLogTimestampMs int64
+	// EndOffset is the offset in the snapshot ID, or 0 if it is not recorded. It reveals a file that has the contents of another snapshot.
+	EndOffset kafka.Offset
 	// KRaftVersion is nil in a static quorum (kraft.version 0).
 	KRaftVersion *record.KRaftVersion
 	// Voters is the voter set at the end of the snapshot, or nil if it is unknown. It requires a KRaftVersion of at least 1 (RecordsSnapshotWriter).
@@ -26,7 +33,11 @@ func (h Header) controls() ([]batch.ControlRecord, error) {
 	if h.Voters != nil && (h.KRaftVersion == nil || h.KRaftVersion.KRaftVersion < 1) {
 		return nil, errors.New("write snapshot header: a voter set requires kraft.version 1")
 	}
-	list := []record.Control{&record.SnapshotHeader{LastContainedLogTimestamp: h.LastContainedLogTimestampMs}}
+	header := &record.SnapshotHeader{LastContainedLogTimestamp: h.LastContainedLogTimestampMs}
+	if h.EndOffset > 0 {
+		header.UnknownTags = []record.TaggedField{{Tag: tagEndOffset, Data: binary.BigEndian.AppendUint64(nil, uint64(h.EndOffset))}}
+	}
+	list := []record.Control{header}
 	if h.KRaftVersion != nil && h.KRaftVersion.KRaftVersion > 0 {
 		list = append(list, h.KRaftVersion)
 	}
@@ -61,6 +72,11 @@ func parseHeader(v batch.View) (h Header, err error) {
 		switch c := c.(type) {
 		case *record.SnapshotHeader:
 			h.LastContainedLogTimestampMs = c.LastContainedLogTimestamp
+			for _, field := range c.UnknownTags {
+				if field.Tag == tagEndOffset && len(field.Data) == 8 {
+					h.EndOffset = kafka.Offset(binary.BigEndian.Uint64(field.Data))
+				}
+			}
 		case *record.KRaftVersion:
 			h.KRaftVersion = c
 		case *record.KRaftVoters:

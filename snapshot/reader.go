@@ -69,6 +69,17 @@ func (s *Reader) Header() Header { return s.header }
 // Epoch returns the leader epoch of the batches, which is the epoch in the snapshot ID.
 func (s *Reader) Epoch() kafka.LeaderEpoch { return s.epoch }
 
+// CheckID returns ErrCorrupt if the first batch shows that the snapshot has another ID.
+func (s *Reader) CheckID(id kafka.EpochOffset) error {
+	switch end := s.header.EndOffset; {
+	case s.epoch != id.Epoch:
+		return fmt.Errorf("%w: its batches have unexpected epoch %d", ErrCorrupt, s.epoch)
+	case end != 0 && end != id.Offset:
+		return fmt.Errorf("%w: it has the contents of the snapshot at offset %d", ErrCorrupt, end)
+	}
+	return nil
+}
+
 // NextBatch advances to the next data batch. It returns false after the footer or on error.
 func (s *Reader) NextBatch() bool {
 	s.inside = false

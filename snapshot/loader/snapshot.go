@@ -11,14 +11,14 @@ import (
 )
 
 // SaveSnapshot durably writes a snapshot of im to d. The snapshot ID is the offset after the image's last record, with that record's epoch. h
-// supplies what the image lacks, kraft.version and the voters; its timestamp is taken from the image. nowMs is the timestamp of the batches.
+// supplies what the image lacks, kraft.version and the voters; the rest is taken from the image. nowMs is the timestamp of the batches.
 func SaveSnapshot(d *snapshot.Dir, im *image.Image, h snapshot.Header, nowMs int64) (kafka.EpochOffset, error) {
 	at := im.At()
 	id := kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}
 	if id.Offset <= 0 || id.Epoch < 0 {
 		return id, fmt.Errorf("write snapshot: the image contains no records (offset %d)", at.Offset)
 	}
-	h.LastContainedLogTimestampMs = at.TimestampMs
+	h.LastContainedLogTimestampMs, h.EndOffset = at.TimestampMs, id.Offset
 	w, err := d.Create(id, h, nowMs)
 	if err != nil {
 		return id, err

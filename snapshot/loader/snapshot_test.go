@@ -2,6 +2,7 @@ package loader
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -91,5 +92,20 @@ func TestSaveOfEmptyImage(t *testing.T) {
 	}
 	if _, ok := d.Latest(); ok {
 		t.Fatal("found a snapshot in a directory that should be empty")
+	}
+}
+
+func TestOlderSnapshotUnderALaterNameIsCorrupt(t *testing.T) {
+	path := t.TempDir()
+	d, err := snapshot.OpenDir(nil, path)
+	must(t, err)
+	older, err := SaveSnapshot(d, image.NewSnapshotDelta().Apply(image.Position{Offset: 9, Epoch: 1}), snapshot.Header{}, 1)
+	must(t, err)
+	must(t, os.Link(filepath.Join(path, snapshot.Name(older)), filepath.Join(path, snapshot.Name(kafka.EpochOffset{Offset: 20, Epoch: 1}))))
+	d, err = snapshot.OpenDir(nil, path)
+	must(t, err)
+	loaded, _, corrupt, err := d.LoadLatest(0, func(kafka.EpochOffset, *snapshot.Reader) error { return nil })
+	if err != nil || loaded != older || len(corrupt) != 1 {
+		t.Errorf("loaded %+v, %v, and set aside %v; want %+v", loaded, err, corrupt, older)
 	}
 }
