@@ -115,6 +115,9 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "Maximum number of groups for which a coordinator exports committed offset and lag metrics. 0 disables these metrics."},
 	{Name: "kvorum.metrics.partitions.enable", Type: Boolean, Default: is("false"), Effect: OnBroker,
 		Doc: "Exports per-partition metrics for offsets, size and segments."},
+	{Name: "kvorum.mirror.aws.hosts", Type: List, Default: is(""), Effect: OnBroker,
+		Doc: "Host names of the Amazon MSK brokers to which a mirror may authenticate with IAM. An asterisk matches any text. These hosts receive requests " +
+			"that are signed with this broker's AWS identity, so list only your own clusters. Empty disables IAM authentication for mirrors."},
 	{Name: "kvorum.sasl.oauthbearer.unsecured", Type: Boolean, Default: is("false"), Effect: OnController,
 		Doc: "Accepts unsigned OAUTHBEARER tokens. Any client can then claim any identity, so use this only for development."},
 	{Name: "kvorum.slow.request.ms", Type: Int, Default: is("1000"), Valid: atLeast(-1), Effect: OnController,

@@ -15,7 +15,7 @@ const (
 
 // modules maps each SASL mechanism to its login module.
 var modules = map[string]string{
-	"PLAIN": plainModule, "SCRAM-SHA-256": scramModule, "SCRAM-SHA-512": scramModule,
+	"PLAIN": plainModule, "SCRAM-SHA-256": scramModule, "SCRAM-SHA-512": scramModule, "AWS_MSK_IAM": "software.amazon.msk.auth.iam.IAMLoginModule",
 	"OAUTHBEARER": "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule", "GSSAPI": "com.sun.security.auth.module.Krb5LoginModule",
 }
 
