@@ -203,7 +203,10 @@ func (b *Broker) openDirs(owner *logOwner) error {
 	first := tuning(b.layers.Load().Running())
 	b.dirs, err = logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: directories, Disks: b.disks, OpenFiles: maxOpenFiles(),
-		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
+		Config: func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
+		ProducerReset: func(t kafka.TopicID, p kafka.PartitionID) kafka.ProducerReset {
+			return owner.replicas.ProducerReset(t, p)
+		},
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
 		ConfigCurrent:   func() bool { return !owner.replicas.ConfirmedAt().IsZero() },
 		Confirm:         b.confirmMetadata,

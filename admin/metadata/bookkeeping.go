@@ -46,6 +46,8 @@ func isMirrorBookkeeping(c *Change, r *record.ConfigRecord) bool {
 	case mirrorstate.Partitions.Resource():
 		var p mirror.Partition
 		return r.Value == nil || json.Unmarshal([]byte(*r.Value), &p) == nil && p.Stop != nil
+	case mirrorstate.Resets.Resource():
+		return true
 	case mirrorstate.Topics.Resource():
 		var t mirror.Topic
 		reported := c.Author != nil && c.Author.Request == requestName(int16(protocol.KeyReportMirror))

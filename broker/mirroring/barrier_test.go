@@ -11,16 +11,17 @@ import (
 
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
 )
 
 // If a response has only an empty batch, kafka-go continues at offset 1.
 func TestKafkaGoWaitsAtTheBarrier(t *testing.T) {
 	t.Parallel()
-	source, s := startSite(t, 1, 1), startSite(t, 1, 1)
-	source.produce(source.client(), "a", "b", "c")
-	s.mirrorFrom(source.Bootstrap, 1, false)
-	s.await(0, mirror.StateMirroring, 3)
+	// The source has a topic that release 0.9.0 has promoted.
+	source, s := startOldSource(t, topic, append(batches(3), batch.AppendBarrier(nil, 3, 77, 1))), startSite(t, 1, 1)
+	s.mirrorFrom(source.listener.Addr().String(), 1, false)
+	s.await(0, mirror.StateMirroring, 4)
 	s.alter(mirror.Change{Action: mirror.Failover})
 	s.await(0, mirrors.StatePromoted, kafka.NoOffset)
 
@@ -44,7 +45,7 @@ func TestKafkaGoWaitsAtTheBarrier(t *testing.T) {
 	}
 	s.produce(s.client(), "d")
 	fetch()
-	if want := []string{"a", "b", "c", "d"}; !slices.Equal(got, want) {
+	if want := []string{"value", "value", "value", "d"}; !slices.Equal(got, want) {
 		t.Errorf("consumed %v, want %v", got, want)
 	}
 }

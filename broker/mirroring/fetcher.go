@@ -194,13 +194,19 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 }
 
 // sweep confirms the partitions that the source has left out of its responses because they have not changed, and plans them again in case their logs have.
+// A partition that is behind and has not advanced since the last sweep becomes a suspect, because compaction may have removed its remaining batches.
 func (f *fetcher) sweep(now time.Time) {
+	unlimited := f.respondedAt.After(f.sweptAt) && f.limitedAt.Before(f.sweptAt)
 	f.sweptAt = now
 	for _, s := range f.states {
 		s.partition.progress.delayed(f.throttledAt, f.limitedAt)
 		if s.sent.Kind == core.Fetch {
 			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt)
 		}
+		if unlimited && s.partition.sourceCompacts && s.planned.Kind == core.Fetch && s.planned == s.swept {
+			s.suspect = s.suspect || s.planned.Offset < s.partition.progress.load().sourceEnd
+		}
+		s.swept = s.planned
 		f.enqueue(s)
 	}
 }
@@ -234,6 +240,7 @@ func (f *fetcher) plan(now time.Time) (locate []*fetchState, wait time.Duration)
 		} else if s.suspect && f.alone == nil {
 			f.alone, f.aloneAtEnd = s, next.following
 		}
+		s.planned = next.Request
 		f.session.set(s, next.Request)
 	}
 	if f.alone != nil {

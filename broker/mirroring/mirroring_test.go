@@ -166,7 +166,7 @@ func TestFailoverAbortsTransactionsAndForgetsProducers(t *testing.T) {
 		t.Errorf("stop point %+v, want offset 3 and the transaction at offset 2", stop)
 	}
 	s.produce(s.client(), "c", "d")
-	s.expect("0=a", "1=b", "5=c", "6=d")
+	s.expect("0=a", "1=b", "4=c", "5=d")
 }
 
 func TestDivergedPartitionIsTruncatedOnlyOnRequest(t *testing.T) {
@@ -183,13 +183,13 @@ func TestDivergedPartitionIsTruncatedOnlyOnRequest(t *testing.T) {
 
 	s.alter(mirror.Change{Action: mirror.Delete})
 	s.mirrorFrom(source.Bootstrap, 1, false)
-	s.await(0, mirror.StateDiverged, 5)
+	s.await(0, mirror.StateDiverged, 4)
 	s.Stop(3) // This replica misses the truncation.
-	p := s.await(0, mirror.StateDiverged, 5)
+	p := s.await(0, mirror.StateDiverged, 4)
 	if *p.DivergedAt != 2 {
 		t.Fatalf("diverged at offset %d, want 2", *p.DivergedAt)
 	}
-	s.expect("0=a", "1=b", "3=only here", "4=also only here")
+	s.expect("0=a", "1=b", "2=only here", "3=also only here")
 	s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Offset: 2, LeaderEpoch: &p.LeaderEpoch}}})
 	s.await(0, mirror.StateMirroring, 6)
 	s.expect("0=a", "1=b", "2=c", "3=d", "4=e", "5=f")

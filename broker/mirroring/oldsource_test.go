@@ -97,7 +97,13 @@ func (s *oldSource) serve(conn net.Conn) {
 		case *kmsg.ApiVersionsResponse:
 			resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{
 				{ApiKey: kmsg.Fetch.Int16(), MaxVersion: 11}, {ApiKey: kmsg.ListOffsets.Int16(), MaxVersion: 5}, {ApiKey: kmsg.Metadata.Int16(), MaxVersion: 8},
+				{ApiKey: kmsg.DescribeConfigs.Int16(), MaxVersion: 2},
 			}
+		case *kmsg.DescribeConfigsResponse:
+			resp.Resources = []kmsg.DescribeConfigsResponseResource{{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.topic,
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "cleanup.policy", Value: new("compact")}, {Name: "retention.ms", Value: new("-1")}},
+			}}
 		case *kmsg.ListOffsetsResponse:
 			s.listOffsets(req.Body.(*kmsg.ListOffsetsRequest), resp)
 		case *kmsg.MetadataResponse:

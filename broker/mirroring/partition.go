@@ -34,6 +34,8 @@ type assignment struct {
 	sinceMs           int64
 	paused            bool
 	attempt           int
+	// resetsProducers is mirror.Topic.ResetProducers, and sourceCompacts is true if the source topic is known to be compacted.
+	resetsProducers, sourceCompacts bool
 }
 
 func (a assignment) fetches() bool { return a.phase == mirror.Mirroring && !a.paused }
@@ -275,8 +277,8 @@ func (p *partition) fail(r *route, cause error) {
 	p.use(r, func(*replica.Partition, LocalLog) error { return cause })
 }
 
-// seal appends what the log lacks for its promotion. It returns the stop point once that is committed, and nil before.
-func (p *partition) seal() (*mirror.StopPoint, error) {
+// seal appends what the log lacks for its promotion. It returns the report once the in-sync replicas have exactly that log, and nil before.
+func (p *partition) seal() (*mirror.SealedPartition, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -286,7 +288,10 @@ func (p *partition) seal() (*mirror.StopPoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	records, err := core.Seal(l, p.epoch, p.sinceMs)
+	if err := l.CheckProducers(); err != nil {
+		return nil, err
+	}
+	records, err := core.Seal(l, p.epoch, p.sinceMs, !p.resetsProducers)
 	if err == nil && len(records) > 0 {
 		err = local.AppendMirrored(records, p.epoch, producer.Coordinator) // Like markers, these few bytes may use the disk's reserve.
 	}
@@ -296,9 +301,9 @@ func (p *partition) seal() (*mirror.StopPoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	if committed, err := local.CommittedUpTo(p.epoch); err != nil {
+	if settled, err := local.Settled(p.epoch); err != nil {
 		return nil, err
-	} else if committed < l.LogEnd() {
+	} else if !settled {
 		return nil, local.CheckMirrorAppend(0, p.epoch, producer.Coordinator) // If the ISR has become too small, the status must show it.
 	}
 	if err := p.adoptLogStart(local, l); err != nil {
@@ -309,5 +314,9 @@ func (p *partition) seal() (*mirror.StopPoint, error) {
 		return nil, err
 	}
 	stop.SourceEndOffset = p.progress.load().sourceEnd
-	return &stop, nil
+	report := &mirror.SealedPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, StopPoint: stop}
+	if p.resetsProducers {
+		report.ResetOffset = l.LogEnd()
+	}
+	return report, nil
 }

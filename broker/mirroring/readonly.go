@@ -15,6 +15,9 @@ func (s *snapshot) readOnly(id kafka.TopicID) bool {
 // brokers learn of its end at slightly different times.
 func (s *Service) CheckWritable(id kafka.TopicID) error {
 	latest := s.prepared.Load()
+	if !latest.readOnly(id) { // The replicas must have started the leader epochs of the producer resets.
+		latest = s.applied.Load()
+	}
 	if !latest.readOnly(id) {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 			p := &t.Partitions[j]
 			bytes += len(p.RecordBatches)
 			if s := f.states[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && s.sent.Kind == core.Fetch {
-				if local := f.handlePartition(s, p); local != nil {
+				if local := f.handlePartition(s, p, resp.ThrottleMillis > 0); local != nil {
 					appended[s] = local
 				}
 			}
@@ -71,7 +71,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 }
 
 // handlePartition applies one partition of a Fetch response. It returns the replica if it has appended records.
-func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicPartition) *replica.Partition {
+func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicPartition, throttled bool) *replica.Partition {
 	f.enqueue(s)
 	switch code := errcode.Code(p.ErrorCode); code {
 	case errcode.None:
@@ -93,7 +93,7 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 	}
 	local, ok := s.partition.fetched(s.route, s.sent, core.Response{
 		LogStart: kafka.Offset(p.LogStartOffset), HighWatermark: kafka.Offset(p.HighWatermark), DivergingEnd: kafka.Offset(p.DivergingEpoch.EndOffset),
-		Records: p.RecordBatches,
+		Records: p.RecordBatches, Exhaustive: s == f.alone && s.partition.sourceCompacts && !throttled,
 	})
 	if ok {
 		s.retry.reset()

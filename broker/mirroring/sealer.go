@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// sealInterval is the first delay before a sealer checks whether the barriers are committed. The delay then grows up to maxSealInterval.
+	// sealInterval is the first delay before a sealer checks whether the followers have the sealed logs. The delay then grows up to maxSealInterval.
 	sealInterval    = 5 * time.Millisecond
 	maxSealInterval = 250 * time.Millisecond
 	// reportTimeout limits the wait for a controller. reportInterval is the time after which a report that has had no effect is sent again.
@@ -52,7 +52,7 @@ func (s *sealer) run(ctx context.Context) {
 	}
 }
 
-// sealed is a partition whose barrier is committed.
+// sealed is a partition whose in-sync replicas have the sealed log.
 type sealed struct {
 	partition *partition
 	report    mirror.SealedPartition
@@ -66,9 +66,8 @@ func (s *sealer) pass(ctx context.Context, partitions []*partition) {
 			reportedAt[p] = at
 			continue
 		}
-		if stop, err := p.seal(); stop != nil {
-			ready[p.mirror] = append(ready[p.mirror],
-				sealed{p, mirror.SealedPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, StopPoint: *stop}})
+		if report, err := p.seal(); report != nil {
+			ready[p.mirror] = append(ready[p.mirror], sealed{p, *report})
 		} else {
 			p.progress.fail(err)
 		}
@@ -89,7 +88,7 @@ func (s *sealer) pass(ctx context.Context, partitions []*partition) {
 
 // fittingReport returns how many of the partitions fit in one report.
 func fittingReport(all []sealed) int {
-	const partitionBytes, transactionBytes = 250, 80 // upper bounds of the encoded sizes
+	const partitionBytes, transactionBytes = 290, 80 // upper bounds of the encoded sizes
 	all, bytes := all[:min(len(all), mirror.MaxReported)], 0
 	if n := slices.IndexFunc(all, func(one sealed) bool {
 		bytes += partitionBytes + transactionBytes*len(one.report.Aborted)

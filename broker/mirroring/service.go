@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -221,6 +222,7 @@ func (s *snapshot) assignment(topic *image.Topic, id kafka.PartitionID) assignme
 	a := assignment{
 		mirror: t.Mirror, name: kafka.TopicPartition{Topic: topic.Name, Partition: id}, topicID: topic.ID, sourceID: t.SourceID,
 		leader: kafka.NoLeader, phase: t.Phase, sinceMs: t.SinceMs, paused: s.Mirrors[t.Mirror].Paused || t.Paused, attempt: t.Attempt,
+		resetsProducers: t.ResetProducers, sourceCompacts: strings.Contains(t.Configs["cleanup.policy"], "compact"),
 	}
 	if state := topic.Partition(id); state != nil {
 		a.leader, a.epoch = state.Leader, state.LeaderEpoch

@@ -20,8 +20,11 @@ type fetchState struct {
 	queued    bool
 	retry     backoff
 	notBefore time.Time
-	// suspect is true if the partition was in a fetch whose response was too large, and has not been fetched alone since.
+	// suspect is true if the partition must be fetched alone: either it was in a fetch whose response was too large, or it receives no records although
+	// it is behind.
 	suspect bool
+	// planned is the partition's latest request, which unlike sent outlasts the session. swept is its value at the last sweep.
+	planned, swept core.Request
 }
 
 // session builds the requests of an incremental fetch session (KIP-227), which list only the partitions whose position has changed. If the source creates

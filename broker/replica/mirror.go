@@ -4,8 +4,25 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/errcode"
 )
+
+// ProducerReset implements logdirs.Options.ProducerReset. Publish stores an image before any replica enters one of its leader epochs.
+func (ps *Partitions) ProducerReset(topic kafka.TopicID, id kafka.PartitionID) kafka.ProducerReset {
+	return mirrorstate.ResetOf(ps.image.Load(), topic, id)
+}
+
+// Settled reports whether core.Leader.Settled holds. It returns a protocol error unless this broker is the leader in the given epoch.
+func (p *Partition) Settled(epoch kafka.LeaderEpoch) (bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	leader, err := p.leaderCore(epoch)
+	if err != nil {
+		return false, err
+	}
+	return leader.Settled(), nil
+}
 
 // CheckMirrorAppend returns a protocol error unless this broker is the leader in the given epoch, and has enough in-sync replicas and disk space. The
 // origin selects the disk space limit.

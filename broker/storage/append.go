@@ -163,6 +163,9 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 		return Appended{}, errcode.New(errcode.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
 			r.size, c.SegmentBytes)
 	}
+	if err := l.learnReset(r.epoch); err != nil {
+		return Appended{}, err
+	}
 	unfolded := r.hasProducerID && !l.producersKnown()
 	if unfolded && o.Origin != producer.Replication {
 		return Appended{}, l.CheckProducers()
@@ -233,6 +236,7 @@ func (l *Log) validateProducers(records []byte, o AppendOptions) (earlier produc
 func (l *Log) commitProducers(s *segment, r appendSummary) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
+	defer l.producers.EnterEpoch(r.epoch) // The last batches may have no producer ID.
 	if !r.hasProducerID {
 		if l.producersKnown() {
 			l.producers.SetEnd(r.last + 1)

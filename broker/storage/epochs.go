@@ -19,7 +19,11 @@ import (
 func (l *Log) AssignEpochStart(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
+	_ = l.learnReset(epoch) // An error has taken the log offline.
 	l.assign(epoch, start)
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	l.producers.EnterEpoch(l.LatestEpoch())
 }
 
 // assign records the start offset of an epoch. l.appending must be held. Negative epochs are ignored. The batch checksum does not cover the epoch, so

@@ -63,6 +63,8 @@ type Options struct {
 
 	// ProducerExpirationMs is producer.id.expiration.ms.
 	ProducerExpirationMs int64
+	// ProducerReset returns the partition's producer reset in the broker's latest metadata. It may be nil, and is called with the log's locks held.
+	ProducerReset func() kafka.ProducerReset
 	// Jitter is the fraction of segment.jitter.ms that this log subtracts from its roll time. The caller picks it at random from [0, 1), so that logs
 	// that were created together do not roll together.
 	Jitter float64
@@ -160,6 +162,7 @@ type Log struct {
 	// suspended is the corrupt range that prevents a replay of the producer state, or nil. replaying is true during a replay, and producing guards it.
 	suspended atomic.Pointer[Corruption]
 	replaying bool
+	reset     knownReset // guarded by appending
 
 	// epochLock guards the leader epochs, which requests read concurrently with appends.
 	epochLock        sync.Mutex

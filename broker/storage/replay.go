@@ -72,6 +72,9 @@ func (l *Log) loadProducers(to kafka.Offset) error {
 	if err != nil {
 		return err
 	}
+	l.producing.Lock()
+	l.placeReset(l.producers)
+	l.producing.Unlock()
 	all, corrupt := *l.segments.Load(), l.corruptionIn(from, to)
 	for i := max(floor(all, from), 0); corrupt == nil && from < to && i < len(all) && all[i].base < to; i++ {
 		s := all[i]
@@ -92,6 +95,7 @@ func (l *Log) loadProducers(to kafka.Offset) error {
 	defer l.producing.Unlock()
 	if l.replaying = false; corrupt == nil {
 		l.producers.SetEnd(to)
+		l.producers.EnterEpoch(l.EpochAt(to))
 	}
 	l.producers.LogStart(l.LogStart())
 	l.high.Store(min(max(l.high.Load(), int64(l.LocalStart())), int64(to)))
@@ -143,8 +147,12 @@ func (l *Log) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
 // foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
 func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State) ([]producer.Completed, error) {
 	v, err := w.View(h)
-	if err != nil || !producer.AffectedBy(v) {
+	if err != nil {
 		return nil, err
+	}
+	if !producer.AffectedBy(v) {
+		states.EnterEpoch(h.Epoch)
+		return nil, nil
 	}
 	if h.Base < states.End() { // Either this batch or the previous one is corrupt.
 		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())

@@ -50,6 +50,7 @@ func (l *Log) wasShortened(base kafka.Offset) bool {
 // snapshot, it returns the state at offset first, which is the base offset of the first segment. l.appending must be held.
 func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Offset, error) {
 	states := producer.New(first, math.MaxInt64)
+	defer l.placeReset(states)
 	for _, at := range slices.Backward(l.snapshots) {
 		if at > base || at < first {
 			continue

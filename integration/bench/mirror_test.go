@@ -292,7 +292,7 @@ func (m *mirrorSites) lagRoundOf(t *testing.T, producer, consumer *kgo.Client) (
 	return lags
 }
 
-// measurePromotion times the whole promote command. Every partition has a record, so every leader has to append and replicate a producer barrier.
+// measurePromotion times the whole promote command. Every partition has a record, so every partition gets a producer reset.
 func (m *mirrorSites) measurePromotion(t *testing.T) {
 	const partitions = 100
 	var topics []string

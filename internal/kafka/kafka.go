@@ -84,6 +84,13 @@ type EpochStart struct {
 	Start Offset
 }
 
+// ProducerReset is the point at which a partition's replicas forget its producers, because the earlier batches have the producer IDs of another cluster. It
+// is the start of LeaderEpoch, which is at Offset unless the log has lost records since. The zero value means no reset. The JSON names are stored.
+type ProducerReset struct {
+	Offset      Offset      `json:"offset"`
+	LeaderEpoch LeaderEpoch `json:"leader_epoch"`
+}
+
 // ClusterResource is the only name of the CLUSTER resource in ACLs (Resource.CLUSTER_NAME).
 const ClusterResource = "kafka-cluster"
 

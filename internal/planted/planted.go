@@ -290,6 +290,10 @@ const (
 	IgnoreProducerBarrier
 	// CompactProducerBarrier lets compaction remove a producer barrier, so that a new replica retains the mirrored producers.
 	CompactProducerBarrier
+	// IgnoreProducerReset retains the mirrored producers when the leader epoch of a producer reset begins.
+	IgnoreProducerReset
+	// RepeatProducerReset applies a producer reset to a snapshot that was taken after it.
+	RepeatProducerReset
 	// KeepSourceEpochs appends mirrored batches with the source's leader epochs.
 	KeepSourceEpochs
 	// LeaveTransactionsOpen seals a mirrored partition without aborting its open transactions.
@@ -357,7 +361,8 @@ var names = [Bugs]string{
 	"DeleteLocalUnverified", "TrustDefectiveCopy", "DeleteBelowUnprovenStart", "ExpireRemoteWhileHeld", "DiscardBeforeFollowersCopy", "SkipOtherReplicasPrefix",
 	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
 	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
-	"IgnoreProducerBarrier", "CompactProducerBarrier", "KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
+	"IgnoreProducerBarrier", "CompactProducerBarrier", "IgnoreProducerReset", "RepeatProducerReset",
+	"KeepSourceEpochs", "LeaveTransactionsOpen", "TrustSourceHistory", "SkipSourceGap",
 	"TruncateMirrorAgain",
 	"DeleteUnconfirmed", "TrustOwnClock", "AdoptUnprovenStart", "IgnoreProofEpoch", "ForgetDeleteRecords", "IgnorePurge",
 	"DeleteOutdatedSelection", "ProveUnconfirmedDeletion", "AcceptShorterDefaults", "ForgetMissingPrefix", "DropUnprovenPrefix", "ExpireWhileHeld",
@@ -389,7 +394,8 @@ var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALComm
 
 // MirrorBugs lists the bugs in mirroring, which has its own simulation (integration/sim/mirrored).
 var MirrorBugs = []Bug{
-	IgnoreProducerBarrier, CompactProducerBarrier, KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,
+	IgnoreProducerBarrier, CompactProducerBarrier, IgnoreProducerReset, RepeatProducerReset,
+	KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,
 }
 
 // String returns the name of the bug's constant.

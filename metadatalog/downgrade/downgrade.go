@@ -52,13 +52,15 @@ type Broker struct {
 	Features []image.FeatureRange
 }
 
-// release returns the oldest release that registers like the broker, or false if the broker does not run kvorum. A later release is told from 0.9.0 only
-// once it registers with a feature of its own, which a row with byController needs.
+// release returns the oldest release that registers like the broker, or false if the broker does not run kvorum. A row with byController needs a
+// release that registers with a feature of its own.
 func (b Broker) release() (_ release.Release, kvorum bool) {
 	supportsDeadLetters := func(f image.FeatureRange) bool {
 		return f.Name == image.FeatureShareVersion && f.MaxSupportedVersion >= 2
 	}
 	switch {
+	case image.HasFeature(b.Features, image.FeatureProducerReset):
+		return release.Current, true
 	case image.HasFeature(b.Features, image.FeatureMirror):
 		return release.V090, true
 	case b.Software != "kvorum":

@@ -64,6 +64,11 @@ var features = []feature{
 		remedy: "review and release the holds with `kvorum topic retention-hold`",
 	},
 	{
+		name: "producer resets", since: release.Current, refusal: byMark | byController, inUse: promotedTopic,
+		effect: "can take a new producer for a mirrored one, and discard its records as duplicates",
+		remedy: "none, other than deleting the topics that this release has promoted or failed over",
+	},
+	{
 		name: "tiered storage", since: release.V090, refusal: byMark | byController, inUse: tieredTopic,
 		effect: "takes the local log for the whole log, so that the remote segments are deleted",
 		remedy: "delete and purge the tiered topics, or disable tiering for them, which deletes their remote records",
@@ -136,6 +141,13 @@ func tieredTopic(c Cluster) string {
 func mirrorTopic(c Cluster) string {
 	if name := c.Mirrors.Read(c.Image).ReadOnlyTopic(c.Image); name != "" {
 		return "topic " + name + " is mirrored"
+	}
+	return ""
+}
+
+func promotedTopic(c Cluster) string {
+	if name := c.Mirrors.Read(c.Image).TopicWithReset(c.Image); name != "" {
+		return "topic " + name + " was promoted from a mirror"
 	}
 	return ""
 }

@@ -36,6 +36,10 @@ const FeatureControllerState = "kvorum.controller.state.version"
 // FeatureMirror appears only in the registration of a kvorum broker or controller and is never finalized. It indicates that the node supports mirrors.
 const FeatureMirror = "kvorum.mirror.version"
 
+// FeatureProducerReset appears only in the registration of a kvorum broker or controller and is never finalized. It indicates that the node supports
+// kafka.ProducerReset, and so that its release is later than 0.9.0.
+const FeatureProducerReset = "kvorum.producer.reset.version"
+
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"
@@ -49,7 +53,7 @@ func HasFeature(features []FeatureRange, name string) bool {
 func BrokerFeatures() []FeatureRange {
 	return append(SupportedFeatures(),
 		FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1}, FeatureRange{Name: FeatureFastFailover, MaxSupportedVersion: 1},
-		FeatureRange{Name: FeatureMirror, MaxSupportedVersion: 1})
+		FeatureRange{Name: FeatureMirror, MaxSupportedVersion: 1}, FeatureRange{Name: FeatureProducerReset, MaxSupportedVersion: 1})
 }
 
 // MetadataVersion is a level of metadata.version (MetadataVersion.java). It determines the version at which each record is written.

@@ -181,7 +181,7 @@ func (d *decision) adoptTopic(m mirror.Mirror, source mirror.SourceTopic) *errco
 	}
 	d.add(configs...)
 	d.add(Topics.Put(topic.ID, entry))
-	d.add(forgetPartitions(d.Image, topic)...)
+	d.add(forgetPartitions(Partitions, d.Image, topic)...)
 	for id := range topic.Partitions() {
 		d.startLeaderEpoch(topic, id)
 	}
@@ -271,7 +271,7 @@ func (d *decision) storeInstructions(resumed map[string]*image.Topic, c mirror.C
 }
 
 // seal starts the sealing of the named topics, or ends the mirror. A failover also takes over a named topic whose entry is invalid, because such a topic
-// needs a producer barrier before it can accept writes.
+// must forget its producers before it can accept writes.
 func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode.Error {
 	var topics []member
 	if len(names) == 0 {
@@ -289,16 +289,17 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 		entry, found := topicEntry(d.Image, topic.ID)
 		if found && failover && !isValid(entry) {
 			entry = mirror.Topic{Name: name, Mirror: d.name, Phase: mirror.Mirroring}
-			d.add(forgetPartitions(d.Image, topic)...)
+			d.add(forgetPartitions(Partitions, d.Image, topic)...)
 		}
 		if entry.Mirror != d.name {
 			return d.notMember(name)
 		}
 		topics = append(topics, member{topic, entry})
 	}
+	resets := d.Controller.SupportsResets()
 	for _, t := range topics {
 		if t.entry.Phase == mirror.Mirroring {
-			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused = mirror.Sealing, d.NowMs, failover, false
+			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused, t.entry.ResetProducers = mirror.Sealing, d.NowMs, failover, false, resets
 			d.add(Topics.Put(t.ID, t.entry))
 		}
 	}
@@ -314,7 +315,7 @@ func (d *decision) delete() *errcode.Error {
 			return invalid("Cannot delete mirror %s, because the promotion of topic %s has not completed. Every partition needs a leader to complete it.",
 				d.name, t.Name)
 		}
-		d.add(Forget(d.Image, t.Topic)...)
+		d.add(forgetMember(d.Image, t.Topic)...)
 	}
 	d.storeCredentials(nil)
 	d.add(Mirrors.Delete(d.name))

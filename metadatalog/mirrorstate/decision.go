@@ -23,6 +23,8 @@ type Controller interface {
 	IsInternal(topic string) bool
 	// CheckSupport returns an error unless every node supports mirrors. action completes the sentence "Cannot ...".
 	CheckSupport(action string) *errcode.Error
+	// SupportsResets reports whether every node supports producer resets.
+	SupportsResets() bool
 }
 
 // Input is what a decision reads in addition to its request.
@@ -198,10 +200,10 @@ func partitionEntry(im *image.Image, key statetable.Partition) mirror.Partition 
 }
 
 // forgetPartitions returns the records that remove the entries of a topic's partitions.
-func forgetPartitions(im *image.Image, topic *image.Topic) (records []record.Message) {
+func forgetPartitions[V any](table statetable.Table[statetable.Partition, V], im *image.Image, topic *image.Topic) (records []record.Message) {
 	for id := range topic.Partitions() {
-		if key := (statetable.Partition{Topic: topic.ID, Partition: id}); Partitions.Has(im, key) {
-			records = append(records, Partitions.Delete(key))
+		if key := (statetable.Partition{Topic: topic.ID, Partition: id}); table.Has(im, key) {
+			records = append(records, table.Delete(key))
 		}
 	}
 	return records

@@ -146,6 +146,9 @@ func (d *decision) storeStopPoints(sealed []mirror.SealedPartition) {
 		if stored := partitionEntry(d.Image, key); stored.Stop == nil {
 			stored.Stop = &s.StopPoint
 			d.add(Partitions.Put(key, stored))
+			if s.ResetOffset > 0 {
+				d.add(Resets.Put(key, kafka.ProducerReset{Offset: s.ResetOffset, LeaderEpoch: d.startLeaderEpoch(topic, s.Partition)}))
+			}
 		}
 	}
 	for _, t := range reported {

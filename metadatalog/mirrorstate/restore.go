@@ -39,7 +39,7 @@ func Paused(r *record.ConfigRecord) record.Record {
 }
 
 // RefersToLostLog reports whether a record of im is a partition's entry that does not apply to a log that was restored from a bucket. Such a log can end
-// before a gap, a truncation or a producer barrier. A topic that was being sealed is therefore sealed again, and only the stop points of promoted topics
+// before a gap, a truncation or a stop point. A topic that was being sealed is therefore sealed again, and only the stop points of promoted topics
 // remain.
 func RefersToLostLog(im *image.Image, r *record.ConfigRecord) bool {
 	if ResourceOf(r) != Partitions.Resource() {

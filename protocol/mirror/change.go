@@ -82,7 +82,7 @@ type Report struct {
 	Mirror string `json:"mirror"`
 	// Topics lists source topics whose mirror topics need to be created, to get more partitions, or to get other configs.
 	Topics []SourceTopic `json:"topics,omitempty"`
-	// Sealed lists partitions whose producer barrier is committed. A topic is promoted in the batch that stores its last StopPoint.
+	// Sealed lists partitions whose in-sync replicas have the sealed log. A topic is promoted in the batch that stores its last StopPoint.
 	Sealed []SealedPartition `json:"sealed,omitempty"`
 }
 
@@ -93,6 +93,8 @@ type SealedPartition struct {
 	// LeaderEpoch is the reporting leader's epoch. The controller ignores a report from an earlier epoch.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
 	StopPoint
+	// ResetOffset is the log end offset if the partition needs a producer reset, and otherwise 0. A controller of release 0.9.0 rejects the field.
+	ResetOffset kafka.Offset `json:"reset_offset,omitempty"`
 }
 
 // MaxReported limits the length of each list in a Report.

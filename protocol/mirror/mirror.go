@@ -64,7 +64,7 @@ type Phase string
 const (
 	// Mirroring topics are fetched from the source.
 	Mirroring Phase = "mirroring"
-	// Sealing topics are not fetched. Each leader aborts the open transactions, appends a producer barrier, and reports its StopPoint.
+	// Sealing topics are not fetched. Each leader aborts the open transactions, and reports its StopPoint.
 	Sealing Phase = "sealing"
 	// Promoted topics are ordinary topics. Their entries remain as a record until the mirror or the topic is deleted.
 	Promoted Phase = "promoted"
@@ -83,6 +83,9 @@ type Topic struct {
 	// Failover is true if sealing was requested without waiting for the source.
 	Failover bool `json:"failover,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
+	// ResetProducers is true if the partitions are sealed with a kafka.ProducerReset. Otherwise some node ran release 0.9.0 when the sealing began, and each
+	// leader appends a producer barrier.
+	ResetProducers bool `json:"reset_producers,omitempty"`
 	// Attempt increases with each resume, which makes the leaders retry the partitions that have stopped.
 	Attempt int `json:"attempt,omitempty"`
 	// Configs holds the source's values of the followed configs, as of their last synchronization. A config is written only if its value at the source

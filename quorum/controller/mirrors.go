@@ -154,3 +154,13 @@ func (m *mirrorTopics) CheckSupport(action string) *errcode.Error {
 	}
 	return checkVoterFeature(m.in.Image, m.in.Settings.NodeID, m.in.Settings.VoterIDs, action, image.FeatureMirror, "mirrors")
 }
+
+// SupportsResets implements mirrorstate.Controller.
+func (m *mirrorTopics) SupportsResets() bool {
+	for b := range m.in.Image.Brokers() {
+		if !image.HasFeature(b.Features, image.FeatureProducerReset) {
+			return false
+		}
+	}
+	return checkVoterFeature(m.in.Image, m.in.Settings.NodeID, m.in.Settings.VoterIDs, "reset producers", image.FeatureProducerReset, "producer resets") == nil
+}

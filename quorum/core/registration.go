@@ -29,7 +29,10 @@ func (c *Config) Registration(im *image.Image) *kmsg.ControllerRegistrationReque
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	own := []image.FeatureRange{{Name: image.FeatureControllerState, MaxSupportedVersion: 1}, {Name: image.FeatureMirror, MaxSupportedVersion: 1}}
+	own := []image.FeatureRange{
+		{Name: image.FeatureControllerState, MaxSupportedVersion: 1}, {Name: image.FeatureMirror, MaxSupportedVersion: 1},
+		{Name: image.FeatureProducerReset, MaxSupportedVersion: 1},
+	}
 	for _, f := range slices.Concat(c.Settings.ControllerFeatures, own) {
 		k := kmsg.NewControllerRegistrationRequestFeature()
 		k.Name, k.MinSupportedVersion, k.MaxSupportedVersion = f.Name, f.MinSupportedVersion, f.MaxSupportedVersion

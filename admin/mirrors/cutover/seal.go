@@ -104,7 +104,7 @@ func (r *Result) record(topics []mirrors.Topic) (sealed int) {
 			case p.Error != "":
 				outcome.Waiting = p.Error
 			default:
-				outcome.Waiting = fmt.Sprintf("leader %d has not committed the producer barrier; check the partition's ISR", p.Leader)
+				outcome.Waiting = fmt.Sprintf("leader %d has not confirmed the end of the log with its followers; check the partition's ISR", p.Leader)
 			}
 			r.Partitions = append(r.Partitions, outcome)
 		}

@@ -5,15 +5,11 @@ import (
 	"fmt"
 	"math"
 
-	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
 )
-
-// gapTag is the tag of the barriers that stand in for missing offsets.
-const gapTag = -1
 
 // nextBatch returns the first batch of fetched records. It returns nil at the end of the complete batches.
 func nextBatch(records []byte) (v batch.View, rest []byte, err error) {
@@ -76,7 +72,7 @@ func (p *Partition) skip(l Log, r Response) Append {
 		return Append{}
 	case first != nil: // The log start offset can be inside a batch, and the whole batch is then still available.
 		resumeAt = min(resumeAt, first.BaseOffset())
-	case r.HighWatermark > p.sourceStart:
+	case r.HighWatermark > p.sourceStart && !r.Exhaustive:
 		return Append{} // Other partitions have filled the response.
 	}
 	if resumeAt > p.end && p.acceptGapAt != p.end && !planted.Is(planted.SkipSourceGap) {
@@ -89,48 +85,10 @@ func (p *Partition) skip(l Log, r Response) Append {
 		a.LogStart = p.sourceStart
 	}
 	if resumeAt > p.end {
-		a.Records = p.fillGap(l.OpenTransactions(), resumeAt)
+		a.Records = p.fillGap(l.OpenTransactions(), resumeAt, first != nil)
 	}
 	a.Records = append(a.Records, p.follow(r)...)
 	return a
-}
-
-// fillGap returns the batches that take the log to the end of a gap. The gap may have held the markers of the open transactions, which would then never
-// end, so they are aborted. If the gap has too few offsets for that, the oldest are aborted. An empty batch takes the last offset if it is free, because
-// the log must end where the source's log ends even if the source has no records.
-func (p *Partition) fillGap(open []producer.Entry, end kafka.Offset) []byte {
-	open = open[:min(kafka.Offset(len(open)), end-p.end)]
-	var records []byte
-	for _, e := range open {
-		records = appendAbort(records, p.end, p.epoch, e.TimestampMs, e)
-		p.end++
-	}
-	if p.end < end {
-		records = batch.AppendBarrier(records, end-1, p.epoch, gapTag)
-	}
-	p.end = end
-	return records
-}
-
-// anchorEpoch makes the first batches after a truncation begin at the log end offset. A follower counts a gap to the previous leader epoch. As the next
-// leader, it would let a replica that has missed the truncation retain the diverged records in that gap.
-func (p *Partition) anchorEpoch(end kafka.Offset, records []byte) []byte {
-	if first, _, err := batch.Next(records); end > p.truncatedAt || err != nil || first.BaseOffset() == end {
-		return records
-	}
-	return append(batch.AppendBarrier(nil, end, p.epoch, gapTag), records...)
-}
-
-// LeadingGapEnd returns the end of the accepted gap with which the log begins, or 0. A leader uses it if its predecessor has not adopted Append.LogStart.
-func LeadingGapEnd(l Log) (kafka.Offset, error) {
-	if l.LocalStart() > 0 {
-		return 0, nil
-	}
-	first, err := l.Batch(0)
-	if err != nil || first == nil || !first.Barrier() || first.BaseTimestamp() != gapTag {
-		return 0, err
-	}
-	return first.EndOffset(), nil
 }
 
 // SegmentPrefix returns the first batches whose offsets fit in one segment, whose indexes have 32-bit offsets. The batches must be valid.

@@ -66,6 +66,7 @@ type Partition struct {
 	// end is the log end offset to which step refers. If the log ends elsewhere, the partition starts again.
 	end    kafka.Offset
 	search search
+	tail   missingTail
 	// sourceStart and sourceEnd are the source's log start offset and high watermark as last seen, or kafka.NoOffset.
 	sourceStart, sourceEnd kafka.Offset
 	// lastEpoch is the source's leader epoch of the last batch, if this leader has appended it. The source uses it to report a divergence.
@@ -186,6 +187,9 @@ type Response struct {
 	DivergingEnd kafka.Offset
 	// Records may end with a partial batch. HandleFetch modifies them.
 	Records []byte
+	// Exhaustive is true if only compaction can explain an empty response below the high watermark: the topic is compacted, the request was for this
+	// partition alone, and no quota applied.
+	Exhaustive bool
 }
 
 // Append is what the leader must append for a response. If that fails, the leader must call Interrupt or RejectBatch.
@@ -196,7 +200,7 @@ type Append struct {
 	LogStart kafka.Offset
 }
 
-// HandleFetch handles the response to a fetch request. It ignores the response if the request is outdated. An error comes from the local log.
+// HandleFetch handles the response to a fetch request. It ignores the response if the request is outdated. After an error, the caller must call Interrupt.
 func (p *Partition) HandleFetch(l Log, requested Request, r Response) (Append, error) {
 	if p.Next(l) != requested {
 		return Append{}, nil
@@ -209,6 +213,9 @@ func (p *Partition) HandleFetch(l Log, requested Request, r Response) (Append, e
 	p.sourceEnd = r.HighWatermark
 	end := p.end
 	a, err := p.handleRecords(l, r)
+	if err == nil && len(r.Records) == 0 {
+		err = checkFiller(l, a.Records)
+	}
 	a.Records = p.anchorEpoch(end, a.Records)
 	return a, err
 }
@@ -218,6 +225,7 @@ func (p *Partition) handleRecords(l Log, r Response) (Append, error) {
 		return p.skip(l, r), nil
 	}
 	p.sourceStart = r.LogStart
+	atEnd := p.step == following
 	if p.step == verifying {
 		if err := p.verify(l, r); err != nil || p.step != following {
 			return Append{}, err
@@ -227,6 +235,9 @@ func (p *Partition) handleRecords(l Log, r Response) (Append, error) {
 	if first, _, err := nextBatch(r.Records); r.LogStart > p.end && err == nil && (first == nil || first.BaseOffset() > p.end) {
 		p.OutOfRange()
 		return Append{}, nil
+	}
+	if atEnd && r.Exhaustive && len(r.Records) == 0 && r.HighWatermark > p.end {
+		return Append{Records: p.fillTail(r.HighWatermark)}, nil
 	}
 	return Append{Records: p.follow(r)}, nil
 }

@@ -43,6 +43,12 @@ func (p *Partition) verify(l Log, r Response) error {
 		p.step = locating // Either the source's log is shorter, or its new leader does not know the high watermark yet.
 		return nil
 	}
+	if len(r.Records) == 0 && r.Exhaustive { // The source has no batch up to its high watermark.
+		if s.next = r.HighWatermark; s.next >= s.limit {
+			p.endPass(false)
+		}
+		return nil
+	}
 	for records := r.Records; ; {
 		fetched, rest, err := nextBatch(records)
 		if err != nil {

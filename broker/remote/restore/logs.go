@@ -24,6 +24,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/batch"
 )
 
@@ -116,6 +117,7 @@ func (w *logWriter) writeLog(ctx context.Context, r replica) error {
 	c.FlushMessages, c.SegmentMs, c.MaxCompactionLagMs = math.MaxInt64, math.MaxInt64, math.MaxInt64 // The log is flushed once, and rolls only by size.
 	l, err := storage.Open(storage.Options{
 		Partition: id.TopicPartition, TopicID: id.TopicID, Dir: dir, Files: w.files, Config: c, ProducerExpirationMs: math.MaxInt64, NowMs: w.plan.LastBackupMs,
+		ProducerReset: func() kafka.ProducerReset { return mirrorstate.ResetOf(w.image, id.TopicID, id.Partition) },
 	})
 	if err != nil {
 		return err

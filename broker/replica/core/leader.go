@@ -192,6 +192,13 @@ func (l *Leader) Idle(id kafka.BrokerID) bool {
 	return f != nil && l.inISR(id) && f.end == l.end && l.highWatermark == l.end
 }
 
+// Settled reports whether every replica that a clean election can choose has exactly the leader's records. The high watermark does not show that, because a
+// follower that has not fetched in this epoch may have further records of an earlier leader.
+func (l *Leader) Settled() bool {
+	return !l.UnderMinISR() && l.highWatermark == l.end &&
+		!slices.ContainsFunc(l.followers, func(f follower) bool { return l.InMaximalISR(f.id) && f.end != l.end })
+}
+
 // InMaximalISR reports whether a broker is in the ISR or, for all this broker knows, may already have been added. The high watermark waits for such a
 // broker.
 func (l *Leader) InMaximalISR(id kafka.BrokerID) bool {

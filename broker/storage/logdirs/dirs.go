@@ -40,6 +40,8 @@ type Options struct {
 	OpenFiles int
 	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
 	Config func(topic string) storage.LogConfig
+	// ProducerReset implements storage.Options.ProducerReset for each log. It may be nil.
+	ProducerReset func(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
 	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
 	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.
 	AwaitConfig func(ctx context.Context)
@@ -446,6 +448,9 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
 		NeedsRetention:     func() { d.retentionDue.Store(true) },
 		Disk:               e.parent.disk, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
+	}
+	if id := e.partition.Partition; d.o.ProducerReset != nil {
+		o.ProducerReset = func() kafka.ProducerReset { return d.o.ProducerReset(topic, id) }
 	}
 	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
 		o.WAL = e.parent.wal

@@ -15,7 +15,8 @@ type pending struct {
 	index     map[kafka.ProducerID]int // index into updates
 	started   []transaction
 	completed []Completed
-	barrier   bool // the append contains a producer barrier
+	barrier   bool         // the append contains a producer barrier, or crosses a producer reset
+	trigger   resetTrigger // State.reset after the append
 }
 
 // update is the state that a producer will have after the append.
@@ -33,7 +34,10 @@ func (p *pending) reset(origin Origin) {
 }
 
 // Begin starts an append. It discards the previous append if that was not committed.
-func (s *State) Begin(origin Origin) { s.pending.reset(origin) }
+func (s *State) Begin(origin Origin) {
+	s.pending.reset(origin)
+	s.pending.trigger = s.reset
+}
 
 // Add validates one batch of the append against the state and the batches added before it. The batch must have its final offsets. A batch without a
 // producer ID has no effect, unless it is a producer barrier.
@@ -45,11 +49,11 @@ func (s *State) Begin(origin Origin) { s.pending.reset(origin) }
 // outside its producer's open transaction) and CORRUPT_MESSAGE (an invalid marker). It never returns UNKNOWN_PRODUCER_ID, because since Apache Kafka
 // 2.4 an unknown producer may start with any sequence number. After an error, the caller must discard the append.
 func (s *State) Add(v batch.View, transactionVersion int16) (earlier Batch, duplicate bool, err error) {
+	if s.pending.trigger.enter(v.Epoch()) || v.Barrier() {
+		s.pending.addBarrier()
+	}
 	id := v.ProducerID()
 	if id < 0 {
-		if v.Barrier() {
-			s.pending.addBarrier()
-		}
 		return Batch{}, false, nil
 	}
 	if v.Control() {
@@ -173,7 +177,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 	if end < s.end {
 		invariant.Broken("producer state end offset moved backward from %d to %d", s.end, end)
 	}
-	s.end = end
+	s.end, s.reset = end, p.trigger
 	done := p.completed
 	p.barrier = false
 	clear(p.index)

@@ -163,6 +163,7 @@ type State struct {
 	open, unreplicated []transaction
 	// end is the offset up to which the log is folded into the state.
 	end     kafka.Offset
+	reset   resetTrigger
 	pending pending
 	// guarded contains the producers whose verification is in progress. guards is the last guard that was issued.
 	guarded map[kafka.ProducerID]*guarded

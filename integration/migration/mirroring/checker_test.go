@@ -35,18 +35,17 @@ func TestCheckersRejectWrongLogs(t *testing.T) {
 		identical, sealed, promoted bool
 	}{
 		{"empty", "", "", true, true, true},
-		{"caught up", "a bTC", "a bTC", true, false, false},
-		{"promoted", "a bTC", "a bTC0", false, true, true},
-		{"failed over with lag", "abc", "a0", false, true, false},
+		{"promoted", "a bTC", "a bTC", true, true, true},
+		{"failed over with lag", "abc", "a", false, true, false},
 		{"failed over before the first batch", "abc", "", false, true, false},
-		{"aborted transaction", "aT", "aTA0", false, true, false},
-		{"transaction left open", "aTC", "aT0", false, false, false},
-		{"invented commit", "aT", "aTC0", false, false, false},
-		{"skipped batch", "abc", "a c0", false, false, false},
-		{"changed batch", "abc", "axc0", false, false, false},
-		{"shifted offsets", "a b", "ab0", false, false, false},
-		{"gap before the barrier", "ab", "a 0", false, false, false},
-		{"two barriers", "ab", "ab00", false, false, false},
+		{"aborted transaction", "aT", "aTA", false, true, false},
+		{"transaction left open", "aTC", "aT", false, false, false},
+		{"invented commit", "aT", "aTC", false, false, false},
+		{"skipped batch", "abc", "a c", false, false, false},
+		{"changed batch", "abc", "axc", false, false, false},
+		{"shifted offsets", "a b", "ab", false, false, false},
+		{"gap before the marker", "aT", "aT A", false, false, false},
+		{"barrier", "ab", "ab0", false, false, false},
 		{"barrier in an empty partition", "", "0", false, false, false},
 	} {
 		source, destination := logOf(c.source), logOf(c.destination)

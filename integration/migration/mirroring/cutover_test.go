@@ -21,7 +21,7 @@ type step string
 const (
 	commandStarted   step = "the command has started"
 	metadataAppended step = "the Raft log has grown"
-	barrierAppended  step = "a partition has grown"
+	markerAppended   step = "a partition has grown"
 )
 
 // victim is what is killed.
@@ -51,10 +51,10 @@ func pick[T any](r *round, choices ...T) T { return choices[r.random.IntN(len(ch
 func (r *round) drawCutover() cutover {
 	c := cutover{
 		failover: r.sourceLost || pick(r, true, false), lagging: pick(r, true, false), sourceDown: pick(r, true, false, false),
-		victim: pick(r, nothing, theCommand, oneNode, oneNode, oneNode, allNodes), step: pick(r, commandStarted, metadataAppended, barrierAppended),
+		victim: pick(r, nothing, theCommand, oneNode, oneNode, oneNode, allNodes), step: pick(r, commandStarted, metadataAppended, markerAppended),
 		reverse: r.retained[0] == nil && pick(r, true, false),
 	}
-	limit := 5 * time.Millisecond // This covers the replication of the barrier and the leaders' reports.
+	limit := 5 * time.Millisecond // This covers the replication of the markers and the leaders' reports.
 	if c.step == commandStarted {
 		limit = 300 * time.Millisecond
 	}

@@ -86,7 +86,7 @@ func checkIdentical(source, mirrored partitionLog) error {
 }
 
 // checkSealed checks a partition after a failover, and returns its mirrored batches. They must be a prefix of the source's log. They must be followed by
-// an abort marker for each open transaction and by one empty batch, unless there are none.
+// an abort marker for each open transaction, and by nothing else.
 func checkSealed(source, sealed partitionLog) (mirrored partitionLog, err error) {
 	if len(sealed) == 0 {
 		return nil, nil
@@ -96,15 +96,11 @@ func checkSealed(source, sealed partitionLog) (mirrored partitionLog, err error)
 	open, next := mirrored.openTransactions(), mirrored.endOffset()
 	problem := fmt.Errorf("after %d identical batches with the open transactions %v, the source has %s and the destination has %s", n, open, source.from(n),
 		sealed.from(n))
-	if n == 0 || len(added) != len(open)+1 {
+	if n == 0 || len(added) != len(open) {
 		return nil, problem
 	}
-	for i, b := range added {
-		valid := b.isAbort() && open[b.ProducerID]
-		if i == len(added)-1 {
-			valid = b.NumRecords == 0
-		}
-		if !valid || b.FirstOffset != next || b.LastOffsetDelta != 0 {
+	for _, b := range added {
+		if !b.isAbort() || !open[b.ProducerID] || b.FirstOffset != next || b.LastOffsetDelta != 0 {
 			return nil, problem
 		}
 		delete(open, b.ProducerID)

@@ -54,7 +54,7 @@ func TestMirrorFaults(t *testing.T) {
 // TestFailoverAndReverse is one round without random choices.
 func TestFailoverAndReverse(t *testing.T) {
 	source, destination := startPair(t)
-	startRound(t, source, destination, 0).cutOver(cutover{failover: true, step: barrierAppended, victim: oneNode, reverse: true})
+	startRound(t, source, destination, 0).cutOver(cutover{failover: true, step: markerAppended, victim: oneNode, reverse: true})
 }
 
 // startPair starts two reference clusters. The source has short intervals and timeouts, so that each of its faults takes effect within a few seconds.

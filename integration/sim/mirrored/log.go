@@ -27,7 +27,7 @@ func (w *world) openLog(fs vfs.FS, start kafka.Offset) *storage.Log {
 	c.Compact = true
 	l, err := storage.Open(storage.Options{
 		Partition: kafka.TopicPartition{Topic: "mirrored"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(fs, 1000), Config: c,
-		LogStart: start, ProducerExpirationMs: 1 << 50, NowMs: w.Now,
+		LogStart: start, ProducerExpirationMs: 1 << 50, NowMs: w.Now, ProducerReset: func() kafka.ProducerReset { return w.reset },
 	})
 	w.must(err)
 	return l

@@ -2,8 +2,10 @@ package mirrored
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
@@ -61,16 +63,32 @@ func (w *world) checkGap(r *replica) {
 	}
 }
 
-// checkStop requires that a stop point describes the log: one offset for each abort marker and one for the barrier follow the mirrored records.
+// checkStop requires that a stop point describes the log: only the abort markers and any barrier follow the mirrored records.
 func (w *world) checkStop(r *replica, stop mirror.StopPoint) {
 	if stop.AbortedCount > 0 {
 		w.Event("transaction aborted by a failover")
 	}
-	if end := r.log.LogEnd(); end > 0 && stop.EndOffset+kafka.Offset(stop.AbortedCount)+1 != end {
+	added := kafka.Offset(stop.AbortedCount)
+	if w.plan.barrier {
+		added++
+	}
+	if end := r.log.LogEnd(); end > 0 && stop.EndOffset+added != end {
 		w.Failf("StopPoint", "the log ends at %d, but the stop point is %+v", end, stop)
 	}
 	if !w.plan.failover && stop.EndOffset != w.source.log.LogEnd() {
 		w.Failf("StopPoint", "the source ends at %d, but the stop point is %+v", w.source.log.LogEnd(), stop)
+	}
+}
+
+// checkProducers requires that a leader knows each producer that has written to its log since the promotion, so that it would recognize a retry.
+func (w *world) checkProducers(r *replica) {
+	known := r.log.Producers()
+	for next := max(r.log.LogStart(), w.reset.Offset); w.reset.Offset > 0 && next < r.log.LogEnd(); {
+		v, _, err := batch.Next(w.read(r.log, next, 1))
+		w.must(err)
+		if next = v.EndOffset(); !slices.ContainsFunc(known, func(e producer.Entry) bool { return e.ID == v.ProducerID() }) {
+			w.Failf("KnowsNewProducers", "replica %d has forgotten producer %d, which wrote offset %d", r.id, v.ProducerID(), v.BaseOffset())
+		}
 	}
 }
 

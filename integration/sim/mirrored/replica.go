@@ -1,6 +1,8 @@
 package mirrored
 
 import (
+	"errors"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/deletion"
@@ -38,13 +40,21 @@ func newReplica(w *world, id int) *replica {
 	return r
 }
 
-// open recovers the log, which rebuilds the producer state.
-func (r *replica) open() { r.log = r.w.openLog(r.disk, r.log.LogStart()) }
+// open recovers the log, which rebuilds the producer state. The broker's metadata may still lack the producer reset.
+func (r *replica) open() {
+	w, reset := r.w, r.w.reset
+	if w.Chance(3) {
+		w.reset = kafka.ProducerReset{}
+	}
+	r.log = w.openLog(r.disk, r.log.LogStart())
+	w.reset = reset
+}
 
 func (r *replica) assumeRole() {
-	r.follower, r.fetched = replicacore.NewFollower(r.w.epoch), 0
+	r.follower, r.fetched = replicacore.NewFollower(r.w.epoch), kafka.NoOffset
 	if r == r.w.leader {
 		r.log.AssignEpochStart(r.w.epoch, r.log.LogEnd())
+		r.w.checkProducers(r)
 		r.startMirroring()
 	}
 }
@@ -87,7 +97,7 @@ func (r *replica) lead() {
 	case mirror.Mirroring:
 		r.fetchFromSource(l)
 	case mirror.Sealing:
-		r.seal(l)
+		r.seal(l, committed)
 	case mirror.Promoted:
 		r.produce()
 	}
@@ -115,6 +125,12 @@ func (r *replica) fetchFromSource(l core.Log) {
 			return
 		}
 		a, err := r.mirror.HandleFetch(l, request, response)
+		if errors.Is(err, core.ErrAdjacentFiller) { // The operator follows the advice.
+			r.mirror.Interrupt()
+			s.produce()
+			s.commitAll()
+			return
+		}
 		w.must(err)
 		if r.logStart = max(r.logStart, a.LogStart); len(a.Records) > 0 {
 			w.checkGap(r)
@@ -131,17 +147,21 @@ func (r *replica) append(records []byte) {
 	r.w.must(err)
 }
 
-func (r *replica) seal(l core.Log) {
+// seal seals the log. The in-sync followers have fetched up to offset fetched in this leader epoch.
+func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 	w := r.w
-	records, err := core.Seal(l, w.epoch, sealingMs)
+	records, err := core.Seal(l, w.epoch, sealingMs, w.plan.barrier)
 	w.must(err)
-	if r.append(records); r.log.HighWatermark() < r.log.LogEnd() {
+	if r.append(records); fetched < r.log.LogEnd() {
 		return
 	}
 	stop, err := core.StopPointOf(l, sealingMs)
 	w.must(err)
 	w.checkStop(r, stop)
-	w.phase = mirror.Promoted
+	if w.phase = mirror.Promoted; !w.plan.barrier && r.log.LogEnd() > 0 {
+		w.reset = kafka.ProducerReset{Offset: r.log.LogEnd(), LeaderEpoch: w.epoch + 1}
+		w.elect(r)
+	}
 }
 
 // produce appends a batch from a producer of the destination. The producers start one after the other, so that some meet a compacted or rebuilt log.

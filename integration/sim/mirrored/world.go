@@ -27,6 +27,8 @@ type plan struct {
 	noEpochs bool
 	// failover seals the partition without waiting for the source.
 	failover bool
+	// barrier seals the partition as in a cluster with nodes of release 0.9.0.
+	barrier bool
 }
 
 // world is one run.
@@ -40,6 +42,7 @@ type world struct {
 	epoch  kafka.LeaderEpoch
 	phase  mirror.Phase
 	stored mirror.Partition
+	reset  kafka.ProducerReset
 	// sequences holds the next sequence number of each producer of the destination. They have the same IDs as the source's producers.
 	sequences [producerCount]int32
 }
@@ -51,7 +54,7 @@ func Run(seed uint64) sched.Result {
 }
 
 func (w *world) run() {
-	w.plan = plan{unclean: w.Chance(2), compacts: w.Chance(2), deletes: w.Chance(2), noEpochs: w.Chance(3), failover: w.Chance(2)}
+	w.plan = plan{unclean: w.Chance(2), compacts: w.Chance(2), deletes: w.Chance(2), noEpochs: w.Chance(3), failover: w.Chance(2), barrier: w.Chance(3)}
 	w.source = newSource(w)
 	for id := range w.replicas {
 		w.replicas[id] = newReplica(w, id)

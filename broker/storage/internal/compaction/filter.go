@@ -46,7 +46,7 @@ func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 	if err := v.CheckCRC(); err != nil {
 		return dst, err
 	}
-	if v.Barrier() && !planted.Is(planted.CompactProducerBarrier) { // A replica that is built from this log must forget the same producers.
+	if v.Barrier() && !v.Filler() && !planted.Is(planted.CompactProducerBarrier) { // A replica that is built from this log must forget the same producers.
 		return append(dst, v...), nil
 	}
 	discardable, err := f.Transactions.Read(v)
