@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"kvorum/migration/znode"
@@ -84,9 +83,7 @@ func canonicalConfig(path string, data []byte, secret string, show bool) (string
 		case broker, strings.HasPrefix(path, znode.TopicConfigsPath+"/"):
 			continue
 		default:
-			if v, err := parseQuota(value); err == nil {
-				config[key] = strconv.FormatFloat(v, 'g', -1, 64)
-			}
+			config[key] = canonicalQuota(key, value)
 			continue
 		}
 		if config[key] = value; show {

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/config/configdef"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/znode"
 )
 
@@ -18,15 +20,6 @@ func (w *nodeCollector) entity(e image.QuotaEntity) {
 	path := entityPath(e)
 	if w.done[path] {
 		return
-	}
-	for _, n := range []image.QuotaName{e.User, e.ClientID, e.IP} {
-		if !n.Set || n.Default {
-			continue
-		}
-		if err := znode.CheckName(znode.Sanitize(n.Name)); err != nil {
-			w.problem(path, znode.Orphan, fmt.Errorf("%w: its quotas and credentials exist only in the metadata log", err))
-			return
-		}
 	}
 	if w.done == nil {
 		w.done = map[string]bool{}
@@ -45,13 +38,19 @@ func (w *nodeCollector) entity(e image.QuotaEntity) {
 			}
 		}
 	}
+	if err := checkEntityPath(e); err != nil {
+		if len(values) > 0 {
+			w.problem(path, znode.Orphan, fmt.Errorf("%w: its quotas and credentials exist only in the metadata log", err))
+		}
+		return
+	}
 	w.want(Node{Path: path, Data: znode.EncodeConfig(values), same: func(data []byte) bool {
 		have, err := znode.DecodeConfig(data)
 		if err != nil || len(have) != len(values) {
 			return false
 		}
 		for key, text := range have {
-			if want, ok := values[key]; !ok || !sameQuota(want, text) {
+			if want, ok := values[key]; !ok || want != canonicalQuota(key, text) {
 				return false
 			}
 		}
@@ -59,14 +58,30 @@ func (w *nodeCollector) entity(e image.QuotaEntity) {
 	}})
 }
 
-// sameQuota reports whether two values are equal. It compares them numerically if both are numbers, so 10 equals 10.0.
-func sameQuota(a, b string) bool {
-	if a == b {
-		return true
+// canonicalQuota returns the text that quotaText gives for a stored quota. It returns the text unchanged if brokers cannot parse it, so that such a
+// znode is reported and rewritten.
+func canonicalQuota(key, text string) string {
+	v, err := parseQuota(key, text)
+	if err == nil && zkmode.IsIntegerQuota(key) {
+		_, err = strconv.ParseInt(text, 10, 64)
 	}
-	x, err1 := parseQuota(a)
-	y, err2 := parseQuota(b)
-	return err1 == nil && err2 == nil && x == y
+	if err != nil {
+		return text
+	}
+	return quotaText(key, v)
+}
+
+// checkEntityPath returns an error if an entity has no znode that brokers can start with.
+func checkEntityPath(e image.QuotaEntity) error {
+	if e.IP.Set && escaped(entityPath(e)) {
+		return fmt.Errorf("brokers in ZooKeeper mode cannot resolve the address %.60q", e.IP.Name)
+	}
+	for _, n := range []image.QuotaName{e.User, e.ClientID, e.IP} {
+		if err := zkmode.CheckName(znode.Sanitize(n.Name)); err != nil && n.Set && !n.Default {
+			return err
+		}
+	}
+	return nil
 }
 
 // entityPath returns the znode path of an entity.
@@ -79,7 +94,7 @@ func entityPath(e image.QuotaEntity) string {
 	}
 	switch {
 	case e.IP.Set:
-		return znode.IPConfigsPath + "/" + name(e.IP)
+		return znode.IPConfigsPath + "/" + strings.ReplaceAll(name(e.IP), "%3A", ":") // Brokers resolve the znode name as it is.
 	case e.User.Set && e.ClientID.Set:
 		return znode.UserClientsPath(name(e.User)) + "/" + name(e.ClientID)
 	case e.User.Set:
@@ -88,31 +103,15 @@ func entityPath(e image.QuotaEntity) string {
 	return znode.ClientConfigsPath + "/" + name(e.ClientID)
 }
 
-// fractional lists the quotas that Kafka stores as doubles. The others are integers (QuotaConfig).
-var fractional = map[string]bool{"request_percentage": true, "controller_mutation_rate": true}
-
 // quotaText formats a quota as Kafka does. Integers have no fraction. Doubles follow java.lang.Double.toString, which always includes a fraction.
 func quotaText(key string, v float64) string {
-	if !fractional[key] && v == math.Trunc(v) && math.Abs(v) < 1<<63 {
-		return strconv.FormatInt(int64(v), 10)
+	switch {
+	case !zkmode.IsIntegerQuota(key):
+		return configdef.Value{Type: configdef.Double, Real: v}.String()
+	case v >= math.MaxInt64: // As a double, Long.MAX_VALUE is rounded up and no longer fits in a long.
+		return strconv.FormatInt(math.MaxInt64, 10)
 	}
-	if abs := math.Abs(v); v != 0 && (abs < 1e-3 || abs >= 1e7) {
-		text := strconv.FormatFloat(v, 'E', -1, 64)
-		mantissa, exponent, _ := strings.Cut(text, "E")
-		if !strings.Contains(mantissa, ".") {
-			mantissa += ".0"
-		}
-		n, err := strconv.Atoi(exponent)
-		if err != nil {
-			panic("convert: " + text) // FormatFloat always writes a numeric exponent
-		}
-		return mantissa + "E" + strconv.Itoa(n)
-	}
-	text := strconv.FormatFloat(v, 'f', -1, 64)
-	if !strings.Contains(text, ".") {
-		text += ".0"
-	}
-	return text
+	return strconv.FormatInt(int64(v), 10)
 }
 
 // resource identifies an ACL resource. One znode holds all ACLs of a resource.
@@ -133,9 +132,15 @@ func (w *nodeCollector) acls(resources map[resource]bool) {
 	}
 	rules := map[resource][]znode.ACLEntry{}
 	for a := range w.im.ACLs() {
-		if r := resourceOf(a); resources[r] {
-			rules[r] = append(rules[r], znode.ACLEntry{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType})
+		r := resourceOf(a)
+		if !resources[r] {
+			continue
 		}
+		if err := zkmode.CheckACL(a); err != nil {
+			w.problem(znode.ACLPath(r.pattern, r.kind, r.name), znode.Orphan, fmt.Errorf("%w: an ACL of %.60q exists only in the metadata log", err, a.Principal))
+			continue
+		}
+		rules[r] = append(rules[r], znode.ACLEntry{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType})
 	}
 	order := make([]resource, 0, len(resources))
 	for r := range resources {
@@ -151,12 +156,8 @@ func (w *nodeCollector) acls(resources map[resource]bool) {
 
 // rules adds the ACL znode of one resource.
 func (w *nodeCollector) rules(r resource, entries []znode.ACLEntry) {
-	if err := znode.CheckName(r.name); err != nil { // AclAuthorizer also rejects such ACLs
-		if len(entries) > 0 {
-			w.problem(znode.ACLPath(r.pattern, r.kind, r.name), znode.Orphan,
-				fmt.Errorf("%w: its %d ACLs exist only in the metadata log and are not visible to brokers in ZooKeeper mode", err, len(entries)))
-		}
-		return
+	if zkmode.CheckName(r.name) != nil {
+		return // Each ACL of the resource has been reported.
 	}
 	sortEntries(entries)
 	node := znode.ACLs{Pattern: r.pattern, Type: r.kind, Name: r.name, Entries: slices.Compact(entries)}

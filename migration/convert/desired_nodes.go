@@ -1,8 +1,6 @@
 package convert
 
 import (
-	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -25,6 +23,8 @@ type Node struct {
 	always bool
 	// same reports whether existing data is equivalent to Data, so that a znode is not rewritten only because its formatting differs.
 	same func(data []byte) bool
+	// update, if not nil, returns the data that replaces the data of an existing znode, instead of Data.
+	update func(data []byte) []byte
 }
 
 // WriteOptions holds the inputs that dual write needs in addition to the image.
@@ -34,6 +34,8 @@ type WriteOptions struct {
 	// Secret is the brokers' password.encoder.secret. Random returns fresh bytes for the salt and initialization vector of each password.
 	Secret string
 	Random func() [saltBytes + 16]byte
+	// Cipher is the brokers' password.encoder.cipher.algorithm. If it is empty, a znode keeps the cipher of its passwords, or gets Kafka's default.
+	Cipher string
 }
 
 // Wanted holds the znodes that an image requires, and the problems for metadata that ZooKeeper cannot represent or that cannot be written.
@@ -205,75 +207,12 @@ func (w *nodeCollector) partition(topic string, id kafka.PartitionID, p *image.P
 	s := znode.PartitionState{
 		ControllerEpoch: w.o.ControllerEpoch, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, ISR: p.ISR, RecoveryState: int8(p.Recovery),
 	}
+	if len(s.ISR) == 0 {
+		s.ISR = p.ELR // ZooKeeper mode elects only from the ISR, and these replicas have all committed records.
+	}
 	w.want(Node{Path: znode.StatePath(topic, id), Data: s.Encode(), Version: int32(p.PartitionEpoch), same: func(data []byte) bool {
 		have, err := znode.DecodePartitionState(data)
 		return err == nil && have.Leader == s.Leader && have.LeaderEpoch == s.LeaderEpoch && have.RecoveryState == s.RecoveryState && sameSet(have.ISR, s.ISR)
-	}})
-}
-
-// config adds the config znode of a topic or broker. A topic always has one. A broker has one only if it has dynamic configs.
-func (w *nodeCollector) config(r image.Resource) {
-	var values map[string]string
-	if c := w.im.Config(r); c != nil {
-		values = c.Values()
-	}
-	switch {
-	case r.Type == image.ResourceTopic && w.im.TopicByName(r.Name) == nil:
-		w.gone(znode.TopicConfigPath(r.Name))
-	case r.Type == image.ResourceTopic:
-		w.want(Node{Path: znode.TopicConfigPath(r.Name), Data: znode.EncodeConfig(values), always: true, same: sameConfig(values)})
-	case r.Type == image.ResourceBroker:
-		w.brokerConfig(znode.BrokerConfigsPath+"/"+znode.EntityNode(r.Name), values)
-	case len(values) > 0:
-		w.problem(fmt.Sprintf("/config (resource type %d)/%s", r.Type, r.Name), znode.Orphan,
-			errors.New("ZooKeeper cannot store this config: it exists only in the metadata log"))
-	}
-}
-
-func sameConfig(want map[string]string) func([]byte) bool {
-	return func(data []byte) bool {
-		have, err := znode.DecodeConfig(data)
-		return err == nil && len(have) == len(want) && (len(want) == 0 || reflect.DeepEqual(have, want))
-	}
-}
-
-// brokerConfig adds the config znode of a broker, with passwords encrypted.
-func (w *nodeCollector) brokerConfig(path string, values map[string]string) {
-	if len(values) == 0 {
-		w.gone(path)
-		return
-	}
-	sealed := map[string]string{}
-	for key, value := range values {
-		if sealed[key] = value; !IsPassword(key) {
-			continue
-		}
-		if w.o.Secret == "" {
-			w.problem(path, znode.Blocking, fmt.Errorf("%s cannot be encrypted without password.encoder.secret", key))
-			return
-		}
-		text, err := EncodePassword(w.o.Secret, value, w.o.Random())
-		if err != nil {
-			w.problem(path, znode.Blocking, fmt.Errorf("%s: %w", key, err))
-			return
-		}
-		sealed[key] = text
-	}
-	secret := w.o.Secret
-	w.want(Node{Path: path, Data: znode.EncodeConfig(sealed), same: func(data []byte) bool {
-		have, err := znode.DecodeConfig(data)
-		if err != nil || len(have) != len(values) {
-			return false
-		}
-		for key, value := range have {
-			if IsPassword(key) {
-				value, err = DecodePassword(secret, value)
-			}
-			if want, ok := values[key]; !ok || err != nil || want != value {
-				return false
-			}
-		}
-		return true
 	}})
 }
 

@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/znode"
 )
 
@@ -56,7 +57,7 @@ func TestNamesRoundTripOrAreReported(t *testing.T) {
 	tree := znode.NewTree()
 	for _, w := range Writes(tree, wanted.Nodes) {
 		for _, part := range strings.Split(w.Path, "/")[1:] {
-			if err := znode.CheckName(part); err != nil {
+			if err := zkmode.CheckName(part); err != nil {
 				t.Errorf("write to invalid path %q: %v", w.Path, err)
 			}
 		}

@@ -15,19 +15,12 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf16"
+
+	"kvorum/metadatalog/zkmode"
 )
 
-// passwordKeys lists the dynamic broker configs of type password, whose values are encrypted in ZooKeeper
-// (DynamicBrokerConfig.DynamicPasswordConfigs). They are matched by suffix because a name may have a "listener.name.X." prefix.
-var passwordKeys = []string{
-	"ssl.keystore.password", "ssl.key.password", "ssl.truststore.password", "ssl.keystore.key",
-	"ssl.keystore.certificate.chain", "ssl.truststore.certificates", "sasl.jaas.config",
-}
-
-// IsPassword reports whether a broker config is a password.
-func IsPassword(key string) bool {
-	return slices.ContainsFunc(passwordKeys, func(end string) bool { return strings.HasSuffix(key, end) })
-}
+// IsPassword reports whether a broker config is encrypted in ZooKeeper.
+func IsPassword(key string) bool { return zkmode.IsPassword(key) }
 
 const (
 	// maxIterations limits the CPU time that a znode can demand. Kafka's default is 4096, and a million iterations take less than a second.
@@ -39,7 +32,8 @@ const (
 	saltBytes = 256
 
 	newKeyFactory = "PBKDF2WithHmacSHA512"
-	newCipher     = "AES/CBC/PKCS5Padding"
+	cipherCBC     = "AES/CBC/PKCS5Padding"
+	cipherGCM     = "AES/GCM/NoPadding"
 )
 
 // ErrPassword is returned, possibly wrapped, if a password stored in ZooKeeper cannot be decrypted.
@@ -64,9 +58,9 @@ func DecodePassword(secret, text string) (string, error) {
 	}
 	var plain []byte
 	switch algorithm := fields["cipherAlgorithm"]; algorithm {
-	case "AES/CBC/PKCS5Padding":
+	case cipherCBC:
 		plain, err = openCBC(block, iv, sealed)
-	case "AES/GCM/NoPadding":
+	case cipherGCM:
 		plain, err = openGCM(block, iv, sealed)
 	default:
 		return "", fmt.Errorf("unsupported password cipher %s: must be AES/CBC/PKCS5Padding or AES/GCM/NoPadding", algorithm)
@@ -160,9 +154,24 @@ func openGCM(block cipher.Block, iv, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
+// isGCM reports whether a password.encoder.cipher.algorithm uses GCM. Brokers take the cipher from the stored password, but the type of its parameters
+// from their own config. Brokers with GCM therefore read only GCM, and other brokers never do.
+func isGCM(algorithm string) bool { return strings.HasPrefix(algorithm, "AES/GCM/") }
+
+// cipherOf returns the cipher of an encrypted password, or "" if the text is malformed.
+func cipherOf(text string) string {
+	fields, _ := passwordFields(text)
+	return fields["cipherAlgorithm"]
+}
+
 // EncodePassword encrypts a password config with the defaults of Kafka 3.9. random provides the salt and the initialization vector, and must hold 272
 // fresh random bytes for each password.
 func EncodePassword(secret, password string, random [saltBytes + aes.BlockSize]byte) (string, error) {
+	return encodePassword(secret, cipherCBC, password, random)
+}
+
+// encodePassword is like EncodePassword, for brokers with the given password.encoder.cipher.algorithm.
+func encodePassword(secret, algorithm, password string, random [saltBytes + aes.BlockSize]byte) (string, error) {
 	b64 := base64.StdEncoding.EncodeToString
 	salt, iv := random[:saltBytes], random[saltBytes:]
 	fields := map[string]string{
@@ -172,11 +181,21 @@ func EncodePassword(secret, password string, random [saltBytes + aes.BlockSize]b
 	if err != nil {
 		return "", err
 	}
-	n := block.BlockSize() - len(password)%block.BlockSize()
-	plain := append([]byte(password), slices.Repeat([]byte{byte(n)}, n)...)
-	sealed := make([]byte, len(plain))
-	cipher.NewCBCEncrypter(block, iv).CryptBlocks(sealed, plain)
+	var sealed []byte
+	var tagLength string
+	if isGCM(algorithm) {
+		gcm, err := cipher.NewGCM(block)
+		if err != nil {
+			return "", err
+		}
+		algorithm, iv, tagLength = cipherGCM, iv[:gcm.NonceSize()], fmt.Sprint(",authenticationTagLength:", 8*gcm.Overhead())
+		sealed = gcm.Seal(nil, iv, []byte(password), nil)
+	} else {
+		n := block.BlockSize() - len(password)%block.BlockSize()
+		algorithm, sealed = cipherCBC, append([]byte(password), slices.Repeat([]byte{byte(n)}, n)...)
+		cipher.NewCBCEncrypter(block, iv).CryptBlocks(sealed, sealed)
+	}
 	return fmt.Sprintf(
-		"initializationVector:%s,keyLength:%d,salt:%s,keyFactoryAlgorithm:%s,cipherAlgorithm:%s,iterations:%d,passwordLength:%d,encryptedPassword:%s",
-		b64(iv), newKeyBits, b64(salt), newKeyFactory, newCipher, newIterations, len(utf16.Encode([]rune(password))), b64(sealed)), nil
+		"initializationVector:%s,keyLength:%d,salt:%s,keyFactoryAlgorithm:%s,cipherAlgorithm:%s,iterations:%d,passwordLength:%d,encryptedPassword:%s%s",
+		b64(iv), newKeyBits, b64(salt), newKeyFactory, algorithm, newIterations, len(utf16.Encode([]rune(password))), b64(sealed), tagLength), nil
 }

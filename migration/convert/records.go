@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 
+	"kvorum/config/configdef"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/znode"
 )
 
@@ -168,7 +168,7 @@ func (c *converter) entity(n znode.ConfigNode, parts ...record.QuotaEntity) {
 		if parts[0].EntityType == record.QuotaUser && len(parts) == 1 && (key == znode.ScramSHA256 || key == znode.ScramSHA512) {
 			continue
 		}
-		value, err := parseQuota(n.Config[key])
+		value, err := parseQuota(key, n.Config[key])
 		if err != nil {
 			c.fail(n.Path, fmt.Errorf("%s: %w", key, err))
 			continue
@@ -178,9 +178,10 @@ func (c *converter) entity(n znode.ConfigNode, parts ...record.QuotaEntity) {
 }
 
 // parseQuota parses a quota value, which ZooKeeper stores as text.
-func parseQuota(text string) (float64, error) {
-	v, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
+func parseQuota(key, text string) (float64, error) {
+	parsed, err := configdef.ParseType(key, configdef.Double, text)
+	v := parsed.Real
+	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) && zkmode.IsIntegerQuota(key) {
 		return 0, fmt.Errorf("invalid quota value %.40q: not a number", text)
 	}
 	return v, nil

@@ -3,6 +3,7 @@ package convert
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/znode"
 )
 
@@ -100,13 +102,16 @@ func (d *recordGenerator) entities() {
 				return record.QuotaEntity{EntityType: kind}
 			}
 			name := d.name(kind)
+			if kind == "ip" {
+				name = rapid.SampledFrom([]string{"127.0.0.9", "::1", "localhost"}).Draw(d.t, "address")
+			}
 			return record.QuotaEntity{EntityType: kind, EntityName: &name}
 		}
 		entity := [][]record.QuotaEntity{{part("user")}, {part("client-id")}, {part("user"), part("client-id")},
 			{part("ip")}}[rapid.IntRange(0, 3).Draw(d.t, "kind")]
 		key := rapid.SampledFrom([]string{"producer_byte_rate", "request_percentage", "controller_mutation_rate"}).Draw(d.t, "key")
 		value := float64(rapid.Int64Range(0, 1<<50).Draw(d.t, "value"))
-		if fractional[key] {
+		if !zkmode.IsIntegerQuota(key) {
 			value = rapid.Float64Range(0, 1e12).Draw(d.t, "fraction")
 		}
 		d.add(&record.ClientQuotaRecord{Entity: entity, Key: key, Value: value})
@@ -262,6 +267,7 @@ func TestQuotaText(t *testing.T) {
 		{"producer_byte_rate", 10485760, "10485760"}, {"producer_byte_rate", 0, "0"}, {"connection_creation_rate", 10, "10"},
 		{"request_percentage", 55.5, "55.5"}, {"controller_mutation_rate", 100, "100.0"}, {"request_percentage", 12345678, "1.2345678E7"},
 		{"request_percentage", 1e7, "1.0E7"}, {"request_percentage", 0.0005, "5.0E-4"}, {"request_percentage", 0, "0.0"},
+		{"producer_byte_rate", math.MaxInt64, "9223372036854775807"}, {"consumer_byte_rate", 5.0000001, "5"}, {"request_percentage", math.Inf(1), "Infinity"},
 	} {
 		if got := quotaText(c.key, c.v); got != c.want {
 			t.Errorf("%s %v: got %s, want %s", c.key, c.v, got, c.want)

@@ -42,6 +42,9 @@ func (d *differ) node(n Node) {
 		d.bumpVersion(n, 0)
 	case n.same == nil:
 	case !n.same(have.Data):
+		if n.update != nil {
+			n.Data = n.update(have.Data)
+		}
 		d.out = append(d.out, znode.Write{Op: znode.Set, Path: n.Path, Data: n.Data, Version: have.Version})
 		d.bumpVersion(n, have.Version+1)
 	default:
@@ -94,8 +97,13 @@ func Extra(tree *znode.Tree, im *image.Image, wanted []Node) []Node {
 	for _, name := range tree.Children(znode.BrokerConfigsPath) {
 		// A broker config znode without values has no effect, and ZooKeeper mode leaves such znodes behind.
 		path := znode.BrokerConfigsPath + "/" + name
-		if n, _ := tree.Get(path); !emptyConfig(n.Data) {
+		if n, _ := tree.Get(path); !emptyConfig(n.Data) || escaped(name) {
 			e.gone(path)
+		}
+	}
+	for _, name := range tree.Children(znode.IPConfigsPath) {
+		if escaped(name) {
+			e.gone(znode.IPConfigsPath + "/" + name)
 		}
 	}
 	for _, root := range []string{znode.UserConfigsPath, znode.ClientConfigsPath, znode.IPConfigsPath} {
@@ -113,6 +121,10 @@ func Extra(tree *znode.Tree, im *image.Image, wanted []Node) []Node {
 	}
 	return e.out
 }
+
+// escaped reports whether a znode name has an escape sequence. Brokers do not unescape broker IDs and IP addresses, and fail to start on such a znode
+// even if it is empty.
+func escaped(name string) bool { return strings.Contains(name, "%") }
 
 // extra collects the znodes that are not in the image.
 type extra struct {

@@ -37,6 +37,8 @@ type Config struct {
 	Fence *zk.Fence
 	// Secret is the brokers' password.encoder.secret, or "" if they have none.
 	Secret string
+	// Cipher is the brokers' password.encoder.cipher.algorithm, or "" if it is unknown.
+	Cipher string
 	// Read is a tree that Client.Read returned after the claim, for use by the first reconciliation. If it is nil, the Mirror reads ZooKeeper itself.
 	// The Mirror modifies the tree and releases it after that reconciliation.
 	Read *znode.Tree
@@ -187,7 +189,8 @@ func (m *Mirror) refence(ctx context.Context) error {
 
 // write reads the znodes that the image may affect and writes the differences.
 func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
-	options := convert.WriteOptions{ControllerEpoch: m.config.Fence.Migration.Value.ControllerEpoch, Secret: m.config.Secret, Random: random}
+	options := convert.WriteOptions{ControllerEpoch: m.config.Fence.Migration.Value.ControllerEpoch, Secret: m.config.Secret, Cipher: m.config.Cipher,
+		Random: random}
 	report := Report{Reconciled: m.at == nil}
 	var tree *znode.Tree
 	var wanted convert.Wanted

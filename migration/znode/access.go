@@ -133,7 +133,7 @@ func readEntry(o object) (ACLEntry, error) {
 			return ACLEntry{}, err
 		}
 	}
-	if kind, name, ok := strings.Cut(texts[0], ":"); !ok || kind == "" || name == "" {
+	if !strings.Contains(texts[0], ":") {
 		return ACLEntry{}, fmt.Errorf("invalid principal %q: expected TYPE:NAME, such as User:alice", shorten([]byte(texts[0])))
 	}
 	operation, err := code(operationNames, "operation", texts[2])
@@ -147,11 +147,11 @@ func readEntry(o object) (ACLEntry, error) {
 	return ACLEntry{Principal: texts[0], Host: texts[1], Operation: operation, Permission: permission}, nil
 }
 
-// code returns the code for a name. Like Kafka, it accepts both forms, such as DescribeConfigs and DESCRIBE_CONFIGS.
+// code returns the code for a name. Like Kafka, it ignores case. Brokers do not enforce an ACL for DESCRIBE_CONFIGS, so the copy must not
+// turn it into an ACL for DescribeConfigs.
 func code(names []string, noun, text string) (int8, error) {
-	plain := strings.ReplaceAll(text, "_", "")
 	for i, name := range names {
-		if name != "" && strings.EqualFold(name, plain) {
+		if name != "" && strings.EqualFold(name, text) {
 			return int8(i), nil
 		}
 	}
@@ -240,7 +240,7 @@ func principal(o object, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%q: %w", name, err)
 	}
-	if kind, rest, ok := strings.Cut(text, ":"); !ok || kind == "" || rest == "" {
+	if !strings.Contains(text, ":") {
 		return "", fmt.Errorf("%q has invalid principal %q: expected TYPE:NAME, such as User:alice", name, shorten([]byte(text)))
 	}
 	return text, nil

@@ -65,7 +65,7 @@ func DecodeScram(text string) (Scram, error) {
 	var s Scram
 	for name, into := range map[string]*[]byte{"salt": &s.Salt, "stored_key": &s.StoredKey, "server_key": &s.ServerKey} {
 		value, err := base64.StdEncoding.DecodeString(fields[name])
-		if err != nil || len(value) == 0 {
+		if _, ok := fields[name]; !ok || err != nil || len(value) == 0 && name != "salt" { // Kafka allows an empty salt.
 			return Scram{}, fmt.Errorf("invalid SCRAM credential: %s is missing or is not base64", name)
 		}
 		*into = value

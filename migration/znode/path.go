@@ -105,23 +105,6 @@ func Parent(path string) string {
 	return "/"
 }
 
-// CheckName returns an error if name is not a valid znode name (PathUtils.validatePath). Java represents characters above U+FFFF as surrogate pairs,
-// which ZooKeeper rejects.
-func CheckName(name string) error {
-	switch {
-	case name == "", name == ".", name == "..":
-		return fmt.Errorf("ZooKeeper does not allow the znode name %q", name)
-	case strings.Contains(name, "/"):
-		return fmt.Errorf("ZooKeeper does not allow / in the znode name %q", shorten([]byte(name)))
-	}
-	for _, r := range name {
-		if r <= 0x1f || r >= 0x7f && r <= 0x9f || r >= 0xd800 && r <= 0xf8ff || r >= 0xfff0 {
-			return fmt.Errorf("ZooKeeper does not allow the character %U in the znode name %q", r, shorten([]byte(name)))
-		}
-	}
-	return nil
-}
-
 // Sanitize escapes text for use as a znode name, as Kafka's Sanitizer does for users, clients and principals. It uses form encoding, with %20 for ' '
 // and %2A for '*'.
 func Sanitize(name string) string {

@@ -1,8 +1,12 @@
 package znode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/zkmode"
 )
 
 // configs decodes broker configs, quotas and SCRAM credentials.
@@ -10,7 +14,8 @@ func (d *decoder) configs() {
 	for _, name := range d.t.Children(BrokerConfigsPath) {
 		path := BrokerConfigsPath + "/" + name
 		if name != DefaultEntity {
-			if _, err := brokerID(name); err != nil {
+			_, err := brokerID(name)
+			if err = cmp.Or(err, zkmode.CheckResource(image.Resource{Type: image.ResourceBroker, Name: name})); err != nil {
 				d.problem(path, Blocking, err)
 				continue
 			}

@@ -424,7 +424,7 @@ func TestMirrorSkipsUnstorableZNodes(t *testing.T) {
 	apply(ctx, t, m, md.im)
 	config := func(topic string, bytes int) record.Record {
 		value := strings.Repeat("x", bytes)
-		return &record.ConfigRecord{ResourceType: 2, ResourceName: topic, Name: "follower.replication.throttled.replicas", Value: &value}
+		return &record.ConfigRecord{ResourceType: 2, ResourceName: topic, Name: "plugin.padding", Value: &value}
 	}
 	md.add(config("topic-0", 1200<<10), config("topic-2", 20<<20), config("topic-4", 5),
 		&record.AccessControlEntryRecord{ID: kafka.UUID{1}, ResourceType: 2, ResourceName: "team/app", PatternType: 3, Principal: "User:a",
@@ -436,7 +436,7 @@ func TestMirrorSkipsUnstorableZNodes(t *testing.T) {
 	}
 	for topic, has := range map[string]bool{"topic-0": false, "topic-4": true, "topic-2": false} {
 		n, ok, err := c.Get(ctx, znode.TopicConfigPath(topic))
-		if err != nil || !ok || strings.Contains(string(n.Data), "throttled") != has {
+		if err != nil || !ok || strings.Contains(string(n.Data), "padding") != has {
 			t.Errorf("%s: wrong config in ZooKeeper, want the new config: %t (%v)", topic, has, err)
 		}
 	}
