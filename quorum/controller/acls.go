@@ -18,6 +18,7 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 	res := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	denied := authorizeAlterACLs(in)
 	var existing map[image.ACL]bool
+	var znodes aclZNodes
 	var records []record.Message
 	for _, c := range req.Creations {
 		acl := image.ACL{
@@ -33,6 +34,9 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 		}
 		if err == nil && existing == nil {
 			existing = knownACLs(in.Image)
+		}
+		if err == nil && !existing[acl] {
+			err = znodes.add(in, &acl)
 		}
 		if err == nil && !existing[acl] {
 			existing[acl] = true

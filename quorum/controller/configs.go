@@ -153,6 +153,9 @@ func checkConfigChange(in Input, guard *guardrail.Checker, c *configChange) *err
 	if err := checkResourceExists(in, c.resource); err != nil {
 		return err
 	}
+	if err := checkZooKeeperConfigs(in, c.resource, proposed, current); err != nil {
+		return err
+	}
 	return guard.Configure(c.resource, proposed)
 }
 
@@ -187,9 +190,6 @@ func checkConfigWrite(in Input, r image.Resource, key string, value *string) *er
 // checkBalancerConfig rejects a topic config of the balancer while a controller that does not know it can still take over. Such a controller would reject
 // every other config change to the topic.
 func checkBalancerConfig(in Input, key string) *errcode.Error {
-	if in.Migrating() {
-		return errcode.New(errcode.InvalidConfig, "Cannot set %s until the migration from ZooKeeper is finalized, because ZooKeeper mode does not support it.", key)
-	}
 	if err := CheckVoterSupport(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "set "+key); err != nil {
 		return errcode.New(errcode.InvalidConfig, "%s", err.Message)
 	}

@@ -82,6 +82,9 @@ func addPartitions(in Input, guard *guardrail.Checker, req *kmsg.CreatePartition
 	if err := checkListLimit(int(req.Count), "partitions of one topic"); err != nil {
 		return records, err
 	}
+	if err := checkZooKeeperAssignment(in, topic, assigned); err != nil {
+		return records, err
+	}
 	if err := guard.Grow(topic, int(req.Count)); err != nil {
 		return records, err
 	}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -110,6 +111,9 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	if err != nil {
 		return done, err
 	}
+	if err := checkZooKeeperAssignment(c.in, nil, assigned); err != nil {
+		return done, err
+	}
 	planned := guardrail.Topic{Name: req.Topic, Partitions: len(assigned), ReplicationFactor: len(assigned[0]), Configs: values}
 	guarded := c.guard.Active() && !createsDeadLetterTopic(c.in, req, values)
 	if guarded {
@@ -191,7 +195,7 @@ func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]s
 			return nil, err
 		}
 	}
-	return values, checkResourceConfig(in, resource, values, nil)
+	return values, cmp.Or(checkResourceConfig(in, resource, values, nil), checkZooKeeperConfigs(in, resource, values, nil))
 }
 
 // assign returns the replica assignment for a new topic's partitions.

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/protocol/errcode"
 )
 
@@ -58,7 +59,7 @@ func AlterClientQuotas(in Input, req *kmsg.AlterClientQuotasRequest) (Decision, 
 			err = errcode.New(errcode.InvalidRequest, "Ignoring duplicate entity %s", text)
 			count[text] = 0
 		default:
-			changes, err = alterQuota(in.Image, entities[i], e.Ops)
+			changes, err = alterQuota(in, entities[i], e.Ops)
 		}
 		records = append(records, changes...)
 		r := kmsg.NewAlterClientQuotasResponseEntry()
@@ -128,13 +129,13 @@ func duplicateQuotaKey(ops []kmsg.AlterClientQuotasRequestEntryOp) bool {
 }
 
 // alterQuota returns the records for the changes to one entity.
-func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuotasRequestEntryOp) ([]record.Message, *errcode.Error) {
+func alterQuota(in Input, parts []entityPart, ops []kmsg.AlterClientQuotasRequestEntryOp) ([]record.Message, *errcode.Error) {
 	entity, keys, err := checkQuotaEntity(parts)
 	if err != nil {
 		return nil, err
 	}
 	var records []record.Message
-	current := im.ClientQuota(entity)
+	current := in.Image.ClientQuota(entity)
 	for _, op := range ops {
 		value, have := 0.0, false
 		if current != nil {
@@ -152,6 +153,9 @@ func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuota
 			}
 			if have && value == op.Value {
 				continue
+			}
+			if err := in.untilFinalized(errcode.InvalidRequest, "set "+op.Key, zkmode.CheckQuota(entity, op.Key, op.Value)); err != nil {
+				return nil, err
 			}
 			r.Value = op.Value
 		}

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -31,6 +32,9 @@ func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.D
 	for i := range credentials {
 		c := &credentials[i]
 		err := checkRestoredUser(in.Image, req.Subject, c)
+		if err == nil {
+			err = in.untilFinalized(errcode.UnacceptableCredential, "store this credential", zkmode.CheckCredential(req.Subject, c.Salt))
+		}
 		if err == nil && seen[c.Mechanism] {
 			err = errcode.New(errcode.DuplicateResource, "duplicate mechanism %d", c.Mechanism)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/protocol/errcode"
 )
 
@@ -66,7 +67,7 @@ func scramChanges(in Input, req *kmsg.AlterUserSCRAMCredentialsRequest) (users [
 		add(d.Name, func() scramChange { return deleteScram(in.Image, d) })
 	}
 	for _, u := range req.Upsertions {
-		add(u.Name, func() scramChange { return upsertScram(in.Image, u) })
+		add(u.Name, func() scramChange { return upsertScram(in, u) })
 	}
 	return users, changes
 }
@@ -94,8 +95,8 @@ func deleteScram(im *image.Image, d kmsg.AlterUserSCRAMCredentialsRequestDeletio
 	return scramChange{record: &record.RemoveUserScramCredentialRecord{Name: d.Name, Mechanism: d.Mechanism}}
 }
 
-func upsertScram(im *image.Image, u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) scramChange {
-	err := checkScram(im, u.Name, u.Mechanism)
+func upsertScram(in Input, u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) scramChange {
+	err := checkScram(in.Image, u.Name, u.Mechanism)
 	switch {
 	case err != nil:
 	case u.Iterations < minScramIterations:
@@ -104,6 +105,8 @@ func upsertScram(im *image.Image, u kmsg.AlterUserSCRAMCredentialsRequestUpserti
 		err = errcode.New(errcode.UnacceptableCredential, "Too many iterations")
 	case len(u.SaltedPassword) == 0: // anyone could derive the keys of an empty salted password
 		err = errcode.New(errcode.UnacceptableCredential, "The salted password must not be empty")
+	default:
+		err = in.untilFinalized(errcode.UnacceptableCredential, "store this credential", zkmode.CheckCredential(u.Name, u.Salt))
 	}
 	if err != nil {
 		return scramChange{err: err}

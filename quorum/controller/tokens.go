@@ -10,6 +10,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/protocol/errcode"
 )
 
@@ -68,6 +69,10 @@ func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*
 			return nil, codeOnlyError(errcode.InvalidPrincipalType)
 		}
 		token.Renewers = append(token.Renewers, r.PrincipalType+":"+r.PrincipalName)
+	}
+	principals := append([]string{token.Owner, token.Requester}, token.Renewers...)
+	if err := in.untilFinalized(errcode.InvalidRequest, "create this token", zkmode.CheckToken(principals)); err != nil {
+		return nil, err
 	}
 	life := in.Settings.DelegationTokenMaxMs
 	if req.MaxLifetimeMillis > 0 {
