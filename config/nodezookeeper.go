@@ -19,6 +19,8 @@ type ZooKeeper struct {
 	SetACL bool
 	// Secret is the brokers' password.encoder.secret, or empty if they have none.
 	Secret string
+	// Cipher is the brokers' password.encoder.cipher.algorithm, or empty if it is not set.
+	Cipher string
 }
 
 // Migration configures how a controller migrates a cluster from ZooKeeper.
@@ -55,6 +57,9 @@ func (p *nodeParser) zooKeeperConnection() ZooKeeper {
 		Connect: p.value("zookeeper.connect").Text, SessionTimeout: p.millis("zookeeper.session.timeout.ms"),
 		JAASFile: p.value("kvorum.zookeeper.jaas.file").Text, DigestFile: p.value("kvorum.zookeeper.digest.file").Text,
 		SetACL: p.value("zookeeper.set.acl").Bool, Secret: p.value("password.encoder.secret").Text,
+	}
+	if cipher := "password.encoder.cipher.algorithm"; p.set(cipher) {
+		z.Cipher = p.value(cipher).Text
 	}
 	if p.value(enable).Bool {
 		z.TLS = map[string]string{}

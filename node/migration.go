@@ -30,7 +30,7 @@ func openMigration(m *config.Migration, meta *nodedir.MetaProperties, dial link.
 		return nil, err
 	}
 	return run.New(run.Config{
-		Node: meta.NodeID, ClusterID: meta.ClusterID, Secret: m.Secret, Listener: m.Listener, OnCommand: m.OnCommand,
+		Node: meta.NodeID, ClusterID: meta.ClusterID, Secret: m.Secret, Cipher: m.Cipher, Listener: m.Listener, OnCommand: m.OnCommand,
 		ZooKeeper: zk.Config{Connect: m.Connect, SessionTimeout: m.SessionTimeout, Security: security, Log: logger},
 		Dial:      dial, Log: logger,
 	})

@@ -22,6 +22,8 @@ type Config struct {
 	ZooKeeper zk.Config
 	// Secret is the brokers' password.encoder.secret, or "" if they have none.
 	Secret string
+	// Cipher is the brokers' password.encoder.cipher.algorithm, or "" if it is not set.
+	Cipher string
 	// Listener is inter.broker.listener.name, the listener on which brokers in ZooKeeper mode receive controller requests.
 	Listener string
 	// OnCommand delays claiming ZooKeeper until Start is called.
