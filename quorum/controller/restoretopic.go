@@ -108,6 +108,9 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 			return err
 		}
 	}
+	if err := checkZooKeeperConfigs(in, resource, t.Configs, nil); err != nil {
+		return err
+	}
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if len(p.ISR) == 0 || len(p.Directories) != len(p.Replicas) || p.LeaderEpoch+1 <= 0 || p.PartitionEpoch+1 <= 0 {
