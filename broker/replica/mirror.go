@@ -13,7 +13,7 @@ func (ps *Partitions) ProducerReset(topic kafka.TopicID, id kafka.PartitionID) k
 	return mirrorstate.ResetOf(ps.image.Load(), topic, id)
 }
 
-// Settled reports whether core.Leader.Settled holds. It returns a protocol error unless this broker is the leader in the given epoch.
+// Settled reports whether core.Leader.Converged holds. It returns a protocol error unless this broker is the leader in the given epoch.
 func (p *Partition) Settled(epoch kafka.LeaderEpoch) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -21,7 +21,7 @@ func (p *Partition) Settled(epoch kafka.LeaderEpoch) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return leader.Settled(), nil
+	return leader.Converged(), nil
 }
 
 // CheckMirrorAppend returns a protocol error unless this broker is the leader in the given epoch, and has enough in-sync replicas and disk space. The

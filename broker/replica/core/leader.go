@@ -192,9 +192,9 @@ func (l *Leader) Idle(id kafka.BrokerID) bool {
 	return f != nil && l.inISR(id) && f.end == l.end && l.highWatermark == l.end
 }
 
-// Settled reports whether every replica that a clean election can choose has exactly the leader's records. The high watermark does not show that, because a
+// Converged reports whether every replica that a clean election can choose has exactly the leader's records. The high watermark does not show that, because a
 // follower that has not fetched in this epoch may have further records of an earlier leader.
-func (l *Leader) Settled() bool {
+func (l *Leader) Converged() bool {
 	return !l.UnderMinISR() && l.highWatermark == l.end &&
 		!slices.ContainsFunc(l.followers, func(f follower) bool { return l.InMaximalISR(f.id) && f.end != l.end })
 }

@@ -16,6 +16,7 @@ func TestMirrorsAreRestoredPaused(t *testing.T) {
 		s, key := survey(t), statetable.Partition{Topic: eventsID}
 		s.Metadata.Records = slices.Concat(s.Metadata.Records, encode(t,
 			mirrorstate.Mirrors.Put("old", mirror.Mirror{}).Record, mirrorstate.Topics.Put(eventsID, mirror.Topic{Mirror: "old", Phase: phase}).Record,
+			mirrorstate.Resets.Put(key, kafka.ProducerReset{Offset: 25, LeaderEpoch: 1}).Record,
 			mirrorstate.Partitions.Put(key, mirror.Partition{AcceptGapAt: new(kafka.Offset(20)), Stop: &mirror.StopPoint{EndOffset: 25}}).Record))
 		var err error
 		s.Image, err = Fold(s.Metadata.Records)
@@ -30,6 +31,9 @@ func TestMirrorsAreRestoredPaused(t *testing.T) {
 		state, _ := mirrorstate.Read(im, mirrorstate.State{})
 		if !state.Mirrors["old"].Paused || state.Topics[eventsID].Phase != phase || mirrorstate.Credentials(im, "old")["security.protocol"] != "SSL" {
 			t.Errorf("%s: got %+v", phase, state)
+		}
+		if got := mirrorstate.ResetOf(im, eventsID, 0); got.Offset != 25 {
+			t.Errorf("%s: got the producer reset %+v", phase, got)
 		}
 		if got := mirrorstate.Partitions.Has(im, key); got != (phase == mirror.Promoted) {
 			t.Errorf("%s: the partition's entry is retained = %t", phase, got)
