@@ -47,6 +47,7 @@ var confined = map[string][]string{
 	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit"},
 	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit"},
 	"github.com/minio/minio-go/v7":      {"broker/remote/bucket"},
+	"github.com/aws":                    {"security/mskiam"},
 	"github.com/spf13/cobra":            {"cmd"},
 	"github.com/go-zookeeper/zk":        {"migration/zk"},
 	"github.com/jcmturner/gokrb5/v8":    {"internal/testkdc", "security/kerberos"},

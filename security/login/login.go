@@ -1,5 +1,5 @@
-// Package login configures how a client connects to a secured cluster, with TLS and with SASL authentication by password, token or Kerberos. It reads
-// the same client properties as Apache Kafka's tools (--command-config).
+// Package login configures how a client connects to a secured cluster, with TLS and with SASL authentication by password, token, Kerberos or
+// AWS IAM. It reads the same client properties as Apache Kafka's tools (--command-config).
 package login
 
 import (
@@ -19,6 +19,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/reload"
 	"kvorum/security/expiry"
+	"kvorum/security/mskiam"
 	"kvorum/security/stores"
 )
 
@@ -96,6 +97,9 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 		if err = s.configureTLS(p); err != nil {
 			return nil, err
 		}
+	}
+	if protocol == kafka.SASLPlaintext && mskiam.Selected(p) {
+		return nil, fmt.Errorf("IAM authentication requires TLS, because a signed request can be replayed; set security.protocol=%s", kafka.SASLSSL)
 	}
 	if protocol == kafka.SASLPlaintext || protocol == kafka.SASLSSL {
 		s.sasl, err = mechanism(p)
@@ -189,8 +193,10 @@ func content(p map[string]string, file, inline string) (text []byte, from string
 
 // mechanism builds the SASL mechanism from the sasl.* properties.
 func mechanism(p map[string]string) (sasl.Mechanism, error) {
-	name, mechanisms := strings.TrimSpace(p["sasl.mechanism"]), config.SASLMechanisms()
+	name, mechanisms := strings.TrimSpace(p["sasl.mechanism"]), append(config.SASLMechanisms(), mskiam.Name)
 	switch {
+	case mskiam.Selected(p):
+		return mskiam.New(p)
 	case name == "" && !strings.Contains(p["sasl.jaas.config"], "Krb5LoginModule"):
 		return nil, fmt.Errorf("sasl.mechanism is not set, which means Kerberos (GSSAPI); set it to one of %s", strings.Join(mechanisms, ", "))
 	case name != "" && !slices.Contains(mechanisms, name):

@@ -20,6 +20,7 @@ import (
 	"kvorum/admin/internal/failure"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/security/mskiam"
 )
 
 // ResponseTimeout is the timeout for requests that a healthy node handles immediately. A node that exceeds it counts as unresponsive. A hung process still
@@ -115,6 +116,11 @@ func Reasons(addresses []string, failed []error) string {
 
 // UnreachableError returns the error for brokers that all failed to serve this client. It adds a hint if the individual errors do not show the cause.
 func UnreachableError(addresses []string, failed []error) error {
+	for _, err := range failed {
+		if errors.Is(err, mskiam.ErrSigning) { // The broker is reachable, and the cause is the same for every address.
+			return err
+		}
+	}
 	all := Reasons(addresses, failed)
 	switch {
 	case slices.ContainsFunc(failed, isAuthenticationError):

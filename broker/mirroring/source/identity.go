@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -147,6 +148,9 @@ func (c *Cluster) Redact(err error) error {
 	return id.redact(err)
 }
 
+// secretName matches the properties and JAAS options whose values are secret.
+var secretName = regexp.MustCompile(`(?i)(password|secret|secretAccessKey|sessionToken)$`)
+
 func (id *identity) redact(err error) error {
 	if err == nil {
 		return nil
@@ -154,7 +158,7 @@ func (id *identity) redact(err error) error {
 	text := err.Error()
 	for _, values := range []map[string]string{id.resolved, id.options} {
 		for name, value := range values {
-			if name = strings.ToLower(name); value != "" && (strings.HasSuffix(name, "password") || strings.HasSuffix(name, "secret")) {
+			if secretName.MatchString(name) {
 				text = hide(text, value)
 			}
 		}

@@ -78,6 +78,9 @@ func (c *Cluster) dial(ctx context.Context, to kafka.Endpoint, options link.Opti
 	if err != nil {
 		return nil, fmt.Errorf("invalid credentials for the source cluster: %w", err)
 	}
+	if err := id.checkIAMHost(c.cfg.Static, to.Host); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errNoResponse)
 	defer cancel()
 	options.Dial, options.ClientID, options.Peer = link.DialWith(id.settings), "kvorum-mirror-"+c.cfg.Mirror, "source broker"

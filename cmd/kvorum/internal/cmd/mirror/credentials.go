@@ -19,6 +19,7 @@ import (
 	"kvorum/config/jaas"
 	"kvorum/protocol/mirror"
 	"kvorum/security/login"
+	"kvorum/security/mskiam"
 	"kvorum/security/stores"
 )
 
@@ -90,7 +91,7 @@ func credentialsOf(properties map[string]string) (_ mirror.Credentials, ignored 
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if mirror.IsCredential(name) {
 			credentials[name] = all[name]
-		} else if strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") {
+		} else if strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") && !mskiam.IsHandler(all[name]) {
 			ignored = append(ignored, name)
 		}
 	}
