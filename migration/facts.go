@@ -23,6 +23,8 @@ type Facts struct {
 	Large []string
 
 	ClusterFacts
+	// Replicas is empty after a KRaft controller has claimed ZooKeeper.
+	Replicas ReplicaFacts
 	// Controllers is nil if no controllers were specified.
 	Controllers *ControllerFacts
 }
@@ -70,6 +72,8 @@ type ControllerFacts struct {
 	ClusterID string
 	Active    kafka.NodeID
 	Voters    int
+	// IDs lists the voters and the other registered controllers.
+	IDs []kafka.NodeID
 	// OnlyInLog lists the metadata that exists in the metadata log during dual write but not in ZooKeeper. Each entry includes the reason.
 	OnlyInLog []string
 	Err       error

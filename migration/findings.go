@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ type Finding struct {
 	Do string `json:"do,omitempty"`
 }
 
+// incompleteAdvice is the advice for a query that failed. Such a finding is always a Blocker, because the failure can hide any other problem.
+const incompleteAdvice = "retry as a super user while all brokers and their log directories are online, with a longer --timeout if a request timed out"
+
 // maxListed is the maximum number of items that a finding lists.
 const maxListed = 5
 
@@ -38,6 +42,7 @@ const maxListed = 5
 var checks = []func(*Facts) []Finding{
 	checkNodes, checkSizes, checkConversion, checkController, checkMigrationNode, checkRegistrations, checkProtocol, checkReleases, checkLogDirs, checkInFlight,
 	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkBrokerConfigs,
+	func(f *Facts) []Finding { return f.Replicas.Findings() },
 	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.ClusterFacts) },
 	func(f *Facts) []Finding { return checkClients(&f.ClusterFacts) },
 }
@@ -71,9 +76,14 @@ func FormatList[T any](all []T) string {
 func checkNodes(f *Facts) []Finding {
 	var out []Finding
 	for _, p := range f.Snapshot.Problems {
-		finding := Finding{"znode", Blocker, p.Error(), "repair or delete the znode"}
-		if p.Severity == znode.Orphan {
-			finding.Check, finding.Do = "orphan", "delete the znode if it is no longer needed"
+		finding := Finding{"znode", Blocker, p.Error(), "correct the znode's content, or restore it from a backup; deleting the znode discards what it defines"}
+		switch {
+		case errors.Is(p.Err, znode.ErrTopicID):
+			finding.Check, finding.Do = "topic-id", topicIDAdvice
+		case znode.Parent(p.Path) == znode.TopicsPath:
+			finding.Do = assignmentAdvice
+		case p.Severity == znode.Orphan:
+			finding.Check, finding.Do = "orphan", "resolve any finding of the check unassigned first, and then delete the znode if it is still reported"
 		}
 		out = append(out, finding)
 	}
@@ -99,7 +109,7 @@ func checkConversion(f *Facts) []Finding {
 		if !f.Secret && isPassword(f.Snapshot, p.Path) {
 			continue // checkPasswords reports the missing secret once
 		}
-		out = append(out, Finding{"conversion", Blocker, p.Error(), "repair the znode"})
+		out = append(out, Finding{"conversion", Blocker, p.Error(), "correct the value in the znode"})
 	}
 	return out
 }
@@ -132,7 +142,7 @@ func checkController(f *Facts) []Finding {
 		return []Finding{{"controller", Blocker, "/controller_epoch not found in ZooKeeper: no broker has ever been the controller", "start the brokers"}}
 	case s.Controller == nil:
 		return []Finding{{"controller", Blocker, "the cluster has no controller: /controller not found in ZooKeeper",
-			"find out why no broker becomes the controller; during a rollback a broker is elected immediately"}}
+			"start the brokers; if they are running, their logs show why none becomes the controller"}}
 	}
 	c := s.Controller.Value
 	var out []Finding

@@ -39,7 +39,7 @@ func checkRegistrations(f *Facts) []Finding {
 	for i := range f.Brokers {
 		if b := &f.Brokers[i]; b.Err != nil {
 			out = append(out, Finding{"broker-unreachable", Blocker, fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err),
-				"set --bootstrap-server to a listener that is reachable from this host"})
+				"set --bootstrap-server to a listener that is reachable from this host, and authenticate as a super user"})
 		}
 	}
 	if len(f.Snapshot.Brokers) == 0 {
@@ -70,9 +70,9 @@ func checkProtocol(f *Facts) []Finding {
 		switch {
 		case err != nil:
 			return []Finding{{"inter-broker-protocol", Blocker, fmt.Sprintf("unknown inter.broker.protocol.version %q: %v", text, err), ""}}
-		case v.Before(image.MV36IV1):
+		case v.Before(image.MV37IV0):
 			return []Finding{{"inter-broker-protocol", Blocker,
-				fmt.Sprintf("inter.broker.protocol.version is %s: the metadata copy uses a metadata transaction, which requires 3.6-IV1 or later", text),
+				fmt.Sprintf("inter.broker.protocol.version is %s: kvorum controllers require 3.7 or later for a migration", text),
 				"upgrade the brokers to Kafka 3.9 and set inter.broker.protocol.version=3.9"}}
 		case v.Before(image.MV39IV0):
 			return []Finding{{"inter-broker-protocol", Note, fmt.Sprintf("inter.broker.protocol.version is %s; kvorum is tested with 3.9", text),
@@ -130,7 +130,7 @@ func checkAuthorizer(f *Facts) []Finding {
 		case class == "", config.KeepsACLsInZooKeeper(class):
 		default:
 			out = append(out, Finding{"authorizer", Blocker, "authorizer.class.name is " + class +
-				": its rules are not stored as ZooKeeper ACLs and will not be migrated", "check whether this authorizer works without ZooKeeper"})
+				": its rules are not stored as ZooKeeper ACLs and will not be migrated", "if this authorizer works without ZooKeeper, pass --allow authorizer"})
 		}
 	}
 	if len(classes) > 1 {

@@ -20,14 +20,14 @@ func checkCatalog(a *ClusterFacts) []Finding {
 	const check, topic = "remote-catalog", kafka.RemoteMetadataTopic
 	c := a.Catalog
 	if c.Err != nil {
-		return []Finding{{check, Later, fmt.Sprintf("cannot determine whether %s has lost records: %v", topic, c.Err),
-			"retry with a principal that has DESCRIBE and DESCRIBE_CONFIGS on the topic, while all of its partitions have a leader"}}
+		return []Finding{{check, Blocker, fmt.Sprintf("cannot determine whether %s has lost records: %v", topic, c.Err), incompleteAdvice}}
 	}
 	var out []Finding
 	if len(c.Trimmed) > 0 {
 		out = append(out, Finding{check, Later,
 			fmt.Sprintf("records were deleted from %s (partition %s): a kvorum broker would neither upload nor delete remote segments", topic, FormatList(c.Trimmed)),
-			"check for lost segments with kvorum storage remote verify, and set the cluster config kvorum.remote.metadata.accept.incomplete=true"})
+			"check for lost segments with kvorum storage remote verify, set the cluster config kvorum.remote.metadata.accept.incomplete=true, " +
+				"and pass --allow remote-catalog"})
 	}
 	if limits := c.limits(); len(limits) > 0 {
 		out = append(out, Finding{check, Note,

@@ -22,7 +22,7 @@ func TestCatalogFindings(t *testing.T) {
 		"retention":   {CatalogFacts{Configs: configs("delete", "5", "0")}, Note, "has retention.ms=5 and retention.bytes=0:"},
 		"compaction":  {CatalogFacts{Configs: configs("compact", "5", "-1")}, Note, "has cleanup.policy=compact:"},
 		"trimmed":     {CatalogFacts{Configs: configs("delete", "-1", "-1"), Trimmed: []int32{1, 4}}, Later, "(partition 1, 4)"},
-		"query fails": {CatalogFacts{Err: errors.New("denied")}, Later, "denied"},
+		"query fails": {CatalogFacts{Err: errors.New("denied")}, Blocker, "denied"},
 	} {
 		f := facts(t, loadTree(t, "before"))
 		f.Catalog = c.catalog

@@ -12,7 +12,7 @@ import (
 type ClientFacts struct {
 	// Old lists the group members that use a subscription format from before Kafka 2.4, each with its client ID, address and group.
 	Old []string
-	// RequestLogDisabled lists the brokers whose request log omits requests from old clients.
+	// RequestLogDisabled lists the brokers whose request log is not known to include requests from old clients.
 	RequestLogDisabled []kafka.BrokerID
 	// Err is non-nil if the group members could not be listed.
 	Err error
@@ -37,7 +37,7 @@ func checkClients(a *ClusterFacts) []Finding {
 		text += fmt.Sprintf(". %d group members use a subscription format from before 2.4 and may be affected: %s", n, FormatList(a.Clients.Old))
 	}
 	if a.Clients.Err != nil {
-		text += fmt.Sprintf(". Could not list the group members: %v", a.Clients.Err)
+		return []Finding{{"old-clients", Blocker, fmt.Sprintf("cannot check the group members for old clients: %v", a.Clients.Err), incompleteAdvice}}
 	}
 	do := "check the broker metric kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec, which exists only if such clients are connected. The " +
 		"request log (kafka-request.log) shows their requests with requestApiVersionDeprecated, client ID, principal and address"

@@ -23,7 +23,7 @@ func TestOldClients(t *testing.T) {
 		"Kafka 4.x brokers":   {ClusterFacts{Brokers: []BrokerFacts{{ID: 1, Version: "v4.1"}}}, nil},
 	} {
 		got := checkClients(&c.facts)
-		if len(got) > 1 || (len(got) == 1) != (c.want != nil) || len(got) == 1 && got[0].Severity != Note {
+		if len(got) > 1 || (len(got) == 1) != (c.want != nil) || len(got) == 1 && (got[0].Severity == Blocker) != (c.facts.Clients.Err != nil) {
 			t.Errorf("%s: %+v", name, got)
 			continue
 		}

@@ -34,8 +34,8 @@ func checkWithheldClasses(a *ClusterFacts) []Finding {
 			}
 		}
 		return keys
-	}, Finding{"kvorum-class", Note, "the broker withholds the value, and a kvorum broker fails to start unless the class is built in",
-		"check the broker's file with kvorum migrate broker-config --to kvorum"})
+	}, Finding{"kvorum-class", Later, "the broker withholds the value, and a kvorum broker fails to start unless the class is built in",
+		"check the broker's file with kvorum migrate broker-config --to kvorum, and then pass --allow kvorum-class"})
 }
 
 // configFindings returns one finding for each config that affected returns for any broker.

@@ -2,7 +2,10 @@ package migration
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+
+	"kvorum/internal/kafka"
 )
 
 // checkInFlight reports operations that were requested but have not completed. Deletions and reassignments survive the metadata copy, but are easier
@@ -65,7 +68,7 @@ func checkPasswords(f *Facts) []Finding {
 	}
 	out := []Finding{{"passwords", Note, fmt.Sprintf("%d dynamic broker configs are passwords (%s). They are encrypted in ZooKeeper, but will be stored in "+
 		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers", len(keys), FormatList(keys)),
-		"restrict access to the metadata directories, or move these values to the brokers' config files first"}}
+		"restrict access to the metadata directories, or move these values to the brokers' config files and delete the dynamic configs"}}
 	if !f.Secret {
 		out = append(out, Finding{"password-secret", Blocker, "passwords cannot be decrypted without the brokers' password.encoder.secret",
 			"provide the secret with --password-encoder-secret-file"})
@@ -77,6 +80,10 @@ func checkPasswords(f *Facts) []Finding {
 func checkControllers(f *Facts) []Finding {
 	c := f.Controllers
 	if c == nil {
+		if slices.ContainsFunc(f.Brokers, func(b BrokerFacts) bool { return b.config("zookeeper.metadata.migration.enable") == "true" }) {
+			return []Finding{{"controllers", Blocker, "brokers are in migration mode, but their controllers were not checked",
+				"specify the controllers with --bootstrap-controller"}}
+		}
 		return nil
 	}
 	if c.Err != nil {
@@ -88,15 +95,15 @@ func checkControllers(f *Facts) []Finding {
 			c.ClusterID, f.Snapshot.ClusterID), "format the controllers with --cluster-id " + f.Snapshot.ClusterID})
 	}
 	for _, text := range c.OnlyInLog {
-		out = append(out, Finding{"only-in-log", Note, text, "this metadata is lost in a rollback and is not visible to brokers in ZooKeeper mode"})
+		out = append(out, Finding{"only-in-log", Note, text + "; a rollback loses this metadata, and brokers in ZooKeeper mode do not see it", ""})
 	}
 	if c.Voters < 3 {
 		out = append(out, Finding{"controllers", Note,
 			fmt.Sprintf("the quorum has %d controllers: a single controller failure blocks all metadata changes", c.Voters), "run three controllers"})
 	}
-	for _, b := range f.Snapshot.Brokers {
-		if int32(b.ID) == int32(c.Active) {
-			out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("controller %d has the same ID as a broker", b.ID),
+	for _, id := range f.Snapshot.BrokerIDs() {
+		if kafka.NodeID(id) == c.Active || slices.Contains(c.IDs, kafka.NodeID(id)) {
+			out = append(out, Finding{"controllers", Blocker, fmt.Sprintf("controller %d has the same ID as a broker", id),
 				"controllers and brokers share one ID space; format the controllers with unused IDs"})
 		}
 	}
@@ -130,8 +137,8 @@ func checkFormats(a *ClusterFacts) []Finding {
 			"wait until retention has deleted the records, delete them with kafka-delete-records.sh, or copy the topic"})
 	}
 	if seen := a.Formats; seen.Unknown > 0 {
-		out = append(out, Finding{"message-format", Later, fmt.Sprintf("cannot determine the message format of the first records of %d partitions: %v",
-			seen.Unknown, seen.Err), "retry with a longer --timeout"})
+		out = append(out, Finding{"message-format", Blocker, fmt.Sprintf("cannot determine the message format of the first records of %d partitions: %v",
+			seen.Unknown, seen.Err), incompleteAdvice})
 	}
 	return out
 }

@@ -189,6 +189,11 @@ func TestBlockersAreReported(t *testing.T) {
 		{"controller with a broker ID", nil, func(f *Facts) {
 			f.Controllers = &ControllerFacts{ClusterID: f.Snapshot.ClusterID, Active: 2, Voters: 3}
 		}, "controllers", "same ID as a broker"},
+		{"standby controller with the ID of a stopped broker", func(t *znode.Tree) { t.Remove("/brokers/ids/3") }, func(f *Facts) {
+			f.Controllers = &ControllerFacts{ClusterID: f.Snapshot.ClusterID, Active: 3001, Voters: 3, IDs: []kafka.NodeID{3, 3001, 3002}}
+		}, "controllers", "controller 3 has the same ID"},
+		{"unchecked controllers", nil, func(f *Facts) { each(f, "zookeeper.metadata.migration.enable", "true") }, "controllers", "not checked"},
+		{"protocol version that the controllers reject", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.6") }, "inter-broker-protocol", "3.7"},
 		{"legacy records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "1 partitions start with records with magic 0 or 1"},
 		{"unknown record format", nil, func(f *Facts) { f.Formats.Unknown, f.Formats.Err = 2, errors.New("late") }, "message-format",
 			"cannot determine the message format of the first records of 2 partitions: late"},
@@ -385,7 +390,7 @@ func TestTieredClusterCanMigrate(t *testing.T) {
 	before := len(NewPlan(f).Stops(true, nil))
 	enableTiering(f, "io.aiven.kafka.tieredstorage.RemoteStorageManager")
 	p := NewPlan(f)
-	if stops := p.Stops(true, nil); len(stops) != before {
+	if stops := p.Stops(true, []string{"kvorum-class"}); len(stops) != before {
 		t.Errorf("tiered storage blocks the migration: %+v", stops)
 	}
 	if !slices.ContainsFunc(p.Findings, func(x Finding) bool { return strings.HasPrefix(x.Text, "aiven.storage.backend.class") }) {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,12 +23,12 @@ const requestLogger = "kafka.request.logger"
 // request log level is too low to reveal other old clients.
 func queryClients(ctx context.Context, client *kgo.Client, brokers []kafka.BrokerID) (f migration.ClientFacts) {
 	for _, id := range brokers {
-		if level, ok := requestLogLevel(ctx, client, id); ok && !slices.Contains([]string{"INFO", "DEBUG", "TRACE", "ALL"}, level) {
+		if level, ok := requestLogLevel(ctx, client, id); !ok || !slices.Contains([]string{"INFO", "DEBUG", "TRACE", "ALL"}, level) {
 			f.RequestLogDisabled = append(f.RequestLogDisabled, id)
 		}
 	}
 	groups, err := kadm.NewClient(client).DescribeGroups(ctx)
-	if f.Err = err; err == nil {
+	if f.Err = cmp.Or(err, groups.Error()); f.Err == nil {
 		_, f.Err = conn.CheckCoordinators(ctx, client, kafka.OffsetsTopic)
 	}
 	for _, g := range groups.Sorted() {

@@ -35,9 +35,9 @@ type firstBatch struct {
 
 // queryFormats checks the record format of the first batch of every non-empty partition. Formats are only ever upgraded, so the first batch has the
 // oldest one.
-func queryFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFacts) {
+func queryFormats(ctx context.Context, client *kgo.Client, topics []string) (f migration.FormatFacts) {
 	adm := kadm.NewClient(client)
-	left, err := firstBatches(ctx, adm)
+	left, err := firstBatches(ctx, adm, topics)
 	if err != nil {
 		return migration.FormatFacts{Unknown: max(1, len(left)), Err: err}
 	}
@@ -74,10 +74,15 @@ func queryFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFa
 }
 
 // firstBatches returns the non-empty partitions.
-func firstBatches(ctx context.Context, adm *kadm.Client) ([]firstBatch, error) {
-	topics, err := adm.ListTopicsWithInternal(ctx)
+func firstBatches(ctx context.Context, adm *kadm.Client, names []string) ([]firstBatch, error) {
+	topics, err := adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err
+	}
+	for _, t := range topics.Sorted() {
+		if t.Err != nil {
+			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
+		}
 	}
 	starts, err := adm.ListStartOffsets(ctx, topics.Names()...)
 	if err != nil {
@@ -90,12 +95,15 @@ func firstBatches(ctx context.Context, adm *kadm.Client) ([]firstBatch, error) {
 	var out []firstBatch
 	for _, p := range topics.TopicsList().Topics() {
 		for _, d := range topics[p].Partitions.Sorted() {
-			start, _ := starts.Lookup(p, d.Partition)
-			end, ok := ends.Lookup(p, d.Partition)
+			start, hasStart := starts.Lookup(p, d.Partition)
+			end, hasEnd := ends.Lookup(p, d.Partition)
 			if err := errors.Join(start.Err, end.Err); err != nil {
 				return out, fmt.Errorf("%s-%d: %w", p, d.Partition, err)
 			}
-			if ok && start.Offset < end.Offset {
+			if !hasStart || !hasEnd {
+				return out, fmt.Errorf("%s-%d: the leader reported no offsets", p, d.Partition)
+			}
+			if start.Offset < end.Offset {
 				out = append(out, firstBatch{topic: p, id: topics[p].ID, partition: d.Partition, leader: d.Leader, offset: start.Offset})
 			}
 		}

@@ -69,7 +69,11 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 	for b := range state.Image.Brokers() {
 		ids = append(ids, b.ID)
 	}
-	f.ClusterFacts = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
+	var topics []string
+	for t := range state.Image.Topics() {
+		topics = append(topics, t.Name)
+	}
+	f.ClusterFacts = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids, topics)
 	return kraft.NewPlan(f), ctx.Err()
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/metadata"
 	"kvorum/config"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
@@ -161,12 +163,19 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 	if m.Bootstrap == "" {
 		a.Brokers = listenerAddresses(f.Snapshot, conn.SecurityProtocolOf(m.Security))
 	}
-	f.ClusterFacts = queryCluster(ctx, a, ids)
+	var topics []string
+	for i := range f.Snapshot.Topics {
+		topics = append(topics, f.Snapshot.Topics[i].Name)
+	}
+	f.ClusterFacts = queryCluster(ctx, a, ids, topics)
+	if len(a.Brokers) > 0 && !f.Snapshot.Claimed() { // Without an address, every broker is already a blocker.
+		f.Replicas = m.queryReplicas(ctx, a, f.Snapshot)
+	}
 }
 
 // queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
-// each request, and three times that limits all of them together.
-func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migration.ClusterFacts {
+// each request, and three times that limits all of them together. The topics are requested by name, because a broker omits unauthorized topics from a list.
+func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topics []string) migration.ClusterFacts {
 	fail := func(err error) (a migration.ClusterFacts) {
 		for _, id := range ids {
 			a.Brokers = append(a.Brokers, migration.BrokerFacts{ID: id, Err: err})
@@ -177,7 +186,7 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migr
 		return fail(fmt.Errorf("no broker has a listener with security protocol %s: specify the client settings for another listener",
 			conn.SecurityProtocolOf(access.Security)))
 	}
-	client, err := kgo.NewClient(access.Options(kgo.RequestTimeoutOverhead(access.Timeout))...)
+	client, err := kgo.NewClient(access.Options(kgo.RequestTimeoutOverhead(access.Timeout), kgo.MetadataMinAge(250*time.Millisecond))...)
 	if err != nil {
 		return fail(err)
 	}
@@ -189,17 +198,28 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migr
 	var a migration.ClusterFacts
 	for _, id := range ids {
 		facts := queryBroker(limited, adm, id)
-		if v, ok := versions[int32(id)]; ok && versionsErr == nil {
+		if v, ok := versions[int32(id)]; ok && versionsErr == nil && v.Err == nil {
 			facts.Version = v.VersionGuess()
+		} else {
+			facts.Err = cmp.Or(facts.Err, versionsErr, v.Err, errors.New("the broker is missing from the cluster's metadata"))
 		}
 		a.Brokers = append(a.Brokers, facts)
 	}
 	if a.UsesTieredStorage() {
 		a.Catalog = queryCatalog(limited, adm)
 	}
-	a.Formats = queryFormats(limited, client)
-	a.Clients = queryClients(limited, client, ids)
+	retry(limited, func() error { a.Formats = queryFormats(limited, client, topics); return a.Formats.Err })
+	retry(limited, func() error { a.Clients = queryClients(limited, client, ids); return a.Clients.Err })
 	return a
+}
+
+// retry repeats a failed query twice, so that a leader election or a new topic does not block the migration.
+func retry(ctx context.Context, query func() error) {
+	for attempt := 1; query() != nil && attempt < 3; attempt++ {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // listenerAddresses returns the address of each broker's first listener with the given protocol.
@@ -259,5 +279,14 @@ func (m *Migration) queryControllers(ctx context.Context) *migration.ControllerF
 		return &migration.ControllerFacts{Err: err}
 	}
 	found := &quorum.Topics[0].Partitions[0]
-	return &migration.ControllerFacts{ClusterID: cluster.ClusterID, Active: kafka.NodeID(found.LeaderID), Voters: len(found.CurrentVoters)}
+	var ids []kafka.NodeID
+	for _, v := range found.CurrentVoters {
+		ids = append(ids, kafka.NodeID(v.ReplicaID))
+	}
+	if !a.ThroughBrokers { // The response lists the registered controllers, including observers.
+		for _, c := range cluster.Brokers {
+			ids = append(ids, kafka.NodeID(c.NodeID))
+		}
+	}
+	return &migration.ControllerFacts{IDs: ids, ClusterID: cluster.ClusterID, Active: kafka.NodeID(found.LeaderID), Voters: len(found.CurrentVoters)}
 }

@@ -30,13 +30,8 @@ var errZooKeeperChanged = errors.New("ZooKeeper was modified while it was being 
 // ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few
 // times and returns the result of the last attempt.
 func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison, error) {
-	if path != "" { // fail before the slow read of ZooKeeper
-		metadata, err := metadata.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		_ = metadata.Close() // opened read-only
-	} else if _, err := m.controllers().Route(ctx, protocol.KeyReadMetadataLog); err != nil {
+	latest, err := m.latestImage(ctx, path)
+	if err != nil {
 		return nil, err
 	}
 	z, err := m.openZooKeeper(ctx)
@@ -45,7 +40,7 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 	}
 	defer z.Close()
 	for try := 1; ; try++ {
-		c, err := m.compare(ctx, z, path)
+		c, err := m.compare(ctx, z, path, latest)
 		retry := errors.Is(err, errZooKeeperChanged) || err == nil && path == "" && !c.Equal()
 		if !retry || try == verifyTries || !clock.Sleep(ctx, verifyPause) {
 			return c, err
@@ -56,8 +51,35 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 // verifyPause gives the controllers time to finish their writes.
 const verifyPause = 300 * time.Millisecond
 
-// compare is one attempt of Verify.
-func (m *Migration) compare(ctx context.Context, z *zk.Client, path string) (*mirror.Comparison, error) {
+// latestImage returns the image at the end of the log in path, or of the running controllers if path is "".
+func (m *Migration) latestImage(ctx context.Context, path string) (*image.Image, error) {
+	if path == "" {
+		if _, err := m.controllers().Route(ctx, protocol.KeyReadMetadataLog); err != nil {
+			return nil, err
+		}
+		state, err := metadata.CurrentState(ctx, m.controllers())
+		if err != nil {
+			return nil, err
+		}
+		return state.Image, nil
+	}
+	log, err := metadata.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close() // opened read-only
+	if err := log.Complete(); err != nil {
+		return nil, err
+	}
+	state, err := log.StateAt(metadata.EndOfLog)
+	if err != nil {
+		return nil, err
+	}
+	return state.Image, nil
+}
+
+// compare is one attempt of Verify. ZooKeeper must include every change in latest, the image from before the first attempt.
+func (m *Migration) compare(ctx context.Context, z *zk.Client, path string, latest *image.Image) (*mirror.Comparison, error) {
 	before, err := mirroredOffset(ctx, z)
 	if err != nil {
 		return nil, err
@@ -99,6 +121,11 @@ func (m *Migration) compare(ctx context.Context, z *zk.Client, path string) (*mi
 		}
 	}
 	c := mirror.Compare(tree, im, m.PasswordSecret)
+	if c.Equal() && at < latest.At().Offset { // Dual write may have stopped.
+		if pending := mirror.Compare(tree, latest, m.PasswordSecret); !pending.Equal() {
+			c = pending
+		}
+	}
 	return &c, nil
 }
 

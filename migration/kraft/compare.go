@@ -15,6 +15,7 @@ import (
 // The kinds of differences.
 const (
 	Missing   = "missing"   // present before, but absent now
+	Added     = "added"     // absent before, but present now
 	Changed   = "changed"   // present in both, with different values
 	Regressed = "went back" // a monotonic epoch, offset or ID has decreased
 )
@@ -34,16 +35,16 @@ type Comparison struct {
 	BeforeEnd   image.Position `json:"before"`
 	NowEnd      image.Position `json:"now"`
 	Differences []Difference   `json:"differences"`
-	// New lists the paths that exist now but did not exist before.
+	// New lists the paths that exist now but did not exist before. Each of them is also in Differences.
 	New []string `json:"new"`
 }
 
 // Equal reports whether there are no differences.
 func (c *Comparison) Equal() bool { return len(c.Differences) == 0 }
 
-// Compare compares the metadata of the old controllers at shutdown with the metadata of the controllers that replaced them. It ignores state that
-// changes during normal operation: leaders, ISRs, broker fencing, incarnation IDs and controller registrations. Epochs, broker epochs and producer
-// IDs must not have decreased. secret reports whether the value of a config must be redacted.
+// Compare compares the metadata of the old controllers at shutdown with the metadata of the controllers that replaced them. A partition's leader and
+// ISR may differ only if its epoch has increased. Epochs, broker epochs and producer IDs must not have decreased. Broker fencing, incarnation IDs and
+// controller registrations describe processes, and are not compared. secret reports whether the value of a config must be redacted.
 func Compare(before, now *image.Image, secret func(image.ResourceType, string) bool) Comparison {
 	c := Comparison{BeforeEnd: before.At(), NowEnd: now.At(), Differences: []Difference{}, New: []string{}}
 	have := map[string]item{}
@@ -60,6 +61,9 @@ func Compare(before, now *image.Image, secret func(image.ResourceType, string) b
 		c.New = append(c.New, path)
 	}
 	slices.Sort(c.New)
+	for _, path := range c.New {
+		c.differ(Added, item{path: path, secret: have[path].secret}, have[path])
+	}
 	return c
 }
 
@@ -73,6 +77,9 @@ func (c *Comparison) compare(was, is item, ok bool) {
 	case is.counter < was.counter || is.counter2 < was.counter2:
 		was.value, is.value = was.formatCounters(), is.formatCounters()
 		c.differ(Regressed, was, is)
+	case is.counter2 == was.counter2 && is.state != was.state:
+		was.value, is.value = was.state, is.state
+		c.differ(Changed, was, is)
 	}
 }
 
@@ -88,6 +95,7 @@ func (c *Comparison) differ(kind string, was, is item) {
 type item struct {
 	path, value       string
 	counter, counter2 int64
+	state             string // may change only together with counter2
 	secret            bool
 	expiresMs         int64 // time after which the item may have expired; 0 means never
 }
@@ -110,7 +118,7 @@ func items(im *image.Image, secret func(image.ResourceType, string) bool) iter.S
 			ok = ok && yield(item{path: "/features/" + name, value: fmt.Sprint(level)})
 		}
 		for b := range im.Brokers() {
-			ok = ok && yield(item{path: fmt.Sprintf("/brokers/%d", b.ID), counter: int64(b.Epoch)})
+			ok = ok && yield(item{path: fmt.Sprintf("/brokers/%d", b.ID), value: location(b), counter: int64(b.Epoch)})
 		}
 		for t := range im.TopicsByName("") {
 			ok = ok && yieldTopic(t, yield)
@@ -124,6 +132,19 @@ func items(im *image.Image, secret func(image.ResourceType, string) bool) iter.S
 	}
 }
 
+// location formats the listeners and the rack of a broker.
+func location(b *image.Broker) string {
+	var parts []string
+	for _, e := range b.Endpoints {
+		parts = append(parts, fmt.Sprintf("%s://%s (%v)", e.Name, e.At().String(), e.At().Security))
+	}
+	slices.Sort(parts)
+	if b.Rack != nil {
+		parts = append(parts, "rack "+*b.Rack)
+	}
+	return strings.Join(parts, ", ")
+}
+
 func yieldTopic(t *image.Topic, yield func(item) bool) bool {
 	path := "/topics/" + t.Name
 	if !yield(item{path: path, value: t.ID.String()}) {
@@ -131,6 +152,7 @@ func yieldTopic(t *image.Topic, yield func(item) bool) bool {
 	}
 	for id, p := range t.Partitions() {
 		i := item{path: fmt.Sprintf("%s/%d", path, id), value: replicas(p), counter: int64(p.LeaderEpoch), counter2: int64(p.PartitionEpoch)}
+		i.state = fmt.Sprintf("leader %d, ISR %v, adding %v, removing %v", p.Leader, p.ISR, p.Adding, p.Removing)
 		if !yield(i) {
 			return false
 		}
@@ -187,7 +209,7 @@ func yieldPrincipals(im *image.Image, yield func(item) bool) {
 	}
 	for t := range im.DelegationTokens() {
 		if !yield(item{path: tokenPath(t), value: fmt.Sprint(t.Owner, t.Requester, t.Renewers, t.IssueTimestamp, t.MaxTimestamp),
-			expiresMs: t.ExpirationTimestamp}) {
+			counter: t.ExpirationTimestamp, expiresMs: t.ExpirationTimestamp}) {
 			return
 		}
 	}

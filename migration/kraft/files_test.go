@@ -119,9 +119,9 @@ func TestUnsupportedControllerConfigsAreReported(t *testing.T) {
 		{"plugin config", "controller-config", func(f *Facts) { f.Controllers[0].Static["com.example.key"] = "" }, nil, migration.Note, "com.example.key"},
 		{"config not reported", "controller-settings", func(f *Facts) {
 			f.Controllers[1].Static, f.Controllers[1].Err = nil, errors.New("refused")
-		}, nil, migration.Note, "controller 2"},
+		}, nil, migration.Blocker, "controller 2"},
 		{"brokers not authorized explicitly", "node-principals", everyone, nil, migration.Blocker, "allow.everyone"},
-		{"brokers authorized by an ACL", "node-principals", everyone, []record.Record{clusterActionACL}, migration.Note, "allow.everyone"},
+		{"an ACL that may be for another principal", "node-principals", everyone, []record.Record{clusterActionACL}, migration.Blocker, "allow.everyone"},
 	} {
 		f := securedFacts(t, c.more...)
 		c.change(f)

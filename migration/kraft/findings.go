@@ -73,8 +73,9 @@ func checkBrokers(f *Facts) []migration.Finding {
 	}
 	for i := range f.ClusterFacts.Brokers {
 		if b := &f.ClusterFacts.Brokers[i]; b.Err != nil {
-			out = append(out, migration.Finding{Check: "broker-unreachable", Severity: migration.Later,
-				Text: fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err), Do: "set --bootstrap-server to a listener that is reachable from this host"})
+			out = append(out, migration.Finding{Check: "broker-unreachable", Severity: migration.Blocker,
+				Text: fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err),
+				Do:   "set --bootstrap-server to a listener that is reachable from this host, and authenticate as a super user"})
 		}
 	}
 	return out
@@ -135,5 +136,5 @@ func checkSecrets(f *Facts) []migration.Finding {
 	}
 	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): they remain in "+
 		"clear text in the metadata log and its snapshots on every node", len(keys), migration.FormatList(keys)),
-		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files"}}
+		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files and delete the dynamic configs"}}
 }

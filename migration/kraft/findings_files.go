@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/migration"
@@ -19,10 +17,9 @@ func checkFiles(f *Facts) []migration.Finding {
 	rejected, why := map[string][]kafka.NodeID{}, map[string]error{}
 	for _, c := range f.Controllers {
 		if c.Err != nil {
-			out = append(out, migration.Finding{Check: "controller-settings", Severity: migration.Note,
+			out = append(out, migration.Finding{Check: "controller-settings", Severity: migration.Blocker,
 				Text: fmt.Sprintf("controller %d did not report its config, so the lines below use typical values: %v", c.ID, c.Err),
-				Do: "copy the listener security settings from its config file: listener.security.protocol.map and all configs that start with ssl., sasl. or " +
-					"listener.name."})
+				Do:   "start the controller, and authenticate to it as a super user"})
 		}
 		for key, value := range c.Static {
 			if _, gone := config.Removed(key); gone || replaced(key) {
@@ -58,17 +55,9 @@ func checkNodePrincipals(f *Facts) []migration.Finding {
 	if file["authorizer.class.name"] == "" || !set || everyone == "false" || migration.ListenerProtocol(file, listener) == "PLAINTEXT" {
 		return nil
 	}
-	finding := migration.Finding{Check: "node-principals", Severity: migration.Note,
+	// Neither the brokers' principals nor the value of super.users can be queried, so only the operator can complete this check.
+	finding := migration.Finding{Check: "node-principals", Severity: migration.Blocker,
 		Text: "allow.everyone.if.no.acl.found authorizes brokers as cluster nodes on the secured listener of Apache Kafka controllers, but not on kvorum controllers",
-		Do:   "add the brokers' principals to super.users on the controllers, or grant them CLUSTER_ACTION on the cluster"}
-	for a := range f.Image.ACLs() {
-		if a.ResourceType == int8(kmsg.ACLResourceTypeCluster) && a.PermissionType == int8(kmsg.ACLPermissionTypeAllow) &&
-			(a.Operation == int8(kmsg.ACLOperationClusterAction) || a.Operation == int8(kmsg.ACLOperationAll)) {
-			return []migration.Finding{finding}
-		}
-	}
-	if _, named := file["super.users"]; !named {
-		finding.Severity = migration.Blocker
-	}
+		Do:   "add the brokers' principals to super.users on the controllers, or grant them CLUSTER_ACTION on the cluster; then pass --allow node-principals"}
 	return []migration.Finding{finding}
 }

@@ -76,7 +76,11 @@ func TestCompareReportsDifferences(t *testing.T) {
 			broker(11, 80),
 			&record.PartitionChangeRecord{TopicID: topic, Leader: 12, ISR: []kafka.BrokerID{12}, LeaderRecoveryState: -1},
 		}, later, nil, nil},
-		{"new topic", []record.Record{&record.TopicRecord{Name: "new", TopicID: kafka.TopicID{15: 9}}}, later, nil, []string{"/topics/new"}},
+		{"new topic", []record.Record{&record.TopicRecord{Name: "new", TopicID: kafka.TopicID{15: 9}}}, later,
+			[]string{"added /topics/new"}, []string{"/topics/new"}},
+		{"changed listeners", []record.Record{&record.RegisterBrokerRecord{BrokerID: 11, BrokerEpoch: 80}}, later, []string{"changed /brokers/11"}, nil},
+		{"shortened token", []record.Record{&record.DelegationTokenRecord{TokenID: "tok-secret", Owner: "User:a", Requester: "User:a", IssueTimestamp: 1,
+			MaxTimestamp: 900, ExpirationTimestamp: 460}}, later, []string{"went back /delegation-tokens/User:a-b45db8111186"}, nil},
 		{"deleted topic", []record.Record{&record.RemoveTopicRecord{TopicID: topic}}, later,
 			[]string{"missing /topics/orders", "missing /topics/orders/0", "missing /configs/topic/orders/retention.ms"}, nil},
 		{"recreated topic",
@@ -148,6 +152,18 @@ func TestPartitionEpochs(t *testing.T) {
 	}
 }
 
+func TestLeaderAndISRChangeOnlyWithThePartitionEpoch(t *testing.T) {
+	with := func(leader kafka.BrokerID, isr ...kafka.BrokerID) *image.Image {
+		return imageOf(t, image.Position{Offset: 70, Epoch: 4}, &record.TopicRecord{Name: "orders", TopicID: topic},
+			&record.PartitionRecord{TopicID: topic, Replicas: []kafka.BrokerID{1, 2}, ISR: isr, Leader: leader})
+	}
+	for name, now := range map[string]*image.Image{"leader": with(2, 1, 2), "ISR": with(1, 1)} {
+		if got := Compare(with(1, 1, 2), now, isSecret); got.Equal() {
+			t.Errorf("another %s at the same partition epoch is not a difference", name)
+		}
+	}
+}
+
 // TestProducerIDs checks that a decrease in the next producer ID, which would reuse IDs, is reported.
 func TestProducerIDs(t *testing.T) {
 	at := image.Position{Offset: 70, Epoch: 4}
@@ -211,7 +227,7 @@ func TestFindingsAreReported(t *testing.T) {
 			"release", migration.Blocker, "broker 12"},
 		{"fenced broker", nil, []record.Record{&record.FenceBrokerRecord{ID: 11, Epoch: 40}}, "fenced", migration.Note, "broker 11"},
 		{"unreachable broker", func(f *Facts) { f.ClusterFacts.Brokers[0].Err = errors.New("refused") }, nil, "broker-unreachable",
-			migration.Later, "refused"},
+			migration.Blocker, "refused"},
 		{"reassignment", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
 			Replicas: []kafka.BrokerID{11, 12, 13}, AddingReplicas: []kafka.BrokerID{13}}}, "reassignment", migration.Note, "orders-0"},
 		{"under-replicated partition", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,

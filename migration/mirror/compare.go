@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -26,6 +27,8 @@ const (
 	// Behind means that the version of a partition state znode is lower than the partition epoch. After a rollback, brokers would reject the state as
 	// stale.
 	Behind Kind = "behind"
+	// Unchecked means that the znode could not be compared, for example without the secret of its passwords.
+	Unchecked Kind = "unchecked"
 )
 
 // Difference describes one znode on which ZooKeeper and the metadata log disagree. Secrets are redacted.
@@ -66,6 +69,11 @@ func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 	}
 	for _, n := range convert.Extra(tree, im, wanted.Nodes) {
 		c.extra(n.Path)
+	}
+	for _, p := range wanted.Problems {
+		if _, found := c.found[p.Path]; !found && p.Severity == znode.Blocking {
+			c.found[p.Path] = Difference{Path: p.Path, Kind: Unchecked, Image: p.Err.Error()}
+		}
 	}
 	out := Comparison{Offset: im.At().Offset, Epoch: im.At().Epoch, Items: len(c.ours), ZooKeeperHash: hash(c.theirs),
 		ImageHash: hash(c.ours), Differences: []Difference{}, OnlyInLog: []string{}}
@@ -122,6 +130,8 @@ func (c *comparer) node(n convert.Node) {
 	}
 	d := Difference{Path: n.Path, Image: shown, ZooKeeper: theirsShown}
 	switch {
+	case ours == theirs && strings.HasPrefix(ours, unparsable):
+		d.Kind = Unchecked
 	case ours == theirs && have.Version >= n.Version:
 		return
 	case ours == theirs && exists:
@@ -148,11 +158,14 @@ func (c *comparer) extra(path string) {
 	}
 }
 
+// unparsable starts the canonical form of invalid data.
+const unparsable = "cannot be parsed: "
+
 // canonical returns the canonical form of data, without and with secrets redacted.
 func (c *comparer) canonical(path string, data []byte) (text, shown string) {
 	text, err := convert.Canonical(path, data, c.secret, false)
 	if err != nil {
-		text = "cannot be parsed: " + err.Error()
+		text = unparsable + err.Error()
 		return text, text
 	}
 	shown, _ = convert.Canonical(path, data, c.secret, true) // cannot fail, because the first call succeeded

@@ -50,25 +50,16 @@ func (t *term) driverView(tree *znode.Tree) (driver.ZooKeeper, error) {
 			return z, p
 		}
 	}
-	found := map[kafka.BrokerID]bool{}
+	z.Brokers = snapshot.BrokerIDs()
 	for _, name := range tree.Children(znode.BrokerIDsPath) {
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil {
 			return z, fmt.Errorf("invalid broker ID in %s/%s", znode.BrokerIDsPath, name)
 		}
-		found[kafka.BrokerID(id)] = true
-	}
-	for i := range snapshot.Topics {
-		for _, p := range snapshot.Topics[i].Partitions {
-			for _, b := range p.Replicas {
-				found[b] = true
-			}
-		}
-	}
-	for id := range found {
-		z.Brokers = append(z.Brokers, id)
+		z.Brokers = append(z.Brokers, kafka.BrokerID(id))
 	}
 	slices.Sort(z.Brokers)
+	z.Brokers = slices.Compact(z.Brokers)
 	return z, nil
 }
 
@@ -86,6 +77,9 @@ func (t *term) claim(ctx context.Context) error {
 		snapshot, _, err := t.convert(ctx)
 		if err != nil {
 			return err
+		}
+		if err := t.checkIDs(ctx, im, snapshot); err != nil {
+			return fmt.Errorf("not claiming ZooKeeper: %w", err)
 		}
 		floor = highestEpoch(snapshot)
 	}
@@ -106,8 +100,7 @@ func (t *term) checkPendingRequests(ctx context.Context) error {
 		}
 	}
 	s := znode.Decode(tree)
-	claimed := s.Controller != nil && s.Controller.Value.KRaftEpoch >= 0
-	if claimed || len(s.Reassignments)+len(s.Elections) == 0 {
+	if s.Claimed() || len(s.Reassignments)+len(s.Elections) == 0 {
 		return nil
 	}
 	return fmt.Errorf("not claiming ZooKeeper until its controller has completed the requests in %s and %s", znode.ReassignmentsPath, znode.PreferredElectionPath)
@@ -167,6 +160,9 @@ func highestEpoch(s *znode.Snapshot) kafka.LeaderEpoch {
 // convert reads all of ZooKeeper and converts it to metadata records. It returns an error if any znode cannot be converted.
 func (t *term) convert(ctx context.Context) (*znode.Snapshot, []record.Message, error) {
 	r := t.runner
+	if err := t.client.Sync(ctx); err != nil {
+		return nil, nil, err
+	}
 	read := 0
 	tree, err := t.client.Read(ctx, func(nodes int) {
 		if nodes-read >= 1000 { // coarse progress is enough for the status
@@ -183,6 +179,7 @@ func (t *term) convert(ctx context.Context) (*znode.Snapshot, []record.Message, 
 	if err := snapshot.Blocking(); err != nil {
 		return nil, nil, fmt.Errorf("cannot copy metadata from ZooKeeper: %w", err)
 	}
+	snapshot.ApplyRestarts(tree)
 	messages, problems := convert.Records(snapshot, convert.Options{
 		MetadataVersion: r.latestImage().MetadataVersion(), Secret: r.config.Secret, NewID: newID,
 	})

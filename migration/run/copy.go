@@ -22,8 +22,12 @@ const transactionName = "ZK Migration"
 
 // copy reads ZooKeeper and commits the records in one metadata transaction, whose last batch also sets the state to MIGRATION. The records are not
 // visible until the transaction ends. After an error, the transaction stays open and must be aborted.
+//
+// No broker restart may go unhandled. A broker registers in ZooKeeper before it registers with the quorum, so the read reveals every restart that the
+// log had before the read. A registration between then and the start of the transaction fails the copy. The quorum accepts later registrations only
+// after the transaction, when it has the partitions.
 func (t *term) copy(ctx context.Context) error {
-	start := t.runner.config.Clock.Now()
+	start, before := t.runner.config.Clock.Now(), t.runner.latestImage()
 	var messages []record.Message
 	err := t.withSession(ctx, func(ctx context.Context) (err error) {
 		_, messages, err = t.convert(ctx)
@@ -36,6 +40,9 @@ func (t *term) copy(ctx context.Context) error {
 	if err := t.append(ctx, &record.BeginTransactionRecord{Name: &name}); err != nil {
 		return err
 	}
+	if err := checkNoRestart(before, t.runner.latestImage()); err != nil {
+		return err
+	}
 	for left := messages; len(left) > 0; {
 		n, err := batchLength(left)
 		if err != nil {
@@ -45,6 +52,9 @@ func (t *term) copy(ctx context.Context) error {
 			return fmt.Errorf("copy records %d to %d of %d: %w", len(messages)-len(left), len(messages)-len(left)+n-1, len(messages), err)
 		}
 		left = left[n:]
+	}
+	if err := t.withSession(ctx, t.checkRegistrations); err != nil {
+		return err
 	}
 	// The copy is valid only if no other controller has claimed ZooKeeper since it was read.
 	if err := t.withSession(ctx, func(ctx context.Context) error { return t.client.Refence(ctx, t.fence) }); err != nil {

@@ -56,6 +56,15 @@ func (z *Client) Read(ctx context.Context, read func(nodes int)) (*znode.Tree, e
 	return r.tree, nil
 }
 
+// Sync waits until the server of this session has caught up with the ensemble's leader, so that later reads include the writes of other sessions.
+func (z *Client) Sync(ctx context.Context) error {
+	defer z.closeWhenDone(ctx)()
+	if _, err := z.conn.Sync(z.path(znode.BrokerIDsPath)); err != nil {
+		return z.explain(ctx, "sync", znode.BrokerIDsPath, err)
+	}
+	return nil
+}
+
 // reader holds the state of one Read. The goroutines of group fetch znodes and add them to the tree under mu.
 type reader struct {
 	z          *Client
@@ -214,7 +223,9 @@ func (z *Client) get(ctx context.Context, path string) (n znode.Node, children i
 	case err != nil:
 		return n, 0, false, z.explain(ctx, "read", path, err)
 	}
-	return znode.Node{Data: data, Version: stat.Version, Ephemeral: stat.EphemeralOwner != 0, CreatedMs: stat.Ctime}, stat.NumChildren, true, nil
+	return znode.Node{
+		Data: data, Version: stat.Version, Ephemeral: stat.EphemeralOwner != 0, CreatedMs: stat.Ctime, CreatedZxid: stat.Czxid, ModifiedZxid: stat.Mzxid,
+	}, stat.NumChildren, true, nil
 }
 
 // GetAll reads the given znodes concurrently. The result omits znodes that do not exist.

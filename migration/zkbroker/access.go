@@ -10,7 +10,10 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/migration"
+	"kvorum/migration/topicid"
 	"kvorum/migration/zkbroker/control"
+	"kvorum/migration/znode"
 	"kvorum/protocol/errcode"
 	"kvorum/security/link"
 )
@@ -50,4 +53,17 @@ func CheckAccess(ctx context.Context, c Config, b *image.Broker) error {
 	default:
 		return fmt.Errorf("broker %d rejects control requests: %w", b.ID, code.Err())
 	}
+}
+
+// CheckTopicIDs returns the replicas for which a broker does not confirm the topic ID in s. The broker must have passed CheckAccess.
+func CheckTopicIDs(ctx context.Context, c Config, b *image.Broker, s *znode.Snapshot) ([]migration.UnconfirmedReplica, error) {
+	at, _ := b.Endpoint(c.Listener)
+	ctx, cancel := clock.WithIdleTimeout(ctx, DefaultTimeout)
+	defer cancel()
+	conn, err := link.Open(ctx, at, c.link())
+	if err != nil {
+		return nil, fmt.Errorf("cannot check the topic IDs of broker %d: %w", b.ID, err)
+	}
+	defer conn.Close()
+	return topicid.Check(ctx, s, b.ID, conn.Do), nil
 }

@@ -9,6 +9,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
+// ErrTopicID is wrapped by the problem of a topic whose ID is missing or not unique.
+var ErrTopicID = errors.New("invalid topic_id")
+
 // topics decodes every topic that is not marked for deletion, with its configs and partitions.
 func (d *decoder) topics() {
 	d.s.Deletions = d.t.Children(DeleteTopicsPath)
@@ -42,10 +45,10 @@ func checkTopic(t *Topic, owners map[kafka.TopicID]string) error {
 		return fmt.Errorf("invalid topic name %q", shorten([]byte(t.Name)))
 	}
 	if t.ID.IsZero() {
-		return errors.New("the topic has no ID: run the controller with inter.broker.protocol.version 2.8 or later, which assigns an ID to every topic")
+		return fmt.Errorf("%w: the topic has no ID, and an ID that a new controller assigns would not match the brokers' partition.metadata", ErrTopicID)
 	}
 	if other, ok := owners[t.ID]; ok {
-		return fmt.Errorf("topic ID %v is also used by topic %s", t.ID, other)
+		return fmt.Errorf("%w: topic ID %v is also used by topic %s", ErrTopicID, t.ID, other)
 	}
 	if len(t.Partitions) == 0 {
 		return errors.New("the topic has no partitions")

@@ -34,12 +34,11 @@ func DecodeTopic(name string, data []byte) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
-	v, err := o.version(1, 3)
-	if err != nil {
+	if _, err := o.version(1, 3); err != nil {
 		return Topic{}, err
 	}
 	t := Topic{Name: name, Partitions: map[kafka.PartitionID]Assignment{}}
-	if v >= 3 && o.has("topic_id") {
+	if o.has("topic_id") { // Apache Kafka reads the ID at any version.
 		text, err := get[string](o, "topic_id")
 		if err != nil {
 			return Topic{}, err

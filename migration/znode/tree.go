@@ -11,6 +11,8 @@ type Node struct {
 	Ephemeral bool
 	// CreatedMs is the creation time in Unix milliseconds according to ZooKeeper's clock, or 0 if it is unknown.
 	CreatedMs int64
+	// CreatedZxid and ModifiedZxid identify the transactions that created the znode and last set its data. They order the writes to different znodes.
+	CreatedZxid, ModifiedZxid int64
 }
 
 // Tree holds a cluster's znodes by path, as read by migration/zk. It contains the znodes that Decode uses, not necessarily every znode in ZooKeeper.

@@ -26,7 +26,6 @@ import (
 	"kvorum/migration/run"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
-	"kvorum/security/link"
 )
 
 // recordedCluster is the cluster ID in /cluster/id of the recorded trees.
@@ -232,7 +231,7 @@ func (l *metadataLog) runner(t testing.TB, node kafka.NodeID, connect string) *r
 	t.Helper()
 	r, err := run.New(run.Config{
 		Node: node, ClusterID: recordedCluster, ZooKeeper: zk.Config{Connect: connect, SessionTimeout: 4 * time.Second}, Secret: Secret,
-		Listener: "PLAINTEXT", Dial: link.Plaintext,
+		Listener: "PLAINTEXT", Dial: dialRecordedBroker,
 		Log: slog.New(slog.NewTextHandler(testOutput{t}, nil)),
 	})
 	if err != nil {

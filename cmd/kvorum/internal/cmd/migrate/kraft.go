@@ -131,9 +131,9 @@ func kRaftVerifyCommand() *cobra.Command {
 		Long: "Compare the latest metadata in PATH with the metadata of the running controllers, item by item. PATH\n" +
 			"is the log directory of a stopped controller, or a .checkpoint file. Either side can be Apache Kafka\n" +
 			"or kvorum. The command changes nothing. Secrets are compared but not shown.\n\n" +
-			"State that changes automatically is ignored: leaders, ISRs and registrations. Administrative changes\n" +
+			"A leader or ISR may differ only if the partition epoch has increased. Administrative changes\n" +
 			"since the migration count as differences, so run this command before you make any.\n\n" +
-			"Exits with status 2 if an item is missing or different, or if an epoch or ID has decreased.",
+			"Exits with status 2 if an item is missing, added or different, or if an epoch or ID has decreased.",
 		Example: "  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093 --command-config controller.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -162,9 +162,6 @@ func kRaftVerifyCommand() *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-// maxNewPaths is the maximum number of new paths in text output. JSON output lists all of them.
-const maxNewPaths = 20
-
 func printKRaftComparison(cmd *cobra.Command, out *output.Printer, c *kraft.Comparison) error {
 	if !out.IsTable() {
 		return out.Print(cmd, c, nil)
@@ -179,13 +176,6 @@ func printKRaftComparison(cmd *cobra.Command, out *output.Printer, c *kraft.Comp
 				output.Fprintf(w, "          %-6s  %s\n", side[0], side[1])
 			}
 		}
-	}
-	for i, path := range c.New {
-		if i == maxNewPaths {
-			output.Fprintf(w, "new       and %d more\n", len(c.New)-i)
-			break
-		}
-		output.Fprintf(w, "new       %s\n", path)
 	}
 	if c.Equal() {
 		output.Fprintln(w, "no items are missing or different")

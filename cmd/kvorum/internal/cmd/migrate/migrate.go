@@ -162,7 +162,8 @@ func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
 		return nil, err
 	}
 	var skipped error
-	if f.Controllers == "" { // A plan is usually made before the controllers exist.
+	// A plan is usually made before the controllers exist, so only the controllers that a flag or the profile names must respond.
+	if a := f.ControllerAccess; a != nil && a.ThroughBrokers && len(a.Controllers) == 0 {
 		f.ControllersSkipped = func(err error) { skipped = err }
 	}
 	p, err := f.read(cmd)

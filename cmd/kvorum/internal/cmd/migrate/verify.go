@@ -17,12 +17,13 @@ const migrateVerifyLong = "Compare ZooKeeper with the metadata log during dual w
 	"or the profile. If the metadata changes during the comparison, it tries up to five times.\n" +
 	"Alternatively, --metadata specifies the log directory of a stopped controller, or a .checkpoint file\n" +
 	"that ends at that offset.\n\n" +
-	"Exits with status 2 if anything differs."
+	"Exits with status 2 if anything differs, has not reached ZooKeeper, or cannot be compared."
 
 func verifyCommand() *cobra.Command {
 	var f migrateFlags
 	var out output.Printer
 	var path string
+	var allowOnlyInLog bool
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Compare ZooKeeper with the metadata log during dual write", Args: cobra.NoArgs, Long: migrateVerifyLong,
 		Example: "  kvorum migrate verify --profile prod\n" +
@@ -51,6 +52,10 @@ func verifyCommand() *cobra.Command {
 				return exit.UnhealthyError(fmt.Sprintf("ZooKeeper and the metadata log differ in %d of %d znodes at offset %d",
 					len(c.Differences), c.Items, c.Offset))
 			}
+			if len(c.OnlyInLog) > 0 && !allowOnlyInLog {
+				return exit.UnhealthyError(fmt.Sprintf("%d items exist only in the metadata log, and a rollback would lose them: delete them, or pass "+
+					"--allow-only-in-log", len(c.OnlyInLog)))
+			}
 			return nil
 		},
 	}
@@ -58,6 +63,7 @@ func verifyCommand() *cobra.Command {
 	f.addAuthFlags(cmd)
 	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the running controllers")
 	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a stopped controller, or a .checkpoint file")
+	cmd.Flags().BoolVar(&allowOnlyInLog, "allow-only-in-log", false, "accept metadata that ZooKeeper cannot store")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }
