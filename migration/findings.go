@@ -132,6 +132,8 @@ func passwords(s *znode.Snapshot) []string {
 	return out
 }
 
+const startBrokersAdvice = "start the brokers; if they are running, their logs show why none becomes the controller"
+
 func checkController(f *Facts) []Finding {
 	s := f.Snapshot
 	switch {
@@ -139,10 +141,10 @@ func checkController(f *Facts) []Finding {
 		return []Finding{{"cluster-id", Blocker, "/cluster/id not found in ZooKeeper: check that " + f.Connect +
 			" matches the brokers' zookeeper.connect, including the chroot", ""}}
 	case s.ControllerEpoch == nil:
-		return []Finding{{"controller", Blocker, "/controller_epoch not found in ZooKeeper: no broker has ever been the controller", "start the brokers"}}
+		return []Finding{{"controller", Blocker, "/controller_epoch not found in ZooKeeper: no broker has ever been the controller", startBrokersAdvice}}
 	case s.Controller == nil:
 		return []Finding{{"controller", Blocker, "the cluster has no controller: /controller not found in ZooKeeper",
-			"start the brokers; if they are running, their logs show why none becomes the controller"}}
+			startBrokersAdvice}}
 	}
 	c := s.Controller.Value
 	var out []Finding

@@ -130,11 +130,12 @@ func checkAuthorizer(f *Facts) []Finding {
 		case class == "", config.KeepsACLsInZooKeeper(class):
 		default:
 			out = append(out, Finding{"authorizer", Blocker, "authorizer.class.name is " + class +
-				": its rules are not stored as ZooKeeper ACLs and will not be migrated", "if this authorizer works without ZooKeeper, pass --allow authorizer"})
+				": its rules are not stored as ZooKeeper ACLs and will not be migrated",
+				"if this authorizer works without ZooKeeper, pass --allow authorizer here and --allow authorizer.class.name to kvorum migrate broker-config"})
 		}
 	}
 	if len(classes) > 1 {
-		out = append(out, Finding{"authorizer", Blocker, "authorizer.class.name differs between brokers", "set the same value on every broker"})
+		out = append(out, Finding{"authorizer", Blocker, "authorizer.class.name differs between brokers", "set the same authorizer on every broker"})
 	}
 	return out
 }

@@ -39,11 +39,12 @@ func checkClients(a *ClusterFacts) []Finding {
 	if a.Clients.Err != nil {
 		return []Finding{{"old-clients", Blocker, fmt.Sprintf("cannot check the group members for old clients: %v", a.Clients.Err), incompleteAdvice}}
 	}
-	do := "check the broker metric kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec, which exists only if such clients are connected. The " +
-		"request log (kafka-request.log) shows their requests with requestApiVersionDeprecated, client ID, principal and address"
+	const metricAdvice = "check the broker metric kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec, which exists only if such clients " +
+		"are connected. The request log (kafka-request.log) shows their requests with requestApiVersionDeprecated, client ID, principal and address"
+	enableLog := ""
 	if len(a.Clients.RequestLogDisabled) > 0 {
-		do += fmt.Sprintf(". This requires log level INFO, which is not set on broker %s: kafka-configs.sh --alter --entity-type broker-loggers --entity-name ID "+
-			"--add-config kafka.request.logger=INFO", FormatList(a.Clients.RequestLogDisabled))
+		enableLog = fmt.Sprintf(". This requires log level INFO, which is not set on broker %s: kafka-configs.sh --alter --entity-type broker-loggers "+
+			"--entity-name ID --add-config kafka.request.logger=INFO", FormatList(a.Clients.RequestLogDisabled))
 	}
-	return []Finding{{"old-clients", Note, text, do + ". Upgrade these clients before you replace the brokers"}}
+	return []Finding{{"old-clients", Note, text, metricAdvice + enableLog + ". Upgrade these clients before you replace the brokers"}}
 }

@@ -31,13 +31,13 @@ func checkClocks(f *Facts) []Finding {
 			notes = append(notes, text)
 		}
 	}
-	const do = "synchronize the clocks, for example with NTP; a broker registers again when it restarts"
+	const clockAdvice = "synchronize the clocks, for example with NTP; a broker registers again when it restarts"
 	var out []Finding
 	if len(stops) > 0 {
-		out = append(out, Finding{"clock", Blocker, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(stops, ", "), do})
+		out = append(out, Finding{"clock", Blocker, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(stops, ", "), clockAdvice})
 	}
 	if len(notes) > 0 {
-		out = append(out, Finding{"clock", Note, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(notes, ", "), do})
+		out = append(out, Finding{"clock", Note, "broker clocks differed from the ZooKeeper clock at registration: " + strings.Join(notes, ", "), clockAdvice})
 	}
 	return out
 }
