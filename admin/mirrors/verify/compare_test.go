@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -33,20 +32,6 @@ type record struct {
 	codec     batch.Codec
 	epoch     kafka.LeaderEpoch
 	producer  kafka.ProducerID
-}
-
-// serve responds like a leader with a small fetch limit: one whole batch, and a part of the next batch.
-func serve(batches [][]byte) fetchFunc {
-	return func(_ context.Context, offset kafka.Offset) ([]byte, error) {
-		i := slices.IndexFunc(batches, func(b []byte) bool { return batch.View(b).EndOffset() > offset })
-		switch {
-		case i < 0:
-			return nil, nil
-		case i == len(batches)-1:
-			return batches[i], nil
-		}
-		return slices.Concat(batches[i], batches[i+1][:20]), nil
-	}
 }
 
 func TestComparison(t *testing.T) {
@@ -85,7 +70,7 @@ func TestComparison(t *testing.T) {
 	} {
 		var result Partition
 		side := func(name string, batches log) cursor {
-			return cursor{side: name, fetch: serve(batches), compacted: strings.Contains(c.compacted, name)}
+			return cursor{side: name, log: &memoryLog{batches: batches}, cleanup: cleanup{compacted: strings.Contains(c.compacted, name)}}
 		}
 		compare := comparison{source: side("source", c.source), destination: side("destination", c.destination), next: c.start, result: &result}
 		text := ""

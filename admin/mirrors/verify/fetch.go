@@ -14,14 +14,17 @@ import (
 	"kvorum/admin/internal/offsets"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/mirror"
 )
 
 const (
 	// fetchBytes limits a response, except that a leader always returns one whole batch.
 	fetchBytes = 1 << 20
 	// fetchWait gives a leader time to read from tiered storage.
-	fetchWait    = 500 * time.Millisecond
-	retryBackoff = 100 * time.Millisecond
+	fetchWait = 500 * time.Millisecond
+	// emptyResponses is the number of consecutive responses without records or a quota delay that show that a compacted log has no further batch.
+	emptyResponses = 3
+	retryBackoff   = 100 * time.Millisecond
 )
 
 // replica reads a partition from its leader in one cluster. It sends Fetch requests itself, because a consumer does not expose batches.
@@ -31,34 +34,53 @@ type replica struct {
 	topicID   kadm.TopicID
 	partition int32
 	leader    int32
+	compacted bool
 }
 
-func newReplica(c *conn.Cluster, t kadm.TopicDetail, partition kafka.PartitionID) *replica {
-	return &replica{cluster: c, topic: t.Topic, topicID: t.ID, partition: int32(partition), leader: t.Partitions[int32(partition)].Leader}
-}
-
-// offset returns the log start offset or the high watermark.
-func (r *replica) offset(ctx context.Context, timestamp int64) (kafka.Offset, error) {
-	found, err := offsets.List(ctx, r.cluster, kadm.TopicsSet{r.topic: {r.partition: {}}}, timestamp)
-	offset, ok := found[r.topic][r.partition]
-	if err == nil && !ok {
-		err = errors.New("the response does not have the partition")
+// offset implements partitionLog.
+func (r *replica) offset(ctx context.Context, b bound) (found kafka.Offset, _ error) {
+	req, partition := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	partition.Partition, partition.Timestamp, req.IsolationLevel = r.partition, offsets.LatestTimestamp, isolationLevel(b == lastStable)
+	if b == logStart {
+		partition.Timestamp = offsets.EarliestTimestamp
 	}
-	return kafka.Offset(offset), err
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
+	err := r.retry(ctx, func(ctx context.Context, leader kmsg.Requestor) error {
+		resp, err := req.RequestWith(ctx, leader)
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return errors.New("the response does not have the partition")
+		}
+		found = kafka.Offset(resp.Topics[0].Partitions[0].Offset)
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
+	return found, err
 }
 
-// fetch implements fetchFunc. It follows leader changes until the request timeout.
-func (r *replica) fetch(ctx context.Context, offset kafka.Offset) ([]byte, error) {
+func isolationLevel(committed bool) int8 {
+	if committed {
+		return 1
+	}
+	return 0
+}
+
+// retry repeats a request and follows leader changes until the request timeout.
+func (r *replica) retry(ctx context.Context, send func(context.Context, kmsg.Requestor) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cluster.Access.Timeout)
 	defer cancel()
 	for {
-		batches, err := r.fetchOnce(ctx, offset)
+		var err error = kerr.LeaderNotAvailable
+		if r.leader >= 0 {
+			err = send(ctx, r.cluster.Client.Broker(int(r.leader)))
+		}
 		code, rejected := errors.AsType[*kerr.Error](err)
 		switch {
 		case code == kerr.OffsetOutOfRange:
-			return nil, errDeleted
-		case err == nil || rejected && (!code.Retriable || code == kerr.CorruptMessage) || !clock.Sleep(ctx, retryBackoff):
-			return batches, err
+			return errDeleted
+		case err == nil || errors.Is(err, errNoBatch) || rejected && (!code.Retriable || code == kerr.CorruptMessage) || !clock.Sleep(ctx, retryBackoff):
+			return err
 		}
 		if m, err := r.cluster.Metadata(ctx, r.topic); err == nil {
 			r.leader = m.Topics[r.topic].Partitions[r.partition].Leader
@@ -66,26 +88,42 @@ func (r *replica) fetch(ctx context.Context, offset kafka.Offset) ([]byte, error
 	}
 }
 
-func (r *replica) fetchOnce(ctx context.Context, offset kafka.Offset) ([]byte, error) {
-	if r.leader < 0 {
-		return nil, kerr.LeaderNotAvailable
-	}
+// fetch implements partitionLog.
+func (r *replica) fetch(ctx context.Context, offset kafka.Offset, committed bool) (records []byte, aborted []mirror.Transaction, _ error) {
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = r.partition, int64(offset), fetchBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.SessionEpoch, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, -1, 1, fetchBytes, int32(fetchWait.Milliseconds())
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: r.topicID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	resp, err := req.RequestWith(ctx, r.cluster.Client.Broker(int(r.leader)))
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
-		if p := &resp.Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
-			return p.RecordBatches, kerr.ErrorForCode(p.ErrorCode)
+	req.IsolationLevel = isolationLevel(committed)
+	empty := 0
+	err := r.retry(ctx, func(ctx context.Context, leader kmsg.Requestor) error {
+		before := empty
+		empty = 0
+		resp, err := req.RequestWith(ctx, leader)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
-	}
-	return nil, fmt.Errorf("broker %d returned no records", r.leader) // A quota or a slow read from tiered storage has this effect.
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+			switch p := &resp.Topics[0].Partitions[0]; {
+			case p.ErrorCode != 0:
+				return kerr.ErrorForCode(p.ErrorCode)
+			case len(p.RecordBatches) > 0:
+				for _, t := range p.AbortedTransactions {
+					aborted = append(aborted, mirror.Transaction{ProducerID: kafka.ProducerID(t.ProducerID), FirstOffset: kafka.Offset(t.FirstOffset)})
+				}
+				records = p.RecordBatches
+				return nil
+			case r.compacted && resp.ThrottleMillis == 0 && p.HighWatermark > int64(offset):
+				if empty = before + 1; empty == emptyResponses {
+					return errNoBatch
+				}
+			}
+		}
+		return fmt.Errorf("broker %d returned no records", r.leader) // A quota or a slow read from tiered storage has this effect.
+	})
+	return records, aborted, err
 }

@@ -1,5 +1,5 @@
-// Package verify compares mirror topics with their source, by offset and checksum. It reads both clusters as a consumer, so it does not rely on the
-// brokers' own account. Unlike admin, this package can change in any release.
+// Package verify compares mirror topics with their source, by offset and checksum, and compacted topics also by the latest value of each key. It reads
+// both clusters as a consumer, so it does not rely on the brokers' own account. Unlike admin, this package can change in any release.
 package verify
 
 import (
@@ -8,30 +8,30 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 )
 
-// concurrency is the number of partitions that are compared concurrently. It bounds the memory, because each needs two cursors.
+// concurrency is the number of partitions that are compared concurrently. It bounds the memory, because each needs two cursors and a keySet.
 const concurrency = 4
 
 // Counts classifies the records and offsets of a comparison.
 type Counts struct {
 	// Identical counts the records that both sides have with the same offset and content. Transaction markers are compared, but not counted.
 	Identical int64 `json:"identical"`
-	// Different counts the offsets at which the sides differ.
+	// Different counts the offsets at which the sides differ, and the keys whose latest committed values differ.
 	Different int64 `json:"different"`
-	// Compacted counts the records that could not be compared, because they are missing on a side that compacts the topic.
+	// Compacted counts the records that are missing on a side that compacts the topic. The latest values of their keys are compared instead.
 	Compacted int64 `json:"compacted"`
-	// Deleted counts the offsets that could not be compared, because they precede the log start offset of one side only.
+	// Deleted counts the offsets that only the source has deleted, or that only the destination has deleted and that have expired at the source too.
 	Deleted int64 `json:"deleted"`
 	// Unmirrored counts the source's offsets beyond the mirrored log: the lag, or the offsets beyond a stop point.
 	Unmirrored int64 `json:"unmirrored"`
@@ -83,12 +83,12 @@ type Progress struct {
 type side struct {
 	cluster *conn.Cluster
 	topics  kadm.TopicDetails
-	// compacted has no entry for a topic whose configs cannot be read.
-	compacted map[string]bool
+	// configs has no entry for a topic whose configs cannot be read.
+	configs map[string]map[string]string
 }
 
 func describe(ctx context.Context, c *admin.Cluster, topics []string) (*side, error) {
-	s := &side{cluster: conn.Of(c), compacted: map[string]bool{}}
+	s := &side{cluster: conn.Of(c), configs: map[string]map[string]string{}}
 	m, err := s.cluster.Metadata(ctx, topics...)
 	if err != nil {
 		return nil, err
@@ -98,21 +98,31 @@ func describe(ctx context.Context, c *admin.Cluster, topics []string) (*side, er
 	defer cancel()
 	configs, _ := s.cluster.Admin.DescribeTopicConfigs(ctx, topics...) // A consumer's permissions do not include DESCRIBE_CONFIGS.
 	for _, topic := range configs {
+		values := map[string]string{}
 		for _, config := range topic.Configs {
-			if config.Key == "cleanup.policy" {
-				s.compacted[topic.Name] = strings.Contains(config.MaybeValue(), "compact")
-			}
+			values[config.Key] = config.MaybeValue()
+		}
+		if len(values) > 0 {
+			s.configs[topic.Name] = values
 		}
 	}
 	return s, nil
 }
 
-// compacts reports whether a side compacts a topic. A mirror copies cleanup.policy, so the other side's value is used if this side's is unknown.
-func (s *side) compacts(topic string, other *side) bool {
-	if compacted, known := s.compacted[topic]; known {
-		return compacted
+// cursor returns a cursor for a partition. If this side's configs cannot be read, the values that the mirror has stored apply.
+func (s *side) cursor(name string, t *mirrors.Topic, id kafka.PartitionID) cursor {
+	configs, known := s.configs[t.Name]
+	if !known {
+		configs = t.Configs
 	}
-	return other.compacted[topic]
+	detail, policy := s.topics[t.Name], cleanupOf(configs)
+	return cursor{side: name, cleanup: policy, log: &replica{
+		cluster: s.cluster, topic: t.Name, topicID: detail.ID, partition: int32(id), leader: detail.Partitions[int32(id)].Leader, compacted: policy.compacted,
+	}}
+}
+
+func (p *Partition) comparison(from, to *side, t *mirrors.Topic) *comparison {
+	return &comparison{source: from.cursor("source", t, p.Partition), destination: to.cursor("destination", t, p.Partition), result: p, now: time.Now}
 }
 
 // Run compares the topics up to their high watermarks, or up to their stop points. It requires READ on the topics in both clusters. A partition that
@@ -132,13 +142,20 @@ func Run(ctx context.Context, destination, source *admin.Cluster, topics []mirro
 	results, topicOf := []Partition{}, map[string]*mirrors.Topic{}
 	for i, t := range topics {
 		topicOf[t.Name] = &topics[i]
-		atSource := len(from.topics[t.Name].Partitions)
-		for id := range max(len(t.Partitions), atSource) {
-			if id < atSource || t.Phase != mirror.Promoted || t.Partitions[id].Stop != nil { // Others were added here after the promotion.
+		sourceCount := len(from.topics[t.Name].Partitions)
+		for id := range max(len(t.Partitions), sourceCount) {
+			if id < sourceCount || t.Phase != mirror.Promoted || t.Partitions[id].Stop != nil { // Others were added here after the promotion.
 				results = append(results, Partition{Topic: t.Name, Partition: kafka.PartitionID(id)})
 			}
 		}
 	}
+	return results, compareAll(ctx, results, progress, func(i int, advance func(bytes int)) error {
+		return results[i].compare(ctx, from, to, topicOf[results[i].Topic], advance)
+	})
+}
+
+// compareAll calls compare for each index of results, and stores its error there.
+func compareAll(ctx context.Context, results []Partition, progress func(Progress), compare func(i int, advance func(bytes int)) error) error {
 	var mu sync.Mutex
 	state := Progress{Partitions: len(results)}
 	advance := func(done, bytes int) {
@@ -151,7 +168,7 @@ func Run(ctx context.Context, destination, source *admin.Cluster, topics []mirro
 	group.SetLimit(concurrency)
 	for i := 0; i < len(results) && ctx.Err() == nil; i++ {
 		group.Go(func() error {
-			if err := results[i].compare(ctx, from, to, topicOf[results[i].Topic], func(bytes int) { advance(0, bytes) }); err != nil {
+			if err := compare(i, func(bytes int) { advance(0, bytes) }); err != nil {
 				results[i].Error = strings.ReplaceAll(err.Error(), "\n", "; ")
 			}
 			advance(1, 0)
@@ -159,7 +176,7 @@ func Run(ctx context.Context, destination, source *admin.Cluster, topics []mirro
 		})
 	}
 	_ = group.Wait() // The goroutines return no errors.
-	return results, ctx.Err()
+	return ctx.Err()
 }
 
 func (p *Partition) compare(ctx context.Context, from, to *side, t *mirrors.Topic, advance func(bytes int)) error {
@@ -176,11 +193,12 @@ func (p *Partition) compare(ctx context.Context, from, to *side, t *mirrors.Topi
 	case int(p.Partition) >= len(t.Partitions):
 		return errors.New("the destination does not have the partition")
 	}
-	source, destination := newReplica(from.cluster, original, p.Partition), newReplica(to.cluster, to.topics[t.Name], p.Partition)
+	c := p.comparison(from, to, t)
+	c.promoted = t.Phase == mirror.Promoted
 	// The destination's end is read first, so that it cannot exceed the source's end merely because both advance.
-	mirrored, err := destination.offset(ctx, offsets.LatestTimestamp)
+	mirrored, err := c.destination.offset(ctx, highWatermark)
 	if err != nil {
-		return fmt.Errorf("read the destination's end offset: %w", err)
+		return err
 	}
 	status := t.Partitions[p.Partition]
 	switch p.Final = t.Phase != mirror.Mirroring || status.State.Stopped(); {
@@ -191,38 +209,5 @@ func (p *Partition) compare(ctx context.Context, from, to *side, t *mirrors.Topi
 	case t.Phase == mirror.Sealing:
 		return errors.New("the partition is being sealed; repeat the command when it has a stop point")
 	}
-	sourceEnd, err := source.offset(ctx, offsets.LatestTimestamp)
-	if err != nil {
-		return fmt.Errorf("read the source's end offset: %w", err)
-	}
-	p.EndOffset, p.Unmirrored = min(mirrored, sourceEnd), int64(max(0, sourceEnd-mirrored))
-	c := comparison{
-		source:      cursor{side: "source", fetch: source.fetch, compacted: from.compacts(t.Name, to)},
-		destination: cursor{side: "destination", fetch: destination.fetch, compacted: to.compacts(t.Name, from)}, result: p,
-	}
-	earlier, later, err := startOffsets(ctx, source, destination, p.EndOffset)
-	if err != nil {
-		return err
-	}
-	p.StartOffset, p.Deleted, c.next = later, int64(later-earlier), later
-	for err = c.run(ctx, p.EndOffset, advance); errors.Is(err, errDeleted); err = c.run(ctx, p.EndOffset, advance) {
-		if _, later, _ = startOffsets(ctx, source, destination, p.EndOffset); later <= c.next {
-			break // Retention is not the cause.
-		}
-		p.Deleted, c.next = p.Deleted+int64(later-c.next), later
-	}
-	if mirrored > sourceEnd {
-		p.differs(sourceEnd, int64(mirrored-sourceEnd), "the source's log ends before the mirrored log")
-	}
-	return err
-}
-
-// startOffsets returns the log start offsets of two replicas in ascending order, but at most end.
-func startOffsets(ctx context.Context, a, b *replica, end kafka.Offset) (earlier, later kafka.Offset, _ error) {
-	first, err := a.offset(ctx, offsets.EarliestTimestamp)
-	second, failed := b.offset(ctx, offsets.EarliestTimestamp)
-	if err = errors.Join(err, failed); err != nil {
-		return 0, 0, fmt.Errorf("read the log start offsets: %w", err)
-	}
-	return min(first, second, end), min(max(first, second), end), nil
+	return c.compareUpTo(ctx, mirrored, maxKeys, advance)
 }

@@ -38,9 +38,9 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"checksums differ, as they do after compaction, the command compares the records. A promoted topic is\n" +
 			"compared up to its stop points. The command needs READ on the topics in both clusters, and its own\n" +
 			"credentials for the source.\n\n" +
-			"Three columns count what could not be compared: COMPACTED records are missing on a side that\n" +
-			"compacts, DELETED offsets precede the log start offset of one side, and UNMIRRORED offsets are\n" +
-			"beyond the mirrored log.\n\n" +
+			"Three columns count what only one side has. COMPACTED records are missing on a side that compacts,\n" +
+			"and the command compares the latest committed values of their keys instead. DELETED offsets are\n" +
+			"deleted or expired at the source. UNMIRRORED offsets are beyond the mirrored log.\n\n" +
 			"The exit status is 2 if the clusters differ, if a promoted or stopped partition has unmirrored\n" +
 			"offsets, or if a selected source topic is not mirrored. It is 1 if a partition could not be read, or\n" +
 			"if there are records but none could be compared.",
@@ -93,7 +93,8 @@ func (v *verified) verdict() error {
 	lost := slices.IndexFunc(v.Partitions, func(p verify.Partition) bool { return p.Final && p.Unmirrored > 0 })
 	switch {
 	case v.Different > 0:
-		return exit.UnhealthyError(fmt.Sprintf("mirror %s differs from its source at %s", v.Mirror, output.Count(int(v.Different), "offset")))
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s differs from its source at %s; unless the topic is promoted, "+
+			"`kvorum mirror resume %[1]s --recopy --topics TOPIC --partitions IDS` copies partitions again", v.Mirror, output.Count(int(v.Different), "offset")))
 	case lost >= 0:
 		p := v.Partitions[lost]
 		return exit.UnhealthyError(fmt.Sprintf("the source has records that mirror %s no longer copies, such as in %s from offset %d", v.Mirror,
@@ -136,7 +137,7 @@ func printVerified(cmd *cobra.Command, out *output.Printer, v verified) error {
 	output.Fprintf(cmd.OutOrStdout(), "\nNo differences: %s identical in %s.\n", output.CountWithVerb(int(v.Identical), "record"),
 		output.PartitionCount(len(v.Partitions)))
 	if v.Compacted+v.Deleted+v.Unmirrored > 0 {
-		output.Fprintf(cmd.OutOrStdout(), "Not compared, because only one side has them: %d compacted, %d deleted, %d unmirrored.\n",
+		output.Fprintf(cmd.OutOrStdout(), "On one side only: %d compacted without changing the latest value of a key, %d deleted, %d unmirrored.\n",
 			v.Compacted, v.Deleted, v.Unmirrored)
 	}
 	return nil
