@@ -17,7 +17,7 @@ import (
 var (
 	mirrorStates = []mirror.State{
 		mirror.StateVerifying, mirror.StateMirroring, mirror.StatePaused, mirror.StateRetrying, mirror.StateSealing,
-		mirror.StateDiverged, mirror.StateGap, mirror.StateSourceRecreated, mirror.StateInvalidBatch,
+		mirror.StateDiverged, mirror.StateGap, mirror.StateSourceRecreated, mirror.StateInvalidBatch, mirror.StateSuspect,
 	}
 	mirrorPhases       = []mirror.Phase{mirror.Mirroring, mirror.Sealing, mirror.Promoted}
 	mirrorFindingKinds = []mirror.FindingKind{

@@ -75,6 +75,8 @@ type Partition struct {
 	Leader kafka.BrokerID `json:"leader"`
 	// Stop is set once the partition is sealed.
 	Stop *mirror.StopPoint `json:"stop,omitempty"`
+	// Suspect is set if the partition may have other keys than its source. It remains after a failover.
+	Suspect *mirror.Suspicion `json:"suspect,omitempty"`
 }
 
 // Topic returns the topic with the given name, or nil.

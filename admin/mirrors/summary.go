@@ -22,7 +22,8 @@ type Summary struct {
 // byUrgency lists the states from the least urgent to the most urgent.
 var byUrgency = []mirror.State{
 	StatePromoted, mirror.StateMirroring, mirror.StateVerifying, mirror.StatePaused, StateSealed, mirror.StateSealing,
-	StateIncomplete, StateUnknown, mirror.StateRetrying, mirror.StateGap, mirror.StateInvalidBatch, mirror.StateSourceRecreated, mirror.StateDiverged,
+	StateIncomplete, mirror.StateSuspect, StateUnknown, mirror.StateRetrying,
+	mirror.StateGap, mirror.StateInvalidBatch, mirror.StateSourceRecreated, mirror.StateDiverged,
 }
 
 // urgency ranks a state. A state of a later release ranks as StateUnknown.

@@ -47,6 +47,12 @@ func (s *Service) InvalidEntries() []statetable.Invalid { return s.applied.Load(
 func (s *Service) describePartitions(t *mirror.TopicStatus, latest *snapshot, led *ledPartitions, topic *image.Topic, now time.Time) {
 	for id := range kafka.PartitionID(t.PartitionCount) {
 		key := statetable.Partition{Topic: topic.ID, Partition: id}
+		if suspicion := latest.partitions[key].Suspect; suspicion != nil {
+			if t.Suspects == nil {
+				t.Suspects = map[kafka.PartitionID]mirror.Suspicion{}
+			}
+			t.Suspects[id] = *suspicion
+		}
 		if stop := latest.partitions[key].Stop; stop != nil {
 			if t.Stops == nil {
 				t.Stops = map[kafka.PartitionID]mirror.StopPoint{}

@@ -55,6 +55,11 @@ type fetcher struct {
 	aloneAtEnd bool
 	// reduced is true if reducedResponseBytes applies.
 	reduced bool
+	// retention has an entry for each topic that was fetched at describedAt.
+	retention   map[string]core.SourceRetention
+	describedAt time.Time
+	// requestedMs is when the latest fetch was sent. It is 0 if a quota has made the source leave partitions out of its response.
+	requestedMs int64
 	// emptyResponses counts the consecutive responses without records.
 	emptyResponses int
 	// limitedAt is when a quota, the bandwidth limit or a full response last kept partitions waiting.
@@ -113,6 +118,9 @@ func (f *fetcher) assign(routes []*route) bool {
 	states, changed := make(map[kafka.TopicPartition]*fetchState, len(routes)), len(routes) != len(f.states)
 	f.names, f.byName = map[kafka.TopicID]string{}, false
 	for _, r := range routes {
+		if _, described := f.retention[r.partition.name.Topic]; !described {
+			f.describedAt = time.Time{}
+		}
 		s := f.states[r.partition.name]
 		if s == nil || s.route != r {
 			s, changed = &fetchState{route: r}, true
@@ -174,6 +182,10 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 			return 0, err
 		}
 	}
+	if err := f.describeRetention(ctx, now); err != nil {
+		return 0, err
+	}
+	f.requestedMs = now.UnixMilli()
 	pace := min(wait, minBackoff)
 	if len(locate) > 0 {
 		if err := f.locate(ctx, locate); err != nil || f.session.size == 0 {
@@ -202,6 +214,7 @@ func (f *fetcher) sweep(now time.Time) {
 		s.partition.progress.delayed(f.throttledAt, f.limitedAt)
 		if s.sent.Kind == core.Fetch {
 			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt)
+			s.partition.unchanged(s.route, s.sent.Offset, f.requestedMs)
 		}
 		if unlimited && s.partition.sourceCompacts && s.planned.Kind == core.Fetch && s.planned == s.swept {
 			s.suspect = s.suspect || s.planned.Offset < s.partition.progress.load().sourceEnd

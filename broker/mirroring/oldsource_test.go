@@ -102,7 +102,9 @@ func (s *oldSource) serve(conn net.Conn) {
 		case *kmsg.DescribeConfigsResponse:
 			resp.Resources = []kmsg.DescribeConfigsResponseResource{{
 				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.topic,
-				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "cleanup.policy", Value: new("compact")}, {Name: "retention.ms", Value: new("-1")}},
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+					{Name: "cleanup.policy", Value: new("compact")}, {Name: "retention.ms", Value: new("-1")}, {Name: "delete.retention.ms", Value: new("86400000")},
+				},
 			}}
 		case *kmsg.ListOffsetsResponse:
 			s.listOffsets(req.Body.(*kmsg.ListOffsetsRequest), resp)

@@ -36,6 +36,10 @@ type assignment struct {
 	attempt           int
 	// resetsProducers is mirror.Topic.ResetProducers, and sourceCompacts is true if the source topic is known to be compacted.
 	resetsProducers, sourceCompacts bool
+	// suspectUpTo and recopyEnd are the end offsets of the partition's mirror.Suspicion and mirror.Recopy, or 0.
+	suspectUpTo, recopyEnd kafka.Offset
+	// emptyMs is a time that precedes the fetches of all records in the log, or 0.
+	emptyMs int64
 }
 
 func (a assignment) fetches() bool { return a.phase == mirror.Mirroring && !a.paused }
@@ -47,14 +51,17 @@ type partition struct {
 	mirrorBytes *atomic.Int64
 	// progress has its own lock, so that a status request never waits for the disk.
 	progress progress
+	// unreported is the end offset of a suspicion that the partition waits for, or 0.
+	unreported atomic.Int64
 
 	// mu guards the remaining fields, and is held during appends. A partition passes between fetchers when its source leader changes, and the previous
 	// fetcher may still be waiting for a response.
 	mu     sync.Mutex
 	closed bool
 	// route is the only route whose responses count. It is nil if the source's leader is unknown.
-	route *route
-	core  *core.Partition
+	route      *route
+	core       *core.Partition
+	tombstones core.TombstoneWindow
 	// truncation is nil once the log is known not to need it.
 	truncation *mirror.Truncation
 	// logStart is the log start offset to adopt when it is committed, or 0.
@@ -75,8 +82,12 @@ func newPartition(cfg *Config, a assignment, stored mirror.Partition, mirrorByte
 	p := &partition{assignment: a, cfg: cfg, truncation: stored.Truncate, mirrorBytes: mirrorBytes, core: core.NewPartition(a.epoch, stored)}
 	p.leadingGap = stored.AcceptGapAt != nil && *stored.AcceptGapAt == 0
 	p.progress.observed, p.progress.activeAt = observed{sourceStart: kafka.NoOffset, sourceEnd: kafka.NoOffset}, time.Now()
+	p.tombstones.SinceMs = a.emptyMs
 	if previous != nil {
 		previous.close()
+		if stored.Truncate == nil || stored.Truncate.LeaderEpoch <= previous.epoch {
+			p.tombstones = previous.tombstones
+		}
 		p.progress.observed = previous.progress.load().observed
 		if previous.epoch == a.epoch { // A new truncation comes with a new epoch.
 			p.truncation, p.logStart = previous.truncation, previous.logStart
@@ -129,6 +140,11 @@ func (p *partition) truncate(r *replica.Partition, l LocalLog) error {
 		}
 		return fmt.Errorf("cannot truncate to offset %d, because the records below offset %d are only in remote storage and cannot be set aside; "+
 			"fail the topic over, and then delete it to mirror it again", to, l.LocalStart())
+	}
+	if l.Config().Compact && p.phase == mirror.Mirroring { // The diverged records may have replaced earlier ones.
+		if err := p.requireSuspicion(to, to); err != nil {
+			return err
+		}
 	}
 	if err := r.TruncateMirrored(to, p.epoch); err != nil {
 		return fmt.Errorf("truncate to offset %d: %w", to, err)
@@ -241,6 +257,9 @@ func (p *partition) fetched(r *route, requested core.Request, response core.Resp
 	var useless bool
 	ok = p.use(r, func(local *replica.Partition, l LocalLog) error {
 		a, err := p.core.HandleFetch(l, requested, response)
+		if err == nil && len(a.Records) > 0 {
+			err = p.checkTombstones(l, a.Records, response)
+		}
 		for rest := a.Records; err == nil && len(rest) > 0; {
 			prefix := core.SegmentPrefix(rest)
 			err = local.AppendMirrored(prefix, p.epoch, producer.Client)
@@ -249,6 +268,9 @@ func (p *partition) fetched(r *route, requested core.Request, response core.Resp
 		switch errcode.CodeOf(err) {
 		case errcode.None:
 			p.logStart = max(p.logStart, a.LogStart)
+			if p.core.Following() && response.DivergingEnd < 0 {
+				p.tombstones.Reached(l.LogEnd(), response.HighWatermark, response.RequestedMs)
+			}
 			p.sinceCheckpoint += len(a.Records)
 			p.mirrorBytes.Add(int64(len(a.Records)))
 			p.progress.succeed(a.Records, p.core.Following() && l.LogEnd() >= response.HighWatermark, time.Now())

@@ -52,6 +52,9 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 			}
 		}
 	}
+	if resp.ThrottleMillis > 0 {
+		f.requestedMs = 0
+	}
 	f.router.bandwidth.spend(bytes, now)
 	if bytes > 0 {
 		f.emptyResponses = 0
@@ -94,6 +97,7 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 	local, ok := s.partition.fetched(s.route, s.sent, core.Response{
 		LogStart: kafka.Offset(p.LogStartOffset), HighWatermark: kafka.Offset(p.HighWatermark), DivergingEnd: kafka.Offset(p.DivergingEpoch.EndOffset),
 		Records: p.RecordBatches, Exhaustive: s == f.alone && s.partition.sourceCompacts && !throttled,
+		RequestedMs: f.requestedMs, Retention: f.retention[s.partition.name.Topic],
 	})
 	if ok {
 		s.retry.reset()

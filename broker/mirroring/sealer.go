@@ -104,18 +104,22 @@ func (s *sealer) report(ctx context.Context, name string, partitions []sealed) e
 	for _, one := range partitions {
 		r.Sealed = append(r.Sealed, one.report)
 	}
+	if err := s.cfg.report(ctx, r); err != nil {
+		return fmt.Errorf("report the stop point to the active controller: %w", err)
+	}
+	return nil
+}
+
+func (c *Config) report(ctx context.Context, r mirror.Report) error {
 	document, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	body, err := s.cfg.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
-	if err == nil {
-		err = errcode.Code(body.(*protocol.DocumentResponse).ErrorCode).Err()
-	}
+	body, err := c.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
 	if err != nil {
-		return fmt.Errorf("report the stop point to the active controller: %w", err)
+		return err
 	}
-	return nil
+	return errcode.Code(body.(*protocol.DocumentResponse).ErrorCode).Err()
 }

@@ -41,6 +41,9 @@ type Config struct {
 	// Static holds server.properties, whose config providers resolve the placeholders in credentials.
 	Static map[string]string
 	Logger *slog.Logger
+
+	// suspected has capacity 1, and signals that a partition waits for a suspicion to be stored.
+	suspected chan struct{}
 }
 
 // snapshot is what an image says about mirrors. It is immutable.
@@ -74,6 +77,7 @@ type ledPartitions struct {
 
 // New returns a Service that knows no mirrors.
 func New(cfg Config) *Service {
+	cfg.suspected = make(chan struct{}, 1)
 	s := &Service{cfg: cfg, changed: newMailbox[*snapshot]()}
 	empty := &snapshot{image: image.Empty()}
 	s.prepared.Store(empty)
@@ -118,6 +122,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer running.Wait()
 	sealer := newSealer(&s.cfg)
 	running.Go(func() { sealer.run(ctx) })
+	running.Go(func() { s.reportSuspicions(ctx) })
 	routers := map[string]*router{}
 	for {
 		select {
@@ -223,6 +228,15 @@ func (s *snapshot) assignment(topic *image.Topic, id kafka.PartitionID) assignme
 		mirror: t.Mirror, name: kafka.TopicPartition{Topic: topic.Name, Partition: id}, topicID: topic.ID, sourceID: t.SourceID,
 		leader: kafka.NoLeader, phase: t.Phase, sinceMs: t.SinceMs, paused: s.Mirrors[t.Mirror].Paused || t.Paused, attempt: t.Attempt,
 		resetsProducers: t.ResetProducers, sourceCompacts: strings.Contains(t.Configs["cleanup.policy"], "compact"),
+	}
+	stored := s.partitions[statetable.Partition{Topic: topic.ID, Partition: id}]
+	if stored.Suspect != nil {
+		a.suspectUpTo = stored.Suspect.EndOffset
+	}
+	if stored.Truncate != nil && stored.Truncate.Recopy != nil {
+		a.recopyEnd, a.emptyMs = stored.Truncate.Recopy.EndOffset, stored.Truncate.Recopy.SinceMs
+	} else if s.Mirrors[t.Mirror].ReversalOf == 0 && t.Round == 0 { // A reversal adopts topics that have records.
+		a.emptyMs = t.SinceMs
 	}
 	if state := topic.Partition(id); state != nil {
 		a.leader, a.epoch = state.Leader, state.LeaderEpoch

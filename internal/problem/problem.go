@@ -96,6 +96,8 @@ const (
 	BucketPrefixShared Kind = "bucket-prefix-shared"
 	// MirrorDiverged is a mirrored partition with records that the source no longer has.
 	MirrorDiverged Kind = "mirror-diverged"
+	// MirrorSuspect is a mirrored partition that may have other keys than its source.
+	MirrorSuspect Kind = "mirror-suspect"
 	// MirrorGap is a mirrored partition whose next records the source has deleted.
 	MirrorGap Kind = "mirror-gap"
 	// MirrorSourceRecreated is a mirror topic whose source topic was deleted and created again.

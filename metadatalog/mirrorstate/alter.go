@@ -41,6 +41,8 @@ func (d *decision) alter(c mirror.Change) *errcode.Error {
 		return d.update(m, c)
 	case mirror.Adopt:
 		return d.adopt(m, c.Sources)
+	case mirror.Join:
+		return d.join(m, c)
 	case mirror.Pause:
 		return d.pause(m, c.Topics)
 	case mirror.Resume:
@@ -106,6 +108,9 @@ func (d *decision) update(m mirror.Mirror, c mirror.Change) *errcode.Error {
 			"to the new address. Specify the client properties again.", d.name)
 	}
 	if c.Settings != nil && !reflect.DeepEqual(*c.Settings, m.Settings) {
+		if c.Settings.Topics != m.Topics {
+			m.Only = nil
+		}
 		m.Settings = *c.Settings
 		if err := d.storeSettings(m); err != nil {
 			return err
@@ -139,7 +144,7 @@ func (d *decision) adopt(m mirror.Mirror, sources []mirror.SourceTopic) *errcode
 		return invalid("Cannot adopt topics into mirror %s: the request lists no topics.", d.name)
 	}
 	for _, source := range sources {
-		if err := d.adoptTopic(m, source); err != nil {
+		if err := d.adoptTopic(m, source, false); err != nil {
 			return err
 		}
 	}
@@ -148,7 +153,7 @@ func (d *decision) adopt(m mirror.Mirror, sources []mirror.SourceTopic) *errcode
 
 // adoptTopic makes an existing topic a mirror topic. The new leader epoch makes each leader start again, and separates the records that clients wrote
 // from the records that are mirrored.
-func (d *decision) adoptTopic(m mirror.Mirror, source mirror.SourceTopic) *errcode.Error {
+func (d *decision) adoptTopic(m mirror.Mirror, source mirror.SourceTopic, join bool) *errcode.Error {
 	topic, err := d.existingTopic(source.Name)
 	if err != nil {
 		return err
@@ -178,6 +183,9 @@ func (d *decision) adoptTopic(m mirror.Mirror, source mirror.SourceTopic) *errco
 	configs, err := d.Controller.SetConfigs(topic.Name, source.Set)
 	if err != nil {
 		return err
+	}
+	if join {
+		entry.Round, entry.Paused, entry.Unstarted = source.Round, true, true
 	}
 	d.add(configs...)
 	d.add(Topics.Put(topic.ID, entry))
@@ -229,7 +237,7 @@ func (d *decision) resume(m mirror.Mirror, c mirror.Change) *errcode.Error {
 	}
 	resumed := make(map[string]*image.Topic, len(topics))
 	for _, t := range topics {
-		t.entry.Paused = false
+		t.entry.Paused, t.entry.Unstarted = false, false
 		t.entry.Attempt++
 		d.add(Topics.Put(t.ID, t.entry))
 		resumed[t.Name] = t.Topic
@@ -237,10 +245,10 @@ func (d *decision) resume(m mirror.Mirror, c mirror.Change) *errcode.Error {
 	return d.storeInstructions(resumed, c)
 }
 
-// storeInstructions stores the truncations and the accepted gaps of a resume.
+// storeInstructions stores the truncations, the accepted gaps and the accepted keys of a resume.
 func (d *decision) storeInstructions(resumed map[string]*image.Topic, c mirror.Change) *errcode.Error {
 	listed := make(map[statetable.Partition]bool)
-	for i, p := range slices.Concat(c.Truncate, c.AcceptGaps) {
+	for i, p := range slices.Concat(c.Truncate, c.AcceptGaps, c.AcceptKeys) {
 		topic := resumed[p.Topic]
 		switch {
 		case topic == nil:
@@ -257,13 +265,20 @@ func (d *decision) storeInstructions(resumed map[string]*image.Topic, c mirror.C
 		listed[key] = true
 		entry := partitionEntry(d.Image, key)
 		switch {
+		case i >= len(c.Truncate)+len(c.AcceptGaps):
+			if entry.Suspect != nil && entry.Suspect.EndOffset != p.Offset {
+				return invalid("Partition %s-%d may have missed further tombstones in the meantime. Verify it again.", p.Topic, p.Partition)
+			}
+			entry.Suspect = nil
 		case i >= len(c.Truncate):
 			entry.AcceptGapAt = &p.Offset
 		case p.LeaderEpoch != nil && entry.Truncate != nil && *p.LeaderEpoch < entry.Truncate.LeaderEpoch:
 			continue // The partition has been truncated since the operator saw the divergence.
+		case p.Recopy && isTiered(d.Image, topic.Name):
+			return invalid("Cannot copy partition %s-%d again, because records in tiered storage cannot be set aside. Fail the topic over and delete it, "+
+				"and the mirror then creates it again.", p.Topic, p.Partition)
 		default:
-			// The log can reach the offset of an accepted gap again, but the operator has not accepted another gap there.
-			entry = mirror.Partition{Truncate: &mirror.Truncation{Offset: p.Offset, LeaderEpoch: d.startLeaderEpoch(topic, p.Partition)}}
+			entry = truncated(entry, p, d.startLeaderEpoch(topic, p.Partition), d.NowMs)
 		}
 		d.add(Partitions.Put(key, entry))
 	}
@@ -299,6 +314,9 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 	resets := d.Controller.SupportsResets()
 	for _, t := range topics {
 		if t.entry.Phase == mirror.Mirroring {
+			if !failover && hasSuspect(d.Image, t.Topic) {
+				return invalid("Cannot promote topic %s, because it may have other keys than its source: %s.", t.Name, mirror.StateSuspect.Remedy(d.name, t.Name))
+			}
 			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused, t.entry.ResetProducers = mirror.Sealing, d.NowMs, failover, false, resets
 			d.add(Topics.Put(t.ID, t.entry))
 		}

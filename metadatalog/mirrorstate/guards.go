@@ -45,7 +45,7 @@ func WithoutReserved(im *image.Image, names []string) []string {
 	stored, _ := Mirrors.Read(im, statetable.Contents[string, mirror.Mirror]{})
 	for _, e := range stored.Entries {
 		if m := e.Value; !m.Ended {
-			selects := Selector(m.Topics, m.ExcludeTopics)
+			selects := TopicSelector(m)
 			names = slices.DeleteFunc(names, func(name string) bool { return !kafka.InternalTopic(name) && selects(name) })
 		}
 	}

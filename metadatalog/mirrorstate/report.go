@@ -23,7 +23,7 @@ func Report(in Input, r mirror.Report) ([]record.Message, mirror.ReportResult, *
 		if err != nil {
 			return nil, result, err
 		}
-		selects := Selector(m.Topics, m.ExcludeTopics)
+		selects := TopicSelector(m)
 		for _, source := range r.Topics {
 			if d.Image.TopicByName(source.Name) == nil {
 				err = d.createTopic(m, selects, source)
@@ -36,6 +36,7 @@ func Report(in Input, r mirror.Report) ([]record.Message, mirror.ReportResult, *
 		}
 	}
 	d.storeStopPoints(r.Sealed)
+	d.storeSuspicions(r.Suspects)
 	return d.records, result, nil
 }
 

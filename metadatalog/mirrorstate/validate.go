@@ -80,8 +80,9 @@ var actionFields = map[mirror.Action][]string{
 	mirror.Create:   {"settings", "credentials", "source_cluster_id", "reversal_of", "paused"},
 	mirror.Update:   {"settings", "credentials", "source_cluster_id"},
 	mirror.Adopt:    {"sources"},
+	mirror.Join:     {"sources", "topics"},
 	mirror.Pause:    {"topics"},
-	mirror.Resume:   {"topics", "accept_gaps", "truncate"},
+	mirror.Resume:   {"topics", "accept_gaps", "truncate", "accept_keys"},
 	mirror.Promote:  {"topics", "checked"},
 	mirror.Failover: {"topics"},
 	mirror.Delete:   {},
@@ -96,14 +97,14 @@ func checkFields(c mirror.Change) *errcode.Error {
 	present := map[string]bool{
 		"topics": len(c.Topics) > 0, "settings": c.Settings != nil, "credentials": c.Credentials != nil, "source_cluster_id": c.SourceClusterID != "",
 		"paused": c.Paused, "sources": len(c.Sources) > 0, "accept_gaps": len(c.AcceptGaps) > 0, "truncate": len(c.Truncate) > 0,
-		"reversal_of": c.ReversalOf != 0, "checked": c.Checked != nil,
+		"reversal_of": c.ReversalOf != 0, "checked": c.Checked != nil, "accept_keys": len(c.AcceptKeys) > 0,
 	}
 	for _, field := range slices.Sorted(maps.Keys(present)) {
 		if present[field] && !slices.Contains(accepted, field) {
 			return invalid("The AlterMirror action %s does not accept the field %s.", c.Action, field)
 		}
 	}
-	if max(len(c.Topics), len(c.Sources), len(c.Checked)) > mirror.MaxTopics || max(len(c.AcceptGaps), len(c.Truncate)) > mirror.MaxPartitions {
+	if max(len(c.Topics), len(c.Sources), len(c.Checked)) > mirror.MaxTopics || max(len(c.AcceptGaps), len(c.Truncate), len(c.AcceptKeys)) > mirror.MaxPartitions {
 		return invalid("An AlterMirror request can list at most %d topics and %d partitions.", mirror.MaxTopics, mirror.MaxPartitions)
 	}
 	return checkDistinct(c.Sources)
@@ -115,7 +116,7 @@ func ReadReport(document []byte) (mirror.Report, *errcode.Error) {
 	if err := decode("ReportMirror", document, &r); err != nil {
 		return r, err
 	}
-	if max(len(r.Topics), len(r.Sealed)) > mirror.MaxReported {
+	if max(len(r.Topics), len(r.Sealed), len(r.Suspects)) > mirror.MaxReported {
 		return r, invalid("A ReportMirror request can list at most %d topics and %d partitions.", mirror.MaxReported, mirror.MaxReported)
 	}
 	for _, s := range r.Sealed {

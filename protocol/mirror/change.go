@@ -13,6 +13,8 @@ const (
 	Update Action = "update"
 	// Adopt turns the existing topics in Sources into mirror topics, and starts a new leader epoch in their partitions.
 	Adopt Action = "adopt"
+	// Join is like Adopt for a mirror that may be running or may have ended. The adopted topics are paused, and Topics becomes the mirror's Only.
+	Join Action = "join"
 	// Pause and Resume apply to Topics, or to the whole mirror. Resume also retries stopped partitions, and stores AcceptGaps and Truncate.
 	Pause  Action = "pause"
 	Resume Action = "resume"
@@ -39,6 +41,8 @@ type Change struct {
 	Sources         []SourceTopic     `json:"sources,omitempty"`
 	AcceptGaps      []PartitionOffset `json:"accept_gaps,omitempty"`
 	Truncate        []PartitionOffset `json:"truncate,omitempty"`
+	// AcceptKeys, in a resume, removes each Suspicion that still has the given offset as its EndOffset.
+	AcceptKeys []PartitionOffset `json:"accept_keys,omitempty"`
 	// Checked, unless it is nil, lists the topics that the client has checked for the promotion of a whole mirror. The controller responds with
 	// INVALID_UPDATE_VERSION if another topic is being mirrored.
 	Checked      []string `json:"checked,omitzero"`
@@ -61,6 +65,8 @@ type PartitionOffset struct {
 	// LeaderEpoch, in a truncation, is the leader epoch in which the divergence was seen. The controller ignores the truncation if it has stored one since
 	// then, so a repeated request cannot remove records that were mirrored in between. If LeaderEpoch is nil, the truncation always applies.
 	LeaderEpoch *kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
+	// Recopy, in a truncation, removes the whole log. Offset then becomes Recopy.EndOffset.
+	Recopy bool `json:"recopy,omitempty"`
 }
 
 // SourceTopic describes a topic of the source cluster.
@@ -73,6 +79,8 @@ type SourceTopic struct {
 	Configs map[string]string `json:"configs,omitempty"`
 	// Trimmed lists the partitions of a new topic that are not known to start at offset 0. Their logs may begin at the source's log start offset.
 	Trimmed []kafka.PartitionID `json:"trimmed,omitempty"`
+	// Round becomes Topic.Round in a Join.
+	Round int `json:"round,omitempty"`
 	// Set lists the topic configs to write at the destination.
 	Set map[string]string `json:"set,omitempty"`
 }
@@ -84,6 +92,16 @@ type Report struct {
 	Topics []SourceTopic `json:"topics,omitempty"`
 	// Sealed lists partitions whose in-sync replicas have the sealed log. A topic is promoted in the batch that stores its last StopPoint.
 	Sealed []SealedPartition `json:"sealed,omitempty"`
+	// Suspects lists partitions that wait for a Suspicion to be stored.
+	Suspects []SuspectPartition `json:"suspects,omitempty"`
+}
+
+// SuspectPartition reports a Suspicion. The controller ignores a report from an earlier leader epoch.
+type SuspectPartition struct {
+	TopicID     kafka.TopicID     `json:"topic_id"`
+	Partition   kafka.PartitionID `json:"partition"`
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+	Suspicion
 }
 
 // SealedPartition reports that a partition has been sealed.

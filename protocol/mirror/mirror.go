@@ -55,6 +55,8 @@ type Mirror struct {
 	// ReversalOf is the CreatedMs of the source cluster's mirror that this mirror reverses, or 0. It orders the mirrors of two clusters without comparing
 	// their clocks.
 	ReversalOf int64 `json:"reversal_of,omitempty"`
+	// Only, unless it is empty, lists the only topics that the patterns select. The reversal of single topics sets it. It is sorted.
+	Only []string `json:"only,omitempty"`
 }
 
 // Phase is the stage of a mirror topic's life. A topic passes through the phases in order, and only Promoted accepts writes.
@@ -86,6 +88,10 @@ type Topic struct {
 	// ResetProducers is true if the partitions are sealed with a kafka.ProducerReset. Otherwise some node ran release 0.9.0 when the sealing began, and each
 	// leader appends a producer barrier.
 	ResetProducers bool `json:"reset_producers,omitempty"`
+	// Round increases with each Join of the topic in either cluster. Like Mirror.ReversalOf, it shows which cluster has mirrored the topic last.
+	Round int `json:"round,omitempty"`
+	// Unstarted is true if the topic has not been resumed since its Join.
+	Unstarted bool `json:"unstarted,omitempty"`
 	// Attempt increases with each resume, which makes the leaders retry the partitions that have stopped.
 	Attempt int `json:"attempt,omitempty"`
 	// Configs holds the source's values of the followed configs, as of their last synchronization. A config is written only if its value at the source
@@ -100,6 +106,22 @@ type Partition struct {
 	AcceptGapAt *kafka.Offset `json:"accept_gap_at,omitempty"`
 	Truncate    *Truncation   `json:"truncate,omitempty"`
 	Stop        *StopPoint    `json:"stop,omitempty"`
+	Suspect     *Suspicion    `json:"suspect,omitempty"`
+}
+
+// Suspicion records that compaction may have left a log with other keys than its source. Either the source has removed records that may have been
+// tombstones before they were mirrored, or the log was truncated after its diverged records may have replaced earlier records. A leader stores it before
+// it changes the log.
+type Suspicion struct {
+	// EndOffset is the offset up to which the leader mirrors without another report. A comparison must reach it to refute the suspicion.
+	EndOffset kafka.Offset `json:"end_offset"`
+}
+
+// Recopy marks a truncation that removes a whole log, which is then copied again from the source's log start offset.
+type Recopy struct {
+	// EndOffset is the offset up to which the old log had the source's offsets. Group offsets up to it remain valid while the log is shorter.
+	EndOffset kafka.Offset `json:"end_offset"`
+	SinceMs   int64        `json:"since_ms"`
 }
 
 // Truncation is an operator's instruction to set aside and remove the records from Offset on that were appended before LeaderEpoch. The controller starts
@@ -107,6 +129,7 @@ type Partition struct {
 type Truncation struct {
 	Offset      kafka.Offset      `json:"offset"`
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+	Recopy      *Recopy           `json:"recopy,omitempty"`
 }
 
 // StopPoint is where the mirroring of a partition ended. After a failover, it is the recovery point.

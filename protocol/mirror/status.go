@@ -42,6 +42,8 @@ type TopicStatus struct {
 	Partitions []PartitionStatus `json:"partitions,omitempty"`
 	// Stops has the partitions that are sealed.
 	Stops map[kafka.PartitionID]StopPoint `json:"stops,omitempty"`
+	// Suspects has the partitions with a Suspicion, in any phase.
+	Suspects map[kafka.PartitionID]Suspicion `json:"suspects,omitempty"`
 }
 
 // State is what a leader is doing with a mirrored partition.
@@ -57,6 +59,9 @@ const (
 	StateRetrying State = "retrying"
 	StateSealing  State = "sealing"
 )
+
+// StateSuspect replaces StateMirroring while a partition has a Suspicion. The partition is still mirrored, but cannot be promoted.
+const StateSuspect State = "suspect"
 
 // The states in which a partition has stopped until an operator resumes it.
 const (
@@ -98,6 +103,8 @@ type PartitionStatus struct {
 	OpenTransactions int   `json:"open_transactions,omitempty"`
 	// DivergedAt is set in StateDiverged.
 	DivergedAt *kafka.Offset `json:"diverged_at,omitempty"`
+	// RecopyEndOffset is set while a log that is being copied again is shorter than the old log.
+	RecopyEndOffset kafka.Offset `json:"recopy_end_offset,omitempty"`
 	// Bytes counts what this leader has appended.
 	Bytes int64 `json:"bytes"`
 	// Throttled is true if a quota at the source has recently delayed a fetch.

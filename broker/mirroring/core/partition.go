@@ -81,6 +81,9 @@ func NewPartition(epoch kafka.LeaderEpoch, stored mirror.Partition) *Partition {
 	if stored.Truncate != nil {
 		p.truncatedAt = stored.Truncate.Offset
 	}
+	if stored.Truncate != nil && stored.Truncate.Recopy != nil {
+		p.acceptGapAt = 0
+	}
 	if stored.AcceptGapAt != nil {
 		p.acceptGapAt = *stored.AcceptGapAt
 	}
@@ -190,6 +193,9 @@ type Response struct {
 	// Exhaustive is true if only compaction can explain an empty response below the high watermark: the topic is compacted, the request was for this
 	// partition alone, and no quota applied.
 	Exhaustive bool
+	// RequestedMs is when the request was sent. It and Retention are the inputs of a TombstoneWindow.
+	RequestedMs int64
+	Retention   SourceRetention
 }
 
 // Append is what the leader must append for a response. If that fails, the leader must call Interrupt or RejectBatch.

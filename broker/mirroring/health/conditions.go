@@ -135,3 +135,21 @@ var topicPaused = condition{
 	impact: "the lag grows, and the source's retention may delete records before they are mirrored",
 	remedy: "run `kvorum mirror resume MIRROR --topics TOPIC` when the pause is no longer needed",
 }
+
+var topicReversing = condition{
+	kind: problem.MirrorPaused, warning: true, summary: "topic TOPIC of mirror MIRROR is paused, because its reversal has not finished",
+	impact: "the topic is read-only and is not mirrored, and it may be read-only in the source cluster too",
+	remedy: "repeat `kvorum mirror reverse` against the source cluster, or run `kvorum mirror failover MIRROR --topics TOPIC` to make it writable here again",
+}
+
+var suspect = condition{
+	kind: problem.MirrorSuspect, summary: "topic TOPIC of mirror MIRROR may have other keys than its source",
+	impact: "deleted keys may be alive or values may be missing, and the topic cannot be promoted", remedy: mirror.StateSuspect.Remedy("MIRROR", "TOPIC"),
+}
+
+var suspectAtFailover = condition{
+	kind: problem.MirrorSuspect, warning: true, summary: "topic TOPIC of mirror MIRROR may have had other keys than its source at the failover",
+	impact: "deleted keys may be alive or values may be missing",
+	remedy: "run `kvorum mirror verify MIRROR --topics TOPIC` when the source is available, and produce the missing values or tombstones. The warning ends " +
+		"when the mirror is deleted or replaced",
+}

@@ -6,6 +6,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -28,7 +29,7 @@ func Problems(d mirror.Description, invalid []statetable.Invalid, nowMs int64) [
 		m := &d.Mirrors[i]
 		all = slices.Concat(all, stoppedPartitions(m), failingFetches(m))
 		if m.Coordinator == d.Broker {
-			all = slices.Concat(all, synchronization(m), stuckSealing(m, nowMs), pauses(m))
+			all = slices.Concat(all, synchronization(m), stuckSealing(m, nowMs), pauses(m), suspects(m))
 		}
 	}
 	return all
@@ -138,6 +139,25 @@ func stuckSealing(m *mirror.MirrorStatus, nowMs int64) []problem.Problem {
 	return sealingStuck.problems(m.Name, affected)
 }
 
+// suspects reports the stored suspicions. After a failover they are only a warning, because the mirror can no longer repair the partitions.
+func suspects(m *mirror.MirrorStatus) []problem.Problem {
+	var mirroring, failedOver []occurrence
+	for _, t := range m.TopicStatuses {
+		o := occurrence{topic: t.Name}
+		for _, id := range slices.Sorted(maps.Keys(t.Suspects)) {
+			o.partitions = append(o.partitions, partitionName(t.Name, id))
+		}
+		switch {
+		case len(o.partitions) == 0:
+		case t.Phase == mirror.Mirroring:
+			mirroring = append(mirroring, o)
+		default:
+			failedOver = append(failedOver, o)
+		}
+	}
+	return append(suspect.problems(m.Name, mirroring), suspectAtFailover.problems(m.Name, failedOver)...)
+}
+
 // pauses warns about a pause, because a forgotten one ends in a gap.
 func pauses(m *mirror.MirrorStatus) []problem.Problem {
 	if m.Reversing() {
@@ -154,13 +174,15 @@ func pauses(m *mirror.MirrorStatus) []problem.Problem {
 			Remedy: fmt.Sprintf("run `kvorum mirror resume %s` when the pause is no longer needed", m.Name),
 		}}
 	}
-	var affected []occurrence
+	var affected, reversing []occurrence
 	for _, t := range m.TopicStatuses {
-		if t.Paused && t.Phase == mirror.Mirroring {
+		if t.Unstarted && t.Phase == mirror.Mirroring {
+			reversing = append(reversing, occurrence{topic: t.Name})
+		} else if t.Paused && t.Phase == mirror.Mirroring {
 			affected = append(affected, occurrence{topic: t.Name})
 		}
 	}
-	return topicPaused.problems(m.Name, affected)
+	return append(topicPaused.problems(m.Name, affected), topicReversing.problems(m.Name, reversing)...)
 }
 
 func partitionName(topic string, id kafka.PartitionID) string {
