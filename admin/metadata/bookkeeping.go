@@ -39,8 +39,8 @@ func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 	return config.ResourceName == balancerstate.Moves.Resource().Name || isMirrorBookkeeping(c, config)
 }
 
-// isMirrorBookkeeping is true for stop points, for the source's configs that a mirror remembers, for the later parts of a long credential, and for the
-// entries that are removed together with a topic or a mirror.
+// isMirrorBookkeeping is true for stop points, for the groups and configs that a mirror remembers, for the later parts of a long credential, and for
+// the entries that are removed together with a topic or a mirror.
 func isMirrorBookkeeping(c *Change, r *record.ConfigRecord) bool {
 	switch mirrorstate.ResourceOf(r) {
 	case mirrorstate.Partitions.Resource():
@@ -52,6 +52,8 @@ func isMirrorBookkeeping(c *Change, r *record.ConfigRecord) bool {
 		var t mirror.Topic
 		reported := c.Author != nil && c.Author.Request == requestName(int16(protocol.KeyReportMirror))
 		return r.Value == nil || reported && json.Unmarshal([]byte(*r.Value), &t) == nil && t.SinceMs != c.TimeMs // The phase has not changed.
+	case mirrorstate.Groups.Resource():
+		return true
 	case mirrorstate.CredentialsResource:
 		return strings.Count(r.Name, "/") > 1
 	}

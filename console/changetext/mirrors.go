@@ -19,6 +19,12 @@ func mirrorStateChange(resource, key string, before, after *string) string {
 	case mirrorstate.Partitions.Resource().Name:
 		topic, partition, _ := strings.Cut(key, ":")
 		return "Partition " + partition + " of the mirror topic with ID " + topic + ": " + mirrorPartitionChange(after)
+	case mirrorstate.Groups.Resource().Name:
+		name, _, _ := strings.Cut(key, ":")
+		if group := decode(*cmp.Or(after, before, new("")), mirror.GroupEntry{}).Name; group != "" {
+			return "Mirror " + name + ": entry of group " + group + " " + verb(before, after, "added", "changed", "removed")
+		}
+		return "Mirror " + name + ": list of groups " + verb(before, after, "started", "changed", "removed")
 	case mirrorstate.CredentialsResource.Name:
 		name, property, _ := strings.Cut(key, "/")
 		return "Mirror " + name + ": client property " + property + " " + verb(before, after, "set, value hidden", "changed, value hidden", "removed")

@@ -337,6 +337,7 @@ func (d *decision) delete() *errcode.Error {
 	}
 	d.storeCredentials(nil)
 	d.add(Mirrors.Delete(d.name))
+	d.forgetGroups()
 	d.removeOrphans()
 	return nil
 }

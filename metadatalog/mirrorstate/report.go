@@ -35,6 +35,9 @@ func Report(in Input, r mirror.Report) ([]record.Message, mirror.ReportResult, *
 			}
 		}
 	}
+	if err := d.storeGroups(r); err != nil {
+		return nil, result, err
+	}
 	d.storeStopPoints(r.Sealed)
 	d.storeSuspicions(r.Suspects)
 	return d.records, result, nil

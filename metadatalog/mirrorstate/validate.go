@@ -186,7 +186,9 @@ func CheckSettings(s mirror.Settings) *errcode.Error {
 			return err
 		}
 	}
-	for _, p := range [][2]string{{"topic", s.Topics}, {"excluded topic", s.ExcludeTopics}, {"group", s.Groups}, {"excluded group", s.ExcludeGroups}} {
+	for _, p := range [][2]string{
+		{"topic", s.Topics}, {"excluded topic", s.ExcludeTopics}, {"group", s.Groups}, {"excluded group", s.ExcludeGroups}, {"log start", s.FollowLogStart},
+	} {
 		if _, err := compile(p[1]); err != nil {
 			return invalid("Invalid %s pattern %.100q: %.200s. A pattern is an RE2 expression that must match a whole name, such as orders.*", p[0], p[1], err)
 		}

@@ -92,6 +92,9 @@ type Report struct {
 	Topics []SourceTopic `json:"topics,omitempty"`
 	// Sealed lists partitions whose in-sync replicas have the sealed log. A topic is promoted in the batch that stores its last StopPoint.
 	Sealed []SealedPartition `json:"sealed,omitempty"`
+	// Groups lists the group entries to store, and ForgetGroups names the entries to remove.
+	Groups       []GroupEntry `json:"groups,omitempty"`
+	ForgetGroups []string     `json:"forget_groups,omitempty"`
 	// Suspects lists partitions that wait for a Suspicion to be stored.
 	Suspects []SuspectPartition `json:"suspects,omitempty"`
 }

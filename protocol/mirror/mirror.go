@@ -24,11 +24,13 @@ type Settings struct {
 	Source        []string `json:"source"`
 	Topics        string   `json:"topics"`
 	ExcludeTopics string   `json:"exclude_topics,omitempty"`
-	// Groups selects the consumer groups whose offsets are copied.
+	// Groups selects the groups whose offsets and configs are copied.
 	Groups        string `json:"groups,omitempty"`
 	ExcludeGroups string `json:"exclude_groups,omitempty"`
 	// ACLs is true if the ACLs of the mirrored topics and groups are copied.
 	ACLs bool `json:"acls,omitempty"`
+	// FollowLogStart selects the mirror topics whose log start offsets follow the source.
+	FollowLogStart string `json:"follow_log_start,omitempty"`
 	// BytesPerSecond limits what all brokers together fetch from the source. 0 means no limit.
 	BytesPerSecond int64 `json:"bytes_per_second,omitempty"`
 	// ReplicationFactor applies to new mirror topics. 0 means default.replication.factor.

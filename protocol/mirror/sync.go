@@ -12,6 +12,17 @@ type SyncRequest struct {
 	Topics []string `json:"topics,omitempty"`
 	// AcceptConfigs applies the configs that wait for confirmation.
 	AcceptConfigs bool `json:"accept_configs,omitempty"`
+	// LogStarts, which the coordinator sends to a leader, lets that broker follow the source's log start offsets. The broker does nothing else.
+	LogStarts []LogStart `json:"log_starts,omitempty"`
+}
+
+// LogStart is the offset below which neither the source nor a mirrored group needs the records of a partition.
+type LogStart struct {
+	TopicID   kafka.TopicID     `json:"topic_id"`
+	Partition kafka.PartitionID `json:"partition"`
+	// LeaderEpoch is the epoch in which the groups were read. A leader in another epoch ignores the offset.
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
+	Offset      kafka.Offset      `json:"offset"`
 }
 
 // Subject describes the request for the audit log.
@@ -19,6 +30,8 @@ func (r SyncRequest) Subject() string {
 	switch {
 	case r.Preflight != nil:
 		return "preflight " + r.Mirror
+	case len(r.LogStarts) > 0:
+		return "follow-log-start " + r.Mirror
 	case r.AcceptConfigs:
 		return "accept-configs " + r.Mirror
 	}
@@ -56,6 +69,10 @@ type Preflight struct {
 	// BytesPerSecond is the rate of a short test fetch, or 0 if there was too little data to measure.
 	BytesPerSecond int64     `json:"bytes_per_second,omitempty"`
 	Findings       []Finding `json:"findings,omitempty"`
+	// Unmatched describes the patterns, and the names in them, that select nothing.
+	Unmatched []string `json:"unmatched,omitempty"`
+	// NotCopied describes what the destination will lack even if the mirror has no finding.
+	NotCopied []string `json:"not_copied,omitempty"`
 }
 
 // PreflightTopic is a source topic that the pattern selects.
@@ -82,7 +99,7 @@ type SyncStatus struct {
 	Findings []Finding `json:"findings,omitempty"`
 }
 
-// Group is the outcome for one consumer group that has offsets in mirror topics.
+// Group is the outcome for one group that has offsets in mirror topics, or that has only configs.
 type Group struct {
 	Name   string   `json:"name"`
 	Topics []string `json:"topics"`
@@ -90,7 +107,7 @@ type Group struct {
 	Active bool `json:"active,omitempty"`
 	// Clamped is the number of offsets that were lowered to the end of the mirrored log.
 	Clamped int `json:"clamped,omitempty"`
-	// Skipped is why offsets of the group were not copied, or empty.
+	// Skipped is why offsets or configs of the group were not copied, or empty.
 	Skipped string `json:"skipped,omitempty"`
 	// Unread is true if the source did not return all offsets of the group. The group may then have offsets in more than Topics.
 	Unread bool `json:"unread,omitempty"`
@@ -115,10 +132,18 @@ const (
 	TieredSource FindingKind = "tiered-source"
 	// ACLNotCopied means that ACLs of the source are missing at the destination.
 	ACLNotCopied FindingKind = "acl-not-copied"
-	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have. A mirror never deletes an ACL.
+	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have. A mirror does not follow a revocation.
 	ACLNotAtSource FindingKind = "acl-not-at-source"
 	// OffsetsNotCopied means that the copying of some groups' offsets has been failing for a while.
 	OffsetsNotCopied FindingKind = "offsets-not-copied"
+	// GroupConfigsNotCopied means that configs of some groups are missing at the destination, or may be.
+	GroupConfigsNotCopied FindingKind = "group-configs-not-copied"
+	// GroupConfigsUnread means that the source does not disclose the configs of classic groups. Such configs have no effect until a group changes its protocol.
+	GroupConfigsUnread FindingKind = "group-configs-unread"
+	// GroupNotAtSource, which only a requested synchronization reports, means that the source no longer has offsets that were copied earlier.
+	GroupNotAtSource FindingKind = "group-not-at-source"
+	// LogStartNotFollowed means that a failure keeps the destination from deleting the records that the source has deleted.
+	LogStartNotFollowed FindingKind = "log-start-not-followed"
 	// LimitExceeded means that the mirror or its list of findings is incomplete because of a limit.
 	LimitExceeded FindingKind = "limit-exceeded"
 )
@@ -126,7 +151,7 @@ const (
 // Incomplete reports whether a finding of this kind means that the destination lacks something that the mirror is meant to copy.
 func (k FindingKind) Incomplete() bool {
 	switch k {
-	case MissingPermission, TopicExists, TopicRejected, SourceRecreated, ACLNotCopied, OffsetsNotCopied, LimitExceeded:
+	case MissingPermission, TopicExists, TopicRejected, SourceRecreated, ACLNotCopied, OffsetsNotCopied, GroupConfigsNotCopied, LimitExceeded:
 		return true
 	}
 	return false
