@@ -234,7 +234,9 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 		panic(fmt.Sprintf("run: attempt to write an image in migration state %d to ZooKeeper", state)) // the write would delete all metadata
 	}
 	if t.mirror == nil {
-		t.mirror = mirror.New(mirror.Config{Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Read: t.read, OnWait: t.reportWaiting})
+		t.mirror = mirror.New(mirror.Config{
+			Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Cipher: t.runner.config.Cipher, Read: t.read, OnWait: t.reportWaiting,
+		})
 		t.read = nil
 	}
 	report, err := t.mirror.Apply(ctx, im)
