@@ -217,7 +217,8 @@ func (f *fetcher) sweep(now time.Time) {
 			s.partition.unchanged(s.route, s.sent.Offset, f.requestedMs)
 		}
 		if unlimited && s.partition.sourceCompacts && s.planned.Kind == core.Fetch && s.planned == s.swept {
-			s.suspect = s.suspect || s.planned.Offset < s.partition.progress.load().sourceEnd
+			c := s.partition.progress.load()
+			s.suspect = s.suspect || s.planned.Offset < c.sourceEnd && !c.awaitsRecord
 		}
 		s.swept = s.planned
 		f.enqueue(s)
@@ -245,7 +246,7 @@ func (f *fetcher) plan(now time.Time) (locate []*fetchState, wait time.Duration)
 			f.enqueue(s)
 			wait = min(wait, heldWait)
 		}
-		if next.Kind == core.ListOffsets {
+		if s.planned = next.Request; next.Kind == core.ListOffsets || next.Kind == core.FindNewer {
 			locate = append(locate, s)
 		}
 		if next.Kind != core.Fetch || next.held {
@@ -253,7 +254,6 @@ func (f *fetcher) plan(now time.Time) (locate []*fetchState, wait time.Duration)
 		} else if s.suspect && f.alone == nil {
 			f.alone, f.aloneAtEnd = s, next.following
 		}
-		s.planned = next.Request
 		f.session.set(s, next.Request)
 	}
 	if f.alone != nil {

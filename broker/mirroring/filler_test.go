@@ -1,13 +1,12 @@
 package mirroring_test
 
 import (
-	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/mirrors"
-	"kvorum/broker/mirroring"
 	"kvorum/broker/mirroring/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -31,35 +30,39 @@ func TestSourceWhoseLastOffsetsHaveNoBatch(t *testing.T) {
 
 	s.alter(mirror.Change{Action: mirror.Promote})
 	s.await(0, mirrors.StatePromoted, kafka.NoOffset)
-	s.produce(s.client(), "next")
+	s.must(s.client().ProduceSync(s.ctx, kgo.KeyStringRecord("key", "next")).FirstErr())
 	s.expect("0=value", "1=value", "2=value", "9=next")
-}
-
-// respondEmpty passes several responses without records to a partition, and appends the results.
-func respondEmpty(p *core.Partition, l mirroring.LocalLog, highWatermark kafka.Offset, exhaustive bool) error {
-	for range 5 {
-		a, err := p.HandleFetch(l, p.Next(l), core.Response{HighWatermark: highWatermark, DivergingEnd: kafka.NoOffset, Exhaustive: exhaustive})
-		if err != nil {
-			return err
-		}
-		if _, err := l.AppendFollower(a.Records, 1); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func TestFillerNeedsEvidenceAndNeverFollowsAnother(t *testing.T) {
 	l, p := openLog(t), core.NewPartition(1, mirror.Partition{})
 	respond(t, p, l, 0, 0)
-	if err := respondEmpty(p, l, 5, false); err != nil || l.LogEnd() != 1 {
-		t.Errorf("after responses that a limit may have emptied, the log ends at offset %d (%v), want 1", l.LogEnd(), err)
+	for _, c := range []struct {
+		name                          string
+		exhaustive                    bool
+		highWatermark, newer, wantEnd kafka.Offset
+	}{
+		{"a limit may have emptied the responses", false, 5, kafka.NoOffset, 1},
+		{"remote reads time out", true, 5, 2, 1},
+		{"the last batches were removed", true, 5, kafka.NoOffset, 5},
+		{"the batches after the filler were removed too", true, 8, kafka.NoOffset, 5},
+	} {
+		for range 5 {
+			a, err := p.HandleFetch(l, p.Next(l), core.Response{HighWatermark: c.highWatermark, DivergingEnd: kafka.NoOffset, Exhaustive: c.exhaustive})
+			if err == nil {
+				_, err = l.AppendFollower(a.Records, 1)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			p.HandleNewer(l, c.newer, 2)
+		}
+		if l.LogEnd() != c.wantEnd || p.AwaitsRecord() != (c.highWatermark == 8) {
+			t.Errorf("%s: the log ends at offset %d, want %d; it awaits a record: %t", c.name, l.LogEnd(), c.wantEnd, p.AwaitsRecord())
+		}
 	}
-	if err := respondEmpty(p, l, 5, true); err != nil || l.LogEnd() != 5 {
-		t.Errorf("the log ends at offset %d (%v), want 5", l.LogEnd(), err)
-	}
-	if err := respondEmpty(p, l, 8, true); !errors.Is(err, core.ErrAdjacentFiller) || l.LogEnd() != 5 {
-		t.Errorf("the log ends at offset %d (%v), want 5 and an explanation", l.LogEnd(), err)
+	if respond(t, p, l, 0, 8); p.AwaitsRecord() {
+		t.Error("the partition still awaits a record")
 	}
 }
 

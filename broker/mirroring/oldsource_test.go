@@ -76,7 +76,10 @@ func (s *oldSource) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOff
 	for _, requested := range req.Topics[0].Partitions {
 		var p kmsg.FetchResponseTopicPartition
 		s.overrides[requested.Partition](0, &p)
-		offset := map[int64]int64{-2: p.LogStartOffset, -1: p.HighWatermark}[requested.Timestamp]
+		offset, found := map[int64]int64{-2: p.LogStartOffset, -1: p.HighWatermark}[requested.Timestamp]
+		if !found {
+			offset = -1
+		}
 		resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: requested.Partition, Offset: offset})
 	}
 }

@@ -245,7 +245,7 @@ func (p *partition) next(r *route) (next plan, ok bool) {
 			p.rejected = false
 		}
 		next = plan{Request: p.core.Next(l), held: held, unsettled: unsettled}
-		next.following = p.core.Following()
+		next.following = p.core.Following() || p.core.AwaitsRecord()
 		return nil
 	})
 	return next, ok
@@ -323,9 +323,9 @@ func (p *partition) seal() (*mirror.SealedPartition, error) {
 	if err != nil {
 		return nil, err
 	}
-	if settled, err := local.Settled(p.epoch); err != nil {
+	if converged, err := local.Converged(p.epoch); err != nil {
 		return nil, err
-	} else if !settled {
+	} else if !converged {
 		return nil, local.CheckMirrorAppend(0, p.epoch, producer.Coordinator) // If the ISR has become too small, the status must show it.
 	}
 	if err := p.adoptLogStart(local, l); err != nil {

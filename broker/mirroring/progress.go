@@ -1,6 +1,7 @@
 package mirroring
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -28,6 +29,9 @@ const (
 var errStalled = fmt.Errorf("the source has returned no new records for over %v, although the partition has not caught up; "+
 	"check the log of the source's leader and its remote storage", stalledAfter)
 
+var errAwaitsRecord = errors.New("the source has no batch for its last offsets, and this log already ends with an empty batch; " +
+	"the partition catches up with the next record that is produced at the source")
+
 // observed is what a leader has learned about a partition. It outlasts a pause and a new leader epoch on the same broker.
 type observed struct {
 	sourceStart, sourceEnd kafka.Offset
@@ -40,11 +44,12 @@ type observed struct {
 // condition is a partition's progress and errors at one time.
 type condition struct {
 	observed
-	following   bool
-	stop        core.Stop // the zero value if the partition has not stopped
-	err         error
-	failingAt   time.Time // when the partition began to fail or stopped
-	throttledAt time.Time
+	following    bool
+	awaitsRecord bool
+	stop         core.Stop // the zero value if the partition has not stopped
+	err          error
+	failingAt    time.Time // when the partition began to fail or stopped
+	throttledAt  time.Time
 	// activeAt is when the partition last appended, or had to wait because of a limit.
 	activeAt time.Time
 }
@@ -141,7 +146,7 @@ func (p *progress) follow(c *core.Partition) (stop core.Stop, isNew bool) {
 	if isNew = stopped && stop != p.stop; isNew {
 		p.failingAt = time.Now()
 	}
-	p.stop, p.following = stop, c.Following()
+	p.stop, p.following, p.awaitsRecord = stop, c.Following(), c.AwaitsRecord()
 	if start != kafka.NoOffset {
 		p.sourceStart = start
 	}
@@ -157,6 +162,9 @@ func (c condition) status(a assignment, l *storage.Log, now time.Time) mirror.Pa
 		Partition: a.name.Partition, LeaderEpoch: a.epoch, StartOffset: kafka.NoOffset, EndOffset: kafka.NoOffset, HighWatermark: kafka.NoOffset,
 		SourceStartOffset: c.sourceStart, SourceEndOffset: c.sourceEnd, LagRecords: -1, LagMs: -1, Bytes: c.bytes,
 		Throttled: now.Sub(c.throttledAt) < throttledFor,
+	}
+	if c.err == nil && c.stop.State == "" && c.awaitsRecord {
+		c.err, c.failingAt = errAwaitsRecord, c.activeAt
 	}
 	if c.err == nil && c.stop.State == "" && a.fetches() && min(now.Sub(c.activeAt), now.Sub(c.caughtUpAt)) > stalledAfter {
 		c.err, c.failingAt = errStalled, now.Add(-min(now.Sub(c.activeAt), now.Sub(c.caughtUpAt)))

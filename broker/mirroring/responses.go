@@ -126,7 +126,7 @@ func (f *fetcher) reject(s *fetchState, code errcode.Code) {
 	f.router.refresh()
 }
 
-// locate requests the source's log start offsets and high watermarks of some partitions.
+// locate requests the source's log start offsets and high watermarks of some partitions, or the offsets of the timestamps that they ask for.
 func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
 	starts, err := f.listOffsets(ctx, states, replica.Earliest)
 	if err != nil {
@@ -145,6 +145,9 @@ func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
 			f.reject(s, errcode.Code(start.ErrorCode))
 		case end.ErrorCode != 0:
 			f.reject(s, errcode.Code(end.ErrorCode))
+		case s.planned.Kind == core.FindNewer:
+			s.partition.apply(s.route, func(c *core.Partition, l core.Log) { c.HandleNewer(l, kafka.Offset(end.Offset), end.Timestamp) })
+			f.enqueue(s)
 		case start.Offset < 0 || end.Offset < start.Offset:
 			f.reject(s, errcode.OffsetNotAvailable)
 		default:
@@ -171,6 +174,9 @@ func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timesta
 		}
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(name.Partition), int32(s.epoch), timestamp
+		if s.planned.Kind == core.FindNewer && timestamp == replica.Latest {
+			p.Timestamp = s.planned.TimestampMs
+		}
 		t := &req.Topics[topics[name.Topic]]
 		t.Partitions = append(t.Partitions, p)
 	}

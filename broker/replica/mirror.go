@@ -13,8 +13,8 @@ func (ps *Partitions) ProducerReset(topic kafka.TopicID, id kafka.PartitionID) k
 	return mirrorstate.ResetOf(ps.image.Load(), topic, id)
 }
 
-// Settled reports whether core.Leader.Converged holds. It returns a protocol error unless this broker is the leader in the given epoch.
-func (p *Partition) Settled(epoch kafka.LeaderEpoch) (bool, error) {
+// Converged reports whether core.Leader.Converged holds. It returns a protocol error unless this broker is the leader in the given epoch.
+func (p *Partition) Converged(epoch kafka.LeaderEpoch) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	leader, err := p.leaderCore(epoch)

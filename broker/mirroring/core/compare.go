@@ -21,7 +21,8 @@ const (
 // rewrites it, but preserves its offset range and its producer.
 func compare(local, source batch.View) comparison {
 	switch {
-	case local == nil || local.BaseOffset() >= source.EndOffset() || local.Filler() && source.Count() == 0:
+	case local == nil || local.BaseOffset() >= source.EndOffset(),
+		(local.Filler() || source.Filler()) && local.Count() == 0 && source.Count() == 0:
 		return incomparable
 	case local.BaseOffset() != source.BaseOffset() || local.EndOffset() != source.EndOffset():
 		return different

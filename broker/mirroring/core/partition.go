@@ -40,6 +40,8 @@ const (
 	locating
 	// skipping fetches from the source's log start offset, which is beyond the log end offset.
 	skipping
+	// findingNewer looks for a record with a later timestamp than the mirrored ones, because a fetch below the high watermark has returned nothing.
+	findingNewer
 	stopped
 )
 
@@ -64,9 +66,10 @@ type Partition struct {
 	step step
 	stop Stop
 	// end is the log end offset to which step refers. If the log ends elsewhere, the partition starts again.
-	end    kafka.Offset
-	search search
-	tail   missingTail
+	end          kafka.Offset
+	search       search
+	tail         missingTail
+	awaitsRecord bool
 	// sourceStart and sourceEnd are the source's log start offset and high watermark as last seen, or kafka.NoOffset.
 	sourceStart, sourceEnd kafka.Offset
 	// lastEpoch is the source's leader epoch of the last batch, if this leader has appended it. The source uses it to report a divergence.
@@ -99,6 +102,8 @@ const (
 	Fetch
 	// ListOffsets requests the log start offset and the high watermark.
 	ListOffsets
+	// FindNewer requests the first offset whose timestamp is at least Request.TimestampMs.
+	FindNewer
 )
 
 // Request is what a partition needs from the source's leader next.
@@ -106,7 +111,8 @@ type Request struct {
 	Kind   RequestKind
 	Offset kafka.Offset
 	// LastEpoch is the source's leader epoch of the last mirrored batch, or kafka.NoEpoch.
-	LastEpoch kafka.LeaderEpoch
+	LastEpoch   kafka.LeaderEpoch
+	TimestampMs int64
 }
 
 // Next returns the next request. It returns the same request until a response or a change of the log advances the partition.
@@ -119,11 +125,13 @@ func (p *Partition) Next(l Log) Request {
 	}
 	switch p.step {
 	case verifying:
-		return Request{Fetch, p.search.next, p.lastEpoch}
+		return Request{Kind: Fetch, Offset: p.search.next, LastEpoch: p.lastEpoch}
 	case following:
-		return Request{Fetch, p.end, p.lastEpoch}
+		return Request{Kind: Fetch, Offset: p.end, LastEpoch: p.lastEpoch}
 	case skipping:
-		return Request{Fetch, p.sourceStart, kafka.NoEpoch}
+		return Request{Kind: Fetch, Offset: p.sourceStart, LastEpoch: kafka.NoEpoch}
+	case findingNewer:
+		return Request{Kind: FindNewer, TimestampMs: p.tail.newerMs}
 	case locating:
 		return Request{Kind: ListOffsets}
 	default:
@@ -135,7 +143,7 @@ func (p *Partition) Next(l Log) Request {
 // history of the source: after any error, and for each new connection.
 func (p *Partition) Interrupt() {
 	if p.step != stopped {
-		p.step, p.sourceStart = starting, kafka.NoOffset
+		p.step, p.sourceStart, p.tail, p.awaitsRecord = starting, kafka.NoOffset, missingTail{}, false
 	}
 }
 
@@ -190,7 +198,7 @@ type Response struct {
 	DivergingEnd kafka.Offset
 	// Records may end with a partial batch. HandleFetch modifies them.
 	Records []byte
-	// Exhaustive is true if only compaction can explain an empty response below the high watermark: the topic is compacted, the request was for this
+	// Exhaustive is true if compaction is the likely cause of an empty response below the high watermark: the topic is compacted, the request was for this
 	// partition alone, and no quota applied.
 	Exhaustive bool
 	// RequestedMs is when the request was sent. It and Retention are the inputs of a TombstoneWindow.
@@ -217,10 +225,15 @@ func (p *Partition) HandleFetch(l Log, requested Request, r Response) (Append, e
 		return Append{}, nil
 	}
 	p.sourceEnd = r.HighWatermark
-	end := p.end
+	end, before := p.end, p.step
 	a, err := p.handleRecords(l, r)
-	if err == nil && len(r.Records) == 0 {
-		err = checkFiller(l, a.Records)
+	if len(r.Records) > 0 {
+		p.awaitsRecord = false
+	} else if err == nil && len(a.Records) > 0 {
+		if p.awaitsRecord, err = adjoinsEmpty(l, a.Records); p.awaitsRecord {
+			p.end, p.step = end, before
+			return Append{}, err
+		}
 	}
 	a.Records = p.anchorEpoch(end, a.Records)
 	return a, err
@@ -243,7 +256,7 @@ func (p *Partition) handleRecords(l Log, r Response) (Append, error) {
 		return Append{}, nil
 	}
 	if atEnd && r.Exhaustive && len(r.Records) == 0 && r.HighWatermark > p.end {
-		return Append{Records: p.fillTail(r.HighWatermark)}, nil
+		return p.fillTail(l, r.HighWatermark)
 	}
 	return Append{Records: p.follow(r)}, nil
 }

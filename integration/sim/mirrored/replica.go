@@ -1,8 +1,6 @@
 package mirrored
 
 import (
-	"errors"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/deletion"
@@ -125,11 +123,9 @@ func (r *replica) fetchFromSource(l core.Log) {
 			return
 		}
 		a, err := r.mirror.HandleFetch(l, request, response)
-		if errors.Is(err, core.ErrAdjacentFiller) { // The operator follows the advice.
-			r.mirror.Interrupt()
+		if r.mirror.AwaitsRecord() { // The operator follows the advice.
 			s.produce()
 			s.commitAll()
-			return
 		}
 		w.must(err)
 		if r.logStart = max(r.logStart, a.LogStart); len(a.Records) > 0 {
