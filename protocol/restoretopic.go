@@ -22,7 +22,6 @@ type RestoredPartition struct {
 	Directories    []kafka.DirectoryID  `json:"directories"` // parallel to Replicas; zero if unknown
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
-	ProducerReset  kafka.ProducerReset  `json:"producer_reset,omitzero"`
 }
 
 // DeletedTopicsQuery is the document of a DeletedTopics request. The broker responds with a list of storage.Kept.

@@ -8,7 +8,6 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/errcode"
 )
 
@@ -129,7 +128,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 func RetainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *logdirs.RetainedLog {
 	k := &logdirs.RetainedLog{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(), MetadataOffset: im.At().Offset,
-		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ProducerReset: mirrorstate.ResetOf(im, t.ID, id),
+		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
 	}
 	if len(p.ISR) == 0 { // The eligible leader replicas of an offline partition have every committed record.
 		k.ISR = p.ELR

@@ -25,6 +25,9 @@ func mirrorStateChange(resource, key string, before, after *string) string {
 			return "Mirror " + name + ": entry of group " + group + " " + verb(before, after, "added", "changed", "removed")
 		}
 		return "Mirror " + name + ": list of groups " + verb(before, after, "started", "changed", "removed")
+	case mirrorstate.Resets.Resource().Name:
+		topic, partition, _ := strings.Cut(key, ":")
+		return "Partition " + partition + " of the topic with ID " + topic + ": producer reset " + verb(before, after, "stored", "replaced", "removed")
 	case mirrorstate.CredentialsResource.Name:
 		name, property, _ := strings.Cut(key, "/")
 		return "Mirror " + name + ": client property " + property + " " + verb(before, after, "set, value hidden", "changed, value hidden", "removed")

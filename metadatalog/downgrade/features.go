@@ -66,7 +66,7 @@ var features = []feature{
 	{
 		name: "producer resets", since: release.Current, refusal: byMark | byController, inUse: promotedTopic,
 		effect: "can take a new producer for a mirrored one, and discard its records as duplicates",
-		remedy: "none, other than deleting the topics that this release has promoted or failed over",
+		remedy: "none",
 	},
 	{
 		name: "tiered storage", since: release.V090, refusal: byMark | byController, inUse: tieredTopic,

@@ -189,7 +189,7 @@ func (d *decision) adoptTopic(m mirror.Mirror, source mirror.SourceTopic, join b
 	}
 	d.add(configs...)
 	d.add(Topics.Put(topic.ID, entry))
-	d.add(forgetPartitions(Partitions, d.Image, topic)...)
+	d.add(forgetPartitions(d.Image, topic)...)
 	for id := range topic.Partitions() {
 		d.startLeaderEpoch(topic, id)
 	}
@@ -304,7 +304,7 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 		entry, found := topicEntry(d.Image, topic.ID)
 		if found && failover && !isValid(entry) {
 			entry = mirror.Topic{Name: name, Mirror: d.name, Phase: mirror.Mirroring}
-			d.add(forgetPartitions(Partitions, d.Image, topic)...)
+			d.add(forgetPartitions(d.Image, topic)...)
 		}
 		if entry.Mirror != d.name {
 			return d.notMember(name)
@@ -333,7 +333,7 @@ func (d *decision) delete() *errcode.Error {
 			return invalid("Cannot delete mirror %s, because the promotion of topic %s has not completed. Every partition needs a leader to complete it.",
 				d.name, t.Name)
 		}
-		d.add(forgetMember(d.Image, t.Topic)...)
+		d.add(Forget(d.Image, t.Topic)...)
 	}
 	d.storeCredentials(nil)
 	d.add(Mirrors.Delete(d.name))
@@ -344,7 +344,11 @@ func (d *decision) delete() *errcode.Error {
 
 // removeOrphans removes the entries whose keys name no topic. A controller of an earlier release leaves such entries when it deletes a topic.
 func (d *decision) removeOrphans() {
-	for _, resource := range []image.Resource{Topics.Resource(), Partitions.Resource()} {
+	resources := []image.Resource{Topics.Resource(), Partitions.Resource()}
+	if resets := d.Image.Config(Resets.Resource()); resets != nil && resets.Len() > maxResets {
+		resources = append(resources, Resets.Resource())
+	}
+	for _, resource := range resources {
 		stored := d.Image.Config(resource)
 		if stored == nil {
 			continue

@@ -200,10 +200,10 @@ func partitionEntry(im *image.Image, key statetable.Partition) mirror.Partition 
 }
 
 // forgetPartitions returns the records that remove the entries of a topic's partitions.
-func forgetPartitions[V any](table statetable.Table[statetable.Partition, V], im *image.Image, topic *image.Topic) (records []record.Message) {
+func forgetPartitions(im *image.Image, topic *image.Topic) (records []record.Message) {
 	for id := range topic.Partitions() {
-		if key := (statetable.Partition{Topic: topic.ID, Partition: id}); table.Has(im, key) {
-			records = append(records, table.Delete(key))
+		if key := (statetable.Partition{Topic: topic.ID, Partition: id}); Partitions.Has(im, key) {
+			records = append(records, Partitions.Delete(key))
 		}
 	}
 	return records

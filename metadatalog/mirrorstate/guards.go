@@ -67,17 +67,12 @@ func IsReadOnly(im *image.Image, topic *image.Topic) bool {
 	return found && entry.Phase != mirror.Promoted
 }
 
-// Forget returns the records that remove all entries of a topic that is being deleted.
+// Forget returns the records that remove the entries of a topic and of its partitions, except for the producer resets.
 func Forget(im *image.Image, topic *image.Topic) []record.Message {
-	return append(forgetMember(im, topic), forgetPartitions(Resets, im, topic)...)
-}
-
-// forgetMember returns the records that remove a topic from its mirror.
-func forgetMember(im *image.Image, topic *image.Topic) []record.Message {
 	if !Topics.Has(im, topic.ID) {
 		return nil
 	}
-	return append(forgetPartitions(Partitions, im, topic), Topics.Delete(topic.ID))
+	return append(forgetPartitions(im, topic), Topics.Delete(topic.ID))
 }
 
 // ReadOnlyTopic returns the first name among the topics that are not promoted, or "" if there is no such topic.

@@ -7,7 +7,11 @@ import (
 	"kvorum/protocol/mirror"
 )
 
-// Resets holds the latest producer reset of each promoted partition. An entry belongs to the topic, and outlives the mirror.
+// maxResets is the number of producer resets above which the deletion of a mirror removes those of deleted topics.
+const maxResets = 2 * mirror.MaxPartitions
+
+// Resets holds the latest producer reset of each promoted partition. An entry outlives the mirror. It also outlives the topic, which can be restored or
+// adopted under the same ID.
 var Resets = statetable.New[statetable.Partition, kafka.ProducerReset]("producer.resets", statetable.FormatPartition, statetable.ParsePartition)
 
 // ResetOf returns the producer reset of a partition, or the zero value if it has none.
@@ -18,19 +22,21 @@ func ResetOf(im *image.Image, topic kafka.TopicID, id kafka.PartitionID) (reset 
 	return reset
 }
 
-// TopicWithReset returns the name of a topic that has a producer reset or is about to get one, or "" if there is no such topic.
+// TopicWithReset returns the name of a topic that has a producer reset or is about to get one, or the ID of such a topic that has been deleted. It
+// returns "" if there is none.
 func (s State) TopicWithReset(im *image.Image) string {
 	for _, e := range s.topics.Entries {
 		if topic := im.Topic(e.Key); topic != nil && e.Value.Phase == mirror.Sealing && e.Value.ResetProducers {
 			return topic.Name
 		}
 	}
-	if stored := im.Config(Resets.Resource()); stored != nil {
-		for _, name := range stored.Keys() {
-			if key, err := statetable.ParsePartition(name); err == nil && im.Topic(key.Topic) != nil {
-				return im.Topic(key.Topic).Name
-			}
-		}
+	stored := im.Config(Resets.Resource())
+	if stored == nil || stored.Len() == 0 {
+		return ""
 	}
-	return ""
+	key, _ := statetable.ParsePartition(stored.Keys()[0]) // An invalid key still counts as a reset.
+	if topic := im.Topic(key.Topic); topic != nil {
+		return topic.Name
+	}
+	return key.Topic.String()
 }

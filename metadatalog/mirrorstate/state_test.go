@@ -43,7 +43,7 @@ func TestStoredForm(t *testing.T) {
 	}
 	topic := mirror.Topic{
 		Name: "orders", Mirror: "old", SourceID: kafka.TopicID{15: 7}, Phase: mirror.Sealing, SinceMs: 2000, Failover: true, Paused: true, Attempt: 1,
-		Configs: map[string]string{"retention.ms": "-1"},
+		Configs: map[string]string{"retention.ms": "-1"}, ResetProducers: true,
 	}
 	partition := mirror.Partition{
 		AcceptGapAt: new(kafka.Offset(40)), Truncate: &mirror.Truncation{Offset: 30, LeaderEpoch: 4},

@@ -9,7 +9,6 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
-	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -56,9 +55,6 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 			elections = append(elections, PartitionKey{Topic: t.TopicID, Partition: p.PartitionID})
 		}
 		c.records = append(c.records, record.Message{Record: p, Version: version})
-		if reset := t.Partitions[i].ProducerReset; reset.LeaderEpoch > 0 {
-			c.records = append(c.records, mirrorstate.Resets.Put(statetable.Partition{Topic: t.TopicID, Partition: p.PartitionID}, reset))
-		}
 	}
 	return Decision{Records: append(c.records, ownership...), Atomic: true, Recover: elections, Violations: guard.Tallies()}, res
 }
@@ -115,9 +111,6 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 		p := &t.Partitions[i]
 		if len(p.ISR) == 0 || len(p.Directories) != len(p.Replicas) || p.LeaderEpoch+1 <= 0 || p.PartitionEpoch+1 <= 0 {
 			return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d has no replica that holds its records.", i)
-		}
-		if p.ProducerReset.LeaderEpoch > p.LeaderEpoch+1 {
-			return errcode.New(errcode.InvalidRequest, "Partition %d has a producer reset in a leader epoch that has not begun.", i)
 		}
 		for j, id := range p.Replicas {
 			if in.Image.Broker(id) == nil || slices.Contains(p.Replicas[:j], id) {

@@ -361,7 +361,7 @@ func (k *retainedTopics) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*pr
 		}
 		latest := slices.MaxFunc(logs, func(a, b retainedLog) int { return cmp.Compare(a.PartitionEpoch, b.PartitionEpoch) })
 		topic.Configs = latest.Configs
-		p := protocol.RestoredPartition{LeaderEpoch: latest.LeaderEpoch, PartitionEpoch: latest.PartitionEpoch, ProducerReset: latest.ProducerReset}
+		p := protocol.RestoredPartition{LeaderEpoch: latest.LeaderEpoch, PartitionEpoch: latest.PartitionEpoch}
 		for _, id := range latest.Replicas {
 			if !slices.Contains(k.registered, id) {
 				continue // unregistered since the deletion

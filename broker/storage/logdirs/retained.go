@@ -59,7 +59,6 @@ type RetainedLog struct {
 	ISR            []kafka.BrokerID     `json:"isr"`
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
-	ProducerReset  kafka.ProducerReset  `json:"producer_reset,omitzero"`
 
 	// The offsets of the log at deletion. LogEnd is NoOffset if the log had not been opened since startup.
 	LogStart      kafka.Offset `json:"log_start"`
