@@ -441,6 +441,9 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	if state := c.State(); r.Key == protocol.KeyAlterBalancer && state.Active && from.denied == nil {
 		ev.Census = balancer.TakeCensus(state.Image, r.Body.(*protocol.DocumentRequest))
 	}
+	if req, ok := r.Body.(*kmsg.UpdateFeaturesRequest); ok && from.denied == nil {
+		ev.StaticMinISRs = c.staticMinISRs(ctx, caller, req)
+	}
 	select {
 	case c.events <- queued{event: ev, reply: reply}:
 	case <-ctx.Done():

@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -41,6 +42,8 @@ type Input struct {
 	Faults Faults
 	// Logs holds the log ends that replicas have just reported. It is nil if no reports were requested.
 	Logs LogEnds
+	// StaticMinISRs holds the min.insync.replicas in the brokers' config files, for a request for which NeedsStaticMinISRs is true.
+	StaticMinISRs map[kafka.BrokerID]minisr.Report
 	// Settings is the controller's static configuration.
 	Settings *Settings
 	// Memo caches results across decisions. If it is nil, nothing is cached.

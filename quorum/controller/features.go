@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -59,9 +61,6 @@ func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message
 		proposed[u.Feature] = u.MaxVersionLevel
 	}
 	var records []record.Message
-	if proposed[image.FeatureELRVersion] > 0 && updates(req.FeatureUpdates, image.FeatureELRVersion) {
-		records = elrPrerequisites(in)
-	}
 	for i, u := range req.FeatureUpdates {
 		if updates(req.FeatureUpdates[i+1:], u.Feature) {
 			continue // the last update of a feature wins
@@ -81,7 +80,15 @@ func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message
 			records = append(records, message(r))
 		}
 	}
-	return records, nil
+	if !enablesELR(req) {
+		return records, nil
+	}
+	// This check comes last, so that its error code tells a client that the levels are valid.
+	prerequisites, err := elrPrerequisites(in)
+	if err != nil {
+		return nil, errcode.New(errcode.FeatureUpdateFailed, "Cannot enable %s: %v.", image.FeatureELRVersion, err)
+	}
+	return append(prerequisites, records...), nil
 }
 
 func updates(all []kmsg.UpdateFeaturesRequestFeatureUpdate, feature string) bool {
@@ -262,16 +269,59 @@ func unmetDependency(feature string, level int16, proposed map[string]int16) str
 	return ""
 }
 
+func enablesELR(req *kmsg.UpdateFeaturesRequest) bool {
+	for _, u := range slices.Backward(req.FeatureUpdates) {
+		if u.Feature == image.FeatureELRVersion {
+			return u.MaxVersionLevel > 0
+		}
+	}
+	return false
+}
+
+// NeedsStaticMinISRs reports whether the decision on req depends on Input.StaticMinISRs.
+func NeedsStaticMinISRs(in Input, req *kmsg.UpdateFeaturesRequest) bool {
+	_, set := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey)
+	return !set && enablesELR(req) && in.Caller.authorizeCluster(opAlter) == nil
+}
+
+// clusterMinISR returns the cluster-wide min.insync.replicas to store with ELR, or 0 to keep the existing value. Apache Kafka stores the controller's own
+// value, which can lower the value that the brokers enforce.
+func clusterMinISR(in Input) (int, error) {
+	text, set := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey)
+	current, effective, overridden := minisr.Parse(text), map[kafka.BrokerID]minisr.Report{}, false
+	for b := range in.Image.Brokers() {
+		switch own, ok := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(b.ID))}, minISRKey); {
+		case ok:
+			effective[b.ID], overridden = minisr.Parse(own), true
+		case set:
+			effective[b.ID] = current
+		default:
+			effective[b.ID] = cmp.Or(in.StaticMinISRs[b.ID], minisr.Report{Problem: "the metadata changed during the request"})
+		}
+	}
+	switch {
+	case set && !overridden:
+		return 0, nil
+	case len(effective) == 0:
+		return int(config.Layers{Static: in.Settings.Static}.Number(minISRKey)), nil
+	}
+	value, err := minisr.Choose(current.Value, effective)
+	if value == current.Value {
+		return 0, err
+	}
+	return value, err
+}
+
 // elrPrerequisites returns the config records that must precede enabling ELR (KIP-966). They ensure that the metadata log has a cluster-wide
 // min.insync.replicas and no per-broker value.
-func elrPrerequisites(in Input) []record.Message {
+func elrPrerequisites(in Input) ([]record.Message, error) {
+	value, err := clusterMinISR(in)
+	if err != nil {
+		return nil, err
+	}
 	var records []record.Message
-	cluster := image.Resource{Type: image.ResourceBroker}
-	if _, ok := in.Image.ConfigValue(cluster, minISRKey); !ok {
-		static := config.Layers{Static: in.Settings.Static}
-		value, _ := static.Topic(nil, minISRKey)
-		text := value.String()
-		records = append(records, configRecord(cluster, minISRKey, &text))
+	if value > 0 {
+		records = append(records, configRecord(image.Resource{Type: image.ResourceBroker}, minISRKey, new(strconv.Itoa(value))))
 	}
 	for c := range in.Image.Configs() {
 		if c.Resource.Type != image.ResourceBroker || c.Resource.Name == "" {
@@ -281,5 +331,5 @@ func elrPrerequisites(in Input) []record.Message {
 			records = append(records, configRecord(c.Resource, minISRKey, nil))
 		}
 	}
-	return records
+	return records, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -88,6 +89,7 @@ func TestUpdateFeatures(t *testing.T) {
 			"Invalid update version 2 for feature kraft.version. Local controller 1 only supports versions 0-1"},
 	} {
 		c := newCluster(t, tc.level, tc.broker)
+		c.in.StaticMinISRs = map[kafka.BrokerID]minisr.Report{1: {Value: 1}}
 		d, res := UpdateFeatures(c.in, featureRequest(tc.feature, tc.to, tc.kind))
 		if tc.text == "" {
 			wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errcode.None, "")

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
@@ -247,6 +248,10 @@ func aclsDeleted(filter kmsg.DeleteACLsRequestFilter) goldenDecision {
 
 func feature(name string, level int16, kind upgradeType) goldenDecision {
 	return func(t testing.TB, in Input, _ []record.Message) Decision {
+		in.StaticMinISRs = map[kafka.BrokerID]minisr.Report{}
+		for b := range in.Image.Brokers() {
+			in.StaticMinISRs[b.ID] = minisr.Report{Value: 1}
+		}
 		d, res := UpdateFeatures(in, featureRequest(name, level, kind))
 		wantError(t, name, res.ErrorCode, res.ErrorMessage, errcode.None, "")
 		return d

@@ -6,6 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
@@ -73,6 +74,8 @@ type Request struct {
 	DeadlineMs int64
 	// Census is the result of balancer.TakeCensus for an AlterBalancer request. If it is nil, the loop takes the census itself.
 	Census *balancer.Census
+	// StaticMinISRs is the input of the same name for an UpdateFeatures request. See controller.Input.
+	StaticMinISRs map[kafka.BrokerID]minisr.Report
 	// logs holds the replica log ends that had to be queried before the request could be decided. It is nil until then.
 	logs controller.LogEnds
 	// reportsDueMs is when an election stops waiting for live replicas that have not reported their logs.

@@ -139,7 +139,7 @@ func (c *Core) recover() {
 	for _, id := range slices.Sorted(maps.Keys(queries)) { // sorted for determinism
 		r.awaited[id] = struct{}{}
 		c.out.LogQueries = append(c.out.LogQueries, LogQuery{
-			Broker: id, Round: r.number, Endpoints: c.usableEndpoints(id), Partitions: queries[id],
+			Broker: id, Round: r.number, Endpoints: c.cfg.UsableEndpoints(c.pending.Broker(id)), Partitions: queries[id],
 		})
 	}
 	if len(queries) == 0 {
@@ -147,12 +147,12 @@ func (c *Core) recover() {
 	}
 }
 
-// usableEndpoints returns the broker endpoints that accept requests from this node: listeners without TLS or SASL, and the inter-broker listener,
+// UsableEndpoints returns the broker endpoints that accept requests from this node: listeners without TLS or SASL, and the inter-broker listener,
 // which comes first.
-func (c *Core) usableEndpoints(id kafka.BrokerID) []image.Endpoint {
-	all := probeEndpoints(c.pending.Broker(id).Endpoints, c.cfg.InterBrokerListener, c.cfg.CanUseInterBroker)
+func (c *Config) UsableEndpoints(b *image.Broker) []image.Endpoint {
+	all := probeEndpoints(b.Endpoints, c.InterBrokerListener, c.CanUseInterBroker)
 	return slices.DeleteFunc(all, func(e image.Endpoint) bool {
-		return e.At().Security != kafka.Plaintext && !(c.cfg.CanUseInterBroker && e.Name == c.cfg.InterBrokerListener)
+		return e.At().Security != kafka.Plaintext && !(c.CanUseInterBroker && e.Name == c.InterBrokerListener)
 	})
 }
 

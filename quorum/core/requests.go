@@ -171,7 +171,7 @@ func (c *Core) decideRequest(ev Request, d decider) {
 	}
 	in := c.input(ev.Caller)
 	ev.receivedMs = cmp.Or(ev.receivedMs, c.now)
-	in.Image, in.Logs, in.ReceivedMs = c.visible(), ev.logs, ev.receivedMs
+	in.Image, in.Logs, in.ReceivedMs, in.StaticMinISRs = c.visible(), ev.logs, ev.receivedMs, ev.StaticMinISRs
 	if keys := controller.ReportsNeeded(in, ev.Body); len(keys) > 0 && c.transaction == nil {
 		ev.reportsDueMs = c.now + min(controller.ReportWaitMs, (ev.DeadlineMs-c.now)/2)
 		c.recoveries.hold(ev, keys, c.now)

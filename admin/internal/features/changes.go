@@ -95,6 +95,16 @@ func raisable(report *Report) []Change {
 
 // Apply applies all of the changes atomically. If dryRun is set, the active controller only validates them.
 func Apply(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, dryRun bool) error {
+	if d == Raise && slices.ContainsFunc(changes, func(f Change) bool { return f.Name == image.FeatureELRVersion && f.To.Number > 0 }) {
+		if err := prepareELR(ctx, c, changes, dryRun); err != nil || dryRun {
+			return err
+		}
+	}
+	return send(ctx, c, changes, d, dryRun)
+}
+
+// send sends the changes in one UpdateFeatures request.
+func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, dryRun bool) error {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(min(c.Access.Timeout, time.Hour).Milliseconds())
 	for _, change := range changes {

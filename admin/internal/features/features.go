@@ -30,7 +30,7 @@ type Report struct {
 type State struct {
 	Name  string `json:"name"`
 	Level Level  `json:"level"`
-	// Highest is the highest level that the feature can be upgraded to now. It equals Level if no upgrade is possible.
+	// Highest is the highest level that the feature can be upgraded to now, together with metadata.version. It equals Level if no upgrade is possible.
 	Highest Level `json:"highest"`
 	// InTheWay explains what blocks a higher level: the nodes that do not support it, or the controller's error.
 	InTheWay string `json:"in_the_way,omitempty"`
@@ -114,9 +114,19 @@ func Describe(ctx context.Context, c *conn.Cluster) (*Report, error) {
 			names[name] += 0
 		}
 	}
+	// Other features depend on metadata.version, so they are validated together with its upgrade.
+	metadata := stateOf(image.FeatureMetadataVersion, levels[image.FeatureMetadataVersion], nodes)
+	validateUpgrade(ctx, c, &metadata, nil)
+	var along []Change
+	if metadata.Highest != metadata.Level {
+		along = []Change{{Name: metadata.Name, To: metadata.Highest}}
+	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		f := stateOf(name, levels[name], nodes)
-		validateUpgrade(ctx, c, &f)
+		f := metadata
+		if name != metadata.Name {
+			f = stateOf(name, levels[name], nodes)
+			validateUpgrade(ctx, c, &f, along)
+		}
 		report.Features = append(report.Features, f)
 	}
 	return report, nil
@@ -251,10 +261,10 @@ func stateOf(name string, level int16, nodes []NodeFeatures) State {
 }
 
 // validateUpgrade lowers f.Highest to the highest level that the active controller accepts in a dry run. The controller also knows the nodes that did not
-// respond.
-func validateUpgrade(ctx context.Context, c *conn.Cluster, f *State) {
+// respond. The dry run includes the changes in along.
+func validateUpgrade(ctx context.Context, c *conn.Cluster, f *State, along []Change) {
 	for to := f.Highest.Number; to > f.Level.Number; to-- {
-		err := Apply(ctx, c, []Change{{Name: f.Name, To: LevelOf(f.Name, to)}}, Raise, true)
+		err := send(ctx, c, append([]Change{{Name: f.Name, To: LevelOf(f.Name, to)}}, along...), Raise, true)
 		if err == nil || !errors.Is(err, kerr.InvalidUpdateVersion) { // if the caller may not validate, trust the nodes
 			f.Highest = LevelOf(f.Name, to)
 			return

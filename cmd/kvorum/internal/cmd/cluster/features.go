@@ -111,6 +111,8 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 		Use: "upgrade [FEATURE=LEVEL...]", Short: "Raise feature levels to finalize an upgrade",
 		Long: "Raise the given feature levels. Without arguments, raise every feature that can be raised to the\n" +
 			"level that a new cluster would use. The change is atomic: either all levels change or none does.\n\n" +
+			"Eligible leader replicas (ELR) need a cluster-wide min.insync.replicas. The command sets it to the\n" +
+			"value that the brokers use, and fails rather than lower the value on any broker.\n\n" +
 			"Most metadata.version upgrades are irreversible, and nodes that run an earlier release cannot start\n" +
 			"in the cluster afterwards. Run this command only when all nodes run the new release and you no\n" +
 			"longer need to roll back.",

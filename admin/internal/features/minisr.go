@@ -1,0 +1,65 @@
+package features
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/minisr"
+)
+
+// prepareELR validates changes that enable ELR, and stores the brokers' min.insync.replicas as the cluster-wide default. That changes no effective
+// value. A kvorum controller does the same if it can query the brokers, but the controllers of Apache Kafka and of release 0.9.0 store their own value.
+func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun bool) error {
+	rejection := send(ctx, c, changes, Raise, true)
+	if rejection != nil && !errors.Is(rejection, kerr.FeatureUpdateFailed) { // This code means that the controller could not choose the value.
+		return rejection
+	}
+	defaults, err := cluster.BrokerConfigs(ctx, c, -1)
+	if err != nil {
+		return fmt.Errorf("read %s before enabling ELR: %w", minisr.Key, err)
+	}
+	current, set := minISRIn(defaults)
+	if set && (rejection != nil || current.Value == 0) {
+		return rejection
+	}
+	brokers, err := cluster.Registered(ctx, c)
+	if err != nil {
+		return err
+	}
+	reports := map[kafka.BrokerID]minisr.Report{}
+	for _, b := range brokers {
+		id := kafka.BrokerID(b.ID)
+		if b.State == cluster.BrokerFenced {
+			if reports[id] = current; !set {
+				reports[id] = minisr.Report{Problem: "the broker is fenced"}
+			}
+			continue
+		}
+		configs, err := cluster.BrokerConfigs(ctx, c, b.ID)
+		if err != nil {
+			return fmt.Errorf("read %s before enabling ELR: %w", minisr.Key, err)
+		}
+		reports[id], _ = minISRIn(configs)
+	}
+	value, err := minisr.Choose(current.Value, reports)
+	if err != nil || value == current.Value {
+		return err
+	}
+	return cluster.AlterBrokerConfigs(ctx, c, -1, map[string]string{minisr.Key: strconv.Itoa(value)}, nil, dryRun)
+}
+
+func minISRIn(configs []cluster.BrokerConfig) (_ minisr.Report, found bool) {
+	for _, c := range configs {
+		if c.Key == minisr.Key {
+			return minisr.Parse(c.Value), true
+		}
+	}
+	return minisr.Report{Problem: "the broker did not report the config"}, false
+}
