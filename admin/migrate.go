@@ -76,6 +76,11 @@ func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, err
 	return k.internal().Verify(ctx, path)
 }
 
+// VerifySettings compares the configs of the running controllers with the configs that a plan has recorded for the old controllers.
+func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migration.Finding, error) {
+	return k.internal().VerifySettings(ctx, plan)
+}
+
 // Export writes all of Kafka's znodes to file, which must not exist. The file contains secrets and is readable only by its owner. It is fsynced when
 // Export returns, and it does not exist after an error. Export does not modify ZooKeeper.
 func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, err error) {
@@ -136,7 +141,7 @@ func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAct
 }
 
 // Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
-// "" uses the log of the running controllers in m.
+// "" uses the log of the running controllers in m, and also compares their configs with the brokers' configs.
 //
 // ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few
 // times and returns the result of the last attempt.

@@ -358,6 +358,9 @@ func (p *nodeParser) tokens(n *Node) {
 		MaxLifetime: p.millis("delegation.token.max.lifetime.ms"),
 		Expiry:      p.millis("delegation.token.expiry.time.ms"),
 	}
+	if strings.HasPrefix(n.Tokens.Secret, "(same as the ") { // No later check can detect a wrong secret, because nodes withhold it.
+		p.fail("delegation.token.secret.key", "delegation.token.secret.key is the placeholder from a migration plan; replace it with the cluster's secret key")
+	}
 	if n.Tokens.Secret != "" {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/migration/settings"
 	"kvorum/migration/znode"
 )
 
@@ -56,6 +57,8 @@ type BrokerFacts struct {
 	// Hidden holds the configs in Static that are not passwords but whose values the broker still withholds. These are configs defined by an authorizer
 	// or another plugin.
 	Hidden map[string]bool
+	// Settings holds the configs that the controllers also apply.
+	Settings settings.Node
 	// Err is non-nil if the broker could not be queried.
 	Err error
 }
@@ -74,6 +77,8 @@ type ControllerFacts struct {
 	Voters    int
 	// IDs lists the voters and the other registered controllers.
 	IDs []kafka.NodeID
+	// Settings holds the inherited configs of every voter.
+	Settings []settings.Node
 	// OnlyInLog lists the metadata that exists in the metadata log during dual write but not in ZooKeeper. Each entry includes the reason.
 	OnlyInLog []string
 	Err       error

@@ -41,7 +41,7 @@ const maxListed = 5
 // checks lists all checks in report order.
 var checks = []func(*Facts) []Finding{
 	checkNodes, checkSizes, checkConversion, checkController, checkMigrationNode, checkRegistrations, checkProtocol, checkReleases, checkLogDirs, checkInFlight,
-	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkBrokerConfigs,
+	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkSettings, checkBrokerConfigs,
 	func(f *Facts) []Finding { return f.Replicas.Findings() },
 	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.ClusterFacts) },
 	func(f *Facts) []Finding { return checkClients(&f.ClusterFacts) },

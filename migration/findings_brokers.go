@@ -149,7 +149,7 @@ func checkBrokerConfigs(f *Facts) []Finding {
 		out = append(out, f.refused(target, reported, func(b *BrokerFacts) []brokerconfig.Note { return notes(f, b, target) })...)
 	}
 	return slices.Concat(out, checkListeners(&f.ClusterFacts), checkDynamicConfigs(&f.ClusterFacts), checkWithheldClasses(&f.ClusterFacts),
-		checkCatalog(&f.ClusterFacts))
+		checkDefaults(&f.ClusterFacts), checkCatalog(&f.ClusterFacts))
 }
 
 // refused returns a finding for each broker config that the target step rejects. It skips the configs in reported and adds the new ones, so that each
@@ -186,7 +186,9 @@ func (a *ClusterFacts) KvorumBrokers() []Finding {
 }
 
 // compatibilityChecks lists the checks for features that kvorum brokers do not support.
-var compatibilityChecks = []func(*ClusterFacts) []Finding{checkListeners, checkDynamicConfigs, checkWithheldClasses, checkCatalog, checkFormats, checkClients}
+var compatibilityChecks = []func(*ClusterFacts) []Finding{
+	checkListeners, checkDynamicConfigs, checkWithheldClasses, checkDefaults, checkCatalog, checkFormats, checkClients,
+}
 
 // checkedElsewhere reports whether a dedicated check covers the config.
 func checkedElsewhere(key string, target brokerconfig.Target) bool {

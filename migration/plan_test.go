@@ -296,6 +296,7 @@ func TestBrokerLinesForEachStep(t *testing.T) {
 		"+ controller.quorum.voters=" + votersPlaceholder, "+ controller.listener.names=CONTROLLER_QUORUM",
 		"- broker.id", "- password.encoder.secret", "- zookeeper.connect", "- zookeeper.metadata.migration.enable", "- zookeeper.set.acl",
 		"+ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "+ process.roles=broker", "+ node.id=1",
+		"+ log.message.timestamp.after.max.ms=9223372036854775807",
 	}
 	if !slices.Equal(lines, want) {
 		t.Errorf("lines\n%s", strings.Join(lines, "\n"))
@@ -308,10 +309,10 @@ func TestControllersStep(t *testing.T) {
 	b := &f.Brokers[1]
 	f.Brokers[0].Err = errors.New("refused")
 	b.Static["password.encoder.secret"], b.Configs["super.users"], b.Configs["inter.broker.listener.name"] = "", "User:admin", "INSIDE"
-	s := NewPlan(f).Steps[1]
+	s := NewPlan(withSettings(f)).Steps[1]
 	want := []string{"process.roles=controller", "zookeeper.metadata.migration.enable=true",
 		"zookeeper.connect=" + f.Connect, "inter.broker.listener.name=INSIDE",
-		"password.encoder.secret=(same as the brokers)", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin"}
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "password.encoder.secret=(same as the brokers)", "super.users=User:admin"}
 	if got := s.Nodes[0].Add; len(got) != len(want)+1 || !slices.Equal(got[:len(want)], want) {
 		t.Errorf("lines\n%s", strings.Join(got, "\n"))
 	}
@@ -319,12 +320,12 @@ func TestControllersStep(t *testing.T) {
 		t.Errorf("unexpected commands %q", s.Commands)
 	}
 	b.Static["allow.everyone.if.no.acl.found"], b.Hidden = "", map[string]bool{"allow.everyone.if.no.acl.found": true}
-	p := NewPlan(f)
+	p := NewPlan(withSettings(f))
 	if got := p.Steps[1].Nodes[0].Add; !slices.Contains(got, "allow.everyone.if.no.acl.found=(same as the brokers)") {
 		t.Errorf("allow.everyone.if.no.acl.found is missing from the controller config:\n%s", strings.Join(got, "\n"))
 	}
 	for _, found := range check(f) {
-		if strings.Contains(found.Text, "allow.everyone") {
+		if strings.Contains(found.Text, "allow.everyone") && !strings.HasPrefix(found.Check, "setting") {
 			t.Errorf("unexpected finding for a value that the broker withholds: %s", found.Text)
 		}
 	}
@@ -396,7 +397,7 @@ func TestTieredClusterCanMigrate(t *testing.T) {
 	if !slices.ContainsFunc(p.Findings, func(x Finding) bool { return strings.HasPrefix(x.Text, "aiven.storage.backend.class") }) {
 		t.Errorf("the withheld backend is not reported: %+v", p.Findings)
 	}
-	if lines := controllerLines(f); !slices.Contains(lines, "remote.log.storage.system.enable=true") {
+	if lines := controllerLines(withSettings(f)); !slices.Contains(lines, "remote.log.storage.system.enable=true") {
 		t.Errorf("the controllers do not enable tiered storage: %v", lines)
 	}
 }

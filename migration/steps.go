@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -65,12 +64,11 @@ func controllersStep(f *Facts, p *Plan) Step {
 			fmt.Sprintf("kvorum storage format -t %s -c controller.properties --release-version %s --initial-controllers ID@HOST:PORT:DIRECTORY-ID,...%s   (use the "+
 				"same list on each controller; kvorum storage random-uuid generates the directory IDs)", p.ClusterID, release, addSCRAMFlag(f)),
 			"kvorum server --config controller.properties",
+			"kvorum migrate preflight --zookeeper " + f.Connect + " --bootstrap-controller HOST:PORT,...   (with the other flags of this plan; compares the " +
+				"controllers' configs with the brokers' configs)",
 		},
 	}
 }
-
-// allowEveryone is an authorizer config. Without it, a controller denies access to resources that have no ACL, even for requests from brokers.
-const allowEveryone = "allow.everyone.if.no.acl.found"
 
 // controllerLines returns the config lines that a controller needs for the migration, derived from the brokers' configuration.
 func controllerLines(f *Facts) []string {
@@ -82,18 +80,9 @@ func controllerLines(f *Facts) []string {
 		}
 		listener := b.interBroker()
 		lines = append(append(lines, "inter.broker.listener.name="+listener), securityLines(b, listener)...)
-		if _, ok := b.Static["password.encoder.secret"]; ok {
-			lines = append(lines, "password.encoder.secret=(same as the brokers)")
-		}
-		if b.config("authorizer.class.name") != "" {
-			lines = append(lines, "authorizer.class.name="+config.StandardAuthorizer, "super.users="+cmp.Or(b.config("super.users"), "(same as the brokers)"))
-			if value, ok := b.Static[allowEveryone]; ok {
-				lines = append(lines, allowEveryone+"="+cmp.Or(value, "(same as the brokers)"))
-			}
-		}
 		break // the findings report differences between brokers
 	}
-	lines = append(lines, f.TieredStorageLines()...)
+	lines = append(lines, f.settingsSource().Lines(brokerValuePlaceholder)...)
 	return append(lines, "kvorum.migration.start=command   (optional: do not claim ZooKeeper until kvorum migrate start is run)")
 }
 

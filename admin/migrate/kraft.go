@@ -3,17 +3,10 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/quorum"
 	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
@@ -64,7 +57,7 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 		return nil, err
 	}
 	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(start)}
-	f.Controllers = k.voterConfigs(ctx, quorum.Voters)
+	f.Controllers = voterConfigs(ctx, k.quorum(), quorum.Voters)
 	var ids []kafka.BrokerID
 	for b := range state.Image.Brokers() {
 		ids = append(ids, b.ID)
@@ -100,54 +93,20 @@ func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, err
 	return &c, nil
 }
 
-// voterConfigs fetches the static configs of each controller.
-func (k *KRaft) voterConfigs(ctx context.Context, voters []quorum.Replica) []kraft.Controller {
-	out := make([]kraft.Controller, len(voters))
-	var wg sync.WaitGroup
-	for i, v := range voters {
-		out[i] = kraft.Controller{ID: v.ID, DirectoryID: v.DirectoryID, Address: v.Address}
-		wg.Go(func() { out[i].Static, out[i].Err = k.staticConfigsOf(ctx, &v) })
-	}
-	wg.Wait()
-	return out
-}
-
-// staticConfigsOf returns the configs that a controller reports from its server.properties. Sensitive values are empty.
-func (k *KRaft) staticConfigsOf(ctx context.Context, v *quorum.Replica) (map[string]string, error) {
-	if v.Address == "" {
-		return nil, errors.New("the controller's address is unknown")
-	}
-	req, way := cluster.BrokerConfigsRequest(int32(v.ID)), k.controllers()
-	req.IncludeSynonyms = true
-	resp, err := conn.Send[*kmsg.DescribeConfigsResponse](ctx, v.Address, k.Timeout, req, way.ConnectOptions()...)
-	if err != nil {
-		return nil, errors.New(conn.Reason(err))
-	}
-	static := map[string]string{}
-	for _, r := range resp.Resources {
-		if err := failure.WithMessage(kerr.ErrorForCode(r.ErrorCode), conn.OrEmpty(r.ErrorMessage)); err != nil {
-			return nil, err
-		}
-		for _, c := range r.Configs {
-			for _, s := range c.ConfigSynonyms {
-				if s.Name == c.Name && s.Source == kmsg.ConfigSourceStaticBrokerConfig {
-					static[c.Name] = conn.OrEmpty(s.Value)
-				}
-			}
-		}
-	}
-	return static, nil
-}
-
 // brokers returns the bootstrap addresses.
 func (k *KRaft) brokers(im *image.Image) []string {
 	if k.Bootstrap != "" {
 		return strings.Split(k.Bootstrap, ",")
 	}
+	return registeredAddresses(im, k.Security)
+}
+
+// registeredAddresses returns the address of each broker's first listener that matches the client's security protocol.
+func registeredAddresses(im *image.Image, security *login.Settings) []string {
 	var out []string
 	for b := range im.Brokers() {
 		for _, e := range b.Endpoints {
-			if at := e.At(); at.Security == conn.SecurityProtocolOf(k.Security) {
+			if at := e.At(); at.Security == conn.SecurityProtocolOf(security) {
 				out = append(out, at.String())
 				break
 			}

@@ -72,6 +72,9 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 	m.convert(f)
 	if m.Controllers != "" || m.ControllerAccess != nil {
 		f.Controllers = m.queryControllers(ctx)
+		if f.Controllers.Err == nil {
+			_, f.Controllers.Settings, f.Controllers.Err = controllerSettings(ctx, m.controllers())
+		}
 		if v := f.Snapshot.Migration; v != nil && v.Value.Copied() && f.Controllers.Err == nil {
 			f.Controllers.OnlyInLog, f.Controllers.Err = m.onlyInLog(ctx, tree)
 		}
@@ -198,6 +201,9 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topi
 	var a migration.ClusterFacts
 	for _, id := range ids {
 		facts := queryBroker(limited, adm, id)
+		if facts.Err == nil {
+			facts.Settings = brokerSettings(limited, client, kafka.NodeID(id))
+		}
 		if v, ok := versions[int32(id)]; ok && versionsErr == nil && v.Err == nil {
 			facts.Version = v.VersionGuess()
 		} else {

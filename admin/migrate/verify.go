@@ -25,7 +25,7 @@ const verifyTries = 5
 var errZooKeeperChanged = errors.New("ZooKeeper was modified while it was being read")
 
 // Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
-// "" uses the log of the running controllers in m.
+// "" uses the log of the running controllers in m, and also compares their configs with the brokers' configs.
 //
 // ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few
 // times and returns the result of the last attempt.
@@ -43,6 +43,9 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 		c, err := m.compare(ctx, z, path, latest)
 		retry := errors.Is(err, errZooKeeperChanged) || err == nil && path == "" && !c.Equal()
 		if !retry || try == verifyTries || !clock.Sleep(ctx, verifyPause) {
+			if err == nil && path == "" {
+				c.Settings = m.verifySettings(ctx)
+			}
 			return c, err
 		}
 	}

@@ -2,6 +2,7 @@ package brokerconfig
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -136,6 +137,7 @@ func (f *file) wants() []want {
 	out = append(out, f.quorum()...)
 	add(listenerNames, f.controllerListener(), "names the controller listener; the broker does not listen on it")
 	out = append(append(out, f.protocols()), f.controllerSecurity()...)
+	out = append(out, f.oldDefaults()...)
 	if f.o.Target == Kvorum {
 		out = append(append(out, f.renamed()...), f.logins()...)
 	}
@@ -149,6 +151,17 @@ func (f *file) wants() []want {
 		out = append(out, want{key: "zookeeper.connect", refuse: "the file is not for a broker in ZooKeeper mode; use the file from before the switch to KRaft mode"})
 	}
 	return out
+}
+
+// oldDefaults returns the default of Kafka 3 without which a kvorum broker would reject records that the cluster accepts today. It is added when a file
+// leaves ZooKeeper mode, because a later file does not reveal the release that it was written for.
+func (f *file) oldDefaults() []want {
+	const key = "log.message.timestamp.after.max.ms"
+	if f.o.Target == Migration || !f.has("zookeeper.connect") || f.has(key) || f.has("log.message.timestamp.difference.max.ms") {
+		return nil
+	}
+	return []want{{key: key, value: strconv.FormatInt(math.MaxInt64, 10),
+		why: "keeps the default of Kafka 3; kvorum and Kafka 4 would reject records with a timestamp more than one hour ahead"}}
 }
 
 // renamed returns the configs that replace deprecated ones, with the old values.

@@ -6,19 +6,14 @@ import (
 
 	"kvorum/config"
 	"kvorum/metadatalog/image"
+	"kvorum/migration/settings"
 )
 
 // policies lists the configs for policy classes, which Apache Kafka controllers run in KRaft mode and kvorum controllers do not support.
 var policies = []string{"create.topic.policy.class.name", "alter.config.policy.class.name"}
 
-// controllerConfigs lists the configs that take effect on the controllers in KRaft mode. In ZooKeeper mode they took effect on the controller broker
-// or on the broker that received the request. In KRaft mode, KafkaConfig reads them on both brokers and controllers.
-var controllerConfigs = []string{
-	"num.partitions", "default.replication.factor", "delete.topic.enable", "auto.leader.rebalance.enable",
-	"leader.imbalance.check.interval.seconds", "unclean.leader.election.enable", "unclean.leader.election.interval.ms",
-	"controller.quota.window.num", "controller.quota.window.size.seconds",
-	"delegation.token.secret.key", "delegation.token.max.lifetime.ms", "delegation.token.expiry.time.ms", "remote.log.storage.system.enable",
-}
+// onControllers reports whether the controllers apply a broker's config after a migration from ZooKeeper.
+func onControllers(key string) bool { return settings.FromZooKeeper.Setting(key) != "" }
 
 const (
 	policyWhy     = "policies run on the controllers, and kvorum controllers do not support them: this policy would no longer validate topics and configs"
@@ -61,7 +56,7 @@ func controllerRules(n Note, p config.Property) Note {
 	switch {
 	case slices.Contains(policies, p.Name) && p.Value != "":
 		return n.refused(policyWhy, true)
-	case slices.Contains(controllerConfigs, p.Name):
+	case onControllers(p.Name):
 		n.Why = controllerWhy
 	case unknown(p.Name):
 		n.Why = unknownWhy
@@ -154,7 +149,7 @@ func kvorum(n Note, p config.Property, all map[string]string) Note {
 		return n.refused(err.Error(), true)
 	case !effect:
 		n.Why = noEffectWhy
-	case slices.Contains(controllerConfigs, p.Name):
+	case onControllers(p.Name):
 		n.Why = controllerWhy
 	}
 	return n

@@ -10,6 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/migration"
 )
 
 // The kinds of differences.
@@ -35,12 +36,16 @@ type Comparison struct {
 	BeforeEnd   image.Position `json:"before"`
 	NowEnd      image.Position `json:"now"`
 	Differences []Difference   `json:"differences"`
+	// Settings holds the findings about the controllers' configs. It is nil if they were not compared.
+	Settings []migration.Finding `json:"settings"`
 	// New lists the paths that exist now but did not exist before. Each of them is also in Differences.
 	New []string `json:"new"`
 }
 
 // Equal reports whether there are no differences.
-func (c *Comparison) Equal() bool { return len(c.Differences) == 0 }
+func (c *Comparison) Equal() bool {
+	return len(c.Differences) == 0 && len(migration.BlockingFindings(c.Settings, false, nil)) == 0
+}
 
 // Compare compares the metadata of the old controllers at shutdown with the metadata of the controllers that replaced them. A partition's leader and
 // ISR may differ only if its epoch has increased. Epochs, broker epochs and producer IDs must not have decreased. Broker fencing, incarnation IDs and

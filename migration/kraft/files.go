@@ -39,7 +39,7 @@ func files(f *Facts) []migration.Change {
 		if c.Static == nil {
 			lines = append(lines, defaultLines(f, c)...)
 		} else {
-			lines = append(lines, kept(f, c)...)
+			lines = append(lines, withSettings(kept(f, c), c)...)
 		}
 		out = append(out, migration.Change{Node: fmt.Sprintf("controller %d", c.ID), Add: lines})
 	}

@@ -11,6 +11,7 @@ import (
 	"kvorum/config"
 	"kvorum/metadatalog/record"
 	"kvorum/migration"
+	"kvorum/migration/settings"
 )
 
 // securedFacts returns the facts of a cluster whose controllers require PLAIN and a client certificate, and whose brokers authenticate to each other
@@ -93,6 +94,30 @@ func TestFilesIncludeExternalSecuritySettings(t *testing.T) {
 				t.Errorf("%q not found in\n%s", want, strings.Join(lines, "\n"))
 			}
 		}
+	}
+}
+
+// TestFilesInheritSettings checks the lines that the old file does not provide: a default of another release, and a config that controllers only validate.
+func TestFilesInheritSettings(t *testing.T) {
+	f := securedFacts(t)
+	for i := range f.Controllers {
+		c := &f.Controllers[i]
+		c.Static["broker.heartbeat.interval.ms"], c.Static["log.retention.hours"] = "500", "1"
+		c.Settings = settings.NewNode(c.ID, append(config.Layers{Static: c.Static}.DescribeBroker(),
+			config.Entry{Name: "log.message.timestamp.after.max.ms", Value: new("7"), Source: config.FromDefault}))
+	}
+	f.ClusterFacts.Brokers[0].Settings = settings.NewNode(11, config.Layers{}.DescribeBroker())
+	p := NewPlan(f)
+	file := strings.Join(p.Steps[0].Nodes[0].Add, "\n")
+	for _, want := range []string{"broker.heartbeat.interval.ms=500", "log.message.timestamp.after.max.ms=7", "log.retention.", "num.partitions=6"} {
+		if strings.Count(file, want) != 1 {
+			t.Errorf("want %q once in\n%s", want, file)
+		}
+	}
+	if !slices.ContainsFunc(p.Findings, func(f migration.Finding) bool {
+		return strings.HasPrefix(f.Text, "num.partitions is 6 on the controllers")
+	}) {
+		t.Errorf("the broker's different num.partitions is not reported: %+v", p.Findings)
 	}
 }
 

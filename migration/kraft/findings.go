@@ -11,7 +11,7 @@ import (
 
 // checks lists all checks in report order.
 var checks = []func(*Facts) []migration.Finding{
-	checkSupported, checkVoters, checkFiles, checkNodePrincipals, checkBrokers, checkInFlight, checkACLs, checkSecrets,
+	checkSupported, checkVoters, checkFiles, checkSettings, checkNodePrincipals, checkBrokers, checkInFlight, checkACLs, checkSecrets,
 	func(f *Facts) []migration.Finding { return f.KvorumBrokers() },
 }
 

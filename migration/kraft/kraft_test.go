@@ -279,7 +279,7 @@ func TestControllersLinesForEachStep(t *testing.T) {
 			t.Errorf("%q not found in\n%s", want, second)
 		}
 	}
-	if got := fmt.Sprint(p.Steps[4].Commands, p.Steps[6].Commands); !strings.Contains(got, "verify OLD/1 --bootstrap-controller c1:9093,c2:9093,c3:9093") ||
+	if got := fmt.Sprint(p.Steps[4].Commands, p.Steps[6].Commands); !strings.Contains(got, "verify OLD/1 --plan plan.json --bootstrap-controller c1:9093,c2") ||
 		!strings.Contains(got, "--node-id 1") {
 		t.Error(got)
 	}

@@ -10,6 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 	"kvorum/migration/convert"
+	"kvorum/migration/settings"
 )
 
 // Facts is the input of a plan: the metadata of the running controllers, and the responses of the controllers and brokers.
@@ -29,6 +30,8 @@ type Controller struct {
 	DirectoryID kafka.DirectoryID `json:"directory_id"`
 	// Address is the HOST:PORT of the controller's listener, or "" if it is unknown.
 	Address string `json:"address"`
+	// Settings holds the configs that the new controllers inherit. Verification reads them from a saved plan, because this controller is stopped by then.
+	Settings settings.Node `json:"settings"`
 	// Static holds the configs set in the controller's server.properties. Secrets and authorizer configs have empty values, because nodes withhold them.
 	// Static is nil if the controller did not report its config, and Err holds the cause.
 	Static map[string]string `json:"-"`

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/migration"
 	"kvorum/migration/convert"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
@@ -50,12 +51,16 @@ type Comparison struct {
 	ZooKeeperHash string       `json:"zookeeper_sha256"`
 	ImageHash     string       `json:"image_sha256"`
 	Differences   []Difference `json:"differences"` // sorted by path
+	// Settings holds the findings about the controllers' configs. It is nil if they were not compared.
+	Settings []migration.Finding `json:"settings"`
 	// OnlyInLog lists the metadata in the image that ZooKeeper cannot store.
 	OnlyInLog []string `json:"only_in_log"`
 }
 
 // Equal reports whether there are no differences.
-func (c *Comparison) Equal() bool { return len(c.Differences) == 0 }
+func (c *Comparison) Equal() bool {
+	return len(c.Differences) == 0 && len(migration.BlockingFindings(c.Settings, false, nil)) == 0
+}
 
 // Compare compares the contents of ZooKeeper with an image, item by item. secret is the brokers' password.encoder.secret. A znode that cannot be
 // parsed counts as a difference.

@@ -2,10 +2,12 @@ package zookeeper
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -119,6 +121,7 @@ type kraftMigration struct {
 	security           *kraftSecurity
 	q                  *cluster.Quorum // Apache Kafka's controllers
 	w                  *writer
+	planFile           string
 	binary             string
 	files              []map[string]string // configs of kvorum's controllers, from the plan
 	kvorums            []*cluster.Node     // kvorum's controllers that are running or ran last
@@ -165,6 +168,14 @@ func (m *kraftMigration) plan(c *Cluster) {
 		p.Counts.Users == 0 || p.Counts.Quotas == 0 || len(p.Steps[0].Nodes) != 3 {
 		m.t.Errorf("unexpected plan %+v", p)
 	}
+	saved, err := json.Marshal(p)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	m.planFile = filepath.Join(m.t.TempDir(), "plan.json")
+	if err := os.WriteFile(m.planFile, saved, 0o600); err != nil {
+		m.t.Fatal(err)
+	}
 	for i, n := range p.Steps[0].Nodes {
 		if want := "listeners=CONTROLLER://" + m.q.Addresses[i]; !slices.Contains(n.Add, want) {
 			m.t.Errorf("the plan's config lines for %s do not include %s: %q", n.Node, want, n.Add)
@@ -173,10 +184,10 @@ func (m *kraftMigration) plan(c *Cluster) {
 	}
 }
 
-// verify checks that the running controllers have all the metadata in a stopped controller's directory.
+// verify checks that the running controllers have all the metadata in a stopped controller's directory, and the configs in the plan.
 func (m *kraftMigration) verify(stopped string) {
 	m.t.Helper()
-	args := []string{"migrate", "kraft", "verify", stopped, "--bootstrap-controller", m.addresses()}
+	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--bootstrap-controller", m.addresses()}
 	if m.security.files != nil {
 		args = append(args, "--command-config", m.security.files[1])
 	}

@@ -227,6 +227,7 @@ func TestMigrate(t *testing.T) {
 	t.Logf("the first CreateTopics took %v", took)
 	checkStatusOutput(ctx, t, q)
 	throughProfiles(ctx, t, c, q)
+	checkStandbySettings(ctx, t, c, q)
 
 	active := q.Active(ctx, t)
 	start = time.Now()

@@ -35,6 +35,9 @@ func (c *Cluster) Controllers(ctx context.Context, t testing.TB, n int, properti
 			"inter.broker.listener.name":          "PLAINTEXT",
 		},
 	}
+	if c.ClientOpts == nil {
+		maps.Copy(o.Properties, c.inheritedConfigs())
+	}
 	maps.Copy(o.Properties, properties)
 	return cluster.StartKvorum(ctx, t, o)
 }

@@ -126,6 +126,8 @@ func kRaftVerifyCommand() *cobra.Command {
 	var k admin.KRaft
 	var from connect.ControllerFlags
 	var out output.Printer
+	var planFile string
+	var allow []string
 	cmd := &cobra.Command{
 		Use: "verify PATH", Short: "Compare the metadata of the old controllers with the running controllers", Args: cobra.ExactArgs(1),
 		Long: "Compare the latest metadata in PATH with the metadata of the running controllers, item by item. PATH\n" +
@@ -133,8 +135,10 @@ func kRaftVerifyCommand() *cobra.Command {
 			"or kvorum. The command changes nothing. Secrets are compared but not shown.\n\n" +
 			"A leader or ISR may differ only if the partition epoch has increased. Administrative changes\n" +
 			"since the migration count as differences, so run this command before you make any.\n\n" +
+			"With --plan, it also compares each controller's configs with the old controllers' configs, such as\n" +
+			"default.replication.factor, and a difference that is not listed in --allow fails the command.\n\n" +
 			"Exits with status 2 if an item is missing, added or different, or if an epoch or ID has decreased.",
-		Example: "  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
+		Example: "  kvorum migrate kraft verify /old/controller-1 --plan plan.json --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
 			"  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093 --command-config controller.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w, err := from.RoutesFor(cmd, protocol.KeyReadMetadataLog, "")
@@ -142,8 +146,17 @@ func kRaftVerifyCommand() *cobra.Command {
 				return err
 			}
 			setKRaftControllers(&k, w)
+			var plan *kraft.Plan
+			if cmd.Flags().Changed("plan") {
+				if plan, err = readKRaftPlan(planFile); err != nil {
+					return err
+				}
+			}
 			stop := showWork(cmd, "reading both sides")
 			c, err := k.Verify(cmd.Context(), args[0])
+			if err == nil && plan != nil {
+				c.Settings, err = k.VerifySettings(cmd.Context(), plan)
+			}
 			stop()
 			if err != nil {
 				return err
@@ -151,12 +164,14 @@ func kRaftVerifyCommand() *cobra.Command {
 			if err := printKRaftComparison(cmd, &out, c); err != nil {
 				return err
 			}
-			if !c.Equal() {
+			if len(c.Differences) > 0 {
 				return exit.UnhealthyError(fmt.Sprintf("%d of %d items differ", len(c.Differences), c.Items))
 			}
-			return nil
+			return settingsError(c.Settings, allow)
 		},
 	}
+	cmd.Flags().StringVar(&planFile, "plan", "", "file with the output of kvorum migrate kraft plan -o json from before the migration")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, allowSettingsUsage)
 	from.Add(cmd, 10*time.Second)
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
@@ -177,9 +192,10 @@ func printKRaftComparison(cmd *cobra.Command, out *output.Printer, c *kraft.Comp
 			}
 		}
 	}
-	if c.Equal() {
+	if len(c.Differences) == 0 {
 		output.Fprintln(w, "no items are missing or different")
 	}
+	printSettings(w, c.Settings, "--plan")
 	return nil
 }
 

@@ -17,12 +17,15 @@ const migrateVerifyLong = "Compare ZooKeeper with the metadata log during dual w
 	"or the profile. If the metadata changes during the comparison, it tries up to five times.\n" +
 	"Alternatively, --metadata specifies the log directory of a stopped controller, or a .checkpoint file\n" +
 	"that ends at that offset.\n\n" +
+	"With running controllers, it also compares each controller's configs with the configs of the running\n" +
+	"brokers, such as default.replication.factor. A node that does not respond fails the comparison.\n\n" +
 	"Exits with status 2 if anything differs, has not reached ZooKeeper, or cannot be compared."
 
 func verifyCommand() *cobra.Command {
 	var f migrateFlags
 	var out output.Printer
 	var path string
+	var allow []string
 	var allowOnlyInLog bool
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Compare ZooKeeper with the metadata log during dual write", Args: cobra.NoArgs, Long: migrateVerifyLong,
@@ -48,7 +51,7 @@ func verifyCommand() *cobra.Command {
 			if err := printComparison(cmd, &out, c); err != nil {
 				return err
 			}
-			if !c.Equal() {
+			if len(c.Differences) > 0 {
 				return exit.UnhealthyError(fmt.Sprintf("ZooKeeper and the metadata log differ in %d of %d znodes at offset %d",
 					len(c.Differences), c.Items, c.Offset))
 			}
@@ -56,7 +59,7 @@ func verifyCommand() *cobra.Command {
 				return exit.UnhealthyError(fmt.Sprintf("%d items exist only in the metadata log, and a rollback would lose them: delete them, or pass "+
 					"--allow-only-in-log", len(c.OnlyInLog)))
 			}
-			return nil
+			return settingsError(c.Settings, allow)
 		},
 	}
 	f.addZooKeeper(cmd)
@@ -64,6 +67,7 @@ func verifyCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the running controllers")
 	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a stopped controller, or a .checkpoint file")
 	cmd.Flags().BoolVar(&allowOnlyInLog, "allow-only-in-log", false, "accept metadata that ZooKeeper cannot store")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, allowSettingsUsage)
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }
@@ -91,5 +95,6 @@ func printComparison(cmd *cobra.Command, out *output.Printer, c *mirror.Comparis
 	for _, text := range c.OnlyInLog {
 		output.Fprintf(w, "\nonly in the log: %s\n", text)
 	}
+	printSettings(w, c.Settings, "running controllers instead of --metadata")
 	return nil
 }

@@ -1,0 +1,60 @@
+package migration
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"kvorum/config"
+	"kvorum/internal/kafka"
+	"kvorum/migration/settings"
+)
+
+// withSettings derives the settings that each broker would report from its configs, and returns f.
+func withSettings(f *Facts) *Facts {
+	for i := range f.Brokers {
+		b := &f.Brokers[i]
+		values := maps.Clone(b.Static)
+		maps.Copy(values, b.Configs)
+		var entries []config.Entry
+		for key, value := range values {
+			e := config.Entry{Name: key, Source: config.FromStatic}
+			if value != "" {
+				e.Value = &value
+			}
+			entries = append(entries, e)
+		}
+		b.Settings = settings.NewNode(kafka.NodeID(b.ID), entries)
+	}
+	return f
+}
+
+// TestSettingsFindings checks that each finding appears, and that following its advice removes it.
+func TestSettingsFindings(t *testing.T) {
+	for _, c := range []struct {
+		check, key, value string
+		keep              bool // The advice is to add the value to the config file, rather than to remove it.
+	}{
+		{"controller-plugin", "principal.builder.class", "com.example.Principals", false},
+		{"controller-plugin", "client.quota.callback.class", "com.example.Quotas", false},
+		{"kvorum-default", "log.message.timestamp.after.max.ms", "9223372036854775807", true},
+		{"setting:log.segment.bytes", "log.segment.bytes", "1000", false},
+	} {
+		f := facts(t, loadTree(t, "before"))
+		reported := func() bool {
+			return slices.ContainsFunc(NewPlan(withSettings(f)).Findings, func(f Finding) bool { return f.Check == c.check })
+		}
+		b := &f.Brokers[0]
+		if b.Configs[c.key] = c.value; !reported() {
+			t.Errorf("%s=%s does not cause a %s finding", c.key, c.value, c.check)
+		}
+		if c.keep {
+			b.Static[c.key] = c.value
+		} else {
+			delete(b.Configs, c.key)
+		}
+		if reported() {
+			t.Errorf("the %s finding remains after following the advice", c.check)
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package settings
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"kvorum/config"
+	"kvorum/internal/kafka"
+)
+
+// nodes returns one node for each description, which lists configs as [LAYER:]KEY=VALUE. The layers are broker and cluster for dynamic configs, default
+// for the default of another release, old for a config of Kafka 3, and withheld for a value that Apache Kafka does not report.
+func nodes(descriptions ...string) (all []Node) {
+	for i, description := range descriptions {
+		layers, replaced := map[string]map[string]string{"": {}, "broker": {}, "cluster": {}}, []config.Entry{}
+		for field := range strings.FieldsSeq(description) {
+			key, value, _ := strings.Cut(field, "=")
+			switch layer, name, found := strings.Cut(key, ":"); {
+			case !found:
+				layers[""][key] = value
+			case layer == "default":
+				replaced = append(replaced, config.Entry{Name: name, Value: &value, Source: config.FromDefault})
+			case layer == "old":
+				replaced = append(replaced, config.Entry{Name: name, Value: &value, Source: config.FromStatic})
+			case layer == "withheld":
+				replaced = append(replaced, config.Entry{Name: name, Source: config.FromStatic})
+			default:
+				layers[layer][name] = value
+			}
+		}
+		entries := config.Layers{Static: layers[""], Broker: layers["broker"], Cluster: layers["cluster"]}.DescribeBroker()
+		all = append(all, NewNode(kafka.NodeID(i+1), append(entries, replaced...)))
+	}
+	return all
+}
+
+func blockers(findings []Finding) string {
+	var checks []string
+	for _, f := range findings {
+		if f.Blocks {
+			checks = append(checks, f.Check)
+		}
+	}
+	return strings.Join(checks, " ")
+}
+
+const (
+	unlimitedAhead = "log.message.timestamp.after.max.ms=9223372036854775807"
+	standard       = authorizer + "=" + config.StandardAuthorizer
+)
+
+// TestLinesReproduceTheSource checks that a controller starts with the lines, and that it passes the comparison only if it has all of them.
+func TestLinesReproduceTheSource(t *testing.T) {
+	for _, c := range []struct {
+		from         Migration
+		source, want string
+	}{
+		{FromZooKeeper, "num.partitions=1 num.io.threads=3 broker.session.timeout.ms=20000 super.users=User:a", ""},
+		{FromZooKeeper, "delete.topic.enable=FALSE default.replication.factor=3", "default.replication.factor=3 delete.topic.enable=false"},
+		{FromZooKeeper, "min.insync.replicas=3 broker:min.insync.replicas=2", "min.insync.replicas=2"},
+		{FromZooKeeper, "log.retention.hours=1 cluster:log.retention.ms=5", "log.retention.ms=3600000"},
+		{FromZooKeeper, "log.retention.hours=-1 log.cleanup.policy=compact,delete", "log.cleanup.policy=compact,delete log.retention.ms=-1"},
+		{FromZooKeeper, "default:" + unlimitedAhead, unlimitedAhead},
+		{FromZooKeeper, "old:log.message.timestamp.difference.max.ms=7 default:" + unlimitedAhead,
+			"log.message.timestamp.after.max.ms=7 log.message.timestamp.before.max.ms=7"},
+		{FromZooKeeper, "withheld:delegation.token.master.key", tokenSecret + "=User:x"},
+		{FromZooKeeper, authorizer + "=kafka.security.authorizer.AclAuthorizer withheld:super.users", standard + " super.users=User:x"},
+		{FromKRaft, "broker.session.timeout.ms=2000 broker.heartbeat.interval.ms=500", "broker.heartbeat.interval.ms=500 broker.session.timeout.ms=2000"},
+		{FromKRaft, "group.consumer.min.session.timeout.ms=50000 group.consumer.session.timeout.ms=50000",
+			"group.consumer.min.session.timeout.ms=50000 group.consumer.session.timeout.ms=50000"},
+	} {
+		source := Source{c.from, nodes(c.source, c.source)}
+		lines := source.Lines("User:x")
+		if got := strings.Join(lines, " "); got != c.want {
+			t.Errorf("%s: got lines %q, want %q", c.source, got, c.want)
+		}
+		if _, err := parseController(lines...); err != nil {
+			t.Errorf("%s: a controller rejects the lines: %v", c.source, err)
+		}
+		if got := blockers(source.Check(nodes(c.want))); got != "" {
+			t.Errorf("%s: a controller with all lines fails %s", c.source, got)
+		}
+		for i, line := range lines {
+			name, _, _ := strings.Cut(line, "=")
+			standby := strings.Join(slices.Delete(slices.Clone(lines), i, i+1), " ")
+			if got := blockers(source.Check(nodes(c.want, standby))); !strings.Contains(got, differsPrefix+name) {
+				t.Errorf("%s: a second controller without %s fails %q", c.source, name, got)
+			}
+		}
+	}
+}
+
+func TestCheck(t *testing.T) {
+	down := []Node{{ID: 7, Error: "connection refused"}}
+	for _, c := range []struct {
+		name                 string
+		brokers, controllers []Node
+		want                 string
+	}{
+		{"other unit", nodes("log.retention.hours=1"), nodes("log.retention.minutes=60"), ""},
+		{"brokers disagree", nodes("num.partitions=2", "num.partitions=3"), nodes("num.partitions=3"), "setting-conflict:num.partitions"},
+		{"value of no broker", nodes("num.partitions=2", "num.partitions=3"), nodes(""), "setting-conflict:num.partitions setting:num.partitions"},
+		{"secret on one broker", nodes(tokenSecret+"=s", ""), nil, conflictPrefix + tokenSecret},
+		{"cluster-wide value hides a disagreement", nodes("min.insync.replicas=3 cluster:min.insync.replicas=2", "cluster:min.insync.replicas=2"), nil, ""},
+		{"override of a cluster-wide value", nodes("broker:min.insync.replicas=3 cluster:min.insync.replicas=2"), nil, "setting-conflict:min.insync.replicas"},
+		{"unsupported value", nodes("log.segment.bytes=1000"), nil, "setting:log.segment.bytes"},
+		{"only on the controllers", nodes(""), nodes("remote.log.storage.system.enable=true"), "setting:remote.log.storage.system.enable"},
+		{"one broker in KRaft mode", nodes(encoderSecret+"=s", "process.roles=broker"), nodes(encoderSecret + "=s"), ""},
+		{"order of super users", nodes(standard + " super.users=User:a;User:b"), nodes(standard + " super.users=User:b;User:a"), ""},
+		{"controllers disagree on a withheld value", nodes(standard + " withheld:super.users"),
+			nodes(standard+" super.users=User:a", standard+" super.users=User:b"), "setting:super.users"},
+		{"broker is unreachable", down, nodes(""), CheckComplete},
+		{"controller is unreachable", nodes("num.partitions=2"), down, CheckComplete},
+	} {
+		if got := (Source{FromZooKeeper, c.brokers}).Check(c.controllers); blockers(got) != c.want {
+			t.Errorf("%s: got %+v, want blockers %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestFollowingTheAdvice(t *testing.T) {
+	source := Source{FromZooKeeper, nodes("log.roll.hours=2 num.partitions=4")}
+	var lines []string
+	for _, f := range source.Check(nodes("")) {
+		lines = append(lines, strings.Fields(f.Do)[1])
+	}
+	if left := source.Check(nodes(strings.Join(lines, " "))); len(lines) != 2 || len(left) > 0 {
+		t.Errorf("after setting %q: %+v", lines, left)
+	}
+}
+
+func TestWithheldSecretIsNamed(t *testing.T) {
+	source := Source{FromZooKeeper, nodes(tokenSecret + "=s")}
+	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != checkWithheld {
+		t.Errorf("got %+v, want a note that the secret was not compared", got)
+	}
+	if _, err := parseController(source.Lines("(same as the brokers)")...); err == nil {
+		t.Error("a controller accepts the plan's placeholder as its secret")
+	}
+}
