@@ -54,6 +54,8 @@ type Migration struct {
 	ControllersSkipped func(error)
 	// PasswordSecret is the brokers' password.encoder.secret, or "" if they have none.
 	PasswordSecret string
+	// PasswordCipher is the brokers' password.encoder.cipher.algorithm. If it is "", Restore keeps the cipher of each broker's stored passwords.
+	PasswordCipher string
 	// Timeout limits connecting to ZooKeeper and each request to a broker.
 	Timeout time.Duration
 	// Progress, if not nil, is called with the number of znodes read so far.

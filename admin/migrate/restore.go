@@ -169,7 +169,7 @@ func (m *Migration) writeBack(ctx context.Context, z *zk.Client, tree *znode.Tre
 	if err != nil {
 		return 0, err
 	}
-	report, err := mirror.New(mirror.Config{Client: z, Fence: fence, Secret: m.PasswordSecret}).Apply(ctx, im)
+	report, err := mirror.New(mirror.Config{Client: z, Fence: fence, Secret: m.PasswordSecret, Cipher: m.PasswordCipher}).Apply(ctx, im)
 	if err != nil {
 		return 0, err
 	}

@@ -108,7 +108,7 @@ func (f *migrateFlags) load(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	f.ZooKeeper, f.PasswordSecret = cmp.Or(f.ZooKeeper, z.Connect, defaultZooKeeper), z.Secret
+	f.ZooKeeper, f.PasswordSecret, f.PasswordCipher = cmp.Or(f.ZooKeeper, z.Connect, defaultZooKeeper), z.Secret, z.Cipher
 	if f.Entrance, err = zk.ReadSecurity(&z, configfile.JavaOptions(env.Of(cmd))); err != nil {
 		return err
 	}
