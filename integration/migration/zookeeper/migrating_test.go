@@ -7,8 +7,10 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
@@ -54,7 +56,7 @@ func (c *Cluster) Migrate(ctx context.Context, t testing.TB, q *cluster.Quorum, 
 // awaitInSync waits until all replicas are in sync. A rolling restart does this before each broker, so that the broker's partitions can fail over.
 func (c *Cluster) awaitInSync(ctx context.Context, t testing.TB) {
 	t.Helper()
-	client := c.Client(t)
+	client := c.Client(t, kgo.MetadataMinAge(50*time.Millisecond))
 	defer client.Close()
 	inSync(ctx, t, kadm.NewClient(client))
 }
