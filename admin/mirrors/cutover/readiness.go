@@ -19,6 +19,8 @@ const (
 	BlockedByPause    BlockerKind = "paused"
 	BlockedByStop     BlockerKind = "stopped"
 	BlockedByDeletion BlockerKind = "source-deleted"
+	// BlockedBySuspicion means that a partition may have other keys than its source.
+	BlockedBySuspicion BlockerKind = "suspect"
 	// BlockedByMissingTopic means that a source topic matches the pattern and is not mirrored.
 	BlockedByMissingTopic BlockerKind = "missing-topic"
 	// BlockedByMissingGroups means that a missing permission or a limit may hide groups from the mirror.
@@ -74,7 +76,7 @@ func firstOf(blockers []Blocker) string {
 }
 
 func needsOperator(blockers []Blocker) bool {
-	kinds := []BlockerKind{BlockedByPause, BlockedByStop, BlockedByDeletion, BlockedByMissingTopic, BlockedByMissingGroups}
+	kinds := []BlockerKind{BlockedByPause, BlockedByStop, BlockedBySuspicion, BlockedByDeletion, BlockedByMissingTopic, BlockedByMissingGroups}
 	return slices.ContainsFunc(blockers, func(b Blocker) bool { return slices.Contains(kinds, b.Kind) })
 }
 
@@ -96,6 +98,8 @@ func operatorBlockers(m *mirrors.Mirror, topics []mirrors.Topic) (blockers []Blo
 		for _, p := range t.Partitions {
 			if p.State.Stopped() {
 				blockers = append(blockers, Blocker{BlockedByStop, topicpart.Name(t.Name, int32(p.Partition)), "has stopped in state " + string(p.State)})
+			} else if p.Suspect != nil {
+				blockers = append(blockers, Blocker{BlockedBySuspicion, topicpart.Name(t.Name, int32(p.Partition)), "may have other keys than the source"})
 			}
 		}
 	}

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"kvorum/admin/mirrors"
+	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 )
 
@@ -25,8 +28,8 @@ func (r *Reversed) record(m *mirrors.Mirror) {
 	r.Status, r.Complete = &m.Summary, mirrors.Healthy(m.Summary.State) && states[mirror.StateVerifying]+states[mirror.StatePaused] == 0
 }
 
-// Run executes a plan. It truncates the standby's records beyond the stop points, and then any further ranges that its leaders find, each if confirm
-// returns nil. It replaces plan.Diverged with those ranges.
+// Run executes a plan. It removes the standby's records beyond the stop points and the logs that must be copied again, and then any further ranges that
+// it finds, each if confirm returns nil. It replaces plan.Diverged and plan.Recopied with those ranges.
 func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Range) error) (Reversed, error) {
 	result := Reversed{Lowered: []LoweredOffset{}}
 	if len(plan.Blockers) > 0 {
@@ -46,55 +49,85 @@ func (r *Reversal) Run(ctx context.Context, plan *ReversePlan, confirm func([]Ra
 	if err := r.resume(ctx, plan, &result, confirm); err != nil {
 		return result, err
 	}
-	m, err := r.awaitComparison(ctx, nil)
-	if err != nil {
-		return result, err
-	}
-	result.record(m)
-	found := Diverged(m.TopicStatuses)
-	if plan.Diverged = append(plan.Diverged, found...); len(found) == 0 {
-		return result, nil
-	}
-	if err := confirm(found); err != nil {
-		return result, err
-	}
-	lowered, err := Truncate(ctx, r.Standby, r.Name, found, false)
-	if result.Lowered = append(result.Lowered, lowered...); err != nil {
-		return result, fmt.Errorf("truncate the old source: %w", err)
-	}
-	if m, err = r.awaitComparison(ctx, m); err != nil {
-		return result, err
-	}
-	result.record(m)
-	return result, nil
+	err = r.settle(ctx, plan, &result, confirm)
+	return result, err
 }
 
-// resume starts the reverse mirror. Its first resume also truncates, because afterward an offset beyond a stop point may hold a record of the primary.
-func (r *Reversal) resume(ctx context.Context, plan *ReversePlan, result *Reversed, confirm func([]Range) error) error {
-	plan.Diverged = []Range{}
-	if plan.unstarted {
-		m, err := current(ctx, r.Primary, r.Mirror, r.Timeout)
+// maxRepairs allows a partition to be truncated, copied again and verified.
+const maxRepairs = 3
+
+// settle repairs what the running reverse mirror shows, and removes the suspicions that a comparison refutes.
+func (r *Reversal) settle(ctx context.Context, plan *ReversePlan, result *Reversed, confirm func([]Range) error) error {
+	var removed, verified []Range
+	for repairs := 0; ; repairs++ {
+		m, err := r.awaitComparison(ctx, removed, verified)
 		if err != nil {
 			return err
 		}
-		beyond, err := r.beyondStops(ctx, plan, m)
-		if err != nil {
+		if result.record(m); repairs == maxRepairs {
+			return nil
+		}
+		recopies, err := r.audit(ctx, m)
+		if again := Except(recopies, Except(recopies, plan.Recopied)); len(again) > 0 {
+			err = fmt.Errorf("%s on the old source still differs after it was copied again: %s; compare the topic's configs, and repeat the command",
+				again[0].name(), again[0].Recopy)
+		}
+		diverged := Diverged(m.TopicStatuses)
+		removed, verified = slices.Concat(diverged, recopies), Except(Suspects(m.TopicStatuses), recopies)
+		if err == nil && len(removed)+len(verified) == 0 {
+			return nil
+		}
+		if result.Complete = false; err != nil {
 			return err
 		}
-		plan.Diverged = append(plan.Diverged, beyond...)
+		if err := AcceptKeys(ctx, r.Standby, r.Name, verified, false); err != nil {
+			return fmt.Errorf("the old source: %w", err)
+		}
+		plan.Diverged, plan.Recopied = append(plan.Diverged, diverged...), append(plan.Recopied, recopies...)
+		if err := r.remove(ctx, removed, false, result, confirm); err != nil {
+			return err
+		}
 	}
-	if len(plan.Diverged) == 0 {
-		if err := mirrors.Alter(ctx, r.Standby, mirror.Change{Action: mirror.Resume, Mirror: r.Name}); err != nil {
-			return fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
-		}
+}
+
+// remove truncates the standby after confirmation.
+func (r *Reversal) remove(ctx context.Context, ranges []Range, whole bool, result *Reversed, confirm func([]Range) error) error {
+	if len(ranges) == 0 {
 		return nil
 	}
-	if err := confirm(plan.Diverged); err != nil {
+	if err := confirm(ranges); err != nil {
 		return err
 	}
-	lowered, err := truncate(ctx, r.Standby, r.Name, plan.Diverged, true, false)
+	lowered, err := truncate(ctx, r.Standby, r.Name, ranges, whole, false)
 	if result.Lowered = append(result.Lowered, lowered...); err != nil {
 		return fmt.Errorf("truncate the old source: %w", err)
+	}
+	return nil
+}
+
+// resume starts the reverse mirror. A topic's first resume also truncates, because afterward an offset beyond a stop point may hold a record of the primary.
+func (r *Reversal) resume(ctx context.Context, plan *ReversePlan, result *Reversed, confirm func([]Range) error) error {
+	m, err := current(ctx, r.Primary, r.Mirror, r.Timeout)
+	if err != nil {
+		return err
+	}
+	logs, err := r.standbyLogs(ctx, plan, m)
+	if err != nil {
+		return err
+	}
+	plan.Diverged, plan.Recopied = divide(logs, plan.differences)
+	ranges := append(Except(plan.Diverged, plan.Recopied), plan.Recopied...)
+	if err := r.remove(ctx, ranges, plan.whole, result, confirm); err != nil || plan.whole && len(ranges) > 0 {
+		return err
+	}
+	change := mirror.Change{Action: mirror.Resume, Mirror: r.Name}
+	if !plan.whole {
+		if change.Topics = plan.resumed; len(change.Topics) == 0 {
+			return nil
+		}
+	}
+	if err := mirrors.Alter(ctx, r.Standby, change); err != nil {
+		return fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
 	}
 	return nil
 }
@@ -111,8 +144,20 @@ func (r *Reversal) adopt(ctx context.Context, plan *ReversePlan) error {
 			Paused: true,
 		})
 	}
-	for some := range slices.Chunk(plan.sources, mirror.MaxReported) {
-		changes = append(changes, mirror.Change{Action: mirror.Adopt, Sources: some})
+	if plan.Reopen {
+		credentials := mirror.Credentials{} // Nil would retain the stored credentials, which the preflight has not checked.
+		maps.Copy(credentials, r.Credentials)
+		changes = append(changes, mirror.Change{Action: mirror.Update, Settings: &plan.settings, Credentials: credentials})
+	}
+	if plan.join {
+		changes = append(changes, mirror.Change{Action: mirror.Join, Sources: plan.sources, Topics: plan.only})
+	} else {
+		for some := range slices.Chunk(slices.Clone(plan.sources), mirror.MaxReported) {
+			for i := range some {
+				some[i].Round = 0
+			}
+			changes = append(changes, mirror.Change{Action: mirror.Adopt, Sources: some})
+		}
 	}
 	for _, change := range changes {
 		change.Mirror = r.Name
@@ -123,14 +168,19 @@ func (r *Reversal) adopt(ctx context.Context, plan *ReversePlan) error {
 	return nil
 }
 
-// awaitComparison waits until the standby's leaders have compared their logs with the primary. truncated is the description on which a truncation was
-// based, or nil.
-func (r *Reversal) awaitComparison(ctx context.Context, truncated *mirrors.Mirror) (*mirrors.Mirror, error) {
-	return await(ctx, r.Standby, r.Name, r.Timeout, func(m *mirrors.Mirror) bool {
+// awaitComparison waits until the standby's leaders have applied the last instructions and compared their logs with the primary. It also waits for
+// compacted partitions to catch up, because they can become suspect until then. The result has only the selected topics.
+func (r *Reversal) awaitComparison(ctx context.Context, removed, verified []Range) (*mirrors.Mirror, error) {
+	w := comparisonWait{indexRanges(removed), indexRanges(verified), map[kafka.TopicPartition]kafka.Offset{}}
+	var missing error
+	m, err := await(ctx, r.Standby, r.Name, r.Timeout, func(m *mirrors.Mirror) bool {
+		if missing = m.Restrict(r.Topics); missing != nil {
+			return false
+		}
 		waiting := 0
 		for _, t := range inPhase(m.TopicStatuses, mirror.Mirroring) {
 			for _, p := range t.Partitions {
-				if p.State != mirror.StateMirroring && !p.State.Stopped() && !t.Paused || awaitsTruncation(truncated, t.Name, p) {
+				if w.pending(&t, p) {
 					waiting++
 				}
 			}
@@ -139,13 +189,33 @@ func (r *Reversal) awaitComparison(ctx context.Context, truncated *mirrors.Mirro
 		// Only a completed synchronization shows whether the mirror has all topics.
 		return waiting == 0 && (m.Ended || m.Sync != nil && (m.Sync.SucceededMs > 0 || m.Sync.Error != ""))
 	})
+	return m, cmp.Or(err, missing)
 }
 
-// awaitsTruncation reports whether a status precedes the leader epoch that a truncation starts.
-func awaitsTruncation(truncated *mirrors.Mirror, topic string, p mirrors.Partition) bool {
-	if truncated == nil || p.State != mirror.StateDiverged {
+// comparisonWait is the state of awaitComparison.
+type comparisonWait struct {
+	removed, verified map[kafka.TopicPartition]Range
+	// targets holds the primary's end offsets as they were first reported.
+	targets map[kafka.TopicPartition]kafka.Offset
+}
+
+func (w comparisonWait) pending(t *mirrors.Topic, p mirrors.Partition) bool {
+	name := kafka.TopicPartition{Topic: t.Name, Partition: p.Partition}
+	switch truncation, truncated := w.removed[name]; {
+	case truncated && p.LeaderEpoch <= *truncation.seenIn:
+		return true
+	case p.State.Stopped() || t.Paused && !t.Unstarted:
 		return false
+	case p.State == mirror.StateSuspect || p.Suspect != nil:
+		if !verifiable(p) || p.Suspect.EndOffset == w.verified[name].EndOffset {
+			return true
+		}
+	case p.State != mirror.StateMirroring:
+		return true
 	}
-	before := truncated.Topic(topic)
-	return before != nil && int(p.Partition) < len(before.Partitions) && p.LeaderEpoch == before.Partitions[p.Partition].LeaderEpoch
+	if _, known := w.targets[name]; !known {
+		w.targets[name] = p.SourceEndOffset
+	}
+	policy, known := t.Configs["cleanup.policy"]
+	return p.HighWatermark < w.targets[name] && (!known || strings.Contains(policy, "compact"))
 }

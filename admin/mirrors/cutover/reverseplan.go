@@ -13,7 +13,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
@@ -33,6 +32,8 @@ type Reversal struct {
 	// Primary has the mirror named Mirror. Standby is that mirror's source, and gets the reverse mirror named Name.
 	Primary, Standby *admin.Cluster
 	Mirror, Name     string
+	// Topics is empty to reverse the whole mirror.
+	Topics []string
 	// Addresses and Credentials are what the standby's brokers use to connect to the primary. Addresses defaults to the primary's advertised addresses.
 	Addresses         []string
 	Credentials       mirror.Credentials
@@ -49,6 +50,8 @@ type ReversePlan struct {
 	// Replace is true if the standby has a finished mirror with the name of the reverse mirror, which is deleted.
 	Replace bool `json:"replace"`
 	Create  bool `json:"create"`
+	// Reopen is true if the standby has a finished mirror with that name, which continues for the selected topics.
+	Reopen bool `json:"reopen,omitempty"`
 	// Adopt lists the standby's topics that become read-only.
 	Adopt []string `json:"adopt"`
 	// Promote lists the primary's topics that are still being mirrored. If there are any, the reversal is a planned swap.
@@ -58,6 +61,8 @@ type ReversePlan struct {
 	Denied []string `json:"denied_topics"`
 	// Diverged lists the records that only the standby has. Until the reverse mirror starts, it is derived from the stop points.
 	Diverged []Range `json:"diverged"`
+	// Recopied lists the standby's logs that are set aside as a whole and copied again.
+	Recopied []Range `json:"recopied"`
 	// StandbyOnly and Conflicting list the standby's topics that match the pattern and stay writable, because the mirror does not have them. The primary
 	// has no topic with the name of the former, and an unrelated topic with the name of the latter.
 	StandbyOnly []string `json:"old_source_only_topics"`
@@ -70,12 +75,23 @@ type ReversePlan struct {
 	// unstarted is true if the reverse mirror has never run. unfetched holds the standby's topics to which it has appended nothing.
 	unstarted bool
 	unfetched kadm.TopicDetails
+	// only becomes the reverse mirror's Only if join is set. Otherwise the adoption uses a request that release 0.9.0 accepts too.
+	only []string
+	join bool
+	// resumed lists the topics to resume, unless whole is set.
+	resumed []string
+	whole   bool
+	// differences has the partitions whose logs differ from the primary below the stop point.
+	differences map[kafka.TopicPartition]string
 }
 
 // Plan checks a reversal. It changes neither cluster, except that the check of a planned swap copies the group offsets.
 func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	m, err := mirrors.Get(ctx, r.Primary, r.Mirror)
 	if err != nil {
+		return nil, err
+	}
+	if err := m.Restrict(r.Topics); err != nil {
 		return nil, err
 	}
 	atStandby, err := mirrors.Describe(ctx, r.Standby, "")
@@ -93,14 +109,14 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
-	plan, err := planReversal(r.Name, m, atStandby.Mirrors, primary, standby)
+	plan, err := planReversal(r.Name, m, len(r.Topics) > 0, atStandby.Mirrors, primary, standby)
 	if err != nil {
 		return nil, err
 	}
 	if len(r.Addresses) > 0 {
 		plan.settings.Source = r.Addresses
 	}
-	if plan.Create {
+	if plan.Create || plan.Reopen {
 		if err := r.preflight(ctx, plan); err != nil {
 			return nil, err
 		}
@@ -108,11 +124,9 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 	if plan.Denied, err = deniedTopics(ctx, r.Standby, mirrors.Names(m.TopicStatuses)); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
-	beyond, err := r.beyondStops(ctx, plan, m)
-	if err != nil {
+	if err := r.planLogs(ctx, plan, m); err != nil {
 		return nil, err
 	}
-	plan.Diverged = append(plan.Diverged, beyond...)
 	readiness, err := Check(ctx, r.Primary, r.promotion())
 	if err != nil {
 		return nil, err
@@ -126,12 +140,12 @@ func (r *Reversal) Plan(ctx context.Context) (*ReversePlan, error) {
 }
 
 func (r *Reversal) promotion() Promotion {
-	return Promotion{Mirror: r.Mirror, AllowActiveGroups: r.AllowActiveGroups, Timeout: r.Timeout, Progress: r.Progress}
+	return Promotion{Mirror: r.Mirror, Topics: r.Topics, AllowActiveGroups: r.AllowActiveGroups, Timeout: r.Timeout, Progress: r.Progress}
 }
 
-// planReversal decides the steps. atStandby lists the standby's mirrors.
-func planReversal(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, primary, standby kadm.Metadata) (*ReversePlan, error) {
-	reverse, err := findReverse(name, m, atStandby, primary.Cluster)
+// planReversal decides the steps. atStandby lists the standby's mirrors. If partial is set, m has only the topics that the operator has selected.
+func planReversal(name string, m *mirrors.Mirror, partial bool, atStandby []mirrors.Mirror, primary, standby kadm.Metadata) (*ReversePlan, error) {
+	reverse, err := findReverse(name, m, atStandby, primary, standby)
 	if err != nil {
 		return nil, err
 	}
@@ -143,36 +157,64 @@ func planReversal(name string, m *mirrors.Mirror, atStandby []mirrors.Mirror, pr
 	for _, b := range primary.Brokers[:min(len(primary.Brokers), conn.NodeConcurrency)] {
 		plan.settings.Source = append(plan.settings.Source, kafka.HostPort(b.Host, uint16(b.Port)))
 	}
-	switch {
-	case reverse == nil:
-	case finished(reverse):
-		plan.Replace, plan.Create, reverse = true, true, nil
-	case len(inPhase(reverse.TopicStatuses, mirror.Mirroring)) < len(reverse.TopicStatuses):
-		return nil, fmt.Errorf("mirror %s on the old source is partly promoted: complete its promotion or failover first", name)
-	default:
-		plan.Diverged = Diverged(reverse.TopicStatuses)
+	if reverse, err = plan.scope(m, reverse, partial); err != nil {
+		return nil, err
 	}
-	plan.unstarted, plan.unfetched = reverse == nil || reverse.Unstarted, kadm.TopicDetails{}
-	plan.StandbyOnly, plan.Conflicting = leftOut(m, reverse, primary.Topics, standby.Topics)
+	if plan.StandbyOnly, plan.Conflicting = []string{}, []string{}; !partial {
+		plan.StandbyOnly, plan.Conflicting = leftOut(m, reverse, primary.Topics, standby.Topics)
+	}
+	plan.unfetched = kadm.TopicDetails{}
 	for _, t := range m.TopicStatuses {
-		here, there := primary.Topics[t.Name], standby.Topics[t.Name]
-		adopted := reverse != nil && reverse.Topic(t.Name) != nil
-		if standby.Topics.Has(t.Name) && (plan.unstarted || !adopted) {
-			plan.unfetched[t.Name] = there
-		}
-		switch {
-		case !standby.Topics.Has(t.Name) || adopted:
+		if !standby.Topics.Has(t.Name) {
 			continue // The reverse mirror creates a missing topic.
-		case !primary.Topics.Has(t.Name):
-			return nil, fmt.Errorf("cannot describe topic %s on this cluster: the principal needs DESCRIBE on it", t.Name)
-		case len(there.Partitions) > len(here.Partitions):
-			return nil, fmt.Errorf("topic %s has %d partitions on the old source and %d here: add the missing partitions here first",
-				t.Name, len(there.Partitions), len(here.Partitions))
 		}
-		plan.Adopt = append(plan.Adopt, t.Name)
-		plan.sources = append(plan.sources, mirror.SourceTopic{Name: t.Name, ID: kafka.TopicID(here.ID), Partitions: len(here.Partitions)})
+		if err := plan.addTopic(t, reverse.Topic(t.Name), primary.Topics, standby.Topics[t.Name]); err != nil {
+			return nil, err
+		}
 	}
 	return plan, nil
+}
+
+// scope decides whether the standby's mirror, which may be nil, is replaced or extended, and which topics it selects. It returns the mirror that the
+// adoption will find.
+func (p *ReversePlan) scope(m, reverse *mirrors.Mirror, partial bool) (*mirrors.Mirror, error) {
+	others := reverse != nil && slices.ContainsFunc(reverse.TopicStatuses, func(t mirrors.Topic) bool { return m.Topic(t.Name) == nil })
+	partial = partial || len(m.Only) > 0 && others
+	if p.Replace = reverse != nil && finished(reverse) && (!partial || reverse.Unstarted); p.Replace || reverse == nil {
+		p.Create, reverse = true, &mirrors.Mirror{Mirror: mirror.Mirror{Unstarted: true}}
+	}
+	if partial && reverse.Paused && !reverse.Ended && (others || !reverse.Unstarted) {
+		return nil, fmt.Errorf("mirror %s on the old source is paused: repeat its unfinished reversal with the same topics, or resume it", p.ReverseMirror)
+	}
+	p.Reopen, p.unstarted, p.whole = reverse.Ended, reverse.Unstarted, reverse.Unstarted || !partial
+	if partial && (p.unstarted || p.Reopen || len(reverse.Only) > 0) {
+		p.only = slices.Concat(reverse.Only, mirrors.Names(m.TopicStatuses))
+	}
+	p.join = partial || p.Reopen || len(reverse.Only) > 0
+	return reverse, nil
+}
+
+// addTopic plans a topic that the standby has. reversed is the topic in the reverse mirror, or nil.
+func (p *ReversePlan) addTopic(t mirrors.Topic, reversed *mirrors.Topic, primary kadm.TopicDetails, there kadm.TopicDetail) error {
+	here, adopted := primary[t.Name], reversed != nil && reversed.Phase == mirror.Mirroring
+	if p.resumed = append(p.resumed, t.Name); !adopted || p.unstarted || reversed.Unstarted {
+		p.unfetched[t.Name] = there
+	}
+	switch {
+	case adopted:
+		p.Diverged = append(p.Diverged, Diverged([]mirrors.Topic{*reversed})...)
+		return nil
+	case reversed != nil && reversed.Phase == mirror.Sealing:
+		return fmt.Errorf("topic %s is being sealed on the old source: complete its promotion or failover first", t.Name)
+	case !primary.Has(t.Name):
+		return fmt.Errorf("cannot describe topic %s on this cluster: the principal needs DESCRIBE on it", t.Name)
+	case len(there.Partitions) > len(here.Partitions):
+		return fmt.Errorf("topic %s has %d partitions on the old source and %d here: add the missing partitions here first",
+			t.Name, len(there.Partitions), len(here.Partitions))
+	}
+	p.Adopt, p.join = append(p.Adopt, t.Name), p.join || !p.unstarted || t.Round > 0
+	p.sources = append(p.sources, mirror.SourceTopic{Name: t.Name, ID: kafka.TopicID(here.ID), Partitions: len(here.Partitions), Round: t.Round + 1})
+	return nil
 }
 
 // leftOut returns the standby's topics that the pattern selects and neither mirror has, divided by whether the primary has their names.
@@ -181,7 +223,7 @@ func leftOut(m, reverse *mirrors.Mirror, primary, standby kadm.TopicDetails) (st
 	selects := mirrorstate.Selector(m.Topics, m.ExcludeTopics)
 	for _, t := range standby.Sorted() {
 		switch {
-		case t.IsInternal || !selects(t.Topic) || m.Topic(t.Topic) != nil || reverse != nil && reverse.Topic(t.Topic) != nil:
+		case t.IsInternal || !selects(t.Topic) || m.Topic(t.Topic) != nil || reverse.Topic(t.Topic) != nil:
 		case primary.Has(t.Topic):
 			conflicting = append(conflicting, t.Topic)
 		default:
@@ -206,39 +248,4 @@ func (r *Reversal) preflight(ctx context.Context, plan *ReversePlan) error {
 		}
 	}
 	return nil
-}
-
-// beyondStops returns the standby's own records beyond the stop points of m. The leaders cannot be relied on to find them, because they can compare only
-// the offsets that the primary has not deleted yet.
-func (r *Reversal) beyondStops(ctx context.Context, plan *ReversePlan, m *mirrors.Mirror) (ranges []Range, _ error) {
-	if len(plan.unfetched) == 0 {
-		return nil, nil
-	}
-	names := plan.unfetched.Names()
-	bounds, err := offsets.ListBounds(ctx, conn.Of(r.Standby), false, names...)
-	if err != nil {
-		return nil, fmt.Errorf("the old source: %w", err)
-	}
-	for _, name := range names {
-		t := m.Topic(name)
-		if t == nil {
-			return nil, fmt.Errorf("topic %s was deleted on this cluster while the command ran", name)
-		}
-		for _, p := range t.Partitions {
-			end, exists := bounds.End.Lookup(name, int32(p.Partition))
-			if !exists || p.Stop == nil && t.Phase != mirror.Promoted {
-				continue
-			}
-			// A partition that was added after the promotion shares no record with the primary, and neither does a recreated topic.
-			start := kafka.Offset(bounds.Start[name][int32(p.Partition)].Offset)
-			if p.Stop != nil && (t.SourceID.IsZero() || t.SourceID == kafka.TopicID(plan.unfetched[name].ID)) {
-				start = max(start, p.Stop.EndOffset)
-			}
-			if start < kafka.Offset(end.Offset) {
-				// The adoption has removed all earlier truncations, so epoch 0 makes the controller store only the first one.
-				ranges = append(ranges, Range{name, p.Partition, start, kafka.Offset(end.Offset), new(kafka.LeaderEpoch(0))})
-			}
-		}
-	}
-	return ranges, nil
 }

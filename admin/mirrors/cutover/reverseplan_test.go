@@ -41,6 +41,10 @@ func TestReversalContinuesFromAnyState(t *testing.T) {
 		m.Name, m.ReversalOf = name, 5
 		return m
 	}
+	inRound := func(round int, m *mirrors.Mirror) *mirrors.Mirror {
+		m.TopicStatuses[0].Round = round
+		return m
+	}
 	undone := forward(promoted)
 	undone.Unstarted = true
 	for _, c := range []struct {
@@ -64,14 +68,17 @@ func TestReversalContinuesFromAnyState(t *testing.T) {
 		{"the wrong side of an interrupted swap", forward(mirroring), earlier(mirroring), 2, "in the other direction"},
 		{"a mirror of another cluster with the name", forward(promoted), mirrorOf("north", 6), 2, "name is in use"},
 		{"an unrelated mirror of the primary with the name", forward(promoted), mirrorOf("west", 6), 2, "name is in use"},
-		{"a partly promoted reverse mirror", forward(mirroring), later("dr", promoted, mirroring), 2, "partly promoted"},
+		{"a partly promoted reverse mirror", forward(mirroring), later("dr", promoted, mirroring), 2, "replace=false create=false adopt=[t0]"},
+		{"a topic that is being sealed", forward(mirroring), later("dr", mirror.Sealing), 2, "being sealed"},
+		{"a later round of the earlier mirror", inRound(2, forward(promoted)), inRound(1, later("dr", promoted)), 2, "adopt=[t0]"},
+		{"an earlier round of the later mirror", inRound(1, forward(promoted)), inRound(2, earlier(promoted)), 2, "may have the later records"},
 		{"more partitions on the standby", forward(promoted), nil, 3, "add the missing partitions"},
 	} {
 		var atStandby []mirrors.Mirror
 		if c.reverse != nil {
 			atStandby = append(atStandby, *c.reverse)
 		}
-		plan, err := planReversal("dr", c.forward, atStandby, clusterWith("west", 2), clusterWith("east", c.standbyPartitions))
+		plan, err := planReversal("dr", c.forward, false, atStandby, clusterWith("west", 2), clusterWith("east", c.standbyPartitions))
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprintf("replace=%t create=%t adopt=%v promote=%v", plan.Replace, plan.Create, plan.Adopt, plan.Promote)

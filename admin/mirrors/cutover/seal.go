@@ -49,6 +49,7 @@ func newResult(name string) *Result {
 // Failover makes topics writable without contacting the source. names is empty to fail over the whole mirror. If some partitions are not sealed within
 // the timeout, the result shows them, and their leaders continue on their own.
 func Failover(ctx context.Context, c *admin.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
+	before := statusBeforeFailover(ctx, c, name)
 	done, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
 		// Only the controller validates the names. Brokers do not describe an entry that they cannot decode, and a failover is the remedy for it.
 		err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Failover, Mirror: name, Topics: names})
@@ -59,7 +60,9 @@ func Failover(ctx context.Context, c *admin.Cluster, name string, names []string
 		return nil, fmt.Errorf("fail over mirror %s: %w", name, err)
 	}
 	result := newResult(name)
-	return result, result.awaitSealing(ctx, c, names, timeout, progress)
+	err = result.awaitSealing(ctx, c, names, timeout, progress)
+	result.abandonRepairs(ctx, c, before)
+	return result, err
 }
 
 // awaitSealing waits until all brokers that respond have promoted the topics, and records the stop points.

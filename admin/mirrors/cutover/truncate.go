@@ -25,6 +25,21 @@ type Range struct {
 	EndOffset   kafka.Offset      `json:"end_offset"`
 	// seenIn is the leader epoch in which a divergence was reported. It prevents a second truncation if two operators act on the same status.
 	seenIn *kafka.LeaderEpoch
+	// Recopy, unless it is empty, is why the range is a whole log that is copied again. Its offsets below shared will get the same records again.
+	Recopy string `json:"recopy,omitempty"`
+	shared kafka.Offset
+}
+
+func (r Range) name() kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+}
+
+// cut returns the largest group offset that remains valid if the range is removed.
+func (r Range) cut() kafka.Offset {
+	if r.Recopy != "" {
+		return r.shared
+	}
+	return r.StartOffset
 }
 
 // Diverged returns the records that the topics have and their source does not have.
@@ -33,7 +48,7 @@ func Diverged(topics []mirrors.Topic) []Range {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.State == mirror.StateDiverged && p.DivergedAt != nil {
-				ranges = append(ranges, Range{t.Name, p.Partition, *p.DivergedAt, p.EndOffset, &p.LeaderEpoch})
+				ranges = append(ranges, Range{Topic: t.Name, Partition: p.Partition, StartOffset: *p.DivergedAt, EndOffset: p.EndOffset, seenIn: &p.LeaderEpoch})
 			}
 		}
 	}
@@ -53,12 +68,12 @@ func Gaps(topics []mirrors.Topic) []Range {
 	return ranges
 }
 
-// instruct sends a Resume with the start offsets of the ranges, which fill assigns to a field. It limits the size of each request.
+// instruct sends a Resume with the cuts of the ranges, which fill assigns to a field. It limits the size of each request.
 func instruct(ctx context.Context, c *admin.Cluster, name string, ranges []Range, fill func(*mirror.Change, []mirror.PartitionOffset)) error {
 	for some := range slices.Chunk(ranges, mirror.MaxReported) {
 		change, starts := mirror.Change{Action: mirror.Resume, Mirror: name}, make([]mirror.PartitionOffset, len(some))
 		for i, r := range some {
-			starts[i] = mirror.PartitionOffset{Topic: r.Topic, Partition: r.Partition, Offset: r.StartOffset, LeaderEpoch: r.seenIn}
+			starts[i] = mirror.PartitionOffset{Topic: r.Topic, Partition: r.Partition, Offset: r.cut(), LeaderEpoch: r.seenIn, Recopy: r.Recopy != ""}
 			change.Topics = append(change.Topics, r.Topic)
 		}
 		change.Topics = slices.Compact(change.Topics)
@@ -88,7 +103,7 @@ type LoweredOffset struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Truncate sets aside and removes the ranges that Diverged has returned. It lowers the committed offsets that lie beyond a truncation, because their
+// Truncate sets aside and removes the ranges from Diverged or Recopies. It lowers the committed offsets that lie beyond a truncation, because their
 // groups would skip the records that replace the removed records. It truncates nothing if it cannot lower an offset. If dryRun is set, it only
 // validates the change and lists those offsets.
 func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
@@ -114,7 +129,7 @@ func truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Ran
 	lower := func(dryRun bool) ([]LoweredOffset, error) {
 		lowered, err := lowerOffsets(ctx, conn.Of(c), diverged, dryRun)
 		if i := slices.IndexFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }); i >= 0 {
-			return lowered, fmt.Errorf("nothing was truncated, because group %s would skip records, and its offset cannot be lowered: %s",
+			return lowered, fmt.Errorf("nothing was truncated, because group %s would skip records or repeat them: %s",
 				lowered[i].Group, lowered[i].Error)
 		}
 		return lowered, err
@@ -156,15 +171,21 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 		var lowered []LoweredOffset
 		var commit kadm.Offsets
 		for _, r := range truncated {
-			if o, ok := fetched[group].Fetched.Lookup(r.Topic, int32(r.Partition)); ok && o.At > int64(r.StartOffset) {
-				lowered = append(lowered, LoweredOffset{Group: group, Topic: r.Topic, Partition: r.Partition, Old: kafka.Offset(o.At), New: r.StartOffset})
-				commit.Add(kadm.Offset{Topic: r.Topic, Partition: o.Partition, At: int64(r.StartOffset), LeaderEpoch: -1, Metadata: o.Metadata})
+			o, ok := fetched[group].Fetched.Lookup(r.Topic, int32(r.Partition))
+			if !ok || o.At < 0 || o.At <= int64(r.cut()) && r.Recopy == "" {
+				continue
+			}
+			// Records that are copied again get a new leader epoch. A consumer would take an offset with the old epoch for truncated, and rewind.
+			next := min(kafka.Offset(o.At), r.cut())
+			lowered = append(lowered, LoweredOffset{Group: group, Topic: r.Topic, Partition: r.Partition, Old: kafka.Offset(o.At), New: next})
+			if o.At > int64(next) || o.LeaderEpoch >= 0 {
+				commit.Add(kadm.Offset{Topic: r.Topic, Partition: o.Partition, At: int64(next), LeaderEpoch: -1, Metadata: o.Metadata})
 			}
 		}
 		var failed error
 		if state := groups[group].State; state != "Empty" && state != "Dead" {
 			failed = errHasMembers
-		} else if len(lowered) > 0 && !dryRun {
+		} else if len(commit) > 0 && !dryRun {
 			if failed = c.Admin.CommitAllOffsets(ctx, group, commit); errors.Is(failed, kerr.UnknownMemberID) {
 				failed = errHasMembers
 			}
@@ -172,7 +193,7 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 		for i := 0; failed != nil && i < len(lowered); i++ {
 			lowered[i].Error = failed.Error()
 		}
-		all = append(all, lowered...)
+		all = append(all, slices.DeleteFunc(lowered, func(o LoweredOffset) bool { return o.Old == o.New && o.Error == "" })...)
 	}
 	return all, nil
 }

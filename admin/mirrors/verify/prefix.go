@@ -16,14 +16,14 @@ type Prefix struct {
 	Topic     *mirrors.Topic
 	Partition kafka.PartitionID
 	EndOffset kafka.Offset
-	// Keys is true if a compacted log may have other keys than the source.
+	// Keys is true if compaction may have left other keys than at the source. If Truncated is set, that applies only to a compacted topic.
 	Keys bool
 	// Truncated is true if the records from EndOffset on are not the source's, and will be removed.
 	Truncated bool
 }
 
 // Prefixes checks that mirroring from the end of each prefix gives the destination the source's content. It reads only the partitions in which the
-// destination has deleted more than the source, and the compacted partitions that have Keys set. The results have the order of the prefixes.
+// destination has deleted more than the source, and the partitions whose keys may differ. The results have the order of the prefixes.
 func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes []Prefix, progress func(Progress)) ([]Partition, error) {
 	if len(prefixes) == 0 {
 		return nil, nil
@@ -45,7 +45,7 @@ func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes 
 		p := prefixes[i]
 		c := results[i].comparison(from, to, p.Topic)
 		switch c.truncated = p.Truncated; {
-		case p.Keys && (c.source.compacted || c.destination.compacted):
+		case p.Keys && (!p.Truncated || c.source.compacted || c.destination.compacted):
 			return c.compareUpTo(ctx, p.EndOffset, maxKeys, advance)
 		case here.Start[p.Topic.Name][int32(p.Partition)].Offset > there.Start[p.Topic.Name][int32(p.Partition)].Offset:
 			return c.skipDeleted(ctx, min(p.EndOffset, kafka.Offset(there.End[p.Topic.Name][int32(p.Partition)].Offset)))

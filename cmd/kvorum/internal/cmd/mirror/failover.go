@@ -104,6 +104,9 @@ func (f *failoverFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if progress.End(); result == nil {
 		return err
 	}
+	for _, warning := range result.Warnings {
+		warnf(cmd, "%s", warning)
+	}
 	if err := errors.Join(err, f.out.PrintTables(cmd, result, sealedRows(result, "RECOVERY POINT")...)); err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func blockerHint(name string, b cutover.Blocker) string {
 	switch b.Kind {
 	case cutover.BlockedByPause:
 		return fmt.Sprintf("run `kvorum mirror resume %s`", name)
-	case cutover.BlockedByStop:
+	case cutover.BlockedByStop, cutover.BlockedBySuspicion:
 		return fmt.Sprintf("`kvorum mirror status %s` shows the remedy", name)
 	case cutover.BlockedByDeletion:
 		return fmt.Sprintf("run `kvorum mirror failover %s --topics %s`", name, b.Subject)

@@ -22,6 +22,8 @@ import (
 type resumeFlags struct {
 	selected                           topicsFlag
 	acceptGap, truncate, acceptConfigs bool
+	recopy, acceptKeys                 bool
+	partitions                         []int32
 	yes, dryRun                        bool
 }
 
@@ -29,6 +31,8 @@ type resumeFlags struct {
 type resumed struct {
 	Gaps     []cutover.Range         `json:"accepted_gaps,omitempty"`
 	Diverged []cutover.Range         `json:"truncated,omitempty"`
+	Recopied []cutover.Range         `json:"recopied,omitempty"`
+	Suspects []cutover.Range         `json:"accepted_keys,omitempty"`
 	Lowered  []cutover.LoweredOffset `json:"lowered_offsets,omitempty"`
 	Configs  []mirror.Finding        `json:"accepted_configs,omitempty"`
 }
@@ -44,10 +48,20 @@ func resumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"election. Brokers retain them for `kvorum partitions set-aside`. Group offsets on this cluster that\n" +
 			"lie beyond the truncation are lowered to it, so stop their consumers first. Without a terminal,\n" +
 			"--truncate requires --yes.\n\n" +
+			"--recopy sets aside the whole log of each suspect partition, or of --partitions, and copies it again.\n" +
+			"Group offsets remain. Stop this cluster's consumers until the lag is zero. It requires --yes too.\n\n" +
+			"--accept-keys ends the state suspect without a repair. Run `kvorum mirror verify` first.\n\n" +
 			"--accept-configs applies the source's config changes that delete records, such as shorter retention.",
 		Example: "  kvorum mirror resume legacy\n  kvorum mirror resume legacy --topics clicks --accept-gap\n" +
-			"  kvorum mirror resume legacy --topics orders --truncate --dry-run\n  kvorum mirror resume legacy --accept-configs",
+			"  kvorum mirror resume legacy --topics orders --truncate --dry-run\n  kvorum mirror resume legacy --accept-configs\n" +
+			"  kvorum mirror resume legacy --topics users --partitions 0,3 --recopy",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case cmd.Flags().Changed("partitions") && (!f.recopy || len(f.selected) == 0 || len(f.partitions) == 0):
+				return exit.UsageError("--partitions requires partition numbers, --recopy and --topics")
+			case f.recopy && f.acceptKeys:
+				return exit.UsageError("specify either --recopy or --accept-keys")
+			}
 			return f.selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
 				return f.run(ctx, cmd, c, m, topics)
 			})
@@ -57,6 +71,9 @@ func resumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&f.acceptGap, "accept-gap", false, "skip the records that the source has deleted")
 	cmd.Flags().BoolVar(&f.truncate, "truncate", false, "set aside and remove the records that have diverged from the source")
 	cmd.Flags().BoolVar(&f.acceptConfigs, "accept-configs", false, "apply the config changes that wait for confirmation")
+	cmd.Flags().BoolVar(&f.recopy, "recopy", false, "set aside the logs of the suspect partitions, and copy them again")
+	cmd.Flags().Int32SliceVar(&f.partitions, "partitions", nil, "comma-separated partitions of --topics for --recopy (default: the suspect partitions)")
+	cmd.Flags().BoolVar(&f.acceptKeys, "accept-keys", false, "accept the keys of the suspect partitions as they are")
 	cli.AddYes(cmd, &f.yes)
 	cli.AddDryRun(cmd, &f.dryRun)
 	output.AddResults(cmd)
@@ -64,17 +81,21 @@ func resumeCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func (f *resumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
-	r := f.plan(cmd, m, topics)
-	table := output.Printer{Format: output.Table}
-	if err := table.PrintTables(cmd, nil, rangeRows("SKIPPED OFFSETS", r.Gaps), rangeRows("DIVERGED OFFSETS", r.Diverged), findingRows(r.Configs)); err != nil {
+	r, err := f.plan(cmd, m, topics)
+	if err != nil {
 		return err
 	}
-	var err error
+	removed := slices.Concat(r.Diverged, r.Recopied)
+	table := output.Printer{Format: output.Table}
+	tables := append(removalRows(removed), rangeRows("SKIPPED OFFSETS", r.Gaps), rangeRows("SUSPECT OFFSETS", r.Suspects), findingRows(r.Configs))
+	if err := table.PrintTables(cmd, nil, tables...); err != nil {
+		return err
+	}
 	switch {
 	case f.dryRun:
-	case len(r.Diverged) > 0:
-		err = confirmTruncation(cmd, f.yes, r.Diverged, "this cluster")
-	case len(r.Gaps)+len(r.Configs) > 0:
+	case len(removed) > 0:
+		err = confirmTruncation(cmd, f.yes, removed, "this cluster")
+	case len(r.Gaps)+len(r.Suspects)+len(r.Configs) > 0:
 		err = cli.ConfirmOnCluster(ctx, cmd, c, "Accept these changes to "+f.selected.subject(m.Name))
 	}
 	if err != nil {
@@ -86,8 +107,18 @@ func (f *resumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 }
 
 // plan returns what the flags accept, and warns of flags that have no effect and of partitions that need a flag.
-func (f *resumeFlags) plan(cmd *cobra.Command, m *mirrors.Mirror, topics []mirrors.Topic) (r resumed) {
-	r.Gaps, r.Diverged = cutover.Gaps(topics), cutover.Diverged(topics)
+func (f *resumeFlags) plan(cmd *cobra.Command, m *mirrors.Mirror, topics []mirrors.Topic) (r resumed, err error) {
+	if f.recopy {
+		if r.Recopied, err = cutover.Recopies(topics, f.partitions); err != nil {
+			return r, err
+		}
+		r.Recopied = accepted(cmd, true, "--recopy without --partitions", "suspect partition", r.Recopied)
+	} else if f.acceptKeys {
+		r.Suspects = accepted(cmd, true, "--accept-keys", "suspect partition that has caught up", cutover.Suspects(topics))
+	} else {
+		accepted(cmd, false, "--recopy", "suspect partition", cutover.Suspects(topics))
+	}
+	r.Gaps, r.Diverged = cutover.Except(cutover.Gaps(topics), r.Recopied), cutover.Except(cutover.Diverged(topics), r.Recopied)
 	if m.Sync != nil {
 		r.Configs = slices.DeleteFunc(slices.Clone(m.Sync.Findings), func(found mirror.Finding) bool {
 			return found.Kind != mirror.ConfigPending || len(f.selected) > 0 && !slices.Contains(f.selected, found.Topic)
@@ -96,7 +127,7 @@ func (f *resumeFlags) plan(cmd *cobra.Command, m *mirrors.Mirror, topics []mirro
 	r.Gaps = accepted(cmd, f.acceptGap, "--accept-gap", "partition with a gap", r.Gaps)
 	r.Diverged = accepted(cmd, f.truncate, "--truncate", "diverged partition", r.Diverged)
 	r.Configs = accepted(cmd, f.acceptConfigs, "--accept-configs", "pending config", r.Configs)
-	return r
+	return r, nil
 }
 
 func accepted[T any](cmd *cobra.Command, given bool, flag, noun string, found []T) []T {
@@ -111,7 +142,10 @@ func accepted[T any](cmd *cobra.Command, given bool, flag, noun string, found []
 }
 
 func (f *resumeFlags) execute(ctx context.Context, c *admin.Cluster, name string, r *resumed) (err error) {
-	if r.Lowered, err = cutover.Truncate(ctx, c, name, r.Diverged, f.dryRun); err != nil {
+	if r.Lowered, err = cutover.Truncate(ctx, c, name, slices.Concat(r.Diverged, r.Recopied), f.dryRun); err != nil {
+		return err
+	}
+	if err := cutover.AcceptKeys(ctx, c, name, r.Suspects, f.dryRun); err != nil {
 		return err
 	}
 	if err := cutover.AcceptGaps(ctx, c, name, r.Gaps, f.dryRun); err != nil {
@@ -145,6 +179,20 @@ func confirmTruncation(cmd *cobra.Command, yes bool, diverged []cutover.Range, c
 		total += int(r.EndOffset - r.StartOffset)
 	}
 	return cli.Confirm(cmd, fmt.Sprintf("Set aside and remove %s in %s of %s?", output.Count(total, "offset"), output.PartitionCount(len(diverged)), cluster))
+}
+
+// removalRows returns the tables of the diverged records and of the logs that are copied again, unless they are empty.
+func removalRows(ranges []cutover.Range) [][][]string {
+	var diverged []cutover.Range
+	whole := [][]string{{"COPIED AGAIN", "OFFSETS SET ASIDE", "REASON"}}
+	for _, r := range ranges {
+		if r.Recopy == "" {
+			diverged = append(diverged, r)
+		} else {
+			whole = append(whole, []string{output.PartitionName(r.Topic, int32(r.Partition)), output.Offset(r.EndOffset - r.StartOffset), r.Recopy})
+		}
+	}
+	return slices.DeleteFunc([][][]string{rangeRows("DIVERGED OFFSETS", diverged), whole}, func(rows [][]string) bool { return len(rows) < 2 })
 }
 
 func rangeRows(title string, ranges []cutover.Range) [][]string {

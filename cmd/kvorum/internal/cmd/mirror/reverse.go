@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 )
 
 type reverseFlags struct {
+	selected                      topicsFlag
 	source                        sourceFlags
 	timeout                       waitFlag
 	reversal                      cutover.Reversal
@@ -39,25 +41,30 @@ func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reverse MIRROR", Short: "Make the source of a mirror a mirror of this cluster", Args: oneName,
 		Long: "Reverse a mirror between two kvorum clusters. Run the command against the cluster that has MIRROR.\n" +
-			"It creates a mirror with the same settings on the old source, whose topics become read-only.\n\n" +
+			"It creates a mirror with the same settings on the old source, whose topics become read-only.\n" +
+			"With --topics, only those topics change direction.\n\n" +
 			"After a failover, the old source can have records that this cluster never received. The command shows\n" +
 			"their offsets. After confirmation, the brokers remove them and retain them for `kvorum partitions\n" +
-			"set-aside`. Without a terminal, that step requires --yes.\n\n" +
+			"set-aside`. If retention or compaction has changed the old source's earlier records, the whole log is\n" +
+			"set aside and copied again. Without a terminal, these steps require --yes.\n\n" +
 			"Before a promotion, the command is a planned swap: it makes the old source read-only, promotes\n" +
 			"MIRROR, and starts the reverse mirror. Stop the applications first.\n\n" +
 			"--source-config needs ALTER on the old source. --reverse-config has the credentials with which the\n" +
-			"old source's brokers read this cluster. If the command is interrupted, run it again.",
+			"old source's brokers read this cluster. The command needs READ on the topics in both clusters.\n" +
+			"If the command is interrupted, run it again.",
 		Example: "  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties --dry-run\n" +
-			"  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties",
+			"  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties\n" +
+			"  kvorum mirror reverse dr --source-profile east --topics orders",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := cmp.Or(f.timeout.check(), rejectEmpty(cmd, "reverse-config", "reverse-source", "reverse-name")); err != nil {
 				return err
 			}
 			r := &f.reversal
+			r.Topics = f.selected
 			if r.Credentials, err = readCredentials(cmd, f.file, f.keepPlaceholders); err != nil {
 				return err
 			}
-			return topicsFlag(nil).withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, _ []mirrors.Topic) error {
+			return f.selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, _ []mirrors.Topic) error {
 				if r.Standby, err = f.source.connect(ctx, cmd, flags, m); err != nil {
 					return err
 				}
@@ -67,6 +74,7 @@ func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
 			})
 		},
 	}
+	f.selected.add(cmd)
 	f.source.addForClient(cmd)
 	cmd.Flags().StringVar(&f.file, "reverse-config", "", "client properties file with which the old source's brokers connect to this cluster")
 	cmd.Flags().StringSliceVar(&f.reversal.Addresses, "reverse-source", nil,
@@ -82,8 +90,10 @@ func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.Reversal) error {
+	progress := output.NewProgress(cmd)
+	r.Progress = func(text string) { progress.Update("%s", text) }
 	plan, err := r.Plan(ctx)
-	if err != nil {
+	if progress.End(); err != nil {
 		return err
 	}
 	result := reversed{DryRun: f.dryRun, ReversePlan: plan, Reversed: cutover.Reversed{Lowered: []cutover.LoweredOffset{}}}
@@ -98,16 +108,17 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 		}
 		return err
 	}
-	if err := cli.ConfirmPlan(ctx, cmd, r.Primary, stepRows(plan), "Reverse mirror "+r.Mirror); err != nil {
+	if err := cli.ConfirmPlan(ctx, cmd, r.Primary, stepRows(plan), "Reverse "+f.selected.subject(r.Mirror)); err != nil {
 		return err
 	}
-	progress := output.NewProgress(cmd)
-	r.Progress = func(text string) { progress.Update("%s", text) }
+	progress = output.NewProgress(cmd)
 	result.Reversed, err = r.Run(ctx, plan, func(diverged []cutover.Range) error {
 		if f.yes {
 			return nil
 		}
-		_ = output.WriteTable(progress.Clearing(cmd.ErrOrStderr()), rangeRows("DIVERGED OFFSETS", diverged)) // The question repeats the totals.
+		for _, rows := range removalRows(diverged) {
+			_ = output.WriteTable(progress.Clearing(cmd.ErrOrStderr()), rows) // The question repeats the totals.
+		}
 		if confirmTruncation(cmd, false, diverged, "the old source") != nil {
 			return errors.New("the truncation was not confirmed; the old source is read-only, and does not follow this cluster until you repeat " +
 				"the command, with --yes if there is no terminal")
@@ -129,8 +140,8 @@ func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
 	if err := f.out.PrintTables(cmd, r, tables...); err != nil {
 		return err
 	}
-	if len(r.Diverged) > 0 && f.out.IsTable() {
-		output.Fprintln(cmd.OutOrStdout(), "\nTo recover the diverged records, run `kvorum partitions set-aside list` against the old source.")
+	if len(r.Diverged)+len(r.Recopied) > 0 && f.out.IsTable() {
+		output.Fprintln(cmd.OutOrStdout(), "\nTo recover the removed records, run `kvorum partitions set-aside list` against the old source.")
 	}
 	if !r.Complete {
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source is in state %s: run `kvorum mirror status %[1]s` against that cluster, and "+
@@ -151,7 +162,7 @@ func planRows(p *cutover.ReversePlan) [][][]string {
 	for _, topic := range p.Conflicting {
 		left = append(left, []string{topic, "both clusters have created it separately, so it is not mirrored"})
 	}
-	return [][][]string{stepRows(p), rangeRows("DIVERGED OFFSETS", p.Diverged), rowsOrNone(left)}
+	return slices.Concat([][][]string{stepRows(p)}, removalRows(slices.Concat(p.Diverged, p.Recopied)), [][][]string{rowsOrNone(left)})
 }
 
 func stepRows(p *cutover.ReversePlan) [][]string {
@@ -164,10 +175,12 @@ func stepRows(p *cutover.ReversePlan) [][]string {
 	const old = "old source"
 	step(p.Replace, old, "delete the finished mirror "+p.ReverseMirror)
 	step(p.Create, old, "create mirror "+p.ReverseMirror)
+	step(p.Reopen, old, "reopen the finished mirror "+p.ReverseMirror)
 	step(len(p.Adopt) > 0, old, "make read-only: "+output.AbbreviateList(p.Adopt))
 	step(len(p.Promote) > 0, "this cluster", "promote: "+output.AbbreviateList(p.Promote))
 	step(len(p.Denied) > 0, old, "delete the ACL that denies User:* WRITE on: "+output.AbbreviateList(p.Denied))
 	step(len(p.Diverged) > 0, old, "set aside the diverged records of "+output.PartitionCount(len(p.Diverged)))
+	step(len(p.Recopied) > 0, old, "set aside and copy again "+output.PartitionCount(len(p.Recopied)))
 	step(true, old, "resume mirror "+p.ReverseMirror)
 	return rows
 }

@@ -187,11 +187,15 @@ func (s *status) settingsRows() [][]string {
 	if s.BytesPerSecond > 0 {
 		limit = output.Bytes(s.BytesPerSecond) + "/s"
 	}
+	topics := pattern(s.Topics, s.ExcludeTopics)
+	if len(s.Only) > 0 {
+		topics += ", limited to the reversed topics " + output.AbbreviateList(s.Only)
+	}
 	return [][]string{
 		{"Mirror:", s.Name},
 		{"State:", stateOf(&s.Mirror)},
 		{"Source:", fmt.Sprintf("%s (cluster %s)", strings.Join(s.Source, ","), output.OrDash(s.SourceClusterID))},
-		{"Topics:", pattern(s.Topics, s.ExcludeTopics)},
+		{"Topics:", topics},
 		{"Groups:", pattern(s.Groups, s.ExcludeGroups)},
 		{"ACLs:", map[bool]string{true: "copied", false: "not copied"}[s.ACLs]},
 		{"Bandwidth:", limit},

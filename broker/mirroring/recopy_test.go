@@ -1,0 +1,92 @@
+package mirroring_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/mirrors"
+	"kvorum/admin/mirrors/cutover"
+	"kvorum/broker/kvorumtest"
+	"kvorum/protocol/mirror"
+)
+
+func (s *site) trim(offset int64) {
+	s.t.Helper()
+	deleted, err := kadm.NewClient(s.client()).DeleteRecords(s.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: offset}}})
+	s.must(err)
+	s.must(deleted.Error())
+}
+
+// recopy copies a partition with the given status again.
+func (s *site) recopy(p mirrors.Partition) {
+	s.t.Helper()
+	ranges, err := cutover.Recopies([]mirrors.Topic{{Name: topic, Partitions: []mirrors.Partition{p}}}, []int32{0})
+	s.must(err)
+	_, err = cutover.Truncate(s.ctx, s.admin, "m", ranges, false)
+	s.must(err)
+}
+
+func TestRecopyLowersTheStartOfEveryReplica(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]int64{"trimmed": 3, "emptied": 4} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, s := startSite(t, 1, 1), startSite(t, 3, 1)
+			source.produce(source.client(), "a", "b", "c", "d")
+			s.produce(s.client(), "w", "x", "y", "z")
+			source.trim(1)
+			s.trim(start)
+			s.Stop(3) // This replica misses the truncation.
+			s.mirrorFrom(source.Bootstrap, 1, true)
+			s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Recopy: true}}})
+			for s.await(0, mirror.StateMirroring, 4).StartOffset != 1 {
+				time.Sleep(10 * time.Millisecond)
+			}
+			s.must(s.Start(s.ctx, 3))
+			admin := kadm.NewClient(s.client())
+			for _, replicas := range [][]int32{{3, 1, 2}, {2, 3, 1}, {1, 2, 3}} {
+				for int32(s.await(0, mirror.StateMirroring, 4).Leader) != replicas[0] {
+					_, err := admin.AlterPartitionAssignments(s.ctx, kadm.AlterPartitionAssignmentsReq{topic: {0: replicas}})
+					s.must(err)
+					_, _ = admin.ElectLeaders(s.ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}}) // It fails until the replica is in sync.
+					time.Sleep(20 * time.Millisecond)
+				}
+				s.expect("1=b", "2=c", "3=d")
+			}
+		})
+	}
+}
+
+func TestGroupOffsetsOutlastARecopyUntilAFailover(t *testing.T) {
+	t.Parallel()
+	source, s := startSite(t, 1, 1), startSite(t, 1, 0)
+	source.produce(source.client(), "a", "b", "c")
+	source.must(kadm.NewClient(source.client()).CommitAllOffsets(s.ctx, "g", kadm.Offsets{topic: {0: {Topic: topic, At: 2, LeaderEpoch: -1}}}))
+	s.alter(mirror.Change{Action: mirror.Create, Settings: &mirror.Settings{Source: []string{source.Bootstrap}, Topics: topic, Groups: "g"}})
+	p := s.await(0, mirror.StateMirroring, 3)
+	expectOffset := func(want int64) {
+		t.Helper()
+		if got, err := kadm.NewClient(s.client()).FetchOffsets(s.ctx, "g"); err != nil || got[topic][0].At != want {
+			t.Fatalf("got the offsets %+v and error %v, want %d", got, err, want)
+		}
+	}
+	sync := func() {
+		_, err := mirrors.Sync(s.ctx, s.admin, mirror.SyncRequest{Mirror: "m"})
+		s.must(err)
+	}
+	sync()
+	expectOffset(2)
+	source.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, DropRequest: true})
+	s.recopy(p)
+	s.await(0, mirror.StateRetrying, 0)
+	sync()
+	expectOffset(2)
+	result, err := cutover.Failover(s.ctx, s.admin, "m", nil, time.Minute, nil)
+	if err != nil || len(result.Warnings) != 1 {
+		t.Fatalf("got %+v and error %v, want one warning", result, err)
+	}
+	expectOffset(0)
+}
