@@ -75,6 +75,11 @@ func (a *ClusterFacts) ControllerBehavior() []Finding {
 	return out
 }
 
+// equivalentDefaults lists the configs whose defaults in Apache Kafka and in kvorum are written differently, but mean the same.
+var equivalentDefaults = []string{
+	protocolMap, "broker.id", "group.consumer.assignors", "remote.log.manager.copier.thread.pool.size", "remote.log.manager.expiration.thread.pool.size",
+}
+
 // checkDefaults reports the configs that no file mentions, but whose values change when a broker switches to kvorum.
 func checkDefaults(a *ClusterFacts) []Finding {
 	changes := map[string]bool{}
@@ -84,7 +89,7 @@ func checkDefaults(a *ClusterFacts) []Finding {
 			_, static := b.Static[key]
 			_, dynamic := b.Dynamic[key]
 			k, known := config.Lookup(config.ScopeNode, key)
-			if static || dynamic || !known || value == "" || k.Default.Text == "" || k.Effect == config.Ignored || key == protocolMap || key == "broker.id" {
+			if static || dynamic || !known || value == "" || k.Default.Text == "" || k.Effect == config.Ignored || slices.Contains(equivalentDefaults, key) {
 				continue
 			}
 			if !config.SameValue(config.ScopeNode, key, value, k.Default.Text) {

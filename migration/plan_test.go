@@ -331,7 +331,7 @@ func TestControllersStep(t *testing.T) {
 	}
 	delete(b.Static, "password.encoder.secret")
 	b.Configs = map[string]string{"inter.broker.protocol.version": "3.9"}
-	if got := NewPlan(f).Steps[1].Nodes[0].Add; len(got) != 5 || got[3] != "inter.broker.listener.name=PLAINTEXT" {
+	if got := NewPlan(withSettings(f)).Steps[1].Nodes[0].Add; len(got) != 5 || got[3] != "inter.broker.listener.name=PLAINTEXT" {
 		t.Errorf("unexpected lines for a broker with a minimal config:\n%s", strings.Join(got, "\n"))
 	}
 }

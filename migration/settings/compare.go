@@ -134,7 +134,9 @@ func unreachable(nodes []Node, role string) (out []Finding) {
 func (s Source) conflict(name string, all []variant) []Finding {
 	text := fmt.Sprintf("%s is %s, but the active controller applies one value to the whole cluster", name, format(all, s.role()))
 	if shared := all[0].ClusterWide; shared != nil {
-		overrides := variants(s.Nodes, func(n Node) (Value, bool) { return n.Values[name], n.Values[name].PerBroker && n.Values[name].Text != *shared })
+		overrides := variants(s.Nodes, func(n Node) (Value, bool) {
+			return n.Values[name], n.Values[name].PerBroker && n.Values[name].Text != *shared
+		})
 		if len(overrides) == 0 {
 			return nil
 		}
