@@ -329,6 +329,7 @@ func TestControllersStep(t *testing.T) {
 			t.Errorf("unexpected finding for a value that the broker withholds: %s", found.Text)
 		}
 	}
+	f.Brokers = f.Brokers[:2]
 	delete(b.Static, "password.encoder.secret")
 	b.Configs = map[string]string{"inter.broker.protocol.version": "3.9"}
 	if got := NewPlan(withSettings(f)).Steps[1].Nodes[0].Add; len(got) != 5 || got[3] != "inter.broker.listener.name=PLAINTEXT" {
