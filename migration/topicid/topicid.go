@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	fetchVersion     = 13 // the first version with topic IDs
+	fetchVersion     = 15 // the first version with ReplicaState (Kafka 3.5)
 	replicasPerFetch = 2000
 	// A broker receives a new topic shortly after ZooKeeper does, so unconfirmed replicas are checked again.
 	attempts = 4
