@@ -25,7 +25,7 @@ type MSK struct {
 	Truststore string
 	// SessionMillis is the lifetime of new sessions. A request on an expired session closes the connection. 0 means no limit.
 	SessionMillis atomic.Int64
-	// RejectReauthentication simulates credentials whose principal changes with each refresh, as those of EKS Pod Identity do.
+	// RejectReauthentication simulates credentials whose principal changes with each refresh, as with EKS Pod Identity.
 	RejectReauthentication atomic.Bool
 	// Reauthentications counts the attempts.
 	Reauthentications atomic.Int64

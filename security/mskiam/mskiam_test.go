@@ -83,7 +83,8 @@ func TestCredentialSources(t *testing.T) {
 			a.Write("credentials", profile("static", "file"))
 			a.Write("config", "[profile chained]\nsource_profile=static\nrole_arn="+roles+"chained\n"+
 				"[profile pod]\nrole_arn="+roles+"pod\nweb_identity_token_file="+a.Write("jwt", "jwt")+"\n"+
-				"[profile sso]\nsso_session=work\nsso_account_id=1\nsso_role_name=r\n[sso-session work]\nsso_region=eu-west-1\nsso_start_url=http://127.0.0.1\n")
+				"[profile sso]\nsso_session=work\nsso_account_id=1\nsso_role_name=r\n"+
+				"[sso-session work]\nsso_region=eu-west-1\nsso_start_url=http://127.0.0.1\n")
 			a.Write(fmt.Sprintf("sso/cache/%x.json", sha1.Sum([]byte("work"))), `{"accessToken":"t","expiresAt":"2200-01-01T00:00:00Z"}`)
 			for name, value := range c.env {
 				t.Setenv(name, value)
