@@ -44,6 +44,8 @@ type Migration struct {
 	Timeout time.Duration
 	// Progress, if not nil, is called with the number of znodes read so far.
 	Progress func(nodes int)
+	// PasswordCipher is the brokers' password.encoder.cipher.algorithm. If it is "", Restore keeps the cipher of each broker's stored passwords.
+	PasswordCipher string
 }
 
 // Plan reports what a migration will do and what blocks it. It reads ZooKeeper and queries the brokers, and it changes nothing. A failed request to a
@@ -151,7 +153,7 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 
 func (m *Migration) internal() *migrate.Migration {
 	return &migrate.Migration{
-		ZooKeeper: m.ZooKeeper, Entrance: m.Entrance, TLS: m.TLS, Digest: m.Digest, PasswordSecret: m.PasswordSecret,
+		ZooKeeper: m.ZooKeeper, Entrance: m.Entrance, TLS: m.TLS, Digest: m.Digest, PasswordSecret: m.PasswordSecret, PasswordCipher: m.PasswordCipher,
 		Bootstrap: m.Bootstrap, Controllers: m.Controllers, Security: m.Security, ControllerSecurity: m.ControllerSecurity,
 		Timeout: m.Timeout, Progress: m.Progress, ControllersSkipped: m.ControllersSkipped,
 		ControllerAccess: optionalAccess(m.ControllerAccess),
