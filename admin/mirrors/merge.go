@@ -71,6 +71,7 @@ func unreported(s *mirror.MirrorStatus) (Mirror, error) {
 				Partition: kafka.PartitionID(id), LeaderEpoch: kafka.NoEpoch, State: StateUnknown,
 				StartOffset: -1, EndOffset: -1, HighWatermark: -1, SourceStartOffset: -1, SourceEndOffset: -1, LagRecords: -1, LagMs: -1,
 			}
+			p.RecopyEndOffset = t.Recopies[p.Partition]
 			if suspicion, ok := t.Suspects[p.Partition]; ok {
 				p.Suspect = &suspicion
 			}

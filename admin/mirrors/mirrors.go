@@ -77,6 +77,8 @@ type Partition struct {
 	Stop *mirror.StopPoint `json:"stop,omitempty"`
 	// Suspect is set if the partition may have other keys than its source. It remains after a failover.
 	Suspect *mirror.Suspicion `json:"suspect,omitempty"`
+	// RecopyEndOffset is the offset that a log that was copied again must reach to replace the old log, or 0.
+	RecopyEndOffset kafka.Offset `json:"recopy_end_offset,omitempty"`
 }
 
 // Topic returns the topic with the given name, or nil.

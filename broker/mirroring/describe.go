@@ -53,6 +53,12 @@ func (s *Service) describePartitions(t *mirror.TopicStatus, latest *snapshot, le
 			}
 			t.Suspects[id] = *suspicion
 		}
+		if end := latest.partitions[key].RecopyEnd(); end > 0 {
+			if t.Recopies == nil {
+				t.Recopies = map[kafka.PartitionID]kafka.Offset{}
+			}
+			t.Recopies[id] = end
+		}
 		if stop := latest.partitions[key].Stop; stop != nil {
 			if t.Stops == nil {
 				t.Stops = map[kafka.PartitionID]mirror.StopPoint{}

@@ -36,8 +36,8 @@ type assignment struct {
 	attempt           int
 	// resetsProducers is mirror.Topic.ResetProducers, and sourceCompacts is true if the source topic is known to be compacted.
 	resetsProducers, sourceCompacts bool
-	// suspectUpTo and recopyEnd are the end offsets of the partition's mirror.Suspicion and mirror.Recopy, or 0.
-	suspectUpTo, recopyEnd kafka.Offset
+	// suspectUpTo is the end offset of the partition's mirror.Suspicion, or 0.
+	suspectUpTo kafka.Offset
 	// emptyMs is a time that precedes the fetches of all records in the log, or 0.
 	emptyMs int64
 }

@@ -28,14 +28,14 @@ func (s *Service) CheckWritable(id kafka.TopicID) error {
 	return &ReadOnlyError{
 		errcode.New(errcode.PolicyViolation, "the topic is read-only because mirror %s copies it from another cluster; "+
 			"produce to that cluster, or run `kvorum mirror promote %s`", t.Mirror, t.Mirror),
-		latest.Mirrors[t.Mirror].Unstarted,
+		latest.Mirrors[t.Mirror].Unstarted || t.Unstarted,
 	}
 }
 
 // ReadOnlyError is the error for a write to a mirror topic.
 type ReadOnlyError struct {
 	cause *errcode.Error
-	// Draining is true if the topic's mirror has been paused since its creation. The topic may then be the source of a planned reversal, which waits for
+	// Draining is true if the topic has been paused since its adoption. The topic may then be the source of a planned reversal, which waits for
 	// its open transactions to end. Their markers must still be appended.
 	Draining bool
 }

@@ -20,6 +20,18 @@ func (s *site) trim(offset int64) {
 	s.must(deleted.Error())
 }
 
+// reassign waits until exactly the given replicas are in sync.
+func (s *site) reassign(admin *kadm.Client, replicas ...int32) {
+	s.t.Helper()
+	_, err := admin.AlterPartitionAssignments(s.ctx, kadm.AlterPartitionAssignmentsReq{topic: {0: replicas}})
+	for s.must(err); ; time.Sleep(20 * time.Millisecond) {
+		topics, err := admin.ListTopics(s.ctx, topic)
+		if s.must(err); len(topics[topic].Partitions[0].ISR) == len(replicas) {
+			return
+		}
+	}
+}
+
 // recopy copies a partition with the given status again.
 func (s *site) recopy(p mirrors.Partition) {
 	s.t.Helper()
@@ -31,7 +43,7 @@ func (s *site) recopy(p mirrors.Partition) {
 
 func TestRecopyLowersTheStartOfEveryReplica(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]int64{"trimmed": 3, "emptied": 4} {
+	for name, start := range map[string]int64{"trimmed": 3, "emptied": 4, "without epochs": 4} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			source, s := startSite(t, 1, 1), startSite(t, 3, 1)
@@ -39,6 +51,11 @@ func TestRecopyLowersTheStartOfEveryReplica(t *testing.T) {
 			s.produce(s.client(), "w", "x", "y", "z")
 			source.trim(1)
 			s.trim(start)
+			admin := kadm.NewClient(s.client())
+			if name == "without epochs" { // A replica that is added to an empty partition has no leader epoch by which to find a truncation.
+				s.reassign(admin, 1, 2)
+				s.reassign(admin, 1, 2, 3)
+			}
 			s.Stop(3) // This replica misses the truncation.
 			s.mirrorFrom(source.Bootstrap, 1, true)
 			s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Recopy: true}}})
@@ -46,11 +63,8 @@ func TestRecopyLowersTheStartOfEveryReplica(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			s.must(s.Start(s.ctx, 3))
-			admin := kadm.NewClient(s.client())
 			for _, replicas := range [][]int32{{3, 1, 2}, {2, 3, 1}, {1, 2, 3}} {
-				for int32(s.await(0, mirror.StateMirroring, 4).Leader) != replicas[0] {
-					_, err := admin.AlterPartitionAssignments(s.ctx, kadm.AlterPartitionAssignmentsReq{topic: {0: replicas}})
-					s.must(err)
+				for s.reassign(admin, replicas...); int32(s.await(0, mirror.StateMirroring, 4).Leader) != replicas[0]; {
 					_, _ = admin.ElectLeaders(s.ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}}) // It fails until the replica is in sync.
 					time.Sleep(20 * time.Millisecond)
 				}

@@ -234,7 +234,7 @@ func (s *snapshot) assignment(topic *image.Topic, id kafka.PartitionID) assignme
 		a.suspectUpTo = stored.Suspect.EndOffset
 	}
 	if stored.Truncate != nil && stored.Truncate.Recopy != nil {
-		a.recopyEnd, a.emptyMs = stored.Truncate.Recopy.EndOffset, stored.Truncate.Recopy.SinceMs
+		a.emptyMs = stored.Truncate.Recopy.SinceMs
 	} else if s.Mirrors[t.Mirror].ReversalOf == 0 && t.Round == 0 { // A reversal adopts topics that have records.
 		a.emptyMs = t.SinceMs
 	}

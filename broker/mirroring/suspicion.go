@@ -23,11 +23,12 @@ const (
 	// maxDescribed limits the topics of one DescribeConfigs request.
 	maxDescribed = 500
 
-	suspicionReason = "compaction may have left the partition with other keys than the source, because the mirror was behind for longer than the " +
+	suspicionReason = "compaction may have left the partition with other keys than the source, because the mirror may have been behind for longer than the " +
 		"source's delete.retention.ms, or because the log was truncated"
 )
 
-var errSuspicionPending = errors.New("the partition may get other keys than the source, and waits until the active controller has recorded that")
+var errSuspicionPending = errors.New("the partition may get other keys than the source, and waits until the active controller has recorded that; " +
+	"a controller of release 0.9.0 cannot, so complete the upgrade")
 
 // requireSuspicion fails until the metadata has a suspicion that covers the offsets below end, and requests one up to wanted. The log must not change before
 // that, because the next leader could not tell what has happened.

@@ -106,7 +106,8 @@ func TestMirrorFailbackRoundsRetainEveryKey(t *testing.T) {
 		primary.expect(exit.OK, "mirror verify dr")
 		primary, standby = standby, primary
 	}
-	standby.expect(exit.OK, "mirror reverse dr", "promote: balances events")
+	standby.expect(exit.OK, "topic trim events --offset 1 --yes")
+	standby.expect(exit.OK, "mirror reverse dr", "promote: balances events", "RETAINED ON THE OLD SOURCE COUNT events-0 0-0")
 	standby.awaitValues("balances", want)
 }
 
@@ -201,6 +202,8 @@ func TestMirrorReversesSingleTopics(t *testing.T) {
 	west.mustProduce("a", "X")
 	west.expect(exit.Failure, "mirror reverse dr --topics a --yes", "the old source may have the later records")
 	east.expect(exit.Failure, "mirror reverse dr --topics a", "a-0 2-2", "not confirmed")
+	west.expect(exit.OK, "mirror resume dr")
+	west.expect(exit.OK, "mirror status dr", "a paused")
 	east.expect(exit.OK, "mirror reverse dr --topics a --yes", "a-0 2-2")
 	flows("a", east, west)
 

@@ -220,7 +220,8 @@ func (d *decision) resume(m mirror.Mirror, c mirror.Change) *errcode.Error {
 	var topics []member
 	switch {
 	case len(c.Topics) == 0:
-		topics = slices.DeleteFunc(d.members(), func(t member) bool { return t.entry.Phase != mirror.Mirroring })
+		// A topic that has joined a running mirror is resumed only by name, because its reversal must truncate it first.
+		topics = slices.DeleteFunc(d.members(), func(t member) bool { return t.entry.Phase != mirror.Mirroring || t.entry.Unstarted && !m.Unstarted })
 	case m.Paused:
 		return invalid("Cannot resume single topics, because mirror %s is paused as a whole. Resume the mirror.", d.name)
 	}
@@ -274,6 +275,8 @@ func (d *decision) storeInstructions(resumed map[string]*image.Topic, c mirror.C
 			entry.AcceptGapAt = &p.Offset
 		case p.LeaderEpoch != nil && entry.Truncate != nil && *p.LeaderEpoch < entry.Truncate.LeaderEpoch:
 			continue // The partition has been truncated since the operator saw the divergence.
+		case p.Recopy && !d.Controller.SupportsResets():
+			return needsUpgrade("copy a partition again")
 		case p.Recopy && isTiered(d.Image, topic.Name):
 			return invalid("Cannot copy partition %s-%d again, because records in tiered storage cannot be set aside. Fail the topic over and delete it, "+
 				"and the mirror then creates it again.", p.Topic, p.Partition)

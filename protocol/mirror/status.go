@@ -44,6 +44,8 @@ type TopicStatus struct {
 	Stops map[kafka.PartitionID]StopPoint `json:"stops,omitempty"`
 	// Suspects has the partitions with a Suspicion, in any phase.
 	Suspects map[kafka.PartitionID]Suspicion `json:"suspects,omitempty"`
+	// Recopies has the end offset of each partition's Recopy, in any phase.
+	Recopies map[kafka.PartitionID]kafka.Offset `json:"recopies,omitempty"`
 }
 
 // State is what a leader is doing with a mirrored partition.
@@ -103,8 +105,6 @@ type PartitionStatus struct {
 	OpenTransactions int   `json:"open_transactions,omitempty"`
 	// DivergedAt is set in StateDiverged.
 	DivergedAt *kafka.Offset `json:"diverged_at,omitempty"`
-	// RecopyEndOffset is set while a log that is being copied again is shorter than the old log.
-	RecopyEndOffset kafka.Offset `json:"recopy_end_offset,omitempty"`
 	// Bytes counts what this leader has appended.
 	Bytes int64 `json:"bytes"`
 	// Throttled is true if a quota at the source has recently delayed a fetch.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/offsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
@@ -90,50 +92,48 @@ func AcceptKeys(ctx context.Context, c *admin.Cluster, name string, suspects []R
 	})
 }
 
-// describeTimeout limits how long a failover waits for the status that precedes it.
-const describeTimeout = 3 * time.Second
-
-// statusBeforeFailover returns the mirror's status, or nil. A failover must not depend on it.
-func statusBeforeFailover(ctx context.Context, c *admin.Cluster, name string) *mirrors.Mirror {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	m, _ := mirrors.Get(ctx, c, name)
-	return m
-}
-
-// abandonRepairs warns of the partitions that were suspect or were being copied again before a failover. It lowers the group offsets of the latter, which
-// would otherwise skip new records. before may be nil.
-func (r *Result) abandonRepairs(ctx context.Context, c *admin.Cluster, before *mirrors.Mirror) {
-	if before == nil {
-		return
-	}
+// abandonRepairs warns of the partitions that were suspect or were being copied again at a failover.
+func (r *Result) abandonRepairs(ctx context.Context, c *admin.Cluster) {
 	var uncopied []Range
-	for _, sealed := range r.Partitions {
-		t := before.Topic(sealed.Topic)
-		if t == nil || int(sealed.Partition) >= len(t.Partitions) {
-			continue
-		}
-		p, name := t.Partitions[sealed.Partition], topicpart.Name(sealed.Topic, int32(sealed.Partition))
-		if p.Suspect != nil {
-			r.Warnings = append(r.Warnings, name+" may have other keys than the source; run `kvorum mirror verify` when the source is available")
-		}
-		if sealed.Stop != nil {
-			p.HighWatermark = sealed.Stop.EndOffset
-		}
-		if 0 <= p.HighWatermark && p.HighWatermark < p.RecopyEndOffset {
-			uncopied = append(uncopied, Range{Topic: t.Name, Partition: p.Partition, StartOffset: p.HighWatermark})
-			r.Warnings = append(r.Warnings, fmt.Sprintf("%s was being copied again and lacks the offsets %d to %d; `kvorum partitions set-aside list` shows "+
-				"the old log", name, p.HighWatermark, p.RecopyEndOffset-1))
+	for _, t := range r.statuses {
+		for _, p := range t.Partitions {
+			name := topicpart.Name(t.Name, int32(p.Partition))
+			if p.Suspect != nil {
+				r.Warnings = append(r.Warnings, name+" may have other keys than the source; run `kvorum mirror verify` when the source is available")
+			}
+			if stop := p.Stop; stop != nil && stop.EndOffset < p.RecopyEndOffset {
+				sealedEnd := stop.EndOffset + kafka.Offset(stop.AbortedCount)
+				uncopied = append(uncopied, Range{Topic: t.Name, Partition: p.Partition, StartOffset: sealedEnd})
+				r.Warnings = append(r.Warnings, fmt.Sprintf("%s was being copied again and lacks the source's offsets %d to %d; "+
+					"`kvorum partitions set-aside list` shows the old log", name, stop.EndOffset, p.RecopyEndOffset-1))
+			}
 		}
 	}
 	if len(uncopied) == 0 {
 		return
 	}
-	lowered, err := lowerOffsets(ctx, conn.Of(c), uncopied, false)
-	if i := slices.IndexFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }); i >= 0 {
-		err = fmt.Errorf("group %s: %s", lowered[i].Group, lowered[i].Error)
+	if err := lowerUncopied(ctx, conn.Of(c), uncopied); err != nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("groups may skip new records in those partitions, so check their offsets: %v", err))
 	}
+}
+
+// lowerUncopied lowers the group offsets beyond the sealed logs. It skips a log that has grown since, because a group may have consumed its new records.
+func lowerUncopied(ctx context.Context, c *conn.Cluster, uncopied []Range) error {
+	var partitions kadm.TopicsSet
+	for _, r := range uncopied {
+		partitions.Add(r.Topic, int32(r.Partition))
+	}
+	ends, err := offsets.List(ctx, c, partitions, offsets.LatestTimestamp)
 	if err != nil {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("group offsets may lie beyond those logs, so reset them with `kvorum group reset-offsets`: %v", err))
+		return err
 	}
+	idle := slices.DeleteFunc(slices.Clone(uncopied), func(r Range) bool { return ends[r.Topic][int32(r.Partition)] > int64(r.StartOffset) })
+	lowered, err := lowerOffsets(ctx, c, idle, false)
+	if i := slices.IndexFunc(lowered, func(o LoweredOffset) bool { return o.Error != "" }); i >= 0 {
+		return fmt.Errorf("group %s: %s", lowered[i].Group, lowered[i].Error)
+	}
+	if err == nil && len(idle) < len(uncopied) {
+		return fmt.Errorf("%s already has new records", Except(uncopied, idle)[0].name())
+	}
+	return err
 }

@@ -117,19 +117,21 @@ func (r *Reversal) resume(ctx context.Context, plan *ReversePlan, result *Revers
 	}
 	plan.Diverged, plan.Recopied = divide(logs, plan.differences)
 	ranges := append(Except(plan.Diverged, plan.Recopied), plan.Recopied...)
-	if err := r.remove(ctx, ranges, plan.whole, result, confirm); err != nil || plan.whole && len(ranges) > 0 {
-		return err
+	start := func(topics []string) error {
+		if err := mirrors.Alter(ctx, r.Standby, mirror.Change{Action: mirror.Resume, Mirror: r.Name, Topics: topics}); err != nil {
+			return fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
+		}
+		return nil
 	}
-	change := mirror.Change{Action: mirror.Resume, Mirror: r.Name}
-	if !plan.whole {
-		if change.Topics = plan.resumed; len(change.Topics) == 0 {
-			return nil
+	if plan.unstarted && len(ranges) == 0 || !plan.unstarted && plan.paused {
+		if err := start(nil); err != nil {
+			return err
 		}
 	}
-	if err := mirrors.Alter(ctx, r.Standby, change); err != nil {
-		return fmt.Errorf("resume mirror %s on the old source: %w", r.Name, err)
+	if err := r.remove(ctx, ranges, plan.unstarted, result, confirm); err != nil || plan.unstarted || len(plan.resumed) == 0 {
+		return err
 	}
-	return nil
+	return start(plan.resumed)
 }
 
 // adopt creates the reverse mirror, and makes the standby's topics read-only. The mirror starts paused, because the primary may still be behind.

@@ -84,9 +84,35 @@ func (r *Reversal) planLogs(ctx context.Context, plan *ReversePlan, m *mirrors.M
 	if plan.differences, err = r.compare(ctx, prefixes); err != nil {
 		return err
 	}
+	for name := range plan.differences {
+		if m.Topic(name.Topic).Partitions[name.Partition].Suspect != nil {
+			plan.differences[name] += "; this cluster's log was suspect at the failover, so the old source may have the correct keys"
+		}
+	}
 	diverged, recopies := divide(logs, plan.differences)
 	plan.Diverged, plan.Recopied = append(plan.Diverged, diverged...), recopies
+	if plan.Retained, err = r.retained(ctx, Except(logs, recopies)); err != nil {
+		return err
+	}
 	return r.rejectTiered(ctx, recopies)
+}
+
+// retained returns the parts of the standby's logs that the primary has deleted.
+func (r *Reversal) retained(ctx context.Context, logs []Range) (ranges []Range, _ error) {
+	var partitions kadm.TopicsSet
+	for _, l := range logs {
+		partitions.Add(l.Topic, int32(l.Partition))
+	}
+	starts, err := offsets.List(ctx, conn.Of(r.Primary), partitions, offsets.EarliestTimestamp)
+	if err != nil {
+		return nil, fmt.Errorf("list the log start offsets: %w", err)
+	}
+	for _, l := range logs {
+		if l.EndOffset = min(l.shared, kafka.Offset(starts[l.Topic][int32(l.Partition)])); l.StartOffset < l.EndOffset {
+			ranges = append(ranges, l)
+		}
+	}
+	return ranges, nil
 }
 
 // compare describes the first difference of each prefix of the standby that differs from the primary.

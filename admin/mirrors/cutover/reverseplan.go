@@ -63,6 +63,8 @@ type ReversePlan struct {
 	Diverged []Range `json:"diverged"`
 	// Recopied lists the standby's logs that are set aside as a whole and copied again.
 	Recopied []Range `json:"recopied"`
+	// Retained lists the offsets that the primary has deleted and that remain on the standby, where consumers can read them after a swap back.
+	Retained []Range `json:"retained,omitempty"`
 	// StandbyOnly and Conflicting list the standby's topics that match the pattern and stay writable, because the mirror does not have them. The primary
 	// has no topic with the name of the former, and an unrelated topic with the name of the latter.
 	StandbyOnly []string `json:"old_source_only_topics"`
@@ -78,9 +80,9 @@ type ReversePlan struct {
 	// only becomes the reverse mirror's Only if join is set. Otherwise the adoption uses a request that release 0.9.0 accepts too.
 	only []string
 	join bool
-	// resumed lists the topics to resume, unless whole is set.
+	// resumed lists the topics to resume. paused is true if the reverse mirror is paused as a whole.
 	resumed []string
-	whole   bool
+	paused  bool
 	// differences has the partitions whose logs differ from the primary below the stop point.
 	differences map[kafka.TopicPartition]string
 }
@@ -186,7 +188,7 @@ func (p *ReversePlan) scope(m, reverse *mirrors.Mirror, partial bool) (*mirrors.
 	if partial && reverse.Paused && !reverse.Ended && (others || !reverse.Unstarted) {
 		return nil, fmt.Errorf("mirror %s on the old source is paused: repeat its unfinished reversal with the same topics, or resume it", p.ReverseMirror)
 	}
-	p.Reopen, p.unstarted, p.whole = reverse.Ended, reverse.Unstarted, reverse.Unstarted || !partial
+	p.Reopen, p.unstarted, p.paused = reverse.Ended, reverse.Unstarted, reverse.Paused
 	if partial && (p.unstarted || p.Reopen || len(reverse.Only) > 0) {
 		p.only = slices.Concat(reverse.Only, mirrors.Names(m.TopicStatuses))
 	}

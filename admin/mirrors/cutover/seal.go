@@ -24,6 +24,9 @@ type Result struct {
 	// Denied lists the topics whose writes an ACL denies at the source.
 	Denied   []string `json:"denied_topics,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+
+	// statuses holds the selected topics as they were last described.
+	statuses []mirrors.Topic
 }
 
 // SealedPartition is the outcome for one partition.
@@ -49,7 +52,6 @@ func newResult(name string) *Result {
 // Failover makes topics writable without contacting the source. names is empty to fail over the whole mirror. If some partitions are not sealed within
 // the timeout, the result shows them, and their leaders continue on their own.
 func Failover(ctx context.Context, c *admin.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
-	before := statusBeforeFailover(ctx, c, name)
 	done, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
 		// Only the controller validates the names. Brokers do not describe an entry that they cannot decode, and a failover is the remedy for it.
 		err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Failover, Mirror: name, Topics: names})
@@ -61,7 +63,7 @@ func Failover(ctx context.Context, c *admin.Cluster, name string, names []string
 	}
 	result := newResult(name)
 	err = result.awaitSealing(ctx, c, names, timeout, progress)
-	result.abandonRepairs(ctx, c, before)
+	result.abandonRepairs(ctx, c)
 	return result, err
 }
 
@@ -88,6 +90,7 @@ func (r *Result) awaitSealing(ctx context.Context, c *admin.Cluster, names []str
 
 // record sets the topics and partitions of r, and returns the number of sealed partitions.
 func (r *Result) record(topics []mirrors.Topic) (sealed int) {
+	r.statuses = topics
 	r.Topics, r.Writable, r.Partitions = mirrors.Names(topics), []string{}, []SealedPartition{}
 	for _, t := range topics {
 		if t.Phase == mirror.Promoted && !t.Propagating {

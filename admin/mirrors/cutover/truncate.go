@@ -68,9 +68,12 @@ func Gaps(topics []mirrors.Topic) []Range {
 	return ranges
 }
 
+// maxInstructions fits in a request even with the longest topic names. It is large, because the first request of a reversal starts all its partitions.
+const maxInstructions = 5000
+
 // instruct sends a Resume with the cuts of the ranges, which fill assigns to a field. It limits the size of each request.
 func instruct(ctx context.Context, c *admin.Cluster, name string, ranges []Range, fill func(*mirror.Change, []mirror.PartitionOffset)) error {
-	for some := range slices.Chunk(ranges, mirror.MaxReported) {
+	for some := range slices.Chunk(ranges, maxInstructions) {
 		change, starts := mirror.Change{Action: mirror.Resume, Mirror: name}, make([]mirror.PartitionOffset, len(some))
 		for i, r := range some {
 			starts[i] = mirror.PartitionOffset{Topic: r.Topic, Partition: r.Partition, Offset: r.cut(), LeaderEpoch: r.seenIn, Recopy: r.Recopy != ""}

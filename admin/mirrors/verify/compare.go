@@ -251,7 +251,7 @@ func (c *comparison) sharedKey(v batch.View, key []byte) {
 
 // missing counts the current record of other, which one side does not have.
 func (c *comparison) missing(offset kafka.Offset, in, other *cursor) {
-	if !in.compacted {
+	if !c.source.compacted || !in.compacted {
 		c.result.differs(offset, 1, "the "+in.side+" does not have the record")
 		return
 	}

@@ -57,6 +57,7 @@ func TestComparison(t *testing.T) {
 		{"compaction at the source", log{build(3, "d")}, whole, "source", 0, Counts{Identical: 1, Compacted: 3}, ""},
 		{"compaction on both sides", log{first, build(3, "d")}, log{build(1, "b"), last}, "source destination", 0, Counts{Identical: 2, Compacted: 2}, ""},
 		{"a lost record", whole, log{first, build(3, "d")}, "source", 0, Counts{Identical: 3, Different: 1}, "the destination does not have"},
+		{"compaction at the destination only", whole, log{first, build(3, "d")}, "destination", 0, Counts{Identical: 3, Different: 1}, "does not have"},
 		{"an extra record", log{build(1, "b"), last}, whole, "", 0, Counts{Identical: 3, Different: 1}, "the source does not have"},
 		{"shifted offsets", log{first, build(2, "c"), build(3, "d")}, log{build(1, "ab"), build(3, "d")}, "", 0, Counts{Identical: 1, Different: 3}, "not have"},
 		{"a value, despite compaction", whole, log{first, build(2, "cx")}, "source destination", 0, Counts{Identical: 3, Different: 1}, "values"},

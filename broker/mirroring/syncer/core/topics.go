@@ -55,7 +55,7 @@ func (deleted Deletions) Discover(source []SourceTopic, d Destination, findings 
 	for _, t := range source {
 		local, mirrored := d.Topics[t.Name]
 		switch {
-		case mirrored && local.Phase != mirror.Mirroring, !mirrored && (isInternal(t) || !d.Selects(t.Name)):
+		case mirrored && (local.Phase != mirror.Mirroring || local.Unstarted), !mirrored && (isInternal(t) || !d.Selects(t.Name)):
 		case t.Error == errcode.TopicAuthorizationFailed:
 			findings.Add(mirror.MissingPermission, t.Name, "The source does not allow DESCRIBE on topic %s. Grant READ and DESCRIBE_CONFIGS on it.", t.Name)
 		case t.Error == errcode.UnknownTopicOrPartition && mirrored:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -127,7 +128,11 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 	})
 	progress.End()
 	if errors.Is(err, cutover.ErrStandbyReadOnly) {
-		err = fmt.Errorf("%w; repeat the command, or run `kvorum mirror failover %s` against the old source to make them writable again", err, r.Name)
+		selection := r.Name
+		if len(plan.Promote) > 0 && (len(r.Topics) > 0 || !plan.Create) {
+			selection += " --topics " + strings.Join(plan.Promote, ",")
+		}
+		err = fmt.Errorf("%w; repeat the command, or run `kvorum mirror failover %s` against the old source to make them writable again", err, selection)
 	}
 	if err != nil {
 		return errors.Join(err, f.out.PrintTables(cmd, result, append(readinessRows(r.Mirror, plan.Readiness), loweredRows(result.Lowered))...))
@@ -162,7 +167,8 @@ func planRows(p *cutover.ReversePlan) [][][]string {
 	for _, topic := range p.Conflicting {
 		left = append(left, []string{topic, "both clusters have created it separately, so it is not mirrored"})
 	}
-	return slices.Concat([][][]string{stepRows(p)}, removalRows(slices.Concat(p.Diverged, p.Recopied)), [][][]string{rowsOrNone(left)})
+	return slices.Concat([][][]string{stepRows(p)}, removalRows(slices.Concat(p.Diverged, p.Recopied)),
+		[][][]string{rangeRows("DELETED HERE, RETAINED ON THE OLD SOURCE", p.Retained), rowsOrNone(left)})
 }
 
 func stepRows(p *cutover.ReversePlan) [][]string {
