@@ -41,6 +41,9 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 		return fetchPosition{}, false
 	}
 	ask, ok := p.follower.NextFetch(p.position())
+	if ask.LastEpoch == kafka.NoEpoch && ask.Offset > 0 {
+		ask.LastEpoch = p.epochBeforeRecopy()
+	}
 	stale := p.follower.Stale()
 	return fetchPosition{
 		FetchRequest: ask, full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), stale: stale,

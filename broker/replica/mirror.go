@@ -5,6 +5,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
 )
 
@@ -80,4 +81,14 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	p.begin(coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
 	p.wakeAll()
 	return nil
+}
+
+// epochBeforeRecopy returns the last leader epoch of a mirrored log that has been replaced, or kafka.NoEpoch. An empty follower without epochs fetches with
+// it, so that the leader reports a divergence if the new log starts below the follower's.
+func (p *Partition) epochBeforeRecopy() kafka.LeaderEpoch {
+	stored, ok := mirrorstate.Partitions.Get(p.owner.image.Load(), statetable.Partition{Topic: p.topicID, Partition: p.name.Partition})
+	if !ok || stored.Truncate == nil || stored.Truncate.Recopy == nil || stored.Stop != nil {
+		return kafka.NoEpoch
+	}
+	return stored.Truncate.LeaderEpoch - 1
 }
