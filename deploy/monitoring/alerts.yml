@@ -376,6 +376,16 @@ groups:
             New topics, partitions, configs, group offsets and ACLs are not copied. Run `kvorum mirror status NAME` to see the error.
           manual: docs/operate/mirror-monitoring.md#health-findings
 
+      - alert: KvorumMirrorSuspect
+        expr: sum by (cluster, mirror) (kvorum_mirror_partitions{state="suspect"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions of mirror {{ $labels.mirror }} that may have other keys than the source: {{ $value }}"
+          description: >-
+            Deleted keys may be alive or values may be missing, and the topics cannot be promoted. Run `kvorum cluster health` to see the remedy.
+          manual: docs/operate/mirrors.md#missed-tombstones
+
       - alert: KvorumMirrorNeedsAttention
         expr: max by (cluster, mirror, kind) (kvorum_mirror_findings{kind!~"unsupported-config|acl-not-at-source"}) > 0
         for: 15m

@@ -40,13 +40,16 @@ func TestStoredForm(t *testing.T) {
 			BytesPerSecond: 50_000_000, ReplicationFactor: 3,
 		},
 		SourceClusterID: "source", Paused: true, Unstarted: true, Ended: true, Principal: "User:ops", CreatedMs: 1000, ReversalOf: 500,
+		Only: []string{"orders"},
 	}
 	topic := mirror.Topic{
 		Name: "orders", Mirror: "old", SourceID: kafka.TopicID{15: 7}, Phase: mirror.Sealing, SinceMs: 2000, Failover: true, Paused: true, Attempt: 1,
+		Round: 2, Unstarted: true,
 		Configs: map[string]string{"retention.ms": "-1"}, ResetProducers: true,
 	}
 	partition := mirror.Partition{
-		AcceptGapAt: new(kafka.Offset(40)), Truncate: &mirror.Truncation{Offset: 30, LeaderEpoch: 4},
+		AcceptGapAt: new(kafka.Offset(40)), Truncate: &mirror.Truncation{Offset: 30, LeaderEpoch: 4, Recopy: &mirror.Recopy{EndOffset: 60, SinceMs: 1200}},
+		Suspect: &mirror.Suspicion{EndOffset: 70},
 		Stop: &mirror.StopPoint{
 			EndOffset: 90, TimestampMs: 1500, SourceEndOffset: 95, AbortedCount: 1, Aborted: []mirror.Transaction{{ProducerID: 8, FirstOffset: 85}},
 		},

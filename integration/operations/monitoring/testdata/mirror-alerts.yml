@@ -8,6 +8,7 @@ tests:
       - {series: 'kvorum_mirror_topics{cluster="c", mirror="stuck", phase="sealing"}', values: 1x30 0x10}
       - {series: 'kvorum_mirror_topics{cluster="c", mirror="promoted", phase="sealing"}', values: 0x23 1 1 0x15}
       - {series: 'kvorum_mirror_partitions{cluster="c", mirror="forgotten", state="paused"}', values: 3x30 0x10}
+      - {series: 'kvorum_mirror_partitions{cluster="c", mirror="late", state="suspect"}', values: 1x30 0x10}
       - {series: 'kvorum_mirror_sync_failing_seconds{cluster="c", mirror="denied"}', values: 0+60x30 0x10}
       - {series: 'kvorum_mirror_findings{cluster="c", mirror="informed", kind="unsupported-config"}', values: 1x40}
     promql_expr_test:
@@ -17,6 +18,7 @@ tests:
           - {labels: 'ALERTS{alertname="KvorumMirrorLagging", alertstate="firing", cluster="c", mirror="behind", severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="KvorumMirrorPaused", alertstate="firing", cluster="c", mirror="forgotten", severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="KvorumMirrorSealingStuck", alertstate="firing", cluster="c", mirror="stuck", severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="KvorumMirrorSuspect", alertstate="firing", cluster="c", mirror="late", severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="KvorumMirrorSyncFailing", alertstate="firing", cluster="c", mirror="denied", severity="warning"}', value: 1}
       - expr: ALERTS
         eval_time: 35m
