@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/mirror"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
@@ -70,7 +72,7 @@ func (m *Migration) Restore(ctx context.Context, path, export string, execute bo
 		return nil, advice.Errorf(advice.CorrectSources, "ZooKeeper belongs to cluster %s, but the metadata log belongs to cluster %s", has, cluster)
 	}
 	compared := mirror.Compare(tree, im, m.PasswordSecret)
-	r.Changed, r.Lost = compared.Differences, append(compared.OnlyInLog, lostInRestore(im)...)
+	r.Changed, r.Lost = compared.Differences, slices.Concat(compared.OnlyInLog, lostInRestore(im), zkmode.Caveats(im))
 	if !execute {
 		return r, nil
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"kvorum/config"
 	"kvorum/config/configdef"
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
 
@@ -67,18 +69,35 @@ func CheckResource(r image.Resource) error {
 // know, because they belong to plugins or to Kafka 3.9 alone.
 func CheckConfig(r image.Resource, name, value string) error {
 	_, unreadable := ConfigText(r.Type, name, value)
-	if err := cmp.Or(CheckResource(r), unreadable, checkText(name, value)); err != nil {
+	if err := cmp.Or(CheckResource(r), unreadable); err != nil {
 		return err
 	}
 	if !supported(r.Type, name) {
 		return errors.New("brokers in ZooKeeper mode do not support this config")
 	}
-	if name == "segment.index.bytes" || name == "log.index.size.max.bytes" {
-		if v, err := configdef.ParseType(name, config.Int, value); err == nil && v.Int < timeIndexEntryBytes {
-			return fmt.Errorf("brokers in ZooKeeper mode need an index of at least %d bytes", timeIndexEntryBytes)
+	return nil
+}
+
+// Caveats lists the configs of an image that ZooKeeper can store, but that brokers in ZooKeeper mode ignore or need other configs for.
+func Caveats(im *image.Image) (out []string) {
+	for c := range im.Configs() {
+		if CheckResource(c.Resource) != nil {
+			continue
+		}
+		owner, values := "topic "+c.Resource.Name, c.Values()
+		if c.Resource.Type == image.ResourceBroker {
+			owner = "broker " + cmp.Or(c.Resource.Name, "defaults")
+		} else if kafka.EnablesTiering(values[kafka.TieringConfig]) {
+			out = append(out, "tiered storage of "+owner+": brokers fail to start without remote.log.storage.system.enable=true and a plugin")
+		}
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			if !supported(c.Resource.Type, name) {
+				out = append(out, fmt.Sprintf("%.200q of %s: brokers in ZooKeeper mode ignore this config", name, owner))
+			}
 		}
 	}
-	return nil
+	slices.Sort(out)
+	return out
 }
 
 func supported(kind image.ResourceType, name string) bool {
@@ -96,9 +115,12 @@ func supported(kind image.ResourceType, name string) bool {
 	})
 }
 
-// ConfigText returns the text to store in ZooKeeper for a config, or an error if every form of the value keeps brokers from starting. The config
+// ConfigText returns the text to store in ZooKeeper for a config, or an error if brokers cannot use the value in any form. The config
 // handlers parse throttles more strictly than the validation does. Signs and leading zeros are preserved, because they mark the owner of a throttle.
 func ConfigText(kind image.ResourceType, name, value string) (string, error) {
+	if err := checkText(name, value); err != nil {
+		return "", err
+	}
 	trimmed := strings.TrimFunc(value, configdef.IsJavaSpace)
 	switch {
 	case kind == image.ResourceBroker && slices.Contains(throttleRates, name):
@@ -106,6 +128,10 @@ func ConfigText(kind image.ResourceType, name, value string) (string, error) {
 			return "", errors.New("brokers in ZooKeeper mode read this config only as a literal integer")
 		}
 		return trimmed, nil
+	case kind == image.ResourceTopic && name == "segment.index.bytes", kind == image.ResourceBroker && name == "log.index.size.max.bytes":
+		if size, err := strconv.Atoi(trimmed); err == nil && size < timeIndexEntryBytes {
+			return "", fmt.Errorf("brokers in ZooKeeper mode need an index of at least %d bytes", timeIndexEntryBytes)
+		}
 	case kind != image.ResourceTopic:
 	case name == "leader.replication.throttled.replicas", name == "follower.replication.throttled.replicas":
 		return throttledReplicas(trimmed)

@@ -11,8 +11,14 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// lastOperation is DESCRIBE_TOKENS, the highest ACL operation of Kafka 3.9.
-const lastOperation = 14
+// The names of Kafka 3.9's ACL operations and permissions in znodes, indexed by code. "Any" is omitted because it occurs only in filters.
+var (
+	OperationNames = []string{
+		2: "All", 3: "Read", 4: "Write", 5: "Create", 6: "Delete", 7: "Alter", 8: "Describe", 9: "ClusterAction",
+		10: "DescribeConfigs", 11: "AlterConfigs", 12: "IdempotentWrite", 13: "CreateTokens", 14: "DescribeTokens",
+	}
+	PermissionNames = []string{2: "Deny", 3: "Allow"}
+)
 
 // CheckName returns an error if name is not a valid znode name (PathUtils.validatePath). Java represents characters above U+FFFF as surrogate pairs,
 // which ZooKeeper rejects.
@@ -43,7 +49,7 @@ func checkText(texts ...string) error {
 
 // CheckACL checks an ACL. Unlike user names, resource names are not escaped in znode paths.
 func CheckACL(a *image.ACL) error {
-	if a.Operation > lastOperation {
+	if int(a.Operation) >= len(OperationNames) {
 		return fmt.Errorf("brokers in ZooKeeper mode do not support ACL operation %d", a.Operation)
 	}
 	return cmp.Or(CheckName(a.ResourceName), checkText(a.Principal, a.Host))

@@ -31,9 +31,13 @@ func PartitionBytes(id kafka.PartitionID, replicas []kafka.BrokerID) int {
 	return size
 }
 
-// ACLBytes returns an upper bound of the size of an ACL's entry in the znode of its resource.
+// ACLBytes returns the size of an ACL's entry in the znode of its resource, or 0 if the ACL cannot be stored.
 func ACLBytes(a *image.ACL) int {
-	return len(`{"principal":,"permissionType":"Allow","host":,"operation":"DescribeConfigs"},`) + quotedBytes(a.Principal) + quotedBytes(a.Host)
+	if CheckACL(a) != nil {
+		return 0
+	}
+	return len(`{"principal":,"permissionType":"","host":,"operation":""},`) + quotedBytes(a.Principal) + quotedBytes(a.Host) +
+		len(PermissionNames[a.PermissionType]) + len(OperationNames[a.Operation])
 }
 
 // ConfigBytes returns an upper bound of the size of the entries in a config znode.

@@ -30,8 +30,7 @@ func (w *nodeCollector) config(r image.Resource) {
 	}
 }
 
-// readableConfigs returns the configs of a resource without the values that keep brokers in ZooKeeper mode from starting. It reports every config
-// that these brokers do not apply.
+// readableConfigs returns the configs of a resource in their stored form. It omits and reports the values that brokers in ZooKeeper mode cannot use.
 func (w *nodeCollector) readableConfigs(path string, r image.Resource) map[string]string {
 	c := w.im.Config(r)
 	if c == nil {
@@ -39,12 +38,12 @@ func (w *nodeCollector) readableConfigs(path string, r image.Resource) map[strin
 	}
 	values, readable := c.Values(), map[string]string{}
 	for _, name := range sortedKeys(values) {
-		if err := zkmode.CheckConfig(r, name, values[name]); err != nil {
-			w.problem(path, znode.Orphan, fmt.Errorf("%.200q applies only in KRaft mode: %w", name, err))
+		text, err := zkmode.ConfigText(r.Type, name, values[name])
+		if err != nil {
+			w.problem(path, znode.Orphan, fmt.Errorf("%.200q exists only in the metadata log: %w", name, err))
+			continue
 		}
-		if text, err := zkmode.ConfigText(r.Type, name, values[name]); err == nil {
-			readable[name] = text
-		}
+		readable[name] = text
 	}
 	return readable
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvorum/metadatalog/zkmode"
 )
 
 // ResourceType is Kafka's code for the resource type of an ACL.
@@ -63,15 +65,6 @@ const (
 
 // PatternTypes lists both pattern types.
 var PatternTypes = []PatternType{PatternLiteral, PatternPrefixed}
-
-// The names of operations and permissions, indexed by code (AclOperation, AclPermissionType). "Any" is omitted because it occurs only in filters.
-var (
-	operationNames = []string{
-		2: "All", 3: "Read", 4: "Write", 5: "Create", 6: "Delete", 7: "Alter", 8: "Describe", 9: "ClusterAction",
-		10: "DescribeConfigs", 11: "AlterConfigs", 12: "IdempotentWrite", 13: "CreateTokens", 14: "DescribeTokens",
-	}
-	permissionNames = []string{2: "Deny", 3: "Allow"}
-)
 
 // ACLEntry is one ACL of a resource. Operation and Permission are Kafka's codes.
 type ACLEntry struct {
@@ -136,11 +129,11 @@ func readEntry(o object) (ACLEntry, error) {
 	if !strings.Contains(texts[0], ":") {
 		return ACLEntry{}, fmt.Errorf("invalid principal %q: expected TYPE:NAME, such as User:alice", shorten([]byte(texts[0])))
 	}
-	operation, err := code(operationNames, "operation", texts[2])
+	operation, err := code(zkmode.OperationNames, "operation", texts[2])
 	if err != nil {
 		return ACLEntry{}, err
 	}
-	permission, err := code(permissionNames, "permission", texts[3])
+	permission, err := code(zkmode.PermissionNames, "permission", texts[3])
 	if err != nil {
 		return ACLEntry{}, err
 	}
@@ -162,7 +155,7 @@ func code(names []string, noun, text string) (int8, error) {
 func (a *ACLs) Encode() []byte {
 	entries := make([]entry, len(a.Entries))
 	for i, e := range a.Entries {
-		entries[i] = entry{e.Principal, permissionNames[e.Permission], e.Host, operationNames[e.Operation]}
+		entries[i] = entry{e.Principal, zkmode.PermissionNames[e.Permission], e.Host, zkmode.OperationNames[e.Operation]}
 	}
 	return encode(struct {
 		Entries []entry `json:"acls"`
