@@ -23,6 +23,7 @@ var (
 	mirrorFindingKinds = []mirror.FindingKind{
 		mirror.MissingPermission, mirror.UnsupportedConfig, mirror.TopicExists, mirror.TopicRejected, mirror.SourceDeleted, mirror.SourceRecreated,
 		mirror.ConfigPending, mirror.ACLNotCopied, mirror.ACLNotAtSource, mirror.OffsetsNotCopied, mirror.LimitExceeded,
+		mirror.GroupConfigsNotCopied, mirror.LogStartNotFollowed,
 	}
 )
 

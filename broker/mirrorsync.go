@@ -22,6 +22,18 @@ func (b *Broker) newMirrorSync() *syncer.Syncer {
 			to.Listener, to.Security = at.Name, at.Security
 			return link.Open(ctx, to, options)
 		},
+		Confirm: func(ctx context.Context) error {
+			_, err := b.confirmMetadata(ctx)
+			return err
+		},
+		Describe: b.describeMirrors,
+		AdvanceLogStart: func(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, to kafka.Offset) error {
+			p, err := b.replicas.Lookup(tp)
+			if err != nil {
+				return err
+			}
+			return p.AdvanceLogStart(epoch, to)
+		},
 		Controller: b.forwarding.Do, ControllerSilence: b.sinceControllerResponse, Log: b.logger.With("component", "mirror-sync"),
 	})
 }

@@ -173,8 +173,8 @@ func (o observation) blockers() []Blocker {
 		blockers = append(blockers, topicBlockers(t, earlier[t.Name], latest[t.Name])...)
 	}
 	for _, g := range o.sync.Status.Groups {
-		// A group that could not be read may have offsets in any topic.
-		if kind, message := groupBlocker(g); kind != "" && (g.Unread || slices.ContainsFunc(g.Topics, selected)) {
+		// A group that could not be read may have offsets in any topic, and a group that has only configs may consume any topic later.
+		if kind, message := groupBlocker(g); kind != "" && (g.Unread || o.whole && len(g.Topics) == 0 || slices.ContainsFunc(g.Topics, selected)) {
 			blockers = append(blockers, Blocker{kind, "group " + g.Name, message})
 		}
 	}
@@ -213,10 +213,10 @@ func topicBlockers(t mirrors.Topic, earlier, latest map[kafka.PartitionID]mirror
 // groupBlocker returns an empty kind if a group does not prevent a promotion.
 func groupBlocker(g mirror.Group) (BlockerKind, string) {
 	switch {
-	case g.Active:
+	case g.Active && (g.Unread || len(g.Topics) > 0):
 		return BlockedByGroup, "has members at the source"
 	case g.Skipped != "":
-		return BlockedByGroup, "its offsets were not copied: " + g.Skipped
+		return BlockedByGroup, "was not copied completely: " + g.Skipped
 	case g.Clamped > 0:
 		return BlockedByGroupOffsets, fmt.Sprintf("%d of its offsets at the source are beyond the mirrored log", g.Clamped)
 	}

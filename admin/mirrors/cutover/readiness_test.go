@@ -60,7 +60,10 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		{func(o o) { o.sync.Status.Groups[0].Skipped = "it has members here" }, BlockedByGroup, "it has members here", true},
 		{func(o o) {
 			o.sync.Status.Groups[0] = mirror.Group{Name: "billing", Skipped: "no coordinator", Unread: true}
-		}, BlockedByGroup, "group billing: its offsets were not copied", true},
+		}, BlockedByGroup, "group billing: was not copied completely", true},
+		{func(o o) {
+			o.whole, o.sync.Status.Groups[0] = true, mirror.Group{Name: "unstarted", Skipped: "its configs are missing here"}
+		}, BlockedByGroup, "its configs are missing", true},
 	} {
 		changed := ready()
 		c.change(&changed)

@@ -107,6 +107,16 @@ var findings = []struct {
 		impact: "after a failover, these groups would process records again or reset their offsets",
 		remedy: "remove the cause, and the coordinator retries automatically; `kvorum mirror status MIRROR` shows each group",
 	}},
+	{mirror.GroupConfigsNotCopied, condition{
+		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR cannot copy all group configs",
+		impact: "after a failover, these groups would use this cluster's defaults",
+		remedy: "remove the cause, and the coordinator retries within a minute; `kvorum mirror status MIRROR` shows each group",
+	}},
+	{mirror.LogStartNotFollowed, condition{
+		kind: problem.MirrorIncomplete, warning: true, quoted: true, summary: "mirror MIRROR cannot follow the source's log start offsets",
+		impact: "this cluster retains records that the source has deleted, and needs more disk space",
+		remedy: "remove the cause, and the coordinator retries automatically; `kvorum mirror status MIRROR` shows the finding",
+	}},
 	{mirror.LimitExceeded, condition{
 		kind: problem.MirrorIncomplete, quoted: true, summary: "mirror MIRROR has exceeded a limit", impact: "what exceeds the limit is not copied or not reported",
 		remedy: "narrow the patterns with `kvorum mirror update MIRROR --topics PATTERN --groups PATTERN`",

@@ -67,8 +67,7 @@ func localACLs(im *image.Image) []core.ACL {
 	return acls
 }
 
-// syncACLs copies the ACLs of the given topics, and of the groups whose offsets this pass has copied. A skipped group may be an unrelated group with the
-// same name.
+// syncACLs copies the ACLs of the given topics, and of the groups that the mirror owns.
 func (p *pass) syncACLs(ctx context.Context, topics []string) error {
 	source, ok, err := p.remote.acls(ctx, &p.findings)
 	if !ok {
@@ -81,12 +80,11 @@ func (p *pass) syncACLs(ctx context.Context, topics []string) error {
 			resources = append(resources, core.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name})
 		}
 	}
-	for _, g := range p.groups {
-		if g.Skipped == "" {
-			resources = append(resources, core.Resource{Type: kmsg.ACLResourceTypeGroup, Name: g.Name})
-		}
+	local := localACLs(v.image)
+	missing := core.PlanACLs(append(resources, p.aclGroups(source, local)...), source, local, &p.findings)
+	if err := p.recordDerivedACLs(ctx, missing, source); err != nil {
+		return err
 	}
-	missing := core.PlanACLs(resources, source, localACLs(v.image), &p.findings)
 	// A resource gets no ALLOW ACL until it has all its DENY ACLs, so that no principal has more access than at the source.
 	rejected, err := p.createACLs(ctx, slices.DeleteFunc(slices.Clone(missing), func(a core.ACL) bool { return !a.Denies() }))
 	if err == nil {

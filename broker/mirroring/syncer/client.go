@@ -25,6 +25,8 @@ const (
 // client sends requests to the brokers of the source or of the destination, and reuses its connections. It is safe for concurrent use.
 type client struct {
 	dial func(context.Context, kafka.Endpoint) (*link.Conn, error)
+	// groupLimit limits the result of listGroups.
+	groupLimit int
 
 	mu sync.Mutex
 	// used holds the idle connections that this pass has used, and spare holds the previous pass's connections.
@@ -33,8 +35,8 @@ type client struct {
 	failed map[kafka.Endpoint]error
 }
 
-func newClient(dial func(context.Context, kafka.Endpoint) (*link.Conn, error)) *client {
-	return &client{dial: dial, used: map[kafka.Endpoint][]*link.Conn{}, failed: map[kafka.Endpoint]error{}}
+func newClient(dial func(context.Context, kafka.Endpoint) (*link.Conn, error), groupLimit int) *client {
+	return &client{dial: dial, groupLimit: groupLimit, used: map[kafka.Endpoint][]*link.Conn{}, failed: map[kafka.Endpoint]error{}}
 }
 
 // do sends one request.

@@ -27,6 +27,8 @@ const (
 	maxGroups        = 10_000
 	maxOffsets       = 1_000_000
 	maxMetadataBytes = 64 << 20
+	// maxLocalGroups replaces maxGroups at the destination, which also has the groups that the source no longer lists.
+	maxLocalGroups = 10 * maxGroups
 	// maxGroupIDBytes is the longest string that every version of the protocol can carry.
 	maxGroupIDBytes  = math.MaxInt16
 	groupsPerRequest = 250
@@ -48,15 +50,42 @@ var (
 type group struct {
 	name string
 	// coordinator is the zero value if it is unknown.
-	coordinator kafka.Endpoint
-	hasMembers  bool
-	offsets     core.Offsets
+	coordinator               kafka.Endpoint
+	listed, hasMembers, share bool
+	// usesConfigs is true if the group is known to use a protocol to which group configs apply.
+	usesConfigs bool
+	// guessed is true if the group may not be meant for the mirror, so that the source's denial is not a failure.
+	guessed bool
+	offsets core.Offsets
+	// elsewhere is true if the group has offsets that are not retained, and unrelated is true if some of them are not in offsetReader.related either.
+	elsewhere, unrelated bool
 	// err is why the offsets are unknown or incomplete.
-	err error
+	err     error
+	configs groupConfigs
 }
 
-// listGroups returns the selected groups that can have committed offsets, sorted by name. If a broker fails, it returns the other brokers' groups along
-// with the error.
+func (g *group) presence() core.Presence {
+	p := core.Presence{Listed: g.listed, Members: g.hasMembers, Mirrored: len(g.offsets) > 0, Elsewhere: g.elsewhere, Unrelated: g.unrelated}
+	for _, o := range g.offsets {
+		p.Consumed = p.Consumed || o.HasEpoch
+	}
+	return p
+}
+
+// hasState reports whether a source group has something to copy.
+func (g *group) hasState() bool { return len(g.offsets)+len(g.configs.values) > 0 }
+
+// awaitGroups is like listGroups, but retries while a coordinator is loading.
+func (c *client) awaitGroups(ctx context.Context, budget time.Duration, brokers []kafka.Endpoint, selects func(string) bool) (groups []*group, err error) {
+	retry(ctx, budget, func() bool {
+		groups, err = c.listGroups(ctx, brokers, selects)
+		return errcode.CodeOf(err) != errcode.CoordinatorLoadInProgress && errcode.CodeOf(err) != errcode.CoordinatorNotAvailable
+	})
+	return groups, err
+}
+
+// listGroups returns the selected groups, sorted by name. It never calls selects concurrently. If a broker fails, it returns the other brokers' groups
+// along with the error.
 func (c *client) listGroups(ctx context.Context, brokers []kafka.Endpoint, selects func(string) bool) ([]*group, error) {
 	var mu sync.Mutex
 	found := map[string]*group{}
@@ -67,7 +96,7 @@ func (c *client) listGroups(ctx context.Context, brokers []kafka.Endpoint, selec
 		}
 		resp := body.(*kmsg.ListGroupsResponse)
 		mu.Lock()
-		stateless, err := addListed(found, resp.Groups, broker, selects)
+		stateless, err := c.addListed(found, resp.Groups, broker, selects)
 		mu.Unlock()
 		if resp.ErrorCode != 0 {
 			err = fmt.Errorf("broker %s: %w", broker, errcode.Code(resp.ErrorCode).Err())
@@ -78,15 +107,21 @@ func (c *client) listGroups(ctx context.Context, brokers []kafka.Endpoint, selec
 }
 
 // addListed adds a broker's selected groups to found, and returns the added groups whose state the broker has not reported.
-func addListed(found map[string]*group, listed []kmsg.ListGroupsResponseGroup, broker kafka.Endpoint, selects func(string) bool) (stateless []*group, _ error) {
+func (c *client) addListed(
+	found map[string]*group, listed []kmsg.ListGroupsResponseGroup, broker kafka.Endpoint, selects func(string) bool,
+) (stateless []*group, _ error) {
 	for _, g := range listed {
-		if g.ProtocolType == "share" || len(g.Group) > maxGroupIDBytes || found[g.Group] != nil || !selects(g.Group) {
+		if len(g.Group) > maxGroupIDBytes || found[g.Group] != nil || !selects(g.Group) {
 			continue
 		}
-		if len(found) == maxGroups {
+		if len(found) == c.groupLimit {
 			return stateless, errTooManyGroups
 		}
-		found[g.Group] = &group{name: g.Group, coordinator: broker, hasMembers: hasMembers(g.GroupState)}
+		share := g.ProtocolType == "share"
+		found[g.Group] = &group{
+			name: g.Group, coordinator: broker, listed: true, hasMembers: hasMembers(g.GroupState), share: share,
+			usesConfigs: share || g.GroupType != "" && !strings.EqualFold(g.GroupType, "classic"),
+		}
 		if g.GroupState == "" {
 			stateless = append(stateless, found[g.Group])
 		}
@@ -133,6 +168,8 @@ type offsetReader struct {
 	brokers []kafka.Endpoint
 	// topics selects the offsets to retain.
 	topics map[string]bool
+	// related holds the topics that came from the mirror's source.
+	related map[string]bool
 	// requireStable makes a pending transactional commit an error. Without it, the result is the last offset that was committed before the transaction.
 	requireStable bool
 	// budget is how long read waits for coordinators.
@@ -147,10 +184,14 @@ func (r *offsetReader) read(ctx context.Context, groups []*group) {
 	retry(ctx, r.budget, func() bool {
 		attempts++
 		r.findCoordinators(ctx, slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return g.coordinator.Known() }))
-		byCoordinator := map[kafka.Endpoint][]*group{}
+		type route struct {
+			coordinator kafka.Endpoint
+			share       bool
+		}
+		byCoordinator := map[route][]*group{}
 		for _, g := range groups {
-			if g.coordinator.Known() {
-				byCoordinator[g.coordinator] = append(byCoordinator[g.coordinator], g)
+			if to := (route{g.coordinator, g.share}); g.coordinator.Known() {
+				byCoordinator[to] = append(byCoordinator[to], g)
 			}
 		}
 		var chunks [][]*group
@@ -158,7 +199,11 @@ func (r *offsetReader) read(ctx context.Context, groups []*group) {
 			chunks = slices.AppendSeq(chunks, slices.Chunk(coordinated, groupsPerRequest))
 		}
 		_ = forEach(slices.Values(chunks), func(chunk []*group) error { // Each group holds its own error.
-			r.fetch(ctx, chunk)
+			if chunk[0].share {
+				r.fetchShares(ctx, chunk)
+			} else {
+				r.fetch(ctx, chunk)
+			}
 			return nil
 		})
 		groups = slices.DeleteFunc(slices.Clone(groups), func(g *group) bool {
@@ -287,9 +332,10 @@ func (r *offsetReader) store(g *group, fetched kmsg.OffsetFetchResponseGroup) {
 		for _, p := range t.Partitions {
 			switch {
 			case !r.topics[t.Topic]:
+				g.elsewhere, g.unrelated = true, g.unrelated || !r.related[t.Topic]
 			case p.ErrorCode != 0:
 				g.err = cmp.Or(g.err, errcode.Code(p.ErrorCode).Err())
-			case p.Offset >= 0 && p.Partition >= 0:
+			case (p.Offset >= 0 || g.share) && p.Partition >= 0:
 				offset := core.Offset{Offset: kafka.Offset(p.Offset), HasEpoch: p.LeaderEpoch >= 0}
 				if p.Metadata != nil {
 					offset.Metadata = *p.Metadata

@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 	"kvorum/security/link"
@@ -28,12 +29,26 @@ func (p *pass) retryBudget() time.Duration {
 	return time.Second
 }
 
+// groupSelection specifies the groups to read at the source.
+type groupSelection struct {
+	mirror.Settings
+	known []*group
+	// seen, unless it is nil, receives the names that the source lists, including up to maxGroups that are not selected.
+	seen map[string]bool
+}
+
 // groups lists the selected groups of the source, and reads their offsets in the given topics. It includes the known groups and the groups that the
 // pattern names, because the source silently omits a group if a permission is missing or its coordinator is offline. If the list is incomplete, it returns
 // the groups that it has found along with the error.
-func (r *remote) groups(ctx context.Context, s mirror.Settings, known []string, reader *offsetReader, findings *core.Findings) ([]*group, error) {
+func (r *remote) groups(ctx context.Context, s groupSelection, reader *offsetReader, findings *core.Findings) ([]*group, error) {
 	selects := mirrorstate.Selector(s.Groups, s.ExcludeGroups)
-	groups, err := r.listGroups(ctx, r.brokers, selects)
+	groups, err := r.listGroups(ctx, r.brokers, func(name string) bool {
+		selected := selects(name)
+		if s.seen != nil && (selected || len(s.seen) < maxGroups) {
+			s.seen[name] = true
+		}
+		return selected
+	})
 	named := core.Named(s.Groups, selects)
 	switch {
 	case errors.Is(err, link.ErrNoVersion) && len(named) > 0:
@@ -46,15 +61,10 @@ func (r *remote) groups(ctx context.Context, s mirror.Settings, known []string, 
 	case err != nil:
 		err = fmt.Errorf("list the groups of the source: %w", r.cluster.Redact(err))
 	}
-	listed := indexGroups(groups)
-	for _, name := range slices.Concat(named, known) {
-		if listed[name] == nil && selects(name) && len(groups) < maxGroups {
-			listed[name] = &group{name: name}
-			groups = append(groups, listed[name])
-		}
-	}
+	groups = withUnlisted(groups, s.known, named, selects)
 	reader.client, reader.brokers = r.client, r.brokers
 	reader.read(ctx, groups)
+	groups = slices.DeleteFunc(groups, func(g *group) bool { return g.guessed && isDenied(g) })
 	var denied []string
 	for _, g := range groups {
 		if isDenied(g) {
@@ -65,12 +75,27 @@ func (r *remote) groups(ctx context.Context, s mirror.Settings, known []string, 
 	return groups, err
 }
 
+func withUnlisted(groups, known []*group, named []string, selects func(string) bool) []*group {
+	for _, name := range named {
+		known = append(known, &group{name: name})
+	}
+	byName := indexGroups(groups)
+	for _, g := range known {
+		if first := byName[g.name]; first != nil {
+			first.guessed = first.guessed && g.guessed
+		} else if selects(g.name) {
+			groups, byName[g.name] = append(groups, g), g
+		}
+	}
+	return groups
+}
+
 func isDenied(g *group) bool { return errcode.CodeOf(g.err) == errcode.GroupAuthorizationFailed }
 
-func setOf(names []string) map[string]bool {
-	set := make(map[string]bool, len(names))
-	for _, name := range names {
-		set[name] = true
+func setOf[T comparable](items []T) map[T]bool {
+	set := make(map[T]bool, len(items))
+	for _, item := range items {
+		set[item] = true
 	}
 	return set
 }
@@ -81,21 +106,33 @@ type groupCopy struct {
 	status              mirror.Group
 	// incomplete is true if some offsets were not copied because of a failure.
 	incomplete bool
+	// local describes the destination's group, and localErr is why that description may be incomplete.
+	local    core.Presence
+	localErr error
+	// owned is true if the group may receive configs and ACLs. deferred is true if this pass must write nothing to the group.
+	owned, deferred bool
 }
 
 func (c *groupCopy) failed(format string, args ...any) {
 	c.incomplete, c.status.Skipped = true, fmt.Sprintf(format, args...)
 }
 
-// syncGroups copies the offsets that the source's groups have in the given topics. A failure that concerns one group is reported with that group.
+// syncGroups copies the offsets that the source's groups have in the given topics, and their configs. A failure that concerns one group is reported with
+// that group.
 func (p *pass) syncGroups(ctx context.Context, topics []string) error {
-	if p.def.Groups == "" || len(topics) == 0 {
+	if len(topics) == 0 {
 		p.groups, p.copiedOffsets = []mirror.Group{}, true
 		return nil
 	}
+	if p.loadEntries(); p.def.Groups == "" {
+		p.groups, p.copiedOffsets, p.floors = []mirror.Group{}, true, core.Floors{}
+		return cmp.Or(p.pruneEntries(ctx, nil), p.recordGroups(ctx, nil, true))
+	}
+	known, knownErr := p.knownGroups(ctx, topics)
 	// A periodic pass accepts the previous offset while a transaction is pending, because a busy application almost always has one.
 	reader := &offsetReader{topics: setOf(topics), requireStable: p.request != nil, budget: p.retryBudget()}
-	groups, listErr := p.remote.groups(ctx, p.def.Settings, slices.Collect(maps.Keys(p.ledger)), reader, &p.findings)
+	groups, listErr := p.remote.groups(ctx, groupSelection{Settings: p.def.Settings, known: known}, reader, &p.findings)
+	listErr = cmp.Or(listErr, knownErr)
 	byName := indexGroups(groups)
 	maps.DeleteFunc(p.ledger, func(name string, _ core.Commits) bool {
 		g := byName[name]
@@ -105,9 +142,33 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	if err != nil {
 		return err
 	}
-	copies := p.selectCopies(groups, confirmed)
-	err = p.copyOffsets(ctx, slices.DeleteFunc(slices.Clone(copies), func(c *groupCopy) bool { return len(c.source.offsets) == 0 }), confirmed)
-	p.groups, p.copiedOffsets = make([]mirror.Group, len(copies)), listErr == nil
+	floors := core.Floors{}
+	for _, g := range groups {
+		floors.Add(g.offsets)
+	}
+	// A group without any offsets may be about to consume the topics, and its configs then decide where it starts.
+	p.remote.readGroupConfigs(ctx, slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return len(g.offsets) == 0 && (g.elsewhere || g.err != nil) }))
+	copies, departed := p.selectCopies(groups, confirmed)
+	all := slices.Concat(copies, departed)
+	p.readDestination(ctx, all)
+	err = cmp.Or(p.pruneEntries(ctx, departed), p.recordGroups(ctx, copies, listErr == nil))
+	err = cmp.Or(err, p.copyOffsets(ctx, copies, confirmed), p.copyGroupConfigs(ctx, copies))
+	p.reportGroups(copies, listErr == nil)
+	complete := p.copiedOffsets
+	for _, c := range all {
+		floors.Add(c.destination.offsets)
+		complete = complete && c.localErr == nil
+	}
+	if complete {
+		p.floors = floors
+	}
+	return cmp.Or(listErr, err, context.Cause(ctx))
+}
+
+// reportGroups sets the groups of the status. listed is true if the source has listed all its groups.
+func (p *pass) reportGroups(copies []*groupCopy, listed bool) {
+	slices.SortFunc(copies, func(a, b *groupCopy) int { return cmp.Compare(a.source.name, b.source.name) })
+	p.copies, p.groups, p.copiedOffsets = copies, make([]mirror.Group, len(copies)), listed
 	failed := map[string]string{}
 	for i, c := range copies {
 		p.groups[i], p.copiedOffsets = c.status, p.copiedOffsets && !c.incomplete
@@ -116,8 +177,6 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 		}
 	}
 	p.failures.Report(failed, p.started, &p.findings)
-	slices.SortFunc(p.groups, func(a, b mirror.Group) int { return cmp.Compare(a.Name, b.Name) })
-	return cmp.Or(listErr, err, context.Cause(ctx))
 }
 
 func topicsOf(groups []*group) []string {
@@ -130,52 +189,59 @@ func topicsOf(groups []*group) []string {
 	return slices.Collect(maps.Keys(names))
 }
 
-// selectCopies removes the offsets of partitions that the confirmed topics do not have, and returns the groups that have offsets left or may have.
-func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) []*groupCopy {
+// selectCopies removes the offsets of partitions that the confirmed topics do not have, and returns the groups that have something to copy or may
+// have. departed holds the other groups that have an entry.
+func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) (copies, departed []*groupCopy) {
 	partitions := make(map[string]int, len(confirmed))
 	for _, t := range confirmed {
 		partitions[t.Name] = len(t.Leaders)
 	}
-	var copies []*groupCopy
 	for _, g := range groups {
+		entry, recorded := p.entries[g.name]
+		hadOffsets := len(g.offsets) > 0
 		maps.DeleteFunc(g.offsets, func(tp kafka.TopicPartition, _ core.Offset) bool { return int(tp.Partition) >= partitions[tp.Topic] })
-		c := &groupCopy{source: g, destination: &group{name: g.name}}
+		c := &groupCopy{source: g, destination: &group{name: g.name, share: g.share}}
 		c.status = mirror.Group{Name: g.name, Topics: append([]string{}, g.offsets.Topics()...), Active: g.hasMembers, Unread: g.err != nil}
 		switch {
 		case errcode.CodeOf(g.err) == errcode.UnstableOffsetCommit:
 			c.failed("an open transaction at the source has offsets of the group")
 		case g.err != nil:
 			c.failed("cannot read the offsets at the source: %v", p.remote.cluster.Redact(g.err))
-		case len(g.offsets) == 0:
+		case len(g.offsets) > 0:
+		case hadOffsets:
+			continue
+		case g.hasState(), len(entry.Configs) > 0 && !g.elsewhere:
+		case recorded:
+			departed = append(departed, c)
+			continue
+		default:
 			continue
 		}
 		copies = append(copies, c)
 	}
-	return copies
+	return copies, departed
 }
 
-// copyOffsets reads the groups and the high watermarks at the destination, in that order, and commits what has changed.
+// copyOffsets reads the high watermarks at the destination, and commits what has changed. The destination's groups must have been read before.
 func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []core.SourceTopic) error {
+	copies = slices.DeleteFunc(slices.Clone(copies), func(c *groupCopy) bool { return c.deferred || len(c.source.offsets) == 0 })
 	if len(copies) == 0 {
 		return nil
 	}
-	p.readDestination(ctx, copies, topicNames(topics))
-	ends := p.localEnds(ctx, p.localPartitions(copies))
+	ends := p.localOffsets(ctx, p.localPartitions(copies), highWatermark)
 	err := p.dropShorterSources(ctx, topics, ends, copies)
-	refreshBefore := p.started.Add(-p.cfg.refreshAge())
+	refreshBefore, recopyEnds := p.started.Add(-p.cfg.refreshAge()), p.recopyEnds(ends)
 	var ledgerMu sync.Mutex
 	_ = forEach(slices.Values(copies), func(c *groupCopy) error { // Each group holds its own error.
-		if c.destination.err != nil {
-			c.failed("cannot read the offsets in this cluster: %v", explainLocal(c.destination.err))
-			return nil
+		state := core.GroupState{
+			Name: c.status.Name, Source: c.source.offsets, Destination: c.destination.offsets, HasMembers: c.destination.hasMembers, RecopyEnds: recopyEnds,
 		}
-		state := core.GroupState{Name: c.status.Name, Source: c.source.offsets, Destination: c.destination.offsets, HasMembers: c.destination.hasMembers}
 		ledgerMu.Lock()
 		plan := p.ledger.Plan(state, ends, refreshBefore)
 		ledgerMu.Unlock()
 		c.status.Clamped, c.status.Skipped, c.incomplete = plan.Clamped, cmp.Or(c.status.Skipped, plan.Skipped), c.incomplete || plan.Incomplete
 		committed, err := p.commit(ctx, c.destination, plan.Commit)
-		if errcode.CodeOf(err) == errcode.UnknownMemberID {
+		if code := errcode.CodeOf(err); code == errcode.UnknownMemberID || code == errcode.NonEmptyGroup {
 			c.status.Skipped = core.HasMembers
 		} else if err != nil {
 			c.failed("cannot commit the offsets in this cluster: %v", explainLocal(err))
@@ -190,27 +256,70 @@ func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []co
 	return err
 }
 
-func (p *pass) readDestination(ctx context.Context, copies []*groupCopy, topics []string) {
+// recopyEnds returns the old end offsets of the partitions that have been copied again, or are being copied again.
+func (p *pass) recopyEnds(ends map[kafka.TopicPartition]kafka.Offset) map[kafka.TopicPartition]kafka.Offset {
+	im, old := p.syncer.view().image, map[kafka.TopicPartition]kafka.Offset{}
+	for tp := range ends {
+		if t := im.TopicByName(tp.Topic); t != nil {
+			stored, _ := mirrorstate.Partitions.Get(im, statetable.Partition{Topic: t.ID, Partition: tp.Partition})
+			old[tp] = stored.RecopyEnd()
+		}
+	}
+	return old
+}
+
+// readDestination finds out what this cluster has of each group.
+func (p *pass) readDestination(ctx context.Context, copies []*groupCopy) {
 	groups := make([]*group, len(copies))
 	for i, c := range copies {
 		groups[i] = c.destination
 	}
-	self, _ := p.localEndpoint(p.syncer.view(), p.cfg.Self)
-	reader := &offsetReader{client: p.local, brokers: []kafka.Endpoint{self}, topics: setOf(topics), requireStable: true, budget: p.retryBudget()}
+	v := p.syncer.view()
+	self, _ := p.cfg.localEndpoint(v, p.cfg.Self)
+	reader := &offsetReader{client: p.local, brokers: []kafka.Endpoint{self}, requireStable: true, budget: p.retryBudget()}
+	reader.topics, reader.related = v.topicsFromSource(p.name)
 	reader.read(ctx, groups)
-	byName, coordinators := indexGroups(groups), map[kafka.Endpoint]bool{}
-	for _, g := range groups {
-		if g.coordinator.Known() {
-			coordinators[g.coordinator] = true
+	byCoordinator := map[kafka.Endpoint]map[string]*groupCopy{}
+	for _, c := range copies {
+		g := c.destination
+		if c.localErr = g.err; !g.coordinator.Known() {
+			continue
+		}
+		if byCoordinator[g.coordinator] == nil {
+			byCoordinator[g.coordinator] = map[string]*groupCopy{}
+		}
+		byCoordinator[g.coordinator][g.name] = c
+	}
+	_ = forEach(maps.Keys(byCoordinator), func(at kafka.Endpoint) error { // Each group holds its own error.
+		byName := byCoordinator[at]
+		// If the list is incomplete, the group's coordinator still rejects a commit for a group with members.
+		listed, err := p.local.awaitGroups(ctx, reader.budget, []kafka.Endpoint{at}, func(name string) bool { return byName[name] != nil })
+		for _, g := range listed {
+			d := byName[g.name].destination
+			d.listed, d.hasMembers, d.unrelated = true, g.hasMembers, d.unrelated || g.share != d.share
+		}
+		for name, c := range byName {
+			if !c.destination.listed {
+				c.localErr = cmp.Or(c.localErr, err)
+			}
+			c.local = c.destination.presence()
+			c.local.OwnConfigs = len(core.PlanGroupConfigs(localGroupConfigs(v.image, name), nil, c.source.configs.values)) > 0
+		}
+		return nil
+	})
+}
+
+// topicsFromSource returns the topics that a mirror is mirroring, and the topics in all phases of all mirrors that have the same source.
+func (v view) topicsFromSource(name string) (mirroring, related map[string]bool) {
+	mirroring, related = map[string]bool{}, map[string]bool{}
+	source := v.state.Mirrors[name].SourceClusterID
+	for id, entry := range v.state.Topics {
+		if t := v.image.Topic(id); t != nil {
+			mirroring[t.Name] = entry.Mirror == name && entry.Phase == mirror.Mirroring
+			related[t.Name] = entry.Mirror == name || source != "" && v.state.Mirrors[entry.Mirror].SourceClusterID == source
 		}
 	}
-	// If the list is incomplete, the group's coordinator still rejects a commit for a group with members.
-	listed, _ := p.local.listGroups(ctx, slices.Collect(maps.Keys(coordinators)), func(name string) bool { return byName[name] != nil })
-	for _, g := range listed {
-		if g.hasMembers {
-			byName[g.name].hasMembers, byName[g.name].err = true, nil
-		}
-	}
+	return mirroring, related
 }
 
 // localPartitions returns the sorted partitions that have offsets to copy and exist at the destination.
@@ -262,7 +371,13 @@ func (p *pass) commit(ctx context.Context, g *group, offsets core.Offsets) (comm
 		if len(req.Topics) == 0 {
 			return nil
 		}
-		body, err := send(ctx, conn, req)
+		var body kmsg.Response
+		var err error
+		if g.share {
+			body, err = sendAsShare(ctx, conn, req)
+		} else {
+			body, err = send(ctx, conn, req)
+		}
 		if err != nil {
 			return err
 		}
@@ -308,6 +423,8 @@ func explainLocal(err error) error {
 	switch errcode.CodeOf(err) {
 	case errcode.GroupAuthorizationFailed, errcode.TopicAuthorizationFailed, errcode.ClusterAuthorizationFailed:
 		return fmt.Errorf("%w (add the principal of this cluster's brokers to super.users)", err)
+	case errcode.GroupIDNotFound:
+		return fmt.Errorf("%w (this cluster has a group of another type with that name; delete it, or exclude it from the mirror)", err)
 	case errcode.OffsetMetadataTooLarge:
 		return fmt.Errorf("%w (increase offset.metadata.max.bytes)", err)
 	}

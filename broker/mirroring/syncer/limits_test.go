@@ -15,10 +15,11 @@ import (
 )
 
 func TestGroupLimitCountsOnlySelectedGroups(t *testing.T) {
-	listed := []kmsg.ListGroupsResponseGroup{{Group: "excluded"}, {Group: "queue", ProtocolType: "share"}}
+	listed := []kmsg.ListGroupsResponseGroup{{Group: "excluded"}}
 	for i := range maxGroups {
 		listed = append(listed, kmsg.ListGroupsResponseGroup{Group: strconv.Itoa(i)})
 	}
+	addListed := newClient(nil, maxGroups).addListed
 	found, selects := map[string]*group{}, func(name string) bool { return name != "excluded" }
 	if _, err := addListed(found, listed, kafka.Endpoint{}, selects); err != nil || len(found) != maxGroups {
 		t.Errorf("got %d groups and error %v, want %d groups", len(found), err, maxGroups)

@@ -78,14 +78,23 @@ func partition(topic string, number int32) kafka.TopicPartition {
 }
 
 // localEndpoint returns the address of an unfenced broker's inter-broker listener, in the form that FindCoordinator returns.
-func (p *pass) localEndpoint(v view, id kafka.BrokerID) (kafka.Endpoint, bool) {
+func (c *Config) localEndpoint(v view, id kafka.BrokerID) (kafka.Endpoint, bool) {
 	b := v.image.Broker(id)
-	at, ok := b.Endpoint(p.cfg.Listener)
+	at, ok := b.Endpoint(c.Listener)
 	return kafka.Endpoint{Host: at.Host, Port: at.Port}, ok && !b.Fenced
 }
 
-// localEnds returns the destination's high watermarks of the sorted partitions, as far as their leaders report them in time.
-func (p *pass) localEnds(ctx context.Context, partitions []kafka.TopicPartition) map[kafka.TopicPartition]kafka.Offset {
+func (c *Config) localBrokers(v view) (brokers []kafka.Endpoint) {
+	for b := range v.image.Brokers() {
+		if at, ok := c.localEndpoint(v, b.ID); ok {
+			brokers = append(brokers, at)
+		}
+	}
+	return brokers
+}
+
+// localOffsets returns the destination's offsets of the sorted partitions, as far as their leaders report them in time.
+func (p *pass) localOffsets(ctx context.Context, partitions []kafka.TopicPartition, at position) map[kafka.TopicPartition]kafka.Offset {
 	ends := make(map[kafka.TopicPartition]kafka.Offset, len(partitions))
 	retry(ctx, p.retryBudget(), func() bool {
 		v, leaders := p.syncer.view(), byLeader{}
@@ -94,12 +103,12 @@ func (p *pass) localEnds(ctx context.Context, partitions []kafka.TopicPartition)
 				continue
 			}
 			if state := v.image.TopicByName(tp.Topic).Partition(tp.Partition); state != nil {
-				if leader, ok := p.localEndpoint(v, state.Leader); ok {
+				if leader, ok := p.cfg.localEndpoint(v, state.Leader); ok {
 					leaders[leader] = append(leaders[leader], tp)
 				}
 			}
 		}
-		found, _ := p.local.listOffsets(ctx, leaders, highWatermark) // Each group reports the partitions that it lacks.
+		found, _ := p.local.listOffsets(ctx, leaders, at) // Each group reports the partitions that it lacks.
 		maps.Copy(ends, found)
 		return len(ends) == len(partitions)
 	})

@@ -42,6 +42,14 @@ type pass struct {
 	groups        []mirror.Group
 	copiedOffsets bool
 	ends          []mirror.SourceEnd
+
+	// entries holds the mirror's stored groups by name, and copies holds the work for the groups in the status.
+	entries     map[string]mirror.GroupEntry
+	inheritance core.Inheritance
+	copies      []*groupCopy
+	// floors is nil unless the pass has read all mirrored groups in both clusters.
+	floors      core.Floors
+	localStarts map[kafka.TopicPartition]kafka.Offset
 }
 
 // run performs all steps that it can, and returns the first error.
@@ -60,7 +68,11 @@ func (p *pass) run(ctx context.Context) error {
 	found := p.deletions.Discover(topics, d, &p.findings)
 	topicsErr := p.syncTopics(ctx, found, d)
 	names := topicNames(slices.Concat(found.Followed, found.New))
+	logStarts := p.planLogStarts(ctx, found.Followed)
 	groupsErr := p.syncGroups(ctx, names)
+	if topicsErr == nil && groupsErr == nil {
+		p.followLogStarts(ctx, logStarts)
+	}
 	if p.copiedOffsets {
 		p.markRefreshed(names)
 	}
@@ -96,7 +108,7 @@ func topicNames(topics []core.SourceTopic) []string {
 
 // destination returns the topics of a mirror.
 func (v view) destination(name string, m mirror.Mirror) core.Destination {
-	selects := mirrorstate.Selector(m.Topics, m.ExcludeTopics)
+	selects := mirrorstate.TopicSelector(m)
 	d := core.Destination{
 		Topics:  map[string]core.LocalTopic{},
 		Exists:  func(topic string) bool { return v.image.TopicByName(topic) != nil },
@@ -171,22 +183,10 @@ func (p *pass) newTopics(ctx context.Context, topics []core.SourceTopic, values 
 
 // report sends topics to the active controller, and waits until this broker's image has the accepted changes.
 func (p *pass) report(ctx context.Context, topics []mirror.SourceTopic) error {
-	document, err := json.Marshal(mirror.Report{Mirror: p.name, Topics: topics})
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	body, err := p.cfg.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
+	result, err := p.sendReport(ctx, mirror.Report{Mirror: p.name, Topics: topics})
 	if err != nil {
-		return err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return err
-	}
-	var result mirror.ReportResult
-	if err := json.Unmarshal(resp.Document, &result); err != nil {
 		return err
 	}
 	for name, reason := range result.Rejected {
@@ -200,6 +200,23 @@ func (p *pass) report(ctx context.Context, topics []mirror.SourceTopic) error {
 			return !rejected && (local.ID.IsZero() || mirroring && (local.Partitions < t.Partitions || !maps.Equal(local.Configs, t.Configs)))
 		})
 	})
+}
+
+func (p *pass) sendReport(ctx context.Context, r mirror.Report) (result mirror.ReportResult, _ error) {
+	document, err := json.Marshal(r)
+	if err != nil {
+		return result, err
+	}
+	body, err := p.cfg.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
+	if err != nil {
+		return result, err
+	}
+	resp := body.(*protocol.DocumentResponse)
+	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return result, err
+	}
+	err = json.Unmarshal(resp.Document, &result)
+	return result, err
 }
 
 // responseError returns the error in a response, with the message if it has one.

@@ -41,12 +41,16 @@ func (s *Syncer) preflight(ctx context.Context, v view, name string, req mirror.
 	case <-ctx.Done():
 		return nil, errcode.New(errcode.RequestTimedOut, "Broker %d is busy with other preflights. Try again.", s.cfg.Self)
 	}
-	c := &check{remote: s.connect(name, def), def: def, tiered: map[string]bool{}}
+	c := &check{remote: s.connect(name, def), def: def, tiered: map[string]bool{}, scope: core.Scope{Settings: def.Settings}}
 	defer c.close()
 	result, err := c.run(ctx, v.destination(name, def.Mirror), s.cfg.ClusterID)
 	if err != nil { // The code is not retriable, because an operator usually has to correct the address or the credentials.
 		return nil, errcode.New(errcode.InvalidRequest, "Broker %d cannot use the source cluster: %v", s.cfg.Self, c.cluster.Redact(err))
 	}
+	if c.scope.LocalGroups, err = s.localNamesakes(ctx, v, name, c.copied); err != nil {
+		return nil, errcode.New(errcode.InvalidRequest, "Broker %d cannot complete the preflight: %v", s.cfg.Self, err)
+	}
+	result.Unmatched, result.NotCopied = c.scope.Unmatched(), c.scope.NotCopied()
 	return result, nil
 }
 
@@ -76,6 +80,9 @@ type check struct {
 	def      *definition
 	findings core.Findings
 	tiered   map[string]bool
+	scope    core.Scope
+	// copied holds the selected groups that have offsets in the topics.
+	copied []*group
 }
 
 func (c *check) run(ctx context.Context, d core.Destination, ownClusterID string) (*mirror.Preflight, error) {
@@ -86,6 +93,7 @@ func (c *check) run(ctx context.Context, d core.Destination, ownClusterID string
 	if c.clusterID == ownClusterID {
 		return nil, errors.New("the address belongs to this cluster, and a cluster cannot mirror itself")
 	}
+	c.scope.SourceTopics = topicNames(slices.DeleteFunc(slices.Clone(all), func(t core.SourceTopic) bool { return t.Error == errcode.UnknownTopicOrPartition }))
 	found := core.Deletions{}.Discover(all, d, &c.findings)
 	topics := slices.Concat(found.New, found.Followed, found.Conflicting)
 	slices.SortFunc(topics, compareTopics)
@@ -124,6 +132,7 @@ func checkLimits(topics []core.SourceTopic) error {
 }
 
 func (c *check) checkConfigs(topic string, configs core.SourceConfigs) {
+	c.scope.AddConfigs(topic, configs)
 	values := configs.Followed(topic, &c.findings)
 	if c.tiered[topic] = configs.Tiered(); c.tiered[topic] {
 		c.findings.Add(mirror.TieredSource, topic, "Topic %s uses tiered storage at the source. The mirror copies its remote records too, and retains them on "+
@@ -138,15 +147,22 @@ func (c *check) countGroups(ctx context.Context, topics []string) (int, error) {
 		return 0, nil
 	}
 	reader := &offsetReader{topics: setOf(topics), budget: time.Second}
-	groups, err := c.groups(ctx, c.def.Settings, nil, reader, &c.findings)
-	count := 0
+	selection := groupSelection{Settings: c.def.Settings, seen: map[string]bool{}}
+	groups, err := c.groups(ctx, selection, reader, &c.findings)
+	c.scope.SourceGroups = slices.Collect(maps.Keys(selection.seen))
+	c.inspectGroups(ctx, groups)
+	var unreadShares []string
 	for _, g := range groups {
-		if len(g.offsets) > 0 {
-			count++
+		if g.share && g.err != nil && !isDenied(g) { // Apache Kafka 4.0 has share groups, but cannot report their offsets.
+			unreadShares = append(unreadShares, g.name)
+			continue
 		}
 		if err == nil && g.err != nil && !isDenied(g) {
 			err = fmt.Errorf("read the offsets of group %.200q: %w", g.name, g.err)
 		}
+	}
+	if len(unreadShares) > 0 {
+		c.findings.Add(mirror.OffsetsNotCopied, "", "The source does not report the start offsets of these share groups: %s.", core.QuoteAll(unreadShares))
 	}
 	if err == nil && len(groups) == 0 {
 		// Every broker authorizes the request before it checks whether it is the coordinator.
@@ -156,7 +172,7 @@ func (c *check) countGroups(ctx context.Context, topics []string) (int, error) {
 				"Grant DESCRIBE on the groups, or use an empty group pattern to copy no offsets.")
 		}
 	}
-	return count, err
+	return len(c.copied), err
 }
 
 // measure checks that the topics are readable, and determines their sizes and the fetch rate.

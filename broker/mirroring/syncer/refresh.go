@@ -61,15 +61,9 @@ func (p *pass) markRefreshed(topics []string) {
 // refreshOffsets commits the destination's offsets in the topics again. It skips groups with members, and offsets with a leader epoch, because those
 // belong to the destination's consumers.
 func (p *pass) refreshOffsets(ctx context.Context, topics []string) error {
-	v := p.syncer.view()
-	var brokers []kafka.Endpoint
-	for b := range v.image.Brokers() {
-		if at, ok := p.localEndpoint(v, b.ID); ok {
-			brokers = append(brokers, at)
-		}
-	}
+	brokers := p.cfg.localBrokers(p.syncer.view())
 	groups, listErr := p.local.listGroups(ctx, brokers, mirrorstate.Selector(p.def.Groups, p.def.ExcludeGroups))
-	groups = slices.DeleteFunc(groups, func(g *group) bool { return g.hasMembers })
+	groups = slices.DeleteFunc(groups, func(g *group) bool { return g.hasMembers || g.share }) // Start offsets do not expire.
 	reader := &offsetReader{client: p.local, brokers: brokers, topics: setOf(topics), requireStable: true, budget: p.retryBudget()}
 	reader.read(ctx, groups)
 	return cmp.Or(listErr, forEach(slices.Values(groups), func(g *group) error {

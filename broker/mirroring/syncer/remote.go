@@ -28,6 +28,8 @@ type remote struct {
 	// clusterID and brokers come from the latest Metadata response.
 	clusterID string
 	brokers   []kafka.Endpoint
+
+	groupConfigs groupConfigCache
 }
 
 // connect returns a remote, which opens its connections on demand. The caller must close it.
@@ -35,7 +37,7 @@ func (s *Syncer) connect(name string, def *definition) *remote {
 	cluster := source.New(source.Config{
 		Mirror: name, Bootstrap: def.Source, ClusterID: def.SourceClusterID, Credentials: def.credentials, Static: s.cfg.Layers().Static,
 	})
-	return &remote{client: newClient(cluster.DialAdmin), cluster: cluster}
+	return &remote{client: newClient(cluster.DialAdmin, maxGroups), cluster: cluster}
 }
 
 func (r *remote) close() {

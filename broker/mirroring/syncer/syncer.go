@@ -39,7 +39,13 @@ type Config struct {
 	Controller func(context.Context, kmsg.Request) (kmsg.Response, error)
 	// ControllerSilence returns the time since a controller last responded to this broker.
 	ControllerSilence func() time.Duration
-	Log               *slog.Logger
+	// Confirm returns once Images has all metadata that was committed before the call.
+	Confirm func(context.Context) error
+	// Describe returns the status of the partitions that this broker leads. AdvanceLogStart deletes the first records of such a partition, and returns a
+	// protocol error.
+	Describe        func(mirror.Query) mirror.Description
+	AdvanceLogStart func(kafka.TopicPartition, kafka.LeaderEpoch, kafka.Offset) error
+	Log             *slog.Logger
 }
 
 // Syncer coordinates the mirrors that select this broker. It is safe for concurrent use.
@@ -154,6 +160,9 @@ func (s *Syncer) Sync(ctx context.Context, req mirror.SyncRequest) (mirror.SyncR
 	}
 	if _, exists := v.state.Mirrors[req.Mirror]; !exists {
 		return mirror.SyncResult{}, errcode.New(errcode.ResourceNotFound, "Mirror %.80q does not exist.", req.Mirror)
+	}
+	if len(req.LogStarts) > 0 {
+		return mirror.SyncResult{}, s.advanceLogStarts(ctx, req.Mirror, req.LogStarts)
 	}
 	for _, name := range req.Topics {
 		if t := v.image.TopicByName(name); t == nil || v.state.Topics[t.ID].Mirror != req.Mirror {

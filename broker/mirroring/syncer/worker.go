@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/mirroring/source"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
@@ -61,12 +62,13 @@ type worker struct {
 	waitingSince time.Time
 
 	// The remaining fields belong to run. remote is nil while the worker is idle, and is otherwise connected as connectedAs specifies.
-	remote      *remote
-	connectedAs *definition
-	local       *client
-	deletions   core.Deletions
-	ledger      core.Ledger
-	failures    core.GroupFailures
+	remote       *remote
+	connectedAs  *definition
+	local        *client
+	deletions    core.Deletions
+	ledger       core.Ledger
+	failures     core.GroupFailures
+	storedGroups statetable.Contents[string, mirror.GroupEntry]
 	// refreshed holds the time at which the offsets of each topic were last copied or refreshed, if that was recently.
 	refreshed map[string]time.Time
 }
@@ -80,8 +82,8 @@ type request struct {
 func newWorker(s *Syncer, name string, v view) *worker {
 	w := &worker{
 		syncer: s, name: name, createdMs: v.state.Mirrors[name].CreatedMs, log: s.cfg.Log.With("mirror", name),
-		wake: make(chan struct{}, 1), requests: make(chan request), local: newClient(s.cfg.Dial), deletions: core.Deletions{}, ledger: core.Ledger{},
-		refreshed: map[string]time.Time{},
+		wake: make(chan struct{}, 1), requests: make(chan request), local: newClient(s.cfg.Dial, maxLocalGroups), deletions: core.Deletions{},
+		ledger: core.Ledger{}, refreshed: map[string]time.Time{},
 	}
 	w.update(v)
 	return w

@@ -2,6 +2,8 @@ package core
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"maps"
 	"slices"
@@ -89,7 +91,7 @@ func (x aclIndex) applying(r Resource) map[Rule]bool {
 // so that a prefix or a wildcard never grants access to an unrelated topic or group. The caller must create the DENY ACLs of a resource first.
 // A rule that a prefix or a wildcard already applies at the destination is not copied, because the copy would outlast the revocation of that ACL.
 //
-// No ACL is ever deleted, because a copy cannot be distinguished from an ACL that an operator has created. An ACL that the source lacks is a finding.
+// A revocation is not followed, because an application at the destination may depend on the copy. An ACL that the source lacks is a finding.
 func PlanACLs(resources []Resource, source, destination []ACL, findings *Findings) []ACL {
 	from, to := indexACLs(slices.DeleteFunc(slices.Clone(source), ACL.isPromotionDenial)), indexACLs(destination)
 	var create []ACL
@@ -149,3 +151,27 @@ func (r Resource) Topic() string {
 
 // String formats the resource for a message.
 func (r Resource) String() string { return strings.ToLower(r.Type.String()) + " " + quote(r.Name) }
+
+// Digest identifies the rule in a stored mirror.GroupEntry, so its result must not change.
+func (r Rule) Digest() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %x %x", r.Permission, r.Operation, r.Principal, r.Host))
+	return base64.RawURLEncoding.EncodeToString(sum[:9])
+}
+
+// DeletableACLs returns the obsolete ACLs in the order in which to delete them. A DENY ACL remains as long as its resource has a literal ALLOW ACL, so that
+// no principal has more access than at the source.
+func DeletableACLs(all []ACL, obsolete func(ACL) bool) []ACL {
+	var allows, denies []ACL
+	allowed := map[Resource]bool{}
+	for _, a := range all {
+		switch {
+		case !obsolete(a):
+			allowed[a.Resource] = allowed[a.Resource] || !a.Prefixed && !a.Denies()
+		case a.Denies():
+			denies = append(denies, a)
+		default:
+			allows = append(allows, a)
+		}
+	}
+	return append(allows, slices.DeleteFunc(denies, func(a ACL) bool { return allowed[a.Resource] })...)
+}

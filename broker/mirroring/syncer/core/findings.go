@@ -21,6 +21,17 @@ func (f *Findings) Add(kind mirror.FindingKind, topic, format string, args ...an
 	f.all = append(f.all, mirror.Finding{Kind: kind, Topic: topic, Message: fmt.Sprintf(format, args...)})
 }
 
+// Topics returns the topics that have a finding of one of the kinds. The empty name stands for the findings that are not about one topic.
+func (f *Findings) Topics(kinds ...mirror.FindingKind) map[string]bool {
+	topics := map[string]bool{}
+	for _, finding := range f.all {
+		if slices.Contains(kinds, finding.Kind) {
+			topics[finding.Topic] = true
+		}
+	}
+	return topics
+}
+
 // List returns at most MaxFindings findings, sorted by kind and topic. If there are more, it omits findings of the most frequent kinds, and says so.
 func (f *Findings) List() []mirror.Finding {
 	all := slices.Clone(f.all)

@@ -10,8 +10,10 @@ import (
 	"kvorum/protocol/mirror"
 )
 
-// Offset is a committed offset.
+// Offset is a committed offset, or the start offset of a share group.
 type Offset struct {
+	// Offset is negative if a share group has the partition, but the cluster reports no start offset. Either no record has been acknowledged there, or the
+	// share coordinator is unavailable.
 	Offset   kafka.Offset
 	Metadata string
 	// HasEpoch is true if the offset was committed with a leader epoch, which a mirror never does.
@@ -57,6 +59,8 @@ type GroupState struct {
 	Source, Destination Offsets
 	// HasMembers is true if the group has members at the destination.
 	HasMembers bool
+	// RecopyEnds holds the end offsets of the logs that are being copied again. An offset in such a log is not lowered to the end of the new log.
+	RecopyEnds map[kafka.TopicPartition]kafka.Offset
 }
 
 // GroupPlan is the decision for one group.
@@ -81,13 +85,20 @@ func (l Ledger) Plan(g GroupState, ends map[kafka.TopicPartition]kafka.Offset, r
 		current, exists := g.Destination[tp]
 		return !exists || current != e.offset
 	})
-	var ahead, unknown []kafka.TopicPartition
+	var ahead, unknown, unset []kafka.TopicPartition
 	for tp, from := range g.Source {
 		end, known := ends[tp]
 		if !known {
 			unknown = append(unknown, tp)
 			continue
 		}
+		if from.Offset < 0 {
+			if end > 0 {
+				unset = append(unset, tp)
+			}
+			continue
+		}
+		end = max(end, min(g.Destination[tp].Offset, g.RecopyEnds[tp]))
 		target := Offset{Offset: min(from.Offset, end), Metadata: from.Metadata}
 		if from.Offset > end {
 			plan.Clamped++
@@ -108,6 +119,9 @@ func (l Ledger) Plan(g GroupState, ends map[kafka.TopicPartition]kafka.Offset, r
 	case len(unknown) > 0:
 		plan.Incomplete = true
 		plan.Skipped = fmt.Sprintf("the end offset of %s in this cluster is unknown", describePartitions(unknown))
+	case len(unset) > 0:
+		plan.Skipped = fmt.Sprintf("the source reports no start offset in %s, so the share group could skip records; set one at the source",
+			describePartitions(unset))
 	case len(ahead) > 0:
 		plan.Skipped = fmt.Sprintf("the group is further ahead in this cluster than at the source in %s; to follow the source, delete its offsets here",
 			describePartitions(ahead))
@@ -132,10 +146,6 @@ func DeniedGroups(groups []string, findings *Findings) {
 	if len(groups) == 0 {
 		return
 	}
-	names := make([]string, len(groups))
-	for i, name := range slices.Sorted(slices.Values(groups)) {
-		names[i] = quote(name)
-	}
 	findings.Add(mirror.MissingPermission, "", "The source does not allow DESCRIBE on these groups, so their offsets are not copied: %s. Grant it, or exclude "+
-		"the groups from the mirror.", enumerate(names))
+		"the groups from the mirror.", QuoteAll(groups))
 }

@@ -34,13 +34,14 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "create MIRROR", Short: "Start to mirror topics from another cluster", Args: oneName,
 		Long: "Create a mirror. The brokers fetch the topics that match --topics from the source, including topics\n" +
 			"that are created later. The source's principal needs READ and DESCRIBE_CONFIGS on the topics, and\n" +
-			"DESCRIBE on the groups. Creating a mirror requires ALTER on this cluster.\n\n" +
+			"DESCRIBE and DESCRIBE_CONFIGS on the groups. Creating a mirror requires ALTER on this cluster.\n\n" +
 			"A broker first checks the source. This preflight lists the topics with their sizes, the expected\n" +
-			"duration, missing permissions and unsupported configs. If a permission is missing, the command\n" +
+			"duration, missing permissions and what is not copied. If a permission is missing, the command\n" +
 			"creates nothing and exits with status 2. --dry-run runs only the preflight.\n\n" + credentialsHelp,
 		Example: "  kvorum mirror create legacy --source old:9092 --topics '.*' --dry-run\n" +
 			"  kvorum mirror create legacy --source old:9093 --source-config old.properties --topics 'shop\\..*'\n" +
-			"  kvorum mirror create dr --source-profile east --topics '.*' --acls --bandwidth 50MB",
+			"  kvorum mirror create dr --source-profile east --topics '.*' --acls --bandwidth 50MB\n" +
+			"  kvorum mirror create apps --source old:9092 --topics '.*' --follow-log-start '.*-repartition'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			brokers, file, err := f.source.resolve(cmd)
 			switch {

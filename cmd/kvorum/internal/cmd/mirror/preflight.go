@@ -42,6 +42,9 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 		warnf(cmd, "no topic matches %q: the pattern must match the whole name, and the source lists only the topics that the principal may describe",
 			change.Settings.Topics)
 	}
+	for _, text := range p.Unmatched {
+		warnf(cmd, "%s", text)
+	}
 	if slices.ContainsFunc(p.Findings, func(f mirror.Finding) bool { return f.Kind == mirror.TopicExists }) {
 		warnf(cmd, "some selected topics already exist here; if the source has mirrored them from this cluster, do not delete them, but run "+
 			"`kvorum mirror reverse` against the source")
@@ -50,7 +53,7 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 		return p, nil
 	}
 	table := output.Printer{Format: output.Table}
-	err = table.PrintTables(cmd, nil, p.topicRows(), findingRows(p.Findings), p.summaryRows(change.Settings.ReplicationFactor))
+	err = table.PrintTables(cmd, nil, p.topicRows(), p.notCopiedRows(), findingRows(p.Findings), p.summaryRows(change.Settings.ReplicationFactor))
 	output.Fprintln(cmd.OutOrStdout())
 	return p, err
 }
@@ -91,6 +94,14 @@ func (p *preflight) topicRows() [][]string {
 	rows := [][]string{{"TOPIC", "PARTITIONS", "RECORDS", "SIZE"}}
 	for _, t := range p.Topics {
 		rows = append(rows, []string{t.Name, strconv.Itoa(t.Partitions), output.NumberOrDash(t.Records), size(t.Bytes, t.Estimated)})
+	}
+	return rowsOrNone(rows)
+}
+
+func (p *preflight) notCopiedRows() [][]string {
+	rows := [][]string{{"NOT COPIED"}}
+	for _, text := range p.NotCopied {
+		rows = append(rows, []string{text})
 	}
 	return rowsOrNone(rows)
 }

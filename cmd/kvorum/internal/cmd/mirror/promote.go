@@ -29,7 +29,7 @@ type promoteFlags struct {
 }
 
 func addAllowActive(cmd *cobra.Command, allow *bool) {
-	cmd.Flags().BoolVar(allow, "allow-active-groups", false, "accept groups that are active at the source, or whose offsets were not copied")
+	cmd.Flags().BoolVar(allow, "allow-active-groups", false, "accept groups that are active at the source, or whose offsets or configs were not copied")
 }
 
 func promoteCommand(flags *connect.BrokerFlags) *cobra.Command {

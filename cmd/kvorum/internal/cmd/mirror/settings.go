@@ -38,8 +38,9 @@ func (f *settingsFlags) add(cmd *cobra.Command, addressDefault, groups string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.values.Topics, "topics", "", "regular expression for the topics to mirror; it must match the whole name")
 	flags.StringVar(&f.values.ExcludeTopics, "exclude-topics", "", "regular expression for topics to exclude")
-	flags.StringVar(&f.values.Groups, "groups", groups, "regular expression for the groups whose offsets are copied; '' copies none")
+	flags.StringVar(&f.values.Groups, "groups", groups, "regular expression for the groups whose offsets and configs are copied; '' copies none")
 	flags.StringVar(&f.values.ExcludeGroups, "exclude-groups", "", "regular expression for groups to exclude")
+	flags.StringVar(&f.values.FollowLogStart, "follow-log-start", "", "regular expression for topics whose records are deleted when the source deletes them")
 	flags.BoolVar(&f.values.ACLs, "acls", false, "also copy the ACLs of the mirrored topics and groups")
 	flags.Var(&f.bandwidth, "bandwidth", "limit on what all brokers together fetch per second, such as 50MB, or unlimited")
 	flags.Int16VarP(&f.values.ReplicationFactor, "replicas", "r", 0, "replication factor of new mirror topics (default: default.replication.factor)")
@@ -50,13 +51,14 @@ func (f *settingsFlags) add(cmd *cobra.Command, addressDefault, groups string) {
 // apply returns s with the flags that the user has specified, except for the source.
 func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Settings, error) {
 	for name, set := range map[string]func(){
-		"topics":         func() { s.Topics = f.values.Topics },
-		"exclude-topics": func() { s.ExcludeTopics = f.values.ExcludeTopics },
-		"groups":         func() { s.Groups = f.values.Groups },
-		"exclude-groups": func() { s.ExcludeGroups = f.values.ExcludeGroups },
-		"acls":           func() { s.ACLs = f.values.ACLs },
-		"bandwidth":      func() { s.BytesPerSecond = int64(f.bandwidth.ByteRate) },
-		"replicas":       func() { s.ReplicationFactor = f.values.ReplicationFactor },
+		"topics":           func() { s.Topics = f.values.Topics },
+		"exclude-topics":   func() { s.ExcludeTopics = f.values.ExcludeTopics },
+		"groups":           func() { s.Groups = f.values.Groups },
+		"exclude-groups":   func() { s.ExcludeGroups = f.values.ExcludeGroups },
+		"follow-log-start": func() { s.FollowLogStart = f.values.FollowLogStart },
+		"acls":             func() { s.ACLs = f.values.ACLs },
+		"bandwidth":        func() { s.BytesPerSecond = int64(f.bandwidth.ByteRate) },
+		"replicas":         func() { s.ReplicationFactor = f.values.ReplicationFactor },
 	} {
 		if cmd.Flags().Changed(name) {
 			set()
@@ -65,7 +67,7 @@ func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Set
 	if err := mirrorstate.CheckSettings(s); err != nil {
 		return s, exit.UsageError(err.Message)
 	}
-	for flag, pattern := range map[string]string{"topics": s.Topics, "exclude-topics": s.ExcludeTopics} {
+	for flag, pattern := range map[string]string{"topics": s.Topics, "exclude-topics": s.ExcludeTopics, "follow-log-start": s.FollowLogStart} {
 		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil && cmd.Flags().Changed(flag) && hasComma(parsed) {
 			return s, exit.UsageError("--" + flag + " is a regular expression, and no topic name has a comma: separate names with |, as in 'orders|payments'")
 		}

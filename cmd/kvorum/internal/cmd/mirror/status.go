@@ -198,6 +198,7 @@ func (s *status) settingsRows() [][]string {
 		{"Topics:", topics},
 		{"Groups:", pattern(s.Groups, s.ExcludeGroups)},
 		{"ACLs:", map[bool]string{true: "copied", false: "not copied"}[s.ACLs]},
+		{"Follow log start:", pattern(s.FollowLogStart, "")},
 		{"Bandwidth:", limit},
 		{"Synchronization:", s.synchronization()},
 	}

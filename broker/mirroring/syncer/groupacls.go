@@ -1,0 +1,92 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/protocol/mirror"
+)
+
+// aclGroups returns the groups that receive ACLs, and reports the ACLs that are withheld from the destination's own groups.
+func (p *pass) aclGroups(source, local []core.ACL) (owned []core.Resource) {
+	var others []core.Resource
+	for _, c := range p.copies {
+		switch r := (core.Resource{Type: kmsg.ACLResourceTypeGroup, Name: c.source.name}); {
+		case c.deferred || len(c.source.offsets) == 0:
+		case !c.owned:
+			others = append(others, r)
+		case c.localErr == nil && !c.local.Members:
+			owned = append(owned, r)
+		}
+	}
+	withheld := map[string]bool{}
+	for _, a := range core.PlanACLs(others, source, local, new(core.Findings)) {
+		withheld[a.Name] = true
+	}
+	if len(withheld) > 0 {
+		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied, because the mirror does not own this cluster's groups with those "+
+			"names: %s. If they are the same applications, create the ACLs here. Otherwise, exclude the groups from the mirror.",
+			core.QuoteAll(slices.Collect(maps.Keys(withheld))))
+	}
+	return owned
+}
+
+// recordDerivedACLs adds the missing ACLs that stand for a wildcard or a prefix to the entries of their groups. It must precede their creation.
+func (p *pass) recordDerivedACLs(ctx context.Context, missing, source []core.ACL) error {
+	literal, updated := setOf(source), map[string]mirror.GroupEntry{}
+	for _, a := range missing {
+		entry, found := updated[a.Name]
+		if !found {
+			entry = p.entries[a.Name]
+		}
+		if a.Type == kmsg.ACLResourceTypeGroup && !literal[a] && len(entry.ACLs) < mirror.MaxGroupACLs && !slices.Contains(entry.ACLs, a.Digest()) {
+			entry.ACLs = append(slices.Clip(entry.ACLs), a.Digest())
+			updated[a.Name] = entry
+		}
+	}
+	return p.storeEntries(ctx, slices.Collect(maps.Values(updated)), nil)
+}
+
+// deleteDerivedACLs deletes the ACLs that the entries of the groups list.
+func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string) error {
+	if !slices.ContainsFunc(groups, func(name string) bool { return len(p.entries[name].ACLs) > 0 }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	if err := p.cfg.Confirm(ctx); err != nil {
+		return err
+	}
+	v, released := p.syncer.view(), setOf(groups)
+	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs {
+		return errSuperseded
+	}
+	acls := core.DeletableACLs(localACLs(v.image), func(a core.ACL) bool {
+		return a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && released[a.Name] && slices.Contains(p.entries[a.Name].ACLs, a.Digest())
+	})
+	for chunk := range slices.Chunk(acls, aclsPerRequest) {
+		req := kmsg.NewPtrDeleteACLsRequest()
+		for _, a := range chunk {
+			req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+				ResourceType: a.Type, ResourceName: &a.Name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+				Principal: &a.Principal, Host: &a.Host, Operation: a.Operation, PermissionType: a.Permission,
+			})
+		}
+		body, err := p.cfg.Controller(ctx, req)
+		if err != nil {
+			return err
+		}
+		for _, result := range body.(*kmsg.DeleteACLsResponse).Results {
+			err = cmp.Or(err, responseError(result.ErrorCode, result.ErrorMessage))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

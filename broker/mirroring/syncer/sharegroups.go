@@ -1,0 +1,67 @@
+package syncer
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/security/link"
+)
+
+// fetchShares reads the start offsets of share groups that have the same coordinator.
+func (r *offsetReader) fetchShares(ctx context.Context, groups []*group) {
+	req, byName := kmsg.NewPtrDescribeShareGroupOffsetsRequest(), indexGroups(groups)
+	for _, g := range groups {
+		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: g.name})
+	}
+	body, err := r.do(ctx, groups[0].coordinator, req)
+	if err != nil {
+		fail(groups, err)
+		return
+	}
+	fail(groups, errOmitted)
+	for _, described := range body.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+		fetched := kmsg.OffsetFetchResponseGroup{ErrorCode: described.ErrorCode}
+		for _, t := range described.Topics {
+			topic := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
+			for _, p := range t.Partitions {
+				topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
+					Partition: p.Partition, Offset: p.StartOffset, LeaderEpoch: -1, ErrorCode: p.ErrorCode,
+				})
+			}
+			fetched.Topics = append(fetched.Topics, topic)
+		}
+		if g := byName[described.GroupID]; g != nil {
+			r.store(g, fetched)
+		}
+	}
+}
+
+// sendAsShare sets the start offsets of a share group to the offsets of a commit, and returns the outcome as an OffsetCommit response.
+func sendAsShare(ctx context.Context, conn *link.Conn, commit *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
+	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: commit.Group}
+	for _, t := range commit.Topics {
+		topic := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p.Partition, StartOffset: p.Offset})
+		}
+		req.Topics = append(req.Topics, topic)
+	}
+	body, err := send(ctx, conn, req)
+	if err != nil {
+		return nil, err
+	}
+	altered, resp := body.(*kmsg.AlterShareGroupOffsetsResponse), new(kmsg.OffsetCommitResponse)
+	if altered.ErrorCode != 0 {
+		resp.Topics = []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: altered.ErrorCode}}}}
+		return resp, nil
+	}
+	for _, t := range altered.Topics {
+		topic := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: p.ErrorCode})
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+	return resp, nil
+}
