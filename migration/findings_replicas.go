@@ -12,7 +12,7 @@ import (
 // ReplicaFacts is the result of comparing the topics in ZooKeeper with the brokers' replicas.
 type ReplicaFacts struct {
 	Unconfirmed []UnconfirmedReplica
-	// Unassigned lists the partitions that the brokers serve but that no topic znode contains.
+	// Unassigned lists the logs that no topic znode assigns to their broker.
 	Unassigned []string
 	// Err is non-nil if the comparison could not be completed.
 	Err error
@@ -61,8 +61,9 @@ func (f *ReplicaFacts) Findings() []Finding {
 				znode.TopicPath(topic), replicas[0].TopicID, len(replicas), FormatList(replicas)), topicIDAdvice})
 	}
 	if len(f.Unassigned) > 0 {
-		out = append(out, Finding{"unassigned", Blocker, fmt.Sprintf("the brokers serve %d partitions that are not in ZooKeeper and would not be migrated: %s",
-			len(f.Unassigned), FormatList(f.Unassigned)), assignmentAdvice})
+		out = append(out, Finding{"unassigned", Blocker, fmt.Sprintf("%d logs are not assigned to their brokers in ZooKeeper, and would be set aside: %s",
+			len(f.Unassigned), FormatList(f.Unassigned)),
+			"if a log is needed, add its partition and broker to the topic's znode; otherwise stop the broker and move the log's directory out of log.dirs"})
 	}
 	if len(unchecked) > 0 {
 		out = append(out, Finding{"topic-id", Blocker,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,10 +35,14 @@ type firstBatch struct {
 }
 
 // queryFormats checks the record format of the first batch of every non-empty partition. Formats are only ever upgraded, so the first batch has the
-// oldest one.
-func queryFormats(ctx context.Context, client *kgo.Client, topics []string) (f migration.FormatFacts) {
+// oldest one. timeout applies to each step, because large or remote batches need one request per partition.
+func queryFormats(ctx context.Context, client *kgo.Client, topics []string, timeout time.Duration) (f migration.FormatFacts) {
 	adm := kadm.NewClient(client)
-	left, err := firstBatches(ctx, adm, topics)
+	var left []firstBatch
+	err := retry(ctx, timeout, func(ctx context.Context) (err error) {
+		left, err = firstBatches(ctx, adm, topics)
+		return err
+	})
 	if err != nil {
 		return migration.FormatFacts{Unknown: max(1, len(left)), Err: err}
 	}
@@ -51,10 +56,14 @@ func queryFormats(ctx context.Context, client *kgo.Client, topics []string) (f m
 				others = append(others, p)
 			}
 		}
-		magics, err := fetchMagics(ctx, client, requested)
-		if err == nil && len(magics) == 0 {
-			err = fmt.Errorf("broker %d returned no records for %s-%d", leader, requested[0].topic, requested[0].partition)
-		}
+		var magics map[string]byte
+		err := retry(ctx, timeout, func(ctx context.Context) (err error) {
+			magics, err = fetchMagics(ctx, client, requested)
+			if err == nil && len(magics) == 0 {
+				err = fmt.Errorf("broker %d returned no records for %s-%d", leader, requested[0].topic, requested[0].partition)
+			}
+			return err
+		})
 		if err != nil {
 			f.Unknown, f.Err = len(left), err
 			break
@@ -80,7 +89,9 @@ func firstBatches(ctx context.Context, adm *kadm.Client, names []string) ([]firs
 		return nil, err
 	}
 	for _, t := range topics.Sorted() {
-		if t.Err != nil {
+		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) { // The topic was deleted. A hidden topic has an authorization error instead.
+			delete(topics, t.Topic)
+		} else if t.Err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
 		}
 	}

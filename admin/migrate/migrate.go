@@ -179,7 +179,7 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 }
 
 // queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
-// each request, and three times that limits all of them together. The topics are requested by name, because a broker omits unauthorized topics from a list.
+// each request, and three times that limits each group of requests. The topics are requested by name, because a broker omits unauthorized topics from a list.
 func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topics []string) migration.ClusterFacts {
 	fail := func(err error) (a migration.ClusterFacts) {
 		for _, id := range ids {
@@ -216,16 +216,21 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topi
 	if a.UsesTieredStorage() {
 		a.Catalog = queryCatalog(limited, adm)
 	}
-	retry(limited, func() error { a.Formats = queryFormats(limited, client, topics); return a.Formats.Err })
-	retry(limited, func() error { a.Clients = queryClients(limited, client, ids); return a.Clients.Err })
+	a.Formats = queryFormats(ctx, client, topics, 3*access.Timeout)
+	a.Clients.Err = retry(ctx, 3*access.Timeout, func(ctx context.Context) error {
+		a.Clients = queryClients(ctx, client, ids)
+		return a.Clients.Err
+	})
 	return a
 }
 
-// retry repeats a failed query twice, so that a leader election or a new topic does not block the migration.
-func retry(ctx context.Context, query func() error) {
-	for attempt := 1; query() != nil && attempt < 3; attempt++ {
-		if !clock.Sleep(ctx, 500*time.Millisecond) {
-			return
+// retry tries a query up to four times within timeout, so that a leader election or a slow remote read does not block the migration.
+func retry(ctx context.Context, timeout time.Duration, query func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		if err := query(ctx); err == nil || attempt == 4 || !clock.Sleep(ctx, 500*time.Millisecond) {
+			return err
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,6 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/migration"
 	"kvorum/migration/topicid"
+	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 )
 
@@ -21,49 +24,57 @@ func (m *Migration) queryReplicas(ctx context.Context, access Access, s *znode.S
 		return migration.ReplicaFacts{Err: err}
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, 3*access.Timeout)
-	defer cancel()
-	served, err := kadm.NewClient(client).ListTopicsWithInternal(ctx)
+	z, err := m.openZooKeeper(ctx)
 	if err != nil {
 		return migration.ReplicaFacts{Err: err}
 	}
-	f.Unassigned, f.Err = m.unassigned(ctx, served, s)
-	results := make(chan []migration.UnconfirmedReplica)
-	for _, b := range s.Brokers {
-		go func() { results <- topicid.Check(ctx, s, b.ID, client.Broker(int(b.ID)).Request) }()
+	defer z.Close()
+	results := make([]migration.ReplicaFacts, len(s.Brokers))
+	var wg sync.WaitGroup
+	for i, b := range s.Brokers {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, 3*access.Timeout)
+			defer cancel()
+			r := &results[i]
+			if r.Unassigned, r.Err = unassignedLogs(ctx, kadm.NewClient(client), z, s, b.ID); r.Err != nil {
+				r.Err = fmt.Errorf("list the logs of broker %d: %w", b.ID, r.Err)
+			}
+			r.Unconfirmed = topicid.Check(ctx, s, b.ID, client.Broker(int(b.ID)).Request)
+		})
 	}
-	for range s.Brokers {
-		f.Unconfirmed = append(f.Unconfirmed, <-results...)
+	wg.Wait()
+	for _, r := range results {
+		f.Unconfirmed, f.Unassigned, f.Err = append(f.Unconfirmed, r.Unconfirmed...), append(f.Unassigned, r.Unassigned...), cmp.Or(f.Err, r.Err)
 	}
-	slices.SortStableFunc(f.Unconfirmed, func(a, b migration.UnconfirmedReplica) int { return int(a.Broker - b.Broker) })
+	f.Unconfirmed, err = topicid.WithoutDeleted(ctx, z, f.Unconfirmed)
+	f.Err = cmp.Or(f.Err, err)
 	return f
 }
 
-// unassigned returns the served partitions that no topic znode contains. It reads the znodes again, because a partition may be newer than s.
-func (m *Migration) unassigned(ctx context.Context, served kadm.TopicDetails, s *znode.Snapshot) (partitions []string, _ error) {
-	var paths []string
-	for _, name := range served.Names() {
-		if !slices.Contains(s.Deletions, name) {
-			paths = append(paths, znode.TopicPath(name))
-		}
-	}
-	z, err := m.openZooKeeper(ctx)
-	if err != nil {
+// unassignedLogs returns the logs on a broker's disks that ZooKeeper does not assign to the broker.
+func unassignedLogs(ctx context.Context, adm *kadm.Client, z *zk.Client, s *znode.Snapshot, broker kafka.BrokerID) (logs []string, _ error) {
+	dirs, err := adm.DescribeBrokerLogDirs(ctx, int32(broker), nil)
+	if err := cmp.Or(err, dirs.Error()); err != nil {
 		return nil, err
 	}
-	defer z.Close()
-	nodes, err := z.GetAll(ctx, paths)
-	if err != nil {
-		return nil, err
+	topics := map[string]znode.Topic{}
+	for i := range s.Topics {
+		topics[s.Topics[i].Name] = s.Topics[i].Topic
 	}
-	for _, path := range paths {
-		name := znode.Base(path)
-		topic, _ := znode.DecodeTopic(name, nodes[path].Data) // A missing or invalid znode assigns no partitions.
-		for _, p := range served[name].Partitions.Sorted() {
-			if _, ok := topic.Partitions[kafka.PartitionID(p.Partition)]; !ok {
-				partitions = append(partitions, fmt.Sprint(name, "-", p.Partition))
-			}
+	for _, log := range dirs.SortedPartitions() {
+		assigned := func(t znode.Topic) bool {
+			return slices.Contains(t.Partitions[kafka.PartitionID(log.Partition)].Replicas, broker)
+		}
+		if assigned(topics[log.Topic]) || slices.Contains(s.Deletions, log.Topic) {
+			continue
+		}
+		n, _, err := z.Get(ctx, znode.TopicPath(log.Topic)) // The log may be newer than s.
+		if err != nil {
+			return nil, err
+		}
+		if topic, err := znode.DecodeTopic(log.Topic, n.Data); err != nil || !assigned(topic) {
+			logs = append(logs, fmt.Sprintf("%s-%d on broker %d", log.Topic, log.Partition, broker))
 		}
 	}
-	return partitions, nil
+	return logs, nil
 }

@@ -35,8 +35,8 @@ func (f *file) zooKeeper(n Note, p config.Property) Note {
 		switch {
 		case err != nil:
 			return n.refused(err.Error(), false)
-		case v.Before(image.MV36IV1):
-			return n.refused("migration requires version 3.6 or later, identical on every broker; set 3.9 and restart the brokers first", false)
+		case v.Before(image.MV37IV0):
+			return n.refused("migration requires version 3.7 or later, identical on every broker; set 3.9 and restart the brokers first", false)
 		}
 		n.Why = "must be the same on every broker, and determines the controllers' metadata.version"
 	case p.Name == "broker.id.generation.enable" && p.Value == "true":

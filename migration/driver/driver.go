@@ -148,6 +148,7 @@ func (d *Driver) done(e Done) []Effect {
 	switch d.state {
 	case WaitForBrokers, WaitForStart:
 		d.zookeeper, d.zookeeperRead = e.ZooKeeper, true
+		return d.next() // The backoff keeps growing, because this read precedes every retry of a failed claim.
 	case BecomeController:
 		d.claimed = true
 	case RollingBack:

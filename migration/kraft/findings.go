@@ -53,6 +53,8 @@ func checkVoters(f *Facts) []migration.Finding {
 	return out
 }
 
+const fencedAdvice = "start the broker, or remove it with kafka-cluster.sh unregister"
+
 // checkBrokers checks that every broker is compatible with the new controllers, because the brokers keep running.
 func checkBrokers(f *Facts) []migration.Finding {
 	var out []migration.Finding
@@ -68,7 +70,7 @@ func checkBrokers(f *Facts) []migration.Finding {
 		if b.Fenced {
 			out = append(out, migration.Finding{Check: "fenced", Severity: migration.Note,
 				Text: fmt.Sprintf("broker %d is registered but fenced: it is not running or cannot reach the controllers", b.ID),
-				Do:   "start the broker, or remove it with kafka-cluster.sh unregister"})
+				Do:   fencedAdvice})
 		}
 	}
 	for i := range f.ClusterFacts.Brokers {
@@ -76,6 +78,9 @@ func checkBrokers(f *Facts) []migration.Finding {
 			out = append(out, migration.Finding{Check: "broker-unreachable", Severity: migration.Blocker,
 				Text: fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err),
 				Do:   "set --bootstrap-server to a listener that is reachable from this host, and authenticate as a super user"})
+			if registered := f.Image.Broker(b.ID); registered != nil && registered.Fenced {
+				out[len(out)-1].Do = fencedAdvice
+			}
 		}
 	}
 	return out

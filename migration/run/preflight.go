@@ -11,6 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
+	"kvorum/migration/topicid"
 	"kvorum/migration/zkbroker"
 	"kvorum/migration/znode"
 )
@@ -25,6 +26,11 @@ const maxConcurrentChecks = 16
 func (t *term) checkIDs(ctx context.Context, im *image.Image, s *znode.Snapshot) error {
 	if s.Claimed() {
 		return nil
+	}
+	for _, p := range s.Problems {
+		if errors.Is(p, znode.ErrUnassigned) {
+			return fmt.Errorf("%w, and the brokers would set its logs aside; run kvorum migrate preflight for the repair", p)
+		}
 	}
 	brokers := s.BrokerIDs()
 	for _, id := range brokers {
@@ -47,7 +53,11 @@ func (t *term) checkIDs(ctx context.Context, im *image.Image, s *znode.Snapshot)
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	facts := migration.ReplicaFacts{Unconfirmed: slices.Concat(unconfirmed...)}
+	left, err := topicid.WithoutDeleted(ctx, t.client, slices.Concat(unconfirmed...))
+	if err != nil {
+		return err
+	}
+	facts := migration.ReplicaFacts{Unconfirmed: left}
 	if findings := facts.Findings(); len(findings) > 0 {
 		return fmt.Errorf("%s; if this persists, run kvorum migrate preflight for the repair", findings[0].Text)
 	}

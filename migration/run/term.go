@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,8 @@ type term struct {
 	written *image.Image     // image last written to ZooKeeper
 	frozen  bool             // the open transaction belongs to a rollback
 
-	warned map[string]bool // paths that warnOnce has logged
+	claimErr string          // error of the last claim, which the status keeps showing while ZooKeeper is read for the next attempt
+	warned   map[string]bool // paths that warnOnce has logged
 }
 
 // startTerm starts a term, which waits for the previous term to end before it does any work.
@@ -102,12 +104,17 @@ func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 	latest, _ := r.committed()
 	done.Log = latest.log()
 	done.Failed, done.ClaimLost = err != nil, errors.Is(err, zk.ErrDeposed)
-	r.updateStatus(t, func(s *Status) {
-		s.Action, s.Err = "", ""
-		if err != nil {
-			s.Err = err.Error()
-		}
-	})
+	message := ""
+	if err != nil {
+		message = err.Error()
+	}
+	switch a.Kind {
+	case driver.Claim:
+		t.claimErr = message
+	case driver.ReadState:
+		message = cmp.Or(message, t.claimErr)
+	}
+	r.updateStatus(t, func(s *Status) { s.Action, s.Err = "", message })
 	if err != nil && ctx.Err() == nil {
 		r.config.Log.Warn("migration step failed", "step", a.Kind.String(), "epoch", t.epoch, "error", err)
 	}

@@ -6,6 +6,7 @@
 package topicid
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -17,6 +18,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/migration"
+	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 	"kvorum/protocol/errcode"
 )
@@ -50,10 +52,14 @@ func Check(ctx context.Context, s *znode.Snapshot, broker kafka.BrokerID, send S
 		}
 	}
 	replicaID := int32(asFollower)
+	var err error
 	for attempt := 1; ; attempt++ {
 		denied := false
 		for batch := range slices.Chunk(left, replicasPerFetch) {
-			codes, err := fetch(ctx, send, replicaID, batch)
+			var codes map[partition]errcode.Code
+			if err == nil { // A failed request can leave the connection unusable.
+				codes, err = fetch(ctx, send, replicaID, batch)
+			}
 			for i := range batch {
 				r := &batch[i]
 				code, answered := codes[partition{r.TopicID, r.Partition}]
@@ -75,10 +81,27 @@ func Check(ctx context.Context, s *znode.Snapshot, broker kafka.BrokerID, send S
 			replicaID = asConsumer
 		}
 		left = slices.DeleteFunc(left, func(r migration.UnconfirmedReplica) bool { return r.Err == nil })
-		if len(left) == 0 || attempt == attempts || !clock.Sleep(ctx, backoff) {
+		if len(left) == 0 || err != nil || attempt == attempts || !clock.Sleep(ctx, backoff) {
 			return left
 		}
 	}
+}
+
+// WithoutDeleted removes the replicas of the topics that have been deleted, or marked for deletion, since the snapshot was read.
+func WithoutDeleted(ctx context.Context, z *zk.Client, replicas []migration.UnconfirmedReplica) ([]migration.UnconfirmedReplica, error) {
+	deleted := map[string]bool{}
+	for _, r := range replicas {
+		if _, known := deleted[r.Topic]; known {
+			continue
+		}
+		_, marked, markErr := z.Get(ctx, znode.DeleteTopicsPath+"/"+r.Topic) // The controller deletes the mark last.
+		_, exists, err := z.Get(ctx, znode.TopicPath(r.Topic))
+		if err := cmp.Or(markErr, err); err != nil {
+			return replicas, err
+		}
+		deleted[r.Topic] = marked || !exists
+	}
+	return slices.DeleteFunc(replicas, func(r migration.UnconfirmedReplica) bool { return deleted[r.Topic] }), nil
 }
 
 type partition struct {

@@ -12,6 +12,9 @@ import (
 // ErrTopicID is wrapped by the problem of a topic whose ID is missing or not unique.
 var ErrTopicID = errors.New("invalid topic_id")
 
+// ErrUnassigned is the problem of a partition znode that the topic's assignment lacks.
+var ErrUnassigned = errors.New("the topic has no such partition, so the znode is not migrated")
+
 // topics decodes every topic that is not marked for deletion, with its configs and partitions.
 func (d *decoder) topics() {
 	d.s.Deletions = d.t.Children(DeleteTopicsPath)
@@ -77,7 +80,7 @@ func (d *decoder) topic(t Topic) {
 	for _, name := range d.t.Children(PartitionsPath(t.Name)) {
 		id, err := ParsePartition(name)
 		if _, ok := t.Partitions[id]; err != nil || !ok {
-			d.problem(PartitionsPath(t.Name)+"/"+name, Orphan, errors.New("the topic has no such partition, so the znode is not migrated"))
+			d.problem(PartitionsPath(t.Name)+"/"+name, Orphan, ErrUnassigned)
 		}
 	}
 	d.s.Topics = append(d.s.Topics, node)

@@ -74,6 +74,9 @@ func TestRestartBetweenClaimAndCopy(t *testing.T) {
 	waitStatus(t, rejected, "the ID of the standby controller to be rejected", func(s run.Status) bool {
 		return strings.Contains(s.Err, "not claiming ZooKeeper: controller 2 has the same ID")
 	})
+	unassigned := znode.PartitionsPath("orders") + "/99"
+	z.create(t, unassigned, "")
+	waitStatus(t, rejected, "the unassigned partition to be rejected", func(s run.Status) bool { return strings.Contains(s.Err, unassigned) })
 	rejected.Close()
 
 	l := newLog(t)

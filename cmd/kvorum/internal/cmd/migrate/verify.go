@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,6 @@ func verifyCommand() *cobra.Command {
 	var out output.Printer
 	var path string
 	var allow []string
-	var allowOnlyInLog bool
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Compare ZooKeeper with the metadata log during dual write", Args: cobra.NoArgs, Long: migrateVerifyLong,
 		Example: "  kvorum migrate verify --profile prod\n" +
@@ -55,9 +55,9 @@ func verifyCommand() *cobra.Command {
 				return exit.UnhealthyError(fmt.Sprintf("ZooKeeper and the metadata log differ in %d of %d znodes at offset %d",
 					len(c.Differences), c.Items, c.Offset))
 			}
-			if len(c.OnlyInLog) > 0 && !allowOnlyInLog {
+			if len(c.OnlyInLog) > 0 && !slices.Contains(allow, "only-in-log") {
 				return exit.UnhealthyError(fmt.Sprintf("%d items exist only in the metadata log, and a rollback would lose them: delete them, or pass "+
-					"--allow-only-in-log", len(c.OnlyInLog)))
+					"--allow only-in-log", len(c.OnlyInLog)))
 			}
 			return settingsError(c.Settings, allow)
 		},
@@ -66,8 +66,7 @@ func verifyCommand() *cobra.Command {
 	f.addAuthFlags(cmd)
 	cmd.Flags().StringVar(&f.Controllers, "bootstrap-controller", "", "comma-separated addresses (HOST:PORT) of the running controllers")
 	cmd.Flags().StringVar(&path, "metadata", "", "log directory of a stopped controller, or a .checkpoint file")
-	cmd.Flags().BoolVar(&allowOnlyInLog, "allow-only-in-log", false, "accept metadata that ZooKeeper cannot store")
-	cmd.Flags().StringSliceVar(&allow, "allow", nil, allowSettingsUsage)
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, allowSettingsUsage+", or only-in-log")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
 }
