@@ -65,9 +65,13 @@ func TestMSKWithIAMAuthentication(t *testing.T) {
 			t.Fatalf("%+v", r)
 		}
 		old.expect(exit.OK, "topic consume "+name+" -o :end -f %v --command-config "+file, "ab")
-		next.await(exit.OK, "mirror verify "+name+" --source-config "+file, "2 records are identical")
-		next.expect(exit.OK, "mirror promote "+name+" --source-config "+file, "1 topic is writable")
+		source := " --source " + msk.Address + " --source-config " + file
+		next.await(exit.OK, "mirror verify "+name+source, "2 records are identical")
+		next.expect(exit.Failure, "mirror promote "+name+source+" --deny-writes", "kafka-cluster:WriteData")
+		next.expect(exit.OK, "mirror promote "+name+source, "1 topic is writable")
 	}
+	next.expect(exit.OK, "mirror verify iam --source-config "+files["iam"])
+	next.expect(exit.Failure, "mirror verify bearer --source-config "+files["bearer"], "add --source")
 
 	list := "topic list -X sasl.mechanism=AWS_MSK_IAM"
 	old.expect(exit.Failure, list, "requires TLS")

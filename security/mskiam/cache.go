@@ -10,6 +10,8 @@ import (
 const (
 	// rereadInterval applies to credentials without an expiry time, which another program may rotate in a file.
 	rereadInterval = time.Minute
+	// staticLifetime limits the use of such credentials after their source has failed or has been removed.
+	staticLifetime = 5 * time.Minute
 	// minRefreshInterval keeps reconnecting clients from flooding a credential source that fails.
 	minRefreshInterval = 5 * time.Second
 	// refreshTimeout limits the wait for new credentials while the previous ones are valid.
@@ -56,7 +58,7 @@ func (c *cache) valid() bool {
 // newer ones.
 func (c *cache) refresh(ctx context.Context, brokerRegion string) {
 	limited := ctx
-	if c.valid() && c.current.credentials.CanExpire { // Otherwise no expiry would ever give a slow source more time.
+	if c.valid() {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, refreshTimeout)
 		defer cancel()
@@ -71,6 +73,8 @@ func (c *cache) refresh(ctx context.Context, brokerRegion string) {
 	interval := rereadInterval
 	if next.credentials.CanExpire {
 		interval = time.Until(next.credentials.Expires) / 2
+	} else {
+		next.credentials.CanExpire, next.credentials.Expires = true, time.Now().Add(staticLifetime)
 	}
 	if next.region = cmp.Or(next.region, c.current.region); next.region == "" {
 		interval = 0 // The lookup of the instance's region may have failed only briefly.

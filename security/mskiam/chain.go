@@ -12,6 +12,7 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
@@ -56,6 +57,10 @@ func (o options) resolve(ctx context.Context, brokerRegion string) (identity, er
 		return identity{}, errors.New("the credential_process of the AWS profile failed or printed invalid credentials; run it to see the cause")
 	} else if err != nil {
 		return identity{}, fmt.Errorf("found no AWS credentials; check the AWS_* variables, the profile and the role: %w", err)
+	}
+	// The SDK continues with the machine's identity if a profile exists but specifies no credentials.
+	if o.profile != "" && (found.Source == endpointcreds.ProviderName || found.Source == ec2rolecreds.ProviderName) {
+		return identity{}, fmt.Errorf("the AWS profile %q has no credentials; check the credentials file, or remove awsProfileName", o.profile)
 	}
 	return identity{credentials: found, region: regionOf(ctx, cfg)}, nil
 }

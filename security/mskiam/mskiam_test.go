@@ -124,11 +124,11 @@ func TestRegion(t *testing.T) {
 
 // The container endpoint works in this test, so it also shows that a profile or a role that fails does not fall back to another identity.
 func TestSigningErrors(t *testing.T) {
-	testaws.Isolate(t).Write("config", "[profile broken]\ncredential_process=echo top-secret\n")
+	testaws.Isolate(t).Write("config", "[profile broken]\ncredential_process=echo top-secret\n[profile empty]\nregion=eu-west-1\n")
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	for options, want := range map[string]string{
 		"": "set AWS_REGION", "awsProfileName=missing": "missing", "awsProfileName=broken": "credential_process",
-		`awsRoleArn="` + roles + `forbidden"`: "AccessDenied",
+		`awsRoleArn="` + roles + `forbidden"`: "AccessDenied", "awsProfileName=empty": "has no credentials",
 	} {
 		m, _ := withOptions(Name, options)
 		_, _, err := m.Authenticate(t.Context(), "localhost")
@@ -152,13 +152,19 @@ func TestInvalidOptions(t *testing.T) {
 func TestRotatedFileIsReadAgain(t *testing.T) {
 	a := testaws.Isolate(t)
 	synctest.Test(t, func(t *testing.T) {
-		m, _ := withOptions(Name, "")
+		m, _ := withOptions(Name, "awsProfileName=rotated")
 		for _, keyID := range []string{"first", "second"} {
-			a.Write("credentials", profile("default", keyID))
+			a.Write("credentials", profile("rotated", keyID))
 			if got := sign(t, m, broker).KeyID; got != keyID {
 				t.Errorf("signed with %s, want %s", got, keyID)
 			}
 			time.Sleep(rereadInterval)
+		}
+		a.Write("credentials", "")
+		sign(t, m, broker)
+		time.Sleep(staticLifetime)
+		if _, _, err := m.Authenticate(t.Context(), broker); !errors.Is(err, ErrSigning) {
+			t.Errorf("got %v after the profile was removed", err)
 		}
 	})
 }

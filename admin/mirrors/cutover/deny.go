@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/internal/conn"
+	"kvorum/security/mskiam"
 )
 
 // denyWrites returns the ACLs that deny all principals to write to the topics.
@@ -52,6 +54,9 @@ func CheckDenial(ctx context.Context, source *admin.Cluster, topics []string) (w
 func (d *denial) plan(ctx context.Context, source *admin.Cluster, topics []string) error {
 	if len(topics) == 0 {
 		return nil
+	}
+	if _, iam := conn.Of(source).Access.Security.SASL().(*mskiam.Mechanism); iam {
+		return errors.New("deny writes at the source: ACLs do not apply to IAM identities; remove kafka-cluster:WriteData from the producers' policies instead")
 	}
 	existing, err := source.ACLs(ctx, admin.ACL{ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeTopic}})
 	if err != nil {

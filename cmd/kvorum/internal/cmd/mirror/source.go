@@ -15,6 +15,8 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
+	"kvorum/config"
+	"kvorum/security/mskiam"
 )
 
 // sourceFlags select the source cluster and the credentials for it. The destination's credentials are never used for the source.
@@ -75,6 +77,11 @@ func (f *sourceFlags) connect(ctx context.Context, cmd *cobra.Command, flags *co
 	security, err := connect.SecurityOptions{}.Settings(cmd, file)
 	if err != nil {
 		return nil, err
+	}
+	// Another principal may have chosen the mirror's addresses.
+	if iam, ok := security.SASL().(*mskiam.Mechanism); ok && iam.Name() == config.OAuthBearer && len(brokers) == 0 {
+		return nil, errors.New("an IAM token for OAUTHBEARER is valid for every MSK cluster in the region, so the command sends it only to a source that " +
+			"you specify; add --source or --source-profile")
 	}
 	source, err := m.ConnectSource(ctx, admin.Access{Brokers: brokers, Timeout: flags.Timeout, Security: security})
 	switch {
