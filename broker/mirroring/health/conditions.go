@@ -153,7 +153,7 @@ var topicReversing = condition{
 }
 
 var suspect = condition{
-	kind: problem.MirrorSuspect, summary: "topic TOPIC of mirror MIRROR may have other keys than its source",
+	kind: problem.MirrorSuspect, warning: true, summary: "topic TOPIC of mirror MIRROR may have other keys than its source",
 	impact: "deleted keys may be alive or values may be missing, and the topic cannot be promoted", remedy: mirror.StateSuspect.Remedy("MIRROR", "TOPIC"),
 }
 

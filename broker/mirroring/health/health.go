@@ -139,7 +139,7 @@ func stuckSealing(m *mirror.MirrorStatus, nowMs int64) []problem.Problem {
 	return sealingStuck.problems(m.Name, affected)
 }
 
-// suspects reports the stored suspicions. After a failover they are only a warning, because the mirror can no longer repair the partitions.
+// suspects reports the stored suspicions. They are warnings, because the partitions are still mirrored and may be intact.
 func suspects(m *mirror.MirrorStatus) []problem.Problem {
 	var mirroring, failedOver []occurrence
 	for _, t := range m.TopicStatuses {

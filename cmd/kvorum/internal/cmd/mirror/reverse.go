@@ -146,7 +146,7 @@ func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
 		return err
 	}
 	if len(r.Diverged)+len(r.Recopied) > 0 && f.out.IsTable() {
-		output.Fprintln(cmd.OutOrStdout(), "\nTo recover the removed records, run `kvorum partitions set-aside list` against the old source.")
+		output.Fprintf(cmd.OutOrStdout(), "\nTo recover the removed records, run `kvorum partitions set-aside list` against the old source.\n")
 	}
 	if !r.Complete {
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source is in state %s: run `kvorum mirror status %[1]s` against that cluster, and "+
