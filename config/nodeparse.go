@@ -351,15 +351,21 @@ func (p *nodeParser) voters(name string) []Voter {
 	return voters
 }
 
+// sharedSecret returns a secret that all nodes must share. It rejects the placeholder from a migration plan, because no later check can detect it.
+func (p *nodeParser) sharedSecret(name string) string {
+	secret := p.value(name).Text
+	if strings.HasPrefix(secret, "(same as the ") {
+		p.fail(name, "%s is the placeholder from a migration plan; replace it with the cluster's secret", name)
+	}
+	return secret
+}
+
 // tokens reads the delegation token configs. As in Apache Kafka, an empty secret counts as unset.
 func (p *nodeParser) tokens(n *Node) {
 	n.Tokens = DelegationTokens{
-		Secret:      p.value("delegation.token.secret.key").Text,
+		Secret:      p.sharedSecret("delegation.token.secret.key"),
 		MaxLifetime: p.millis("delegation.token.max.lifetime.ms"),
 		Expiry:      p.millis("delegation.token.expiry.time.ms"),
-	}
-	if strings.HasPrefix(n.Tokens.Secret, "(same as the ") { // No later check can detect a wrong secret, because nodes withhold it.
-		p.fail("delegation.token.secret.key", "delegation.token.secret.key is the placeholder from a migration plan; replace it with the cluster's secret key")
 	}
 	if n.Tokens.Secret != "" {
 		return

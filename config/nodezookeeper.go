@@ -56,7 +56,7 @@ func (p *nodeParser) zooKeeperConnection() ZooKeeper {
 	z := ZooKeeper{
 		Connect: p.value("zookeeper.connect").Text, SessionTimeout: p.millis("zookeeper.session.timeout.ms"),
 		JAASFile: p.value("kvorum.zookeeper.jaas.file").Text, DigestFile: p.value("kvorum.zookeeper.digest.file").Text,
-		SetACL: p.value("zookeeper.set.acl").Bool, Secret: p.value("password.encoder.secret").Text,
+		SetACL: p.value("zookeeper.set.acl").Bool, Secret: p.sharedSecret("password.encoder.secret"),
 	}
 	if cipher := "password.encoder.cipher.algorithm"; p.set(cipher) {
 		z.Cipher = p.value(cipher).Text

@@ -14,7 +14,9 @@ import (
 func checkDynamicConfigs(a *ClusterFacts) []Finding {
 	return a.configFindings(func(b *BrokerFacts) (keys []string) {
 		for key, value := range b.Dynamic {
-			if (config.Layers{Static: b.Static}).Follows(key, value) != nil {
+			_, removed := config.Removed(key)
+			ownMinISR := key == "min.insync.replicas" && b.Settings.Values[key].PerBroker // All replicas must agree on this value.
+			if removed || ownMinISR || (config.Layers{Static: b.Static}).Follows(key, value) != nil {
 				keys = append(keys, key)
 			}
 		}

@@ -29,6 +29,16 @@ func withSettings(f *Facts) *Facts {
 	return f
 }
 
+func TestDynamicConfigsThatKvorumBrokersIgnore(t *testing.T) {
+	for _, key := range []string{"min.insync.replicas", "log.message.timestamp.difference.max.ms"} {
+		dynamic := map[string]string{key: "2"}
+		b := BrokerFacts{ID: 1, Dynamic: dynamic, Settings: settings.NewNode(1, config.Layers{Broker: dynamic}.DescribeBroker())}
+		if got := checkDynamicConfigs(&ClusterFacts{Brokers: []BrokerFacts{b}}); len(got) != 1 {
+			t.Errorf("%s: got %+v, want one finding", key, got)
+		}
+	}
+}
+
 // TestSettingsFindings checks that each finding appears, and that following its advice removes it.
 func TestSettingsFindings(t *testing.T) {
 	for _, c := range []struct {

@@ -26,6 +26,7 @@ import (
 	"kvorum/migration"
 	"kvorum/migration/convert"
 	"kvorum/migration/mirror"
+	"kvorum/migration/settings"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 	"kvorum/protocol"
@@ -203,9 +204,6 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topi
 	var a migration.ClusterFacts
 	for _, id := range ids {
 		facts := queryBroker(limited, adm, id)
-		if facts.Err == nil {
-			facts.Settings = brokerSettings(limited, client, kafka.NodeID(id))
-		}
 		if v, ok := versions[int32(id)]; ok && versionsErr == nil && v.Err == nil {
 			facts.Version = v.VersionGuess()
 		} else {
@@ -258,6 +256,7 @@ func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migra
 			f.Err = r.Err
 			return f
 		}
+		f.Settings = settings.NewNode(kafka.NodeID(id), brokerEntries(r.Configs))
 		for _, c := range r.Configs {
 			f.Configs[c.Key] = c.MaybeValue()
 			static := c.Source == kmsg.ConfigSourceStaticBrokerConfig

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -85,15 +86,22 @@ func (m *Migration) runningBrokerSettings(ctx context.Context, clusterID string)
 	}
 	for _, id := range found.Brokers.NodeIDs() {
 		within, cancel := c.Within(ctx)
-		nodes = append(nodes, brokerSettings(within, c.Client, kafka.NodeID(id)))
+		entries, err := configEntries(configsRequest(kafka.NodeID(id)).RequestWith(within, c.Client))
 		cancel()
+		nodes = append(nodes, settingsOf(kafka.NodeID(id), entries, err))
 	}
 	return nodes, nil
 }
 
-func brokerSettings(ctx context.Context, client kmsg.Requestor, id kafka.NodeID) settings.Node {
-	entries, err := configEntries(configsRequest(id).RequestWith(ctx, client))
-	return settingsOf(id, entries, err)
+func brokerEntries(configs []kadm.Config) (entries []config.Entry) {
+	for _, c := range configs {
+		e := config.Entry{Name: c.Key, Value: c.Value, Source: config.Source(c.Source)}
+		for _, s := range c.Synonyms {
+			e.Synonyms = append(e.Synonyms, config.Synonym{Name: s.Key, Value: s.Value, Source: config.Source(s.Source)})
+		}
+		entries = append(entries, e)
+	}
+	return entries
 }
 
 // controllerSettings queries every voter, because each of them can become the active controller.

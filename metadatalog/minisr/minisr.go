@@ -25,6 +25,12 @@ type Report struct {
 	Problem string
 }
 
+// Overridden returns the report for a broker with a per-broker dynamic config in a cluster without a cluster-wide value. An Apache Kafka broker enforces
+// that config, but a kvorum broker enforces the value in its config file, which may be higher.
+func Overridden() Report {
+	return Report{Problem: "it has a per-broker dynamic config, which only Apache Kafka brokers enforce"}
+}
+
 // Parse returns the report for a config value. The value is unknown if text is the placeholder of a config provider.
 func Parse(text string) Report {
 	n, err := strconv.Atoi(strings.TrimSpace(text))
@@ -43,7 +49,7 @@ func Choose(current int, brokers map[kafka.BrokerID]Report) (int, error) {
 	}
 	for _, id := range ids {
 		if r := brokers[id]; r.Value < 1 {
-			return 0, fmt.Errorf("ELR needs a cluster-wide %s, and the value on broker %d is unknown (%s); retry, or %s", Key, id, r.Problem, advice)
+			return 0, fmt.Errorf("ELR needs a cluster-wide %s, and the value on broker %d is unknown (%s); %s", Key, id, r.Problem, advice)
 		}
 	}
 	byValue := func(a, b kafka.BrokerID) int { return brokers[a].Value - brokers[b].Value }

@@ -18,7 +18,7 @@ func steps(f *Facts) []migration.Step {
 		{Title: "Write a server.properties for each kvorum controller", Why: "keep the IDs and listeners so that the brokers find the new controllers at the " +
 			"same addresses; use a new directory and keep the old one for rollback", Nodes: files(f), Commands: certificates(f)},
 		{Title: "Save this plan for step 5, then stop all Apache Kafka controllers",
-			Commands: []string{"kvorum migrate kraft plan" + running + " -o json > plan.json"},
+			Commands: []string{"kvorum migrate kraft plan" + running + " --check -o json > plan.json"},
 			Why:      "until step 4, the brokers serve produce and fetch requests, but topics cannot be created and leaders cannot be elected"},
 		{Title: "On each controller host, import the old directories (or copies) of a majority of the controllers, preferably all",
 			Why: "the digest must be the same on every host; the old directories are not modified",
@@ -34,7 +34,7 @@ func steps(f *Facts) []migration.Step {
 		{Title: "To roll back to Apache Kafka controllers", Why: "before step 4, restart the old controllers; after step 4, stop the kvorum controllers, export " +
 			"from the one with the latest log for a majority of the node IDs, start Apache Kafka controllers on the exports, and verify",
 			Commands: []string{"kvorum metadata export DIR --to NEW/1 --node-id " + firstID(f),
-				"kvorum migrate kraft verify DIR" + running}},
+				"kvorum migrate kraft verify DIR --plan plan.json" + running}},
 	}
 }
 

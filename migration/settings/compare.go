@@ -9,6 +9,7 @@ import (
 // The names of the checks. The prefixes are followed by a config name, so that the operator accepts each difference separately.
 const (
 	CheckComplete  = "settings"
+	checkRecorded  = "controller-settings"
 	checkWithheld  = "setting-withheld"
 	differsPrefix  = "setting:"
 	conflictPrefix = "setting-conflict:"
@@ -102,7 +103,13 @@ func (s Source) Lines(placeholder string) (lines []string) {
 // Check reports the settings that cannot carry over, and the settings in which a controller differs from the source. controllers is empty if the new
 // controllers are not running yet.
 func (s Source) Check(controllers []Node) []Finding {
-	out := append(unreachable(s.Nodes, s.role()), unreachable(controllers, "controller")...)
+	out := unreachable(s.Nodes, s.role())
+	if s.Migration == FromKRaft { // These errors come from a saved plan, and the old controllers must stay stopped.
+		for i := range out {
+			out[i].Check, out[i].Do = checkRecorded, "the saved plan lacks these configs; compare the old and new config files, then pass --allow "+checkRecorded
+		}
+	}
+	out = append(out, unreachable(controllers, "controller")...)
 	for _, name := range s.Migration.names() {
 		all := s.variants(name)
 		if len(all) == 0 {
@@ -115,7 +122,14 @@ func (s Source) Check(controllers []Node) []Finding {
 				"change the value, or accept the difference with --allow " + differsPrefix + name})
 			continue
 		}
-		out = append(out, s.compare(name, all, controllers)...)
+		for i := range all {
+			// A controller must have the value in the plan: the value of the old controller that it replaces, or else the most common value.
+			heirs := slices.DeleteFunc(slices.Clone(controllers), func(n Node) bool {
+				replaced := slices.IndexFunc(all, func(v variant) bool { return s.Migration == FromKRaft && slices.Contains(v.nodes, fmt.Sprint(n.ID)) })
+				return max(0, replaced) != i
+			})
+			out = append(out, s.compare(name, all[i], heirs)...)
+		}
 	}
 	return out
 }
@@ -148,8 +162,8 @@ func (s Source) conflict(name string, all []variant) []Finding {
 		fmt.Sprintf("set the same value on every %s, or accept the difference with --allow %s%s", s.role(), conflictPrefix, name)}}
 }
 
-// compare reports the controllers whose value no source node has.
-func (s Source) compare(name string, source []variant, controllers []Node) []Finding {
+// compare reports the controllers that do not have the wanted value.
+func (s Source) compare(name string, want variant, controllers []Node) []Finding {
 	have := variants(controllers, func(n Node) (Value, bool) {
 		v, ok := n.Values[name]
 		if !ok { // Nodes list some configs only if they are set.
@@ -157,10 +171,7 @@ func (s Source) compare(name string, source []variant, controllers []Node) []Fin
 		}
 		return v, n.Error == ""
 	})
-	different := slices.DeleteFunc(slices.Clone(have), func(c variant) bool {
-		return slices.ContainsFunc(source, func(v variant) bool { return v.matches(c.Value) })
-	})
-	want := source[0]
+	different := slices.DeleteFunc(slices.Clone(have), func(c variant) bool { return want.matches(c.Value) })
 	switch {
 	case len(different) > 0:
 		do := fmt.Sprintf("set %s=%s in", name, want.Text)
@@ -169,21 +180,21 @@ func (s Source) compare(name string, source []variant, controllers []Node) []Fin
 		} else if want.Text == "" && !want.Set {
 			do = "remove " + name + " from"
 		}
-		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s, but %s", name, format(source, s.role()), format(different, "controller")),
+		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s, but %s", name, format([]variant{want}, s.role()), format(different, "controller")),
 			do + " the controllers' config files and restart them one at a time, or accept the difference with --allow " + differsPrefix + name}}
-	case len(have) > 1 && len(source) == 1: // Only a withheld value matches several different values.
+	case len(have) > 1: // Only a withheld value matches several different values.
 		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s", name, format(have, "controller")),
 			fmt.Sprintf("copy %s from the config file of %s %s to every controller", name, s.role(), want.nodes[0])}}
-	case want.Withheld || len(have) > 0 && have[0].Withheld:
+	case want.Withheld || slices.ContainsFunc(controllers, func(n Node) bool { return n.Values[name].Withheld }):
 		return []Finding{withheld(name, have)}
 	}
 	return nil
 }
 
-// withheld returns the note for a value that the operator has to compare.
+// withheld returns the finding for a value that the operator has to compare. It blocks once there is a controller to compare with.
 func withheld(name string, have []variant) Finding {
-	f := Finding{checkWithheld, false, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
-		"copy the value exactly"}
+	f := Finding{checkWithheld, len(have) > 0, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
+		"check that the controllers' config files have exactly the same value, then pass --allow " + checkWithheld}
 	if len(have) > 0 && !have[0].Withheld {
 		f.Text += "; it is " + format(have, "controller")
 	}

@@ -35,10 +35,11 @@ func nodes(descriptions ...string) (all []Node) {
 	return all
 }
 
+// blockers returns the checks that block after the operator has confirmed the withheld values.
 func blockers(findings []Finding) string {
 	var checks []string
 	for _, f := range findings {
-		if f.Blocks {
+		if f.Blocks && f.Check != checkWithheld {
 			checks = append(checks, f.Check)
 		}
 	}
@@ -99,8 +100,9 @@ func TestCheck(t *testing.T) {
 		want                 string
 	}{
 		{"other unit", nodes("log.retention.hours=1"), nodes("log.retention.minutes=60"), ""},
-		{"brokers disagree", nodes("num.partitions=2", "num.partitions=3"), nodes("num.partitions=3"), "setting-conflict:num.partitions"},
-		{"value of no broker", nodes("num.partitions=2", "num.partitions=3"), nodes(""), "setting-conflict:num.partitions setting:num.partitions"},
+		{"brokers disagree", nodes("num.partitions=2", "num.partitions=3"), nodes("num.partitions=2"), "setting-conflict:num.partitions"},
+		{"config provider", nodes("num.partitions=2"), nodes("num.partitions=${env:N}"), ""},
+		{"value of a minority", nodes("", "num.partitions=3", "num.partitions=3"), nodes(""), "setting-conflict:num.partitions setting:num.partitions"},
 		{"secret on one broker", nodes(tokenSecret+"=s", ""), nil, conflictPrefix + tokenSecret},
 		{"cluster-wide value hides a disagreement", nodes("min.insync.replicas=3 cluster:min.insync.replicas=2", "cluster:min.insync.replicas=2"), nil, ""},
 		{"override of a cluster-wide value", nodes("broker:min.insync.replicas=3 cluster:min.insync.replicas=2"), nil, "setting-conflict:min.insync.replicas"},
@@ -119,6 +121,16 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestEachControllerKeepsItsOwnValue(t *testing.T) {
+	source := Source{FromKRaft, nodes("num.partitions=2", "")}
+	if got := blockers(source.Check(source.Nodes)); got != "setting-conflict:num.partitions" {
+		t.Errorf("unchanged controllers fail %q", got)
+	}
+	if got := blockers(source.Check(nodes("", ""))); got != "setting-conflict:num.partitions setting:num.partitions" {
+		t.Errorf("a controller that has lost its line fails %q", got)
+	}
+}
+
 func TestFollowingTheAdvice(t *testing.T) {
 	source := Source{FromZooKeeper, nodes("log.roll.hours=2 num.partitions=4")}
 	var lines []string
@@ -130,10 +142,10 @@ func TestFollowingTheAdvice(t *testing.T) {
 	}
 }
 
-func TestWithheldSecretIsNamed(t *testing.T) {
+func TestWithheldSecretNeedsConfirmation(t *testing.T) {
 	source := Source{FromZooKeeper, nodes(tokenSecret + "=s")}
-	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != checkWithheld {
-		t.Errorf("got %+v, want a note that the secret was not compared", got)
+	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != checkWithheld || !got[0].Blocks {
+		t.Errorf("got %+v, want a blocker because the secret was not compared", got)
 	}
 	if _, err := parseController(source.Lines("(same as the brokers)")...); err == nil {
 		t.Error("a controller accepts the plan's placeholder as its secret")

@@ -98,7 +98,7 @@ func valueOf(e *config.Entry) (v Value) {
 			continue
 		}
 		v.Text, v.Set, v.PerBroker = text, s.Source != config.FromDefault, s.Source == config.FromBroker
-		v.Withheld = v.Set && s.Value == nil
+		v.Withheld = v.Set && (s.Value == nil || config.HasPlaceholder(text)) // kvorum withholds the values from config providers.
 	}
 	return v
 }

@@ -291,6 +291,8 @@ func clusterMinISR(in Input) (int, error) {
 	current, effective, overridden := minisr.Parse(text), map[kafka.BrokerID]minisr.Report{}, false
 	for b := range in.Image.Brokers() {
 		switch own, ok := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(b.ID))}, minISRKey); {
+		case ok && !set:
+			effective[b.ID] = minisr.Overridden()
 		case ok:
 			effective[b.ID], overridden = minisr.Parse(own), true
 		case set:

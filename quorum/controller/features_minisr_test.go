@@ -24,7 +24,7 @@ func TestEnablingELRNeverLowersMinISR(t *testing.T) {
 		{"brokers disagree", [2]int{1, 2}, nil, rejected},
 		{"broker is down", [2]int{2, 0}, nil, rejected},
 		{"cluster-wide value", [2]int{}, map[string]int{"": 2}, ""},
-		{"per-broker value", [2]int{2, 0}, map[string]int{"2": 2}, "4/:=2 4/2:=null"},
+		{"per-broker values below the config files", [2]int{2, 2}, map[string]int{"1": 1, "2": 1}, rejected},
 		{"higher on one broker", [2]int{}, map[string]int{"": 1, "2": 2}, rejected},
 		{"higher on all brokers", [2]int{}, map[string]int{"": 1, "1": 2, "2": 2}, "4/:=2 4/1:=null 4/2:=null"},
 		{"lower on one broker", [2]int{}, map[string]int{"": 2, "2": 1}, "4/2:=null"},

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
@@ -25,7 +26,8 @@ func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun b
 	if err != nil {
 		return fmt.Errorf("read %s before enabling ELR: %w", minisr.Key, err)
 	}
-	current, set := minISRIn(defaults)
+	current, source := minISRIn(defaults)
+	set := source != ""
 	if set && (rejection != nil || current.Value == 0) {
 		return rejection
 	}
@@ -46,7 +48,9 @@ func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun b
 		if err != nil {
 			return fmt.Errorf("read %s before enabling ELR: %w", minisr.Key, err)
 		}
-		reports[id], _ = minISRIn(configs)
+		if reports[id], source = minISRIn(configs); !set && source == kmsg.ConfigSourceDynamicBrokerConfig.String() {
+			reports[id] = minisr.Overridden()
+		}
 	}
 	value, err := minisr.Choose(current.Value, reports)
 	if err != nil || value == current.Value {
@@ -55,11 +59,11 @@ func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun b
 	return cluster.AlterBrokerConfigs(ctx, c, -1, map[string]string{minisr.Key: strconv.Itoa(value)}, nil, dryRun)
 }
 
-func minISRIn(configs []cluster.BrokerConfig) (_ minisr.Report, found bool) {
+func minISRIn(configs []cluster.BrokerConfig) (_ minisr.Report, source string) {
 	for _, c := range configs {
 		if c.Key == minisr.Key {
-			return minisr.Parse(c.Value), true
+			return minisr.Parse(c.Value), c.Source
 		}
 	}
-	return minisr.Report{Problem: "the broker did not report the config"}, false
+	return minisr.Report{Problem: "the broker did not report the config"}, ""
 }

@@ -32,7 +32,7 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 		{"kvorum metadata at now /topics", cluster.Topic},
 		{"kvorum metadata diff 1 now /topics", cluster.Topic},
 		{"kvorum metadata blame /topics/" + cluster.Topic + flags, "User:admin"},
-		{"kvorum migrate kraft verify backup/*.checkpoint", "items"},
+		{"kvorum migrate kraft verify backup/*.checkpoint --allow settings", "items"},
 		{"! kvorum migrate status", "is not part of a migration"},
 	} {
 		if out := d.Must(ctx, c.line); !strings.Contains(out, c.want) {

@@ -71,7 +71,8 @@ func TestControllerSettingsAreVerified(t *testing.T) {
 		t.Fatalf("got backups %q: %v", backups, err)
 	}
 	verify := "migrate kraft verify " + backups[0] + at
-	expect(t, 0, "configs were not compared", verify)
+	expect(t, 2, "configs were not compared", verify)
+	expect(t, 0, "configs were not compared", verify+" --allow settings")
 	expect(t, 1, "is not the output of", verify+" --plan "+standby.PropertiesFile())
 	verify += " --plan " + plan
 	expect(t, 0, "configs match", verify)

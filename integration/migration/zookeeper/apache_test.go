@@ -187,7 +187,7 @@ func (m *kraftMigration) plan(c *Cluster) {
 // verify checks that the running controllers have all the metadata in a stopped controller's directory, and the configs in the plan.
 func (m *kraftMigration) verify(stopped string) {
 	m.t.Helper()
-	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--bootstrap-controller", m.addresses()}
+	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--allow", "setting-withheld", "--bootstrap-controller", m.addresses()}
 	if m.security.files != nil {
 		args = append(args, "--command-config", m.security.files[1])
 	}

@@ -332,9 +332,9 @@ func runVerify(ctx context.Context, t *testing.T, c *Cluster, args ...string) {
 	}
 	var got mirror.Comparison
 	kvorum(ctx, t, 0, &got, append([]string{"migrate", "verify", "--zookeeper", c.Connect, "--password-encoder-secret-file", secret, "-o",
-		"json"}, args...)...)
+		"json", "--allow", "setting-withheld"}, args...)...)
 	t.Logf("%d items were compared at offset %d", got.Items, got.Offset)
-	if !got.Equal() || got.Items < 60 {
+	if len(got.Differences) > 0 || got.Items < 60 {
 		t.Errorf("%+v", got)
 	}
 }

@@ -30,6 +30,8 @@ var toolCommands = []struct {
 // electable matches the parts of a kafka-topics line that an election changes: the leader, and everything after the replicas.
 var electable = regexp.MustCompile(`\tLeader: \S+\t(Replicas: \S+).*`)
 
+const unlimitedAhead = "message.timestamp.after.max.ms=9223372036854775807"
+
 // printed returns the output of toolCommands. If controller is set, it lists the ACLs through that controller, because kvorum's brokers in these
 // tests have no authorizer to query.
 func (c *Cluster) printed(ctx context.Context, t *testing.T, d *peer.Driver, controller string) description {
@@ -45,6 +47,8 @@ func (c *Cluster) printed(ctx context.Context, t *testing.T, d *peer.Driver, con
 			t.Fatalf("%s %s: %v %v", q.tool, q.args, result, err)
 		}
 		text := electable.ReplaceAllString(result.Stdout, "\t$1")
+		// The plan moves this default of Kafka 3 into the brokers' config files, so kafka-topics starts to list the unchanged value.
+		text = strings.NewReplacer(unlimitedAhead+",", "", ","+unlimitedAhead, "").Replace(text)
 		if q.tool == peer.ACLs {
 			text = printed.Resources(text)
 		}

@@ -135,11 +135,11 @@ func kRaftVerifyCommand() *cobra.Command {
 			"or kvorum. The command changes nothing. Secrets are compared but not shown.\n\n" +
 			"A leader or ISR may differ only if the partition epoch has increased. Administrative changes\n" +
 			"since the migration count as differences, so run this command before you make any.\n\n" +
-			"With --plan, it also compares each controller's configs with the old controllers' configs, such as\n" +
-			"default.replication.factor, and a difference that is not listed in --allow fails the command.\n\n" +
+			"It also compares each controller's configs, such as default.replication.factor, with the old\n" +
+			"controllers' configs in --plan. To compare only the metadata, pass --allow settings instead.\n\n" +
 			"Exits with status 2 if an item is missing, added or different, or if an epoch or ID has decreased.",
 		Example: "  kvorum migrate kraft verify /old/controller-1 --plan plan.json --bootstrap-controller c1:9093,c2:9093,c3:9093\n" +
-			"  kvorum migrate kraft verify /old/controller-1 --bootstrap-controller c1:9093 --command-config controller.properties",
+			"  kvorum migrate kraft verify /old/controller-1 --allow settings --bootstrap-controller c1:9093 --command-config controller.properties",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w, err := from.RoutesFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
@@ -154,8 +154,8 @@ func kRaftVerifyCommand() *cobra.Command {
 			}
 			stop := showWork(cmd, "reading both sides")
 			c, err := k.Verify(cmd.Context(), args[0])
-			if err == nil && plan != nil {
-				c.Settings, err = k.VerifySettings(cmd.Context(), plan)
+			if err == nil {
+				c.Settings, err = verifyKRaftSettings(cmd.Context(), &k, plan, c.BeforeEnd.Offset)
 			}
 			stop()
 			if err != nil {
@@ -195,7 +195,7 @@ func printKRaftComparison(cmd *cobra.Command, out *output.Printer, c *kraft.Comp
 	if len(c.Differences) == 0 {
 		output.Fprintln(w, "no items are missing or different")
 	}
-	printSettings(w, c.Settings, "--plan")
+	printSettings(w, c.Settings)
 	return nil
 }
 

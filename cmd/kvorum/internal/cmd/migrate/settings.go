@@ -1,16 +1,20 @@
 package migrate
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/kafka"
 	"kvorum/migration"
 	"kvorum/migration/kraft"
+	"kvorum/migration/settings"
 )
 
 const allowSettingsUsage = "comma-separated names of config checks to ignore, such as setting:num.partitions"
@@ -32,12 +36,25 @@ func readKRaftPlan(path string) (*kraft.Plan, error) {
 	return &plan, nil
 }
 
-// printSettings prints the result of comparing the controllers' configs. findings is nil if they were not compared, which needs the named input.
-func printSettings(w io.Writer, findings []migration.Finding, needs string) {
+// verifyKRaftSettings compares the controllers' configs with plan, which may be nil. lastOffset is where the old controllers' log ends.
+func verifyKRaftSettings(ctx context.Context, k *admin.KRaft, plan *kraft.Plan, lastOffset kafka.Offset) ([]migration.Finding, error) {
+	problem := "only a saved plan has the old controllers' configs"
+	if plan != nil {
+		if plan.Offset <= lastOffset {
+			return k.VerifySettings(ctx, plan)
+		}
+		problem = fmt.Sprintf("the plan was created at offset %d, after the old controllers' log ended at offset %d", plan.Offset, lastOffset)
+	}
+	return []migration.Finding{{Check: settings.CheckComplete, Severity: migration.Blocker, Text: "the controllers' configs were not compared: " + problem,
+		Do: "pass the JSON plan from before the migration with --plan, or compare only the metadata with --allow " + settings.CheckComplete}}, nil
+}
+
+// printSettings prints the result of comparing the controllers' configs. findings is nil if they were not compared.
+func printSettings(w io.Writer, findings []migration.Finding) {
 	output.Fprintln(w)
 	switch {
 	case findings == nil:
-		output.Fprintf(w, "the controllers' configs were not compared, which requires %s\n", needs)
+		output.Fprintln(w, "the controllers' configs were not compared, which requires running controllers")
 	case len(findings) == 0:
 		output.Fprintln(w, "the controllers' configs match")
 	default:
