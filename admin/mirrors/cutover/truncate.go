@@ -166,6 +166,9 @@ func lowerOffsets(ctx context.Context, c *conn.Cluster, truncated []Range, dryRu
 	if err != nil {
 		return nil, fmt.Errorf("list the groups whose offsets may lie beyond the truncation: %w", err)
 	}
+	if all, err = lowerShareOffsets(ctx, c, groups, truncated, dryRun); err != nil {
+		return all, err
+	}
 	fetched := c.Admin.FetchManyOffsets(ctx, groups.Groups()...)
 	for _, group := range slices.Sorted(maps.Keys(fetched)) {
 		if err := fetched[group].Err; err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // A share group has no committed offsets.
