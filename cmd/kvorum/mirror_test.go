@@ -109,6 +109,22 @@ func (s site) joinGroup(group, topic string) (leave func()) {
 	return client.Close
 }
 
+// startShareGroup creates a share group with a start offset in partition 0.
+func (s site) startShareGroup(group, topic string, offset int64) {
+	s.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.address))
+	if err == nil {
+		defer client.Close()
+		_, err = client.Request(s.t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
+		}}})
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.await(exit.OK, "group describe "+group, fmt.Sprint(topic, " 0 ", offset))
+}
+
 func TestMirrorMigration(t *testing.T) {
 	t.Parallel()
 	old, next := startSite(t, kvorumtest.Topic{Name: "orders", Partitions: 2}, kvorumtest.Topic{Name: "clicks"}), startSite(t)
@@ -122,6 +138,7 @@ func TestMirrorMigration(t *testing.T) {
 	next.expect(exit.Unhealthy, create, "missing-permission", "--force")
 	old.expect(exit.OK, "acl delete "+denyConfigs)
 	next.expect(exit.OK, create+" --dry-run --bandwidth 1MB", "orders 2 3", "2 topics, 3 partitions, 1 group", "--replicas sets", "would create")
+	next.expect(exit.OK, create+" --dry-run --groups billing,shipping --follow-log-start tmp", "instead of commas", "no mirrored topic", "NOT COPIED")
 	next.expect(exit.OK, "mirror list", "no mirrors found")
 	next.expect(exit.OK, create, "legacy: created")
 	next.expect(exit.Failure, create, "already exists")
@@ -138,7 +155,12 @@ func TestMirrorMigration(t *testing.T) {
 	next.expect(exit.OK, "mirror update legacy --topics orders|clicks|taken", "do not delete them")
 	next.await(exit.Unhealthy, "mirror status legacy", "State: incomplete", "topic-exists")
 	next.expect(exit.Unhealthy, "mirror verify legacy", "lacks source topics that its pattern selects: taken")
-	next.expect(exit.OK, "mirror update legacy --exclude-topics taken")
+	next.expect(exit.OK, "group reset-offsets local --topic taken:0 --to-offset 0 --execute")
+	old.expect(exit.OK, "group reset-offsets local --topic orders:0 --to-offset 0 --execute")
+	old.expect(exit.OK, "acl create --allow User:* --operation all group:local")
+	next.expect(exit.OK, "mirror update legacy --exclude-topics taken", `its own groups with those names: "local"`)
+	next.expect(exit.Unhealthy, "mirror verify legacy", `The ACLs of these groups are not copied: "local"`)
+	next.expect(exit.OK, "mirror update legacy --exclude-groups local")
 	next.expect(exit.OK, "mirror update legacy --bandwidth 8MiB", "legacy: updated")
 
 	// The source's retention overtakes a paused topic.
@@ -214,6 +236,7 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	// The old source continues on its own, and has a group that has consumed those records.
 	east.mustProduce("orders", "12345")
 	east.expect(exit.OK, "group reset-offsets billing --topic orders:0 --to-offset 8 --execute")
+	east.startShareGroup("workers", "orders", 7)
 	east.expect(exit.OK, "acl create --deny User:* --operation write topic:orders")
 	west.expect(exit.OK, "mirror reverse dr --dry-run", "orders-0 4-8 5", "create mirror dr", "delete the ACL")
 	east.expect(exit.OK, "mirror list", "no mirrors found")
@@ -231,6 +254,7 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	west.expect(exit.OK, "mirror reverse dr --yes", "orders-0 4-8 5", "billing orders-0 8 4", "dr: reversed")
 	east.expect(exit.OK, "partitions set-aside list", "orders-0 4-8")
 	east.expect(exit.OK, "group describe billing", "orders 0 4")
+	east.expect(exit.OK, "group describe workers", "orders 0 4")
 	west.expect(exit.OK, "mirror reverse dr", "dr: reversed")
 
 	// A planned swap returns the applications to the first cluster.

@@ -19,6 +19,10 @@ type GroupEntry struct {
 	Share bool   `json:"share,omitempty"`
 	// Owned is true if the destination's group is the mirror's copy. Only such a group receives configs and ACLs.
 	Owned bool `json:"owned,omitempty"`
+	// LocalOffsets is true if the destination's own group already had offsets in the mirror topics. The mirror does not overwrite them.
+	LocalOffsets bool `json:"local_offsets,omitempty"`
+	// AdoptedMs, in the entry with the empty name, is the latest Topic.SinceMs among the reversed topics whose groups have been examined.
+	AdoptedMs int64 `json:"adopted_ms,omitempty"`
 	// Configs is like Topic.Configs.
 	Configs map[string]string `json:"configs,omitempty"`
 	// ACLs holds a digest of each literal ACL that the mirror has derived from a wildcard or a prefix.

@@ -3,6 +3,7 @@ package syncer
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -29,9 +30,8 @@ func (p *pass) aclGroups(source, local []core.ACL) (owned []core.Resource) {
 		withheld[a.Name] = true
 	}
 	if len(withheld) > 0 {
-		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied, because the mirror does not own this cluster's groups with those "+
-			"names: %s. If they are the same applications, create the ACLs here. Otherwise, exclude the groups from the mirror.",
-			core.QuoteAll(slices.Collect(maps.Keys(withheld))))
+		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied: %s. In each case, %v.",
+			core.QuoteAll(slices.Collect(maps.Keys(withheld))), p.notOwned())
 	}
 	return owned
 }
@@ -50,6 +50,33 @@ func (p *pass) recordDerivedACLs(ctx context.Context, missing, source []core.ACL
 		}
 	}
 	return p.storeEntries(ctx, slices.Collect(maps.Values(updated)), nil)
+}
+
+// withdrawACLs deletes the derived ACLs of the groups that a local application has started to use. Once a topic is promoted, such an application may be
+// the migrated one, which needs the ACLs. They are then only reported.
+func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
+	var names []string
+	var updated []mirror.GroupEntry
+	for _, c := range copies {
+		if entry := p.entries[c.source.name]; c.local.Unrelated && len(entry.ACLs) > 0 {
+			entry.ACLs = nil
+			names, updated = append(names, entry.Name), append(updated, entry)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	for _, t := range p.syncer.view().state.Topics {
+		if t.Mirror == p.name && t.Phase != mirror.Mirroring {
+			p.findings.Add(mirror.ACLNotAtSource, "", "These groups have mirrored ACLs, and now also consume this cluster's own topics: %s. If they are not the "+
+				"migrated applications, delete the ACLs.", core.QuoteAll(names))
+			return nil
+		}
+	}
+	if err := p.deleteDerivedACLs(ctx, names); err != nil {
+		return fmt.Errorf("delete the copied ACLs of this cluster's own groups: %w", explainLocal(err))
+	}
+	return p.storeEntries(ctx, updated, nil)
 }
 
 // deleteDerivedACLs deletes the ACLs that the entries of the groups list.

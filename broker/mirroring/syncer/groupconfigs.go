@@ -22,10 +22,7 @@ import (
 // it logs each denial.
 const groupConfigsAge = time.Minute
 
-var (
-	errConfigsDenied = errors.New("the source does not allow DESCRIBE_CONFIGS on the group; grant it")
-	errLocalGroup    = errors.New("this cluster has its own group with that name; set the configs with `kvorum group config`, or delete the group here")
-)
+var errConfigsDenied = errors.New("the source does not allow DESCRIBE_CONFIGS on the group; grant it")
 
 // groupConfigs holds the configs that are set on a source group. values is nil if they are unknown, and err is why some or all cannot be copied.
 type groupConfigs struct {
@@ -63,7 +60,10 @@ func (p *pass) expireGroupConfigs(ctx context.Context, selects func(string) bool
 	*cache = groupConfigCache{readAt: p.started}
 	req := &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(image.ResourceGroup)}}
 	body, err := p.remote.doSince(ctx, req, req)
-	if errors.Is(err, link.ErrNoVersion) {
+	if err == nil {
+		err = errcode.Code(body.(*kmsg.ListConfigResourcesResponse).ErrorCode).Err()
+	}
+	if code := errcode.CodeOf(err); errors.Is(err, link.ErrNoVersion) || code == errcode.ClusterAuthorizationFailed || code == errcode.UnsupportedVersion {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("list the source's groups that have configs: %w", p.remote.cluster.Redact(err))
@@ -171,7 +171,7 @@ func (p *pass) copyGroupConfigs(ctx context.Context, copies []*groupCopy) error 
 		}
 		var err error
 		if changes := core.PlanGroupConfigs(g.configs.values, entry.Configs, localGroupConfigs(im, g.name)); len(changes) > 0 {
-			if err = errLocalGroup; c.owned {
+			if err = p.notOwned(); c.owned {
 				err = p.alterGroupConfigs(ctx, g.name, changes)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -26,14 +26,25 @@ func entriesOf(stored statetable.Contents[string, mirror.GroupEntry], name strin
 	return entries
 }
 
+// lastAdoption returns when a reversal last added one of the topics, or 0.
+func (p *pass) lastAdoption(topics []string) (ms int64) {
+	v := p.syncer.view()
+	for _, name := range topics {
+		if t, mirroring := v.mirroring(p.name, name); mirroring && t.Round > 0 {
+			ms = max(ms, t.SinceMs)
+		}
+	}
+	return ms
+}
+
 // loadEntries reads the mirror's group entries from the latest image.
 func (p *pass) loadEntries() {
 	p.storedGroups, _ = mirrorstate.Groups.Read(p.syncer.view().image, p.storedGroups)
 	p.entries = entriesOf(p.storedGroups, p.name, p.def.Mirror)
-	switch _, examined := p.entries[""]; {
-	case examined:
+	switch marker, examined := p.entries[""]; {
+	case examined && marker.AdoptedMs >= p.adoptedMs:
 		p.inheritance = core.InheritNone
-	case p.def.ReversalOf != 0:
+	case p.def.ReversalOf != 0 || p.adoptedMs != 0:
 		p.inheritance = core.InheritOriginals
 	default:
 		p.inheritance = core.InheritCopies
@@ -58,6 +69,7 @@ func (p *pass) storeEntries(ctx context.Context, store []mirror.GroupEntry, forg
 	defer cancel()
 	for _, r := range reports {
 		if _, err := p.sendReport(ctx, r); isUnknownField(err) {
+			p.oldController = true
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("report the source's groups to the controller: %w", err)
@@ -117,8 +129,8 @@ func (p *pass) recordGroups(ctx context.Context, copies []*groupCopy, complete b
 	for _, c := range copies {
 		old, recorded := p.entries[c.source.name]
 		switch {
-		case !c.source.hasState():
-			complete = complete && (c.source.err == nil || isDenied(c.source))
+		case !c.source.hasState() && (p.inheritance != core.InheritOriginals || !c.local.Mirrored):
+			complete = complete && (c.source.err == nil || isDenied(c.source) || c.localErr == nil && !c.local.Mirrored)
 		case c.localErr != nil:
 			complete = false
 		case !recorded && (room <= 0 || !core.Recordable(c.source.name)):
@@ -127,13 +139,13 @@ func (p *pass) recordGroups(ctx context.Context, copies []*groupCopy, complete b
 			if !recorded {
 				room--
 			}
-			if next := p.nextEntry(c, old); !recorded || next.Share != old.Share || next.Owned != old.Owned {
+			if next := p.nextEntry(c); !reflect.DeepEqual(next, old) {
 				store = append(store, next)
 			}
 		}
 	}
 	if complete && p.inheritance != core.InheritNone {
-		store = append(store, mirror.GroupEntry{})
+		store = append(store, mirror.GroupEntry{AdoptedMs: p.adoptedMs})
 	}
 	if len(unrecorded) > 0 {
 		p.findings.Add(mirror.LimitExceeded, "", "Only the offsets of these groups are copied, and only while the source lists them: %s. A mirror remembers "+
@@ -146,14 +158,33 @@ func (p *pass) recordGroups(ctx context.Context, copies []*groupCopy, complete b
 	return err
 }
 
-func (p *pass) nextEntry(c *groupCopy, e mirror.GroupEntry) mirror.GroupEntry {
+func (p *pass) nextEntry(c *groupCopy) mirror.GroupEntry {
+	old, recorded := p.entries[c.source.name]
+	e := p.inheritance.Claim(old, recorded, c.local)
 	e.Name, e.Share = c.source.name, c.source.share
-	if !e.Owned && p.inheritance.Owns(c.local) {
-		if e.Owned = true; p.inheritance == core.InheritOriginals { // The group's configs were copied to the source, which may have deleted some since.
-			e.Configs, _ = core.SupportedGroupConfigs(localGroupConfigs(p.syncer.view().image, e.Name))
-		}
+	if e.Owned && !old.Owned && p.inheritance == core.InheritOriginals { // The group's configs were copied to the source, which may have deleted some since.
+		e.Configs, _ = core.SupportedGroupConfigs(localGroupConfigs(p.syncer.view().image, e.Name))
 	}
 	return e
+}
+
+// notOwned explains why a group receives no configs or ACLs.
+func (p *pass) notOwned() error {
+	if p.oldController {
+		return errors.New("the active controller cannot store the groups of a mirror; upgrade the controllers")
+	}
+	return errors.New("this cluster has its own group with that name; configure it here if it is the same application, or else exclude it from the mirror")
+}
+
+// deselected returns the groups that have entries and that the patterns no longer select.
+func (p *pass) deselected() (copies []*groupCopy) {
+	selects := mirrorstate.Selector(p.def.Groups, p.def.ExcludeGroups)
+	for name, e := range p.entries {
+		if !selects(name) {
+			copies = append(copies, &groupCopy{source: &group{name: name}, destination: &group{name: name, share: e.Share}})
+		}
+	}
+	return copies
 }
 
 // assess decides what this pass may write to the group. storeErr is why its entry may be outdated.
@@ -164,6 +195,9 @@ func (c *groupCopy) assess(entry mirror.GroupEntry, storeErr error) {
 		err = cmp.Or(c.localErr, storeErr)
 	}
 	switch c.deferred = err != nil; {
+	case err == nil && entry.LocalOffsets:
+		c.needsOperator = true
+		c.status.Skipped = "this cluster's own group with that name has offsets in the mirror topics; delete them here, or exclude the group"
 	case err == nil || c.source.err != nil:
 	case c.local.Members: // The transactions of a member can keep the offsets from being read.
 		c.status.Skipped = core.HasMembers
@@ -172,15 +206,20 @@ func (c *groupCopy) assess(entry mirror.GroupEntry, storeErr error) {
 	}
 }
 
-// pruneEntries removes the entries of groups that are no longer selected, and disposes of the groups for which the source has nothing left.
-func (p *pass) pruneEntries(ctx context.Context, departed []*groupCopy) error {
-	forget := slices.DeleteFunc(slices.Collect(maps.Keys(p.entries)), mirrorstate.Selector(p.def.Groups, p.def.ExcludeGroups))
-	var released, stale []string
-	for _, c := range departed {
-		if c.localErr != nil {
+// pruneEntries disposes of the groups that are no longer selected, or for which the source has nothing left.
+func (p *pass) pruneEntries(ctx context.Context) error {
+	deselected := p.deselected()
+	p.readDestination(ctx, deselected)
+	idle := slices.Concat(p.departed, deselected)
+	if err := p.withdrawACLs(ctx, idle); err != nil {
+		return err
+	}
+	var forget, released, stale []string
+	for i, c := range idle {
+		if _, recorded := p.entries[c.source.name]; !recorded || c.localErr != nil {
 			continue
 		}
-		if c.local.Mirrored {
+		if c.local.Mirrored && i < len(p.departed) {
 			stale = append(stale, c.source.name)
 		}
 		switch core.Dispose(c.source.presence(), c.local, len(p.entries) >= mirror.MaxGroupEntries-1) {

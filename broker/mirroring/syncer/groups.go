@@ -106,6 +106,8 @@ type groupCopy struct {
 	status              mirror.Group
 	// incomplete is true if some offsets were not copied because of a failure.
 	incomplete bool
+	// needsOperator is true if some offsets are not copied until an operator intervenes.
+	needsOperator bool
 	// local describes the destination's group, and localErr is why that description may be incomplete.
 	local    core.Presence
 	localErr error
@@ -124,9 +126,10 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 		p.groups, p.copiedOffsets = []mirror.Group{}, true
 		return nil
 	}
+	p.adoptedMs = p.lastAdoption(topics)
 	if p.loadEntries(); p.def.Groups == "" {
 		p.groups, p.copiedOffsets, p.floors = []mirror.Group{}, true, core.Floors{}
-		return cmp.Or(p.pruneEntries(ctx, nil), p.recordGroups(ctx, nil, true))
+		return cmp.Or(p.pruneEntries(ctx), p.recordGroups(ctx, nil, true))
 	}
 	known, knownErr := p.knownGroups(ctx, topics)
 	// A periodic pass accepts the previous offset while a transaction is pending, because a busy application almost always has one.
@@ -151,7 +154,8 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	copies, departed := p.selectCopies(groups, confirmed)
 	all := slices.Concat(copies, departed)
 	p.readDestination(ctx, all)
-	err = cmp.Or(p.pruneEntries(ctx, departed), p.recordGroups(ctx, copies, listErr == nil))
+	p.departed = departed
+	err = cmp.Or(p.pruneEntries(ctx), p.withdrawACLs(ctx, copies), p.recordGroups(ctx, all, listErr == nil))
 	err = cmp.Or(err, p.copyOffsets(ctx, copies, confirmed), p.copyGroupConfigs(ctx, copies))
 	p.reportGroups(copies, listErr == nil)
 	complete := p.copiedOffsets
@@ -172,7 +176,7 @@ func (p *pass) reportGroups(copies []*groupCopy, listed bool) {
 	failed := map[string]string{}
 	for i, c := range copies {
 		p.groups[i], p.copiedOffsets = c.status, p.copiedOffsets && !c.incomplete
-		if c.incomplete && !isDenied(c.source) { // A denied group has its own finding.
+		if (c.incomplete || c.needsOperator) && !isDenied(c.source) { // A denied group has its own finding.
 			failed[c.status.Name] = c.status.Skipped
 		}
 	}
@@ -190,7 +194,7 @@ func topicsOf(groups []*group) []string {
 }
 
 // selectCopies removes the offsets of partitions that the confirmed topics do not have, and returns the groups that have something to copy or may
-// have. departed holds the other groups that have an entry.
+// have. departed holds the other groups that have an entry, or that a reversal may inherit.
 func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) (copies, departed []*groupCopy) {
 	partitions := make(map[string]int, len(confirmed))
 	for _, t := range confirmed {
@@ -210,8 +214,8 @@ func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) (copi
 		case len(g.offsets) > 0:
 		case hadOffsets:
 			continue
-		case g.hasState(), len(entry.Configs) > 0 && !g.elsewhere:
-		case recorded:
+		case g.hasState(), g.lacksConfigs(), len(entry.Configs) > 0 && !g.elsewhere:
+		case recorded, p.inheritance == core.InheritOriginals: // The application may not have started at the new source yet.
 			departed = append(departed, c)
 			continue
 		default:
@@ -224,7 +228,7 @@ func (p *pass) selectCopies(groups []*group, confirmed []core.SourceTopic) (copi
 
 // copyOffsets reads the high watermarks at the destination, and commits what has changed. The destination's groups must have been read before.
 func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []core.SourceTopic) error {
-	copies = slices.DeleteFunc(slices.Clone(copies), func(c *groupCopy) bool { return c.deferred || len(c.source.offsets) == 0 })
+	copies = slices.DeleteFunc(slices.Clone(copies), func(c *groupCopy) bool { return c.deferred || c.needsOperator || len(c.source.offsets) == 0 })
 	if len(copies) == 0 {
 		return nil
 	}
@@ -240,6 +244,7 @@ func (p *pass) copyOffsets(ctx context.Context, copies []*groupCopy, topics []co
 		plan := p.ledger.Plan(state, ends, refreshBefore)
 		ledgerMu.Unlock()
 		c.status.Clamped, c.status.Skipped, c.incomplete = plan.Clamped, cmp.Or(c.status.Skipped, plan.Skipped), c.incomplete || plan.Incomplete
+		c.needsOperator = plan.Unset
 		committed, err := p.commit(ctx, c.destination, plan.Commit)
 		if code := errcode.CodeOf(err); code == errcode.UnknownMemberID || code == errcode.NonEmptyGroup {
 			c.status.Skipped = core.HasMembers

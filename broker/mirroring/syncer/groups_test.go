@@ -138,7 +138,7 @@ func (c clusters) reportsDeniedConfigs(t *testing.T) {
 	c.source.createACLs(t, kadm.NewACLs().Allow("User:reader").Topics(name).Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral))
 	c.source.allowGroups(t, "User:reader", name, kadm.ACLPatternPrefixed)
 	c.source.commit(t, "denied-classic", name, 0)
-	c.source.setShareStart(t, "denied-share", name, 0)
+	c.source.setShareStart(t, "denied-share", name, -1)
 	settings := c.settings(name, "denied.*")
 	const want = "[group-configs-not-copied: group-configs-unread:]"
 	equal(t, "preflight", kinds(must(mirrors.Preflight(t.Context(), c.destination.admin, name, settings, as("reader"))).Findings), want)
@@ -146,6 +146,7 @@ func (c clusters) reportsDeniedConfigs(t *testing.T) {
 	eventually(t, "the copy", func() bool { return m.sync().OffsetsMs > 0 })
 	status := m.sync()
 	equal(t, "findings", kinds(status.Findings), want)
+	equal(t, "an unset start offset in an empty partition", c.destination.shareStart(t, "denied-share"), "0")
 	equal(t, "the classic group", status.Groups[0].Skipped, "")
 	contains(t, status.Groups[1].Skipped, "DESCRIBE_CONFIGS")
 }
@@ -162,17 +163,23 @@ func (c clusters) ownsGroups(t *testing.T) {
 	for _, group := range []string{name, "payroll", "pay-audit"} {
 		c.source.commit(t, group, name, 4)
 	}
-	for range 2 { // In the second pass, pay-audit has only offsets that the mirror has written.
+	for range 2 {
 		equal(t, "findings", kinds(m.sync().Findings), "[acl-not-copied: group-configs-not-copied:]")
 	}
 	equal(t, "ACLs", [][]string{c.destination.groupACLs(t, name), c.destination.groupACLs(t, "payroll"), c.destination.groupACLs(t, "pay-audit")},
 		"[[User:eve] [] []]")
+	equal(t, "offset of the local group", c.destination.committed(t, "pay-audit", name), "1 7 note")
 	equal(t, "configs of the local group", c.destination.groupConfigs(t, "payroll"), "[]")
 	contains(t, must(mirrors.Preflight(t.Context(), c.destination.admin, name, m.describe().Settings, nil)).NotCopied, `names: "pay-audit", "payroll"`)
 
 	must(c.destination.adm.DeleteGroup(t.Context(), "payroll"))
-	c.destination.allowGroups(t, "User:eve", "pay-audit", kadm.ACLPatternLiteral)
-	equal(t, "findings after the remedies", m.sync().Findings, "[]")
+	must(c.destination.adm.DeleteGroup(t.Context(), "pay-audit"))
+	equal(t, "findings after the deletions", m.sync().Findings, "[]")
+
+	c.destination.commit(t, "payroll", "salaries", 0)
+	equal(t, "findings after a local application has taken the name", kinds(m.sync().Findings), "[acl-not-copied:]")
+	equal(t, "ACLs of that application", c.destination.groupACLs(t, "payroll"), "[]")
+	c.destination.allowGroups(t, "User:eve", "payroll", kadm.ACLPatternLiteral)
 
 	c.destination.allowGroups(t, "User:local", name, kadm.ACLPatternLiteral)
 	must(c.source.adm.DeleteGroup(t.Context(), name))
@@ -225,6 +232,9 @@ func (c clusters) followsLogStart(t *testing.T) {
 	expect("the consumer group's offset", 2)
 	c.source.commit(t, name, name, 10)
 	expect("the share group's offset", 4)
+
+	must(c.source.adm.DeleteGroup(t.Context(), "purged-share"))
+	contains(t, m.sync().Findings, "share groups retain records here")
 
 	fault := c.source.Inject(kvorumtest.Fault{Error: kerr.UnknownServerError, Match: func(r kmsg.Request) bool {
 		req, ok := r.(*kmsg.OffsetFetchRequest)

@@ -50,6 +50,7 @@ func (p *pass) followLogStarts(ctx context.Context, planned map[kafka.TopicParti
 	if p.floors == nil || p.findings.Topics(mirror.MissingPermission, mirror.LimitExceeded)[""] {
 		return
 	}
+	p.reportAbandoned(planned)
 	v, byBroker := p.syncer.view(), map[kafka.Endpoint][]mirror.LogStart{}
 	for tp, start := range planned {
 		start.Offset = p.floors.Limit(tp, start.Offset)
@@ -75,6 +76,23 @@ func (p *pass) followLogStarts(ctx context.Context, planned map[kafka.TopicParti
 	})
 	if err != nil {
 		p.findings.Add(mirror.LogStartNotFollowed, "", "Some log start offsets could not be advanced: %s", source.Printable(err.Error(), maxErrorBytes))
+	}
+}
+
+// reportAbandoned names the share groups that retain records although the source no longer has the groups. Their start offsets never expire.
+func (p *pass) reportAbandoned(planned map[kafka.TopicPartition]mirror.LogStart) {
+	var names []string
+	for _, c := range p.departed {
+		for tp, o := range c.destination.offsets {
+			if start, ok := planned[tp]; ok && c.destination.share && o.Offset < start.Offset {
+				names = append(names, c.source.name)
+				break
+			}
+		}
+	}
+	if len(names) > 0 {
+		p.findings.Add(mirror.LogStartNotFollowed, "", "These share groups retain records here, but no longer exist at the source: %s. Delete them here.",
+			core.QuoteAll(names))
 	}
 }
 

@@ -47,6 +47,12 @@ type pass struct {
 	entries     map[string]mirror.GroupEntry
 	inheritance core.Inheritance
 	copies      []*groupCopy
+	// adoptedMs is when a reversal last added one of the topics, or 0.
+	adoptedMs int64
+	// oldController is true if the active controller does not support group entries.
+	oldController bool
+	// departed holds the groups for which the source has nothing left to copy.
+	departed []*groupCopy
 	// floors is nil unless the pass has read all mirrored groups in both clusters.
 	floors      core.Floors
 	localStarts map[kafka.TopicPartition]kafka.Offset

@@ -22,8 +22,8 @@ type Presence struct {
 	OwnConfigs bool
 }
 
-// Inheritance specifies which of the destination's existing groups a mirror takes for its own. Only a mirror's first pass inherits groups. A new
-// mirror has just created its topics then, so no local group can have offsets in them.
+// Inheritance specifies which of the destination's existing groups a mirror takes for its own. Only the first pass after a creation or a reversal
+// inherits groups. A new mirror has just created its topics then, so no local group can have offsets in them.
 type Inheritance uint8
 
 const (
@@ -44,6 +44,17 @@ func (i Inheritance) Owns(local Presence) bool {
 		return false
 	}
 	return i == InheritOriginals || !local.Members && !local.Consumed
+}
+
+// Claim returns a group's entry with the decision about its ownership. recorded is false if the entry is new.
+func (i Inheritance) Claim(e mirror.GroupEntry, recorded bool, local Presence) mirror.GroupEntry {
+	if recorded && i == InheritCopies { // The mirror may have written the offsets itself since it found that the group is local.
+		i = InheritNone
+	}
+	e.Owned = e.Owned || i.Owns(local)
+	found := !recorded && (i == InheritNone || local.Consumed)
+	e.LocalOffsets = (e.LocalOffsets || found) && local.Mirrored && !e.Owned && i != InheritOriginals
+	return e
 }
 
 // Recordable reports whether a group with this name can have an entry.

@@ -71,6 +71,8 @@ type GroupPlan struct {
 	Skipped string
 	// Incomplete is true if an offset could not be decided, and a later attempt may succeed.
 	Incomplete bool
+	// Unset is true if the source reports no start offset in a partition that has records.
+	Unset bool
 }
 
 // Plan decides which offsets to commit. ends holds the destination's high watermarks. They must have been read after the destination's offsets, so that
@@ -92,14 +94,12 @@ func (l Ledger) Plan(g GroupState, ends map[kafka.TopicPartition]kafka.Offset, r
 			unknown = append(unknown, tp)
 			continue
 		}
-		if from.Offset < 0 {
-			if end > 0 {
-				unset = append(unset, tp)
-			}
+		if from.Offset < 0 && end > 0 {
+			unset = append(unset, tp)
 			continue
 		}
 		end = max(end, min(g.Destination[tp].Offset, g.RecopyEnds[tp]))
-		target := Offset{Offset: min(from.Offset, end), Metadata: from.Metadata}
+		target := Offset{Offset: min(max(0, from.Offset), end), Metadata: from.Metadata} // A share group needs every record of a log that is still empty.
 		if from.Offset > end {
 			plan.Clamped++
 		}
@@ -120,6 +120,7 @@ func (l Ledger) Plan(g GroupState, ends map[kafka.TopicPartition]kafka.Offset, r
 		plan.Incomplete = true
 		plan.Skipped = fmt.Sprintf("the end offset of %s in this cluster is unknown", describePartitions(unknown))
 	case len(unset) > 0:
+		plan.Unset = true
 		plan.Skipped = fmt.Sprintf("the source reports no start offset in %s, so the share group could skip records; set one at the source",
 			describePartitions(unset))
 	case len(ahead) > 0:

@@ -58,5 +58,5 @@ func TestPlanOffsets(t *testing.T) {
 
 func TestPlanWaitsForThePartition(t *testing.T) {
 	plan := Ledger{}.Plan(GroupState{Source: Offsets{{Topic: "t", Partition: 3}: {}}}, nil, time.Time{})
-	equal(t, "plan", plan, "{map[] 0 the end offset of t-3 in this cluster is unknown true}")
+	equal(t, "plan", plan, "{map[] 0 the end offset of t-3 in this cluster is unknown true false}")
 }

@@ -96,10 +96,11 @@ func (s *Scope) NotCopied() []string {
 	if s.Groups == "" {
 		return append(all, "The offsets and configs of all groups (see --groups)")
 	}
-	all = append(all, "Groups that the source never lists to the mirror's principal, unless --groups names them")
+	all = append(all, "Groups that the source never lists to the mirror's principal, unless --groups names them",
+		"The configs of groups that have never run, unless --groups names them or the principal has DESCRIBE_CONFIGS on the cluster")
 	selectsGroup := mirrorstate.Selector(s.Groups, s.ExcludeGroups)
 	add("These groups, which are not selected: %s", matching(s.SourceGroups, func(name string) bool { return !selectsGroup(name) }))
 	add("Delivery counts, and acknowledgements beyond the start offsets, of these share groups: %s", s.ShareGroups)
-	add("The configs and ACLs of these groups, because this cluster has its own groups with those names: %s", s.LocalGroups)
+	add("Configs, ACLs and conflicting offsets of these groups, because this cluster has its own groups with those names: %s", s.LocalGroups)
 	return all
 }

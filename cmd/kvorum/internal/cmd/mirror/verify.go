@@ -26,6 +26,8 @@ type verified struct {
 	Partitions []verify.Partition `json:"partitions"`
 	// MissingTopics lists the source topics that the pattern selects and the mirror could not create.
 	MissingTopics []string `json:"missing_topics,omitempty"`
+	// NotCopied describes the group offsets, configs and ACLs that the latest synchronization has not copied.
+	NotCopied []string `json:"not_copied,omitempty"`
 }
 
 func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -42,8 +44,8 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"and the command compares the latest committed values of their keys instead. DELETED offsets are\n" +
 			"deleted or expired at the source. UNMIRRORED offsets are beyond the mirrored log.\n\n" +
 			"The exit status is 2 if the clusters differ, if a promoted or stopped partition has unmirrored\n" +
-			"offsets, or if a selected source topic is not mirrored. It is 1 if a partition could not be read, or\n" +
-			"if there are records but none could be compared.",
+			"offsets, or if a selected topic, group or ACL is not copied. It is 1 if a partition could not be\n" +
+			"read, or if there are records but none could be compared.",
 		Example: "  kvorum mirror verify legacy --source-config old.properties\n  kvorum mirror verify dr --source-profile east --topics orders -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
@@ -64,7 +66,7 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				v := verified{Mirror: m.Name, Partitions: partitions}
 				if len(selected) == 0 {
-					v.MissingTopics = missingTopics(m)
+					v.MissingTopics, v.NotCopied = missingTopics(m), notCopied(m)
 				}
 				return printVerified(cmd, &out, v)
 			})
@@ -88,6 +90,19 @@ func missingTopics(m *mirrors.Mirror) (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
+// notCopied relies on the findings, because the offsets of a running group always differ between the clusters.
+func notCopied(m *mirrors.Mirror) (messages []string) {
+	if m.Sync == nil {
+		return nil
+	}
+	for _, f := range m.Sync.Findings {
+		if f.Kind.Incomplete() && !m.Lacks(f) {
+			messages = append(messages, f.Message)
+		}
+	}
+	return messages
+}
+
 // verdict returns an error unless the comparison shows that the mirror is intact.
 func (v *verified) verdict() error {
 	lost := slices.IndexFunc(v.Partitions, func(p verify.Partition) bool { return p.Final && p.Unmirrored > 0 })
@@ -104,6 +119,8 @@ func (v *verified) verdict() error {
 			v.Mirror, output.AbbreviateList(v.MissingTopics)))
 	case v.Failed > 0:
 		return fmt.Errorf("the comparison of mirror %s is incomplete: %s could not be compared", v.Mirror, output.PartitionCount(v.Failed))
+	case len(v.NotCopied) > 0:
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s is incomplete: %s `kvorum mirror status %[1]s` shows all findings", v.Mirror, v.NotCopied[0]))
 	case v.Identical == 0 && v.Compacted+v.Deleted+v.Unmirrored > 0:
 		return fmt.Errorf("no record of mirror %s could be compared, because none exists in both clusters; run `kvorum mirror status %[1]s`", v.Mirror)
 	}
