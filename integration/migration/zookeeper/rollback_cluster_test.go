@@ -14,10 +14,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testseeds"
 	"kvorum/internal/testterminal"
+	"kvorum/internal/testtier"
+	"kvorum/migration"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
@@ -159,61 +163,144 @@ type rollbackRun struct {
 	c       *Cluster
 	z       *zk.Client
 	created []string // topics created before, during and after the rollback
+
+	history *history
+	writer  *writer
+	relay   *relay            // between the controllers and ZooKeeper
+	planned map[string]string // the controllers' configs
 }
 
-// rollbackPhases lists the migration phases to roll back from. Each function brings the cluster to its phase.
-var rollbackPhases = []struct {
-	name string
-	to   func(b *rollbackRun)
-}{
-	{"in dual write", func(b *rollbackRun) {
-		b.raiseEpoch()
-		b.dualWrite()
-		if p := b.status("dual write", inState(driver.DualWrite)); p.ControllerEpoch < 5 { // the epoch started at 1
-			b.t.Errorf("the controller epoch after four kills is %d, want at least 5", p.ControllerEpoch)
+// startRollbackRun starts a cluster with a history, a producer, and controllers that wait for the start command.
+func startRollbackRun(t *testing.T, seed uint64) *rollbackRun {
+	t.Helper()
+	ctx, h := t.Context(), startWithHistory(t, seed)
+	b := &rollbackRun{commands: commands{ctx: ctx, t: t}, c: h.c, z: h.raw.open(ctx, t), history: h, relay: startRelay(t, h.c.ZooKeeper.Address)}
+	for _, topic := range []string{"load", "doomed"} {
+		createTopic(ctx, t, h.connect(), topic)
+	}
+	b.writer = startWriter(t, b.c, "load")
+	b.startControllers("command")
+	return b
+}
+
+// startControllers formats and starts controllers with the configs that the plan prints.
+func (b *rollbackRun) startControllers(start string) {
+	b.t.Helper()
+	if b.planned == nil {
+		var plan struct{ Steps []migration.Step }
+		kvorum(b.ctx, b.t, 0, &plan, "migrate", "plan", "--zookeeper-config", b.c.Brokers[0].PropertiesFile(), "-o", "json")
+		b.planned = map[string]string{}
+		for _, line := range plan.Steps[1].Nodes[0].Add {
+			name, value, _ := strings.Cut(line, "=")
+			if b.planned[name] = value; strings.HasPrefix(value, "(") { // The brokers do not report secrets.
+				b.planned[name] = b.c.Brokers[0].Properties[name]
+			}
 		}
-	}},
-	{"before a broker was restarted", func(b *rollbackRun) { b.status("the controllers to wait for brokers", inState(driver.WaitForBrokers)) }},
-	{"while waiting for a broker", func(b *rollbackRun) {
-		b.c.Migrate(b.ctx, b.t, b.q, 0)
-		b.c.Migrate(b.ctx, b.t, b.q, 1)
-		b.status("two brokers to register", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 2 && len(p.AwaitedBrokers) == 1 })
-	}},
-	{"with a broker in KRaft mode", func(b *rollbackRun) {
-		b.dualWrite()
-		b.c.inKRaftMode(b.ctx, b.t, 2)
-		b.mustFail("brokers [3] are in KRaft mode", "rollback", "--execute")
-		b.c.Migrate(b.ctx, b.t, b.q, 2)
-		b.status("no broker to be in KRaft mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 3 && inState(driver.DualWrite)(p) })
-	}},
-	{"after the migration stopped", func(b *rollbackRun) {
+	}
+	b.planned["kvorum.migration.start"], b.planned["zookeeper.connect"] = start, b.relay.address+"/kafka"
+	b.q = b.c.Controllers(b.ctx, b.t, 3, b.planned)
+}
+
+// TestRollbackToZooKeeper rolls back from dual write, on three Kafka 3.9.2 brokers with a history and under load. After a restart of every broker, the
+// records, offsets and settings must be unchanged. The test then verifies a second migration with reformatted controllers.
+func TestRollbackToZooKeeper(t *testing.T) {
+	seed, _ := testseeds.Range(t, 1)
+	b := startRollbackRun(t, seed)
+	b.raiseEpoch()
+	b.register()
+	b.dualWrite()
+	if p := b.status("dual write", inState(driver.DualWrite)); p.ControllerEpoch < 5 { // the epoch started at 1
+		t.Errorf("the controller epoch after four kills is %d, want at least 5", p.ControllerEpoch)
+	}
+	b.rollBack()
+	b.restartBrokers(0)
+	b.history.completeReassignments()
+	b.remigrate(b.history.connect())
+	t.Logf("longest producer gap %v", b.writer.gap())
+	b.writer.check(b.ctx, t, b.c, "load")
+}
+
+// TestRollbackFromOtherPhases is like TestRollbackToZooKeeper for the phases before and after dual write. All attempts use one cluster, so each one adds
+// to the history of the next. The restart after a rollback also registers the brokers with the controllers of the next attempt.
+func TestRollbackFromOtherPhases(t *testing.T) {
+	testtier.Soak(t)
+	seed, _ := testseeds.Range(t, 1)
+	b := startRollbackRun(t, seed+1)
+	for i, phase := range rollbackPhases {
+		if i > 0 {
+			b.startControllers("command")
+			b.restartBrokers(phase.registered)
+		}
+		t.Logf("phase: %s", phase.name)
+		b.status("the brokers to register", func(p *progress.Progress) bool {
+			return len(p.ZooKeeperMode) == phase.registered && (inState(driver.WaitForStart)(p) || phase.registered < 3 && inState(driver.WaitForBrokers)(p))
+		})
+		phase.run(b)
+	}
+	b.history.check()
+	b.history.completeReassignments()
+	b.writer.check(b.ctx, t, b.c, "load")
+}
+
+// rollbackPhases lists migration phases. Each function brings the cluster to its phase, and returns it to ZooKeeper.
+var rollbackPhases = []struct {
+	name       string
+	registered int // number of brokers that start in migration mode
+	run        func(b *rollbackRun)
+}{
+	{"no broker registered", 0, (*rollbackRun).rollBack},
+	{"waiting for a broker", 2, (*rollbackRun).rollBack},
+	{"waiting for the start", 3, (*rollbackRun).rollBack},
+	{"copying", 3, (*rollbackRun).rollBackTheCopy},
+	{"stopped", 3, func(b *rollbackRun) {
 		b.dualWrite()
 		if _, err := b.z.Claim(b.ctx, zk.Claim{ID: 3009, Epoch: 1000}); err != nil {
 			b.t.Fatal(err)
 		}
-		if _, err := kadm.NewClient(b.c.Client(b.t)).CreateTopic(b.ctx, 1, 3, nil, "unwritten"); err != nil {
-			b.t.Fatal(err)
-		}
+		b.history.topic("unwritten", []int32{1, 2, 3})
+		b.created = append(b.created, "unwritten")
 		b.status("the migration to stop", inState(driver.Stopped))
 		b.mustFail("another controller has claimed ZooKeeper", "status")
+		b.rollBack()
+	}},
+	{"brokers in KRaft mode", 3, func(b *rollbackRun) {
+		b.dualWrite()
+		b.kraftMode()
+		for i := range b.c.Brokers {
+			b.mustFail("3] are in KRaft mode", "rollback", "--execute")
+			b.c.Migrate(b.ctx, b.t, b.q, i)
+		}
+		b.status("no broker to be in KRaft mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 3 && inState(driver.DualWrite)(p) })
+		b.rollBack()
+	}},
+	{"finalized", 3, func(b *rollbackRun) {
+		b.dualWrite()
+		b.kraftMode()
+		b.finalize()
+		b.restore()
 	}},
 }
 
-// dualWrite restarts all brokers with the migration configs, and starts the migration with `kvorum migrate start`.
-func (b *rollbackRun) dualWrite() {
+// startCommand returns the arguments of `kvorum migrate start`.
+func (b *rollbackRun) startCommand() []string {
+	return []string{"start", "--execute", "--allow", "setting-withheld", "--zookeeper-config", b.c.Brokers[0].PropertiesFile()}
+}
+
+// register restarts all brokers with the migration configs.
+func (b *rollbackRun) register() {
 	b.t.Helper()
-	secret := filepath.Join(b.t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
-		b.t.Fatal(err)
-	}
-	start := []string{"start", "--execute", "--password-encoder-secret-file", secret}
 	for i := range b.c.Brokers {
 		if i == 2 {
-			b.mustFail("brokers [3] have not registered", start...)
+			b.mustFail("brokers [3] have not registered", b.startCommand()...)
 		}
 		b.c.Migrate(b.ctx, b.t, b.q, i)
 	}
 	b.status("all brokers to register", inState(driver.WaitForStart))
+}
+
+// dualWrite starts the migration with `kvorum migrate start`, and then makes generated changes.
+func (b *rollbackRun) dualWrite() {
+	b.t.Helper()
 	active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
 	active.Kill()
 	b.status("all brokers to be registered with the new active controller", inState(driver.WaitForStart))
@@ -221,54 +308,38 @@ func (b *rollbackRun) dualWrite() {
 		b.t.Errorf("ZooKeeper was claimed before the start command: %v", err)
 	}
 	cluster.StartReady(b.ctx, b.t, active)
-	b.t.Logf("start: %s", b.must(start...))
+	b.t.Logf("start: %s", b.must(b.startCommand()...))
 	b.status("dual write", inState(driver.DualWrite))
-}
-
-// TestRollbackToZooKeeper rolls back a migration of three Kafka 3.9.2 brokers under load, with `kvorum migrate rollback`. The ZooKeeper-mode controller then
-// creates one topic and deletes another, and the test verifies a second migration with reformatted controllers.
-//
-// By default, the test rolls back from dual write only. With KVORUM_ROLLBACKS=all, it rolls back from every phase, finalizes the second migration,
-// and then restores ZooKeeper.
-func TestRollbackToZooKeeper(t *testing.T) {
-	for _, phase := range rollbackPhases {
-		t.Run(strings.ReplaceAll(phase.name, " ", "-"), func(t *testing.T) {
-			ctx := t.Context()
-			c := StartWith(ctx, t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
-				"min.insync.replicas": "2"})
-			c.Fill(ctx, t, 6)
-			adm := kadm.NewClient(c.Client(t))
-			for _, topic := range []string{"load", "doomed"} {
-				createTopic(ctx, t, adm, topic)
-			}
-			z, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(z.Close)
-			w := startWriter(t, c, "load")
-			q := c.Controllers(ctx, t, 3, map[string]string{"kvorum.migration.start": "command"})
-			b := &rollbackRun{commands: commands{ctx, t, q}, c: c, z: z}
-			phase.to(b)
-			t.Logf("%s: longest producer gap so far %v", phase.name, w.gap())
-			b.rollBack()
-			t.Logf("rolled back: longest producer gap %v", w.gap())
-			b.remigrate(adm)
-			t.Logf("migrated again: longest producer gap %v", w.gap())
-			if allPhases() {
-				b.finish()
-				t.Logf("finalized: longest producer gap %v", w.gap())
-			}
-			w.check(ctx, t, c, "load")
+	// A broker that has not yet received a request from the new controller rejects config changes.
+	topic := fmt.Sprint("in-dual-write-", len(b.created))
+	createTopic(b.ctx, b.t, b.history.connect(), topic)
+	b.created = append(b.created, topic)
+	for _, n := range b.c.Brokers {
+		send := sender(b.t, cluster.NewClient(b.t, kgo.SeedBrokers(n.Listener)).SeedBrokers()[0])
+		waitUntil(b.t, "the broker to know the new controller", func() bool {
+			req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+			return send(req).(*kmsg.MetadataResponse).Topics[0].ErrorCode == 0
 		})
-		if !allPhases() {
-			return
-		}
 	}
+	b.history.change(false)
+	b.verify()
 }
 
-// allPhases reports whether to roll back from every phase and to finalize the second migration.
-func allPhases() bool { return os.Getenv("KVORUM_ROLLBACKS") == "all" }
+// rollBackTheCopy requests the rollback after the claim, while a slow ZooKeeper prolongs the metadata copy.
+func (b *rollbackRun) rollBackTheCopy() {
+	defer b.relay.slow(0)
+	b.relay.slow(100 * time.Millisecond)
+	var start sync.WaitGroup
+	defer start.Wait()
+	start.Go(func() {
+		out, err := b.migrate(b.startCommand()...) // It fails if the rollback precedes dual write.
+		b.t.Logf("start: %v: %s", err, out)
+	})
+	newKiller(b.t, b.q).inState(driver.Copying)
+	b.t.Logf("rollback: %s", b.must("rollback", "--execute"))
+	checkRolledBack(b.ctx, b.t, b.z)
+	b.stopControllers()
+}
 
 // dualWriteDespite brings the cluster to dual write, and kills the active controller as it enters each of the given states.
 func (b *rollbackRun) dualWriteDespite(states ...driver.State) {
@@ -290,21 +361,35 @@ func (b *rollbackRun) rollBack() {
 	if out := b.must("rollback"); !strings.Contains(out, "No changes made") {
 		b.t.Errorf("unexpected output from a rollback dry run: %s", out)
 	}
-	m := startTopicCreator(b.t, b.c, "made-")
+	m := startTopicCreator(b.t, b.c, fmt.Sprint("created-", len(b.created), "-"))
 	m.count(b.t, 3)
 	b.t.Logf("rollback: %s", b.must("rollback", "--execute"))
 	checkRolledBack(b.ctx, b.t, b.z)
 	m.count(b.t, m.count(b.t, 0)+3)
 	b.t.Logf("longest time without a controller %v, %d topics created around the rollback", m.end(), len(m.created))
+	b.created = append(b.created, m.created...)
+	b.stopControllers()
+}
+
+func (b *rollbackRun) stopControllers() {
 	for _, n := range b.q.Controllers {
 		n.Stop(b.t)
 	}
-	if b.created = m.created; !allPhases() {
-		return
-	}
+}
+
+// restartBrokers restarts every broker in ZooKeeper mode, the first few with the migration configs, and compares the cluster with its history.
+func (b *rollbackRun) restartBrokers(migrating int) {
+	b.t.Helper()
 	for i := range b.c.Brokers {
+		if i < migrating {
+			b.c.Migrate(b.ctx, b.t, b.q, i)
+			continue
+		}
 		b.c.inZooKeeperMode(b.ctx, b.t, i)
+		b.c.awaitInSync(b.ctx, b.t)
 	}
+	awaitTopics(b.ctx, b.t, b.history.connect(), b.created)
+	b.history.check()
 }
 
 // remigrate has the ZooKeeper-mode controller create and delete a topic, and then migrates again while active controllers are killed.
@@ -318,7 +403,7 @@ func (b *rollbackRun) remigrate(adm *kadm.Client) {
 	}
 	waitUntil(b.t, "the topic to be deleted", gone)
 	b.checkElections(adm)
-	b.q = b.c.Controllers(b.ctx, b.t, 3, nil)
+	b.startControllers("automatic")
 	b.dualWriteDespite(driver.Copying, driver.Syncing, driver.DualWrite)
 	waitUntil(b.t, "the topics after the second migration", func() bool {
 		topics, err := adm.ListTopics(b.ctx)
@@ -359,13 +444,20 @@ func (b *rollbackRun) raiseEpoch() {
 	}
 }
 
-// finish restarts the brokers in KRaft mode, finalizes the second migration, and then calls restore.
-func (b *rollbackRun) finish() {
+// kraftMode restarts the brokers in KRaft mode, in which they describe the metadata log instead of ZooKeeper.
+func (b *rollbackRun) kraftMode() {
 	b.t.Helper()
 	for i := range b.c.Brokers {
 		b.c.inKRaftMode(b.ctx, b.t, i)
 	}
 	b.status("KRaft mode", func(p *progress.Progress) bool { return len(p.KRaftMode) == 3 && inState(driver.DualWrite)(p) })
+	b.history.connect()
+	b.history.checkEntities()
+}
+
+// finalize finalizes the migration, after which a rollback must fail.
+func (b *rollbackRun) finalize() {
+	b.t.Helper()
 	backup := filepath.Join(b.t.TempDir(), "kept.jsonl")
 	if out := b.must("finalize", "--dry-run", "--export", backup, "-o", "json"); !strings.Contains(out, `"dry_run": true`) {
 		b.t.Errorf("unexpected output of the dry run: %s", out)
@@ -376,7 +468,6 @@ func (b *rollbackRun) finish() {
 		b.t.Errorf("unexpected ZooKeeper backup: %v, %v", info, err)
 	}
 	b.mustFail("finalized", "rollback", "--execute")
-	b.restore()
 }
 
 // restore returns to ZooKeeper after finalization. It creates a topic that is not written to ZooKeeper, replaces one broker with kvorum, stops the
@@ -420,7 +511,7 @@ func (b *rollbackRun) restore() {
 		n.WaitReady(b.ctx, b.t)
 	}
 	inSync(b.ctx, b.t, adm)
-	awaitTopics(b.ctx, b.t, adm, []string{"after-the-end", "between"})
+	awaitTopics(b.ctx, b.t, adm, append(b.created, "after-the-end"))
 	createTopic(b.ctx, b.t, adm, "by-the-brokers-again")
 	inZooKeeper(b.ctx, b.t, b.z, "by-the-brokers-again")
 }

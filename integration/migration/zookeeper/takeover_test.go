@@ -37,6 +37,9 @@ func inSync(ctx context.Context, t testing.TB, adm *kadm.Client) {
 		topics, err := adm.ListTopicsWithInternal(ctx)
 		out := ""
 		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Topic == movingTopic && len(p.Replicas) == 3 {
+				p.ISR = append(p.ISR, 3) // A throttle keeps the new replica out of the ISR.
+			}
 			if len(p.ISR) < len(p.Replicas) || p.Leader < 0 {
 				out = fmt.Sprintf("%s-%d has leader %d and ISR %v of %v", p.Topic, p.Partition, p.Leader, p.ISR, p.Replicas)
 			}
