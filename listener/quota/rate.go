@@ -118,6 +118,7 @@ type bucket struct {
 
 // refill adds the tokens accrued up to nowMs and returns the balance.
 func (b *bucket) refill(w Window, bound float64, nowMs int64) float64 {
+	bound = min(bound, math.MaxFloat64) // An infinite rate times an interval of 0 would make the balance NaN forever.
 	burst := bound * float64(w.Samples) * w.Length.Seconds()
 	b.tokens = min(burst, b.tokens+bound*float64(max(nowMs-b.updatedMs, 0))/1000)
 	b.updatedMs = max(nowMs, b.updatedMs)
