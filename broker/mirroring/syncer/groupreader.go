@@ -57,6 +57,8 @@ type group struct {
 	// guessed is true if the group may not be meant for the mirror, so that the source's denial is not a failure.
 	guessed bool
 	offsets core.Offsets
+	// drained lists the partitions in which a share group has a lag of 0.
+	drained []kafka.TopicPartition
 	// elsewhere is true if the group has offsets that are not retained, and unrelated is true if some of them are not in offsetReader.related either.
 	elsewhere, unrelated bool
 	// err is why the offsets are unknown or incomplete.

@@ -145,6 +145,7 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	if err != nil {
 		return err
 	}
+	listErr = cmp.Or(listErr, p.advanceDrained(ctx, groups, confirmed, reader))
 	floors := core.Floors{}
 	for _, g := range groups {
 		floors.Add(g.offsets)

@@ -84,6 +84,9 @@ func newMigration(t *testing.T, source, destination *site) *migration {
 	source.createTopic(sessionsTopic, loadedPartitions, map[string]string{"cleanup.policy": "compact", "segment.ms": "1000"})
 	m.fillCompacted()
 	m.fillTiered()
+	if source.zooKeeper == nil {
+		m.startShareGroups()
+	}
 	return m
 }
 
@@ -129,7 +132,7 @@ func (m *migration) fillTiered() {
 }
 
 func (m *migration) pattern() string {
-	return strings.Join([]string{eventsTopic, paymentsTopic, profilesTopic, sessionsTopic, archiveTopic, wordCountTopics}, "|")
+	return strings.Join([]string{eventsTopic, paymentsTopic, profilesTopic, sessionsTopic, archiveTopic, jobsTopic, wordCountTopics}, "|")
 }
 
 // grantWhatThePreflightLists gives the mirror's principal a consumer's ACLs, and then the only other ACL that it needs.
@@ -238,6 +241,9 @@ func (m *migration) finish() {
 	m.expect(0, "verify", m.credentials())
 	m.compareLatestValues()
 	m.group.consume(m.destination)
+	if m.source.zooKeeper == nil {
+		m.continueShareGroups()
+	}
 	collisions.check()
 }
 

@@ -38,6 +38,8 @@ func apacheProperties(t *testing.T, kit *peer.Kit, brokers int) map[string]strin
 		p[name] = fmt.Sprint(brokers)
 	}
 	p["transaction.state.log.min.isr"] = "1"
+	p["share.coordinator.state.topic.replication.factor"] = fmt.Sprint(brokers)
+	p["share.coordinator.state.topic.min.isr"], p["share.coordinator.state.topic.num.partitions"] = "1", "1"
 	return p
 }
 
@@ -143,10 +145,10 @@ func (s *site) allowConsuming() {
 	s.allow(kadm.NewACLs().Groups("*").Operations(kadm.OpRead))
 }
 
-// allowDescribingConfigs lets mirrorUser read the configs of all topics.
+// allowDescribingConfigs lets mirrorUser read the configs of all topics and groups.
 func (s *site) allowDescribingConfigs() {
 	s.t.Helper()
-	s.allow(kadm.NewACLs().Topics("*").Operations(kadm.OpDescribeConfigs))
+	s.allow(kadm.NewACLs().Topics("*").Groups("*").Operations(kadm.OpDescribeConfigs))
 }
 
 func (s *site) allow(acls *kadm.ACLBuilder) {
