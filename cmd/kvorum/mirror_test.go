@@ -286,11 +286,11 @@ func TestMirrorFailoverAndReversal(t *testing.T) {
 	if r := kvorumReads(t, "E\n", words("topic produce orders -p 2 -b "+east.address)...); r.code != exit.OK {
 		t.Fatalf("%+v", r)
 	}
-	shown := []string{"delete the finished mirror dr", "orders-0 10-11 2", "orders-2 0-0 1", "eastonly this cluster does not have", "both both clusters"}
+	shown := []string{"delete the finished mirror dr", "orders-0 8-9 2", "orders-2 0-0 1", "eastonly this cluster does not have", "both both clusters"}
 	west.expect(exit.OK, "mirror reverse dr --dry-run", shown...)
 	west.expect(exit.Unhealthy, "mirror reverse dr --yes", append(shown, "in state gap")...)
-	east.await(exit.OK, "partitions set-aside list", "orders-0 10-11", "orders-2 0")
-	east.expect(exit.OK, "mirror resume dr --accept-gap", "orders-0 10-13")
+	east.await(exit.OK, "partitions set-aside list", "orders-0 8-9", "orders-2 0")
+	east.expect(exit.OK, "mirror resume dr --accept-gap", "orders-0 8-10")
 	west.mustProduce("orders", "z")
 	east.await(exit.OK, "topic consume orders -o :end --read-committed -f %v", "abcwxyz")
 	west.expect(exit.Unhealthy, "mirror reverse dr", "in state incomplete") // It asks for no confirmation, because nothing has diverged.

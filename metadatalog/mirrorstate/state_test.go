@@ -37,7 +37,7 @@ func TestStoredForm(t *testing.T) {
 	definition := mirror.Mirror{
 		Settings: mirror.Settings{
 			Source: []string{"old.example:9092"}, Topics: "orders.*", ExcludeTopics: ".*-tmp", Groups: ".*", ExcludeGroups: "console-.*", ACLs: true,
-			BytesPerSecond: 50_000_000, ReplicationFactor: 3,
+			BytesPerSecond: 50_000_000, ReplicationFactor: 3, FollowLogStart: ".*-repartition",
 		},
 		SourceClusterID: "source", Paused: true, Unstarted: true, Ended: true, Principal: "User:ops", CreatedMs: 1000, ReversalOf: 500,
 		Only: []string{"orders"},
@@ -57,6 +57,10 @@ func TestStoredForm(t *testing.T) {
 	key := statetable.Partition{Topic: topicID, Partition: 2}
 	d := &decision{Input: Input{Image: image.Empty()}, name: "old"}
 	d.add(Mirrors.Put("old", definition), Topics.Put(topicID, topic), Partitions.Put(key, partition))
+	d.add(Groups.Put(groupKey("old", definition, "workers"), mirror.GroupEntry{
+		Name: "workers", Share: true, Owned: true, LocalOffsets: true, AdoptedMs: 1100, Configs: map[string]string{"share.auto.offset.reset": "earliest"},
+		ACLs: []string{"mJ3kQx0bT7cA"},
+	}))
 	d.storeCredentials(mirror.Credentials{"security.protocol": "SASL_SSL"})
 	examples := strings.ReplaceAll(string(page), "\n   ", "")
 	for _, m := range d.records {

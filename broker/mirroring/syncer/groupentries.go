@@ -125,7 +125,7 @@ func (p *pass) knownGroups(ctx context.Context, topics []string) ([]*group, erro
 func (p *pass) recordGroups(ctx context.Context, copies []*groupCopy, complete bool) error {
 	var store []mirror.GroupEntry
 	var unrecorded []string
-	room := mirror.MaxGroupEntries - 1 - len(p.entries)
+	capacity := mirror.MaxGroupEntries - 1 - len(p.entries)
 	for _, c := range copies {
 		old, recorded := p.entries[c.source.name]
 		switch {
@@ -133,11 +133,11 @@ func (p *pass) recordGroups(ctx context.Context, copies []*groupCopy, complete b
 			complete = complete && (c.source.err == nil || isDenied(c.source) || c.localErr == nil && !c.local.Mirrored)
 		case c.localErr != nil:
 			complete = false
-		case !recorded && (room <= 0 || !core.Recordable(c.source.name)):
+		case !recorded && (capacity <= 0 || !core.Recordable(c.source.name)):
 			unrecorded = append(unrecorded, c.source.name)
 		default:
 			if !recorded {
-				room--
+				capacity--
 			}
 			if next := p.nextEntry(c); !reflect.DeepEqual(next, old) {
 				store = append(store, next)
