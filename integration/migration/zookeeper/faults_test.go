@@ -43,7 +43,8 @@ func TestFaultsInDualWrite(t *testing.T) {
 	w := startWriter(t, c, "load")
 	f.q = c.Controllers(ctx, t, 3, map[string]string{"zookeeper.connect": proxy.address + "/kafka", "kvorum.migration.start": "command",
 		"metadata.log.max.snapshot.interval.ms": "1000"})
-	f.dualWrite()
+	f.register()
+	f.startMigration()
 	for _, fault := range []struct {
 		name   string
 		inject func()
@@ -221,7 +222,8 @@ func (f *faults) brokerTakesTheClaim() {
 	inZooKeeper(f.ctx, f.t, f.z, "by-the-brokers")
 	if allFaults() {
 		f.q = f.c.Controllers(f.ctx, f.t, 3, map[string]string{"kvorum.migration.start": "command"})
-		f.dualWrite()
+		f.register()
+		f.startMigration()
 		f.topic("migrated-again")
 		f.checkDualWrite("migrated-again")
 	}

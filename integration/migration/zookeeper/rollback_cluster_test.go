@@ -298,8 +298,8 @@ func (b *rollbackRun) register() {
 	b.status("all brokers to register", inState(driver.WaitForStart))
 }
 
-// dualWrite starts the migration with `kvorum migrate start`, and then makes generated changes.
-func (b *rollbackRun) dualWrite() {
+// startMigration starts the migration with `kvorum migrate start`, after a failover of the active controller.
+func (b *rollbackRun) startMigration() {
 	b.t.Helper()
 	active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
 	active.Kill()
@@ -310,6 +310,12 @@ func (b *rollbackRun) dualWrite() {
 	cluster.StartReady(b.ctx, b.t, active)
 	b.t.Logf("start: %s", b.must(b.startCommand()...))
 	b.status("dual write", inState(driver.DualWrite))
+}
+
+// dualWrite starts the migration, and then makes generated changes.
+func (b *rollbackRun) dualWrite() {
+	b.t.Helper()
+	b.startMigration()
 	// A broker that has not yet received a request from the new controller rejects config changes.
 	topic := fmt.Sprint("in-dual-write-", len(b.created))
 	createTopic(b.ctx, b.t, b.history.connect(), topic)
