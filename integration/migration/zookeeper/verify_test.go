@@ -47,6 +47,13 @@ func TestVerify(t *testing.T) {
 	if !got.Equal() || got.Items < 15 || got.ZooKeeperHash != got.ImageHash || got.Offset != md.im.At().Offset {
 		t.Errorf("%+v", got)
 	}
+	_, err = m.Apply(ctx, md.add(&record.AccessControlEntryRecord{ID: [16]byte{1}, ResourceType: 2, ResourceName: "team/app", PatternType: 3, Principal: "User:a",
+		Host: "*", Operation: 3, PermissionType: 3}))
+	noError(t, err)
+	verify = append(verify, "--metadata", checkpointed(t, md.im))
+	kvorumFails(ctx, t, "exist only in the metadata log", verify...)
+	verify = append(verify, "--allow", "only-in-log")
+	kvorum(ctx, t, 0, &got, verify...)
 	z.set(t, znode.TopicConfigPath("topic-0"), `{"version":1,"config":{"retention.ms":"behind our back"}}`)
 	z.create(t, znode.TopicPath("stray"),
 		`{"version":3,"topic_id":"AAAAAAAAAAAAAAAAAAAAEQ","partitions":{"0":[1]},"adding_replicas":{},"removing_replicas":{}}`)
