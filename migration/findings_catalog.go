@@ -26,8 +26,8 @@ func checkCatalog(a *ClusterFacts) []Finding {
 	if len(c.Trimmed) > 0 {
 		out = append(out, Finding{check, Later,
 			fmt.Sprintf("records were deleted from %s (partition %s): a kvorum broker would neither upload nor delete remote segments", topic, FormatList(c.Trimmed)),
-			"check for lost segments with kvorum storage remote verify, set kvorum.remote.metadata.accept.incomplete=true in the kvorum brokers' " +
-				"config files, and pass --allow remote-catalog"})
+			"check for lost segments with kvorum storage remote verify BUCKET-URL, set kvorum.remote.metadata.accept.incomplete=true in " +
+				"the kvorum brokers' config files, and pass --allow remote-catalog"})
 	}
 	if limits := c.limits(); len(limits) > 0 {
 		out = append(out, Finding{check, Note,
