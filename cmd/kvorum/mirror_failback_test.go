@@ -121,9 +121,9 @@ func TestMirrorReportsMissedTombstones(t *testing.T) {
 	}
 	west.expect(exit.OK, "mirror create m --topics .* --source "+east.address)
 	west.await(exit.OK, "mirror verify m", "6 records are identical")
-	restart := func(meanwhile func()) {
+	restart := func(whileDown func()) {
 		cluster.Stop(1)
-		meanwhile()
+		whileDown()
 		if err := cluster.Start(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/mirror"
 )
 
-// maxResets is the number of producer resets above which the deletion of a mirror removes those of deleted topics.
+// maxResets is the number of producer resets above which the deletion of a mirror removes the resets of deleted topics.
 const maxResets = 2 * mirror.MaxPartitions
 
 // Resets holds the latest producer reset of each promoted partition. An entry outlives the mirror. It also outlives the topic, which can be restored or

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxKeys limits the keys of one pass over a partition, which then needs about 50 MB. Further keys need further passes.
+	// maxKeys limits the keys of one read of a partition, which then needs about 50 MB. Further keys need further passes.
 	maxKeys = 900_000
 	// tailReads is how often a scan continues to the current end of a log. Compaction may have replaced a record with one that was written during the scan.
 	tailReads = 5

@@ -28,8 +28,8 @@ func (s *State) SetReset(epoch kafka.LeaderEpoch, passed bool) {
 	s.reset = resetTrigger{epoch: epoch, due: epoch > 0 && (!passed || planted.Is(planted.RepeatProducerReset))}
 }
 
-// EnterEpoch applies the reset if it precedes a leader epoch. The log calls it for the epochs that Add does not see: that of a batch without a producer ID,
-// and that of a leader that has not appended yet.
+// EnterEpoch applies the reset if it precedes a leader epoch. The log calls it where Add does not see the epoch: for a batch without a producer ID,
+// and for a leader that has not appended yet.
 func (s *State) EnterEpoch(epoch kafka.LeaderEpoch) {
 	if !s.reset.enter(epoch) {
 		return
