@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
 
@@ -52,35 +53,45 @@ func (p *pass) recordDerivedACLs(ctx context.Context, missing, source []core.ACL
 	return p.storeEntries(ctx, slices.Collect(maps.Values(updated)), nil)
 }
 
-// withdrawACLs deletes the derived ACLs of the groups that a local application has started to use. Once a topic is promoted, such an application may be
-// the migrated one, which needs the ACLs. They are then only reported.
+// withdrawACLs deletes the derived ALLOW ACLs of the groups that a local application has started to use. That application may be the migrated one if a
+// topic is promoted, or if the source's group has topics that another mirror can have moved. The ACLs are then only reported.
 func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
-	var names []string
+	var names, retained []string
 	var updated []mirror.GroupEntry
+	cutOver := p.hasCutOver(p.syncer.view().state)
 	for _, c := range copies {
-		if entry := p.entries[c.source.name]; c.local.Unrelated && len(entry.ACLs) > 0 {
+		switch entry := p.entries[c.source.name]; {
+		case !c.local.Unrelated || len(entry.ACLs) == 0:
+		case cutOver || c.source.elsewhere || c.source.err != nil:
+			retained = append(retained, entry.Name)
+		default:
 			entry.ACLs = nil
 			names, updated = append(names, entry.Name), append(updated, entry)
 		}
 	}
-	if len(names) == 0 {
-		return nil
+	if len(retained) > 0 {
+		p.findings.Add(mirror.ACLNotAtSource, "", "These groups have mirrored ACLs, and now also consume this cluster's own topics: %s. If they are not the "+
+			"migrated applications, delete the ACLs.", core.QuoteAll(retained))
 	}
-	for _, t := range p.syncer.view().state.Topics {
-		if t.Mirror == p.name && t.Phase != mirror.Mirroring {
-			p.findings.Add(mirror.ACLNotAtSource, "", "These groups have mirrored ACLs, and now also consume this cluster's own topics: %s. If they are not the "+
-				"migrated applications, delete the ACLs.", core.QuoteAll(names))
-			return nil
-		}
-	}
-	if err := p.deleteDerivedACLs(ctx, names); err != nil {
+	if err := p.deleteDerivedACLs(ctx, names, true); err != nil {
 		return fmt.Errorf("delete the copied ACLs of this cluster's own groups: %w", explainLocal(err))
 	}
 	return p.storeEntries(ctx, updated, nil)
 }
 
-// deleteDerivedACLs deletes the ACLs that the entries of the groups list.
-func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string) error {
+// hasCutOver reports whether the promotion of one of the mirror's topics has begun.
+func (p *pass) hasCutOver(s mirrorstate.State) bool {
+	for _, t := range s.Topics {
+		if t.Mirror == p.name && t.Phase != mirror.Mirroring {
+			return true
+		}
+	}
+	return false
+}
+
+// deleteDerivedACLs deletes the ACLs that the entries of the groups list. Groups that are in use retain their DENY ACLs, because a wildcard here may allow
+// what they deny.
+func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string, inUse bool) error {
 	if !slices.ContainsFunc(groups, func(name string) bool { return len(p.entries[name].ACLs) > 0 }) {
 		return nil
 	}
@@ -90,11 +101,12 @@ func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string) error {
 		return err
 	}
 	v, released := p.syncer.view(), setOf(groups)
-	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs {
+	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs || inUse && p.hasCutOver(v.state) {
 		return errSuperseded
 	}
 	acls := core.DeletableACLs(localACLs(v.image), func(a core.ACL) bool {
-		return a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && released[a.Name] && slices.Contains(p.entries[a.Name].ACLs, a.Digest())
+		return a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && released[a.Name] && (!inUse || !a.Denies()) &&
+			slices.Contains(p.entries[a.Name].ACLs, a.Digest())
 	})
 	for chunk := range slices.Chunk(acls, aclsPerRequest) {
 		req := kmsg.NewPtrDeleteACLsRequest()

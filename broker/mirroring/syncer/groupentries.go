@@ -233,7 +233,7 @@ func (p *pass) pruneEntries(ctx context.Context) error {
 		p.findings.Add(mirror.GroupNotAtSource, "", "The source no longer reports offsets for these groups: %s. They would continue here from the offsets "+
 			"that were copied last. If they were deleted at the source, delete them here.", core.QuoteAll(stale))
 	}
-	if err := p.deleteDerivedACLs(ctx, released); err != nil {
+	if err := p.deleteDerivedACLs(ctx, released, false); err != nil {
 		return fmt.Errorf("delete the copied ACLs of groups that no longer exist: %w", explainLocal(err))
 	}
 	return p.storeEntries(ctx, nil, append(forget, released...))

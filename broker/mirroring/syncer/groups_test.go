@@ -159,6 +159,7 @@ func (c clusters) ownsGroups(t *testing.T) {
 	c.destination.commit(t, "payroll", "salaries", 0)
 	c.destination.commit(t, "pay-audit", name, 1)
 	c.source.allowGroups(t, "User:eve", name, kadm.ACLPatternPrefixed)
+	c.source.createACLs(t, kadm.NewACLs().Deny("User:bob").Groups("payr").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternPrefixed))
 	c.source.setGroupConfig(t, "payroll", "consumer.session.timeout.ms", "50000")
 	for _, group := range []string{name, "payroll", "pay-audit"} {
 		c.source.commit(t, group, name, 4)
@@ -179,6 +180,8 @@ func (c clusters) ownsGroups(t *testing.T) {
 	c.destination.commit(t, "payroll", "salaries", 0)
 	equal(t, "findings after a local application has taken the name", kinds(m.sync().Findings), "[acl-not-copied:]")
 	equal(t, "ACLs of that application", c.destination.groupACLs(t, "payroll"), "[]")
+	denied := kadm.NewACLs().Groups("payroll").Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternLiteral)
+	equal(t, "DENY ACLs of that application", len(must(c.destination.adm.DescribeACLs(t.Context(), denied))[0].Described), "1")
 	c.destination.allowGroups(t, "User:eve", "payroll", kadm.ACLPatternLiteral)
 
 	c.destination.allowGroups(t, "User:local", name, kadm.ACLPatternLiteral)
