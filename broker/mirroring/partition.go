@@ -64,6 +64,8 @@ type partition struct {
 	tombstones core.TombstoneWindow
 	// truncation is nil once the log is known not to need it.
 	truncation *mirror.Truncation
+	// recopyUnsure is true if the log was empty when this leader began, so that it may still be the log that a recopy was to replace.
+	recopyUnsure bool
 	// logStart is the log start offset to adopt when it is committed, or 0.
 	logStart kafka.Offset
 	// leadingGap is true if the log may begin with a gap that an earlier leader has not removed.
@@ -90,7 +92,7 @@ func newPartition(cfg *Config, a assignment, stored mirror.Partition, mirrorByte
 		}
 		p.progress.observed = previous.progress.load().observed
 		if previous.epoch == a.epoch { // A new truncation comes with a new epoch.
-			p.truncation, p.logStart = previous.truncation, previous.logStart
+			p.truncation, p.logStart, p.recopyUnsure = previous.truncation, previous.logStart, previous.recopyUnsure
 		}
 	}
 	return p
@@ -123,7 +125,9 @@ func (p *partition) open() (*replica.Partition, LocalLog, error) {
 	if err := p.truncate(r, l); err != nil {
 		return nil, l, err
 	}
-	p.truncation = nil
+	if t := p.truncation; t != nil {
+		p.truncation, p.recopyUnsure = nil, t.Recopy != nil && t.LeaderEpoch < p.epoch && l.LogStart() == l.LogEnd()
+	}
 	return r, l, nil
 }
 
@@ -256,6 +260,9 @@ func (p *partition) next(r *route) (next plan, ok bool) {
 func (p *partition) fetched(r *route, requested core.Request, response core.Response) (appendedTo *replica.Partition, ok bool) {
 	var useless bool
 	ok = p.use(r, func(local *replica.Partition, l LocalLog) error {
+		if err := p.checkRecopy(l, response); err != nil {
+			return err
+		}
 		a, err := p.core.HandleFetch(l, requested, response)
 		if err == nil && len(a.Records) > 0 {
 			err = p.checkTombstones(l, a.Records, response)

@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/mirrors"
 	"kvorum/admin/mirrors/cutover"
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 )
 
@@ -103,4 +104,51 @@ func TestGroupOffsetsOutlastARecopyUntilAFailover(t *testing.T) {
 		t.Fatalf("got %+v and error %v, want one warning", result, err)
 	}
 	expectOffset(0)
+}
+
+func TestEmptyFollowerCatchesUpAfterTheMirrorIsDeleted(t *testing.T) {
+	t.Parallel()
+	source, s := startSite(t, 1, 1), startSite(t, 3, 1)
+	source.produce(source.client(), "a", "b")
+	s.produce(s.client(), "x", "y")
+	s.trim(2)
+	admin := kadm.NewClient(s.client())
+	s.reassign(admin, 1, 2)
+	s.reassign(admin, 1, 2, 3)
+	s.Stop(3)
+	s.mirrorFrom(source.Bootstrap, 1, true)
+	s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Recopy: true}}})
+	s.eventually("the recopy", func() bool { return s.await(0, mirror.StateMirroring, 2).StartOffset == 0 })
+	s.alter(mirror.Change{Action: mirror.Promote})
+	s.await(0, mirrors.StatePromoted, kafka.NoOffset)
+	s.alter(mirror.Change{Action: mirror.Delete})
+	s.must(s.Start(s.ctx, 3))
+	s.reassign(admin, 3)
+	s.expect("0=a", "1=b")
+}
+
+func TestEmptyLogThatMissesItsRecopyIsSuspect(t *testing.T) {
+	t.Parallel()
+	source, s := startSite(t, 1, 1), startSite(t, 2, 1)
+	source.produce(source.client(), "a", "b", "c")
+	s.reassign(kadm.NewClient(s.client()), 2)
+	s.produce(s.client(), "x", "y")
+	s.trim(2)
+	s.Stop(2) // The epoch of the recopy has no leader.
+	s.mirrorFrom(source.Bootstrap, 1, true)
+	s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Recopy: true}}})
+	s.must(s.Start(s.ctx, 2))
+	s.await(0, mirror.StateSuspect, 3)
+}
+
+func TestAcceptedGapInACompactedTopicIsSuspect(t *testing.T) {
+	t.Parallel()
+	source, s := startOldSource(t, topic, nil), startSite(t, 1, 0)
+	source.override(map[int32]override{0: sparse(0, 0)})
+	s.alter(mirror.Change{Action: mirror.Create, Settings: &mirror.Settings{Source: []string{source.listener.Addr().String()}, Topics: topic}})
+	s.await(0, mirror.StateMirroring, 1)
+	source.override(map[int32]override{0: sparse(5, 5)})
+	s.await(0, mirror.StateGap, 1)
+	s.alter(mirror.Change{Action: mirror.Resume, AcceptGaps: []mirror.PartitionOffset{{Topic: topic, Offset: 1}}})
+	s.await(0, mirror.StateSuspect, 6)
 }

@@ -54,7 +54,21 @@ func (p *partition) checkTombstones(l LocalLog, records []byte, r core.Response)
 	if err != nil {
 		return err
 	}
+	if p.sourceCompacts && r.LogStart > l.LogEnd() { // An accepted gap can have held tombstones too.
+		missed = max(missed, r.LogStart)
+	}
 	return p.requireSuspicion(missed, r.HighWatermark)
+}
+
+// checkRecopy requires a suspicion if an empty log may have missed its recopy, and the source has earlier records. The caller must hold mu.
+func (p *partition) checkRecopy(l LocalLog, r core.Response) error {
+	if start := l.LogStart(); p.recopyUnsure && r.LogStart < start {
+		if err := p.requireSuspicion(start, start); err != nil {
+			return err
+		}
+	}
+	p.recopyUnsure = false
+	return nil
 }
 
 // unchanged records that a response has left the partition out, because the source had nothing new for it.

@@ -41,8 +41,9 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 		return fetchPosition{}, false
 	}
 	ask, ok := p.follower.NextFetch(p.position())
-	if ask.LastEpoch == kafka.NoEpoch && ask.Offset > 0 {
-		ask.LastEpoch = p.epochBeforeRecopy()
+	// A recopy starts a later epoch than 0, so this makes the leader report a divergence if its log starts below this empty one.
+	if ask.LastEpoch == kafka.NoEpoch && ask.Offset > 0 && p.mayHaveBeenRecopied() {
+		ask.LastEpoch = 0
 	}
 	stale := p.follower.Stale()
 	return fetchPosition{

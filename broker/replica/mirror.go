@@ -5,7 +5,6 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
-	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
 )
 
@@ -83,12 +82,8 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	return nil
 }
 
-// epochBeforeRecopy returns the last leader epoch of a mirrored log that has been replaced, or kafka.NoEpoch. An empty follower without epochs fetches with
-// it, so that the leader reports a divergence if the new log starts below the follower's.
-func (p *Partition) epochBeforeRecopy() kafka.LeaderEpoch {
-	stored, ok := mirrorstate.Partitions.Get(p.owner.image.Load(), statetable.Partition{Topic: p.topicID, Partition: p.name.Partition})
-	if !ok || stored.Truncate == nil || stored.Truncate.Recopy == nil || stored.Stop != nil {
-		return kafka.NoEpoch
-	}
-	return stored.Truncate.LeaderEpoch - 1
+// mayHaveBeenRecopied reports whether a mirror may have replaced the partition's log with one that starts earlier. A tiered log is never copied again.
+func (p *Partition) mayHaveBeenRecopied() bool {
+	im := p.owner.image.Load()
+	return !p.Log().MayBeTiered() && (mirrorstate.Topics.Has(im, p.topicID) || mirrorstate.ResetOf(im, p.topicID, p.name.Partition).LeaderEpoch > 0)
 }

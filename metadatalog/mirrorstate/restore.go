@@ -38,14 +38,27 @@ func Paused(r *record.ConfigRecord) record.Record {
 	return Mirrors.Put(r.Name, m).Record
 }
 
-// RefersToLostLog reports whether a record of im is a partition's entry that does not apply to a log that was restored from a bucket. Such a log can end
-// before a gap, a truncation or a stop point. A topic that was being sealed is therefore sealed again, and only the stop points of promoted topics
-// remain.
-func RefersToLostLog(im *image.Image, r *record.ConfigRecord) bool {
+// Restored converts a record of im for a cluster that is restored from a bucket, or returns nil to drop it. It pauses the mirrors. A restored log can end
+// before a gap, a truncation or a stop point, so a partition that is not promoted retains only its suspicion. A recopy becomes a suspicion, because the
+// bucket may have the old log.
+func Restored(im *image.Image, r *record.ConfigRecord) record.Record {
 	if ResourceOf(r) != Partitions.Resource() {
-		return false
+		return Paused(r)
 	}
 	key, err := statetable.ParsePartition(r.Name)
-	entry, _ := topicEntry(im, key.Topic)
-	return err != nil || entry.Phase != mirror.Promoted
+	if err != nil {
+		return nil
+	}
+	if entry, _ := topicEntry(im, key.Topic); entry.Phase == mirror.Promoted {
+		return r
+	}
+	old := partitionEntry(im, key)
+	end := old.RecopyEnd()
+	if old.Suspect != nil {
+		end = max(end, old.Suspect.EndOffset)
+	}
+	if end == 0 {
+		return nil
+	}
+	return Partitions.Put(key, mirror.Partition{Suspect: &mirror.Suspicion{EndOffset: end}}).Record
 }

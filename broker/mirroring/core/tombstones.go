@@ -36,7 +36,7 @@ func (w *TombstoneWindow) Reached(end, sourceEnd kafka.Offset, requestedMs int64
 }
 
 // Missed returns the end of the last offsets at which valid batches may lack a tombstone, or 0. The batches are about to be appended to a log that has
-// records. Offsets below sourceStart do not count, because an operator has accepted that gap.
+// records. Offsets below sourceStart do not count, because compaction has not removed them.
 func (w *TombstoneWindow) Missed(l Log, records []byte, sourceStart kafka.Offset, r SourceRetention, nowMs int64) (missed kafka.Offset, _ error) {
 	if r.TombstoneMs < 0 || w.SinceMs > nowMs-r.TombstoneMs && w.SinceMs <= nowMs {
 		return 0, nil

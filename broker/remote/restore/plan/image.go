@@ -131,8 +131,8 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 				// The confirmations referred to an earlier source or catalog, and the throttles to reassignments that the restore does not continue.
 				obsolete := r.Name == DeleteInherited || r.Name == acceptIncomplete || strings.HasSuffix(r.Name, ".replication.throttled.replicas")
 				isConfig := image.ResourceType(r.ResourceType) != image.ResourceController // Otherwise the name can be that of a guardrail.
-				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r) && !mirrorstate.RefersToLostLog(old, r)
-				m.Record = mirrorstate.Paused(r)
+				m.Record = mirrorstate.Restored(old, r)
+				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r) && m.Record != nil
 			}
 			if keep && !yield(m.Record) {
 				return

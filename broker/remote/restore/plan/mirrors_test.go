@@ -17,7 +17,7 @@ func TestMirrorsAreRestoredPaused(t *testing.T) {
 		s.Metadata.Records = slices.Concat(s.Metadata.Records, encode(t,
 			mirrorstate.Mirrors.Put("old", mirror.Mirror{}).Record, mirrorstate.Topics.Put(eventsID, mirror.Topic{Mirror: "old", Phase: phase}).Record,
 			mirrorstate.Resets.Put(key, kafka.ProducerReset{Offset: 25, LeaderEpoch: 1}).Record,
-			mirrorstate.Partitions.Put(key, mirror.Partition{AcceptGapAt: new(kafka.Offset(20)), Stop: &mirror.StopPoint{EndOffset: 25}}).Record))
+			mirrorstate.Partitions.Put(key, mirror.Partition{Suspect: &mirror.Suspicion{EndOffset: 20}, Stop: &mirror.StopPoint{EndOffset: 25}}).Record))
 		var err error
 		s.Image, err = Fold(s.Metadata.Records)
 		check(t, err)
@@ -35,8 +35,8 @@ func TestMirrorsAreRestoredPaused(t *testing.T) {
 		if got := mirrorstate.ResetOf(im, eventsID, 0); got.Offset != 25 {
 			t.Errorf("%s: got the producer reset %+v", phase, got)
 		}
-		if got := mirrorstate.Partitions.Has(im, key); got != (phase == mirror.Promoted) {
-			t.Errorf("%s: the partition's entry is retained = %t", phase, got)
+		if got, _ := mirrorstate.Partitions.Get(im, key); got.Suspect == nil || (got.Stop != nil) != (phase == mirror.Promoted) {
+			t.Errorf("%s: the partition's entry is %+v", phase, got)
 		}
 	}
 }
