@@ -168,7 +168,7 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 			continue
 		}
 		base, values := both, candidates(k)
-		if strings.HasPrefix(k.Name, "zookeeper.") || k.Name == "password.encoder.secret" || strings.HasPrefix(k.Name, "kvorum.zookeeper.") {
+		if strings.HasPrefix(k.Name, "zookeeper.") || strings.HasPrefix(k.Name, "password.encoder.") || strings.HasPrefix(k.Name, "kvorum.zookeeper.") {
 			base = migrating
 		}
 		if strings.Contains(k.Name, "remote.") {
@@ -271,7 +271,8 @@ func read(n *Node) any {
 func TestEveryValueIsRead(t *testing.T) {
 	selected, literal := map[string]bool{}, map[string]bool{}
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() && (d.Name() == "integration" || d.Name() == "config" || d.Name() == "testdata") {
+		// Package zkmode lists the names of all configs without reading them.
+		if err != nil || d.IsDir() && slices.Contains([]string{"integration", "config", "testdata", "zkmode"}, d.Name()) {
 			return cmp.Or(err, fs.SkipDir)
 		}
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

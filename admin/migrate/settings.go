@@ -51,7 +51,7 @@ func (m *Migration) verifySettings(ctx context.Context) []migration.Finding {
 	if err != nil {
 		return []migration.Finding{{Check: settings.CheckComplete, Severity: migration.Blocker,
 			Text: fmt.Sprintf("cannot compare the configs of the brokers and the controllers: %v", err),
-			Do:   "use a profile with the addresses and credentials of both, or compare only the metadata with --allow " + settings.CheckComplete}}
+			Do:   "use a profile with the addresses and credentials of both, or allow this check to compare only the metadata"}}
 	}
 	return migration.CompareSettings(source, controllers)
 }

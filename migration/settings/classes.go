@@ -1,6 +1,8 @@
 // Package settings carries configs over to the controllers of a migration. The source nodes are the brokers of a ZooKeeper cluster or the old controllers
 // of a KRaft cluster. A plan generates the new controllers' config lines from what the source nodes report, and preflight and verify compare the running
 // controllers with the same reports. The package performs no I/O.
+//
+//kvorum:pure
 package settings
 
 import (

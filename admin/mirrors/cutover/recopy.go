@@ -99,13 +99,13 @@ func (r *Result) abandonRepairs(ctx context.Context, c *admin.Cluster) {
 		for _, p := range t.Partitions {
 			name := topicpart.Name(t.Name, int32(p.Partition))
 			if p.Suspect != nil {
-				r.Warnings = append(r.Warnings, name+" may have other keys than the source; run `kvorum mirror verify` when the source is available")
+				r.Warnings = append(r.Warnings, name+" may have other keys than the source; verify the mirror when the source is available")
 			}
 			if stop := p.Stop; stop != nil && stop.EndOffset < p.RecopyEndOffset {
 				sealedEnd := stop.EndOffset + kafka.Offset(stop.AbortedCount)
 				uncopied = append(uncopied, Range{Topic: t.Name, Partition: p.Partition, StartOffset: sealedEnd})
 				r.Warnings = append(r.Warnings, fmt.Sprintf("%s was being copied again and lacks the source's offsets %d to %d; "+
-					"`kvorum partitions set-aside list` shows the old log", name, stop.EndOffset, p.RecopyEndOffset-1))
+					"the old log is among the set-aside records", name, stop.EndOffset, p.RecopyEndOffset-1))
 			}
 		}
 	}

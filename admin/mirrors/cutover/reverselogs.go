@@ -152,7 +152,7 @@ func (r *Reversal) rejectTiered(ctx context.Context, recopies []Range) error {
 		if slices.ContainsFunc(t.Configs, func(c kadm.Config) bool { return c.Key == kafka.TieringConfig && kafka.EnablesTiering(c.MaybeValue()) }) {
 			return fmt.Errorf("topic %s must be copied again, because the old source has deleted records that this cluster has, but its tiered records "+
 				"cannot be set aside: promote it here if it is still mirrored, export what you need from the old source, and delete it there; or "+
-				"reverse the other topics with --topics", t.Name)
+				"reverse only the other topics", t.Name)
 		}
 		if t.Err != nil {
 			err = t.Err
