@@ -135,6 +135,10 @@ type observation struct {
 // readiness decides whether the topics can be promoted.
 func (o observation) readiness(allowActiveGroups bool) *Readiness {
 	r := &Readiness{Blockers: []Blocker{}, Findings: o.sync.Status.Findings}
+	if pattern := o.mirror.Groups; pattern != "" && pattern != ".*" && len(o.sync.Status.Groups) == 0 {
+		r.Findings = append(slices.Clip(r.Findings), mirror.Finding{Kind: mirror.GroupNotAtSource,
+			Message: fmt.Sprintf("No offsets were copied, because the group pattern %.200q selects no group that consumes these topics.", pattern)})
+	}
 	for _, b := range o.blockers() {
 		if allowActiveGroups && (b.Kind == BlockedByGroup || b.Kind == BlockedByMissingGroups) {
 			r.Accepted = append(r.Accepted, b)

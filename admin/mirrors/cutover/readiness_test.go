@@ -75,3 +75,11 @@ func TestEachConditionBlocksAPromotion(t *testing.T) {
 		}
 	}
 }
+
+func TestPromotionNamesAGroupPatternThatSelectsNothing(t *testing.T) {
+	o := ready()
+	o.mirror.Groups, o.sync.Status.Groups = "a,b", nil
+	if r := o.readiness(false); len(r.Blockers) > 0 || len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Message, `"a,b"`) {
+		t.Errorf("got %+v, want only a finding with the pattern", r)
+	}
+}

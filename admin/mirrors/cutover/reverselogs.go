@@ -128,7 +128,7 @@ func (r *Reversal) compare(ctx context.Context, prefixes []verify.Prefix) (map[k
 	for _, p := range results {
 		switch name := (kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}); {
 		case p.FirstDifference != nil:
-			differences[name] = fmt.Sprintf("retention or compaction has left other records, first at offset %d", p.FirstDifference.Offset)
+			differences[name] = fmt.Sprintf("deletion or compaction has left other records, first at offset %d", p.FirstDifference.Offset)
 		case p.Error != "":
 			return nil, fmt.Errorf("%s: %s: %s", failure, name, p.Error)
 		}
