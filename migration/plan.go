@@ -135,7 +135,7 @@ func MetadataVersion(brokers []BrokerFacts) (image.MetadataVersion, bool) {
 		text = b.protocol()
 	}
 	v, err := image.ParseMetadataVersion(text)
-	return v, err == nil
+	return v, err == nil && len(brokers) > 0
 }
 
 func planBrokers(f *Facts) []PlanBroker {

@@ -58,7 +58,8 @@ func controllersStep(f *Facts, p *Plan) Step {
 	}
 	return Step{
 		Title: "Format and start three controllers, with IDs that no broker uses",
-		Why:   "the controllers wait for the brokers; each needs these lines in addition to its own node.id, controller.quorum.voters, listeners and log.dirs",
+		Why: "the controllers wait for the brokers; each needs these lines in addition to its own node.id, controller.quorum.voters, listeners, " +
+			"controller.listener.names, log.dirs, kvorum.raft.listener and kvorum.raft.voters",
 		Nodes: []Change{{Node: "each controller", Add: controllerLines(f)}},
 		Commands: []string{
 			fmt.Sprintf("kvorum storage format -t %s -c controller.properties --release-version %s --initial-controllers ID@HOST:PORT:DIRECTORY-ID,...%s   (use the "+
