@@ -53,8 +53,8 @@ func (p *pass) recordDerivedACLs(ctx context.Context, missing, source []core.ACL
 	return p.storeEntries(ctx, slices.Collect(maps.Values(updated)), nil)
 }
 
-// withdrawACLs deletes the derived ALLOW ACLs of the groups that a local application has started to use. That application may be the migrated one if a
-// topic is promoted, or if the source's group has topics that another mirror can have moved. The ACLs are then only reported.
+// withdrawACLs deletes the derived ALLOW ACLs of the groups that a local application has started to use. Once a topic is promoted, that application may
+// be the migrated one, which needs the ACLs. They are then only reported.
 func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 	var names, retained []string
 	var updated []mirror.GroupEntry
@@ -62,7 +62,7 @@ func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 	for _, c := range copies {
 		switch entry := p.entries[c.source.name]; {
 		case !c.local.Unrelated || len(entry.ACLs) == 0:
-		case cutOver || c.source.elsewhere || c.source.err != nil:
+		case cutOver:
 			retained = append(retained, entry.Name)
 		default:
 			entry.ACLs = nil
