@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"kvorum/internal/balance"
 	"kvorum/protocol/balancer"
 )
 
@@ -91,27 +92,40 @@ func failOverMidPlan(b *testbed) {
 	})
 	active.Start(b.t)
 	b.configure(fastThrottle)
-	before, l := b.converge(func(l layout) error {
+	before, _ := b.converge(func(l layout) error {
 		// The controller would wait about half a minute before it returns the restarted broker's leaderships.
 		_, err := b.admin.ElectLeaders(b.t.Context(), kadm.ElectPreferredReplica, nil)
 		return errors.Join(err, b.even(l))
 	})
-	if after := b.awaitEvaluations(5); after.Controller == before.Controller && after.Counters.MovesStarted != before.Counters.MovesStarted {
-		b.t.Errorf("moves started after the cluster had converged: %+v", after.Recent)
+	b.expectRest(before.LastEvaluationMs, b.awaitEvaluations(5))
+}
+
+// expectRest fails if a move has started after the given time. Moves for traffic are allowed, because the measured rates keep changing for minutes after
+// the topic was filled. TestBalancerConvergesAndRests checks those under a steady load.
+func (b *testbed) expectRest(sinceMs int64, s *balancer.Status) {
+	b.t.Helper()
+	check := func(m balancer.Move, startedMs int64) {
+		if startedMs > sinceMs && m.Goal != string(balance.NetworkTraffic) {
+			b.t.Errorf("a move started after the cluster had converged: %+v", m)
+		}
 	}
-	b.NoError(b.layout().movedSince(l))
+	for _, m := range s.Moving {
+		check(m.Move, m.StartedMs)
+	}
+	for _, m := range s.Recent {
+		check(m.Move, m.StartedMs)
+	}
 }
 
 func loseBroker(b *testbed) {
-	lost, before := b.spares[2], b.layout()
+	lost, killedMs := b.spares[2], time.Now().UnixMilli()
 	lost.Kill()
 	b.awaitStatus("the balancer to assume a restart", func(s *balancer.Status) bool {
 		return slices.ContainsFunc(s.Holds, func(h balancer.Hold) bool {
 			return h.Kind == balancer.HoldRestart && slices.Contains(h.Brokers, lost.ID)
 		})
 	})
-	b.awaitEvaluations(2)
-	b.NoError(b.layout().movedSince(before))
+	b.expectRest(killedMs, b.awaitEvaluations(2))
 	b.configure("broker.down.ms=500")
 	b.forget(lost)
 	b.converge(b.even)
