@@ -167,8 +167,8 @@ func (f *fetchOp) read(ctx context.Context) {
 	f.collect(f.plan.parts)
 	o := f.options()
 	if !f.park(ctx, &o) && (len(f.in) > 0 || o.Idle != nil && len(f.rejected) == 0) {
-		if f.hidesBarriers(o) {
-			f.fetchPastBarriers(ctx, o)
+		if f.hidesPlaceholders(o) {
+			f.fetchPastPlaceholders(ctx, o)
 		} else {
 			f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
 		}

@@ -5,49 +5,58 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// CutAtEmptyBatches separates batches without records from the others. If the Slice starts with empty batches, the result has only those, and at most limit
-// of them. Otherwise it ends between the first two adjacent empty batches. The result replaces the Slice, so the caller releases only the result.
+// CutAtPlaceholders separates the runs of empty batches that contain a placeholder (batch.View.Placeholder) from other batches. If the Slice starts with
+// such a run, the result has at most limit batches of it, and onlyEmpty is true. Otherwise the result ends after the first batch of a run of two or more.
+// The result replaces the Slice, so the caller releases only the result.
 //
-// CutAtEmptyBatches reads only headers, and leaves any corruption to the read that follows.
-func (s Slice) CutAtEmptyBatches(limit int) Slice {
+// CutAtPlaceholders reads only headers, and leaves any corruption to the read that follows.
+func (s Slice) CutAtPlaceholders(limit int) (_ Slice, onlyEmpty bool) {
 	if s.length == 0 {
-		return s
+		return s, false
 	}
 	if s.memory != nil {
 		data := *s.memory
-		return MemorySlice(data[:cutAtEmpty(s.length, limit, func(at int64) (int64, error) {
+		length, onlyEmpty := cutAtPlaceholders(s.length, limit, func(at int64) (int64, bool) {
 			v, _, err := batch.Next(data[at:])
-			return int64(len(v)), err
-		})])
+			if err != nil {
+				return 0, false
+			}
+			return int64(len(v)), v.Placeholder()
+		})
+		return MemorySlice(data[:length]), onlyEmpty
 	}
 	w := batchscan.Headers(s.f, s.segment.log.Name())
 	defer w.Release()
-	s.length = cutAtEmpty(s.length, limit, func(at int64) (int64, error) {
+	s.length, onlyEmpty = cutAtPlaceholders(s.length, limit, func(at int64) (int64, bool) {
 		h, err := w.Next(s.position+at, s.position+s.length)
-		return h.End() - s.position - at, err
+		if err != nil {
+			return 0, false
+		}
+		return h.End() - s.position - at, w.RawHeader(h).Placeholder()
 	})
-	return s
+	return s, onlyEmpty
 }
 
-// cutAtEmpty returns the length of the result of CutAtEmptyBatches.
-func cutAtEmpty(length int64, limit int, sizeAt func(position int64) (int64, error)) int64 {
-	var run int64 // the size of the empty batches directly before at
-	for at := int64(0); at < length; {
-		size, err := sizeAt(at)
-		empty, leading := err == nil && size == batch.HeaderSize, run == at
+// cutAtPlaceholders returns the length of the result of CutAtPlaceholders. batchAt returns size 0 where no complete batch starts.
+func cutAtPlaceholders(length int64, limit int, batchAt func(position int64) (size int64, placeholder bool)) (_ int64, onlyEmpty bool) {
+	var runStart int64 // The batches from runStart to at are empty.
+	for at, found := int64(0), false; ; {
+		size, placeholder := int64(0), false
+		if at < length {
+			size, placeholder = batchAt(at)
+		}
 		switch {
-		case run > 0 && leading && (!empty || run >= int64(limit)*batch.HeaderSize):
-			return at
-		case err != nil:
-			return length
-		case !empty:
-			run = 0
-		case run > 0 && !leading:
-			return at
+		case size == batch.HeaderSize:
+			found = found || placeholder
+		case found && runStart == 0:
+			return min(at, int64(limit)*batch.HeaderSize), true
+		case found && at-runStart > batch.HeaderSize:
+			return runStart + batch.HeaderSize, false
+		case size == 0:
+			return length, false
 		default:
-			run += size
+			runStart, found = at+size, false
 		}
 		at += size
 	}
-	return length
 }

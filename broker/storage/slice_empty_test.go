@@ -6,22 +6,28 @@ import (
 	"kvorum/protocol/batch"
 )
 
-func TestCutAtEmptyBatches(t *testing.T) {
-	// Each letter is a batch: e is empty, r has records, and x is corrupt.
-	for batches, want := range map[string]int{"rr": 2, "rere": 4, "reer": 2, "reree": 4, "er": 1, "eer": 2, "ee": 2, "eeee": 3, "ex": 1, "rxee": 4} {
-		ends, sizes := []int64{0}, map[int64]int64{}
-		for i, letter := range batches {
-			size := map[rune]int64{'e': batch.HeaderSize, 'r': 100, 'x': 1}[letter]
-			sizes[ends[i]], ends = size, append(ends, ends[i]+size)
+func TestCutAtPlaceholders(t *testing.T) {
+	// Each letter is a batch: p is a placeholder, compaction has emptied e, r has records, and x is corrupt.
+	for batches, want := range map[string]string{
+		"rr": "rr", "rprp": "rprp", "rppr": "rp", "rprpp": "rprp", "rper": "rp", "repr": "re", "rxpp": "rxpp",
+		"pr": "skip p", "ppr": "skip pp", "pppp": "skip ppp", "px": "skip p", "epr": "skip ep", "eeeep": "skip eee",
+		"e": "e", "eer": "eer", "reer": "reer", "rpree": "rpree",
+	} {
+		sizes, indexes, length := map[byte]int64{'p': batch.HeaderSize, 'e': batch.HeaderSize, 'r': 100}, map[int64]int{}, int64(0)
+		for i := range len(batches) {
+			length += max(1, sizes[batches[i]])
+			indexes[length] = i + 1
 		}
-		got := cutAtEmpty(ends[len(batches)], 3, func(at int64) (int64, error) {
-			if sizes[at] < batch.HeaderSize {
-				return 0, batch.ErrShort
-			}
-			return sizes[at], nil
+		end, onlyEmpty := cutAtPlaceholders(length, 3, func(at int64) (int64, bool) {
+			letter := batches[indexes[at]]
+			return sizes[letter], letter == 'p'
 		})
-		if got != ends[want] {
-			t.Errorf("%s: got %d bytes, want %d", batches, got, ends[want])
+		got := batches[:indexes[end]]
+		if onlyEmpty {
+			got = "skip " + got
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", batches, got, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 
 // BatchOf summarizes an intact batch.
 func BatchOf(v batch.View) Batch {
-	skipped := v.Count() == 0 && v.ProducerID() < 0 && v.BaseTimestamp() == -1 && v.MaxTimestamp() == -1
+	skipped := v.Placeholder() && v.BaseTimestamp() == -1
 	return Batch{
 		Base: v.BaseOffset(), Last: v.LastOffset(), Epoch: v.Epoch(), CRC: v.CRC(), Size: uint32(v.Size()),
 		Skipped: skipped, Rewritten: !skipped && (v.Attributes()&deleteHorizonBit != 0 || kafka.Offset(v.Count()) != v.EndOffset()-v.BaseOffset()),
