@@ -21,11 +21,7 @@ func truncated(old mirror.Partition, p mirror.PartitionOffset, epoch kafka.Leade
 }
 
 func isTiered(im *image.Image, topic string) bool {
-	configs := im.Config(image.Resource{Type: image.ResourceTopic, Name: topic})
-	if configs == nil {
-		return false
-	}
-	value, _ := configs.Get(kafka.TieringConfig)
+	value, _ := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: topic}, kafka.TieringConfig)
 	return kafka.EnablesTiering(value)
 }
 

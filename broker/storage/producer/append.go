@@ -166,7 +166,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 		s.dropGuard(&p.updates[i].Entry)
 	}
 	if p.barrier {
-		s.commitBarrier()
+		s.forgetIdle(p.index)
 	}
 	for _, t := range p.started {
 		s.start(t)

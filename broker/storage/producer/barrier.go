@@ -22,10 +22,11 @@ func (p *pending) addBarrier() {
 	}
 }
 
-// commitBarrier forgets the producers that a barrier in the append has cleared. The append's updates must already be stored.
-func (s *State) commitBarrier() {
+// forgetIdle forgets the producers without an open transaction. Of those that the current append has updated, it forgets only the ones that addBarrier
+// has cleared, so the updates must already be stored.
+func (s *State) forgetIdle(updates map[kafka.ProducerID]int) {
 	for id, e := range s.producers {
-		_, updated := s.pending.index[id]
+		_, updated := updates[id]
 		if e.TransactionFirst == kafka.NoOffset && (!updated || *e == blank(id)) {
 			delete(s.producers, id)
 			s.idle--

@@ -31,14 +31,8 @@ func (s *State) SetReset(epoch kafka.LeaderEpoch, passed bool) {
 // EnterEpoch applies the reset if it precedes a leader epoch. The log calls it where Add does not see the epoch: for a batch without a producer ID,
 // and for a leader that has not appended yet.
 func (s *State) EnterEpoch(epoch kafka.LeaderEpoch) {
-	if !s.reset.enter(epoch) {
-		return
-	}
-	for id, e := range s.producers {
-		if e.TransactionFirst == kafka.NoOffset {
-			delete(s.producers, id)
-			s.idle--
-		}
+	if s.reset.enter(epoch) {
+		s.forgetIdle(nil)
 	}
 }
 
