@@ -14,6 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -47,6 +48,9 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 			r.Feature, r.ErrorMessage = u.Feature, &none
 			res.Results = append(res.Results, r)
 		}
+	}
+	if _, queried := protocol.Tagged(&req.UnknownTags, minisr.Tag); queried {
+		res.UnknownTags.Set(minisr.Tag, nil)
 	}
 	if req.ValidateOnly {
 		return Decision{}, res

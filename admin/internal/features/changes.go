@@ -15,6 +15,8 @@ import (
 	"kvorum/admin/internal/failure"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
+	"kvorum/protocol"
 )
 
 // Direction is the kind of a feature level change.
@@ -100,12 +102,14 @@ func Apply(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, 
 			return err
 		}
 	}
-	return send(ctx, c, changes, d, dryRun)
+	_, err := send(ctx, c, changes, d, dryRun)
+	return err
 }
 
-// send sends the changes in one UpdateFeatures request.
-func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, dryRun bool) error {
+// send sends the changes in one UpdateFeatures request. keepsMinISR is true if the controller has accepted them and preserves min.insync.replicas itself.
+func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, dryRun bool) (keepsMinISR bool, err error) {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
+	req.UnknownTags.Set(minisr.Tag, nil)
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(min(c.Access.Timeout, time.Hour).Milliseconds())
 	for _, change := range changes {
 		u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
@@ -116,9 +120,10 @@ func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, d
 	defer cancel()
 	resp, err := Update(within, c.Access, c.Access.Brokers[0], req, kgo.WithHooks(&c.ForwardedTracker))
 	if err != nil {
-		return err
+		return false, err
 	}
-	return Rejected(resp)
+	_, keepsMinISR = protocol.Tagged(&resp.UnknownTags, minisr.Tag)
+	return keepsMinISR, Rejected(resp)
 }
 
 // Rejected returns the error in an UpdateFeatures response, or nil if the update succeeded.

@@ -264,7 +264,7 @@ func stateOf(name string, level int16, nodes []NodeFeatures) State {
 // respond. The dry run includes the changes in along.
 func validateUpgrade(ctx context.Context, c *conn.Cluster, f *State, along []Change) {
 	for to := f.Highest.Number; to > f.Level.Number; to-- {
-		err := send(ctx, c, append([]Change{{Name: f.Name, To: LevelOf(f.Name, to)}}, along...), Raise, true)
+		_, err := send(ctx, c, append([]Change{{Name: f.Name, To: LevelOf(f.Name, to)}}, along...), Raise, true)
 		if err == nil || !errors.Is(err, kerr.InvalidUpdateVersion) { // if the caller may not validate, trust the nodes
 			f.Highest = LevelOf(f.Name, to)
 			return

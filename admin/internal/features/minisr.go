@@ -15,13 +15,26 @@ import (
 	"kvorum/metadatalog/minisr"
 )
 
-// prepareELR validates changes that enable ELR, and stores the brokers' min.insync.replicas as the cluster-wide default. That changes no effective
-// value. A kvorum controller does the same if it can query the brokers, but the controllers of Apache Kafka and of release 0.9.0 store their own value.
+// prepareELR validates changes that enable ELR, and ensures that they preserve min.insync.replicas. The controller normally does that. The client takes
+// over if the controller cannot query the brokers, or if it runs Apache Kafka or release 0.9.0, which store their own value.
 func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun bool) error {
-	rejection := send(ctx, c, changes, Raise, true)
-	if rejection != nil && !errors.Is(rejection, kerr.FeatureUpdateFailed) { // This code means that the controller could not choose the value.
+	keepsMinISR, rejection := send(ctx, c, changes, Raise, true)
+	if keepsMinISR || rejection != nil && !errors.Is(rejection, kerr.FeatureUpdateFailed) { // This code means that the controller could not choose the value.
 		return rejection
 	}
+	err := storeMinISR(ctx, c, rejection, dryRun)
+	switch {
+	case !errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return err
+	case rejection != nil:
+		return rejection
+	}
+	return fmt.Errorf("the active controller could lower %s, and preventing that requires DESCRIBE_CONFIGS and ALTER_CONFIGS on the cluster: %w", minisr.Key, err)
+}
+
+// storeMinISR stores the brokers' min.insync.replicas as the cluster-wide default, which changes no effective value. rejection is the controller's reason
+// for not choosing a value, or nil.
+func storeMinISR(ctx context.Context, c *conn.Cluster, rejection error, dryRun bool) error {
 	defaults, err := cluster.BrokerConfigs(ctx, c, -1)
 	if err != nil {
 		return fmt.Errorf("read %s before enabling ELR: %w", minisr.Key, err)
