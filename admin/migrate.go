@@ -142,6 +142,12 @@ func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAct
 	return migrate.Alter(ctx, a.internal(), action)
 }
 
+// VerifySettings compares the configs of the controllers with the configs of the brokers. A comparison that is not possible is a blocking finding. Call it
+// before you finalize a migration, because AlterMigration compares nothing.
+func (m *Migration) VerifySettings(ctx context.Context) []migration.Finding {
+	return m.internal().VerifySettings(ctx)
+}
+
 // Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
 // "" uses the log of the running controllers in m, and also compares their configs with the brokers' configs.
 //

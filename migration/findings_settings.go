@@ -23,24 +23,37 @@ func CompareSettings(source settings.Source, controllers []settings.Node) []Find
 	return out
 }
 
-// settingsSource returns the settings of the brokers that responded. checkRegistrations reports the other brokers.
-func (f *Facts) settingsSource() settings.Source {
+// SettingsSource returns the settings of the brokers that responded.
+func (a *ClusterFacts) SettingsSource() settings.Source {
 	source := settings.Source{Migration: settings.FromZooKeeper}
-	for i := range f.Brokers {
-		if b := &f.Brokers[i]; b.Err == nil {
+	for i := range a.Brokers {
+		if b := &a.Brokers[i]; b.Err == nil {
 			source.Nodes = append(source.Nodes, b.Settings)
 		}
 	}
 	return source
 }
 
-// checkSettings reports the broker configs that the controllers do not or cannot apply.
+// VerifySettings reports the broker configs that the controllers do not or cannot apply, and the brokers whose configs are unknown.
+func (a *ClusterFacts) VerifySettings(controllers []settings.Node) []Finding {
+	out := append(CompareSettings(a.SettingsSource(), controllers), checkControllerPlugins(a)...)
+	for i := range a.Brokers {
+		if b := &a.Brokers[i]; b.Err != nil {
+			out = append(out, Finding{settings.CheckComplete, Blocker, fmt.Sprintf("cannot read the configs of broker %d: %v", b.ID, b.Err),
+				"start the broker, and check that the principal has DESCRIBE_CONFIGS on the cluster; if the broker has been removed permanently, pass --allow " +
+					settings.CheckComplete})
+		}
+	}
+	return out
+}
+
+// checkSettings is like VerifySettings for a plan, in which checkRegistrations reports the brokers that did not respond.
 func checkSettings(f *Facts) []Finding {
 	var controllers []settings.Node
 	if f.Controllers != nil {
 		controllers = f.Controllers.Settings
 	}
-	return slices.Concat(CompareSettings(f.settingsSource(), controllers), checkControllerPlugins(&f.ClusterFacts), []Finding{{"behavior", Note,
+	return slices.Concat(CompareSettings(f.SettingsSource(), controllers), checkControllerPlugins(&f.ClusterFacts), []Finding{{"behavior", Note,
 		"leader.imbalance.per.broker.percentage no longer applies: with auto.leader.rebalance.enable, any imbalance triggers a preferred leader election. " +
 			"The controllers' broker.session.timeout.ms replaces the brokers' zookeeper.session.timeout.ms", ""}}, f.ControllerBehavior())
 }

@@ -68,3 +68,30 @@ func TestSettingsFindings(t *testing.T) {
 		}
 	}
 }
+
+// Apache Kafka reports both node.id and broker.id, although its config file has only one of them.
+func TestPlanRemovesNoImpliedID(t *testing.T) {
+	f := facts(t, loadTree(t, "before"))
+	b := &f.Brokers[0]
+	b.Static["node.id"] = b.Static["broker.id"]
+	if removed := NewPlan(f).Steps[2].Nodes[0].Remove; slices.Contains(removed, "node.id") {
+		t.Errorf("the plan removes %q in ZooKeeper mode", removed)
+	}
+	b.Static["process.roles"] = "broker"
+	if removed := changeOf(b, b.kvorumNotes()).Remove; slices.Contains(removed, "broker.id") {
+		t.Errorf("the plan removes %q in KRaft mode", removed)
+	}
+}
+
+func TestPlannedControllersWaitForTheComparison(t *testing.T) {
+	if lines := NewPlan(facts(t, loadTree(t, "before"))).Steps[1].Nodes[0].Add; !slices.Contains(lines, "kvorum.migration.start=command") {
+		t.Errorf("got controller lines %q", lines)
+	}
+}
+
+func TestVerifyReportsPlugins(t *testing.T) {
+	a := ClusterFacts{Brokers: []BrokerFacts{{ID: 1, Configs: map[string]string{"client.quota.callback.class": "com.example.Quotas"}}}}
+	if got := BlockingFindings(a.VerifySettings(nil), false, nil); len(got) != 1 || got[0].Check != "controller-plugin" {
+		t.Errorf("got %+v", got)
+	}
+}

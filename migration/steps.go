@@ -35,16 +35,18 @@ func steps(f *Facts, p *Plan) []Step {
 		{Title: "Prepare every broker for the migration", Why: "this does not change the brokers' behavior", Nodes: prepare(f)},
 		controllersStep(f, p),
 		{Title: "Restart every broker in migration mode, one at a time",
-			Why: "each broker keeps using ZooKeeper and also registers with the controllers; after the last broker registers, the controllers copy the metadata " +
-				"from ZooKeeper and take over (with kvorum.migration.start=command, they first wait for kvorum migrate start)",
-			Nodes: convertAll(f, brokerconfig.Migration)},
+			Why: "each broker keeps using ZooKeeper and also registers with the controllers; kvorum migrate start then compares the configs again, and the " +
+				"controllers copy the metadata from ZooKeeper and take over",
+			Nodes:    convertAll(f, brokerconfig.Migration),
+			Commands: []string{"kvorum migrate start --execute --bootstrap-controller HOST:PORT,...   (after the last broker, with the other flags of this plan)"}},
 		{Title: "Restart every broker in KRaft mode, one at a time, with the same log directories",
 			Why:   "dual write continues, so rollback is still possible; kvorum migrate broker-config FILE --to apache-kraft generates the config file",
 			Nodes: convertAll(f, brokerconfig.ApacheKRaft)},
 		{Title: "Finalize the migration: the controllers stop writing to ZooKeeper",
 			Why: fmt.Sprintf("after this step, returning to ZooKeeper requires kvorum migrate restore and a full cluster shutdown; cluster %s runs at "+
 				"metadata.version %s",
-				p.ClusterID, p.MetadataVersion)},
+				p.ClusterID, p.MetadataVersion),
+			Commands: []string{"kvorum migrate finalize --execute --bootstrap-controller HOST:PORT,..."}},
 		{Title: "To switch to kvorum brokers: restart every broker as a kvorum broker, one at a time, with the same log directories",
 			Why: "kvorum migrate broker-config FILE --to kvorum generates the config file and reports unsupported configs", Nodes: convertAll(f, brokerconfig.Kvorum)},
 	}
@@ -83,8 +85,8 @@ func controllerLines(f *Facts) []string {
 		lines = append(append(lines, "inter.broker.listener.name="+listener), securityLines(b, listener)...)
 		break // the findings report differences between brokers
 	}
-	lines = append(lines, f.settingsSource().Lines(brokerValuePlaceholder)...)
-	return append(lines, "kvorum.migration.start=command   (optional: do not claim ZooKeeper until kvorum migrate start is run)")
+	lines = append(lines, f.SettingsSource().Lines(brokerValuePlaceholder)...)
+	return append(lines, "kvorum.migration.start=command") // An automatic start would not compare the configs.
 }
 
 // TieredStorageLines returns the config lines that a controller needs if the brokers use tiered storage. Without them, the controller would reject every
@@ -182,6 +184,14 @@ func (b *BrokerFacts) lines() map[string]string {
 		}
 		if !b.Hidden[key] && !strings.HasPrefix(key, "config.providers.") { // a withheld value cannot be checked
 			values[key] = value
+		}
+	}
+	// Apache Kafka reports both ID configs as set if the file has either of them.
+	if values["node.id"] == values["broker.id"] {
+		if b.Static["process.roles"] == "" {
+			delete(values, "node.id")
+		} else {
+			delete(values, "broker.id")
 		}
 	}
 	for _, key := range configsWithDefaults {

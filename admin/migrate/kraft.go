@@ -57,7 +57,7 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 		return nil, err
 	}
 	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(start)}
-	f.Controllers = voterConfigs(ctx, k.quorum(), quorum.Voters)
+	f.Controllers = voterConfigs(ctx, k.quorum(), quorum.Voters, nil)
 	var ids []kafka.BrokerID
 	for b := range state.Image.Brokers() {
 		ids = append(ids, b.ID)

@@ -29,7 +29,7 @@ func (m *Migration) LocateZooKeeper(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("list brokers: %w", err)
 	}
 	for _, id := range metadata.Brokers.NodeIDs() {
-		if connect := queryBroker(within, c.Admin, kafka.BrokerID(id)).Configs["zookeeper.connect"]; connect != "" {
+		if connect := queryBroker(within, c.Client, kafka.BrokerID(id)).Configs["zookeeper.connect"]; connect != "" {
 			return connect, nil
 		}
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/metadata"
@@ -76,7 +75,8 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 	if m.Controllers != "" || m.ControllerAccess != nil {
 		f.Controllers = m.queryControllers(ctx)
 		if f.Controllers.Err == nil {
-			_, f.Controllers.Settings, f.Controllers.Err = controllerSettings(ctx, m.controllers())
+			proof := tokenProof(ctx, m.brokersIn(f.Snapshot), f.SettingsSource())
+			_, f.Controllers.Settings, f.Controllers.Err = controllerSettings(ctx, m.controllers(), proof)
 		}
 		if v := f.Snapshot.Migration; v != nil && v.Value.Copied() && f.Controllers.Err == nil {
 			f.Controllers.OnlyInLog, f.Controllers.Err = m.onlyInLog(ctx, tree)
@@ -165,10 +165,7 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 	for _, b := range f.Snapshot.Brokers {
 		ids = append(ids, b.ID)
 	}
-	a := m.brokers()
-	if m.Bootstrap == "" {
-		a.Brokers = listenerAddresses(f.Snapshot, conn.SecurityProtocolOf(m.Security))
-	}
+	a := m.brokersIn(f.Snapshot)
 	var topics []string
 	for i := range f.Snapshot.Topics {
 		topics = append(topics, f.Snapshot.Topics[i].Name)
@@ -177,6 +174,15 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 	if len(a.Brokers) > 0 && !f.Snapshot.Claimed() { // Without an address, every broker is already a blocker.
 		f.Replicas = m.queryReplicas(ctx, a, f.Snapshot)
 	}
+}
+
+// brokersIn returns the access to the brokers in Bootstrap, or else to the brokers that are registered in ZooKeeper.
+func (m *Migration) brokersIn(s *znode.Snapshot) Access {
+	a := m.brokers()
+	if m.Bootstrap == "" {
+		a.Brokers = listenerAddresses(s, conn.SecurityProtocolOf(m.Security))
+	}
+	return a
 }
 
 // queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
@@ -203,7 +209,7 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topi
 	versions, versionsErr := adm.ApiVersions(limited)
 	var a migration.ClusterFacts
 	for _, id := range ids {
-		facts := queryBroker(limited, adm, id)
+		facts := queryBroker(limited, client, id)
 		if v, ok := versions[int32(id)]; ok && versionsErr == nil && v.Err == nil {
 			facts.Version = v.VersionGuess()
 		} else {
@@ -244,36 +250,27 @@ func listenerAddresses(s *znode.Snapshot, protocol kafka.SecurityProtocol) []str
 	return out
 }
 
-func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migration.BrokerFacts {
+func queryBroker(ctx context.Context, client *kgo.Client, id kafka.BrokerID) migration.BrokerFacts {
 	f := migration.BrokerFacts{ID: id, Configs: map[string]string{}, Static: map[string]string{}, Dynamic: map[string]string{}, Hidden: map[string]bool{}}
-	all, err := adm.DescribeBrokerConfigs(ctx, int32(id))
+	entries, err := configEntries(configsRequest(kafka.NodeID(id)).RequestWith(ctx, client))
 	if err != nil {
 		f.Err = err
 		return f
 	}
-	for _, r := range all {
-		if r.Err != nil {
-			f.Err = r.Err
-			return f
+	f.Settings = settings.NewNode(kafka.NodeID(id), entries)
+	for _, e := range entries {
+		value := conn.OrEmpty(e.Value)
+		f.Configs[e.Name] = value
+		if e.Source == config.FromStatic || slices.ContainsFunc(e.Synonyms, func(s config.Synonym) bool { return s.Source == config.FromStatic }) {
+			f.Static[e.Name] = value
+			key, known := config.Lookup(config.ScopeNode, e.Name)
+			f.Hidden[e.Name] = e.Value == nil && known && !key.Sensitive()
 		}
-		f.Settings = settings.NewNode(kafka.NodeID(id), brokerEntries(r.Configs))
-		for _, c := range r.Configs {
-			f.Configs[c.Key] = c.MaybeValue()
-			static := c.Source == kmsg.ConfigSourceStaticBrokerConfig
-			for _, s := range c.Synonyms {
-				static = static || s.Source == kmsg.ConfigSourceStaticBrokerConfig
-			}
-			if static {
-				f.Static[c.Key] = c.MaybeValue()
-				key, known := config.Lookup(config.ScopeNode, c.Key)
-				f.Hidden[c.Key] = c.Value == nil && known && !key.Sensitive()
-			}
-			if c.Source == kmsg.ConfigSourceDynamicBrokerConfig || c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig {
-				f.Dynamic[c.Key] = c.MaybeValue()
-				for _, s := range slices.Backward(c.Synonyms) { // only the synonyms have the overridden static value
-					if s.Source == kmsg.ConfigSourceStaticBrokerConfig && strings.HasSuffix(c.Key, s.Key) {
-						f.Static[c.Key] = conn.OrEmpty(s.Value)
-					}
+		if e.Source == config.FromBroker || e.Source == config.FromCluster {
+			f.Dynamic[e.Name] = value
+			for _, s := range slices.Backward(e.Synonyms) { // only the synonyms have the overridden static value
+				if s.Source == config.FromStatic && strings.HasSuffix(e.Name, s.Name) {
+					f.Static[e.Name] = conn.OrEmpty(s.Value)
 				}
 			}
 		}

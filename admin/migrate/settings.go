@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,9 +16,10 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/quorum"
-	"kvorum/admin/metadata"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/tokenproof"
 	"kvorum/migration"
 	"kvorum/migration/kraft"
 	"kvorum/migration/settings"
@@ -31,7 +32,11 @@ func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migrati
 	if len(source.Nodes) == 0 || slices.ContainsFunc(source.Nodes, func(n settings.Node) bool { return len(n.Values) == 0 && n.Error == "" }) {
 		return nil, errors.New("the plan does not contain the old controllers' configs: use the JSON plan that this release created before the migration")
 	}
-	clusterID, controllers, err := controllerSettings(ctx, k.quorum())
+	var proof tokenproof.Proof
+	if k.Bootstrap != "" {
+		proof = tokenProof(ctx, Access{Brokers: strings.Split(k.Bootstrap, ","), Timeout: k.Timeout, Security: k.Security}, source)
+	}
+	clusterID, controllers, err := controllerSettings(ctx, k.quorum(), proof)
 	if err != nil {
 		return nil, err
 	}
@@ -41,71 +46,95 @@ func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migrati
 	return migration.CompareSettings(source, controllers), nil
 }
 
-// verifySettings compares the configs of the controllers with the configs of the running brokers.
-func (m *Migration) verifySettings(ctx context.Context) []migration.Finding {
-	clusterID, controllers, err := controllerSettings(ctx, m.controllers())
-	source := settings.Source{Migration: settings.FromZooKeeper}
-	if err == nil {
-		source.Nodes, err = m.runningBrokerSettings(ctx, clusterID)
-	}
+// VerifySettings compares the configs of the controllers with the configs of the brokers. A comparison that is not possible is a blocking finding.
+func (m *Migration) VerifySettings(ctx context.Context) []migration.Finding {
+	im, err := m.latestImage(ctx, "")
 	if err != nil {
-		return []migration.Finding{{Check: settings.CheckComplete, Severity: migration.Blocker,
-			Text: fmt.Sprintf("cannot compare the configs of the brokers and the controllers: %v", err),
-			Do:   "use a profile with the addresses and credentials of both, or allow this check to compare only the metadata"}}
+		return settingsNotCompared(migration.Blocker, err)
 	}
-	return migration.CompareSettings(source, controllers)
+	return m.verifySettings(ctx, im)
 }
 
-// runningBrokerSettings queries the brokers in both modes. It finds them in the metadata log, because brokers in KRaft mode do not register in ZooKeeper.
-func (m *Migration) runningBrokerSettings(ctx context.Context, clusterID string) (nodes []settings.Node, err error) {
+// verifySettings finds the brokers in the controllers' image, because brokers in KRaft mode do not register in ZooKeeper.
+func (m *Migration) verifySettings(ctx context.Context, im *image.Image) []migration.Finding {
 	access := m.brokers()
 	if m.Bootstrap == "" {
-		state, err := metadata.CurrentState(ctx, m.controllers())
-		if err != nil {
-			return nil, err
-		}
-		if access.Brokers = registeredAddresses(state.Image, m.Security); len(access.Brokers) == 0 {
-			return nil, fmt.Errorf("no broker has a listener with security protocol %s", conn.SecurityProtocolOf(m.Security))
-		}
+		access.Brokers = registeredAddresses(im, m.Security)
+	}
+	brokersCluster, facts, err := brokerConfigs(ctx, access, im)
+	if err != nil {
+		return settingsNotCompared(migration.Blocker, err)
+	}
+	clusterID, controllers, err := controllerSettings(ctx, m.controllers(), tokenProof(ctx, access, facts.SettingsSource()))
+	if err == nil && clusterID != brokersCluster {
+		err = fmt.Errorf("the brokers belong to cluster %s, and the controllers to cluster %s", brokersCluster, clusterID)
+	}
+	if err != nil {
+		return settingsNotCompared(migration.Blocker, err)
+	}
+	return facts.VerifySettings(controllers)
+}
+
+func settingsNotCompared(severity migration.Severity, reason error) []migration.Finding {
+	return []migration.Finding{{Check: settings.CheckComplete, Severity: severity,
+		Text: fmt.Sprintf("the configs of the brokers and the controllers were not compared: %v", reason),
+		Do:   "run the command against the running cluster, with a profile that has the addresses and credentials of both"}}
+}
+
+// brokerConfigs queries the running brokers. Every other broker that is registered in im has an error.
+func brokerConfigs(ctx context.Context, access Access, im *image.Image) (clusterID string, facts migration.ClusterFacts, err error) {
+	if len(access.Brokers) == 0 {
+		return "", facts, fmt.Errorf("no broker has a listener with security protocol %s", conn.SecurityProtocolOf(access.Security))
 	}
 	c, err := conn.Connect(ctx, access)
 	if err != nil {
-		return nil, err
+		return "", facts, err
 	}
 	defer c.Close()
 	within, cancel := c.Within(ctx)
 	defer cancel()
 	found, err := c.Admin.BrokerMetadata(within)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("list brokers: %w", err)
-	case found.Cluster != clusterID:
-		return nil, fmt.Errorf("the brokers belong to cluster %s, and the controllers to cluster %s", found.Cluster, clusterID)
-	case len(found.Brokers) == 0:
-		return nil, errors.New("no broker is running")
+	if err != nil {
+		return "", facts, fmt.Errorf("list brokers: %w", err)
 	}
-	for _, id := range found.Brokers.NodeIDs() {
+	running := found.Brokers.NodeIDs()
+	if len(running) == 0 {
+		return "", facts, errors.New("no broker is running")
+	}
+	for _, id := range running {
 		within, cancel := c.Within(ctx)
-		entries, err := configEntries(configsRequest(kafka.NodeID(id)).RequestWith(within, c.Client))
+		facts.Brokers = append(facts.Brokers, queryBroker(within, c.Client, kafka.BrokerID(id)))
 		cancel()
-		nodes = append(nodes, settingsOf(kafka.NodeID(id), entries, err))
 	}
-	return nodes, nil
+	for b := range im.Brokers() {
+		if !slices.Contains(running, int32(b.ID)) {
+			facts.Brokers = append(facts.Brokers, migration.BrokerFacts{ID: b.ID, Err: errors.New("the broker is fenced, or lacks this client's listener")})
+		}
+	}
+	return found.Cluster, facts, nil
 }
 
-func brokerEntries(configs []kadm.Config) (entries []config.Entry) {
-	for _, c := range configs {
-		e := config.Entry{Name: c.Key, Value: c.Value, Source: config.Source(c.Source)}
-		for _, s := range c.Synonyms {
-			e.Synonyms = append(e.Synonyms, config.Synonym{Name: s.Key, Value: s.Value, Source: config.Source(s.Source)})
-		}
-		entries = append(entries, e)
+// tokenProof returns the proof for any delegation token that the brokers describe. Without one it returns nil, and the secret is reported as not compared.
+func tokenProof(ctx context.Context, brokers Access, source settings.Source) tokenproof.Proof {
+	if !source.UsesTokens() {
+		return nil
 	}
-	return entries
+	for _, address := range brokers.Brokers {
+		req := kmsg.NewPtrDescribeDelegationTokenRequest()
+		resp, err := conn.Send[*kmsg.DescribeDelegationTokenResponse](ctx, address, brokers.Timeout, req, brokers.ConnectOptions()...)
+		if err != nil {
+			continue
+		}
+		if len(resp.TokenDetails) == 0 {
+			break
+		}
+		return tokenproof.New(resp.TokenDetails[0].TokenID, resp.TokenDetails[0].HMAC)
+	}
+	return nil
 }
 
 // controllerSettings queries every voter, because each of them can become the active controller.
-func controllerSettings(ctx context.Context, a Access) (clusterID string, nodes []settings.Node, err error) {
+func controllerSettings(ctx context.Context, a Access, proof tokenproof.Proof) (clusterID string, nodes []settings.Node, err error) {
 	if a, err = a.Route(ctx, protocol.KeyDescribeMigration); err != nil {
 		return "", nil, err
 	}
@@ -113,32 +142,62 @@ func controllerSettings(ctx context.Context, a Access) (clusterID string, nodes 
 	if err != nil {
 		return "", nil, err
 	}
-	for _, c := range voterConfigs(ctx, a, status.Voters) {
+	for _, c := range voterConfigs(ctx, a, status.Voters, proof) {
 		nodes = append(nodes, c.Settings)
 	}
 	return status.ClusterID, nodes, nil
 }
 
-// voterConfigs fetches the configs of each controller.
-func voterConfigs(ctx context.Context, a Access, voters []quorum.Replica) []kraft.Controller {
+// voterConfigs fetches the configs of each controller. proof may be nil.
+func voterConfigs(ctx context.Context, a Access, voters []quorum.Replica, proof tokenproof.Proof) []kraft.Controller {
 	out := make([]kraft.Controller, len(voters))
 	var wg sync.WaitGroup
 	for i, v := range voters {
 		wg.Go(func() {
-			entries, err := voterEntries(ctx, a, &v)
-			out[i] = kraft.Controller{ID: v.ID, DirectoryID: v.DirectoryID, Address: v.Address, Settings: settingsOf(v.ID, entries, err), Err: err}
-			if err == nil {
-				out[i].Static = staticConfigs(entries)
+			c := &out[i]
+			*c = kraft.Controller{ID: v.ID, DirectoryID: v.DirectoryID, Address: v.Address}
+			entries, secret := combinedNodeEntries(ctx, a, v.ID), tokenproof.NotCompared
+			if entries == nil {
+				entries, secret, c.Err = voterEntries(ctx, a, &v, proof)
 			}
+			if c.Err != nil {
+				c.Settings = settings.Node{ID: v.ID, Error: c.Err.Error()}
+				return
+			}
+			c.Settings, c.Static = settings.NewNode(v.ID, entries), staticConfigs(entries)
+			c.Settings.TokenSecret = secret
 		})
 	}
 	wg.Wait()
 	return out
 }
 
+// combinedNodeEntries queries a combined node on its broker listener, because an operator often has no access to the controller listener. Both roles read
+// the same config file. It returns nil if the controller has to be queried directly.
+func combinedNodeEntries(ctx context.Context, a Access, id kafka.NodeID) []config.Entry {
+	if !a.ThroughBrokers {
+		return nil
+	}
+	c, err := conn.Connect(ctx, a)
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	if found, err := c.Admin.BrokerMetadata(ctx); err != nil || !slices.Contains(found.Brokers.NodeIDs(), int32(id)) {
+		return nil
+	}
+	entries, err := configEntries(configsRequest(id).RequestWith(ctx, c.Client))
+	if err != nil || !strings.Contains(staticConfigs(entries)["process.roles"], "controller") { // A broker may have a controller's ID by mistake.
+		return nil
+	}
+	return entries
+}
+
 // voterEntries queries one controller directly, because brokers do not forward DescribeConfigs. If the advertised address fails, it tries the addresses
 // that the operator specified. A node rejects a request for the configs of another node.
-func voterEntries(ctx context.Context, a Access, v *quorum.Replica) ([]config.Entry, error) {
+func voterEntries(ctx context.Context, a Access, v *quorum.Replica, proof tokenproof.Proof) ([]config.Entry, tokenproof.Result, error) {
 	direct := a
 	if a.ThroughBrokers {
 		direct = Access{Brokers: a.Controllers, Timeout: a.Timeout, Security: a.ControllerSecurity}
@@ -148,20 +207,23 @@ func voterEntries(ctx context.Context, a Access, v *quorum.Replica) ([]config.En
 		direct.Brokers = append([]string{v.Address}, others...)
 	}
 	if len(direct.Brokers) == 0 {
-		return nil, errors.New("the controller's address is unknown")
+		return nil, tokenproof.NotCompared, errors.New("the controller's address is unknown")
 	}
 	if a.ThroughBrokers && conn.SecurityProtocolOf(direct.Security) == kafka.Plaintext && direct.RejectsClient(ctx) {
 		direct.Security = a.Security
 	}
 	var first error
 	for _, address := range direct.Brokers {
-		entries, err := configEntries(conn.Send[*kmsg.DescribeConfigsResponse](ctx, address, a.Timeout, configsRequest(v.ID), direct.ConnectOptions()...))
+		req := configsRequest(v.ID)
+		proof.AddTo(req)
+		resp, err := conn.Send[*kmsg.DescribeConfigsResponse](ctx, address, a.Timeout, req, direct.ConnectOptions()...)
+		entries, err := configEntries(resp, err)
 		if err == nil {
-			return entries, nil
+			return entries, tokenproof.ResultOf(resp), nil
 		}
 		first = cmp.Or(first, err)
 	}
-	return nil, first
+	return nil, tokenproof.NotCompared, first
 }
 
 func configsRequest(id kafka.NodeID) *kmsg.DescribeConfigsRequest {
@@ -192,13 +254,6 @@ func configEntries(resp *kmsg.DescribeConfigsResponse, err error) ([]config.Entr
 		return nil, errors.New("the node reported no configs")
 	}
 	return entries, nil
-}
-
-func settingsOf(id kafka.NodeID, entries []config.Entry, err error) settings.Node {
-	if err != nil {
-		return settings.Node{ID: id, Error: err.Error()}
-	}
-	return settings.NewNode(id, entries)
 }
 
 // staticConfigs returns the configs from a node's server.properties. Sensitive values are empty.

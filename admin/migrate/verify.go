@@ -12,6 +12,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/migration"
 	"kvorum/migration/mirror"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
@@ -44,7 +45,9 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 		retry := errors.Is(err, errZooKeeperChanged) || err == nil && path == "" && !c.Equal()
 		if !retry || try == verifyTries || !clock.Sleep(ctx, verifyPause) {
 			if err == nil && path == "" {
-				c.Settings = m.verifySettings(ctx)
+				c.Settings = m.verifySettings(ctx, latest)
+			} else if err == nil {
+				c.Settings = settingsNotCompared(migration.Note, errors.New("a metadata log does not contain them"))
 			}
 			return c, err
 		}

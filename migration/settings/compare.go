@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvorum/metadatalog/tokenproof"
 )
 
 // The names of the checks. The prefixes are followed by a config name, so that the operator accepts each difference separately.
@@ -85,6 +87,14 @@ func unsupported(name string, v Value) error {
 	return err
 }
 
+// line formats a value for a properties file.
+func line(name string, v Value) string { return name + "=" + strings.ReplaceAll(v.Text, `\`, `\\`) }
+
+// UsesTokens reports whether a source node has a delegation token secret.
+func (s Source) UsesTokens() bool {
+	return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Values[tokenSecret].Set })
+}
+
 // Lines returns the config lines that give a kvorum controller the settings of the source. If the nodes disagree, it uses the most common value.
 // placeholder stands for a withheld value.
 func (s Source) Lines(placeholder string) (lines []string) {
@@ -94,7 +104,7 @@ func (s Source) Lines(placeholder string) (lines []string) {
 		case all[0].Withheld:
 			lines = append(lines, name+"="+placeholder)
 		case all[0].Text != inherited[name].defaultText:
-			lines = append(lines, name+"="+strings.ReplaceAll(all[0].Text, `\`, `\\`))
+			lines = append(lines, line(name, all[0].Value))
 		}
 	}
 	return lines
@@ -174,7 +184,7 @@ func (s Source) compare(name string, want variant, controllers []Node) []Finding
 	different := slices.DeleteFunc(slices.Clone(have), func(c variant) bool { return want.matches(c.Value) })
 	switch {
 	case len(different) > 0:
-		do := fmt.Sprintf("set %s=%s in", name, want.Text)
+		do := "set " + line(name, want.Value) + " in"
 		if want.Withheld {
 			do = fmt.Sprintf("copy %s from the config file of %s %s to", name, s.role(), want.nodes[0])
 		} else if want.Text == "" && !want.Set {
@@ -185,6 +195,8 @@ func (s Source) compare(name string, want variant, controllers []Node) []Finding
 	case len(have) > 1: // Only a withheld value matches several different values.
 		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s", name, format(have, "controller")),
 			fmt.Sprintf("copy %s from the config file of %s %s to every controller", name, s.role(), want.nodes[0])}}
+	case name == tokenSecret && want.Withheld && len(have) > 0:
+		return compareTokenSecrets(controllers)
 	case want.Withheld || slices.ContainsFunc(controllers, func(n Node) bool { return n.Values[name].Withheld }):
 		return []Finding{withheld(name, have)}
 	}
@@ -198,8 +210,27 @@ func withheld(name string, have []variant) Finding {
 	if len(have) > 0 && !have[0].Withheld {
 		f.Text += "; it is " + format(have, "controller")
 	}
-	if name == tokenSecret {
-		f.Do += "; once the new controllers manage the cluster, confirm it by creating a delegation token and authenticating with the token"
-	}
 	return f
+}
+
+// compareTokenSecrets reports the controllers whose delegation token secret is set, but is not known to be the brokers' secret.
+func compareTokenSecrets(controllers []Node) (out []Finding) {
+	ids := map[tokenproof.Result][]string{}
+	for _, n := range controllers {
+		if n.Error == "" {
+			ids[n.TokenSecret] = append(ids[n.TokenSecret], fmt.Sprint(n.ID))
+		}
+	}
+	if wrong := strings.Join(ids[tokenproof.Different], ", "); wrong != "" {
+		out = append(out, Finding{differsPrefix + tokenSecret, true,
+			tokenSecret + " on controller " + wrong + " differs from the brokers' secret, so existing tokens cannot be renewed and new tokens cannot authenticate",
+			"copy " + tokenSecret + " from a broker's config file to the controllers' config files and restart them one at a time"})
+	}
+	if unknown := strings.Join(ids[tokenproof.NotCompared], ", "); unknown != "" {
+		out = append(out, Finding{checkWithheld, true,
+			tokenSecret + " on controller " + unknown + " was not compared, which requires a delegation token and a direct connection to a kvorum controller",
+			"create a token and repeat the command as its owner, with a profile that includes the brokers; or check that the config files have exactly the " +
+				"same value, then pass --allow " + checkWithheld})
+	}
+	return out
 }

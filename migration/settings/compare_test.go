@@ -7,6 +7,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/tokenproof"
 )
 
 // nodes returns one node for each description, which lists configs as [LAYER:]KEY=VALUE. The layers are broker and cluster for dynamic configs, default
@@ -146,6 +147,13 @@ func TestWithheldSecretNeedsConfirmation(t *testing.T) {
 	source := Source{FromZooKeeper, nodes(tokenSecret + "=s")}
 	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != checkWithheld || !got[0].Blocks {
 		t.Errorf("got %+v, want a blocker because the secret was not compared", got)
+	}
+	controllers := nodes(tokenSecret + "=s")
+	if controllers[0].TokenSecret = tokenproof.Same; len(source.Check(controllers)) > 0 {
+		t.Error("a matching secret needs confirmation")
+	}
+	if controllers[0].TokenSecret = tokenproof.Different; blockers(source.Check(controllers)) != differsPrefix+tokenSecret {
+		t.Error("confirming the withheld values also accepts a different secret")
 	}
 	if _, err := parseController(source.Lines("(same as the brokers)")...); err == nil {
 		t.Error("a controller accepts the plan's placeholder as its secret")

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/tokenproof"
 )
 
 // Node holds the inherited settings that one node reports. It contains no secrets.
@@ -15,6 +16,8 @@ type Node struct {
 	ID kafka.NodeID `json:"id"`
 	// Values omits the settings that the node does not report, because its release or its mode lacks them.
 	Values map[string]Value `json:"values,omitempty"`
+	// TokenSecret reports whether a controller has the brokers' delegation token secret.
+	TokenSecret tokenproof.Result `json:"-"`
 	// Error is the reason why the node could not be queried.
 	Error string `json:"error,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/metadatalog/describe"
+	"kvorum/metadatalog/tokenproof"
 )
 
 // createdConfigs returns the configs of a new topic as CreateTopics v5 and later reports them (KIP-525): every config, sorted by name, with its
@@ -36,10 +37,14 @@ func createdConfigs(layers config.Layers, values map[string]string) []kmsg.Creat
 // DescribeConfigs serves a DescribeConfigs request (key 32, versions 1 to 4) on a controller. It describes topics, client metrics and groups from the
 // metadata image. For broker resources it describes only this node and the cluster-wide default.
 func DescribeConfigs(in Input, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
-	return describe.Configs(in.Image, describe.Node{
+	res := describe.Configs(in.Image, describe.Node{
 		ID: int32(in.Settings.NodeID), Layers: in.layers(),
 		May: func(resourceType int8, name string) bool {
 			return in.Caller.authorized(opDescribeConfigs, resourceType, name)
 		},
 	}, req)
+	if proof := tokenproof.Requested(req); proof != nil && in.Caller.authorizeCluster(opDescribeConfigs) == nil {
+		proof.Respond(res, in.Settings.DelegationTokenSecret)
+	}
+	return res
 }

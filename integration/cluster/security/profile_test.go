@@ -26,13 +26,14 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 		{"kvorum quorum status", "leader"},
 		{"kvorum quorum status" + flags, "leader"},
 		{"kvorum quorum remove 3 --dry-run" + flags, "would be removed"},
+		{"kvorum migrate kraft plan -o json | tee plan.json", "min.insync.replicas=2"},
 		{"kvorum quorum backup backup", ".checkpoint"},
 		{"kvorum quorum backup second" + flags, ".checkpoint"},
 		{"kvorum quorum restore backup --dry-run", cluster.Topic},
 		{"kvorum metadata at now /topics", cluster.Topic},
 		{"kvorum metadata diff 1 now /topics", cluster.Topic},
 		{"kvorum metadata blame /topics/" + cluster.Topic + flags, "User:admin"},
-		{"kvorum migrate kraft verify backup/*.checkpoint --allow settings", "items"},
+		{"kvorum migrate kraft verify backup/*.checkpoint --plan plan.json", "configs match"},
 		{"! kvorum migrate status", "is not part of a migration"},
 	} {
 		if out := d.Must(ctx, c.line); !strings.Contains(out, c.want) {
@@ -59,6 +60,21 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 	}
 	d.Must(ctx, "kvorum acl create --allow User:ops --operation cluster-action cluster")
 	d.Await(ctx, asOps, cluster.Topic)
+	checkFeatureUpgrade(ctx, d)
+}
+
+// checkFeatureUpgrade enables ELR as a principal that has only ALTER, while only the config files set min.insync.replicas.
+func checkFeatureUpgrade(ctx context.Context, d *cluster.Deployment) {
+	const upgrade = "PASSWORD=secret kvorum cluster features upgrade -X user=upgrader -X pass=env:PASSWORD"
+	d.Must(ctx, "PASSWORD=secret kvorum user create upgrader --password=env:PASSWORD")
+	d.Must(ctx, "kvorum acl create --allow User:upgrader --operation alter cluster")
+	d.Must(ctx, "kvorum cluster features downgrade eligible.leader.replicas.version=0 --execute")
+	d.Must(ctx, "kvorum cluster config delete min.insync.replicas")
+	const broker = " --profile prod -b 10.0.0.1:9092" // Another broker might not have applied the downgrade yet.
+	d.Await(ctx, upgrade+broker+" --dry-run", "would change")
+	d.Must(ctx, upgrade+broker+" --execute")
+	d.Await(ctx, upgrade+broker+" --dry-run", "already at the requested levels")
+	d.Await(ctx, "kvorum topic config describe pair min.insync.replicas"+broker+" | tr -s ' '", "min.insync.replicas 2")
 }
 
 // consolePage starts `kvorum console` with the profile and returns the response to one request.

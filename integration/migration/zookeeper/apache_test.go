@@ -102,6 +102,13 @@ func (m *kraftMigration) fromApache(c *Cluster, adm *kadm.Client) {
 		t.Errorf("verify after a topic was deleted: %v\n%s", err, out)
 	}
 
+	if m.security.scram != "" {
+		checkUnchanged(t, before, describe(ctx, t, c))
+		m.checkFeatureUpgrade(adm)
+		// Apache Kafka's controllers had stored their own default, which the final comparison expects.
+		m.must("cluster", "config", "set", "min.insync.replicas=1")
+	}
+
 	start := time.Now()
 	for i := range c.Brokers {
 		c.takeOver(ctx, t, adm, i)
@@ -187,11 +194,13 @@ func (m *kraftMigration) plan(c *Cluster) {
 // verify checks that the running controllers have all the metadata in a stopped controller's directory, and the configs in the plan.
 func (m *kraftMigration) verify(stopped string) {
 	m.t.Helper()
-	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--allow", "setting-withheld", "--bootstrap-controller", m.addresses()}
-	if m.security.files != nil {
-		args = append(args, "--command-config", m.security.files[1])
+	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--allow", "setting-withheld"}
+	if m.security.files == nil { // A secured cluster has a profile.
+		args = append(args, "--bootstrap-controller", m.addresses())
 	}
-	m.must(args...)
+	if out := m.must(args...); strings.Contains(out, tokenSecretKey) {
+		m.t.Errorf("verify did not confirm the delegation token secret:\n%s", out)
+	}
 }
 
 // toKvorum replaces Apache Kafka's controllers with kvorum's controllers.

@@ -34,10 +34,10 @@ func throughProfiles(ctx context.Context, t *testing.T, c *Cluster, q *cluster.Q
 		{"migrate rollback" + brokers, advice, true},
 		{"profile create test --controllers " + strings.Join(q.Addresses, ",") + brokers, "is now the current profile", false},
 		{"migrate plan", "at " + c.Connect, false},
-		{"migrate verify" + withSecret, "withholds the value of delegation.token.secret.key", true},
+		{"migrate verify" + withSecret, "was not compared, which requires a delegation token", true},
 		{"migrate verify --allow setting-withheld" + withSecret, "znodes compared", false},
 		{"migrate rollback --profile test" + brokers, "No changes made", false},
-		{"migrate finalize --execute", "still in ZooKeeper mode", true},
+		{"migrate finalize --execute", "are in ZooKeeper mode", true},
 		{"profile create unrelated --controllers " + unrelated.ControllerListener + " -b " + unrelated.Bootstrap, "unrelated", false},
 		{"migrate rollback --profile unrelated" + brokers, "it belongs to cluster", true},
 	} {

@@ -92,7 +92,7 @@ func checkStatusOutput(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	if out, err := migrate("resume", "--dry-run", "-o", "json"); err != nil || !strings.Contains(out, `"dry_run": true`) {
 		t.Errorf("resume --dry-run -o json: %v: %s", err, out)
 	}
-	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "brokers [1 2 3] are still in ZooKeeper mode") {
+	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "brokers 1,2,3 are in ZooKeeper mode") {
 		t.Errorf("finalize with brokers in ZooKeeper mode: %v: %s", err, out)
 	}
 }

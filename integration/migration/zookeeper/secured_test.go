@@ -23,6 +23,8 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testtier"
+	"kvorum/migration"
+	"kvorum/migration/settings"
 	"kvorum/migration/znode"
 	"kvorum/security"
 )
@@ -87,7 +89,7 @@ func startSecured(ctx context.Context, t *testing.T) (context.Context, *securedC
 			"listeners": "SASL_SSL://" + b.Listener, "advertised.listeners": "SASL_SSL://" + b.Listener,
 			"inter.broker.protocol.version": "3.9", "password.encoder.secret": Secret, "zookeeper.session.timeout.ms": "6000",
 			"zookeeper.connection.timeout.ms": "60000",
-			"authorizer.class.name":           "kafka.security.authorizer.AclAuthorizer", "min.insync.replicas": "2",
+			"authorizer.class.name":           "kafka.security.authorizer.AclAuthorizer", "min.insync.replicas": "2", tokenSecretKey: tokenSecret,
 		}
 		maps.Copy(b.Properties, c.node)
 		b.Configure(t)
@@ -115,7 +117,7 @@ func (c *securedCluster) firstUser(ctx context.Context, t *testing.T) {
 	}
 }
 
-// controllers starts three controllers with the same security configs as the brokers.
+// controllers starts three controllers with the same security configs as the brokers, and the inherited configs from the plan.
 func (c *securedCluster) controllers(ctx context.Context, t *testing.T) *cluster.Quorum {
 	t.Helper()
 	c.Scram = "SCRAM-SHA-512=[name=admin,password=" + nodePassword + "]" // the users in ZooKeeper are copied only after the brokers have registered
@@ -126,6 +128,18 @@ func (c *securedCluster) controllers(ctx context.Context, t *testing.T) *cluster
 		"kvorum.zookeeper.jaas.file":                              c.zooKeeper.jaas,
 		"authorizer.class.name":                                   "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	})
+	var plan struct{ Steps []migration.Step }
+	kvorum(ctx, t, 0, &plan, append([]string{"migrate", "plan", "-o", "json"}, c.commandFlags(t)...)...)
+	for _, line := range plan.Steps[1].Nodes[0].Add {
+		if name, value, _ := strings.Cut(line, "="); settings.FromZooKeeper.Setting(name) != "" || name == "kvorum.migration.start" {
+			if p[name] = value; strings.HasPrefix(value, "(") { // The brokers do not report secrets.
+				p[name] = c.Brokers[0].Properties[name]
+			}
+		}
+	}
+	if removed := plan.Steps[2].Nodes[0].Remove; len(removed) > 0 {
+		t.Errorf("the plan removes %q from a broker in migration mode", removed)
+	}
 	return c.Controllers(ctx, t, 3, p)
 }
 
@@ -149,10 +163,13 @@ func TestMigrateSecuredCluster(t *testing.T) {
 
 	start := time.Now()
 	q := c.controllers(ctx, t)
+	m := commands{ctx, t, q}
+	token := c.checkTokenSecret(m, adm)
 	for i := range c.Brokers {
 		c.Migrate(ctx, t, q, i)
 	}
-	awaitState(t, q, "DUAL_WRITE", 1)
+	awaitState(t, q, "WAIT_FOR_START", 1)
+	m.must(append([]string{"start", "--execute", "--allow", "setting-withheld"}, c.commandFlags(t)...)...)
 	phase("dual write", start)
 	c.newUser(ctx, t, adm)
 
@@ -170,17 +187,30 @@ func TestMigrateSecuredCluster(t *testing.T) {
 	c.ZooKeeper.Stop(t)
 	createTopic(ctx, t, adm, "without-java")
 	phase("controllers without ZooKeeper", start)
+	checkOneUpgrade(ctx, t, "-b "+c.Brokers[0].Listener+" --command-config "+c.login(t), "")
+	token.check(ctx, t, c.Cluster, adm)
 	aclProbe.check(ctx, t)
 	w.check(ctx, t, c.Cluster, "load")
+}
+
+// login returns a client properties file for the user admin.
+func (c *securedCluster) login(t *testing.T) string {
+	t.Helper()
+	return write(t, "security.protocol=SASL_SSL\nssl.truststore.location="+c.node["ssl.truststore.location"]+"\nsasl.mechanism=SCRAM-SHA-512\n"+
+		"sasl.jaas.config="+c.node["listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config"]+"\n")
+}
+
+// commandFlags returns the flags with which a migration command connects to ZooKeeper and to the nodes.
+func (c *securedCluster) commandFlags(t *testing.T) []string {
+	t.Helper()
+	return append(c.zooKeeper.commandFlags(t), "--command-config", c.login(t))
 }
 
 // finalize runs `kvorum migrate finalize`, which also backs up ZooKeeper.
 func (c *securedCluster) finalize(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
-	login := write(t, "security.protocol=SASL_SSL\nssl.truststore.location="+c.node["ssl.truststore.location"]+"\nsasl.mechanism=SCRAM-SHA-512\n"+
-		"sasl.jaas.config="+c.node["listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config"]+"\n")
 	backup := filepath.Join(t.TempDir(), "kept.jsonl")
-	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--command-config", login, "--export", backup}, c.zooKeeper.commandFlags(t)...)...)
+	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--allow", "setting-withheld", "--export", backup}, c.commandFlags(t)...)...)
 	if text, err := os.ReadFile(backup); err != nil || !strings.Contains(string(text), znode.TopicPath("orders")) {
 		t.Errorf("the ZooKeeper backup of %d bytes does not include topic orders: %v", len(text), err)
 	}

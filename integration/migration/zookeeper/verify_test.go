@@ -47,6 +47,9 @@ func TestVerify(t *testing.T) {
 	if !got.Equal() || got.Items < 15 || got.ZooKeeperHash != got.ImageHash || got.Offset != md.im.At().Offset {
 		t.Errorf("%+v", got)
 	}
+	if len(got.Settings) != 1 || got.Settings[0].Check != "settings" {
+		t.Errorf("got %+v, want a note that the configs were not compared", got.Settings)
+	}
 	_, err = m.Apply(ctx, md.add(&record.AccessControlEntryRecord{ID: [16]byte{1}, ResourceType: 2, ResourceName: "team/app", PatternType: 3, Principal: "User:a",
 		Host: "*", Operation: 3, PermissionType: 3}))
 	noError(t, err)

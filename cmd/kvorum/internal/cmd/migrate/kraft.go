@@ -151,6 +151,10 @@ func kRaftVerifyCommand() *cobra.Command {
 				if plan, err = readKRaftPlan(planFile); err != nil {
 					return err
 				}
+				k.Bootstrap = w.Bootstrap
+				if k.Security, err = w.BrokerSecurity(); err != nil {
+					return err
+				}
 			}
 			stop := showWork(cmd, "reading both sides")
 			c, err := k.Verify(cmd.Context(), args[0])

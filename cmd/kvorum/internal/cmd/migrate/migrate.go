@@ -29,10 +29,10 @@ import (
 
 const migrateLong = "Migrate an Apache Kafka 3.9 cluster from ZooKeeper to kvorum controllers. For a cluster that already\n" +
 	"uses Apache Kafka's KRaft controllers, see `kvorum migrate kraft`.\n\n" +
-	"The plan and preflight commands inspect the cluster without changing it. The controllers run the\n" +
-	"migration automatically once they and the brokers have been started with the configs that the plan\n" +
-	"lists. With kvorum.migration.start=command, they wait for the start command instead. The status\n" +
-	"command shows the progress, and finalize or rollback ends the migration."
+	"The plan and preflight commands inspect the cluster without changing it. Start the controllers and\n" +
+	"restart the brokers with the configs that the plan lists, and then run the start command. Without\n" +
+	"kvorum.migration.start=command, the controllers start automatically and compare no configs. The\n" +
+	"status command shows the progress, and finalize or rollback ends the migration."
 
 // Command returns the `kvorum migrate` command.
 func Command() *cobra.Command {

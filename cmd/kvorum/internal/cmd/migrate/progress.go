@@ -206,18 +206,30 @@ func finalizeCommand() *cobra.Command {
 	f := migrateFlags{Migration: admin.Migration{Timeout: 10 * time.Second}}
 	var file string
 	var without bool
+	var allow []string
 	cmd := migrateAlter("finalize", "Finalize a migration and stop writing to ZooKeeper",
 		"Finalize a migration and stop writing to ZooKeeper. All brokers must be in KRaft mode, and ZooKeeper\n"+
 			"must be up to date. The command first backs up ZooKeeper to a new file (--export), like\n"+
 			"`kvorum migrate export`.\n\n"+
+			"It also compares the controllers' configs with the brokers' configs, like `kvorum migrate verify`, and\n"+
+			"exits with status 2 without finalizing if a check that is not listed in --allow fails.\n\n"+
 			"After this, you can return to ZooKeeper only with `kvorum migrate restore`, which requires stopping\n"+
 			"the whole cluster.",
 		protocol.FinalizeMigration, func(p *migrating.Progress) string {
 			return "Finalize commits POST_MIGRATION and stops all writes to ZooKeeper. After that, you can return to ZooKeeper only with kvorum migrate restore, " +
 				"which requires stopping the whole cluster."
 		}, func(cmd *cobra.Command, p *migrating.Progress, w connect.Routes, execute bool) error {
-			if without || p.State == driver.KRaft.String() {
+			if p.State == driver.KRaft.String() || p.Log == migrating.LogName(driver.PostMigration) {
 				return nil
+			}
+			if err := checkAction(protocol.FinalizeMigration, p); err != nil && !resumesDualWrite(p) {
+				if execute { // The state could change before the request arrives, and the controllers would then finalize without a comparison or a backup.
+					return err
+				}
+				return nil
+			}
+			if err := f.checkSettings(cmd, w, allow); err != nil || without {
+				return err
 			}
 			if !execute {
 				if _, err := os.Lstat(file); err == nil && cmd.Flags().Changed("dry-run") {
@@ -232,21 +244,29 @@ func finalizeCommand() *cobra.Command {
 	f.addConnection(cmd)
 	cmd.Flags().StringVar(&file, "export", "", "file for the ZooKeeper backup, which must not exist (default: ./zookeeper-CLUSTER-OFFSET.jsonl)")
 	cmd.Flags().BoolVar(&without, "without-export", false, "do not back up ZooKeeper")
+	cmd.Flags().StringVar(&f.Bootstrap, "bootstrap-server", "", "comma-separated brokers to query, as HOST:PORT (default: from the profile or the metadata)")
+	cmd.Flags().StringSliceVar(&allow, "allow", nil, allowSettingsUsage)
 	cmd.MarkFlagsMutuallyExclusive("export", "without-export")
 	cli.AddYes(cmd, nil)
 	return cmd
 }
 
+// resumesDualWrite reports whether only a controller failover delays finalization. The new active controller holds the request until dual write resumes.
+func resumesDualWrite(p *migrating.Progress) bool {
+	switch p.State {
+	case driver.Stopped.String(), driver.RollingBack.String(), driver.RolledBack.String():
+		return false
+	}
+	return p.Log == migrating.LogName(driver.Migration) && len(p.ZooKeeperMode) == 0
+}
+
 // keep exports ZooKeeper before the migration is finalized.
 func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file string) error {
-	if len(p.ZooKeeperMode) > 0 || p.State != driver.DualWrite.String() {
-		return nil // the controllers reject the request and report why
-	}
 	if f.ZooKeeper == "" {
 		f.ZooKeeper = p.ZooKeeper
 	}
 	if file == "" {
-		file = fmt.Sprintf("zookeeper-%s-%d.jsonl", p.ClusterID, p.Written)
+		file = fmt.Sprintf("zookeeper-%s-%d.jsonl", p.ClusterID, max(0, p.Written))
 	}
 	e, err := f.export(cmd, file, false)
 	if err != nil {

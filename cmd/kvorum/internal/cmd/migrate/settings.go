@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,7 +9,10 @@ import (
 	"os"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/kafka"
@@ -49,23 +53,35 @@ func verifyKRaftSettings(ctx context.Context, k *admin.KRaft, plan *kraft.Plan, 
 		Do: "pass the JSON plan from before the migration with --plan, or compare only the metadata with --allow " + settings.CheckComplete}}, nil
 }
 
-// printSettings prints the result of comparing the controllers' configs. findings is nil if they were not compared.
+// checkSettings compares the configs before finalization. It is the only comparison in a migration that started automatically and was never verified.
+func (f *migrateFlags) checkSettings(cmd *cobra.Command, w connect.Routes, allow []string) error {
+	security, err := w.BrokerSecurity()
+	if err != nil {
+		return err
+	}
+	m := admin.Migration{ControllerAccess: &w.Controllers, Bootstrap: cmp.Or(f.Bootstrap, w.Bootstrap), Security: security, Timeout: f.Timeout}
+	stop := showWork(cmd, "comparing the configs of the brokers and the controllers")
+	findings := m.VerifySettings(cmd.Context())
+	stop()
+	printSettings(cmd.OutOrStdout(), findings)
+	return settingsError(findings, allow)
+}
+
+// printSettings prints the result of comparing the controllers' configs.
 func printSettings(w io.Writer, findings []migration.Finding) {
 	output.Fprintln(w)
-	switch {
-	case findings == nil:
-		output.Fprintln(w, "the controllers' configs were not compared, which requires running controllers")
-	case len(findings) == 0:
+	if len(findings) == 0 {
 		output.Fprintln(w, "the controllers' configs match")
-	default:
-		printFindings(w, findings)
+		return
 	}
+	printFindings(w, findings)
 }
 
 // settingsError returns the exit status for the config differences that the operator has not accepted.
 func settingsError(findings []migration.Finding, allow []string) error {
 	if stops := migration.BlockingFindings(findings, false, allow); len(stops) > 0 {
-		return exit.UnhealthyError("the controllers' configs differ or could not be compared: " + strings.Join(checkNames(stops), ", "))
+		return exit.UnhealthyError("the controllers' configs differ or could not be compared: fix the findings, or accept them with --allow " +
+			strings.Join(checkNames(stops), ","))
 	}
 	return nil
 }

@@ -18,8 +18,9 @@ const migrateVerifyLong = "Compare ZooKeeper with the metadata log during dual w
 	"or the profile. If the metadata changes during the comparison, it tries up to five times.\n" +
 	"Alternatively, --metadata specifies the log directory of a stopped controller, or a .checkpoint file\n" +
 	"that ends at that offset.\n\n" +
-	"With running controllers, it also compares each controller's configs with the configs of the running\n" +
-	"brokers, such as default.replication.factor. A node that does not respond fails the comparison.\n\n" +
+	"With running controllers, it also compares each controller's configs with the brokers' configs, such\n" +
+	"as default.replication.factor. A node that is fenced or does not respond fails the comparison. With\n" +
+	"--metadata, a note reports that the configs were not compared.\n\n" +
 	"Exits with status 2 if anything differs, has not reached ZooKeeper, or cannot be compared."
 
 func verifyCommand() *cobra.Command {
