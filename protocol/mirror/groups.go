@@ -25,6 +25,6 @@ type GroupEntry struct {
 	AdoptedMs int64 `json:"adopted_ms,omitempty"`
 	// Configs is like Topic.Configs.
 	Configs map[string]string `json:"configs,omitempty"`
-	// ACLs holds a digest of each literal ACL that the mirror has derived from a wildcard or a prefix.
+	// ACLs holds a digest of each ACL that the mirror has created on the group and may delete.
 	ACLs []string `json:"acls,omitempty"`
 }

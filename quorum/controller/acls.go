@@ -8,18 +8,20 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
 
 // CreateAcls handles a CreateAcls request (key 30, versions 1 to 3). Each ACL succeeds or fails independently. Creating an ACL that already exists
-// succeeds and writes no record (AclControlManager.createAcls).
+// succeeds and writes no ACL record (AclControlManager.createAcls).
 func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateACLsResponse) {
 	res := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	denied := authorizeAlterACLs(in)
 	var existing map[image.ACL]bool
 	var znodes aclZNodes
 	var records []record.Message
+	var repeated []image.ACL
 	for _, c := range req.Creations {
 		acl := image.ACL{
 			ResourceType: int8(c.ResourceType), ResourceName: c.ResourceName, PatternType: int8(c.ResourcePatternType),
@@ -35,6 +37,9 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 		if err == nil && existing == nil {
 			existing = knownACLs(in.Image)
 		}
+		if existing[acl] && c.ResourceType == kmsg.ACLResourceTypeGroup && acl.PatternType == describe.PatternLiteral {
+			repeated = append(repeated, acl)
+		}
 		if err == nil && !existing[acl] {
 			err = znodes.add(in, &acl)
 		}
@@ -48,7 +53,7 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 		}
 		res.Results = append(res.Results, r)
 	}
-	return Decision{Records: records, Atomic: true}, res
+	return Decision{Records: append(records, mirrorstate.DisownACLs(in.Image, repeated)...), Atomic: true}, res
 }
 
 // authorizeAlterACLs returns an error unless the caller has ALTER permission on the cluster and an authorizer is configured to enforce the ACLs.

@@ -81,10 +81,11 @@ func (p *pass) syncACLs(ctx context.Context, topics []string) error {
 		}
 	}
 	local := localACLs(v.image)
-	missing := core.PlanACLs(append(resources, p.aclGroups(source, local)...), source, local, &p.findings)
-	if err := p.recordDerivedACLs(ctx, missing, source); err != nil {
+	missing, err := p.recordCopiedACLs(ctx, core.PlanACLs(append(resources, p.aclGroups(source, local)...), source, local, &p.findings), local)
+	if err != nil {
 		return err
 	}
+	p.reportAbsentGroups(source, local)
 	// A resource gets no ALLOW ACL until it has all its DENY ACLs, so that no principal has more access than at the source.
 	rejected, err := p.createACLs(ctx, slices.DeleteFunc(slices.Clone(missing), func(a core.ACL) bool { return !a.Denies() }))
 	if err == nil {

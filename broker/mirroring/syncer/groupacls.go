@@ -3,6 +3,7 @@ package syncer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,43 +27,79 @@ func (p *pass) aclGroups(source, local []core.ACL) (owned []core.Resource) {
 			owned = append(owned, r)
 		}
 	}
-	withheld := map[string]bool{}
-	for _, a := range core.PlanACLs(others, source, local, new(core.Findings)) {
-		withheld[a.Name] = true
-	}
-	if len(withheld) > 0 {
-		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied: %s. In each case, %v.",
-			core.QuoteAll(slices.Collect(maps.Keys(withheld))), p.notOwned())
+	if withheld := lackingACLs(others, source, local); len(withheld) > 0 {
+		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied: %s. In each case, %v.", core.QuoteAll(withheld), p.notOwned())
 	}
 	return owned
 }
 
-// recordDerivedACLs adds the missing ACLs that stand for a wildcard or a prefix to the entries of their groups. It must precede their creation.
-func (p *pass) recordDerivedACLs(ctx context.Context, missing, source []core.ACL) error {
-	literal, updated := setOf(source), map[string]mirror.GroupEntry{}
-	for _, a := range missing {
-		entry, found := updated[a.Name]
-		if !found {
-			entry = p.entries[a.Name]
-		}
-		if a.Type == kmsg.ACLResourceTypeGroup && !literal[a] && len(entry.ACLs) < mirror.MaxGroupACLs && !slices.Contains(entry.ACLs, a.Digest()) {
-			entry.ACLs = append(slices.Clip(entry.ACLs), a.Digest())
-			updated[a.Name] = entry
+// reportAbsentGroups names the selected groups that have literal ACLs at the source but no offsets, as the group of a monthly job has. Their applications
+// would be denied after a promotion.
+func (p *pass) reportAbsentGroups(source, local []core.ACL) {
+	if p.request == nil || p.sourceGroups == nil {
+		return
+	}
+	var absent []core.Resource
+	selects := mirrorstate.Selector(p.def.Groups, p.def.ExcludeGroups)
+	for name := range core.GroupDigests(source) {
+		if g := p.sourceGroups[name]; selects(name) && (g == nil || g.err == nil && len(g.offsets) == 0 && !g.elsewhere) {
+			absent = append(absent, core.Resource{Type: kmsg.ACLResourceTypeGroup, Name: name})
 		}
 	}
-	return p.storeEntries(ctx, slices.Collect(maps.Values(updated)), nil)
+	if names := lackingACLs(absent, source, local); len(names) > 0 {
+		p.findings.Add(mirror.GroupNotAtSource, "", "The ACLs of these groups are not copied, because the groups have no offsets at the source: %s. If their "+
+			"applications will run in this cluster, create the ACLs here.", core.QuoteAll(names))
+	}
 }
 
-// withdrawACLs deletes the derived ALLOW ACLs of the groups that a local application has started to use. Once a topic is promoted, that application may
-// be the migrated one, which needs the ACLs. They are then only reported.
+// lackingACLs returns the names of the groups that lack some of the source's ACLs.
+func lackingACLs(groups []core.Resource, source, local []core.ACL) []string {
+	return slices.Collect(maps.Keys(core.GroupDigests(core.PlanACLs(groups, source, local, new(core.Findings)))))
+}
+
+// recordCopiedACLs adds the missing ACLs to the entries of their groups, and returns the ACLs to create. It also removes the ACLs that an operator has
+// deleted from the entries.
+func (p *pass) recordCopiedACLs(ctx context.Context, missing, local []core.ACL) ([]core.ACL, error) {
+	if len(missing) == 0 && len(p.entriesWith(nil, local)) == 0 {
+		return nil, nil
+	}
+	// The image may lack the ACLs of the previous pass, and the controller would attribute their second creation to an operator.
+	limited, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	if err := p.cfg.Confirm(limited); err != nil {
+		return nil, fmt.Errorf("read the ACLs of this cluster: %w", err)
+	}
+	p.loadEntries()
+	local = localACLs(p.syncer.view().image)
+	exists := setOf(local)
+	missing = slices.DeleteFunc(missing, func(a core.ACL) bool { return exists[a] })
+	return missing, p.storeEntries(ctx, p.entriesWith(missing, local), nil)
+}
+
+// entriesWith returns the entries that change if they list the added ACLs, and otherwise only retained ACLs.
+func (p *pass) entriesWith(added, retained []core.ACL) (changed []mirror.GroupEntry) {
+	add, retain := core.GroupDigests(added), core.GroupDigests(retained)
+	for name, entry := range p.entries {
+		next := append(slices.DeleteFunc(slices.Clone(entry.ACLs), func(digest string) bool { return !slices.Contains(retain[name], digest) }), add[name]...)
+		if next = next[:min(len(next), mirror.MaxGroupACLs)]; !slices.Equal(next, entry.ACLs) {
+			entry.ACLs = next
+			changed = append(changed, entry)
+		}
+	}
+	return changed
+}
+
+// withdrawACLs deletes the copied ALLOW ACLs of the groups that a local application has started to use. If a topic is promoted or the group consumes a
+// mirror topic here, that application may be the migrated one, which needs the ACLs. They are then only reported.
 func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 	var names, retained []string
 	var updated []mirror.GroupEntry
 	cutOver := p.hasCutOver(p.syncer.view().state)
 	for _, c := range copies {
-		switch entry := p.entries[c.source.name]; {
+		state := core.GroupState{Name: c.source.name, Source: c.source.offsets, Destination: c.destination.offsets}
+		switch entry := p.entries[state.Name]; {
 		case !c.local.Unrelated || len(entry.ACLs) == 0:
-		case cutOver:
+		case cutOver, c.destination.err != nil, p.ledger.MayHaveConsumed(state, c.source.err == nil):
 			retained = append(retained, entry.Name)
 		default:
 			entry.ACLs = nil
@@ -73,10 +110,42 @@ func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 		p.findings.Add(mirror.ACLNotAtSource, "", "These groups have mirrored ACLs, and now also consume this cluster's own topics: %s. If they are not the "+
 			"migrated applications, delete the ACLs.", core.QuoteAll(retained))
 	}
-	if err := p.deleteDerivedACLs(ctx, names, true); err != nil {
+	if err := p.deleteCopiedACLs(ctx, names, true); err != nil {
 		return fmt.Errorf("delete the copied ACLs of this cluster's own groups: %w", explainLocal(err))
 	}
 	return p.storeEntries(ctx, updated, nil)
+}
+
+var errSourceUnread = errors.New("the source was not read")
+
+// guardACLs withdraws ACLs while no pass does, because the mirror is paused or failing. When all topics are promoted, it leaves the ACLs to the migrated
+// applications, so that they remain if the mirror gains another topic later.
+func (w *worker) guardACLs(ctx context.Context, def *definition) {
+	w.mu.Lock()
+	mirroring, failing := w.mirroring > 0, w.latest.Error != ""
+	w.mu.Unlock()
+	p := &pass{worker: w, cfg: &w.syncer.cfg, def: def}
+	if mirroring && !failing && !def.Paused || p.cfg.ControllerSilence() > maxControllerSilence {
+		return
+	}
+	defer w.local.endPass()
+	limited, cancel := context.WithTimeoutCause(ctx, passTimeout, errPassTimeout)
+	defer cancel()
+	p.loadEntries()
+	var err error
+	if cleared := p.entriesWith(nil, nil); mirroring {
+		var copies []*groupCopy
+		for _, e := range cleared {
+			copies = append(copies, &groupCopy{source: &group{name: e.Name, err: errSourceUnread}, destination: &group{name: e.Name, share: e.Share}})
+		}
+		p.readDestination(limited, copies)
+		err = p.withdrawACLs(limited, copies)
+	} else {
+		err = p.storeEntries(limited, cleared, nil)
+	}
+	if err != nil && ctx.Err() == nil {
+		w.log.Warn("failed to update the copied ACLs of groups", "error", err)
+	}
 }
 
 // hasCutOver reports whether the promotion of one of the mirror's topics has begun.
@@ -89,9 +158,9 @@ func (p *pass) hasCutOver(s mirrorstate.State) bool {
 	return false
 }
 
-// deleteDerivedACLs deletes the ACLs that the entries of the groups list. Groups that are in use retain their DENY ACLs, because a wildcard here may allow
+// deleteCopiedACLs deletes the ACLs that the entries of the groups list. Groups that are in use retain their DENY ACLs, because a wildcard here may allow
 // what they deny.
-func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string, inUse bool) error {
+func (p *pass) deleteCopiedACLs(ctx context.Context, groups []string, inUse bool) error {
 	if !slices.ContainsFunc(groups, func(name string) bool { return len(p.entries[name].ACLs) > 0 }) {
 		return nil
 	}
@@ -100,6 +169,7 @@ func (p *pass) deleteDerivedACLs(ctx context.Context, groups []string, inUse boo
 	if err := p.cfg.Confirm(ctx); err != nil {
 		return err
 	}
+	p.loadEntries() // An operator may have created some of the ACLs too.
 	v, released := p.syncer.view(), setOf(groups)
 	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs || inUse && p.hasCutOver(v.state) {
 		return errSuperseded

@@ -22,7 +22,7 @@ import (
 // it logs each denial.
 const groupConfigsAge = time.Minute
 
-var errConfigsDenied = errors.New("the source does not allow DESCRIBE_CONFIGS on the group; grant it")
+var errConfigsDenied = errors.New("the source does not allow DESCRIBE_CONFIGS on the group; grant it to the mirror's principal")
 
 // groupConfigs holds the configs that are set on a source group. values is nil if they are unknown, and err is why some or all cannot be copied.
 type groupConfigs struct {
@@ -205,7 +205,9 @@ func (p *pass) alterGroupConfigs(ctx context.Context, name string, changes map[s
 		return err
 	}
 	for _, result := range body.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := responseError(result.ErrorCode, result.ErrorMessage); err != nil {
+		if err := responseError(result.ErrorCode, result.ErrorMessage); errcode.CodeOf(err) == errcode.GroupAuthorizationFailed {
+			return errors.New("this cluster does not allow ALTER_CONFIGS on the group; grant it to the principal of its brokers")
+		} else if err != nil {
 			return fmt.Errorf("this cluster's controller rejected them: %q", explainLocal(err).Error())
 		}
 	}

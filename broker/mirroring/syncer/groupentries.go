@@ -215,6 +215,7 @@ func (p *pass) pruneEntries(ctx context.Context) error {
 		return err
 	}
 	var forget, released, stale []string
+	cutOver := p.hasCutOver(p.syncer.view().state)
 	for i, c := range idle {
 		if _, recorded := p.entries[c.source.name]; !recorded || c.localErr != nil {
 			continue
@@ -222,7 +223,7 @@ func (p *pass) pruneEntries(ctx context.Context) error {
 		if c.local.Mirrored && i < len(p.departed) {
 			stale = append(stale, c.source.name)
 		}
-		switch core.Dispose(c.source.presence(), c.local, len(p.entries) >= mirror.MaxGroupEntries-1) {
+		switch core.Dispose(c.source.presence(), c.local, cutOver, len(p.entries) >= mirror.MaxGroupEntries-1) {
 		case core.ForgetEntry:
 			forget = append(forget, c.source.name)
 		case core.ReleaseName:
@@ -233,7 +234,7 @@ func (p *pass) pruneEntries(ctx context.Context) error {
 		p.findings.Add(mirror.GroupNotAtSource, "", "The source no longer reports offsets for these groups: %s. They would continue here from the offsets "+
 			"that were copied last. If they were deleted at the source, delete them here.", core.QuoteAll(stale))
 	}
-	if err := p.deleteDerivedACLs(ctx, released, false); err != nil {
+	if err := p.deleteCopiedACLs(ctx, released, false); err != nil {
 		return fmt.Errorf("delete the copied ACLs of groups that no longer exist: %w", explainLocal(err))
 	}
 	return p.storeEntries(ctx, nil, append(forget, released...))

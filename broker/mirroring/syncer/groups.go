@@ -136,9 +136,9 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	reader := &offsetReader{topics: setOf(topics), requireStable: p.request != nil, budget: p.retryBudget()}
 	groups, listErr := p.remote.groups(ctx, groupSelection{Settings: p.def.Settings, known: known}, reader, &p.findings)
 	listErr = cmp.Or(listErr, knownErr)
-	byName := indexGroups(groups)
+	p.sourceGroups = indexGroups(groups)
 	maps.DeleteFunc(p.ledger, func(name string, _ core.Commits) bool {
-		g := byName[name]
+		g := p.sourceGroups[name]
 		return g == nil || g.err == nil && len(g.offsets) == 0
 	})
 	confirmed, err := p.confirm(ctx, topicsOf(groups))

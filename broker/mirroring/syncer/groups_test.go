@@ -96,6 +96,7 @@ func TestGroups(t *testing.T) {
 		"copies share groups and configs":            c.copiesShareGroups,
 		"reports configs that it may not read":       c.reportsDeniedConfigs,
 		"gives ACLs only to its own groups":          c.ownsGroups,
+		"withdraws only its own ACLs":                c.withdrawsACLs,
 		"inherits the groups of adopted topics":      c.inheritsGroups,
 		"follows the log start offset behind groups": c.followsLogStart,
 	} {
@@ -194,6 +195,53 @@ func (c clusters) ownsGroups(t *testing.T) {
 	c.source.commit(t, name, name, 4)
 	m.sync()
 	equal(t, "ACLs of a later group with that name", c.destination.groupACLs(t, name), "[User:local]")
+}
+
+func (c clusters) withdrawsACLs(t *testing.T) {
+	const name, local = "lit", "local-of-lit"
+	m := c.mirrorGroups(t, name, "")
+	m.alter(mirror.Change{Action: mirror.Pause})
+	c.destination.createTopic(t, local, 1)
+	want := map[string]string{
+		"lit-taken": "[]", "lit-deleted": "[]", "lit-paused": "[]",
+		"lit-granted": "[User:app]", "lit-moved": "[User:app]", "lit-moved-without-epoch": "[User:app]", "lit-promoted": "[User:app]",
+	}
+	for group := range want {
+		c.source.allowGroups(t, "User:app", group, kadm.ACLPatternLiteral)
+		c.source.commit(t, group, name, 4)
+	}
+	c.source.createACLs(t, kadm.NewACLs().Allow("User:app").Topics(name).TransactionalIDs(name).Operations(kadm.OpWrite).
+		ResourcePatternType(kadm.ACLPatternLiteral))
+	for group := range want {
+		eventually(t, "the ACL of "+group, func() bool { return m.sync().OffsetsMs > 0 && len(c.destination.groupACLs(t, group)) == 1 })
+	}
+	c.destination.allowGroups(t, "User:app", "lit-granted", kadm.ACLPatternLiteral)
+	c.destination.commit(t, "lit-moved", name, 4)
+	check(t, c.destination.adm.CommitAllOffsets(t.Context(), "lit-moved-without-epoch", kadm.Offsets{name: {0: {Topic: name, At: 5, LeaderEpoch: -1}}}))
+	for _, group := range []string{"lit-taken", "lit-granted", "lit-moved", "lit-moved-without-epoch"} {
+		c.destination.commit(t, group, local, 0)
+	}
+	must(c.source.adm.DeleteGroup(t.Context(), "lit-deleted"))
+	must(c.destination.adm.DeleteGroup(t.Context(), "lit-deleted"))
+	contains(t, m.sync().Findings, `own topics: "lit-moved", "lit-moved-without-epoch"`, `no offsets at the source: "lit-deleted"`)
+
+	c.destination.commit(t, "lit-paused", local, 0)
+	eventually(t, "the withdrawal without a pass", func() bool { return len(c.destination.groupACLs(t, "lit-paused")) == 0 })
+
+	// A migrated application can delete and recreate its topic, as the reset tool of Kafka Streams does.
+	m.alter(mirror.Change{Action: mirror.Failover, Topics: []string{name}})
+	eventually(t, "the failover", func() bool { return m.describe().Topic(name).Phase == mirror.Promoted })
+	c.destination.commit(t, "lit-promoted", local, 0)
+	c.destination.deleteTopic(t, name)
+	c.destination.createTopic(t, name, 1)
+	m.sync()
+	for group, principals := range want {
+		equal(t, group, c.destination.groupACLs(t, group), principals)
+	}
+	filter := kadm.NewACLs().AnyResource(name).Allow().AllowHosts().Operations().ResourcePatternType(kadm.ACLPatternLiteral)
+	if got := must(c.destination.adm.DescribeACLs(t.Context(), filter))[0].Described; len(got) != 1 || got[0].Type != kmsg.ACLResourceTypeTopic {
+		t.Errorf("got %v, want the ACL on the topic and none on the transactional ID", got)
+	}
 }
 
 // An adopted topic without a reversal is in the state in which an earlier release leaves a mirror: it has groups, but they have no entries.

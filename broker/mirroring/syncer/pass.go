@@ -51,6 +51,8 @@ type pass struct {
 	adoptedMs int64
 	// oldController is true if the active controller does not support group entries.
 	oldController bool
+	// sourceGroups holds the selected groups that were read at the source.
+	sourceGroups map[string]*group
 	// departed holds the groups for which the source has nothing left to copy.
 	departed []*groupCopy
 	// floors is nil unless the pass has read all mirrored groups in both clusters.

@@ -138,7 +138,7 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// periodicPass runs a pass, unless the mirror is paused or finished. It then refreshes the offsets that have not been copied for a long time.
+// periodicPass runs a pass, unless the mirror is paused or finished. It then does the work that does not need the source.
 func (w *worker) periodicPass(ctx context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -154,6 +154,7 @@ func (w *worker) periodicPass(ctx context.Context) {
 	} else {
 		w.runPass(ctx, def, nil)
 	}
+	w.guardACLs(ctx, def)
 	w.refreshStaleTopics(ctx, def)
 }
 

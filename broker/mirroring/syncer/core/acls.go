@@ -2,8 +2,6 @@ package core
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
 
@@ -152,10 +152,20 @@ func (r Resource) Topic() string {
 // String formats the resource for a message.
 func (r Resource) String() string { return strings.ToLower(r.Type.String()) + " " + quote(r.Name) }
 
-// Digest identifies the rule in a stored mirror.GroupEntry, so its result must not change.
+// Digest identifies the rule in a stored mirror.GroupEntry.
 func (r Rule) Digest() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %x %x", r.Permission, r.Operation, r.Principal, r.Host))
-	return base64.RawURLEncoding.EncodeToString(sum[:9])
+	return mirrorstate.ACLDigest(image.ACL{Principal: r.Principal, Host: r.Host, Operation: int8(r.Operation), PermissionType: int8(r.Permission)})
+}
+
+// GroupDigests returns the digests of the literal ACLs on each group.
+func GroupDigests(acls []ACL) map[string][]string {
+	digests := map[string][]string{}
+	for _, a := range acls {
+		if a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && a.Name != wildcard {
+			digests[a.Name] = append(digests[a.Name], a.Digest())
+		}
+	}
+	return digests
 }
 
 // DeletableACLs returns the obsolete ACLs in the order in which to delete them. A DENY ACL remains as long as its resource has a literal ALLOW ACL, so that

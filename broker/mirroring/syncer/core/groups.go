@@ -75,13 +75,14 @@ const (
 )
 
 // Dispose decides about such an entry. Both clusters must have reported the group completely. full is true if other groups need the entry's place.
-func Dispose(source, local Presence, full bool) Disposal {
+// cutOver is true if a topic has been promoted, so that the group's application may have moved to the destination.
+func Dispose(source, local Presence, cutOver, full bool) Disposal {
 	switch {
 	case local.Mirrored && !full:
 		return KeepEntry
-	case source.Elsewhere, local.Elsewhere, local.Members, local.OwnConfigs:
+	case local.Elsewhere, cutOver && (source.Elsewhere || local.Members || local.OwnConfigs):
 		return ForgetEntry
-	case local == Presence{} && !source.Members:
+	case !local.Listed && !local.Mirrored && (!source.Members || source.Elsewhere):
 		return ReleaseName
 	case full:
 		return ForgetEntry

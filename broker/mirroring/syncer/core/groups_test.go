@@ -34,10 +34,14 @@ func TestNameIsReleasedOnlyIfNeitherClusterHasTheGroup(t *testing.T) {
 		"gone":                  {Presence{}, Presence{}, ReleaseName, ReleaseName},
 		"the copy remains":      {Presence{}, Presence{Mirrored: true}, KeepEntry, ForgetEntry},
 		"running at the source": {Presence{Members: true}, Presence{}, KeepEntry, ForgetEntry},
+		"joined locally":        {Presence{}, Presence{Listed: true, Members: true}, KeepEntry, ForgetEntry},
+		"only configs remain":   {Presence{}, Presence{OwnConfigs: true}, ReleaseName, ReleaseName},
+		"uses other topics":     {Presence{Elsewhere: true}, Presence{}, ReleaseName, ReleaseName},
 		"its topic is promoted": {Presence{}, Presence{Elsewhere: true}, ForgetEntry, ForgetEntry},
 	} {
-		equal(t, name, fmt.Sprint(Dispose(c.source, c.local, false), Dispose(c.source, c.local, true)), fmt.Sprint(c.want, c.whenFull))
+		equal(t, name, fmt.Sprint(Dispose(c.source, c.local, false, false), Dispose(c.source, c.local, false, true)), fmt.Sprint(c.want, c.whenFull))
 	}
+	equal(t, "joined after a promotion", Dispose(Presence{}, Presence{Listed: true, Members: true}, true, false), fmt.Sprint(ForgetEntry))
 }
 
 func TestRecopyDoesNotLowerOffsets(t *testing.T) {

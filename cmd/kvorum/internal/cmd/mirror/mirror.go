@@ -153,6 +153,10 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				change := mirror.Change{Action: mirror.Delete, Mirror: args[0], ValidateOnly: true}
 				err := mirrors.Alter(ctx, c, change)
+				if m, _ := mirrors.Get(ctx, c, args[0]); err == nil && m != nil && m.ACLs { // A mirror whose entry is invalid can be deleted too.
+					warnf(cmd, "the copied ACLs remain, and also apply to later topics and groups with the same names; if the applications have not moved "+
+						"here, delete the ACLs with `kvorum acl delete`")
+				}
 				if change.ValidateOnly = false; err == nil && !dryRun {
 					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete mirror "+args[0]); err != nil {
 						return err
