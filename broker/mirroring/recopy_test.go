@@ -25,12 +25,12 @@ func (s *site) trim(offset int64) {
 func (s *site) reassign(admin *kadm.Client, replicas ...int32) {
 	s.t.Helper()
 	_, err := admin.AlterPartitionAssignments(s.ctx, kadm.AlterPartitionAssignmentsReq{topic: {0: replicas}})
-	for s.must(err); ; time.Sleep(20 * time.Millisecond) {
+	s.must(err)
+	s.eventually("the reassignment", func() bool {
 		topics, err := admin.ListTopics(s.ctx, topic)
-		if s.must(err); len(topics[topic].Partitions[0].ISR) == len(replicas) {
-			return
-		}
-	}
+		s.must(err)
+		return len(topics[topic].Partitions[0].ISR) == len(replicas)
+	})
 }
 
 // recopy copies a partition with the given status again.
@@ -60,15 +60,14 @@ func TestRecopyLowersTheStartOfEveryReplica(t *testing.T) {
 			s.Stop(3) // This replica misses the truncation.
 			s.mirrorFrom(source.Bootstrap, 1, true)
 			s.alter(mirror.Change{Action: mirror.Resume, Truncate: []mirror.PartitionOffset{{Topic: topic, Recopy: true}}})
-			for s.await(0, mirror.StateMirroring, 4).StartOffset != 1 {
-				time.Sleep(10 * time.Millisecond)
-			}
+			s.eventually("the recopy", func() bool { return s.await(0, mirror.StateMirroring, 4).StartOffset == 1 })
 			s.must(s.Start(s.ctx, 3))
 			for _, replicas := range [][]int32{{3, 1, 2}, {2, 3, 1}, {1, 2, 3}} {
-				for s.reassign(admin, replicas...); int32(s.await(0, mirror.StateMirroring, 4).Leader) != replicas[0]; {
+				s.reassign(admin, replicas...)
+				s.eventually("the election", func() bool {
 					_, _ = admin.ElectLeaders(s.ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}}) // It fails until the replica is in sync.
-					time.Sleep(20 * time.Millisecond)
-				}
+					return int32(s.await(0, mirror.StateMirroring, 4).Leader) == replicas[0]
+				})
 				s.expect("1=b", "2=c", "3=d")
 			}
 		})

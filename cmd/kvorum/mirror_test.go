@@ -109,15 +109,19 @@ func (s site) joinGroup(group, topic string) (leave func()) {
 	return client.Close
 }
 
+func shareStart(group, topic string, offset int64) kmsg.Request {
+	return &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+		Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
+	}}}
+}
+
 // startShareGroup creates a share group with a start offset in partition 0.
 func (s site) startShareGroup(group, topic string, offset int64) {
 	s.t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.address))
 	if err == nil {
 		defer client.Close()
-		_, err = client.Request(s.t.Context(), &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
-			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
-		}}})
+		_, err = client.Request(s.t.Context(), shareStart(group, topic, offset))
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -188,7 +192,9 @@ func TestMirrorMigration(t *testing.T) {
 	}
 	old.mustProduce("orders", "d")
 	next.await(exit.OK, "mirror status legacy", "config-pending", "--accept-configs")
-	next.expect(exit.OK, "mirror resume legacy --accept-configs", "retention.ms")
+	if out := next.expect(exit.OK, "mirror resume legacy --accept-configs", "retention.ms"); strings.Contains(out, "--accept-configs") {
+		t.Errorf("the command recommends itself:\n%s", out)
+	}
 	next.expect(exit.OK, "topic describe clicks", "3600000")
 
 	old.expect(exit.OK, "group reset-offsets billing --topic orders:0 --to-offset 6 --execute")
@@ -211,7 +217,7 @@ func TestMirrorMigration(t *testing.T) {
 	old.expect(exit.OK, "topic delete clicks --yes")
 	next.expect(exit.Unhealthy, "mirror promote legacy --source "+old.address, "in orders-0 from offset 6")
 	next.expect(exit.OK, "mirror status legacy --partitions", "State: promoted")
-	next.expect(exit.OK, "mirror delete legacy", "legacy: deleted")
+	next.expect(exit.OK, "mirror delete legacy", "legacy: deleted", "the copied ACLs remain")
 	next.expect(exit.Failure, "mirror status legacy", "mirror legacy does not exist")
 }
 

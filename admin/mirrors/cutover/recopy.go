@@ -92,20 +92,34 @@ func AcceptKeys(ctx context.Context, c *admin.Cluster, name string, suspects []R
 	})
 }
 
-// abandonRepairs warns of the partitions that were suspect or were being copied again at a failover.
+// FailoverWarnings describes the partitions that are suspect or are being copied again, because a failover ends their repair.
+func FailoverWarnings(topics []mirrors.Topic) (warnings []string) {
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			name, end := topicpart.Name(t.Name, int32(p.Partition)), p.EndOffset
+			if p.Suspect != nil {
+				warnings = append(warnings, name+" may have other keys than the source; verify the mirror when the source is available")
+			}
+			if p.Stop != nil {
+				end = p.Stop.EndOffset
+			}
+			if 0 <= end && end < p.RecopyEndOffset {
+				warnings = append(warnings, fmt.Sprintf("%s has not been copied again completely and lacks the source's offsets %d to %d; "+
+					"the old log is among the set-aside records", name, end, p.RecopyEndOffset-1))
+			}
+		}
+	}
+	return warnings
+}
+
+// abandonRepairs adds the warnings of a failover, and lowers the group offsets in the partitions that were being copied again.
 func (r *Result) abandonRepairs(ctx context.Context, c *admin.Cluster) {
+	r.Warnings = append(r.Warnings, FailoverWarnings(r.statuses)...)
 	var uncopied []Range
 	for _, t := range r.statuses {
 		for _, p := range t.Partitions {
-			name := topicpart.Name(t.Name, int32(p.Partition))
-			if p.Suspect != nil {
-				r.Warnings = append(r.Warnings, name+" may have other keys than the source; verify the mirror when the source is available")
-			}
 			if stop := p.Stop; stop != nil && stop.EndOffset < p.RecopyEndOffset {
-				sealedEnd := stop.EndOffset + kafka.Offset(stop.AbortedCount)
-				uncopied = append(uncopied, Range{Topic: t.Name, Partition: p.Partition, StartOffset: sealedEnd})
-				r.Warnings = append(r.Warnings, fmt.Sprintf("%s was being copied again and lacks the source's offsets %d to %d; "+
-					"the old log is among the set-aside records", name, stop.EndOffset, p.RecopyEndOffset-1))
+				uncopied = append(uncopied, Range{Topic: t.Name, Partition: p.Partition, StartOffset: stop.EndOffset + kafka.Offset(stop.AbortedCount)})
 			}
 		}
 	}

@@ -64,13 +64,17 @@ type failoverPreview struct {
 	Mirror        string          `json:"mirror"`
 	DryRun        bool            `json:"dry_run"`
 	TopicStatuses []mirrors.Topic `json:"topic_statuses"`
+	Warnings      []string        `json:"warnings,omitempty"`
 }
 
 func (f *failoverFlags) preview(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, name string, topics []mirrors.Topic) error {
 	if err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Failover, Mirror: name, Topics: f.selected, ValidateOnly: true}); err != nil {
 		return err
 	}
-	preview := failoverPreview{name, true, []mirrors.Topic{}}
+	preview := failoverPreview{name, true, []mirrors.Topic{}, cutover.FailoverWarnings(topics)}
+	for _, warning := range preview.Warnings {
+		warnf(cmd, "%s", warning)
+	}
 	rows := [][]string{{"PARTITION", "STATE", "RECOVERY POINT", "LAG", "LAG TIME", "OPEN TRANSACTIONS"}}
 	for _, t := range topics {
 		if t.Phase != mirror.Mirroring {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -127,6 +128,9 @@ func (f *resumeFlags) plan(cmd *cobra.Command, m *mirrors.Mirror, topics []mirro
 	r.Gaps = accepted(cmd, f.acceptGap, "--accept-gap", "partition with a gap", r.Gaps)
 	r.Diverged = accepted(cmd, f.truncate, "--truncate", "diverged partition", r.Diverged)
 	r.Configs = accepted(cmd, f.acceptConfigs, "--accept-configs", "pending config", r.Configs)
+	for i, found := range r.Configs { // The last sentence of the finding recommends this command.
+		r.Configs[i].Message, _, _ = strings.Cut(found.Message, " Only `kvorum mirror resume ")
+	}
 	return r, nil
 }
 
