@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/clock"
 	"kvorum/protocol"
 	"kvorum/protocol/mirror"
 )
@@ -65,6 +67,47 @@ func Sync(ctx context.Context, c *admin.Cluster, req mirror.SyncRequest) (*mirro
 		}
 		return m.SyncNow(ctx, c, req)
 	}, kerr.NotCoordinator)
+}
+
+// FreshSync returns the outcome of a successful synchronization that began after the call. It requires only DESCRIBE on the cluster, but is faster with
+// ALTER. The outcome is empty if the mirror has nothing left to synchronize.
+func (m *Mirror) FreshSync(ctx context.Context, c *admin.Cluster) (*mirror.SyncStatus, error) {
+	if !m.Paused {
+		// Unlike a periodic synchronization, a requested one cannot read a group while a transaction has offsets of that group.
+		result, err := m.SyncNow(ctx, c, mirror.SyncRequest{Mirror: m.Name})
+		if err == nil && result.Status.Error == "" && !slices.ContainsFunc(result.Status.Groups, func(g mirror.Group) bool { return g.Unread }) {
+			return result.Status, nil
+		}
+	}
+	return awaitSync(ctx, c, m.Name)
+}
+
+// awaitSync waits for two more periodic synchronizations, because the first one may already be running. It does not compare the clocks of machines.
+func awaitSync(ctx context.Context, c *admin.Cluster, name string) (*mirror.SyncStatus, error) {
+	const timeout, interval = 150 * time.Second, 500 * time.Millisecond // A synchronization can take a minute.
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	seen := map[int64]bool{}
+	for {
+		switch m, err := Get(ctx, c, name); {
+		case err != nil:
+			return nil, err
+		case m.Ended && !slices.ContainsFunc(m.TopicStatuses, func(t Topic) bool { return t.Phase == mirror.Mirroring }):
+			return new(mirror.SyncStatus), nil
+		case m.Paused:
+			return nil, errors.New("the mirror is paused")
+		case m.Sync == nil:
+		case m.Sync.Error != "":
+			return nil, fmt.Errorf("the synchronization failed: %s", m.Sync.Error)
+		case m.Sync.SucceededMs > 0 || len(seen) == 0: // A new coordinator reports 0.
+			if seen[m.Sync.SucceededMs] = true; len(seen) > 2 {
+				return m.Sync, nil
+			}
+		}
+		if !clock.Sleep(ctx, interval) {
+			return nil, fmt.Errorf("wait for the mirror's coordinator to synchronize: %w", ctx.Err())
+		}
+	}
 }
 
 // SyncNow is like Sync, but makes one attempt with the coordinator that m names.

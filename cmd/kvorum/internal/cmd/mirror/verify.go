@@ -15,6 +15,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/mirror"
 )
 
 // verified is the output of `kvorum mirror verify`.
@@ -24,10 +25,9 @@ type verified struct {
 	// Failed is the number of partitions whose comparison is incomplete.
 	Failed     int                `json:"failed"`
 	Partitions []verify.Partition `json:"partitions"`
-	// MissingTopics lists the source topics that the pattern selects and the mirror could not create.
-	MissingTopics []string `json:"missing_topics,omitempty"`
-	// NotCopied describes the group offsets, configs and ACLs that the latest synchronization has not copied.
-	NotCopied []string `json:"not_copied,omitempty"`
+	verify.Coverage
+	// Unchecked is why Coverage is incomplete, or empty.
+	Unchecked string `json:"unchecked,omitempty"`
 }
 
 func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -45,7 +45,8 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"deleted or expired at the source. UNMIRRORED offsets are beyond the mirrored log.\n\n" +
 			"The exit status is 2 if the clusters differ, if a promoted or stopped partition has unmirrored\n" +
 			"offsets, or if a selected topic, group or ACL is not copied. It is 1 if a partition could not be\n" +
-			"read, or if there are records but none could be compared.",
+			"read, if there are records but none could be compared, or if the groups and ACLs cannot be checked\n" +
+			"because the mirror is paused or failing. With --topics, the command compares only records.",
 		Example: "  kvorum mirror verify legacy --source-config old.properties\n  kvorum mirror verify dr --source-profile east --topics orders -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return selected.withMirror(cmd, flags, args[0], func(ctx context.Context, c *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic) error {
@@ -57,16 +58,12 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				defer from.Close()
-				progress := output.NewProgress(cmd)
-				partitions, err := verify.Run(ctx, c, from, topics, func(p verify.Progress) {
-					progress.Update("%s compared %d of %d partitions, %s", output.ProgressBar(p.Done, p.Partitions), p.Done, p.Partitions, output.Bytes(p.Bytes))
-				})
-				if progress.End(); err != nil {
+				v, err := compare(ctx, cmd, c, from, m, topics, len(selected) == 0)
+				if err != nil {
 					return err
 				}
-				v := verified{Mirror: m.Name, Partitions: partitions}
-				if len(selected) == 0 {
-					v.MissingTopics, v.NotCopied = missingTopics(m), notCopied(m)
+				for _, warning := range v.Warnings {
+					warnf(cmd, "%s", warning)
 				}
 				return printVerified(cmd, &out, v)
 			})
@@ -78,29 +75,27 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func missingTopics(m *mirrors.Mirror) (names []string) {
-	if m.Sync == nil {
-		return nil
-	}
-	for _, f := range m.Sync.Findings {
-		if m.Lacks(f) {
-			names = append(names, f.Topic)
+// compare compares the records of the topics. If whole is set, it also checks the mirror's other topics, groups and ACLs.
+func compare(
+	ctx context.Context, cmd *cobra.Command, c, source *admin.Cluster, m *mirrors.Mirror, topics []mirrors.Topic, whole bool,
+) (v verified, err error) {
+	progress := output.NewProgress(cmd)
+	defer progress.End()
+	var status *mirror.SyncStatus
+	if v.Mirror = m.Name; whole {
+		progress.Update("checking the groups and ACLs")
+		status, err = m.FreshSync(ctx, c)
+		if err := cmp.Or(err, v.AddPromoted(ctx, c, source, m)); err != nil {
+			v.Unchecked = err.Error()
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
-}
-
-// notCopied relies on the findings, because the offsets of a running group always differ between the clusters.
-func notCopied(m *mirrors.Mirror) (messages []string) {
-	if m.Sync == nil {
-		return nil
+	v.Partitions, err = verify.Run(ctx, c, source, topics, func(p verify.Progress) {
+		progress.Update("%s compared %d of %d partitions, %s", output.ProgressBar(p.Done, p.Partitions), p.Done, p.Partitions, output.Bytes(p.Bytes))
+	})
+	if err == nil && status != nil {
+		v.AddSync(m, status, v.Partitions)
 	}
-	for _, f := range m.Sync.Findings {
-		if f.Kind.Incomplete() && !m.Lacks(f) {
-			messages = append(messages, f.Message)
-		}
-	}
-	return messages
+	return v, err
 }
 
 // verdict returns an error unless the comparison shows that the mirror is intact.
@@ -120,7 +115,9 @@ func (v *verified) verdict() error {
 	case v.Failed > 0:
 		return fmt.Errorf("the comparison of mirror %s is incomplete: %s could not be compared", v.Mirror, output.PartitionCount(v.Failed))
 	case len(v.NotCopied) > 0:
-		return exit.UnhealthyError(fmt.Sprintf("mirror %s is incomplete: %s `kvorum mirror status %[1]s` shows all findings", v.Mirror, v.NotCopied[0]))
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s is incomplete: %s Use -o json to list all differences", v.Mirror, v.NotCopied[0]))
+	case v.Unchecked != "":
+		return fmt.Errorf("cannot check the groups and ACLs of mirror %s: %s; resolve that, or compare only records with --topics", v.Mirror, v.Unchecked)
 	case v.Identical == 0 && v.Compacted+v.Deleted+v.Unmirrored > 0:
 		return fmt.Errorf("no record of mirror %s could be compared, because none exists in both clusters; run `kvorum mirror status %[1]s`", v.Mirror)
 	}
