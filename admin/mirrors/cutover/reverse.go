@@ -21,11 +21,19 @@ type Reversed struct {
 	Status *mirrors.Summary `json:"status"`
 	// Complete is true if the standby's partitions have all been compared with the primary, and the reverse mirror is healthy.
 	Complete bool `json:"complete"`
+	// NotCopied holds the findings that make the reverse mirror incomplete.
+	NotCopied []mirror.Finding `json:"not_copied,omitempty"`
 }
 
-func (r *Reversed) record(m *mirrors.Mirror) {
+// record sets the status. If allowGroups is set, group configs that are not copied do not keep the reversal from being complete.
+func (r *Reversed) record(m *mirrors.Mirror, allowGroups bool) {
+	healthy := mirrors.Healthy(m.Summary.State)
+	if r.NotCopied = nil; m.Summary.State == mirrors.StateIncomplete {
+		r.NotCopied = slices.DeleteFunc(slices.Clone(m.Sync.Findings), func(f mirror.Finding) bool { return !f.Kind.Incomplete() })
+		healthy = allowGroups && !slices.ContainsFunc(r.NotCopied, func(f mirror.Finding) bool { return f.Kind != mirror.GroupConfigsNotCopied })
+	}
 	states := m.Summary.States
-	r.Status, r.Complete = &m.Summary, mirrors.Healthy(m.Summary.State) && states[mirror.StateVerifying]+states[mirror.StatePaused] == 0
+	r.Status, r.Complete = &m.Summary, healthy && states[mirror.StateVerifying]+states[mirror.StatePaused] == 0
 }
 
 // Run executes a plan. It removes the standby's records beyond the stop points and the logs that must be copied again, and then any further ranges that
@@ -64,7 +72,7 @@ func (r *Reversal) settle(ctx context.Context, plan *ReversePlan, result *Revers
 		if err != nil {
 			return err
 		}
-		if result.record(m); repairs == maxRepairs {
+		if result.record(m, r.AllowActiveGroups); repairs == maxRepairs {
 			return nil
 		}
 		recopies, err := r.audit(ctx, m)

@@ -2,10 +2,12 @@ package cutover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/offsets"
@@ -78,7 +80,10 @@ func (r *Reversal) planLogs(ctx context.Context, plan *ReversePlan, m *mirrors.M
 	var prefixes []verify.Prefix
 	for _, l := range logs {
 		if t := m.Topic(l.Topic); 0 < l.shared && l.StartOffset <= l.shared {
-			prefixes = append(prefixes, verify.Prefix{Topic: t, Partition: l.Partition, EndOffset: l.shared, Keys: t.Phase == mirror.Promoted, Truncated: true})
+			prefixes = append(prefixes, verify.Prefix{
+				Topic: t, Partition: l.Partition, EndOffset: l.shared, Keys: t.Phase == mirror.Promoted, Truncated: true,
+				Original: l.shared == l.EndOffset && t.Partitions[l.Partition].Suspect == nil,
+			})
 		}
 	}
 	if plan.differences, err = r.compare(ctx, prefixes); err != nil {
@@ -117,7 +122,7 @@ func (r *Reversal) retained(ctx context.Context, logs []Range) (ranges []Range, 
 
 // compare describes the first difference of each prefix of the standby that differs from the primary.
 func (r *Reversal) compare(ctx context.Context, prefixes []verify.Prefix) (map[kafka.TopicPartition]string, error) {
-	const failure = "compare the old source, as the destination, with this cluster, which requires READ on the topics in both"
+	const failure = "compare the old source, as the destination, with this cluster"
 	results, err := verify.Prefixes(ctx, r.Standby, r.Primary, prefixes, func(p verify.Progress) {
 		r.Progress.report(fmt.Sprintf("checked the old source's records in %d of %d partitions, %d MiB", p.Done, p.Partitions, p.Bytes>>20))
 	})
@@ -129,6 +134,10 @@ func (r *Reversal) compare(ctx context.Context, prefixes []verify.Prefix) (map[k
 		switch name := (kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}); {
 		case p.FirstDifference != nil:
 			differences[name] = fmt.Sprintf("deletion or compaction has left other records, first at offset %d", p.FirstDifference.Offset)
+		case p.Denied && r.RecopyUnreadable:
+			differences[name] = "it cannot be compared without READ on the topic"
+		case p.Denied:
+			return nil, fmt.Errorf("retention or compaction may have removed records of %s on the old source: %w", name, ErrReadDenied)
 		case p.Error != "":
 			return nil, fmt.Errorf("%s: %s: %s", failure, name, p.Error)
 		}
@@ -158,8 +167,8 @@ func (r *Reversal) rejectTiered(ctx context.Context, recopies []Range) error {
 			err = t.Err
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("read the configs of the topics that the old source must copy again, which requires DESCRIBE_CONFIGS: %w", err)
+	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) { // Without DESCRIBE_CONFIGS, the controller still rejects the truncation.
+		return fmt.Errorf("read the configs of the topics that the old source must copy again: %w", err)
 	}
 	return nil
 }

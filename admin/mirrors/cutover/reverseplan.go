@@ -23,6 +23,7 @@ import (
 var (
 	ErrNameInUse         = errors.New("the name is in use")
 	ErrPrimaryUnreadable = errors.New("the old source's brokers cannot read this cluster")
+	ErrReadDenied        = errors.New("the comparison requires READ on the topic in both clusters")
 	// ErrStandbyReadOnly means that a reversal has failed between the adoption and the end of the promotion.
 	ErrStandbyReadOnly = errors.New("the topics are read-only on the old source")
 )
@@ -38,6 +39,8 @@ type Reversal struct {
 	Addresses         []string
 	Credentials       mirror.Credentials
 	AllowActiveGroups bool
+	// RecopyUnreadable copies a partition again if it needs a comparison that the caller's ACLs do not allow.
+	RecopyUnreadable bool
 	// Timeout limits each wait.
 	Timeout  time.Duration
 	Progress Progress

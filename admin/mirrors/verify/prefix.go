@@ -2,8 +2,11 @@ package verify
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/admin/internal/offsets"
@@ -20,6 +23,8 @@ type Prefix struct {
 	Keys bool
 	// Truncated is true if the records from EndOffset on are not the source's, and will be removed.
 	Truncated bool
+	// Original is true if the prefix is the destination's whole log, and the source is a complete copy of it. Compaction has then lost no key.
+	Original bool
 }
 
 // Prefixes checks that mirroring from the end of each prefix gives the destination the source's content. It reads only the partitions in which the
@@ -44,13 +49,26 @@ func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes 
 	return results, compareAll(ctx, results, progress, func(i int, advance func(bytes int)) error {
 		p := prefixes[i]
 		c := results[i].comparison(from, to, p.Topic)
-		switch c.truncated = p.Truncated; {
-		case p.Keys && (!p.Truncated || c.source.compacted || c.destination.compacted):
-			return c.compareUpTo(ctx, p.EndOffset, maxKeys, advance)
-		case here.Start[p.Topic.Name][int32(p.Partition)].Offset > there.Start[p.Topic.Name][int32(p.Partition)].Offset:
-			return c.skipDeleted(ctx, min(p.EndOffset, kafka.Offset(there.End[p.Topic.Name][int32(p.Partition)].Offset)))
+		c.truncated = p.Truncated
+		if p.Keys && (!p.Truncated || c.source.compacted || c.destination.compacted) {
+			err := c.compareUpTo(ctx, p.EndOffset, maxKeys, advance)
+			if !errors.Is(err, kerr.TopicAuthorizationFailed) || !p.Original || c.source.compacted != c.destination.compacted {
+				return err
+			}
+			c = results[i].comparison(from, to, p.Topic)
 		}
-		return nil
+		topic, id := p.Topic.Name, int32(p.Partition)
+		start := here.Start[topic][id].Offset
+		if start <= there.Start[topic][id].Offset {
+			return nil
+		}
+		if c.source.deletes && c.source.retentionMs >= 0 { // Usually the records have expired, which ListOffsets shows without READ on the topic.
+			retained, err := offsets.ListAt(ctx, from.cluster, map[string]map[int32]int64{topic: {id: max(0, c.now().UnixMilli()-c.source.retentionMs)}})
+			if first, found := retained[topic][id]; err == nil && found && (first < 0 || first >= start) {
+				return nil
+			}
+		}
+		return c.skipDeleted(ctx, min(p.EndOffset, kafka.Offset(there.End[topic][id].Offset)))
 	})
 }
 

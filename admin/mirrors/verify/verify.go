@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin"
@@ -59,6 +60,8 @@ type Partition struct {
 	FirstDifference *Difference `json:"first_difference,omitempty"`
 	// Error is why the comparison is incomplete, or empty.
 	Error string `json:"error,omitempty"`
+	// Denied is true if Error is caused by a missing ACL on the topic.
+	Denied bool `json:"-"`
 }
 
 // Difference describes an offset at which the sides differ.
@@ -169,7 +172,7 @@ func compareAll(ctx context.Context, results []Partition, progress func(Progress
 	for i := 0; i < len(results) && ctx.Err() == nil; i++ {
 		group.Go(func() error {
 			if err := compare(i, func(bytes int) { advance(0, bytes) }); err != nil {
-				results[i].Error = strings.ReplaceAll(err.Error(), "\n", "; ")
+				results[i].Error, results[i].Denied = strings.ReplaceAll(err.Error(), "\n", "; "), errors.Is(err, kerr.TopicAuthorizationFailed)
 			}
 			advance(1, 0)
 			return nil

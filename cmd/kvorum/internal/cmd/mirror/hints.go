@@ -20,6 +20,8 @@ func explain(name string, err error) error {
 		hint = "`kvorum mirror list` shows the mirrors, and `kvorum mirror status MIRROR` shows their topics"
 	case errors.Is(err, cutover.ErrNameInUse):
 		hint = "choose another name with --reverse-name"
+	case errors.Is(err, cutover.ErrReadDenied):
+		hint = "grant it to this command's principals, or use --recopy-unreadable to copy such partitions again"
 	case errors.Is(err, cutover.ErrPrimaryUnreadable):
 		hint = "check --reverse-config and --reverse-source"
 	}

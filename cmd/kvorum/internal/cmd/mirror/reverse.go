@@ -18,6 +18,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/protocol/mirror"
 )
 
 type reverseFlags struct {
@@ -51,7 +52,7 @@ func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Before a promotion, the command is a planned swap: it makes the old source read-only, promotes\n" +
 			"MIRROR, and starts the reverse mirror. Stop the applications first.\n\n" +
 			"--source-config needs ALTER on the old source. --reverse-config has the credentials with which the\n" +
-			"old source's brokers read this cluster. The command needs READ on the topics in both clusters.\n" +
+			"old source's brokers read this cluster. To compare records, the command needs READ in both clusters.\n" +
 			"If the command is interrupted, run it again.",
 		Example: "  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties --dry-run\n" +
 			"  kvorum mirror reverse dr --source-profile east --reverse-config west-reader.properties\n" +
@@ -81,6 +82,7 @@ func reverseCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd.Flags().StringSliceVar(&f.reversal.Addresses, "reverse-source", nil,
 		"comma-separated addresses at which the old source reaches this cluster (default: the advertised addresses)")
 	cmd.Flags().StringVar(&f.reversal.Name, "reverse-name", "", "name of the mirror on the old source (default: MIRROR)")
+	cmd.Flags().BoolVar(&f.reversal.RecopyUnreadable, "recopy-unreadable", false, "copy partitions again if they cannot be compared without READ on the topic")
 	addKeepPlaceholders(cmd, &f.keepPlaceholders)
 	addAllowActive(cmd, &f.reversal.AllowActiveGroups)
 	f.timeout.add(cmd, "how long to wait for each step")
@@ -141,12 +143,16 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 }
 
 func (f *reverseFlags) report(cmd *cobra.Command, r reversed) error {
-	tables := append(readinessRows(r.Mirror, r.Readiness), append(planRows(r.ReversePlan), loweredRows(r.Lowered))...)
+	tables := append(readinessRows(r.Mirror, r.Readiness), append(planRows(r.ReversePlan), loweredRows(r.Lowered), findingRows(r.NotCopied))...)
 	if err := f.out.PrintTables(cmd, r, tables...); err != nil {
 		return err
 	}
 	if len(r.Diverged)+len(r.Recopied) > 0 && f.out.IsTable() {
 		output.Fprintf(cmd.OutOrStdout(), "\nTo recover the removed records, run `kvorum partitions set-aside list` against the old source.\n")
+	}
+	if !r.Complete && len(r.NotCopied) == 1 && r.NotCopied[0].Kind == mirror.GroupConfigsNotCopied {
+		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source runs, but is incomplete: %s --allow-active-groups accepts this", r.ReverseMirror,
+			r.NotCopied[0].Message))
 	}
 	if !r.Complete {
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s on the old source is in state %s: run `kvorum mirror status %[1]s` against that cluster, and "+
