@@ -207,6 +207,7 @@ func (b *Broker) openDirs(owner *logOwner) error {
 		ProducerReset: func(t kafka.TopicID, p kafka.PartitionID) kafka.ProducerReset {
 			return owner.replicas.ProducerReset(t, p)
 		},
+		EverMirrored:    func(t kafka.TopicID, p kafka.PartitionID) bool { return owner.replicas.EverMirrored(t, p) },
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
 		ConfigCurrent:   func() bool { return !owner.replicas.ConfirmedAt().IsZero() },
 		Confirm:         b.confirmMetadata,

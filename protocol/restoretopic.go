@@ -22,6 +22,8 @@ type RestoredPartition struct {
 	Directories    []kafka.DirectoryID  `json:"directories"` // parallel to Replicas; zero if unknown
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
+	// ResetOffset is the log end offset if the partition needs a producer reset, because a mirror has written to it. Otherwise it is 0.
+	ResetOffset kafka.Offset `json:"reset_offset,omitempty"`
 }
 
 // DeletedTopicsQuery is the document of a DeletedTopics request. The broker responds with a list of storage.Kept.

@@ -13,6 +13,11 @@ func (ps *Partitions) ProducerReset(topic kafka.TopicID, id kafka.PartitionID) k
 	return mirrorstate.ResetOf(ps.image.Load(), topic, id)
 }
 
+// EverMirrored implements logdirs.Options.EverMirrored.
+func (ps *Partitions) EverMirrored(topic kafka.TopicID, id kafka.PartitionID) bool {
+	return mirrorstate.EverMirrored(ps.image.Load(), topic, id)
+}
+
 // Converged reports whether core.Leader.Converged holds. It returns a protocol error unless this broker is the leader in the given epoch.
 func (p *Partition) Converged(epoch kafka.LeaderEpoch) (bool, error) {
 	p.mu.Lock()
@@ -84,6 +89,5 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 
 // mayHaveBeenRecopied reports whether a mirror may have replaced the partition's log with one that starts earlier. A tiered log is never copied again.
 func (p *Partition) mayHaveBeenRecopied() bool {
-	im := p.owner.image.Load()
-	return !p.Log().MayBeTiered() && (mirrorstate.Topics.Has(im, p.topicID) || mirrorstate.ResetOf(im, p.topicID, p.name.Partition).LeaderEpoch > 0)
+	return !p.Log().MayBeTiered() && p.owner.EverMirrored(p.topicID, p.name.Partition)
 }

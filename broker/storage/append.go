@@ -181,6 +181,9 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 		}
 	}
 	s, err := l.maybeRoll(r, c, o.NowMs)
+	if err == nil {
+		err = l.markMirrored(r.epoch)
+	}
 	if err != nil {
 		return Appended{}, l.fail(err)
 	}

@@ -65,6 +65,8 @@ type Options struct {
 	ProducerExpirationMs int64
 	// ProducerReset returns the partition's producer reset in the broker's latest metadata. It may be nil, and is called with the log's locks held.
 	ProducerReset func() kafka.ProducerReset
+	// EverMirrored reports whether the topic is or was a mirror topic in that metadata. It may be nil, and is called like ProducerReset.
+	EverMirrored func() bool
 	// Jitter is the fraction of segment.jitter.ms that this log subtracts from its roll time. The caller picks it at random from [0, 1), so that logs
 	// that were created together do not roll together.
 	Jitter float64
@@ -163,6 +165,8 @@ type Log struct {
 	suspended atomic.Pointer[Corruption]
 	replaying bool
 	reset     knownReset // guarded by appending
+	// markerCheckedIn is the leader epoch for which markMirrored has run.
+	markerCheckedIn kafka.LeaderEpoch
 
 	// epochLock guards the leader epochs, which requests read concurrently with appends.
 	epochLock        sync.Mutex

@@ -74,6 +74,7 @@ func newLog(o Options) *Log {
 	l.due.from.Store(noneDue)
 	l.storeConfig(o.Config)
 	l.producers = producer.New(o.LogStart, o.ProducerExpirationMs)
+	l.markerCheckedIn = kafka.NoEpoch
 	if o.ProducerReset != nil {
 		l.reset = knownReset{o.ProducerReset(), kafka.NoEpoch}
 		l.producers.SetReset(l.reset.LeaderEpoch, false)

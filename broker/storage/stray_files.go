@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
@@ -21,6 +22,8 @@ type StrayDetails struct {
 	Directory kafka.DirectoryID `json:"directory"`
 	// Tiered is true if earlier records of the log may be in remote storage.
 	Tiered bool `json:"tiered,omitempty"`
+	// Mirrored is true if the log may have the producer IDs of another cluster.
+	Mirrored bool `json:"mirrored,omitempty"`
 }
 
 // InspectStray completes the description of the stray log at a.Path from its files. a.Stray must not be nil.
@@ -38,6 +41,7 @@ func InspectStray(fs vfs.FS, a *SetAside) error {
 		return err
 	}
 	s.Tiered = len(logfile.Offsets(names, startSuffix)) > 0
+	s.Mirrored = slices.Contains(names, mirroredMarker)
 	var sequence uint64
 	for _, name := range names { // As when a log is opened, its deletion state takes precedence over the checkpoint.
 		if file, ok := parseDeletionsName(name); ok && file.sequence >= sequence {

@@ -22,6 +22,11 @@ func ResetOf(im *image.Image, topic kafka.TopicID, id kafka.PartitionID) (reset 
 	return reset
 }
 
+// EverMirrored reports whether a partition belongs to a mirror, or has records from one that was deleted.
+func EverMirrored(im *image.Image, topic kafka.TopicID, id kafka.PartitionID) bool {
+	return Topics.Has(im, topic) || Resets.Has(im, statetable.Partition{Topic: topic, Partition: id})
+}
+
 // TopicWithReset returns the name of a topic that has a producer reset or is about to get one, or the ID of such a topic that has been deleted. It
 // returns "" if there is none.
 func (s State) TopicWithReset(im *image.Image) string {

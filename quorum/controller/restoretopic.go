@@ -9,6 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -55,6 +56,10 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 			elections = append(elections, PartitionKey{Topic: t.TopicID, Partition: p.PartitionID})
 		}
 		c.records = append(c.records, record.Message{Record: p, Version: version})
+		if offset := t.Partitions[i].ResetOffset; offset > 0 {
+			key := statetable.Partition{Topic: t.TopicID, Partition: p.PartitionID}
+			c.records = append(c.records, mirrorstate.Resets.Put(key, kafka.ProducerReset{Offset: offset, LeaderEpoch: p.LeaderEpoch}))
+		}
 	}
 	return Decision{Records: append(c.records, ownership...), Atomic: true, Recover: elections, Violations: guard.Tallies()}, res
 }
@@ -126,7 +131,8 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	return nil
 }
 
-// authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata.
+// authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata. A producer
+// reset outlives the topic and rules out a downgrade, so it needs the permission for a promotion.
 func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 	may := func(operation int8) bool {
 		return c.authorized(operation, resourceCluster, kafka.ClusterResource) || c.authorized(operation, resourceTopic, t.Name)
@@ -136,6 +142,9 @@ func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 		return errcode.New(errcode.TopicAuthorizationFailed, "Restoring topic '%s' requires CREATE on the topic.", t.Name)
 	case !t.Replace.IsZero() && !may(opDelete):
 		return errcode.New(errcode.TopicAuthorizationFailed, "Replacing topic '%s' requires DELETE on the topic.", t.Name)
+	case slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }) &&
+		!c.authorized(opAlter, resourceCluster, kafka.ClusterResource):
+		return errcode.New(errcode.ClusterAuthorizationFailed, "Adopting a former mirror topic requires ALTER on the cluster.")
 	}
 	return nil
 }

@@ -74,9 +74,9 @@ func TestRestoreTopic(t *testing.T) {
 	other := c.im.TopicByName("a")
 	wantRejected("another topic has the name", "Topic 'a' already exists", func(*protocol.RestoredTopic) {})
 	wantRejected("wrong ID of the topic to replace", "no longer the topic", func(r *protocol.RestoredTopic) { r.Replace = kafka.TopicID{1} })
-	for denied, message := range map[int8]string{opCreate: "requires CREATE", opDelete: "requires DELETE"} {
+	for denied, message := range map[int8]string{opCreate: "requires CREATE", opDelete: "requires DELETE", opAlter: "requires ALTER"} {
 		c.in.Caller.Allowed = func(operation, _ int8, _ string) bool { return operation != denied }
-		wantRejected("missing permission", message, func(r *protocol.RestoredTopic) { r.Replace = other.ID })
+		wantRejected("missing permission", message, func(r *protocol.RestoredTopic) { r.Replace, r.Partitions[1].ResetOffset = other.ID, 1 })
 	}
 	c.in.Caller.Allowed = func(_, resource int8, name string) bool { return resource == resourceTopic && name == "a" }
 	d, res = RestoreTopic(c.in, request(func(r *protocol.RestoredTopic) { r.Replace = other.ID }))

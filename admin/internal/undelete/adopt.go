@@ -180,6 +180,9 @@ func (plan *adoptionPlan) addPartition(id kafka.PartitionID, logs []setaside.Ent
 	directories := map[int32]kafka.DirectoryID{}
 	for _, l := range logs {
 		p.LeaderEpoch, directories[l.Broker] = max(p.LeaderEpoch, l.Stray.HighestEpoch+quorumrecovery.Jump), l.Stray.Directory
+		if l.Stray.Mirrored {
+			p.ResetOffset = logs[0].EndOffset
+		}
 	}
 	// Starting at another broker for each partition spreads the preferred leaders and the empty replicas.
 	first, empty := int(id)%len(brokers), factor-len(logs)

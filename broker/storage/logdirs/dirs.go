@@ -42,6 +42,8 @@ type Options struct {
 	Config func(topic string) storage.LogConfig
 	// ProducerReset implements storage.Options.ProducerReset for each log. It may be nil.
 	ProducerReset func(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
+	// EverMirrored implements storage.Options.EverMirrored for each log. It must be set if ProducerReset is.
+	EverMirrored func(kafka.TopicID, kafka.PartitionID) bool
 	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
 	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.
 	AwaitConfig func(ctx context.Context)
@@ -451,6 +453,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 	}
 	if id := e.partition.Partition; d.o.ProducerReset != nil {
 		o.ProducerReset = func() kafka.ProducerReset { return d.o.ProducerReset(topic, id) }
+		o.EverMirrored = func() bool { return d.o.EverMirrored(topic, id) }
 	}
 	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
 		o.WAL = e.parent.wal

@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
@@ -134,4 +136,30 @@ func TestTopicsCreatedAfterTheBackupAreAdopted(t *testing.T) {
 	// The recovered metadata log starts with a snapshot, from which the broker must replay the deletion.
 	d.Must(d.ctx, "kvorum topic delete moved --purge")
 	d.Await(d.ctx, "kvorum partitions strays list", "No stray logs found")
+}
+
+// A local producer with the ID of a mirrored one would otherwise have its first batch acknowledged as a duplicate.
+func TestAdoptedMirrorTopicForgetsTheSourceProducers(t *testing.T) {
+	d, source := startDisaster(t), kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "copied", Partitions: 1}))
+	if err := cluster.NewClient(t, kgo.SeedBrokers(source)).ProduceSync(d.ctx, &kgo.Record{Topic: "copied", Value: []byte("mirrored")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	wantProducers := func(want int) {
+		t.Helper()
+		d.Await(d.ctx, "kvorum topic consume copied -o :end --timeout 2s -f '<%v>'", "<mirrored>")
+		described, err := kadm.NewClient(d.NewClient()).DescribeProducers(d.ctx, kadm.TopicsSet{"copied": {0: {}}})
+		if p := described["copied"].Partitions[0]; err != nil || p.Err != nil || len(p.ActiveProducers) != want {
+			t.Fatalf("got %+v (%v), want %d producers", p, err, want)
+		}
+	}
+	d.Must(d.ctx, "kvorum quorum backup backup && kvorum mirror create old --topics copied --source "+source)
+	wantProducers(1)
+	for _, n := range d.Nodes {
+		n.Kill()
+		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
+	}
+	d.recover("backup node-1/data node-2/data node-3/data")
+	d.Await(d.ctx, "kvorum partitions strays list | grep -c copied", "3")
+	d.Must(d.ctx, "kvorum topic adopt copied")
+	wantProducers(0)
 }
