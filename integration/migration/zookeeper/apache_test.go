@@ -88,7 +88,9 @@ func (m *kraftMigration) fromApache(c *Cluster, adm *kadm.Client) {
 	before := describe(ctx, t, c)
 
 	m.toKvorum()
-	m.verify(m.apache(0).DataDir())
+	if out := m.verify(m.apache(0).DataDir()); strings.Contains(out, tokenSecretKey) {
+		t.Errorf("verify did not confirm the delegation token secret:\n%s", out)
+	}
 	createTopic(ctx, t, adm, "by-kvorum")
 	m.toApache()
 	createTopic(ctx, t, adm, "by-apache")
@@ -192,15 +194,13 @@ func (m *kraftMigration) plan(c *Cluster) {
 }
 
 // verify checks that the running controllers have all the metadata in a stopped controller's directory, and the configs in the plan.
-func (m *kraftMigration) verify(stopped string) {
+func (m *kraftMigration) verify(stopped string) string {
 	m.t.Helper()
 	args := []string{"migrate", "kraft", "verify", stopped, "--plan", m.planFile, "--allow", "setting-withheld"}
 	if m.security.files == nil { // A secured cluster has a profile.
 		args = append(args, "--bootstrap-controller", m.addresses())
 	}
-	if out := m.must(args...); strings.Contains(out, tokenSecretKey) {
-		m.t.Errorf("verify did not confirm the delegation token secret:\n%s", out)
-	}
+	return m.must(args...)
 }
 
 // toKvorum replaces Apache Kafka's controllers with kvorum's controllers.
