@@ -127,7 +127,7 @@ func (m *Migration) compare(ctx context.Context, z *zk.Client, path string, late
 		}
 	}
 	c := mirror.Compare(tree, im, m.PasswordSecret)
-	if c.Equal() && at < latest.At().Offset { // Dual write may have stopped.
+	if at < latest.At().Offset { // Dual write may have stopped.
 		if pending := mirror.Compare(tree, latest, m.PasswordSecret); !pending.Equal() {
 			c = pending
 		}
