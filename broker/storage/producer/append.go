@@ -91,6 +91,9 @@ func (s *State) update(id kafka.ProducerID) *update {
 	if e := s.producers[id]; e != nil && (!p.barrier || e.TransactionFirst != kafka.NoOffset) {
 		u = update{Entry: *e, unknown: e.Epoch == NoEpoch}
 	}
+	if p.barrier {
+		u.count = 0
+	}
 	if p.index == nil {
 		p.index = make(map[kafka.ProducerID]int)
 	}
@@ -166,7 +169,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 		s.dropGuard(&p.updates[i].Entry)
 	}
 	if p.barrier {
-		s.forgetIdle(p.index)
+		s.forget(p.index)
 	}
 	for _, t := range p.started {
 		s.start(t)

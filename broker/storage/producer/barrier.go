@@ -9,7 +9,8 @@ import (
 // AffectedBy reports whether a batch changes the producer state.
 func AffectedBy(v batch.View) bool { return v.ProducerID() >= 0 || v.Barrier() }
 
-// addBarrier adds a producer barrier (batch.AppendBarrier) to the append. The batches after it see only the producers with an open transaction.
+// addBarrier adds a producer barrier (batch.AppendBarrier) to the append. The batches after it see only the producers with an open transaction, and
+// none of their batches, so that no later batch counts as a duplicate of an earlier one.
 func (p *pending) addBarrier() {
 	if planted.Is(planted.IgnoreProducerBarrier) {
 		return
@@ -18,18 +19,22 @@ func (p *pending) addBarrier() {
 	for i := range p.updates {
 		if u := &p.updates[i]; u.TransactionFirst == kafka.NoOffset {
 			*u = update{Entry: blank(u.ID), unknown: true}
+		} else {
+			u.count = 0
 		}
 	}
 }
 
-// forgetIdle forgets the producers without an open transaction. Of those that the current append has updated, it forgets only the ones that addBarrier
-// has cleared, so the updates must already be stored.
-func (s *State) forgetIdle(updates map[kafka.ProducerID]int) {
+// forget removes the producers without an open transaction, and the retained batches of the others. addBarrier has already cleared the producers that the
+// current append has updated, and those updates must be stored first.
+func (s *State) forget(updates map[kafka.ProducerID]int) {
 	for id, e := range s.producers {
 		_, updated := updates[id]
 		if e.TransactionFirst == kafka.NoOffset && (!updated || *e == blank(id)) {
 			delete(s.producers, id)
 			s.idle--
+		} else if !updated {
+			e.count = 0
 		}
 	}
 }

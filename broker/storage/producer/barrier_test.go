@@ -23,12 +23,15 @@ func TestBarrierForgetsProducersWithoutOpenTransaction(t *testing.T) {
 	data(3, 5, 0, true)  // aborted, and replaced by a producer with a lower epoch
 	data(4, 0, 0, true)  // stays open
 	data(5, 0, 0, true)  // aborted and forgotten
+	data(6, 0, 0, true)  // stays open, and continues
 	for _, id := range []kafka.ProducerID{3, 5} {
 		log = append(log, batch.AppendEndTxn(nil, kafka.Offset(len(log)), 0, 1, batch.EndTxn{ProducerID: id, ProducerEpoch: 5, CoordinatorEpoch: 9}))
 	}
 	log = append(log, batch.AppendBarrier(nil, kafka.Offset(len(log)), 0, -1))
 	data(2, 0, 0, false)
 	data(3, 0, 0, false)
+	data(6, 0, 1, true)
+	wantBatches := map[kafka.ProducerID]int{2: 1, 3: 1, 4: 0, 6: 1}
 
 	for size := 1; size <= len(log); size++ {
 		s := New(0, 1000)
@@ -43,11 +46,11 @@ func TestBarrierForgetsProducersWithoutOpenTransaction(t *testing.T) {
 		}
 		var ids []kafka.ProducerID
 		for _, e := range s.Entries() {
-			if ids = append(ids, e.ID); len(e.Batches()) != 1 || e.Epoch != 0 || e.CoordinatorEpoch != -1 {
+			if ids = append(ids, e.ID); len(e.Batches()) != wantBatches[e.ID] || e.Epoch != 0 || e.CoordinatorEpoch != -1 {
 				t.Errorf("appends of %d batches: producer %d retains state from before the barrier: %+v", size, e.ID, e)
 			}
 		}
-		if open := s.Open(); !slices.Equal(ids, []kafka.ProducerID{2, 3, 4}) || s.idle != 2 || len(open) != 1 || open[0].ID != 4 {
+		if open := s.Open(); !slices.Equal(ids, []kafka.ProducerID{2, 3, 4, 6}) || s.idle != 2 || len(open) != 2 || open[0].ID != 4 {
 			t.Errorf("appends of %d batches: producers %v, of which %d are idle and %+v are open", size, ids, s.idle, open)
 		}
 	}
