@@ -20,6 +20,9 @@ func (l *Log) AssignEpochStart(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	_ = l.learnReset(epoch) // An error has taken the log offline.
+	if start > 0 {          // The records may come from a bucket or from release 0.9.0. After an error, the next append tries again.
+		_ = l.markMirrored(epoch)
+	}
 	l.assign(epoch, start)
 	l.producing.Lock()
 	defer l.producing.Unlock()

@@ -9,7 +9,7 @@ import (
 // the topic needs a producer reset when it is adopted.
 const mirroredMarker = "kvorum-mirrored"
 
-// markMirrored creates the marker before the first append of a leader epoch, if the log needs it. A topic becomes a mirror topic only with a new epoch.
+// markMirrored creates the marker when a log with records enters a leader epoch, if it needs one. A topic becomes a mirror topic only with a new epoch.
 // The marker is durable after the next Flush. l.appending must be held.
 func (l *Log) markMirrored(epoch kafka.LeaderEpoch) error {
 	if l.options.EverMirrored == nil || epoch == l.markerCheckedIn {

@@ -156,11 +156,13 @@ func (m *mirrorTopics) CheckSupport(action string) *errcode.Error {
 }
 
 // SupportsResets implements mirrorstate.Controller.
-func (m *mirrorTopics) SupportsResets() bool {
-	for b := range m.in.Image.Brokers() {
+func (m *mirrorTopics) SupportsResets() bool { return supportsResets(m.in) }
+
+func supportsResets(in Input) bool {
+	for b := range in.Image.Brokers() {
 		if !image.HasFeature(b.Features, image.FeatureProducerReset) {
 			return false
 		}
 	}
-	return checkVoterFeature(m.in.Image, m.in.Settings.NodeID, m.in.Settings.VoterIDs, "reset producers", image.FeatureProducerReset, "producer resets") == nil
+	return checkVoterFeature(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "reset producers", image.FeatureProducerReset, "producer resets") == nil
 }

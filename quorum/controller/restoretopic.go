@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -90,7 +91,7 @@ func guardRestored(in Input, guard *guardrail.Checker, t *protocol.RestoredTopic
 }
 
 func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
-	if err := authorizeRestore(in.Caller, t); err != nil {
+	if err := cmp.Or(authorizeRestore(in.Caller, t), checkRestoredResets(in, t)); err != nil {
 		return err
 	}
 	if err := checkRestoredName(in, t); err != nil {
@@ -131,8 +132,7 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	return nil
 }
 
-// authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata. A producer
-// reset outlives the topic and rules out a downgrade, so it needs the permission for a promotion.
+// authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata.
 func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 	may := func(operation int8) bool {
 		return c.authorized(operation, resourceCluster, kafka.ClusterResource) || c.authorized(operation, resourceTopic, t.Name)
@@ -142,9 +142,19 @@ func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 		return errcode.New(errcode.TopicAuthorizationFailed, "Restoring topic '%s' requires CREATE on the topic.", t.Name)
 	case !t.Replace.IsZero() && !may(opDelete):
 		return errcode.New(errcode.TopicAuthorizationFailed, "Replacing topic '%s' requires DELETE on the topic.", t.Name)
-	case slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }) &&
-		!c.authorized(opAlter, resourceCluster, kafka.ClusterResource):
+	}
+	return nil
+}
+
+// checkRestoredResets applies the conditions of a promotion, because a producer reset outlives the topic and rules out a downgrade.
+func checkRestoredResets(in Input, t *protocol.RestoredTopic) *errcode.Error {
+	switch {
+	case !slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }):
+	case !in.Caller.authorized(opAlter, resourceCluster, kafka.ClusterResource):
 		return errcode.New(errcode.ClusterAuthorizationFailed, "Adopting a former mirror topic requires ALTER on the cluster.")
+	case !supportsResets(in):
+		return errcode.New(errcode.InvalidRequest, "Adopting a former mirror topic requires that all voters and brokers have registered with a kvorum "+
+			"release later than 0.9.0. Upgrade and start the other nodes, or remove them.")
 	}
 	return nil
 }

@@ -118,7 +118,6 @@ func (w *logWriter) writeLog(ctx context.Context, r replica) error {
 	l, err := storage.Open(storage.Options{
 		Partition: id.TopicPartition, TopicID: id.TopicID, Dir: dir, Files: w.files, Config: c, ProducerExpirationMs: math.MaxInt64, NowMs: w.plan.LastBackupMs,
 		ProducerReset: func() kafka.ProducerReset { return mirrorstate.ResetOf(w.image, id.TopicID, id.Partition) },
-		EverMirrored:  func() bool { return mirrorstate.EverMirrored(w.image, id.TopicID, id.Partition) },
 	})
 	if err != nil {
 		return err

@@ -159,7 +159,7 @@ func TestAdoptedMirrorTopicForgetsTheSourceProducers(t *testing.T) {
 		cluster.RemoveInUse(d.t, n.DataDir(), nodedir.MetadataDir)
 	}
 	d.recover("backup node-1/data node-2/data node-3/data")
-	d.Await(d.ctx, "kvorum partitions strays list | grep -c copied", "3")
-	d.Must(d.ctx, "kvorum topic adopt copied")
+	d.Await(d.ctx, `echo "<$(kvorum partitions strays list | grep -c copied)>"`, "<3>")
+	d.Await(d.ctx, "kvorum topic adopt copied && echo '<adopted>'", "<adopted>") // The voters may not have registered yet.
 	wantProducers(0)
 }
