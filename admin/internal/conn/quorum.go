@@ -92,6 +92,9 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 			Reasons(addresses, a.withCauses(ctx, failed)))
 	case slices.ContainsFunc(failed, isAuthenticationError):
 		return fmt.Errorf("authentication with the controllers failed at %s: check the username, password and SASL mechanism", all)
+	case slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.UnsupportedVersion }):
+		return fmt.Errorf("the controllers do not accept direct requests at %s. Apache Kafka controllers do so once they have elected a leader, and only with "+
+			"metadata.version 3.7 or later: try again if they have just started, and otherwise connect to the brokers", all)
 	}
 	return advice.Errorf(advice.ShowHealth,
 		"no controller is reachable at %s: %w and that a majority of the controllers is running; brokers keep serving clients without them",

@@ -243,6 +243,12 @@ func (m *kraftMigration) toApache() {
 		m.must("metadata", "export", from, "--to", dir, "--node-id", fmt.Sprint(m.apache(i).ID))
 	}
 	cluster.StartReady(m.controllerCtx, m.t, m.q.Controllers...)
+	for _, address := range m.q.Addresses { // An Apache Kafka controller listens before it has loaded the metadata.
+		waitUntil(m.t, "the controller at "+address+" to describe the quorum", func() bool {
+			_, err := m.run(slices.Concat([]string{"quorum", "status", "--bootstrap-controller", address}, m.security.options)...)
+			return err == nil
+		})
+	}
 	m.phase("switched to Apache Kafka controllers", start)
 	m.verify(from)
 }
