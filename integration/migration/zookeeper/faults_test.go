@@ -98,15 +98,7 @@ func (f *faults) foreignWrite() {
 	if _, err := raw.Set("/kafka"+path, []byte(`{"version":1,"config":{"retention.ms":"1"}}`), -1); err != nil {
 		f.t.Fatal(err)
 	}
-	secret := filepath.Join(f.t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
-	out, err := exec.CommandContext(f.ctx, cluster.Binary(f.t), "migrate", "verify", "--zookeeper", f.c.Connect,
-		"--password-encoder-secret-file", secret, "--bootstrap-controller", strings.Join(f.q.Addresses, ",")).CombinedOutput()
-	if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 2 || !strings.Contains(string(out), path) {
-		f.t.Errorf("verify after an external write: %v: %s", err, out)
-	}
+	f.verifyReports(path)
 	value := "7200000"
 	waitUntil(f.t, "a config to be changed", func() bool {
 		results, err := f.adm.AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "retention.ms", Value: &value}}, topicName(0))
@@ -118,6 +110,20 @@ func (f *faults) foreignWrite() {
 	})
 	f.topic("after-a-foreign-write")
 	f.checkDualWrite("after-a-foreign-write")
+}
+
+// verifyReports checks that `kvorum migrate verify` finds a difference in a znode.
+func (f *faults) verifyReports(path string) {
+	f.t.Helper()
+	secret := filepath.Join(f.t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+	out, err := exec.CommandContext(f.ctx, cluster.Binary(f.t), "migrate", "verify", "--zookeeper", f.c.Connect,
+		"--password-encoder-secret-file", secret, "--bootstrap-controller", strings.Join(f.q.Addresses, ",")).CombinedOutput()
+	if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 2 || !strings.Contains(string(out), path) {
+		f.t.Errorf("verify does not report %s: %v: %s", path, err, out)
+	}
 }
 
 // raw returns a plain ZooKeeper connection that bypasses fencing.
@@ -139,7 +145,7 @@ func (f *faults) sessionExpires() {
 	p := f.status("the status to report the lost connection", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
 	f.t.Logf("disconnected: %s, %s", p.State, p.Error)
 	f.q.Controllers[f.q.Active(f.ctx, f.t)].(*cluster.Node).AwaitSnapshot(f.ctx, f.t)
-	f.verify() // ZooKeeper is now behind the latest snapshot.
+	f.verifyReports("/brokers/topics/while-cut-off") // ZooKeeper is now behind the latest snapshot.
 	waitUntil(f.t, "a session to expire", func() bool {
 		now := sessions(f.ctx, f.t, f.c.ZooKeeper.Address)
 		return slices.ContainsFunc(before, func(id string) bool { return !slices.Contains(now, id) })
