@@ -80,6 +80,9 @@ func checkNodes(f *Facts) []Finding {
 		switch {
 		case errors.Is(p.Err, znode.ErrTopicID):
 			finding.Check, finding.Do = "topic-id", topicIDAdvice
+		case errors.Is(p.Err, znode.ErrEntityName):
+			finding.Do = "note the znode's values, delete the znode, and then set the values that should apply with kafka-configs.sh. Brokers now ignore " +
+				"the quotas under such a user name, but apply its SCRAM credentials and the quotas of such a client ID"
 		case znode.Parent(p.Path) == znode.TopicsPath:
 			finding.Do = assignmentAdvice
 		case p.Severity == znode.Orphan:

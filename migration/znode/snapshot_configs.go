@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/zkmode"
@@ -39,7 +40,16 @@ func (d *decoder) configs() {
 // config decodes one config znode. It skips znodes without values, which Kafka leaves behind when the last value is removed.
 func (d *decoder) config(into *[]ConfigNode, path, name, client string) {
 	v := read(d, path, DecodeConfig)
-	if v == nil || len(v.Value) == 0 {
+	if v == nil {
+		return
+	}
+	if canonical := canonicalEntityPath(path); canonical != path {
+		if _, twin := d.t.Get(canonical); twin || len(v.Value) > 0 {
+			d.problem(path, Blocking, fmt.Errorf("%w (%s): the migration would change which quotas and credentials apply", ErrEntityName, canonical))
+		}
+		return
+	}
+	if len(v.Value) == 0 {
 		return
 	}
 	node := ConfigNode{Path: path, Config: v.Value}
@@ -58,14 +68,29 @@ func (d *decoder) config(into *[]ConfigNode, path, name, client string) {
 	*into = append(*into, node)
 }
 
-// entityKey returns a unique key for an entity. The path is not unique, because a name can be escaped in two ways, such as a%20b and a+b.
-func entityKey(path string, n ConfigNode) [3]string {
-	kind := Parent(path)
-	if n.Client != "" || Base(kind) == "clients" && kind != ClientConfigsPath {
-		kind = "clients of users"
+// ErrEntityName is the cause of the problem for a user or client znode with a name such as a+b, which Apache Kafka writes as a%20b.
+//
+// Brokers in ZooKeeper mode look up a user's quotas by the escaped name, so they ignore quotas that the metadata copy would activate. They do decode
+// client IDs and the owners of SCRAM credentials, and then the znode that they read last replaces the other, even if it is empty. Dual write would
+// therefore revoke those values when it moves them to the canonical znode.
+var ErrEntityName = errors.New("the name is not escaped as Apache Kafka escapes it")
+
+// canonicalEntityPath returns the path that Apache Kafka would write for the same user or client. It leaves other paths and invalid names unchanged.
+func canonicalEntityPath(path string) string {
+	if !strings.HasPrefix(path, UserConfigsPath) && !strings.HasPrefix(path, ClientConfigsPath) {
+		return path
 	}
-	return [3]string{kind, n.Name, n.Client}
+	parts := strings.Split(path, "/")
+	for i, part := range parts {
+		if name, err := entityName(part); err == nil {
+			parts[i] = EntityNode(name)
+		}
+	}
+	return strings.Join(parts, "/")
 }
+
+// entityKey returns a unique key for an entity. The path is not unique, because an IPv6 address can be written with or without escapes.
+func entityKey(path string, n ConfigNode) [3]string { return [3]string{Parent(path), n.Name, n.Client} }
 
 // entityName returns the entity name for a znode name, or "" for the default entity.
 func entityName(node string) (string, error) {

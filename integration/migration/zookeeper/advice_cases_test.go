@@ -67,6 +67,20 @@ var znodeAdvice = []adviceCase[*advisedCluster]{
 				c.z.set(c.t, "/config/clients/b", `{"version":1,"config":{"producer_byte_rate":"1000000"}}`)
 			}
 		}},
+	{name: "names with other escapes", advice: []string{"note the znode's values"}, cause: func(c *advisedCluster) func() {
+		for _, kind := range []string{"users", "clients"} {
+			c.z.create(c.t, "/config/"+kind+"/a+b", `{"version":1,"config":{"producer_byte_rate":"1000"}}`)
+		}
+		return func() {
+			for _, kind := range []string{"users", "clients"} {
+				c.delete("/config/" + kind + "/a+b")
+				c.addConfig(kind, "a b", "producer_byte_rate=1000")
+				if data := c.get("/config/" + kind + "/a%20b"); !strings.Contains(data, "1000") {
+					c.t.Errorf("the canonical znode of the %s has %s", kind, data)
+				}
+			}
+		}
+	}},
 	{name: "abandoned claim with pending requests", cause: func(c *advisedCluster) func() {
 		c.createTopic("doomed", "[1]")
 		c.claim(100)
@@ -87,6 +101,16 @@ var znodeAdvice = []adviceCase[*advisedCluster]{
 		c.flags.Bootstrap, c.flags.Timeout = loopback.Address(c.t), time.Second
 		return func() { c.flags.Bootstrap, c.flags.Timeout = c.Brokers[0].Listener, 3*time.Second }
 	}},
+}
+
+// addConfig runs kafka-configs.sh.
+func (c *advisedCluster) addConfig(kind, name, config string) {
+	b := c.Brokers[0]
+	out, err := b.Kit.Run(c.t.Context(), peer.Configs, "--bootstrap-server", b.Listener, "--alter", "--entity-type", kind, "--entity-name", name,
+		"--add-config", config)
+	if err != nil || out.Exit != 0 {
+		c.t.Fatalf("%v: %v", err, out)
+	}
 }
 
 func leftoverMigration(offset int) func(*advisedCluster) func() {
@@ -268,11 +292,7 @@ var brokerAdvice = []adviceCase[*advisedCluster]{
 	{name: "request log", advice: []string{"check the broker metric"}, allow: []string{"old-clients"}, cause: func(c *advisedCluster) func() {
 		return func() {
 			b := c.Brokers[0]
-			out, err := b.Kit.Run(c.t.Context(), peer.Configs, "--bootstrap-server", b.Listener, "--alter", "--entity-type", "broker-loggers",
-				"--entity-name", "1", "--add-config", "kafka.request.logger=INFO")
-			if err != nil || out.Exit != 0 {
-				c.t.Fatalf("%v: %v", err, out)
-			}
+			c.addConfig("broker-loggers", "1", "kafka.request.logger=INFO")
 			old := kadm.NewClient(c.Client(c.t, kgo.MaxVersions(kversion.V0_11_0())))
 			waitUntil(c.t, "the old client in the request log", func() bool {
 				_, _ = old.DescribeBrokerConfigs(c.t.Context(), 1) // Only the log entry matters.
