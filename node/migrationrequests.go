@@ -56,7 +56,7 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 		ZooKeeper: r.ZooKeeper(), ClusterID: r.ClusterID(), Node: node, Active: s.Leads, State: s.State.String(),
 		Log: progress.LogName(s.LogState), Reason: s.Reason, Error: s.Err, Action: s.Action,
 		NodesRead: s.Read, Offset: s.Offset, Written: s.Written, Lag: s.Lag, ControllerEpoch: s.ControllerEpoch,
-		AwaitedControllers: s.Controllers, AwaitedBrokers: s.Brokers, ZooKeeperMode: s.ZooKeeperMode, KRaftMode: s.KRaftMode,
+		AwaitedControllers: s.Controllers, AwaitedBrokers: s.Brokers, ZooKeeperMode: s.ZooKeeperMode, KRaftMode: s.KRaftMode, OnlyInLog: r.OnlyInLog(),
 	}
 	if !s.Since.IsZero() && s.Action != "" {
 		p.SinceMs = s.Since.UnixMilli()

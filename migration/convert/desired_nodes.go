@@ -59,22 +59,37 @@ func All(im *image.Image, o WriteOptions) Wanted {
 			w.config(c.Resource)
 		}
 	}
-	for c := range im.ScramCredentials() {
-		w.entity(userEntity(c.User))
-	}
-	for q := range im.ClientQuotas() {
-		w.entity(q.Entity)
-	}
+	w.entitiesAndACLs()
 	w.producerIDs()
-	acls := map[resource]bool{}
-	for a := range im.ACLs() {
-		acls[resourceOf(a)] = true
-	}
-	w.acls(acls)
 	for t := range im.DelegationTokens() {
 		w.token(t)
 	}
 	return w.out
+}
+
+// Unstorable lists the metadata in an image that has no representation in ZooKeeper. Unlike All, it neither visits partitions nor encrypts passwords.
+func Unstorable(im *image.Image) []znode.Problem {
+	w := &nodeCollector{im: im}
+	for c := range im.Configs() {
+		w.config(c.Resource)
+	}
+	w.entitiesAndACLs()
+	return slices.DeleteFunc(w.out.Problems, func(p znode.Problem) bool { return p.Severity != znode.Orphan })
+}
+
+// entitiesAndACLs adds the znodes of all SCRAM credentials, quotas and ACLs.
+func (w *nodeCollector) entitiesAndACLs() {
+	for c := range w.im.ScramCredentials() {
+		w.entity(userEntity(c.User))
+	}
+	for q := range w.im.ClientQuotas() {
+		w.entity(q.Entity)
+	}
+	acls := map[resource]bool{}
+	for a := range w.im.ACLs() {
+		acls[resourceOf(a)] = true
+	}
+	w.acls(acls)
 }
 
 // Changed returns the znodes that the changes in c may affect.

@@ -100,7 +100,7 @@ func TestNamesRoundTripOrAreReported(t *testing.T) {
 			t.Errorf("%q has quotas in %d znodes, want 3", name, users[name])
 		}
 	}
-	if len(wanted.Problems) != lost+dots {
+	if len(wanted.Problems) != lost+dots || len(Unstorable(im)) != lost+dots {
 		t.Errorf("got %d problems, want %d for ACLs and %d for quotas: %v", len(wanted.Problems), lost, dots, wanted.Problems)
 	}
 }

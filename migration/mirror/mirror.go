@@ -56,6 +56,8 @@ type Mirror struct {
 	at *image.Image
 	// large holds the znodes that ZooKeeper rejected, by path.
 	large map[string]tooLarge
+	// outdated holds the znodes that could not be brought up to date, by path. An entry remains until a later image affects its znode.
+	outdated map[string]znode.Problem
 }
 
 // tooLarge records the size of a rejected znode and the number of consecutive failures.
@@ -159,8 +161,8 @@ func (m *Mirror) dropOversized(writes []znode.Write, report *Report) []znode.Wri
 		case slices.ContainsFunc(missing, func(parent string) bool { return strings.HasPrefix(w.Path, parent) }):
 		case known.tries >= tooLargeAfterTries && len(w.Data) >= known.bytes:
 			report.Problems = append(report.Problems, znode.Problem{Path: w.Path, Severity: znode.Blocking,
-				Err: fmt.Errorf("ZooKeeper rejects a znode of %d bytes and keeps the previous value: raise jute.maxbuffer on the ZooKeeper servers and the brokers",
-					len(w.Data))})
+				Err: fmt.Errorf("ZooKeeper rejects a znode of %d bytes and keeps the previous value: raise jute.maxbuffer on the ZooKeeper servers and the brokers, "+
+					"and then restart the active controller", len(w.Data))})
 			if w.Op == znode.Create {
 				missing = append(missing, w.Path+"/")
 			}
@@ -212,12 +214,31 @@ func (m *Mirror) write(ctx context.Context, im *image.Image) (Report, error) {
 	report.Problems = wanted.Problems
 	writes := convert.WithNotices(m.dropOversized(convert.Writes(tree, wanted.Nodes), &report), func(path string) bool { _, ok := tree.Get(path); return ok })
 	report.Writes = len(writes)
+	m.recordOutdated(wanted.Nodes, report)
 	at := im.At()
 	mine := m.config.Fence.Migration.Value
 	return report, m.config.Client.Apply(ctx, m.config.Fence, writes, &znode.Migration{
 		ControllerID: mine.ControllerID, ControllerEpoch: mine.ControllerEpoch, Offset: at.Offset, Epoch: at.Epoch,
 	})
 }
+
+// recordOutdated replaces the entries for the znodes that a write has considered.
+func (m *Mirror) recordOutdated(nodes []convert.Node, report Report) {
+	if report.Reconciled {
+		m.outdated = map[string]znode.Problem{}
+	}
+	for _, n := range nodes {
+		delete(m.outdated, n.Path)
+	}
+	for _, p := range report.Problems {
+		if p.Severity == znode.Blocking {
+			m.outdated[p.Path] = p
+		}
+	}
+}
+
+// Outdated returns the znodes that differ from the image after a successful Apply, because of their size or a password that could not be encrypted.
+func (m *Mirror) Outdated() []znode.Problem { return slices.Collect(maps.Values(m.outdated)) }
 
 // prefetch reads into tree the znodes needed to compute the writes: the znodes themselves if fresh is true, the ancestors of missing znodes, and the
 // notification parents that brokers watch.

@@ -45,6 +45,9 @@ type Progress struct {
 	KRaftMode          []kafka.BrokerID `json:"kraft_mode_brokers"`
 	// Told reports how much metadata each broker in ZooKeeper mode has received.
 	Told []Told `json:"told"`
+	// OnlyInLog describes the metadata that dual write cannot store, and that a rollback would therefore lose. It is nil if the controller's release does
+	// not report this.
+	OnlyInLog []string `json:"only_in_log"`
 }
 
 // Told reports how much metadata one broker in ZooKeeper mode has received.

@@ -249,6 +249,6 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 	}
 	t.warnOnce(report.Problems)
 	t.written, done.Written = im, im.At().Offset
-	t.runner.updateStatus(t, func(s *Status) { s.Written = im.At().Offset })
+	t.runner.updateStatus(t, func(s *Status) { s.Written, s.outdated = im.At().Offset, t.mirror.Outdated() })
 	return nil
 }

@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -132,5 +133,30 @@ func TestBatchLength(t *testing.T) {
 	}
 	if _, err := batchLength([]record.Message{{Record: &record.NoOpRecord{}, Version: 99}}); err == nil {
 		t.Error("got no error for a record with an unknown version")
+	}
+}
+
+// TestOnlyInLog checks that the report does not depend on dual write, which may have stopped, and that it has a limit.
+func TestOnlyInLog(t *testing.T) {
+	r, c := start(t, "127.0.0.1:1"), preMigrationLog(t)
+	defer r.Close()
+	commit := func(added record.Record) []string {
+		im, err := image.Fold(c.Image, c.Offset+1, 1, 0, []record.Message{{Record: added}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c = Committed{Image: im, Offset: im.At().Offset}
+		r.Committed(c)
+		return r.OnlyInLog()
+	}
+	commit(&record.ZkMigrationStateRecord{ZkMigrationState: int8(driver.Migration)})
+	if got := commit(&record.ConfigRecord{ResourceType: 4, ResourceName: "1", Name: "ssl.key.password", Value: new("a")}); got == nil || len(got) > 0 {
+		t.Errorf("got %#v for a password, want an empty list", got)
+	}
+	for i := range maxOnlyInLog + 5 {
+		got := commit(&record.ConfigRecord{ResourceType: 32, ResourceName: fmt.Sprint("group-", i), Name: "consumer.session.timeout.ms", Value: new("1")})
+		if len(got) != min(i, maxOnlyInLog)+1 || !strings.Contains(got[0], "group-0") {
+			t.Fatalf("after group %d: %q", i, got)
+		}
 	}
 }

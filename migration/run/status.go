@@ -1,11 +1,15 @@
 package run
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/migration/convert"
 	"kvorum/migration/driver"
 	"kvorum/migration/zkbroker"
+	"kvorum/migration/znode"
 )
 
 // Status is the migration status of one controller.
@@ -36,7 +40,8 @@ type Status struct {
 	BrokerSync []zkbroker.Status
 
 	sender    *zkbroker.Sender
-	rollbacks int // number of RollBack calls processed before this status
+	outdated  []znode.Problem // znodes that the last write left out of date
+	rollbacks int             // number of RollBack calls processed before this status
 }
 
 // Status returns the migration status as known to this controller.
@@ -59,6 +64,25 @@ func (r *Runner) Status() Status {
 		s.BrokerSync, s.sender = s.sender.Status(), nil
 	}
 	return s
+}
+
+// maxOnlyInLog limits the number of items that OnlyInLog lists.
+const maxOnlyInLog = 100
+
+// OnlyInLog describes the metadata that a rollback would lose because dual write cannot store it. The result is sorted and is never nil.
+func (r *Runner) OnlyInLog() []string {
+	items, s := []string{}, r.Status()
+	if s.LogState != driver.Migration {
+		return items
+	}
+	for _, p := range slices.Concat(convert.Unstorable(r.latestImage()), s.outdated) {
+		items = append(items, fmt.Sprintf("%.300s: %.500v", p.Path, p.Err))
+	}
+	slices.Sort(items)
+	if more := len(items) - maxOnlyInLog; more > 0 {
+		return append(items[:maxOnlyInLog], fmt.Sprintf("and %d more, which kvorum migrate verify lists", more))
+	}
+	return items
 }
 
 // publish updates the status with the loop's state.
