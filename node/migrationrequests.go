@@ -8,21 +8,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/migration/driver"
 	"kvorum/migration/progress"
 	"kvorum/migration/run"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum"
+	"kvorum/quorum/core"
 )
 
-// migrationHandlers returns the handlers for the migration requests. r is nil if the controller is not migrating.
-func migrationHandlers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.OwnHandler {
+// migrationHandlers returns the handlers for the migration requests.
+func (c *controllerRole) migrationHandlers() map[protocol.Key]quorum.OwnHandler {
+	r := c.migration
 	return map[protocol.Key]quorum.OwnHandler{
 		protocol.KeyDescribeMigration: func(_ context.Context, req *protocol.Request) kmsg.Response {
-			if r == nil {
-				return protocol.Failure(req, errNoMigration)
+			if r != nil {
+				return describeMigration(progressOf(c.meta.NodeID, r), req)
 			}
-			return describeMigration(progressOf(node, r), req)
+			if s := c.ctl.State(); s.Image.ZkMigrationState() == int8(driver.PostMigration) {
+				return describeMigration(c.completedProgress(s), req)
+			}
+			return protocol.Failure(req, errNoMigration)
 		},
 		protocol.KeyAlterMigration: func(ctx context.Context, req *protocol.Request) kmsg.Response {
 			if r == nil {
@@ -67,6 +73,16 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 			update.Error = b.Err.Error()
 		}
 		p.Told = append(p.Told, update)
+	}
+	return p
+}
+
+// completedProgress returns the report for a finalized migration whose configs the operator has removed, which is the last step of the procedure.
+func (c *controllerRole) completedProgress(s *core.State) progress.Progress {
+	p := progress.Progress{ClusterID: c.meta.ClusterID, Node: c.meta.NodeID, Active: s.Active, State: driver.KRaft.String(),
+		Log: progress.LogName(driver.PostMigration), Offset: s.End - 1, Written: kafka.NoOffset, OnlyInLog: []string{}}
+	for b := range s.Image.Brokers() {
+		p.KRaftMode = append(p.KRaftMode, b.ID)
 	}
 	return p
 }

@@ -179,7 +179,7 @@ func (c *controllerRole) config(identity *nodedir.Identity) (quorum.ControllerCo
 			RetentionBytes: node.Metadata.RetentionBytes, Retention: node.Metadata.Retention,
 		},
 		Audit:  c.audit,
-		Own:    migrationHandlers(c.meta.NodeID, c.migration),
+		Own:    c.migrationHandlers(),
 		Logger: c.options.Logger.With("component", "quorum"),
 	}
 	cfg.Own[protocol.Key(kmsg.DescribeLogDirs)] = logDirsHandler(c.disk.Status)

@@ -16,7 +16,7 @@ import (
 type Progress struct {
 	Node   kafka.NodeID `json:"node"`
 	Active bool         `json:"active"` // true on the quorum leader; other controllers report only the log state
-	// ZooKeeper is the controller's zookeeper.connect.
+	// ZooKeeper is the controller's zookeeper.connect, or "" if the operator has removed it after finalization.
 	ZooKeeper string `json:"zookeeper"`
 	ClusterID string `json:"cluster_id"`
 	// State is the name of a driver.State. Log is the state in the metadata log: none, pre-migration, migration or post-migration.
@@ -100,6 +100,9 @@ func (p *Progress) Next() string {
 		return "operator: when you are ready, run kvorum migrate finalize; after that, returning to ZooKeeper requires kvorum migrate restore and a full cluster " +
 			"shutdown"
 	case driver.KRaft.String():
+		if p.ZooKeeper == "" {
+			return "none: the migration is complete"
+		}
 		return "operator: remove the ZooKeeper configs from the controllers, restart them one at a time, and stop ZooKeeper"
 	case driver.RollingBack.String():
 		return "controllers: returning control of ZooKeeper to the brokers"

@@ -15,6 +15,8 @@ import (
 // rollbackName is the name in the BeginTransaction record of a rollback.
 const rollbackName = "ZK rollback"
 
+var errRolledBack = errors.New("the migration was rolled back; reformat the controllers before the next attempt")
+
 // Start starts a migration and returns when the metadata has been copied and dual write has begun. It fails if any broker or controller has not
 // registered yet. If the migration starts automatically or has already started, Start only waits. The migration continues even if ctx is canceled.
 func (r *Runner) Start(ctx context.Context) error {
@@ -28,7 +30,9 @@ func (r *Runner) Start(ctx context.Context) error {
 	case s.State == driver.WaitForBrokers && len(s.Brokers) > 0:
 		return fmt.Errorf("cannot start the migration: brokers %v have not registered; restart them with zookeeper.metadata.migration.enable=true first",
 			s.Brokers)
-	case s.State == driver.RollingBack || s.State == driver.RolledBack || s.State == driver.KRaft:
+	case s.State == driver.RollingBack || s.State == driver.RolledBack:
+		return fmt.Errorf("cannot start the migration: %w", errRolledBack)
+	case s.State == driver.KRaft:
 		return fmt.Errorf("cannot start the migration in state %v", s.State)
 	}
 	r.put(func() { r.start = true })
@@ -125,6 +129,10 @@ func (r *Runner) until(ctx context.Context, e kafka.LeaderEpoch, minRollbacks in
 		switch s := r.Status(); {
 		case reached(s):
 			return nil
+		case s.State == driver.RolledBack:
+			return errRolledBack
+		case s.State == driver.KRaft:
+			return errors.New("the migration was finalized during the operation")
 		case !s.Leads || s.Epoch != e:
 			return errors.New("the active controller changed during the operation: check the status on the new active controller and retry")
 		case s.State == driver.Stopped && s.rollbacks >= minRollbacks:

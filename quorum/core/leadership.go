@@ -5,6 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -157,11 +158,11 @@ func (c *Core) activateIfCaughtUp() {
 func (c *Core) activate() error {
 	_, open := c.replay.InTransaction()
 	d, note, err := controller.Activate(c.input(controller.Caller{}), c.cfg.Bootstrap, open)
-	if note != "" {
-		c.note(true, "%s", note)
-	}
 	if err == nil {
 		err = c.apply(d)
+	}
+	if note != "" {
+		c.note(c.pending.ZkMigrationState() != image.ZkPostMigration, "%s", note) // A finalized migration is not an error.
 	}
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -258,6 +259,7 @@ func TestMigrate(t *testing.T) {
 		restartWithoutMigration(ctx, t, q, i)
 	}
 	createTopic(ctx, t, adm, "finalized")
+	m.checkCompleted()
 	phase("controllers restarted, migration disabled", start)
 	if _, ok, err := z.Get(ctx, znode.TopicPath("finalized")); ok || err != nil {
 		t.Errorf("a topic created after finalization is in ZooKeeper: %v, %v", ok, err)
@@ -282,6 +284,22 @@ func TestMigrate(t *testing.T) {
 	w.check(ctx, t, c, "load")
 	groupConsumer.check(ctx, t, w.written)
 	x.check(ctx, t, c)
+}
+
+// checkCompleted checks that neither the status nor the controllers' logs report a completed migration as a failure.
+func (c commands) checkCompleted() {
+	c.t.Helper()
+	c.status("KRaft mode", inState(driver.KRaft))
+	if out := c.must("status"); !strings.Contains(out, "the migration is complete") {
+		c.t.Errorf("unexpected status: %s", out)
+	}
+	for _, n := range c.q.Controllers {
+		text, err := os.ReadFile(filepath.Join(n.(*cluster.Node).Dir, "server.log"))
+		noError(c.t, err)
+		if line := regexp.MustCompile(`ERROR.*migration from ZooKeeper.*`).Find(text); line != nil {
+			c.t.Errorf("%v logged %s", n, line)
+		}
+	}
 }
 
 // restartWithoutMigration restarts a controller without the migration configs.

@@ -111,8 +111,17 @@ func TestRollBack(t *testing.T) {
 		r := l.runner(t, 3001, z.connect)
 		l.elect(r)
 		waitStatus(t, r, "the copy to fail", func(s run.Status) bool { return s.State == driver.Copying && s.Err != "" })
+		started := make(chan error, 1)
+		waiting, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		go func() { started <- r.Start(waiting) }()
+		since := r.Status().Since
+		waitStatus(t, r, "the next attempt", func(s run.Status) bool { return s.Since.After(since) })
 		if err := l.rollBack(t, r); err != nil {
 			t.Fatal(err)
+		}
+		if err := <-started; err == nil || !strings.Contains(err.Error(), "was rolled back") {
+			t.Errorf("the interrupted start returned %v", err)
 		}
 		checkRolledBack(ctx, t, direct)
 		if l.open != nil || l.image().TopicCount() > 0 {

@@ -25,6 +25,8 @@ func (f *executeFlags) add(cmd *cobra.Command, usage string) {
 func checkAction(action protocol.MigrationAction, p *migrating.Progress) error {
 	finalized := p.State == driver.KRaft.String()
 	switch {
+	case action == protocol.StartMigration && (p.Over() || p.State == driver.RollingBack.String()):
+		return fmt.Errorf("start would be rejected: the state is %s", p.State)
 	case action == protocol.StartMigration && notStarted(p) && p.State != driver.WaitForStart.String():
 		return errors.New("start would be rejected: not all nodes have registered")
 	case action == protocol.FinalizeMigration && !finalized && p.State != driver.DualWrite.String():

@@ -21,6 +21,7 @@ func TestDryRunPredictsRejection(t *testing.T) {
 		status *migrating.Progress
 		want   string
 	}{
+		{protocol.StartMigration, in(driver.RolledBack, driver.None, one, nil), "the state is ROLLED_BACK"},
 		{protocol.StartMigration, in(driver.WaitForBrokers, driver.PreMigration, nil, nil), "not all nodes have registered"},
 		{protocol.StartMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "<nil>"},
 		{protocol.FinalizeMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "the state is " + driver.WaitForStart.String()},

@@ -59,6 +59,8 @@ func describeStart(p *migrating.Progress) string {
 	case p.State == driver.WaitForStart.String():
 		return "Start claims ZooKeeper and copies its metadata into the metadata log. After that, these controllers manage the cluster and also write every " +
 			"change to ZooKeeper."
+	case p.Over() || p.State == driver.RollingBack.String():
+		return "Start is rejected after a rollback or finalization."
 	case notStarted(p):
 		return fmt.Sprintf("Start is rejected until all nodes have registered; still missing: controllers %s, brokers %s.",
 			migrating.List(p.AwaitedControllers), migrating.List(p.AwaitedBrokers))
