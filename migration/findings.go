@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/internal/plural"
 	"kvorum/migration/convert"
 	"kvorum/migration/znode"
 )
@@ -100,7 +101,7 @@ func checkSizes(f *Facts) []Finding {
 		return nil
 	}
 	return []Finding{{"znode-size", Note,
-		fmt.Sprintf("%d znodes exceed ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", len(f.Large), FormatList(f.Large)),
+		fmt.Sprintf("%s ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", plural.Phrase(len(f.Large), "znode exceeds", "znodes exceed"), FormatList(f.Large)),
 		"use the same jute.maxbuffer on every ZooKeeper server until the migration is finalized; if a server rejects a write, that znode keeps its old value and " +
 			"dual write continues for the others"}}
 }
@@ -184,8 +185,8 @@ func epochsAbove(s *znode.Snapshot) []Finding {
 		return nil
 	}
 	return []Finding{{"controller-epoch", Blocker,
-		fmt.Sprintf("/controller_epoch is %d, but the state of %d partitions (%s) was written in epoch %d: the controller refuses to elect leaders for them",
-			s.ControllerEpoch.Value, len(above), FormatList(above), highest),
+		fmt.Sprintf("/controller_epoch is %d, but the state of %s (%s) was written in epoch %d: the controller refuses to elect leaders for such partitions",
+			s.ControllerEpoch.Value, plural.Count(len(above), "partition"), FormatList(above), highest),
 		fmt.Sprintf("set /controller_epoch to %d, then delete /controller; a broker immediately becomes the controller with a higher epoch", highest)}}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/brokerconfig"
 )
@@ -33,7 +34,8 @@ func checkRegistrations(f *Facts) []Finding {
 	var out []Finding
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		out = append(out, Finding{"broker-missing", Blocker,
-			fmt.Sprintf("broker %d has %d replicas but is not running: the metadata copy waits until every broker with a replica has registered", id, missing[id]),
+			fmt.Sprintf("broker %d has %s but is not running: the metadata copy waits until every broker with a replica has registered", id,
+				plural.Count(missing[id], "replica")),
 			"start the broker, or reassign its replicas to other brokers"})
 	}
 	for i := range f.Brokers {

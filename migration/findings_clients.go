@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 )
 
 // ClientFacts holds evidence of clients that are too old for Kafka 4.x and kvorum brokers. The Kafka protocol has no API that lists client versions;
@@ -33,8 +34,9 @@ func checkClients(a *ClusterFacts) []Finding {
 	}
 	text := "clients from before Kafka 2.1, and libraries that use the same API versions, are disconnected when a broker is replaced by a kvorum or Kafka " +
 		"4.x broker"
-	if n := len(a.Clients.Old); n > 0 {
-		text += fmt.Sprintf(". %d group members use a subscription format from before 2.4 and may be affected: %s", n, FormatList(a.Clients.Old))
+	if len(a.Clients.Old) > 0 {
+		text += fmt.Sprintf(". %s a subscription format from before 2.4 and may be affected: %s",
+			plural.Phrase(len(a.Clients.Old), "group member uses", "group members use"), FormatList(a.Clients.Old))
 	}
 	if a.Clients.Err != nil {
 		return []Finding{{"old-clients", Blocker, fmt.Sprintf("cannot check the group members for old clients: %v", a.Clients.Err), incompleteAdvice}}

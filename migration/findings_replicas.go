@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/migration/znode"
 )
 
@@ -57,17 +58,18 @@ func (f *ReplicaFacts) Findings() []Finding {
 	for _, topic := range slices.Sorted(maps.Keys(differing)) {
 		replicas := differing[topic]
 		out = append(out, Finding{"topic-id", Blocker,
-			fmt.Sprintf("%s has topic ID %v, which %d replicas reject (%s): the migration would replace a log that has another ID with an empty log",
-				znode.TopicPath(topic), replicas[0].TopicID, len(replicas), FormatList(replicas)), topicIDAdvice})
+			fmt.Sprintf("%s has topic ID %v, which %s (%s): the migration would replace a log that has another ID with an empty log",
+				znode.TopicPath(topic), replicas[0].TopicID, plural.Phrase(len(replicas), "replica rejects", "replicas reject"), FormatList(replicas)), topicIDAdvice})
 	}
 	if len(f.Unassigned) > 0 {
-		out = append(out, Finding{"unassigned", Blocker, fmt.Sprintf("%d logs are not assigned to their brokers in ZooKeeper, and would be set aside: %s",
-			len(f.Unassigned), FormatList(f.Unassigned)),
+		out = append(out, Finding{"unassigned", Blocker, fmt.Sprintf("the brokers would set aside %s that ZooKeeper does not assign to them: %s",
+			plural.Count(len(f.Unassigned), "log"), FormatList(f.Unassigned)),
 			"if a log is needed, add its partition and broker to the topic's znode; otherwise stop the broker and move the log's directory out of log.dirs"})
 	}
 	if len(unchecked) > 0 {
 		out = append(out, Finding{"topic-id", Blocker,
-			fmt.Sprintf("cannot check the topic ID of %d replicas (%s): %v", len(unchecked), FormatList(unchecked), unchecked[0].Err), incompleteAdvice})
+			fmt.Sprintf("cannot check the topic ID of %s (%s): %v", plural.Count(len(unchecked), "replica"),
+				FormatList(unchecked), unchecked[0].Err), incompleteAdvice})
 	}
 	if f.Err != nil {
 		out = append(out, Finding{"topic-id", Blocker, fmt.Sprintf("cannot compare the brokers' replicas with ZooKeeper: %v", f.Err), incompleteAdvice})

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 )
 
 // checkInFlight reports operations that were requested but have not completed. Deletions and reassignments survive the metadata copy, but are easier
@@ -14,17 +15,19 @@ func checkInFlight(f *Facts) []Finding {
 	s := f.Snapshot
 	var out []Finding
 	if len(s.Deletions) > 0 {
-		out = append(out, Finding{"deletion", Blocker, fmt.Sprintf("%d topics are being deleted and would not be copied: %s",
-			len(s.Deletions), FormatList(s.Deletions)), "wait for the deletions to complete; an offline broker blocks a deletion"})
+		out = append(out, Finding{"deletion", Blocker, fmt.Sprintf("%s being deleted and would not be copied: %s",
+			plural.Phrase(len(s.Deletions), "topic is", "topics are"), FormatList(s.Deletions)),
+			"wait for the deletions to complete; an offline broker blocks a deletion"})
 	}
 	if len(s.Reassignments) > 0 {
 		out = append(out, Finding{"reassignment", Blocker,
-			fmt.Sprintf("/admin/reassign_partitions requests the reassignment of %d partitions: the KRaft controller does not read this znode", len(s.Reassignments)),
+			fmt.Sprintf("/admin/reassign_partitions requests the reassignment of %s: the KRaft controller does not read this znode",
+				plural.Count(len(s.Reassignments), "partition")),
 			"wait for the reassignment to complete"})
 	}
 	if len(s.Elections) > 0 {
-		out = append(out, Finding{"election", Blocker, fmt.Sprintf("/admin/preferred_replica_election requests leader elections for %d partitions: the KRaft "+
-			"controller does not read this znode", len(s.Elections)), "wait for the elections to complete"})
+		out = append(out, Finding{"election", Blocker, fmt.Sprintf("/admin/preferred_replica_election requests leader elections for %s: the KRaft "+
+			"controller does not read this znode", plural.Count(len(s.Elections), "partition")), "wait for the elections to complete"})
 	}
 	var moving, behind, leaderless []string
 	for _, t := range s.Topics {
@@ -42,20 +45,23 @@ func checkInFlight(f *Facts) []Finding {
 		}
 	}
 	if len(moving) > 0 {
-		out = append(out, Finding{"reassignment", Note, fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues after the metadata copy",
-			len(moving), FormatList(moving)), "consider waiting for the reassignment to complete"})
+		out = append(out, Finding{"reassignment", Note, fmt.Sprintf("%s being reassigned (%s): the reassignment continues after the metadata copy",
+			plural.Phrase(len(moving), "partition is", "partitions are"), FormatList(moving)), "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
-		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%d partitions are under-replicated: %s", len(behind), FormatList(behind)),
+		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%s under-replicated: %s",
+			plural.Phrase(len(behind), "partition is", "partitions are"), FormatList(behind)),
 			"the migration restarts every broker twice; wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
-		out = append(out, Finding{"offline", Blocker, fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), FormatList(leaderless)),
+		out = append(out, Finding{"offline", Blocker, fmt.Sprintf("%s no leader: %s", plural.Phrase(len(leaderless), "partition has", "partitions have"),
+			FormatList(leaderless)),
 			"bring their brokers back online first"})
 	}
 	if s.ISRChanges+s.LogDirFails > 0 {
 		out = append(out, Finding{"notifications", Note,
-			fmt.Sprintf("%d ISR changes and %d log directory failures are waiting to be processed by the controller", s.ISRChanges, s.LogDirFails), ""})
+			fmt.Sprintf("%s and %s are waiting to be processed by the controller", plural.Count(s.ISRChanges, "ISR change"),
+				plural.Count(s.LogDirFails, "log directory failure")), ""})
 	}
 	return out
 }
@@ -66,8 +72,9 @@ func checkPasswords(f *Facts) []Finding {
 	if len(keys) == 0 {
 		return nil
 	}
-	out := []Finding{{"passwords", Note, fmt.Sprintf("%d dynamic broker configs are passwords (%s). They are encrypted in ZooKeeper, but will be stored in "+
-		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers", len(keys), FormatList(keys)),
+	out := []Finding{{"passwords", Note, fmt.Sprintf("the dynamic broker configs include %s (%s). Passwords are encrypted in ZooKeeper, but will be stored in "+
+		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers",
+		plural.Count(len(keys), "password"), FormatList(keys)),
 		"restrict access to the metadata directories, or move these values to the brokers' config files and delete the dynamic configs"}}
 	if !f.Secret {
 		out = append(out, Finding{"password-secret", Blocker, "passwords cannot be decrypted without the brokers' password.encoder.secret",
@@ -99,7 +106,7 @@ func checkControllers(f *Facts) []Finding {
 	}
 	if c.Voters < 3 {
 		out = append(out, Finding{"controllers", Note,
-			fmt.Sprintf("the quorum has %d controllers: a single controller failure blocks all metadata changes", c.Voters), "run three controllers"})
+			fmt.Sprintf("the quorum has %s: a single controller failure blocks all metadata changes", plural.Count(c.Voters, "controller")), "run three controllers"})
 	}
 	for _, id := range f.Snapshot.BrokerIDs() {
 		if kafka.NodeID(id) == c.Active || slices.Contains(c.IDs, kafka.NodeID(id)) {
@@ -123,8 +130,8 @@ func checkFormatConfigs(f *Facts) []Finding {
 	if len(old) == 0 {
 		return nil
 	}
-	return []Finding{{"message-format", Later, fmt.Sprintf("%d topics have a message.format.version older than 0.11: %s. Their segments may contain records "+
-		"with magic 0 or 1, which kvorum brokers cannot read", len(old), FormatList(old)),
+	return []Finding{{"message-format", Later, fmt.Sprintf("%s a message.format.version older than 0.11: %s. The segments may contain records "+
+		"with magic 0 or 1, which kvorum brokers cannot read", plural.Phrase(len(old), "topic has", "topics have"), FormatList(old)),
 		"remove the config and wait until retention has deleted the old segments"}}
 }
 
@@ -133,12 +140,13 @@ func checkFormats(a *ClusterFacts) []Finding {
 	var out []Finding
 	if seen := a.Formats; len(seen.Old) > 0 {
 		out = append(out, Finding{"message-format", Later,
-			fmt.Sprintf("%d partitions start with records with magic 0 or 1, which kvorum brokers cannot read: %s", len(seen.Old), FormatList(seen.Old)),
+			fmt.Sprintf("%s with records with magic 0 or 1, which kvorum brokers cannot read: %s",
+				plural.Phrase(len(seen.Old), "partition starts", "partitions start"), FormatList(seen.Old)),
 			"wait until retention has deleted the records, delete them with kafka-delete-records.sh, or copy the topic"})
 	}
 	if seen := a.Formats; seen.Unknown > 0 {
-		out = append(out, Finding{"message-format", Blocker, fmt.Sprintf("cannot determine the message format of the first records of %d partitions: %v",
-			seen.Unknown, seen.Err), incompleteAdvice})
+		out = append(out, Finding{"message-format", Blocker, fmt.Sprintf("cannot determine the message format of the first records of %s: %v",
+			plural.Count(seen.Unknown, "partition"), seen.Err), incompleteAdvice})
 	}
 	return out
 }

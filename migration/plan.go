@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/znode"
 )
@@ -167,8 +168,8 @@ func planBrokers(f *Facts) []PlanBroker {
 // estimate returns the expected duration of the migration. The restart time per broker was measured with three Kafka 3.9 brokers on two busy cores.
 func estimate(f *Facts) string {
 	const stopAndStart = 30
-	n := len(f.Snapshot.Brokers)
-	return fmt.Sprintf("reading ZooKeeper took %d ms; each of the two rolling restarts of %d brokers takes about %d minutes, assuming %d s for a broker to "+
+	brokers := len(f.Snapshot.Brokers)
+	return fmt.Sprintf("reading ZooKeeper took %d ms; each of the two rolling restarts of %s takes about %s, assuming %d s for a broker to "+
 		"stop, start and catch up (longer with large logs)",
-		f.ReadTime.Milliseconds(), n, max(1, (n*stopAndStart+59)/60), stopAndStart)
+		f.ReadTime.Milliseconds(), plural.Count(brokers, "broker"), plural.Count(max(1, (brokers*stopAndStart+59)/60), "minute"), stopAndStart)
 }

@@ -84,6 +84,14 @@ func TestHealthyClusterHasNoBlockers(t *testing.T) {
 	}
 }
 
+func TestEstimateAgreesWithItsNumbers(t *testing.T) {
+	for brokers, want := range map[int]string{1: "1 broker takes about 1 minute,", 3: "3 brokers takes about 2 minutes,"} {
+		if got := estimate(&Facts{Snapshot: &znode.Snapshot{Brokers: make([]znode.Broker, brokers)}}); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // TestEmptyMigrationZNodeIsIgnored checks that an empty /migration does not count as a migration. Apache Kafka's zookeeper-security-migration tool
 // creates that znode in clusters that have not started to migrate.
 func TestEmptyMigrationZNodeIsIgnored(t *testing.T) {
@@ -144,10 +152,10 @@ func TestBlockersAreReported(t *testing.T) {
 		{"pending deletion", func(t *znode.Tree) { t.Add("/admin/delete_topics/plain", znode.Node{}) }, nil, "deletion", "plain"},
 		{"pending reassignment", func(t *znode.Tree) {
 			t.Add("/admin/reassign_partitions", znode.Node{Data: []byte(`{"version":1,"partitions":[{"topic":"x","partition":0,"replicas":[1]}]}`)})
-		}, nil, "reassignment", "1 partitions"},
+		}, nil, "reassignment", "1 partition:"},
 		{"pending election", func(t *znode.Tree) {
 			t.Add("/admin/preferred_replica_election", znode.Node{Data: []byte(`{"version":1,"partitions":[{"topic":"x","partition":0}]}`)})
-		}, nil, "election", "elections for 1 partitions"},
+		}, nil, "election", "elections for 1 partition:"},
 		{"offline broker", func(t *znode.Tree) { t.Remove("/brokers/ids/3") }, nil, "broker-missing", "broker 3 has"},
 		{"no leader", func(t *znode.Tree) {
 			t.Add("/brokers/topics/plain/partitions/0/state",
@@ -192,9 +200,14 @@ func TestBlockersAreReported(t *testing.T) {
 		{"standby controller with the ID of a stopped broker", func(t *znode.Tree) { t.Remove("/brokers/ids/3") }, func(f *Facts) {
 			f.Controllers = &ControllerFacts{ClusterID: f.Snapshot.ClusterID, Active: 3001, Voters: 3, IDs: []kafka.NodeID{3, 3001, 3002}}
 		}, "controllers", "controller 3 has the same ID"},
+		{"unchecked replica", nil, func(f *Facts) {
+			f.Replicas.Unconfirmed = []UnconfirmedReplica{{Topic: "x", Broker: 2, Err: errors.New("late")}}
+		},
+			"topic-id", "cannot check the topic ID of 1 replica (x-0 on broker 2): late"},
+		{"unchecked log directories", nil, func(f *Facts) { f.Replicas.Err = errors.New("late") }, "topic-id", "replicas with ZooKeeper: late"},
 		{"unchecked controllers", nil, func(f *Facts) { each(f, "zookeeper.metadata.migration.enable", "true") }, "controllers", "not checked"},
 		{"protocol version that the controllers reject", nil, func(f *Facts) { each(f, "inter.broker.protocol.version", "3.6") }, "inter-broker-protocol", "3.7"},
-		{"legacy records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "1 partitions start with records with magic 0 or 1"},
+		{"legacy records", nil, func(f *Facts) { f.Formats.Old = []string{"x-0"} }, "message-format", "1 partition starts with records with magic 0 or 1"},
 		{"unknown record format", nil, func(f *Facts) { f.Formats.Unknown, f.Formats.Err = 2, errors.New("late") }, "message-format",
 			"cannot determine the message format of the first records of 2 partitions: late"},
 		{"custom replica selector", nil, func(f *Facts) { f.Brokers[2].Static["replica.selector.class"] = "com.example.Selector" },

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 )
@@ -40,7 +41,7 @@ func checkVoters(f *Facts) []migration.Finding {
 	}
 	if len(f.Controllers) < 3 {
 		out = append(out, migration.Finding{Check: "controllers", Severity: migration.Note,
-			Text: fmt.Sprintf("the quorum has %d controllers: a single controller failure blocks all metadata changes", len(f.Controllers)),
+			Text: fmt.Sprintf("the quorum has %s: a single controller failure blocks all metadata changes", plural.Count(len(f.Controllers), "controller")),
 			Do:   "run three controllers"})
 	}
 	for _, c := range f.Controllers {
@@ -106,18 +107,20 @@ func checkInFlight(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	if len(moving) > 0 {
 		out = append(out, migration.Finding{Check: "reassignment", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues under the new controllers", len(moving),
+			Text: fmt.Sprintf("%s being reassigned (%s): the reassignment continues under the new controllers",
+				plural.Phrase(len(moving), "partition is", "partitions are"),
 				migration.FormatList(moving)),
 			Do: "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
 		out = append(out, migration.Finding{Check: "under-replicated", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions are under-replicated (%s): no new leader can be elected for them while there is no active controller",
-				len(behind), migration.FormatList(behind)), Do: "wait until all replicas are in sync"})
+			Text: fmt.Sprintf("%s under-replicated (%s): no new leader can be elected while there is no active controller",
+				plural.Phrase(len(behind), "partition is", "partitions are"), migration.FormatList(behind)), Do: "wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
 		out = append(out, migration.Finding{Check: "offline", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), migration.FormatList(leaderless)), Do: "bring their brokers back online first"})
+			Text: fmt.Sprintf("%s no leader: %s", plural.Phrase(len(leaderless), "partition has", "partitions have"),
+				migration.FormatList(leaderless)), Do: "bring their brokers back online first"})
 	}
 	return out
 }
@@ -129,7 +132,8 @@ func checkACLs(f *Facts) []migration.Finding {
 		return nil
 	}
 	return []migration.Finding{{Check: "authorizer", Severity: migration.Note, Text: fmt.Sprintf(
-		"the cluster has %d ACLs: without an authorizer in their config files, the new controllers cannot enforce or modify them", f.Image.ACLCount()),
+		"the cluster has %s: without an authorizer in their config files, the new controllers cannot enforce or modify ACLs",
+		plural.Count(f.Image.ACLCount(), "ACL")),
 		Do: "set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and the current super.users in each controller's config file"}}
 }
 
@@ -139,7 +143,7 @@ func checkSecrets(f *Facts) []migration.Finding {
 	if len(keys) == 0 {
 		return nil
 	}
-	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): they remain in "+
-		"clear text in the metadata log and its snapshots on every node", len(keys), migration.FormatList(keys)),
+	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("the dynamic broker configs include %s (%s): passwords remain in "+
+		"clear text in the metadata log and its snapshots on every node", plural.Count(len(keys), "password"), migration.FormatList(keys)),
 		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files and delete the dynamic configs"}}
 }

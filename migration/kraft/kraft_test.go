@@ -213,14 +213,14 @@ func TestFindingsAreReported(t *testing.T) {
 		wantText string
 	}{
 		{"nothing", nil, nil, "", "", ""},
-		{"ACLs", nil, nil, "authorizer", migration.Note, "1 ACLs"},
+		{"ACLs", nil, nil, "authorizer", migration.Note, "1 ACL:"},
 		{"passwords", nil, nil, "passwords", migration.Note, "broker <default> listener.name.x.ssl.key.password"},
 		{"old metadata.version", nil, []record.Record{&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: 6}},
 			"metadata-version", migration.Blocker, "metadata.version"},
 		{"ZooKeeper migration in progress", nil, []record.Record{&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkMigration}},
 			"metadata-version", migration.Blocker, "ZooKeeper"},
 		{"kraft.version 0", func(f *Facts) { f.KRaftVersion = 0 }, nil, "kraft-version", migration.Note, "controller.quorum.voters"},
-		{"one controller", func(f *Facts) { f.Controllers = f.Controllers[:1] }, nil, "controllers", migration.Note, "1 controllers"},
+		{"one controller", func(f *Facts) { f.Controllers = f.Controllers[:1] }, nil, "controllers", migration.Note, "1 controller:"},
 		{"combined node", func(f *Facts) { f.Controllers[1].ID = 11 }, nil, "combined", migration.Blocker, "node 11"},
 		{"old broker", nil, []record.Record{&record.RegisterBrokerRecord{BrokerID: 12, BrokerEpoch: 50, IncarnationID: kafka.UUID{2},
 			Features: []record.FeatureRange{{Name: image.FeatureMetadataVersion, MaxSupportedVersion: int16(image.MV39IV0) - 1}}}},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 	"kvorum/migration/convert"
@@ -148,8 +149,7 @@ func passwords(im *image.Image) []string {
 // busy cores.
 func estimate(f *Facts) string {
 	const stopAndStart = 30
-	n := f.Image.BrokerCount()
 	return fmt.Sprintf("reading the metadata took %d ms, and the import reads it once on each controller; a script replaced three controllers in 8 s. "+
-		"Switching to kvorum brokers takes about %d s for each of the %d brokers (longer with large logs)",
-		f.ReadTime.Milliseconds(), stopAndStart, n)
+		"Switching to kvorum brokers takes about %d s per broker for %s (longer with large logs)",
+		f.ReadTime.Milliseconds(), stopAndStart, plural.Count(f.Image.BrokerCount(), "broker"))
 }

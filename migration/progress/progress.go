@@ -83,19 +83,19 @@ func (p *Progress) Next() string {
 		if len(p.AwaitedControllers) == 0 {
 			return "controllers: reading the state of ZooKeeper"
 		}
-		return fmt.Sprintf("operator: start controllers %s with zookeeper.metadata.migration.enable=true", List(p.AwaitedControllers))
+		return fmt.Sprintf("operator: start %s with zookeeper.metadata.migration.enable=true", Nodes("controller", p.AwaitedControllers))
 	case driver.WaitForBrokers.String():
 		if len(p.AwaitedBrokers) == 0 {
 			return "controllers: waiting for brokers in ZooKeeper"
 		}
-		return fmt.Sprintf("operator: restart brokers %s with zookeeper.metadata.migration.enable=true, one at a time", List(p.AwaitedBrokers))
+		return fmt.Sprintf("operator: restart %s with zookeeper.metadata.migration.enable=true, one at a time", Nodes("broker", p.AwaitedBrokers))
 	case driver.WaitForStart.String():
 		return "operator: all brokers have registered; run kvorum migrate start (required by kvorum.migration.start=command)"
 	case driver.BecomeController.String(), driver.Copying.String(), driver.Syncing.String():
 		return "controllers: claiming ZooKeeper and copying the metadata"
 	case driver.DualWrite.String():
 		if len(p.ZooKeeperMode) > 0 {
-			return fmt.Sprintf("operator: restart brokers %s in KRaft mode, one at a time, or roll back with kvorum migrate rollback", List(p.ZooKeeperMode))
+			return fmt.Sprintf("operator: restart %s in KRaft mode, one at a time, or roll back with kvorum migrate rollback", Nodes("broker", p.ZooKeeperMode))
 		}
 		return "operator: when you are ready, run kvorum migrate finalize; after that, returning to ZooKeeper requires kvorum migrate restore and a full cluster " +
 			"shutdown"
@@ -117,6 +117,14 @@ func (p *Progress) Next() string {
 // Over reports whether the migration has ended, by finalization or rollback.
 func (p *Progress) Over() bool {
 	return p.State == driver.KRaft.String() || p.State == driver.RolledBack.String()
+}
+
+// Nodes formats IDs with their role, such as "broker 1" or "brokers 1,2".
+func Nodes[T ~int32](role string, ids []T) string {
+	if len(ids) != 1 {
+		role += "s"
+	}
+	return role + " " + List(ids)
 }
 
 // List formats IDs as a comma-separated list, or "-" if there are none.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/convert"
@@ -188,7 +189,7 @@ func (t *term) convert(ctx context.Context) (*znode.Snapshot, []record.Message, 
 		for _, p := range problems[:min(len(problems), maxProblems)] {
 			all = append(all, p)
 		}
-		return nil, nil, fmt.Errorf("cannot copy metadata from ZooKeeper: %d znodes cannot be converted: %w", len(problems), errors.Join(all...))
+		return nil, nil, fmt.Errorf("cannot copy metadata from ZooKeeper: %s cannot be converted: %w", plural.Count(len(problems), "znode"), errors.Join(all...))
 	}
 	return snapshot, messages, nil
 }

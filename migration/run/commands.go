@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/driver"
+	"kvorum/migration/progress"
 	"kvorum/migration/znode"
 )
 
@@ -25,11 +26,11 @@ func (r *Runner) Start(ctx context.Context) error {
 	case !s.Leads:
 		return errors.New("cannot start the migration: this is not the active controller; send the request to the active controller")
 	case s.State == driver.WaitForQuorum && len(s.Controllers) > 0:
-		return fmt.Errorf("cannot start the migration: controllers %v have not registered as ready; start them with zookeeper.metadata.migration.enable=true first",
-			s.Controllers)
+		return fmt.Errorf("cannot start the migration until all controllers are ready: start %s with zookeeper.metadata.migration.enable=true first",
+			progress.Nodes("controller", s.Controllers))
 	case s.State == driver.WaitForBrokers && len(s.Brokers) > 0:
-		return fmt.Errorf("cannot start the migration: brokers %v have not registered; restart them with zookeeper.metadata.migration.enable=true first",
-			s.Brokers)
+		return fmt.Errorf("cannot start the migration until all brokers have registered: restart %s with zookeeper.metadata.migration.enable=true first",
+			progress.Nodes("broker", s.Brokers))
 	case s.State == driver.RollingBack || s.State == driver.RolledBack:
 		return fmt.Errorf("cannot start the migration: %w", errRolledBack)
 	case s.State == driver.KRaft:
@@ -68,8 +69,8 @@ func (r *Runner) Finalize(ctx context.Context) error {
 		return fmt.Errorf("cannot finalize the migration: the state is %v, not %v; check the migration status to see what it is waiting for",
 			s.State, driver.DualWrite)
 	case len(s.ZooKeeperMode) > 0:
-		return fmt.Errorf("cannot finalize the migration: brokers %v are still in ZooKeeper mode and would stop receiving metadata changes; restart them in "+
-			"KRaft mode first", s.ZooKeeperMode)
+		return fmt.Errorf("cannot finalize the migration: a broker in ZooKeeper mode would stop receiving metadata changes; restart %s in "+
+			"KRaft mode first", progress.Nodes("broker", s.ZooKeeperMode))
 	}
 	at := s.Offset // the log keeps growing, so later records may not reach ZooKeeper
 	if err := r.until(ctx, s.Epoch, 0, func(s Status) bool { return s.State == driver.DualWrite && s.Written >= at }); err != nil {
@@ -115,8 +116,8 @@ func inKRaftMode(brokers []kafka.BrokerID) error {
 	if len(brokers) == 0 {
 		return nil
 	}
-	return fmt.Errorf("cannot roll back the migration: brokers %v are in KRaft mode and do not use ZooKeeper; restart them in ZooKeeper mode with "+
-		"zookeeper.metadata.migration.enable=true first", brokers)
+	return fmt.Errorf("cannot roll back the migration: a broker in KRaft mode does not use ZooKeeper; restart %s in ZooKeeper mode with "+
+		"zookeeper.metadata.migration.enable=true first", progress.Nodes("broker", brokers))
 }
 
 // until waits until reached returns true for the status in epoch e. The Stopped state counts as a failure only after the loop has processed

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 )
 
 // Versioned is a value together with the version of the znode that it was read from. A later write uses the version to detect concurrent changes.
@@ -114,7 +115,7 @@ func (s *Snapshot) Blocking() error {
 		}
 	}
 	if more > 0 {
-		list = append(list, fmt.Errorf("and %d more znodes", more))
+		list = append(list, fmt.Errorf("and %s", plural.Count(more, "more znode")))
 	}
 	return errors.Join(list...)
 }

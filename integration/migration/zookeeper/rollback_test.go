@@ -218,14 +218,14 @@ func TestRollBack(t *testing.T) {
 		}
 		l.elect(r)
 		l.mirrored(t, r)
-		if err := r.Finalize(ctx); err == nil || !strings.Contains(err.Error(), "[1 2 3] are still in ZooKeeper mode") {
+		if err := r.Finalize(ctx); err == nil || !strings.Contains(err.Error(), "restart brokers 1,2,3 in KRaft mode") {
 			t.Errorf("finalize with brokers in ZooKeeper mode: %v", err)
 		}
 		for id := range kafka.BrokerID(3) {
 			l.add(&record.RegisterBrokerRecord{BrokerID: id + 1, BrokerEpoch: kafka.BrokerEpoch(900 + id),
 				IncarnationID: kafka.UUID{15: byte(id + 9)}})
 		}
-		if err := l.rollBack(t, r); err == nil || !strings.Contains(err.Error(), "[1 2 3] are in KRaft mode") {
+		if err := l.rollBack(t, r); err == nil || !strings.Contains(err.Error(), "restart brokers 1,2,3 in ZooKeeper mode") {
 			t.Errorf("rollback with brokers in KRaft mode: %v", err)
 		}
 		if err := r.Finalize(ctx); err != nil {

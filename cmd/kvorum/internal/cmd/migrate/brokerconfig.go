@@ -21,6 +21,7 @@ import (
 	"kvorum/config/external"
 	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
+	"kvorum/internal/plural"
 	"kvorum/internal/textfile"
 	"kvorum/migration/brokerconfig"
 	"kvorum/node"
@@ -108,7 +109,7 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output.Printer, name st
 		return err
 	}
 	if n := len(result.Refused()); n > 0 {
-		return exit.UnhealthyError(fmt.Sprintf("%d configs in %s were refused: no file was written", n, name))
+		return exit.UnhealthyError(fmt.Sprintf("%s refused in %s: no file was written", plural.Phrase(n, "config was", "configs were"), name))
 	}
 	return f.write(stdout, cmd.ErrOrStderr(), name, result.Text)
 }
@@ -131,7 +132,7 @@ func (f *brokerConfigFlags) explain(cmd *cobra.Command, out *output.Printer, r *
 		printNote(cmd.OutOrStdout(), &n)
 	}
 	if same > 0 {
-		output.Fprintf(cmd.OutOrStdout(), "%d other configs are unchanged\n", same)
+		output.Fprintf(cmd.OutOrStdout(), "%s unchanged\n", plural.Phrase(same, "other config is", "other configs are"))
 	}
 	return nil
 }

@@ -32,13 +32,13 @@ func checkAction(action protocol.MigrationAction, p *migrating.Progress) error {
 	case action == protocol.FinalizeMigration && !finalized && p.State != driver.DualWrite.String():
 		return fmt.Errorf("finalize would be rejected: the state is %s, not %s", p.State, driver.DualWrite)
 	case action == protocol.FinalizeMigration && !finalized && len(p.ZooKeeperMode) > 0:
-		return fmt.Errorf("finalize would be rejected: brokers %s are in ZooKeeper mode: restart them in KRaft mode first", migrating.List(p.ZooKeeperMode))
+		return fmt.Errorf("finalize would be rejected: restart %s in KRaft mode first", migrating.Nodes("broker", p.ZooKeeperMode))
 	case action == protocol.RollBackMigration && finalized:
 		return errors.New("rollback would be rejected: the migration is finalized: use `kvorum migrate restore`")
 	case action == protocol.RollBackMigration && p.State == driver.Stopped.String() && p.Log != migrating.LogName(driver.Migration):
 		return fmt.Errorf("rollback would be rejected: the migration stopped before dual write: %s", p.Reason)
 	case action == protocol.RollBackMigration && p.State != driver.RolledBack.String() && len(p.KRaftMode) > 0:
-		return fmt.Errorf("rollback would be rejected: brokers %s are in KRaft mode", migrating.List(p.KRaftMode))
+		return fmt.Errorf("rollback would be rejected: restart %s in ZooKeeper mode first", migrating.Nodes("broker", p.KRaftMode))
 	}
 	return nil
 }

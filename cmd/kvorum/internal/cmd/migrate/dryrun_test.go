@@ -25,11 +25,11 @@ func TestDryRunPredictsRejection(t *testing.T) {
 		{protocol.StartMigration, in(driver.WaitForBrokers, driver.PreMigration, nil, nil), "not all nodes have registered"},
 		{protocol.StartMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "<nil>"},
 		{protocol.FinalizeMigration, in(driver.WaitForStart, driver.PreMigration, one, nil), "the state is " + driver.WaitForStart.String()},
-		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, one, nil), "brokers 1 are in ZooKeeper mode"},
+		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, one, nil), "restart broker 1 in KRaft mode"},
 		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, nil, one), "<nil>"},
 		{protocol.FinalizeMigration, in(driver.KRaft, driver.PostMigration, nil, one), "<nil>"},
 		{protocol.RollBackMigration, in(driver.Stopped, driver.PreMigration, one, nil), "stopped before dual write"},
-		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, nil, one), "brokers 1 are in KRaft mode"},
+		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, nil, one), "restart broker 1 in ZooKeeper mode"},
 		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, one, nil), "<nil>"},
 		{protocol.RollBackMigration, in(driver.KRaft, driver.PostMigration, nil, one), "the migration is finalized"},
 	} {

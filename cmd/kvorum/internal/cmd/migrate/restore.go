@@ -8,6 +8,7 @@ import (
 	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/plural"
 )
 
 const migrateRestoreLong = "Return a cluster to ZooKeeper after the migration was finalized. The command updates ZooKeeper to\n" +
@@ -83,7 +84,8 @@ func printRestore(cmd *cobra.Command, r *migrate.ZooKeeperRestore, executed bool
 	if r.FromExport {
 		from = "the export"
 	}
-	output.Fprintf(w, "Comparing %s with the end of the metadata log (offset %d): %d znodes differ.\n", from, r.Offset, len(r.Changed))
+	output.Fprintf(w, "Comparing %s with the end of the metadata log (offset %d): %s.\n", from, r.Offset,
+		plural.Phrase(len(r.Changed), "znode differs", "znodes differ"))
 	for _, d := range r.Changed {
 		output.Fprintf(w, "  %-9s %s\n", d.Kind, d.Path)
 	}
@@ -95,6 +97,6 @@ func printRestore(cmd *cobra.Command, r *migrate.ZooKeeperRestore, executed bool
 		output.Fprintln(w, "No changes made. Use --execute to apply.")
 		return
 	}
-	output.Fprintf(w, "Created %d znodes from the export and applied %d later writes. Next step: start the brokers in ZooKeeper mode.\n",
-		r.Created, r.Written)
+	output.Fprintf(w, "Created %s from the export and applied %s. Next step: start the brokers in ZooKeeper mode.\n",
+		plural.Count(r.Created, "znode"), plural.Count(r.Written, "later write"))
 }
