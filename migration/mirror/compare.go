@@ -76,7 +76,7 @@ func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 		c.extra(n.Path)
 	}
 	for _, p := range wanted.Problems {
-		if _, found := c.found[p.Path]; !found && p.Severity == znode.Blocking {
+		if p.Severity == znode.Blocking {
 			c.found[p.Path] = Difference{Path: p.Path, Kind: Unchecked, Image: p.Err.Error()}
 		}
 	}

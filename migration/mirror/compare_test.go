@@ -129,3 +129,15 @@ func TestAVersionBelowThePartitionEpochIsADifference(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// Without the secret, neither side's password can be read, and that must not count as equal.
+func TestPasswordWithoutTheSecretIsADifference(t *testing.T) {
+	im := sample(t)
+	stored, missing := mirrored(t, im), mirrored(t, im)
+	missing.Remove("/config/brokers/1")
+	for _, tree := range []*znode.Tree{stored, missing} {
+		if got := Compare(tree, im, ""); got.Equal() || len(got.Differences) != 1 || got.Differences[0].Kind != Unchecked {
+			t.Errorf("%+v", got)
+		}
+	}
+}

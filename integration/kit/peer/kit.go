@@ -35,6 +35,9 @@ const (
 	V44 Version = "4.4.0"
 )
 
+// V38 is a release that must be upgraded before a migration. It is available only through RequireServer.
+const V38 Version = "3.8.1"
+
 // Versions lists the releases that most suites run with, oldest first.
 var Versions = []Version{V39, V43}
 
@@ -58,6 +61,18 @@ func Require(t testing.TB, v Version) *Kit {
 	k, err := open(t, v)
 	testtier.Needs(t, "Apache Kafka "+string(v), err)
 	return k
+}
+
+// RequireServer is like Require for an older Kafka 3 release. The kit runs servers, but has no driver.
+func RequireServer(t testing.TB, v Version) *Kit {
+	t.Helper()
+	testtier.Peers(t)
+	home, unlock, err := lockHome()
+	testtier.Needs(t, "Apache Kafka "+string(v), err)
+	defer unlock()
+	jars := filepath.Join(home, "kafka-"+string(v))
+	testtier.Needs(t, "Apache Kafka "+string(v), errors.Join(fetch("pom.xml", v, home, jars), writeLogging(home)))
+	return &Kit{Version: v, home: home, classpath: filepath.Join(jars, "*"), small: smallJVM}
 }
 
 // opened caches the kits of this test binary.

@@ -123,7 +123,7 @@ func leftoverMigration(offset int) func(*advisedCluster) func() {
 
 // useControllers passes a quorum to the plan.
 func (c *advisedCluster) useControllers(q *cluster.Quorum) *cluster.Quorum {
-	c.flags.Controllers = strings.Join(q.Addresses, ",")
+	c.quorum, c.flags.Controllers = q, strings.Join(q.Addresses, ",")
 	return q
 }
 

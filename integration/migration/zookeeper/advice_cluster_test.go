@@ -35,10 +35,11 @@ const (
 // advisedCluster is a cluster of two brokers in ZooKeeper mode, whose topic "orders" must keep its records under all advice.
 type advisedCluster struct {
 	*Cluster
-	t     *testing.T
-	z     *bareZooKeeper
-	adm   *kadm.Client
-	flags admin.Migration
+	t      *testing.T
+	z      *bareZooKeeper
+	adm    *kadm.Client
+	flags  admin.Migration
+	quorum *cluster.Quorum // the controllers that the plan checks, if any
 }
 
 func startAdvised(t *testing.T, properties map[string]string) *advisedCluster {
@@ -174,6 +175,18 @@ func TestWrongTopicIDBlocksTheMigration(t *testing.T) {
 	}
 	c.checkRecords()
 	c.checkVerifyReportsLag(q)
+	c.rollBackWithoutControllers(q)
+}
+
+// rollBackWithoutControllers follows the manual's procedure for controllers that cannot be started.
+func (c *advisedCluster) rollBackWithoutControllers(q *cluster.Quorum) {
+	cluster.Kill(q.Controllers...)
+	c.delete(znode.MigrationPath)
+	c.electController()
+	c.createTopic("rolled-back", "[2,1]")
+	if seen := readBack(c.t.Context(), c.t, c.Cluster, "orders"); len(seen) != advisedRecords {
+		c.t.Errorf("the topic has %d records after the rollback, want %d", len(seen), advisedRecords)
+	}
 }
 
 // checkVerifyReportsLag fences dual write, so that ZooKeeper matches the log at its own offset but lacks a later topic.

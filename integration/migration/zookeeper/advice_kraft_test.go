@@ -25,6 +25,7 @@ type advisedKRaft struct {
 	*advisedCluster
 	tools              *peer.Driver
 	broker, controller *peer.Node
+	security           *kraftSecurity // nil if the cluster is unsecured
 }
 
 func TestAdviceForKRaft(t *testing.T) {

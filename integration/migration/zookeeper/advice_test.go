@@ -7,7 +7,6 @@ import (
 	"go/parser"
 	gotoken "go/token"
 	"go/types"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -71,22 +70,13 @@ func followAdvice[C any](t *testing.T, c C, cases []adviceCase[C], plan func(con
 	}
 }
 
-// adviceWithoutCase lists the advice that the tables do not follow, with the reason.
-var adviceWithoutCase = map[string]string{
-	"upgrade to 3.9.2 first":                     "the test kit has no release before 3.9",
-	"upgrade the broker first":                   "the test kit has no release before 3.9",
-	"add the brokers' principals to super.users": "TestFromApacheKRaft migrates a secured cluster whose brokers are super users",
-	"use the same jute.maxbuffer":                "the test kit has no ZooKeeper ensemble",
-	"keep controller.quorum.voters":              "followed by TestImportOfStaticQuorum",
-}
-
 // TestEveryAdviceHasACase fails if a finding of either plan has advice that no test follows.
 func TestEveryAdviceHasACase(t *testing.T) {
-	starts := slices.Collect(maps.Keys(adviceWithoutCase))
-	for _, c := range slices.Concat(topicAdvice, znodeAdvice, controllerAdvice, brokerAdvice, tieredAdvice) {
+	var starts []string
+	for _, c := range slices.Concat(topicAdvice, znodeAdvice, controllerAdvice, brokerAdvice, tieredAdvice, releaseAdvice, sizeAdvice) {
 		starts = append(starts, c.advice...)
 	}
-	for _, c := range kraftAdvice {
+	for _, c := range slices.Concat(kraftAdvice, oldKRaftAdvice) {
 		starts = append(starts, c.advice...)
 	}
 	slices.SortFunc(starts, func(a, b string) int { return len(b) - len(a) })
