@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -36,6 +37,9 @@ func (m *Migration) LocateZooKeeper(ctx context.Context) (string, error) {
 	p, _, err := Progress(ctx, m.controllers())
 	if err != nil {
 		return "", fmt.Errorf("no broker reports zookeeper.connect, and %w", err)
+	}
+	if p.ZooKeeper == "" {
+		return "", errors.New("the migration is complete, and no node has zookeeper.connect")
 	}
 	return p.ZooKeeper, nil
 }

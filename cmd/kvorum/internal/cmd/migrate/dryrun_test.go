@@ -38,3 +38,27 @@ func TestDryRunPredictsRejection(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackNeedsConsentToLoseMetadata(t *testing.T) {
+	for _, c := range []struct {
+		log   driver.LogState
+		items []string
+		want  string
+	}{
+		{driver.Migration, []string{}, "<nil>"},
+		{driver.Migration, []string{"/kafka-acl/Topic/team/app"}, "would lose metadata"},
+		{driver.Migration, nil, "does not report"},
+		{driver.PreMigration, nil, "<nil>"},
+	} {
+		p := &migrating.Progress{Log: migrating.LogName(c.log), OnlyInLog: c.items}
+		if got := fmt.Sprint(checkRollbackLosses(p, nil)); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+		if err := checkRollbackLosses(p, []string{"only-in-log"}); err != nil {
+			t.Errorf("%+v, with --allow: %v", c, err)
+		}
+		if text := describeRollback(p); len(c.items) > 0 && !strings.Contains(text, c.items[0]) {
+			t.Errorf("the description omits the loss: %s", text)
+		}
+	}
+}

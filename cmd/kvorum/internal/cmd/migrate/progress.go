@@ -131,6 +131,9 @@ func printProgress(cmd *cobra.Command, out *output.Printer, p *migrating.Progres
 			rows = append(rows, row)
 		}
 	}
+	for _, item := range p.OnlyInLog {
+		rows = append(rows, []string{"ONLY IN THE LOG", item})
+	}
 	rows = append(rows, []string{"NEXT STEP", p.Next()})
 	if err := out.Print(cmd, p, rows); err != nil || len(p.Told) == 0 {
 		return err
@@ -275,29 +278,6 @@ func (f *migrateFlags) keep(cmd *cobra.Command, p *migrating.Progress, file stri
 	}
 	printExport(cmd, e)
 	return nil
-}
-
-func rollbackCommand() *cobra.Command {
-	cmd := migrateAlter("rollback", "Roll back a migration and return control to ZooKeeper",
-		"Roll back a migration that has not been finalized. All brokers must be in ZooKeeper mode.\n\n"+
-			"The controllers freeze the metadata, write the remaining changes to ZooKeeper, and delete the\n"+
-			"/controller and /migration znodes. A broker in ZooKeeper mode then becomes the controller.",
-		protocol.RollBackMigration, func(p *migrating.Progress) string {
-			if len(p.KRaftMode) > 0 {
-				return fmt.Sprintf("Rollback is rejected while brokers %s are in KRaft mode: restart them in ZooKeeper mode first.",
-					migrating.List(p.KRaftMode))
-			}
-			if p.Reason != "" {
-				return "The migration has stopped: " + printable.Escape(p.Reason) +
-					".\nRollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that " +
-					"controller first. If a broker is already the controller, the data in ZooKeeper is left as it is, and later changes made by these controllers are not " +
-					"written to it."
-			}
-			return "Rollback freezes the metadata log, writes the remaining changes to ZooKeeper, raises /controller_epoch above every epoch in use, and deletes " +
-				"/migration and /controller. Topics cannot be changed until a broker is the controller again."
-		}, nil)
-	cli.AddYes(cmd, nil)
-	return cmd
 }
 
 func resumeCommand() *cobra.Command {
