@@ -50,11 +50,12 @@ func TestVerify(t *testing.T) {
 	if len(got.Settings) != 1 || got.Settings[0].Check != "settings" {
 		t.Errorf("got %+v, want a note that the configs were not compared", got.Settings)
 	}
+	kvorumFails(ctx, t, `"unchecked"`, append(verify, "--password-encoder-secret-file=")...)
 	_, err = m.Apply(ctx, md.add(&record.AccessControlEntryRecord{ID: [16]byte{1}, ResourceType: 2, ResourceName: "team/app", PatternType: 3, Principal: "User:a",
 		Host: "*", Operation: 3, PermissionType: 3}))
 	noError(t, err)
 	verify = append(verify, "--metadata", checkpointed(t, md.im))
-	kvorumFails(ctx, t, "exist only in the metadata log", verify...)
+	kvorumFails(ctx, t, "1 item that only the metadata log has", verify...)
 	verify = append(verify, "--allow", "only-in-log")
 	kvorum(ctx, t, 0, &got, verify...)
 	z.set(t, znode.TopicConfigPath("topic-0"), `{"version":1,"config":{"retention.ms":"behind our back"}}`)

@@ -13,6 +13,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/plural"
 	"kvorum/migration/kraft"
 	"kvorum/protocol"
 )
@@ -80,7 +81,7 @@ func kRaftPlanCommand() *cobra.Command {
 				return err
 			}
 			if stops := p.Stops(toBrokers, allow); len(stops) > 0 {
-				return exit.UnhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+				return blockedError(stops)
 			}
 			return nil
 		},
@@ -115,8 +116,10 @@ func printKRaftPlan(cmd *cobra.Command, out *output.Printer, p *kraft.Plan) erro
 	}
 	c := p.Counts
 	output.Fprintf(w,
-		"\nto import: %d topics, %d partitions, %d configs (%d passwords), %d SCRAM credentials, %d quotas, %d ACLs, %d delegation tokens\n%s\n\n",
-		c.Topics, c.Partitions, c.Configs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens, p.Estimate)
+		"\nto import: %s, %s, %s (%s), %s, %s, %s, %s\n%s\n\n",
+		plural.Count(c.Topics, "topic"), plural.Count(c.Partitions, "partition"), plural.Count(c.Configs, "config"), plural.Count(c.Passwords, "password"),
+		plural.Count(c.Users, "SCRAM credential"), plural.Count(c.Quotas, "quota"), plural.Count(c.ACLs, "ACL"),
+		plural.Count(c.Tokens, "delegation token"), p.Estimate)
 	printFindings(w, p.Findings)
 	printSteps(w, p.Steps)
 	return nil

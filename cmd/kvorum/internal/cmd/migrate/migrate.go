@@ -22,6 +22,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
+	"kvorum/internal/plural"
 	"kvorum/internal/textfile"
 	"kvorum/migration"
 	"kvorum/migration/zk"
@@ -254,10 +255,11 @@ func printPlan(cmd *cobra.Command, out *output.Printer, p *migration.Plan) error
 		return err
 	}
 	c := p.Counts
-	output.Fprintf(w, "\nto convert: %d topics, %d partitions, %d topic configs, %d broker configs (%d passwords), %d SCRAM credentials, "+
-		"%d quotas, %d ACLs, %d delegation tokens\n",
-		c.Topics, c.Partitions, c.TopicConfigs, c.BrokerConfigs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens)
-	output.Fprintf(w, "total: %d metadata records from %d znodes\n%s\n\n", c.Records, c.ZNodes, p.Estimate)
+	output.Fprintf(w, "\nto convert: %s, %s, %s, %s (%s), %s, %s, %s, %s\n",
+		plural.Count(c.Topics, "topic"), plural.Count(c.Partitions, "partition"), plural.Count(c.TopicConfigs, "topic config"),
+		plural.Count(c.BrokerConfigs, "broker config"), plural.Count(c.Passwords, "password"), plural.Count(c.Users, "SCRAM credential"),
+		plural.Count(c.Quotas, "quota"), plural.Count(c.ACLs, "ACL"), plural.Count(c.Tokens, "delegation token"))
+	output.Fprintf(w, "total: %s from %d znodes\n%s\n\n", plural.Count(c.Records, "metadata record"), c.ZNodes, p.Estimate)
 	printFindings(w, p.Findings)
 	printSteps(w, p.Steps)
 	output.Fprintf(w, "\nThe controllers perform their steps automatically. Run kvorum migrate status to see the next step.\n")
@@ -335,7 +337,7 @@ func preflightCommand() *cobra.Command {
 				printFindings(cmd.OutOrStdout(), p.Findings)
 			}
 			if err == nil && len(stops) > 0 {
-				err = exit.UnhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+				err = blockedError(stops)
 			}
 			return err
 		},
@@ -345,6 +347,11 @@ func preflightCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&brokers, "to-kvorum-brokers", false, "also fail on features that kvorum brokers do not support")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// blockedError returns the error for the findings that block a migration.
+func blockedError(stops []migration.Finding) error {
+	return exit.UnhealthyError(plural.Phrase(len(stops), "finding blocks", "findings block") + " the migration: " + strings.Join(checkNames(stops), ", "))
 }
 
 // checkNames returns the names of the findings' checks, without duplicates.

@@ -2,14 +2,12 @@ package migrate
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/connect"
-	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
 	"kvorum/protocol"
@@ -79,7 +77,7 @@ func (f *migrateFlags) runPreflight(cmd *cobra.Command, allow []string) error {
 	}
 	printFindings(cmd.OutOrStdout(), plan.Findings)
 	if stops := plan.Stops(false, allow); len(stops) > 0 {
-		return exit.UnhealthyError(fmt.Sprintf("%d findings block the migration: %s", len(stops), strings.Join(checkNames(stops), ", ")))
+		return blockedError(stops)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/plural"
 	"kvorum/migration/mirror"
 )
 
@@ -57,8 +58,8 @@ func verifyCommand() *cobra.Command {
 					len(c.Differences), c.Items, c.Offset))
 			}
 			if len(c.OnlyInLog) > 0 && !slices.Contains(allow, "only-in-log") {
-				return exit.UnhealthyError(fmt.Sprintf("%d items exist only in the metadata log, and a rollback would lose them: delete them, or pass "+
-					"--allow only-in-log", len(c.OnlyInLog)))
+				return exit.UnhealthyError(fmt.Sprintf("a rollback would lose %s that only the metadata log has: delete that metadata, or pass "+
+					"--allow only-in-log", plural.Count(len(c.OnlyInLog), "item")))
 			}
 			return settingsError(c.Settings, allow)
 		},
