@@ -14,6 +14,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
+	"kvorum/migration"
 )
 
 // Secret is the brokers' password.encoder.secret.
@@ -30,6 +31,8 @@ type Cluster struct {
 	// unsecured cluster.
 	ClientOpts []kgo.Opt
 	Scram      string
+	// Steps, if not nil, holds the steps of the plan, which are then the only source of the nodes' migration configs.
+	Steps []migration.Step
 }
 
 // Start starts ZooKeeper and n brokers on loopback addresses, with IDs starting at 1, and waits until the brokers are ready.

@@ -149,7 +149,7 @@ func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 	start := time.Now()
 	b.Stop(t)
 	stopped := time.Now()
-	nextStep(ctx, t, b, brokerconfig.ApacheKRaft)
+	c.convert(ctx, t, b, brokerconfig.ApacheKRaft, "")
 	cluster.StartReady(ctx, t, b)
 	t.Logf("%v stopped in %v and started in KRaft mode in %v", b, stopped.Sub(start).Round(time.Millisecond),
 		time.Since(stopped).Round(time.Millisecond))

@@ -2,9 +2,12 @@ package zookeeper
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,7 +40,9 @@ func (c *Cluster) Controllers(ctx context.Context, t testing.TB, n int, properti
 			"inter.broker.listener.name":          "PLAINTEXT",
 		},
 	}
-	if c.ClientOpts == nil {
+	if c.Steps != nil {
+		clear(o.Properties)
+	} else if c.ClientOpts == nil {
 		maps.Copy(o.Properties, c.inheritedConfigs())
 	}
 	maps.Copy(o.Properties, properties)
@@ -67,8 +72,33 @@ func (c *Cluster) beginMigrating(ctx context.Context, t testing.TB, q *cluster.Q
 	b := c.Brokers[i]
 	b.Stop(t)
 	b.Configure(t) // resets the config to ZooKeeper mode, regardless of the previous mode
-	nextStep(ctx, t, b, brokerconfig.Migration, "--controllers", q.Voters())
+	c.convert(ctx, t, b, brokerconfig.Migration, q.Voters())
 	b.Start(t)
+}
+
+// convert edits a broker's properties as c.Steps specifies, or runs nextStep if the cluster has no plan. Only the first step needs voters.
+func (c *Cluster) convert(ctx context.Context, t testing.TB, b *peer.Node, to brokerconfig.Target, voters string) {
+	t.Helper()
+	if c.Steps == nil {
+		nextStep(ctx, t, b, to, "--controllers="+voters)
+		return
+	}
+	text, err := os.ReadFile(b.PropertiesFile())
+	noError(t, err)
+	lines := strings.Split(string(text), "\n")
+	step := map[brokerconfig.Target]int{brokerconfig.Migration: 2, brokerconfig.ApacheKRaft: 3, brokerconfig.Kvorum: 5}[to]
+	for _, change := range c.Steps[step].Nodes {
+		if change.Node != fmt.Sprint("broker ", b.ID) {
+			continue
+		}
+		for _, changed := range slices.Concat(change.Remove, change.Add) {
+			name, _, _ := strings.Cut(changed, "=")
+			lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, name+"=") })
+		}
+		lines = append(lines, change.Add...)
+	}
+	filled := regexp.MustCompile(`ID@HOST:PORT.*`).ReplaceAllLiteralString(strings.Join(lines, "\n"), voters)
+	noError(t, os.WriteFile(b.PropertiesFile(), []byte(filled+"\n"), 0o644))
 }
 
 // nextStep converts a broker's properties for the next migration step with `kvorum migrate broker-config`, as an operator would.
@@ -89,7 +119,7 @@ func (c *Cluster) TakeOver(ctx context.Context, t testing.TB, i int) *cluster.No
 	t.Helper()
 	b := c.Brokers[i]
 	b.Stop(t)
-	nextStep(ctx, t, b, brokerconfig.Kvorum)
+	c.convert(ctx, t, b, brokerconfig.Kvorum, "")
 	n := &cluster.Node{ID: b.ID, Binary: cluster.Binary(t), Dir: b.Dir, Client: b.Listener}
 	cluster.StartReady(ctx, t, n)
 	c.KvorumBrokers = append(c.KvorumBrokers, n)

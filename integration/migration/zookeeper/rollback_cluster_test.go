@@ -189,7 +189,7 @@ func (b *rollbackRun) startControllers(start string) {
 	if b.planned == nil {
 		var plan struct{ Steps []migration.Step }
 		kvorum(b.ctx, b.t, 0, &plan, "migrate", "plan", "--zookeeper-config", b.c.Brokers[0].PropertiesFile(), "-o", "json")
-		b.planned = map[string]string{}
+		b.planned, b.c.Steps = map[string]string{}, plan.Steps
 		for _, line := range plan.Steps[1].Nodes[0].Add {
 			name, value, _ := strings.Cut(line, "=")
 			if b.planned[name] = value; strings.HasPrefix(value, "(") { // The brokers do not report secrets.
@@ -267,7 +267,7 @@ var rollbackPhases = []struct {
 		b.dualWrite()
 		b.kraftMode()
 		for i := range b.c.Brokers {
-			b.mustFail("3] are in KRaft mode", "rollback", "--execute")
+			b.mustFail("3 in ZooKeeper mode with", "rollback", "--execute")
 			b.c.Migrate(b.ctx, b.t, b.q, i)
 		}
 		b.status("no broker to be in KRaft mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 3 && inState(driver.DualWrite)(p) })
@@ -291,7 +291,7 @@ func (b *rollbackRun) register() {
 	b.t.Helper()
 	for i := range b.c.Brokers {
 		if i == 2 {
-			b.mustFail("brokers [3] have not registered", b.startCommand()...)
+			b.mustFail("have registered: restart broker 3 ", b.startCommand()...)
 		}
 		b.c.Migrate(b.ctx, b.t, b.q, i)
 	}
