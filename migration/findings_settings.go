@@ -39,9 +39,10 @@ func (a *ClusterFacts) VerifySettings(controllers []settings.Node) []Finding {
 	out := append(CompareSettings(a.SettingsSource(), controllers), checkControllerPlugins(a)...)
 	for i := range a.Brokers {
 		if b := &a.Brokers[i]; b.Err != nil {
-			out = append(out, Finding{settings.CheckComplete, Blocker, fmt.Sprintf("cannot read the configs of broker %d: %v", b.ID, b.Err),
+			check := fmt.Sprint("settings-broker:", b.ID) // Accepting a removed broker must not excuse any other node.
+			out = append(out, Finding{check, Blocker, fmt.Sprintf("cannot read the configs of broker %d: %v", b.ID, b.Err),
 				"start the broker, and check that the principal has DESCRIBE_CONFIGS on the cluster; if the broker has been removed permanently, pass --allow " +
-					settings.CheckComplete})
+					check})
 		}
 	}
 	return out

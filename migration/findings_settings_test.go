@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -86,6 +87,15 @@ func TestPlanRemovesNoImpliedID(t *testing.T) {
 func TestPlannedControllersWaitForTheComparison(t *testing.T) {
 	if lines := NewPlan(facts(t, loadTree(t, "before"))).Steps[1].Nodes[0].Add; !slices.Contains(lines, "kvorum.migration.start=command") {
 		t.Errorf("got controller lines %q", lines)
+	}
+}
+
+func TestAcceptingOneBrokerExcusesNoOtherNode(t *testing.T) {
+	fenced := errors.New("the broker is fenced")
+	a := ClusterFacts{Brokers: []BrokerFacts{{ID: 1, Err: fenced}, {ID: 2, Err: fenced}}}
+	got := BlockingFindings(a.VerifySettings([]settings.Node{{ID: 7, Error: "connection refused"}}), false, []string{"settings-broker:1"})
+	if len(got) != 2 || got[0].Check != settings.CheckComplete || got[1].Check != "settings-broker:2" {
+		t.Errorf("got %+v, want blockers for controller 7 and broker 2", got)
 	}
 }
 

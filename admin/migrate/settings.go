@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/quorum"
+	"kvorum/admin/metadata"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -33,8 +34,12 @@ func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migrati
 		return nil, errors.New("the plan does not contain the old controllers' configs: use the JSON plan that this release created before the migration")
 	}
 	var proof tokenproof.Proof
-	if k.Bootstrap != "" {
-		proof = tokenProof(ctx, Access{Brokers: strings.Split(k.Bootstrap, ","), Timeout: k.Timeout, Security: k.Security}, source)
+	if source.UsesTokens() {
+		state, err := metadata.CurrentState(ctx, k.quorum())
+		if err != nil {
+			return nil, err
+		}
+		proof = tokenProof(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, source)
 	}
 	clusterID, controllers, err := controllerSettings(ctx, k.quorum(), proof)
 	if err != nil {
@@ -48,6 +53,11 @@ func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migrati
 
 // VerifySettings compares the configs of the controllers with the configs of the brokers. A comparison that is not possible is a blocking finding.
 func (m *Migration) VerifySettings(ctx context.Context) []migration.Finding {
+	if m.Bootstrap != "" { // The status lists the brokers too, and unlike the metadata log it does not require CLUSTER_ACTION.
+		if p, _, err := Progress(ctx, m.controllers()); err == nil && p.Active {
+			return m.compareSettings(ctx, m.brokers(), slices.Concat(p.ZooKeeperMode, p.KRaftMode))
+		}
+	}
 	im, err := m.latestImage(ctx, "")
 	if err != nil {
 		return settingsNotCompared(migration.Blocker, err)
@@ -61,7 +71,15 @@ func (m *Migration) verifySettings(ctx context.Context, im *image.Image) []migra
 	if m.Bootstrap == "" {
 		access.Brokers = registeredAddresses(im, m.Security)
 	}
-	brokersCluster, facts, err := brokerConfigs(ctx, access, im)
+	var registered []kafka.BrokerID
+	for b := range im.Brokers() {
+		registered = append(registered, b.ID)
+	}
+	return m.compareSettings(ctx, access, registered)
+}
+
+func (m *Migration) compareSettings(ctx context.Context, access Access, registered []kafka.BrokerID) []migration.Finding {
+	brokersCluster, facts, err := brokerConfigs(ctx, access, registered)
 	if err != nil {
 		return settingsNotCompared(migration.Blocker, err)
 	}
@@ -81,8 +99,8 @@ func settingsNotCompared(severity migration.Severity, reason error) []migration.
 		Do:   "run the command against the running cluster, with a profile that has the addresses and credentials of both"}}
 }
 
-// brokerConfigs queries the running brokers. Every other broker that is registered in im has an error.
-func brokerConfigs(ctx context.Context, access Access, im *image.Image) (clusterID string, facts migration.ClusterFacts, err error) {
+// brokerConfigs queries the running brokers. Every other registered broker has an error.
+func brokerConfigs(ctx context.Context, access Access, registered []kafka.BrokerID) (clusterID string, facts migration.ClusterFacts, err error) {
 	if len(access.Brokers) == 0 {
 		return "", facts, fmt.Errorf("no broker has a listener with security protocol %s", conn.SecurityProtocolOf(access.Security))
 	}
@@ -106,9 +124,9 @@ func brokerConfigs(ctx context.Context, access Access, im *image.Image) (cluster
 		facts.Brokers = append(facts.Brokers, queryBroker(within, c.Client, kafka.BrokerID(id)))
 		cancel()
 	}
-	for b := range im.Brokers() {
-		if !slices.Contains(running, int32(b.ID)) {
-			facts.Brokers = append(facts.Brokers, migration.BrokerFacts{ID: b.ID, Err: errors.New("the broker is fenced, or lacks this client's listener")})
+	for _, id := range registered {
+		if !slices.Contains(running, int32(id)) {
+			facts.Brokers = append(facts.Brokers, migration.BrokerFacts{ID: id, Err: errors.New("the broker is fenced, or lacks this client's listener")})
 		}
 	}
 	return found.Cluster, facts, nil

@@ -12,7 +12,7 @@ import (
 const (
 	CheckComplete  = "settings"
 	checkRecorded  = "controller-settings"
-	checkWithheld  = "setting-withheld"
+	CheckWithheld  = "setting-withheld"
 	differsPrefix  = "setting:"
 	conflictPrefix = "setting-conflict:"
 )
@@ -205,8 +205,8 @@ func (s Source) compare(name string, want variant, controllers []Node) []Finding
 
 // withheld returns the finding for a value that the operator has to compare. It blocks once there is a controller to compare with.
 func withheld(name string, have []variant) Finding {
-	f := Finding{checkWithheld, len(have) > 0, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
-		"check that the controllers' config files have exactly the same value, then pass --allow " + checkWithheld}
+	f := Finding{CheckWithheld, len(have) > 0, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
+		"check that the controllers' config files have exactly the same value, then pass --allow " + CheckWithheld}
 	if len(have) > 0 && !have[0].Withheld {
 		f.Text += "; it is " + format(have, "controller")
 	}
@@ -227,10 +227,10 @@ func compareTokenSecrets(controllers []Node) (out []Finding) {
 			"copy " + tokenSecret + " from a broker's config file to the controllers' config files and restart them one at a time"})
 	}
 	if unknown := strings.Join(ids[tokenproof.NotCompared], ", "); unknown != "" {
-		out = append(out, Finding{checkWithheld, true,
+		out = append(out, Finding{CheckWithheld, true,
 			tokenSecret + " on controller " + unknown + " was not compared, which requires a delegation token and a direct connection to a kvorum controller",
 			"create a token and repeat the command as its owner, with a profile that includes the brokers; or check that the config files have exactly the " +
-				"same value, then pass --allow " + checkWithheld})
+				"same value, then pass --allow " + CheckWithheld})
 	}
 	return out
 }

@@ -40,7 +40,7 @@ func nodes(descriptions ...string) (all []Node) {
 func blockers(findings []Finding) string {
 	var checks []string
 	for _, f := range findings {
-		if f.Blocks && f.Check != checkWithheld {
+		if f.Blocks && f.Check != CheckWithheld {
 			checks = append(checks, f.Check)
 		}
 	}
@@ -145,7 +145,7 @@ func TestFollowingTheAdvice(t *testing.T) {
 
 func TestWithheldSecretNeedsConfirmation(t *testing.T) {
 	source := Source{FromZooKeeper, nodes(tokenSecret + "=s")}
-	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != checkWithheld || !got[0].Blocks {
+	if got := source.Check(source.Nodes); len(got) != 1 || got[0].Check != CheckWithheld || !got[0].Blocks {
 		t.Errorf("got %+v, want a blocker because the secret was not compared", got)
 	}
 	controllers := nodes(tokenSecret + "=s")

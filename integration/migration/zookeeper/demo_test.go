@@ -307,7 +307,7 @@ func (d *demo) end() {
 	d.phase("Finalize the migration", "Run kvorum migrate finalize --execute, restart the controllers without the migration configs, and stop ZooKeeper.")
 	d.status("no broker to be in ZooKeeper mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 0 && inState(driver.DualWrite)(p) })
 	start := time.Now()
-	d.must("finalize", "--allow", "setting-withheld", "--execute", "--export", filepath.Join(d.t.TempDir(), "zookeeper.jsonl"))
+	d.must("finalize", "--execute", "--export", filepath.Join(d.t.TempDir(), "zookeeper.jsonl"))
 	d.done(start, "backed up ZooKeeper to a file and finalized the migration")
 	last := d.q.Active(d.ctx, d.t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {

@@ -128,7 +128,7 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 	finalizeErr, backup := make(chan error, 1), filepath.Join(t.TempDir(), "kept.jsonl")
 	go func() {
-		out, err := b.migrate("finalize", "--allow", "setting-withheld", "--execute", "--export", backup)
+		out, err := b.migrate("finalize", "--execute", "--export", backup)
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}

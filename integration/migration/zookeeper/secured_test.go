@@ -210,7 +210,7 @@ func (c *securedCluster) commandFlags(t *testing.T) []string {
 func (c *securedCluster) finalize(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
 	backup := filepath.Join(t.TempDir(), "kept.jsonl")
-	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--allow", "setting-withheld", "--export", backup}, c.commandFlags(t)...)...)
+	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--export", backup}, c.commandFlags(t)...)...)
 	if text, err := os.ReadFile(backup); err != nil || !strings.Contains(string(text), znode.TopicPath("orders")) {
 		t.Errorf("the ZooKeeper backup of %d bytes does not include topic orders: %v", len(text), err)
 	}

@@ -80,14 +80,14 @@ func checkStandbySettings(ctx context.Context, t *testing.T, c *Cluster, q *clus
 func checkSettingsBeforeFinalization(m commands, c *Cluster) {
 	m.t.Helper()
 	m.status("KRaft mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 0 && inState(driver.DualWrite)(p) })
-	finalize := []string{"finalize", "--execute", "--without-export", "--allow", "setting-withheld"}
+	finalize := []string{"finalize", "--execute", "--without-export", "--bootstrap-server", c.Brokers[1].Listener}
 	m.followConfigAdvice(finalize)
-	m.must("finalize", "--dry-run", "--allow", "setting-withheld")
+	m.must("finalize", "--dry-run")
 
 	c.KvorumBrokers[0].Stop(m.t)
 	m.mustFail("broker 1: the broker is fenced", withZooKeeper(m, c, "verify")...)
 	m.mustFail("broker 1: the broker is fenced", finalize...)
-	m.must("finalize", "--dry-run", "--allow", "setting-withheld,settings")
+	m.must("finalize", "--dry-run", "--allow", "settings-broker:1")
 	cluster.StartReady(m.ctx, m.t, c.KvorumBrokers[0])
 	c.awaitInSync(m.ctx, m.t)
 }

@@ -63,6 +63,11 @@ func (f *migrateFlags) checkSettings(cmd *cobra.Command, w connect.Routes, allow
 	stop := showWork(cmd, "comparing the configs of the brokers and the controllers")
 	findings := m.VerifySettings(cmd.Context())
 	stop()
+	for i := range findings {
+		if findings[i].Check == settings.CheckWithheld { // Every secured cluster has such values, and existing scripts must still finalize it.
+			findings[i].Severity, findings[i].Do = migration.Note, "check that the config files have exactly the same value"
+		}
+	}
 	printSettings(cmd.OutOrStdout(), findings)
 	return settingsError(findings, allow)
 }
