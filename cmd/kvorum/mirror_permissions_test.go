@@ -74,18 +74,23 @@ func TestMirrorCutoversWithTheACLsOfAnEarlierRelease(t *testing.T) {
 	west.await(exit.Unhealthy, "mirror promote dr --dry-run"+asOperator, hints...)
 	west.expect(exit.OK, "mirror promote dr --allow-active-groups"+asOperator)
 	west.expect(exit.OK, "mirror verify dr --source-config "+reader+asRoot)
+	east.expect(exit.OK, "acl create --deny User:mirror --operation describe group:classic"+asRoot)
+	west.expect(exit.Failure, "mirror verify dr --source-config "+reader+asRoot, `"classic", which requires DESCRIBE`, "--topics")
 
 	// Neither an expired record nor a compacted log without diverged records requires READ.
 	reverse := "mirror reverse dr --yes --source-config " + operator + " --reverse-config " + reader + asOperator
 	east.expect(exit.OK, "topic trim events --offset 1 --yes"+asRoot)
-	if out := west.expect(exit.OK, reverse+" --dry-run"); strings.Contains(out, "COPIED AGAIN") {
+	if out := west.expect(exit.OK, reverse+" --dry-run", "cannot detect compaction"); strings.Contains(out, "COPIED AGAIN") {
 		t.Errorf("intact logs are copied again:\n%s", out)
 	}
-	east.expect(exit.OK, "topic trim events --offset 2 --yes"+asRoot)
-	west.expect(exit.Failure, reverse, "events-0", "READ on the topic", "--recopy-unreadable")
 	write("users", 0)
-	west.expect(exit.Failure, reverse+" --topics users", "users-0", "READ on the topic", "--recopy-unreadable")
+	west.expect(exit.Failure, reverse, "users-0", "READ on the topic", "--recopy-unreadable")
+	west.expect(exit.Failure, reverse+" --recopy-unreadable", "grant DESCRIBE_CONFIGS")
+	east.expect(exit.OK, "acl create --allow User:operator --operation describe-configs topic:users"+asRoot)
 	east.expect(exit.OK, "acl create --allow User:operator --operation read topic:events"+asRoot) // A truncation changes the offsets of its groups.
+
+	// The plan cannot see this config, but the reverse mirror reports it, so the expired record is copied again too.
+	west.expect(exit.OK, "topic config set events retention.ms=-1"+asRoot)
 	west.expect(exit.Unhealthy, reverse+" --recopy-unreadable", append(hints, "copy again 2 partitions")...)
 	west.expect(exit.OK, reverse+" --allow-active-groups", "dr: reversed")
 	east.await(exit.OK, "mirror verify dr --topics users,events --source-config "+reader+asRoot, "3 records are identical")

@@ -167,6 +167,16 @@ func TestMirrorMigration(t *testing.T) {
 	next.expect(exit.OK, "mirror update legacy --exclude-groups local")
 	next.expect(exit.OK, "mirror update legacy --bandwidth 8MiB", "legacy: updated")
 
+	// An ACL that the operator has created too remains if its group starts to consume a local topic.
+	const grant = "acl create --allow User:* --operation all group:billing"
+	old.expect(exit.OK, grant)
+	next.await(exit.OK, "mirror verify legacy")
+	next.await(exit.OK, "acl list group:billing", "ALLOW")
+	next.expect(exit.OK, grant, "already exists")
+	next.commit("billing", "taken", 0)
+	next.expect(exit.OK, "mirror verify legacy")
+	next.expect(exit.OK, "acl list group:billing", "ALLOW")
+
 	// The source's retention overtakes a paused topic.
 	next.expect(exit.OK, "mirror pause legacy --topics clicks", "clicks: paused")
 	next.await(exit.OK, "mirror status legacy", "clicks paused 1 >=0", "8.0 MiB/s")

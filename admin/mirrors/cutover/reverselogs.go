@@ -2,12 +2,10 @@ package cutover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/offsets"
@@ -99,7 +97,23 @@ func (r *Reversal) planLogs(ctx context.Context, plan *ReversePlan, m *mirrors.M
 	if plan.Retained, err = r.retained(ctx, Except(logs, recopies)); err != nil {
 		return err
 	}
+	plan.Unchecked = r.hiddenConfigs(ctx, plan.unfetched.Names())
 	return r.rejectTiered(ctx, recopies)
+}
+
+// hiddenConfigs returns the topics whose configs the standby does not disclose.
+func (r *Reversal) hiddenConfigs(ctx context.Context, names []string) []string {
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := conn.Of(r.Standby).Within(ctx)
+	defer cancel()
+	topics, _ := conn.Of(r.Standby).Admin.DescribeTopicConfigs(ctx, names...) // After an error, topics are missing in the result.
+	disclosed := map[string]bool{}
+	for _, t := range topics {
+		disclosed[t.Name] = t.Err == nil
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return disclosed[name] })
 }
 
 // retained returns the parts of the standby's logs that the primary has deleted.
@@ -167,8 +181,9 @@ func (r *Reversal) rejectTiered(ctx context.Context, recopies []Range) error {
 			err = t.Err
 		}
 	}
-	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) { // Without DESCRIBE_CONFIGS, the controller still rejects the truncation.
-		return fmt.Errorf("read the configs of the topics that the old source must copy again: %w", err)
+	if err != nil {
+		return fmt.Errorf("read the configs of the topics that the old source must copy again: %w; grant DESCRIBE_CONFIGS on them there, or reverse only "+
+			"the other topics", err)
 	}
 	return nil
 }

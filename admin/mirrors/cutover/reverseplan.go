@@ -68,6 +68,8 @@ type ReversePlan struct {
 	Recopied []Range `json:"recopied"`
 	// Retained lists the offsets that the primary has deleted and that remain on the standby, where consumers can read them after a swap back.
 	Retained []Range `json:"retained,omitempty"`
+	// Unchecked lists the topics whose configs the standby does not disclose, so that the plan misses compaction that was enabled there later.
+	Unchecked []string `json:"unchecked_topics,omitempty"`
 	// StandbyOnly and Conflicting list the standby's topics that match the pattern and stay writable, because the mirror does not have them. The primary
 	// has no topic with the name of the former, and an unrelated topic with the name of the latter.
 	StandbyOnly []string `json:"old_source_only_topics"`

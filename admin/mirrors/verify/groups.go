@@ -25,7 +25,7 @@ type Coverage struct {
 	MissingTopics []string `json:"missing_topics,omitempty"`
 	// NotCopied describes the group offsets, configs and ACLs that differ, in sentences.
 	NotCopied []string `json:"not_copied,omitempty"`
-	// Warnings describes the differences that the preflight has named, and the groups that the caller may not compare.
+	// Warnings describes the differences that the preflight has named.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -77,17 +77,10 @@ func (c *Coverage) AddPromoted(ctx context.Context, destination, source *admin.C
 	if err != nil {
 		return err
 	}
-	var denied []string
 	for _, g := range selected {
-		if err := c.compareGroup(ctx, to, from, g, stops); errors.Is(err, kerr.GroupAuthorizationFailed) {
-			denied = append(denied, g.Group)
-		} else if err != nil {
-			return fmt.Errorf("read the offsets of group %.200q: %w", g.Group, err)
+		if err := c.compareGroup(ctx, to, from, g, stops); err != nil {
+			return fmt.Errorf("read the offsets of group %.200q, which requires DESCRIBE on it in both clusters: %w", g.Group, err)
 		}
-	}
-	if len(denied) > 0 { // The command has never required this permission, and a source also denies the names of the destination's own groups.
-		c.Warnings = append(c.Warnings, fmt.Sprintf("The offsets of %d of %d groups, such as %.200q, were not compared in the promoted topics. That "+
-			"requires DESCRIBE on the groups in both clusters.", len(denied), len(selected), denied[0]))
 	}
 	return nil
 }
@@ -102,7 +95,7 @@ func listGroups(ctx context.Context, to, from *conn.Cluster, selects func(string
 	}
 	maps.DeleteFunc(all, func(_ string, g kadm.ListedGroup) bool { return g.ProtocolType == "share" })
 	listed, err := from.Admin.ListGroups(ctx)
-	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+	if err != nil {
 		return nil, fmt.Errorf("list the groups of the source: %w", err)
 	}
 	maps.Copy(all, listed)
@@ -110,17 +103,16 @@ func listGroups(ctx context.Context, to, from *conn.Cluster, selects func(string
 }
 
 func (c *Coverage) compareGroup(ctx context.Context, to, from *conn.Cluster, g kadm.ListedGroup, stops groupOffsets) error {
-	there, err := fetchOffsets(ctx, from, g)
-	if err != nil {
-		return fmt.Errorf("the source: %w", err)
-	}
-	maps.DeleteFunc(there, func(tp kafka.TopicPartition, o kafka.Offset) bool { _, stopped := stops[tp]; return !stopped || o < 0 })
-	if len(there) == 0 {
+	there, sourceErr := fetchOffsets(ctx, from, g, stops)
+	if sourceErr == nil && len(there) == 0 {
 		return nil
 	}
-	here, err := fetchOffsets(ctx, to, g)
+	here, err := fetchOffsets(ctx, to, g, stops)
 	if err != nil {
 		return err
+	}
+	if sourceErr != nil && (len(here) > 0 || !errors.Is(sourceErr, kerr.GroupAuthorizationFailed)) { // The source also denies the names of unrelated groups.
+		return fmt.Errorf("the source: %w", sourceErr)
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(there), kafka.TopicPartition.Compare) {
 		if offset, exists := here[tp]; !exists || offset < min(there[tp], stops[tp]) {
@@ -132,8 +124,8 @@ func (c *Coverage) compareGroup(ctx context.Context, to, from *conn.Cluster, g k
 	return nil
 }
 
-// fetchOffsets returns the committed offsets or the start offsets of a group, which may not exist.
-func fetchOffsets(ctx context.Context, c *conn.Cluster, g kadm.ListedGroup) (found groupOffsets, failure error) {
+// fetchOffsets returns the committed offsets or the start offsets that a group has in the stopped partitions.
+func fetchOffsets(ctx context.Context, c *conn.Cluster, g kadm.ListedGroup, stops groupOffsets) (found groupOffsets, failure error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	found = groupOffsets{}
@@ -153,6 +145,7 @@ func fetchOffsets(ctx context.Context, c *conn.Cluster, g kadm.ListedGroup) (fou
 		committed, failure = c.Admin.FetchOffsets(ctx, g.Group)
 		committed.Each(func(o kadm.OffsetResponse) { add(o.Topic, o.Partition, o.At, o.Err) })
 	}
+	maps.DeleteFunc(found, func(tp kafka.TopicPartition, o kafka.Offset) bool { _, stopped := stops[tp]; return !stopped || o < 0 })
 	if errors.Is(failure, kerr.GroupIDNotFound) {
 		return found, nil
 	}

@@ -3,7 +3,6 @@ package syncer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,7 +98,7 @@ func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 		state := core.GroupState{Name: c.source.name, Source: c.source.offsets, Destination: c.destination.offsets}
 		switch entry := p.entries[state.Name]; {
 		case !c.local.Unrelated || len(entry.ACLs) == 0:
-		case cutOver, c.destination.err != nil, p.ledger.MayHaveConsumed(state, c.source.err == nil):
+		case cutOver, c.destination.err != nil, p.ledger.MayHaveConsumed(state):
 			retained = append(retained, entry.Name)
 		default:
 			entry.ACLs = nil
@@ -115,8 +114,6 @@ func (p *pass) withdrawACLs(ctx context.Context, copies []*groupCopy) error {
 	}
 	return p.storeEntries(ctx, updated, nil)
 }
-
-var errSourceUnread = errors.New("the source was not read")
 
 // guardACLs withdraws ACLs while no pass does, because the mirror is paused or failing. When all topics are promoted, it leaves the ACLs to the migrated
 // applications, so that they remain if the mirror gains another topic later.
@@ -136,7 +133,7 @@ func (w *worker) guardACLs(ctx context.Context, def *definition) {
 	if cleared := p.entriesWith(nil, nil); mirroring {
 		var copies []*groupCopy
 		for _, e := range cleared {
-			copies = append(copies, &groupCopy{source: &group{name: e.Name, err: errSourceUnread}, destination: &group{name: e.Name, share: e.Share}})
+			copies = append(copies, &groupCopy{source: &group{name: e.Name}, destination: &group{name: e.Name, share: e.Share}})
 		}
 		p.readDestination(limited, copies)
 		err = p.withdrawACLs(limited, copies)

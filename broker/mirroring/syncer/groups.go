@@ -139,7 +139,7 @@ func (p *pass) syncGroups(ctx context.Context, topics []string) error {
 	p.sourceGroups = indexGroups(groups)
 	maps.DeleteFunc(p.ledger, func(name string, _ core.Commits) bool {
 		g := p.sourceGroups[name]
-		return g == nil || g.err == nil && len(g.offsets) == 0
+		return len(p.entries[name].ACLs) == 0 && (g == nil || g.err == nil && len(g.offsets) == 0) // withdrawACLs needs the commits.
 	})
 	confirmed, err := p.confirm(ctx, topicsOf(groups))
 	if err != nil {

@@ -203,7 +203,7 @@ func (c clusters) withdrawsACLs(t *testing.T) {
 	m.alter(mirror.Change{Action: mirror.Pause})
 	c.destination.createTopic(t, local, 1)
 	want := map[string]string{
-		"lit-taken": "[]", "lit-deleted": "[]", "lit-paused": "[]",
+		"lit-taken": "[]", "lit-deleted": "[]", "lit-paused": "[]", "lit-departed": "[]",
 		"lit-granted": "[User:app]", "lit-moved": "[User:app]", "lit-moved-without-epoch": "[User:app]", "lit-promoted": "[User:app]",
 	}
 	for group := range want {
@@ -218,12 +218,12 @@ func (c clusters) withdrawsACLs(t *testing.T) {
 	c.destination.allowGroups(t, "User:app", "lit-granted", kadm.ACLPatternLiteral)
 	c.destination.commit(t, "lit-moved", name, 4)
 	check(t, c.destination.adm.CommitAllOffsets(t.Context(), "lit-moved-without-epoch", kadm.Offsets{name: {0: {Topic: name, At: 5, LeaderEpoch: -1}}}))
-	for _, group := range []string{"lit-taken", "lit-granted", "lit-moved", "lit-moved-without-epoch"} {
+	for _, group := range []string{"lit-taken", "lit-departed", "lit-granted", "lit-moved", "lit-moved-without-epoch"} {
 		c.destination.commit(t, group, local, 0)
 	}
-	must(c.source.adm.DeleteGroup(t.Context(), "lit-deleted"))
+	must(c.source.adm.DeleteGroups(t.Context(), "lit-deleted", "lit-departed", "lit-moved-without-epoch"))
 	must(c.destination.adm.DeleteGroup(t.Context(), "lit-deleted"))
-	contains(t, m.sync().Findings, `own topics: "lit-moved", "lit-moved-without-epoch"`, `no offsets at the source: "lit-deleted"`)
+	contains(t, m.sync().Findings, `own topics: "lit-moved"`, `own topics: "lit-moved-without-epoch"`, `no offsets at the source: "lit-deleted"`)
 
 	c.destination.commit(t, "lit-paused", local, 0)
 	eventually(t, "the withdrawal without a pass", func() bool { return len(c.destination.groupACLs(t, "lit-paused")) == 0 })

@@ -54,13 +54,13 @@ func (l Ledger) Record(group string, tp kafka.TopicPartition, offset Offset, now
 }
 
 // MayHaveConsumed reports whether a consumer at the destination may have committed one of a group's offsets. Some clients commit without a leader epoch.
-// If the source could not be read, only the ledger rules out such a commit.
-func (l Ledger) MayHaveConsumed(g GroupState, sourceRead bool) bool {
+// If the source's offset is unknown, only the ledger rules out such a commit.
+func (l Ledger) MayHaveConsumed(g GroupState) bool {
 	for tp, current := range g.Destination {
 		if entry, ours := l[g.Name][tp]; ours && entry.offset == current {
 			continue
 		}
-		if from, exists := g.Source[tp]; current.HasEpoch || !sourceRead || exists && current.Offset > from.Offset {
+		if from, exists := g.Source[tp]; current.HasEpoch || !exists || current.Offset > from.Offset {
 			return true
 		}
 	}

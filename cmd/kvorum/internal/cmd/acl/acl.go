@@ -74,6 +74,11 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 			output.Record(cmd, output.Result{Name: a.String(), Action: "skip", DryRun: dryRun, Details: "already exists"})
 		}
 	}
+	if !dryRun {
+		if err := claimGroupACLs(ctx, c, entries, toCreate); err != nil {
+			return err
+		}
+	}
 	if len(toCreate) == 0 {
 		return nil
 	}

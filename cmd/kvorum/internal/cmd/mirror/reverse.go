@@ -99,6 +99,10 @@ func (f *reverseFlags) run(ctx context.Context, cmd *cobra.Command, r *cutover.R
 	if progress.End(); err != nil {
 		return err
 	}
+	if len(plan.Unchecked) > 0 {
+		warnf(cmd, "without DESCRIBE_CONFIGS on the old source, the plan cannot detect compaction that was enabled there after the cutover in these topics: "+
+			"%s; grant it, or run `kvorum mirror verify %s` against the old source afterward", output.AbbreviateList(plan.Unchecked), r.Name)
+	}
 	result := reversed{DryRun: f.dryRun, ReversePlan: plan, Reversed: cutover.Reversed{Lowered: []cutover.LoweredOffset{}}}
 	if f.dryRun || len(plan.Blockers) > 0 {
 		tables := readinessRows(r.Mirror, plan.Readiness)

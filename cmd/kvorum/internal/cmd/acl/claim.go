@@ -1,0 +1,24 @@
+package acl
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+)
+
+// claimGroupACLs creates the existing group ACLs among wanted again. They may be copies, which a mirror deletes unless a client has created them too.
+func claimGroupACLs(ctx context.Context, c *admin.Cluster, wanted, missing []admin.ACL) error {
+	existing := slices.DeleteFunc(slices.Clone(wanted), func(a admin.ACL) bool { return a.Type != kmsg.ACLResourceTypeGroup || slices.Contains(missing, a) })
+	if len(existing) == 0 {
+		return nil
+	}
+	if err := c.CreateACLs(ctx, existing); !errors.Is(err, kerr.ClusterAuthorizationFailed) { // A command that changes no ACL does not require ALTER.
+		return err
+	}
+	return nil
+}
