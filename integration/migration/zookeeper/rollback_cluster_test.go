@@ -261,7 +261,7 @@ var rollbackPhases = []struct {
 		b.created = append(b.created, "unwritten")
 		b.status("the migration to stop", inState(driver.Stopped))
 		b.mustFail("another controller has claimed ZooKeeper", "status")
-		b.rollBack()
+		b.rollBackAllowing("only-in-log")
 	}},
 	{"brokers in KRaft mode", 3, func(b *rollbackRun) {
 		b.dualWrite()
@@ -362,14 +362,16 @@ func (b *rollbackRun) dualWriteDespite(states ...driver.State) {
 }
 
 // rollBack rolls back the migration while topics are being created.
-func (b *rollbackRun) rollBack() {
+func (b *rollbackRun) rollBack() { b.rollBackAllowing("") }
+
+func (b *rollbackRun) rollBackAllowing(check string) {
 	b.t.Helper()
-	if out := b.must("rollback"); !strings.Contains(out, "No changes made") {
+	if out := b.must("rollback", "--allow="+check); !strings.Contains(out, "No changes made") {
 		b.t.Errorf("unexpected output from a rollback dry run: %s", out)
 	}
 	m := startTopicCreator(b.t, b.c, fmt.Sprint("created-", len(b.created), "-"))
 	m.count(b.t, 3)
-	b.t.Logf("rollback: %s", b.must("rollback", "--execute"))
+	b.t.Logf("rollback: %s", b.must("rollback", "--execute", "--allow="+check))
 	checkRolledBack(b.ctx, b.t, b.z)
 	m.count(b.t, m.count(b.t, 0)+3)
 	b.t.Logf("longest time without a controller %v, %d topics created around the rollback", m.end(), len(m.created))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/admin"
 	"kvorum/internal/kafka"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
@@ -40,25 +41,24 @@ func TestDryRunPredictsRejection(t *testing.T) {
 }
 
 func TestRollbackNeedsConsentToLoseMetadata(t *testing.T) {
+	copied := migrating.LogName(driver.Migration)
 	for _, c := range []struct {
-		log   driver.LogState
-		items []string
-		want  string
+		status            migrating.Progress
+		description, want string
 	}{
-		{driver.Migration, []string{}, "<nil>"},
-		{driver.Migration, []string{"/kafka-acl/Topic/team/app"}, "would lose metadata"},
-		{driver.Migration, nil, "does not report"},
-		{driver.PreMigration, nil, "<nil>"},
+		{migrating.Progress{Log: copied, OnlyInLog: []string{}}, "Rollback freezes", "<nil>"},
+		{migrating.Progress{Log: copied, OnlyInLog: []string{"team/app"}}, "team/app", "would lose metadata"},
+		{migrating.Progress{Log: copied}, "does not report", "<nil>"},
+		{migrating.Progress{Log: copied, Reason: "claimed", Offset: 9}, "claimed", "dual write has stopped"},
+		{migrating.Progress{Log: copied, Offset: 9, Written: kafka.NoOffset}, "Rollback freezes", "has not reached offset 9"},
+		{migrating.Progress{Log: migrating.LogName(driver.PreMigration), Offset: 9}, "Rollback freezes", "<nil>"},
 	} {
-		p := &migrating.Progress{Log: migrating.LogName(c.log), OnlyInLog: c.items}
-		if got := fmt.Sprint(checkRollbackLosses(p, nil)); !strings.Contains(got, c.want) {
-			t.Errorf("%+v: got %s", c, got)
+		p, err := awaitDualWrite(t.Context(), admin.Access{}, &c.status) // The timeout is 0, so it sends no request.
+		if err == nil {
+			err = checkRollbackLosses(p)
 		}
-		if err := checkRollbackLosses(p, []string{"only-in-log"}); err != nil {
-			t.Errorf("%+v, with --allow: %v", c, err)
-		}
-		if text := describeRollback(p); len(c.items) > 0 && !strings.Contains(text, c.items[0]) {
-			t.Errorf("the description omits the loss: %s", text)
+		if text := describeRollback(&c.status); !strings.Contains(fmt.Sprint(err), c.want) || !strings.Contains(text, c.description) {
+			t.Errorf("%+v: got %v after %q", c, err, text)
 		}
 	}
 }

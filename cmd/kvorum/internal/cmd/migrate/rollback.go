@@ -1,14 +1,19 @@
 package migrate
 
 import (
+	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/clock"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
 	"kvorum/protocol"
@@ -18,15 +23,22 @@ const rollbackLong = "Roll back a migration that has not been finalized. All bro
 	"The controllers freeze the metadata, write the remaining changes to ZooKeeper, and delete the\n" +
 	"/controller and /migration znodes. A broker in ZooKeeper mode then becomes the controller.\n\n" +
 	"If the metadata log has metadata that ZooKeeper cannot store, the command lists it and exits with\n" +
-	"status 2. Pass --allow only-in-log to roll back and lose that metadata.\n\n" +
+	"status 2. It also does so if dual write has stopped or stalled. --allow only-in-log accepts the loss.\n\n" +
 	"If the controllers cannot form a quorum, stop them all, list the changes that ZooKeeper lacks with\n" +
 	"`kvorum migrate verify --metadata`, and delete /migration and then /controller in ZooKeeper."
 
 func rollbackCommand() *cobra.Command {
 	var allow []string
 	cmd := migrateAlter("rollback", "Roll back a migration and return control to ZooKeeper", rollbackLong, protocol.RollBackMigration, describeRollback,
-		func(_ *cobra.Command, p *migrating.Progress, _ connect.Routes, _ bool) error {
-			return checkRollbackLosses(p, allow)
+		func(cmd *cobra.Command, p *migrating.Progress, w connect.Routes, _ bool) error {
+			if slices.Contains(allow, "only-in-log") {
+				return nil
+			}
+			p, err := awaitDualWrite(cmd.Context(), w.Controllers, p)
+			if err != nil {
+				return err
+			}
+			return checkRollbackLosses(p)
 		})
 	cmd.Flags().StringSliceVar(&allow, "allow", nil, "only-in-log: roll back even if that loses metadata")
 	cli.AddYes(cmd, nil)
@@ -44,10 +56,12 @@ func describeRollback(p *migrating.Progress) string {
 	case p.Reason != "":
 		lines = []string{"The migration has stopped: " + p.Reason + ".",
 			"Rollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that controller first. If a broker is already the controller, " +
-				"ZooKeeper is left as it is, and later changes made by these controllers are lost: kvorum migrate verify lists them."}
+				"ZooKeeper is left as it is, and later changes made by these controllers are lost."}
 	}
 	if len(p.OnlyInLog) > 0 {
 		lines = append(lines, "A rollback loses this metadata:")
+	} else if p.OnlyInLog == nil && canLoseMetadata(p) {
+		lines = append(lines, "Warning: the controller's release does not report the metadata that a rollback loses. Run kvorum migrate verify first.")
 	}
 	for _, item := range p.OnlyInLog {
 		lines = append(lines, "  "+item)
@@ -55,12 +69,37 @@ func describeRollback(p *migrating.Progress) string {
 	return string(output.JoinLines(lines))
 }
 
-// checkRollbackLosses returns an error if a rollback can lose metadata without the operator's consent.
-func checkRollbackLosses(p *migrating.Progress, allow []string) error {
+// awaitDualWrite returns the first status in which dual write has attempted every change that p includes, or has ended. Until then, a controller does not
+// know which znodes ZooKeeper rejects.
+func awaitDualWrite(ctx context.Context, controllers admin.Access, p *migrating.Progress) (*migrating.Progress, error) {
+	ctx, cancel := context.WithTimeout(ctx, min(controllers.Timeout, maxDualWriteWait))
+	defer cancel()
+	for offset := p.Offset; canLoseMetadata(p) && p.Reason == "" && p.Written < offset; {
+		if !clock.Sleep(ctx, 200*time.Millisecond) {
+			return nil, exit.UnhealthyError(fmt.Sprintf("cannot check what a rollback would lose, because dual write has not reached offset %d in state %s: "+
+				"retry, or pass --allow only-in-log", offset, p.State))
+		}
+		if latest, _, err := controllers.MigrationProgress(ctx); err == nil { // Requests fail during an election.
+			p = latest
+		}
+	}
+	return p, nil
+}
+
+// maxDualWriteWait allows for an election and the reconciliation of a large cluster.
+const maxDualWriteWait = 30 * time.Second
+
+// canLoseMetadata reports whether the log has accepted changes, and no rollback has started yet.
+func canLoseMetadata(p *migrating.Progress) bool {
+	return p.Log == migrating.LogName(driver.Migration) && p.State != driver.RollingBack.String()
+}
+
+// checkRollbackLosses returns an error if a rollback needs the operator's consent.
+func checkRollbackLosses(p *migrating.Progress) error {
 	switch {
-	case slices.Contains(allow, "only-in-log") || p.Log != migrating.LogName(driver.Migration):
-	case p.OnlyInLog == nil:
-		return exit.UnhealthyError("the controller's release does not report what a rollback would lose: check with kvorum migrate verify, and then pass " +
+	case !canLoseMetadata(p):
+	case p.Reason != "":
+		return exit.UnhealthyError("dual write has stopped, so a rollback can lose later changes: list them with kvorum migrate verify, and then pass " +
 			"--allow only-in-log")
 	case len(p.OnlyInLog) > 0:
 		return exit.UnhealthyError("a rollback would lose metadata that exists only in the metadata log: resolve the items that kvorum migrate status lists, " +
