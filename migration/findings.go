@@ -102,8 +102,8 @@ func checkSizes(f *Facts) []Finding {
 	}
 	return []Finding{{"znode-size", Note,
 		fmt.Sprintf("%s ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", plural.Phrase(len(f.Large), "znode exceeds", "znodes exceed"), FormatList(f.Large)),
-		"use the same jute.maxbuffer on every ZooKeeper server until the migration is finalized; if a server rejects a write, that znode keeps its old value until " +
-			"you raise the limit and restart the active controller"}}
+		"use the same jute.maxbuffer on every ZooKeeper server until the migration is finalized; if a server rejects a write, that znode keeps its old value " +
+			"until you raise the limit and restart the active controller"}}
 }
 
 // checkConversion reports znodes that were parsed but cannot be converted to metadata records.

@@ -25,16 +25,20 @@ func (c *controllerRole) migrationHandlers() map[protocol.Key]quorum.OwnHandler 
 			if r != nil {
 				return describeMigration(progressOf(c.meta.NodeID, r), req)
 			}
-			if s := c.ctl.State(); s.Image.ZkMigrationState() == int8(driver.PostMigration) {
+			if s := c.ctl.State(); finalized(s) {
 				return describeMigration(c.completedProgress(s), req)
 			}
 			return protocol.Failure(req, errNoMigration)
 		},
 		protocol.KeyAlterMigration: func(ctx context.Context, req *protocol.Request) kmsg.Response {
+			alter := req.Body.(*protocol.AlterMigrationRequest)
+			if r == nil && alter.Action == protocol.FinalizeMigration && finalized(c.ctl.State()) {
+				return req.Response()
+			}
 			if r == nil {
 				return protocol.Failure(req, errNoMigration)
 			}
-			if err := alterMigration(ctx, r, req.Body.(*protocol.AlterMigrationRequest)); err != nil {
+			if err := alterMigration(ctx, r, alter); err != nil {
 				return protocol.Failure(req, err)
 			}
 			return req.Response()
@@ -76,6 +80,8 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 	}
 	return p
 }
+
+func finalized(s *core.State) bool { return s.Image.ZkMigrationState() == int8(driver.PostMigration) }
 
 // completedProgress returns the report for a finalized migration whose configs the operator has removed, which is the last step of the procedure.
 func (c *controllerRole) completedProgress(s *core.State) progress.Progress {

@@ -252,6 +252,7 @@ func TestMigrate(t *testing.T) {
 	phase("one broker taken over", start)
 	createTopic(ctx, t, adm, "hybrid")
 	inZooKeeper(ctx, t, z, "hybrid")
+	checkSettingsBeforeFinalization(m, c)
 
 	start = time.Now()
 	last := q.Active(ctx, t)
@@ -290,6 +291,7 @@ func TestMigrate(t *testing.T) {
 func (c commands) checkCompleted() {
 	c.t.Helper()
 	c.status("KRaft mode", inState(driver.KRaft))
+	c.must("finalize", "--execute")
 	if out := c.must("status"); !strings.Contains(out, "the migration is complete") {
 		c.t.Errorf("unexpected status: %s", out)
 	}

@@ -37,7 +37,7 @@ func throughProfiles(ctx context.Context, t *testing.T, c *Cluster, q *cluster.Q
 		{"migrate verify" + withSecret, "was not compared, which requires a delegation token", true},
 		{"migrate verify --allow setting-withheld" + withSecret, "znodes compared", false},
 		{"migrate rollback --profile test" + brokers, "No changes made", false},
-		{"migrate finalize --execute", "are in ZooKeeper mode", true},
+		{"migrate finalize --execute", "in KRaft mode first", true},
 		{"profile create unrelated --controllers " + unrelated.ControllerListener + " -b " + unrelated.Bootstrap, "unrelated", false},
 		{"migrate rollback --profile unrelated" + brokers, "it belongs to cluster", true},
 	} {

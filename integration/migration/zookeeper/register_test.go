@@ -82,7 +82,7 @@ func checkStatusOutput(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	if out, err := migrate("finalize"); err != nil || !strings.Contains(out, "No changes made") {
 		t.Errorf("finalize dry run: %v: %s", err, out)
 	}
-	if out, err := migrate("finalize", "--dry-run"); err == nil || !strings.Contains(out, "finalize would be rejected: brokers 1,2,3") {
+	if out, err := migrate("finalize", "--dry-run"); err == nil || !strings.Contains(out, "finalize would be rejected: restart brokers 1,2,3") {
 		t.Errorf("finalize --dry-run with brokers in ZooKeeper mode: %v: %s", err, out)
 	}
 	for _, verb := range []string{"finalize", "rollback"} {
@@ -92,7 +92,7 @@ func checkStatusOutput(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	if out, err := migrate("resume", "--dry-run", "-o", "json"); err != nil || !strings.Contains(out, `"dry_run": true`) {
 		t.Errorf("resume --dry-run -o json: %v: %s", err, out)
 	}
-	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "brokers 1,2,3 are in ZooKeeper mode") {
+	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "restart brokers 1,2,3 in KRaft mode first") {
 		t.Errorf("finalize with brokers in ZooKeeper mode: %v: %s", err, out)
 	}
 }
