@@ -3,6 +3,7 @@ package mirror
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -78,6 +79,12 @@ func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 	for _, p := range wanted.Problems {
 		if p.Severity == znode.Blocking {
 			c.found[p.Path] = Difference{Path: p.Path, Kind: Unchecked, Image: p.Err.Error()}
+		}
+	}
+	for _, p := range znode.Decode(tree).Problems {
+		if errors.Is(p, znode.ErrEntityName) { // Even an empty znode can replace the values of the canonical znode.
+			c.found[p.Path] = Difference{Path: p.Path, Kind: Extra, ZooKeeper: "another spelling of a user or client name: delete this znode"}
+			c.theirs[p.Path] = p.Error()
 		}
 	}
 	out := Comparison{Offset: im.At().Offset, Epoch: im.At().Epoch, Items: len(c.ours), ZooKeeperHash: hash(c.theirs),

@@ -141,3 +141,12 @@ func TestPasswordWithoutTheSecretIsADifference(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyZNodeThatHidesAUserIsADifference(t *testing.T) {
+	im := sample(t)
+	tree := mirrored(t, im)
+	tree.Add("/config/users/a+user", znode.Node{Data: znode.EncodeConfig(nil)})
+	if got := Compare(tree, im, secret); len(got.Differences) != 1 || got.Differences[0].Kind != Extra {
+		t.Errorf("%+v", got)
+	}
+}
