@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -23,10 +24,11 @@ func startCommand() *cobra.Command {
 			"in --allow fails. It returns when the metadata has been copied from ZooKeeper and dual write has\n"+
 			"started. To go back from there, use `kvorum migrate rollback`.",
 		protocol.StartMigration, describeStart, func(cmd *cobra.Command, p *migrating.Progress, w connect.Routes, _ bool) (err error) {
-			if !notStarted(p) {
+			copied := p.Log == migrating.LogName(driver.Migration) || p.Log == migrating.LogName(driver.PostMigration)
+			if !notStarted(p) && (p.Active || copied) { // During an election, the state does not show whether the migration has started.
 				return nil
 			}
-			f.ControllerAccess = &w.Controllers
+			f.ControllerAccess, f.Bootstrap = &w.Controllers, cmp.Or(f.Bootstrap, w.Bootstrap)
 			if f.Security, err = w.BrokerSecurity(); err != nil {
 				return err
 			}
