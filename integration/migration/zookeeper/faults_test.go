@@ -219,7 +219,8 @@ func (f *faults) brokerTakesTheClaim() {
 	p := f.status("the migration to stop", inState(driver.Stopped))
 	f.t.Logf("after a broker claimed /controller: %s", p.Reason)
 	f.mustFail("another controller has claimed ZooKeeper", "status")
-	f.must("rollback", "--execute")
+	f.mustFail("dual write has stopped", "rollback", "--execute")
+	f.must("rollback", "--execute", "--allow", "only-in-log")
 	checkRolledBack(f.ctx, f.t, f.z)
 	for _, n := range f.q.Controllers {
 		n.Stop(f.t)
