@@ -467,10 +467,10 @@ func (b *rollbackRun) kraftMode() {
 func (b *rollbackRun) finalize() {
 	b.t.Helper()
 	backup := filepath.Join(b.t.TempDir(), "kept.jsonl")
-	if out := b.must("finalize", "--allow", "setting-withheld", "--dry-run", "--export", backup, "-o", "json"); !strings.Contains(out, `"dry_run": true`) {
+	if out := b.must("finalize", "--dry-run", "--export", backup, "-o", "json"); !strings.Contains(out, `"dry_run": true`) {
 		b.t.Errorf("unexpected output of the dry run: %s", out)
 	}
-	out := b.must("finalize", "--allow", "setting-withheld", "--execute", "--export", backup) // fails if the dry run has created the backup
+	out := b.must("finalize", "--execute", "--export", backup) // fails if the dry run has created the backup
 	b.t.Logf("finalize: %s", out)
 	if info, err := os.Stat(backup); err != nil || info.Size() < 10_000 || !strings.Contains(out, backup) {
 		b.t.Errorf("unexpected ZooKeeper backup: %v, %v", info, err)
