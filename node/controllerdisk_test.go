@@ -7,6 +7,7 @@ import (
 
 	"kvorum/internal/diskspace"
 	"kvorum/protocol"
+	"kvorum/quorum/controller"
 )
 
 // TestControllerDescribesLogDirs checks the reported disk usage, including that running out of inodes is reported as no usable space.
@@ -26,7 +27,7 @@ func TestControllerDescribesLogDirs(t *testing.T) {
 		{diskspace.Status{Directory: "/d", Free: 10, Total: 100, NeedFiles: 7}, 0},
 	} {
 		handle := logDirsHandler(func() diskspace.Status { return c.status })
-		got := handle(t.Context(), decoded).(*kmsg.DescribeLogDirsResponse)
+		got := handle(t.Context(), controller.Caller{}, decoded).(*kmsg.DescribeLogDirsResponse)
 		if len(got.Dirs) != 1 || got.Dirs[0].Dir != "/d" || got.Dirs[0].TotalBytes != 100 || got.Dirs[0].UsableBytes != c.usable ||
 			got.Version != 5 {
 			t.Errorf("%+v: got response %+v", c.status, got)

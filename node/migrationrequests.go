@@ -14,6 +14,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum"
+	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
 )
 
@@ -21,16 +22,16 @@ import (
 func (c *controllerRole) migrationHandlers() map[protocol.Key]quorum.OwnHandler {
 	r := c.migration
 	return map[protocol.Key]quorum.OwnHandler{
-		protocol.KeyDescribeMigration: func(_ context.Context, req *protocol.Request) kmsg.Response {
+		protocol.KeyDescribeMigration: func(_ context.Context, caller controller.Caller, req *protocol.Request) kmsg.Response {
 			if r != nil {
-				return describeMigration(progressOf(c.meta.NodeID, r), req)
+				return describeMigration(disclosedTo(caller, progressOf(c.meta.NodeID, r)), req)
 			}
 			if s := c.ctl.State(); finalized(s) {
 				return describeMigration(c.completedProgress(s), req)
 			}
 			return protocol.Failure(req, errNoMigration)
 		},
-		protocol.KeyAlterMigration: func(ctx context.Context, req *protocol.Request) kmsg.Response {
+		protocol.KeyAlterMigration: func(ctx context.Context, _ controller.Caller, req *protocol.Request) kmsg.Response {
 			alter := req.Body.(*protocol.AlterMigrationRequest)
 			if r == nil && alter.Action == protocol.FinalizeMigration && finalized(c.ctl.State()) {
 				return req.Response()
@@ -57,6 +58,14 @@ func describeMigration(p progress.Progress, req *protocol.Request) kmsg.Response
 	resp := req.Response().(*protocol.DescribeMigrationResponse)
 	resp.Progress = text
 	return resp
+}
+
+// disclosedTo withholds the names of topics, groups and users in OnlyInLog, unless the caller is authorized to roll back.
+func disclosedTo(caller controller.Caller, p progress.Progress) progress.Progress {
+	if len(p.OnlyInLog) > 0 && !caller.MayAlterCluster() {
+		p.OnlyInLog = []string{"items that are listed only for principals with ALTER on the cluster"}
+	}
+	return p
 }
 
 // progressOf converts a runner's status to the progress report for operators.

@@ -11,6 +11,7 @@ import (
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/quorum/controller"
 	"kvorum/quorum/raft"
 )
 
@@ -68,7 +69,7 @@ func (c *controllerRole) divergedProblems() (all []problem.Problem) {
 }
 
 // describeProblems handles DescribeProblems on a controller.
-func (c *controllerRole) describeProblems(_ context.Context, r *protocol.Request) kmsg.Response {
+func (c *controllerRole) describeProblems(_ context.Context, _ controller.Caller, r *protocol.Request) kmsg.Response {
 	q, err := protocol.ReadProblemsQuery(r)
 	if err == nil && q.ActiveController && !c.ctl.State().Active {
 		err = errcode.NotController.Err()

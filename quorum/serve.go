@@ -44,7 +44,7 @@ func (c *Controller) caller(from origin) controller.Caller {
 }
 
 // OwnHandler handles one of the requests in Config.Own. The caller has already been authorized according to the API table.
-type OwnHandler func(context.Context, *protocol.Request) kmsg.Response
+type OwnHandler func(context.Context, controller.Caller, *protocol.Request) kmsg.Response
 
 // Handlers returns the handlers for all APIs that a controller serves (ControllerApis).
 func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
@@ -100,7 +100,7 @@ func (c *Controller) serve(respond func(context.Context, origin, *protocol.Reque
 // handleRequest handles an authorized request.
 func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 	if own, ok := c.cfg.Own[r.Key]; ok {
-		return own(ctx, r)
+		return own(ctx, c.caller(from), r)
 	}
 	if r.Key == protocol.KeyDescribeGuardrails {
 		return c.describeGuardrails(ctx, from, r)

@@ -37,3 +37,6 @@ func (c Caller) authorizeCluster(operation int8) *errcode.Error {
 	}
 	return codeOnlyError(errcode.ClusterAuthorizationFailed)
 }
+
+// MayAlterCluster reports whether the caller has ALTER on the cluster, with which it could grant itself any permission.
+func (c Caller) MayAlterCluster() bool { return c.authorizeCluster(opAlter) == nil }

@@ -150,7 +150,7 @@ func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 func checkRestoredResets(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	switch {
 	case !slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }):
-	case !in.Caller.authorized(opAlter, resourceCluster, kafka.ClusterResource):
+	case !in.Caller.MayAlterCluster():
 		return errcode.New(errcode.ClusterAuthorizationFailed, "Adopting a former mirror topic requires ALTER on the cluster.")
 	case !supportsResets(in):
 		return errcode.New(errcode.InvalidRequest, "Adopting a former mirror topic requires that all voters and brokers have registered with a kvorum "+
