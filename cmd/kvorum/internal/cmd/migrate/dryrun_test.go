@@ -46,12 +46,13 @@ func TestRollbackNeedsConsentToLoseMetadata(t *testing.T) {
 		status            migrating.Progress
 		description, want string
 	}{
-		{migrating.Progress{Log: copied, OnlyInLog: []string{}}, "Rollback freezes", "<nil>"},
-		{migrating.Progress{Log: copied, OnlyInLog: []string{"team/app"}}, "team/app", "would lose metadata"},
-		{migrating.Progress{Log: copied}, "does not report", "<nil>"},
-		{migrating.Progress{Log: copied, Reason: "claimed", Offset: 9}, "claimed", "dual write has stopped"},
-		{migrating.Progress{Log: copied, Offset: 9, Written: kafka.NoOffset}, "Rollback freezes", "has not reached offset 9"},
-		{migrating.Progress{Log: migrating.LogName(driver.PreMigration), Offset: 9}, "Rollback freezes", "<nil>"},
+		{migrating.Progress{Active: true, Log: copied, OnlyInLog: []string{}}, "Rollback freezes", "<nil>"},
+		{migrating.Progress{Active: true, Log: copied, OnlyInLog: []string{"team/app"}}, "team/app", "would lose metadata"},
+		{migrating.Progress{Active: true, Log: copied}, "does not report", "<nil>"},
+		{migrating.Progress{Active: true, Log: copied, Reason: "claimed", Offset: 9}, "claimed", "dual write has stopped"},
+		{migrating.Progress{Active: true, Log: copied, Offset: 9, Written: kafka.NoOffset}, "Rollback freezes", "dual write is behind"},
+		{migrating.Progress{Log: migrating.LogName(driver.PreMigration)}, "Rollback freezes", "no controller is active"},
+		{migrating.Progress{Active: true, Log: migrating.LogName(driver.PreMigration), Offset: 9}, "Rollback freezes", "<nil>"},
 	} {
 		p, err := awaitDualWrite(t.Context(), admin.Access{}, &c.status) // The timeout is 0, so it sends no request.
 		if err == nil {

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
 	"kvorum/protocol"
@@ -69,15 +69,21 @@ func describeRollback(p *migrating.Progress) string {
 	return string(output.JoinLines(lines))
 }
 
-// awaitDualWrite returns the first status in which dual write has attempted every change that p includes, or has ended. Until then, a controller does not
-// know which znodes ZooKeeper rejects.
+// awaitDualWrite returns the active controller's status once dual write has attempted every change up to now, or has ended. Until then, that controller
+// does not know which znodes ZooKeeper rejects. A standby may not even have applied the copy.
 func awaitDualWrite(ctx context.Context, controllers admin.Access, p *migrating.Progress) (*migrating.Progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(controllers.Timeout, maxDualWriteWait))
 	defer cancel()
-	for offset := p.Offset; canLoseMetadata(p) && p.Reason == "" && p.Written < offset; {
+	for offset := kafka.NoOffset; !p.Over(); {
+		if p.Active && offset == kafka.NoOffset {
+			offset = p.Offset
+		}
+		if p.Active && (!canLoseMetadata(p) || p.Reason != "" || p.Written >= offset) {
+			break
+		}
 		if !clock.Sleep(ctx, 200*time.Millisecond) {
-			return nil, exit.UnhealthyError(fmt.Sprintf("cannot check what a rollback would lose, because dual write has not reached offset %d in state %s: "+
-				"retry, or pass --allow only-in-log", offset, p.State))
+			return nil, exit.UnhealthyError("cannot check what a rollback would lose, because no controller is active or dual write is behind (state " +
+				p.State + "): retry, or pass --allow only-in-log")
 		}
 		if latest, _, err := controllers.MigrationProgress(ctx); err == nil { // Requests fail during an election.
 			p = latest
@@ -100,7 +106,7 @@ func checkRollbackLosses(p *migrating.Progress) error {
 	case !canLoseMetadata(p):
 	case p.Reason != "":
 		return exit.UnhealthyError("dual write has stopped, so a rollback can lose later changes: list them with kvorum migrate verify, and then pass " +
-			"--allow only-in-log")
+			"--allow only-in-log. To repeat an interrupted rollback, only pass the flag")
 	case len(p.OnlyInLog) > 0:
 		return exit.UnhealthyError("a rollback would lose metadata that exists only in the metadata log: resolve the items that kvorum migrate status lists, " +
 			"or pass --allow only-in-log")
