@@ -17,4 +17,6 @@ func AppendEmpty(dst []byte, base, end kafka.Offset, epoch kafka.LeaderEpoch) []
 
 // Placeholder reports whether v is an empty batch that kvorum has created: a producer barrier, a filler or a skipped range. A batch that compaction has
 // emptied retains its timestamp. Placeholder reads only the header.
-func (v View) Placeholder() bool { return v.Count() == 0 && v.ProducerID() < 0 && v.MaxTimestamp() == -1 }
+func (v View) Placeholder() bool {
+	return v.Count() == 0 && v.ProducerID() < 0 && v.MaxTimestamp() == -1
+}

@@ -94,6 +94,9 @@ func (s *State) update(id kafka.ProducerID) *update {
 	if p.barrier {
 		u.count = 0
 	}
+	if u.count == 0 && u.TransactionFirst != kafka.NoOffset { // The transaction was open at a reset, and may continue.
+		u.unknown = true
+	}
 	if p.index == nil {
 		p.index = make(map[kafka.ProducerID]int)
 	}

@@ -53,6 +53,15 @@ func TestBarrierForgetsProducersWithoutOpenTransaction(t *testing.T) {
 		if open := s.Open(); !slices.Equal(ids, []kafka.ProducerID{2, 3, 4, 6}) || s.idle != 2 || len(open) != 2 || open[0].ID != 4 {
 			t.Errorf("appends of %d batches: producers %v, of which %d are idle and %+v are open", size, ids, s.idle, open)
 		}
+		for sequence := range int32(2) {
+			b := batch.NewBuilder(batch.None.Default())
+			b.SetProducer(4, 0, sequence, true)
+			b.Add(1, nil, nil)
+			s.Begin(Client)
+			if _, duplicate, err := s.Add(b.AppendTo(nil, s.End(), 0), 0); duplicate || err != nil {
+				t.Errorf("appends of %d batches: sequence number %d in the open transaction: duplicate %t, error %v", size, sequence, duplicate, err)
+			}
+		}
 	}
 }
 
