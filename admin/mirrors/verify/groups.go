@@ -112,7 +112,7 @@ func (c *Coverage) compareGroup(ctx context.Context, to, from *conn.Cluster, g k
 		return err
 	}
 	if sourceErr != nil && (len(here) > 0 || !errors.Is(sourceErr, kerr.GroupAuthorizationFailed)) { // The source also denies the names of unrelated groups.
-		return fmt.Errorf("the source: %w", sourceErr)
+		return fmt.Errorf("the source: %w; if the group exists only in this cluster, exclude it from the mirror", sourceErr)
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(there), kafka.TopicPartition.Compare) {
 		if offset, exists := here[tp]; !exists || offset < min(there[tp], stops[tp]) {
