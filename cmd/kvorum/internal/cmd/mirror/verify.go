@@ -53,6 +53,9 @@ func verifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(topics) == 0 {
 					return fmt.Errorf("mirror %s has no topics to compare: run `kvorum mirror status %[1]s`", m.Name)
 				}
+				if m.Reversing() {
+					warnf(cmd, "the reversal into mirror %s is unfinished: repeat `kvorum mirror reverse` to resolve any differences", m.Name)
+				}
 				from, err := source.connect(ctx, cmd, flags, m)
 				if err != nil {
 					return err
@@ -107,8 +110,8 @@ func (v *verified) verdict() error {
 			"`kvorum mirror resume %[1]s --recopy --topics TOPIC --partitions IDS` copies partitions again", v.Mirror, output.Count(int(v.Different), "offset")))
 	case lost >= 0:
 		p := v.Partitions[lost]
-		return exit.UnhealthyError(fmt.Sprintf("the source has records that mirror %s no longer copies, such as in %s from offset %d", v.Mirror,
-			output.PartitionName(p.Topic, int32(p.Partition)), p.EndOffset))
+		return exit.UnhealthyError(fmt.Sprintf("the source has records that mirror %s no longer copies, such as in %s from offset %d; after a reversal, "+
+			"verify the other cluster's mirror instead", v.Mirror, output.PartitionName(p.Topic, int32(p.Partition)), p.EndOffset))
 	case len(v.MissingTopics) > 0:
 		return exit.UnhealthyError(fmt.Sprintf("mirror %s lacks source topics that its pattern selects: %s; `kvorum mirror status %[1]s` shows why",
 			v.Mirror, output.AbbreviateList(v.MissingTopics)))
