@@ -31,14 +31,21 @@ const votersPlaceholder = "ID@HOST:PORT,ID@HOST:PORT,ID@HOST:PORT"
 
 // steps returns the steps that the operator must perform, with the changes for each broker.
 func steps(f *Facts, p *Plan) []Step {
+	preparation := Step{Title: "Prepare every broker for the migration", Why: "this does not change the brokers' behavior", Nodes: prepare(f)}
+	if len(preparation.Nodes) == 0 {
+		preparation.Why = "no changes are needed"
+	}
 	return []Step{
-		{Title: "Prepare every broker for the migration", Why: "this does not change the brokers' behavior", Nodes: prepare(f)},
+		preparation,
 		controllersStep(f, p),
 		{Title: "Restart every broker in migration mode, one at a time",
 			Why: "each broker keeps using ZooKeeper and also registers with the controllers; kvorum migrate start then compares the configs again, and the " +
 				"controllers copy the metadata from ZooKeeper and take over",
-			Nodes:    convertAll(f, brokerconfig.Migration),
-			Commands: []string{"kvorum migrate start --execute --bootstrap-controller HOST:PORT,...   (after the last broker, with the other flags of this plan)"}},
+			Nodes: convertAll(f, brokerconfig.Migration),
+			Commands: []string{
+				"kvorum migrate start --execute --bootstrap-controller HOST:PORT,...   (after the last broker, with the other flags of this plan)",
+				"kvorum migrate verify --zookeeper " + f.Connect + " --bootstrap-controller HOST:PORT,...",
+			}},
 		{Title: "Restart every broker in KRaft mode, one at a time, with the same log directories",
 			Why:   "dual write continues, so rollback is still possible; kvorum migrate broker-config FILE --to apache-kraft generates the config file",
 			Nodes: convertAll(f, brokerconfig.ApacheKRaft)},

@@ -107,7 +107,8 @@ func (p *Progress) Next() string {
 	case driver.RollingBack.String():
 		return "controllers: returning control of ZooKeeper to the brokers"
 	case driver.RolledBack.String():
-		return "operator: stop the controllers, restart the brokers without zookeeper.metadata.migration.enable, and reformat the controllers before the next attempt"
+		return "operator: stop the controllers, restart the brokers with their config files from before migration mode, and empty and reformat the " +
+			"controllers' directories before the next attempt"
 	case driver.Stopped.String():
 		return "operator: fix the reported problem, then run kvorum migrate resume"
 	}

@@ -38,7 +38,15 @@ func checkAction(action protocol.MigrationAction, p *migrating.Progress) error {
 	case action == protocol.RollBackMigration && p.State == driver.Stopped.String() && p.Log != migrating.LogName(driver.Migration):
 		return fmt.Errorf("rollback would be rejected: the migration stopped before dual write: %s", p.Reason)
 	case action == protocol.RollBackMigration && p.State != driver.RolledBack.String() && len(p.KRaftMode) > 0:
-		return fmt.Errorf("rollback would be rejected: restart %s in ZooKeeper mode first", migrating.Nodes("broker", p.KRaftMode))
+		return fmt.Errorf("rollback would be rejected: restart %s in migration mode first", migrating.Nodes("broker", p.KRaftMode))
 	}
 	return nil
+}
+
+// previewConclusion returns the last line of a command that ran without --execute.
+func previewConclusion(action protocol.MigrationAction, p *migrating.Progress) string {
+	if err := checkAction(action, p); err != nil {
+		return fmt.Sprintf("No changes made. With --execute, %v.", err)
+	}
+	return "No changes made. Use --execute to apply."
 }

@@ -30,12 +30,15 @@ func TestDryRunPredictsRejection(t *testing.T) {
 		{protocol.FinalizeMigration, in(driver.DualWrite, driver.Migration, nil, one), "<nil>"},
 		{protocol.FinalizeMigration, in(driver.KRaft, driver.PostMigration, nil, one), "<nil>"},
 		{protocol.RollBackMigration, in(driver.Stopped, driver.PreMigration, one, nil), "stopped before dual write"},
-		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, nil, one), "restart broker 1 in ZooKeeper mode"},
+		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, nil, one), "restart broker 1 in migration mode"},
 		{protocol.RollBackMigration, in(driver.DualWrite, driver.Migration, one, nil), "<nil>"},
 		{protocol.RollBackMigration, in(driver.KRaft, driver.PostMigration, nil, one), "the migration is finalized"},
 	} {
 		if got := fmt.Sprint(checkAction(c.action, c.status)); !strings.Contains(got, c.want) {
 			t.Errorf("action %v in %+v: got %s, want %s", c.action, c.status, got, c.want)
+		}
+		if got := previewConclusion(c.action, c.status); strings.Contains(got, "Use --execute") != (c.want == "<nil>") {
+			t.Errorf("action %v in %+v: the preview ends with %q", c.action, c.status, got)
 		}
 	}
 }

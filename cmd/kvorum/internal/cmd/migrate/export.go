@@ -60,7 +60,7 @@ func (f *migrateFlags) export(cmd *cobra.Command, file string, locate bool) (*ex
 func printExport(cmd *cobra.Command, e *export.Export) {
 	output.Fprintf(cmd.OutOrStdout(), "Exported %d znodes to %s.\n", e.Nodes, e.File)
 	if e.Offset != e.OffsetAfter {
-		output.Fprintf(cmd.OutOrStdout(), "The controllers wrote to ZooKeeper during the export: changes between offsets %d and %d may be missing.\n",
-			e.Offset, e.OffsetAfter)
+		output.Fprintf(cmd.OutOrStdout(), "The controllers wrote to ZooKeeper during the export: changes between offsets %d and %d may be missing. "+
+			"A restore takes them from the metadata log.\n", e.Offset, e.OffsetAfter)
 	}
 }

@@ -120,7 +120,7 @@ func printKRaftPlan(cmd *cobra.Command, out *output.Printer, p *kraft.Plan) erro
 		plural.Count(c.Topics, "topic"), plural.Count(c.Partitions, "partition"), plural.Count(c.Configs, "config"), plural.Count(c.Passwords, "password"),
 		plural.Count(c.Users, "SCRAM credential"), plural.Count(c.Quotas, "quota"), plural.Count(c.ACLs, "ACL"),
 		plural.Count(c.Tokens, "delegation token"), p.Estimate)
-	printFindings(w, p.Findings)
+	printFindings(cmd, p.Findings)
 	printSteps(w, p.Steps)
 	return nil
 }
@@ -202,7 +202,7 @@ func printKRaftComparison(cmd *cobra.Command, out *output.Printer, c *kraft.Comp
 	if len(c.Differences) == 0 {
 		output.Fprintln(w, "no items are missing or different")
 	}
-	printSettings(w, c.Settings)
+	printSettings(cmd, c.Settings)
 	return nil
 }
 

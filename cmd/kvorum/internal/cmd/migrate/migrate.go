@@ -260,7 +260,7 @@ func printPlan(cmd *cobra.Command, out *output.Printer, p *migration.Plan) error
 		plural.Count(c.BrokerConfigs, "broker config"), plural.Count(c.Passwords, "password"), plural.Count(c.Users, "SCRAM credential"),
 		plural.Count(c.Quotas, "quota"), plural.Count(c.ACLs, "ACL"), plural.Count(c.Tokens, "delegation token"))
 	output.Fprintf(w, "total: %s from %d znodes\n%s\n\n", plural.Count(c.Records, "metadata record"), c.ZNodes, p.Estimate)
-	printFindings(w, p.Findings)
+	printFindings(cmd, p.Findings)
 	printSteps(w, p.Steps)
 	output.Fprintf(w, "\nThe controllers perform their steps automatically. Run kvorum migrate status to see the next step.\n")
 	return nil
@@ -288,12 +288,18 @@ func printSteps(w io.Writer, steps []migration.Step) {
 }
 
 // printFindings prints each finding as a paragraph, because the texts are too long for a table.
-func printFindings(w io.Writer, findings []migration.Finding) {
+func printFindings(cmd *cobra.Command, findings []migration.Finding) {
+	w := cmd.OutOrStdout()
 	if len(findings) == 0 {
 		output.Fprintln(w, "no problems found")
 		return
 	}
+	allowed, _ := cmd.Flags().GetStringSlice("allow") // A command without the flag allows nothing.
 	for _, f := range findings {
+		if f.Severity != migration.Note && slices.Contains(allowed, f.Check) {
+			output.Fprintf(w, "allowed  %s: %s\n", f.Check, f.Text)
+			continue
+		}
 		output.Fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, f.Text)
 		if f.Do != "" {
 			output.Fprintf(w, "         -> %s\n", f.Do)
@@ -334,7 +340,7 @@ func preflightCommand() *cobra.Command {
 					Findings []migration.Finding `json:"findings"`
 				}{len(stops) == 0, stops, p.Findings}, nil)
 			} else {
-				printFindings(cmd.OutOrStdout(), p.Findings)
+				printFindings(cmd, p.Findings)
 			}
 			if err == nil && len(stops) > 0 {
 				err = blockedError(stops)

@@ -119,3 +119,16 @@ func TestPlanWithoutZooKeeper(t *testing.T) {
 		t.Errorf("plan without ZooKeeper: %v", err)
 	}
 }
+
+func TestAllowedFindingsAreNotShownAsBlockers(t *testing.T) {
+	var out strings.Builder
+	cmd := preflightCommand()
+	cmd.SetOut(&out)
+	if err := cmd.ParseFlags([]string{"--allow", "a"}); err != nil {
+		t.Fatal(err)
+	}
+	printFindings(cmd, []migration.Finding{{Check: "a", Severity: migration.Blocker, Text: "x", Do: "fix"}, {Check: "b", Severity: migration.Blocker, Text: "y"}})
+	if want := "allowed  a: x\nblocker  b: y\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}

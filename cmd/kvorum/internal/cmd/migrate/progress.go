@@ -182,7 +182,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			result := output.Result{Name: p.ClusterID, Action: use, DryRun: !mode.execute, Details: p}
 			if !mode.execute {
 				output.Record(cmd, result)
-				output.Fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
+				output.Fprintln(cmd.OutOrStdout(), previewConclusion(action, p))
 				return nil
 			}
 			start := time.Now()

@@ -52,7 +52,7 @@ func describeRollback(p *migrating.Progress) string {
 	case p.State == driver.KRaft.String():
 		lines = []string{"Rollback is rejected after finalization: use kvorum migrate restore."}
 	case len(p.KRaftMode) > 0:
-		lines = []string{"Rollback is rejected while a broker is in KRaft mode: restart " + migrating.Nodes("broker", p.KRaftMode) + " in ZooKeeper mode first."}
+		lines = []string{"Rollback is rejected while a broker is in KRaft mode: restart " + migrating.Nodes("broker", p.KRaftMode) + " in migration mode first."}
 	case p.Reason != "":
 		lines = []string{"The migration has stopped: " + p.Reason + ".",
 			"Rollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that controller first. If a broker is already the controller, " +

@@ -68,18 +68,19 @@ func (f *migrateFlags) checkSettings(cmd *cobra.Command, w connect.Routes, allow
 			findings[i].Severity, findings[i].Do = migration.Note, "check that the config files have exactly the same value"
 		}
 	}
-	printSettings(cmd.OutOrStdout(), findings)
+	printSettings(cmd, findings)
 	return settingsError(findings, allow)
 }
 
 // printSettings prints the result of comparing the controllers' configs.
-func printSettings(w io.Writer, findings []migration.Finding) {
+func printSettings(cmd *cobra.Command, findings []migration.Finding) {
+	w := cmd.OutOrStdout()
 	output.Fprintln(w)
 	if len(findings) == 0 {
 		output.Fprintln(w, "the controllers' configs match")
 		return
 	}
-	printFindings(w, findings)
+	printFindings(cmd, findings)
 }
 
 // settingsError returns the exit status for the config differences that the operator has not accepted.

@@ -77,7 +77,7 @@ func (f *migrateFlags) runPreflight(cmd *cobra.Command, allow []string) error {
 	if err != nil {
 		return err
 	}
-	printFindings(cmd.OutOrStdout(), plan.Findings)
+	printFindings(cmd, plan.Findings)
 	if stops := plan.Stops(false, allow); len(stops) > 0 {
 		return blockedError(stops)
 	}

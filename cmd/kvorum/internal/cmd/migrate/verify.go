@@ -96,6 +96,6 @@ func printComparison(cmd *cobra.Command, out *output.Printer, c *mirror.Comparis
 	for _, text := range c.OnlyInLog {
 		output.Fprintf(w, "\nonly in the log: %s\n", text)
 	}
-	printSettings(w, c.Settings)
+	printSettings(cmd, c.Settings)
 	return nil
 }
