@@ -121,7 +121,7 @@ func (f *faults) verifyReports(path string) {
 	}
 	out, err := exec.CommandContext(f.ctx, cluster.Binary(f.t), "migrate", "verify", "--zookeeper", f.c.Connect,
 		"--password-encoder-secret-file", secret, "--bootstrap-controller", strings.Join(f.q.Addresses, ",")).CombinedOutput()
-	if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 2 || !strings.Contains(string(out), path) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 2 || !strings.Contains(string(out), path) {
 		f.t.Errorf("verify does not report %s: %v: %s", path, err, out)
 	}
 }
