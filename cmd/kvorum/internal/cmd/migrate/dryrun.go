@@ -46,7 +46,7 @@ func checkAction(action protocol.MigrationAction, p *migrating.Progress) error {
 // previewConclusion returns the last line of a command that ran without --execute.
 func previewConclusion(action protocol.MigrationAction, p *migrating.Progress) string {
 	if err := checkAction(action, p); err != nil {
-		return fmt.Sprintf("No changes made. With --execute, %v.", err)
+		return fmt.Sprintf("No changes made. In the current state, %v.", err)
 	}
 	return "No changes made. Use --execute to apply."
 }

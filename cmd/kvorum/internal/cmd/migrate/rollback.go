@@ -34,10 +34,11 @@ func rollbackCommand() *cobra.Command {
 			if slices.Contains(allow, "only-in-log") {
 				return nil
 			}
-			p, err := awaitDualWrite(cmd.Context(), w.Controllers, p)
+			active, err := awaitDualWrite(cmd.Context(), w.Controllers, p)
 			if err != nil {
 				return err
 			}
+			*p = *active // The preview and the JSON result must not describe a standby.
 			return checkRollbackLosses(p)
 		})
 	cmd.Flags().StringSliceVar(&allow, "allow", nil, "only-in-log: roll back even if that loses metadata")
@@ -82,8 +83,11 @@ func awaitDualWrite(ctx context.Context, controllers admin.Access, p *migrating.
 			break
 		}
 		if !clock.Sleep(ctx, 200*time.Millisecond) {
-			return nil, exit.UnhealthyError("cannot check what a rollback would lose, because no controller is active or dual write is behind (state " +
-				p.State + "): retry, or pass --allow only-in-log")
+			cause := "dual write is behind in state " + p.State + ": retry, or pass --allow only-in-log"
+			if !p.Active {
+				cause = "no controller is active at the given addresses: specify all controllers, and check that a majority is running"
+			}
+			return nil, exit.UnhealthyError("cannot check what a rollback would lose, because " + cause)
 		}
 		if latest, _, err := controllers.MigrationProgress(ctx); err == nil { // Requests fail during an election.
 			p = latest
