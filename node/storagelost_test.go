@@ -21,8 +21,12 @@ func TestDeletedMetadataLogIsReportedOverHTTP(t *testing.T) {
 	cfg := combined(t)
 	cfg.MetricsListener = &config.Endpoint{Host: "127.0.0.1"}
 	at, stop := runNode(t, cfg)
-	if err := os.RemoveAll(filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)); err != nil {
-		t.Fatal(err)
+	// The running node can add a file before the directory itself is removed.
+	dir := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)
+	for err := os.RemoveAll(dir); err != nil; err = os.RemoveAll(dir) {
+		if !clock.Sleep(ctx, time.Millisecond) {
+			t.Fatal(err)
+		}
 	}
 	for clock.Sleep(ctx, 20*time.Millisecond) {
 		if _, body := get(ctx, t, at.HTTP, "/health"); strings.Contains(body, ".checkpoint") && strings.Contains(body, `"active":false`) {
