@@ -22,11 +22,12 @@ clusterDomain: cluster.local
 replicationFactor: 3
 
 # Additional server.properties configs for all nodes, such as `num.partitions: 6`. Set secrets with extraEnv instead.
+# Quote text that looks like a number or a boolean, and integers of more than 15 digits.
 config: {}
 
 brokers:
   replicas: 3
-  # The page cache counts as pod memory. Without a limit, it grows until the kubelet evicts the pod.
+  # The page cache counts as pod memory. Without a limit, it grows until the kubelet evicts the pod. GOMEMLIMIT is 75% of the limit.
   resources:
     requests: {cpu: 500m, memory: 2Gi}
     limits: {memory: 2Gi}

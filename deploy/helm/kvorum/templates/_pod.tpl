@@ -2,9 +2,9 @@
 {{- define "kvorum.podMetadata" -}}
 {{- $root := first . -}}
 labels:
-  {{- merge (dict "app.kubernetes.io/component" (index . 1)) (include "kvorum.selector" $root | fromYaml) (index . 3) $root.Values.podLabels | toYaml | nindent 2 }}
+  {{- merge (dict "app.kubernetes.io/component" (index . 1)) (include "kvorum.selector" $root | fromYaml) (index . 3) ($root.Values.podLabels | default dict) | toYaml | nindent 2 }}
 annotations:
-  {{- merge (dict) (index . 2) $root.Values.podAnnotations | toYaml | nindent 2 }}
+  {{- merge (dict) (index . 2) ($root.Values.podAnnotations | default dict) | toYaml | nindent 2 }}
 {{- end }}
 
 {{/* The fields that all pods have. The argument is (list ROOT POOL), where POOL is .Values.brokers or .Values.controllers. */}}
@@ -124,10 +124,11 @@ env:
   - name: CLUSTER_ID
     valueFrom:
       configMapKeyRef: {name: {{ include "kvorum.name" $root }}-identity, key: clusterId}
-  {{- $limit := dig "limits" "memory" "" $resources | toString }}
-  {{- if regexMatch "^[0-9]+[MG]i$" $limit }}
-  # A quarter of the memory limit remains for the page cache.
-  - {name: GOMEMLIMIT, value: {{ div (mul (regexFind "[0-9]+" $limit) (ternary 1024 1 (hasSuffix "Gi" $limit)) 3) 4 }}MiB}
+  {{- $limit := include "kvorum.goMemoryLimit" . }}
+  {{- /* Server-side apply rejects a variable that is defined twice. */}}
+  {{- range $v.extraEnv }}{{ if eq .name "GOMEMLIMIT" }}{{ $limit = "" }}{{ end }}{{ end }}
+  {{- with $limit }}
+  - {name: GOMEMLIMIT, value: {{ . }}}
   {{- end }}
   {{- if and (eq (last .) "broker") $v.tieredStorage.credentialsSecret }}
   {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}

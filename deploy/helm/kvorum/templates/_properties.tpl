@@ -86,8 +86,10 @@ node.id and broker.rack. The result must not depend on brokers.replicas, because
 {{- end }}
 {{- end }}
 
+{{- $types := $root.Files.Get "config-types.yaml" | fromYaml }}
 {{- range $key, $value := $v.config }}
-{{- $_ := set $p $key $value }}
+{{- /* YAML reads an unquoted off as false. */}}
+{{- $_ := set $p $key (ternary "off" $value (and (eq (get $types $key) "text-or-off") (eq (toJson $value) "false"))) }}
 {{- end }}
 {{- range $key, $value := $p }}
 {{- /* toJson prints a large number without an exponent. */}}

@@ -35,6 +35,14 @@
 {{- if eq (include "kvorum.caSecret" .) (include "kvorum.raftCASecret" .) }}
 {{- fail "tls.caSecret and tls.raftCASecret must be different CAs: any certificate from the Raft CA can write metadata" }}
 {{- end }}
+{{- range $v.extraEnv }}
+{{- if and (eq .name "GOMEMLIMIT") .value (not (regexMatch "^(off|[0-9]+(([KMGT]i)?B)?)$|\\$\\(" .value)) }}
+{{- fail (printf "extraEnv sets GOMEMLIMIT=%s, with which a node cannot start: write an integer with the suffix MiB or GiB, as in 1536MiB" .value) }}
+{{- end }}
+{{- end }}
+{{- with include "kvorum.configErrors" . }}
+{{- fail (print "config has invalid values:" .) }}
+{{- end }}
 {{- $managed := list "node\\.id" "broker\\.id" "process\\.roles" "(advertised\\.)?listeners" "listener\\.security\\.protocol\\.map"
   "inter\\.broker\\.listener\\.name" "controller\\.listener\\.names" "controller\\.quorum\\.(voters|bootstrap\\.servers)" "(metadata\\.)?log\\.dirs?"
   "kvorum\\.raft\\.(listener|voters|tls\\..*)" "kvorum\\.metrics\\.(listener|security\\.protocol)" "kvorum\\.remote\\.storage\\.url" "super\\.users"
