@@ -50,15 +50,15 @@ func (c Code) Err() error {
 // Error is a Kafka protocol error, as reported to a client.
 type Error struct {
 	Code    Code
-	Message string // sent to the client verbatim; must not contain secrets
+	Message string // sent to the client; must not contain secrets
 }
 
-// New returns an Error with a custom message. It panics if code is NONE, which is not an error.
+// New returns an Error with a custom message, shortened to MaxMessageBytes. It panics if code is NONE, which is not an error.
 func New(code Code, format string, args ...any) *Error {
 	if code == None {
 		panic(fmt.Sprintf("protocol/errcode: New(NONE, %q)", format))
 	}
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+	return &Error{Code: code, Message: formatMessage(format, args...)}
 }
 
 // Error returns "NAME: message".
@@ -99,6 +99,9 @@ func From(err error) (Code, *string) {
 	}
 	if e.Message == "" || e.Message == e.Code.Message() {
 		return e.Code, nil
+	}
+	if len(e.Message) > MaxMessageBytes { // The error was not created by New.
+		return e.Code, new(shorten(e.Message))
 	}
 	return e.Code, &e.Message
 }

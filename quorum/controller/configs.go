@@ -267,7 +267,7 @@ func wireError(err error) *errcode.Error {
 	if rejected.Kind == config.InvalidRequest {
 		code = errcode.InvalidRequest
 	}
-	return &errcode.Error{Code: code, Message: rejected.Text}
+	return errcode.New(code, "%s", rejected.Text)
 }
 
 // checkResourceExists is the equivalent of QuorumController.ConfigResourceExistenceChecker. The resource name has already been validated.
