@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"kvorum/config/configdef"
+	"kvorum/internal/bounded/regex"
 )
 
 // The valid range of interval.ms (ClientMetricsConfigs).
@@ -89,7 +90,7 @@ func validPattern(s string) bool {
 	if strings.ContainsRune(validBraceUse.ReplaceAllString(s, ""), '{') {
 		return false // Go treats a stray brace as a literal, but Java rejects it
 	}
-	_, err := regexp.Compile(s)
+	_, err := regex.Remote.Parse(s)
 	var bad *syntax.Error
 	if !errors.As(err, &bad) {
 		return err == nil

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"regexp/syntax"
 	"strings"
 	"time"
+
+	"kvorum/internal/bounded/regex"
 )
 
 // ClientSubscription is a parsed client metrics subscription (KIP-714).
@@ -56,12 +57,7 @@ func compileFullMatch(expr string) (*regexp.Regexp, error) {
 	if combinesClasses(expr) {
 		return nil, errors.New("nested character classes and && are not supported")
 	}
-	parsed, err := syntax.Parse(expr, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	// The parsed form has no unterminated \Q, which would quote the closing parenthesis.
-	return regexp.Compile(`\A(?:` + parsed.String() + `)\z`)
+	return regex.Remote.CompileWhole(expr)
 }
 
 // characterClass matches a quoted section, an escape, or a character class. It captures the contents of a class.

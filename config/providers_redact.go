@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"kvorum/config/jaas"
+	"kvorum/internal/bounded/regex"
 )
 
 // A principal that can alter configs can put a placeholder for any secret into any config. Every resolved value is therefore confidential, whatever
@@ -207,7 +208,7 @@ func redact(text string, minLength int, values []string) string {
 			patterns[i] = `\b` + patterns[i] + `\b`
 		}
 	}
-	pattern, err := regexp.Compile("(?i)" + strings.Join(patterns, "|"))
+	pattern, err := regex.Local.Compile("(?i)" + strings.Join(patterns, "|"))
 	if err != nil { // the values are too large for a pattern
 		return hiddenText
 	}

@@ -12,6 +12,7 @@ import (
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
+	"kvorum/internal/bounded/jsondoc"
 )
 
 func showSeek(v *web.Request, g admin.Group) markup.Part {
@@ -37,7 +38,7 @@ func planSeek(v *web.Request) (*web.Plan, error) {
 	var to admin.SeekTo
 	var topics []string
 	if text := v.Posted("offsets"); text != "" {
-		if err := json.Unmarshal([]byte(text), &to.Listed); err != nil || len(to.Listed) == 0 {
+		if err := jsondoc.Decode([]byte(text), &to.Listed); err != nil || len(to.Listed) == 0 {
 			return nil, web.BadRequest(fmt.Errorf("invalid offsets: expected {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err))
 		}
 	} else {

@@ -1,7 +1,6 @@
 package listener
 
 import (
-	"encoding/json"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -176,8 +175,7 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 // addReleasedTopics names the topics whose retention an AlterRetentionHolds request resumes.
 func (l *resourceList) addReleasedTopics(r *protocol.DocumentRequest) {
 	var change protocol.RetentionHoldsChange
-	if protocol.Key(r.Key()) != protocol.KeyAlterRetentionHolds || len(r.Document) > protocol.MaxRetentionHoldsDocument ||
-		json.Unmarshal(r.Document, &change) != nil {
+	if protocol.Key(r.Key()) != protocol.KeyAlterRetentionHolds || r.Decode(&change) != nil {
 		return
 	}
 	for _, t := range change.Release {
@@ -192,13 +190,13 @@ func documentDetail(r *protocol.DocumentRequest) string {
 	case protocol.KeyAlterGuardrails, protocol.KeyAlterBalancer, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords:
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
 	case protocol.KeyAlterMirror, protocol.KeySyncMirror:
-		return mirrorDetail(r.Document)
+		return mirrorDetail(r)
 	}
 	var t struct { // the fields of protocol.RestoredTopic that have a fixed size
 		TopicID kafka.TopicID `json:"topic_id"`
 		Replace kafka.TopicID `json:"replace"`
 	}
-	if protocol.Key(r.Key()) != protocol.KeyRestoreTopic || json.Unmarshal(r.Document, &t) != nil {
+	if protocol.Key(r.Key()) != protocol.KeyRestoreTopic || r.Decode(&t) != nil {
 		return ""
 	}
 	return "restore ID " + t.TopicID.String() + choose(t.Replace.IsZero(), "", "; delete ID "+t.Replace.String())

@@ -3,17 +3,19 @@ package listener
 import (
 	"encoding/json"
 	"strings"
+
+	"kvorum/protocol"
 )
 
 // mirrorDetail describes the document of an AlterMirror or SyncMirror request. It lists only fields that are known to hold no secrets. They are not
 // decoded, so that a request that was denied needs no more memory than its own size.
-func mirrorDetail(document []byte) string {
+func mirrorDetail(r *protocol.DocumentRequest) string {
 	var c struct {
 		Settings, Topics, Sources, Truncate, Paused, Credentials json.RawMessage
 		AcceptGaps                                               json.RawMessage `json:"accept_gaps"`
 		Preflight                                                struct{ Settings json.RawMessage }
 	}
-	if json.Unmarshal(document, &c) != nil {
+	if r.Decode(&c) != nil {
 		return ""
 	}
 	var details []string

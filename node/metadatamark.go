@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -56,7 +56,7 @@ func (n *running) readMark(instance uint64) (end kafka.EpochOffset) {
 	for _, dir := range n.markDirs() {
 		path := filepath.Join(dir, markFile)
 		var mark metadataMark
-		text, err := os.ReadFile(path)
+		text, err := readall.File(path)
 		if err == nil {
 			err = nodedir.DecodeJSON(path, text, &mark)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -75,7 +76,7 @@ func ReadMetadataConfirmation(resp *DocumentResponse) (c MetadataConfirmation, e
 		}
 		return c, errcode.New(code, "%s", *resp.ErrorMessage)
 	}
-	if err := json.Unmarshal(resp.Document, &c); err != nil {
+	if err := jsondoc.Decode(resp.Document, &c); err != nil {
 		return c, fmt.Errorf("invalid ConfirmMetadata response: %w", err)
 	}
 	return c, nil

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/problem"
-	"kvorum/protocol/errcode"
 )
 
 // ProblemsQuery is the document of a DescribeProblems request. The response's document is a list of problem.Problem.
@@ -18,8 +17,8 @@ type ProblemsQuery struct {
 
 // ReadProblemsQuery decodes the document of a DescribeProblems request.
 func ReadProblemsQuery(r *Request) (q ProblemsQuery, err error) {
-	if err := json.Unmarshal(r.Body.(*DocumentRequest).Document, &q); err != nil {
-		return q, errcode.New(errcode.InvalidRequest, "invalid DescribeProblems document: %v", err)
+	if err := r.Body.(*DocumentRequest).Decode(&q); err != nil {
+		return q, err
 	}
 	return q, nil
 }

@@ -4,6 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/tagged"
 )
 
@@ -20,6 +22,33 @@ type DocumentRequest struct {
 // NewDocumentRequest returns a DocumentRequest for an API key.
 func NewDocumentRequest(k Key, subject string, document []byte) *DocumentRequest {
 	return &DocumentRequest{key: k, Subject: subject, Document: document}
+}
+
+// documentLimits returns the limits for the document of a request. The default fits 1,000 of the longest topic names, or 4,000 faults.
+func documentLimits(k Key) jsondoc.Limits {
+	switch k {
+	case KeyRestoreTopic, KeyRestoreUser, KeyRecoverQuorum: // These list all partitions of a topic, or all users.
+		limits := jsondoc.Request(DefaultMaxFrame)
+		limits.Elements *= 4
+		return limits
+	case KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeySetAsideRecords, KeyDeletedTopics:
+		return jsondoc.Request(4 << 20)
+	case KeyDescribeRetentionHolds, KeyAlterRetentionHolds: // This fits MaxRetentionHoldTopics of the longest names.
+		return jsondoc.Request(512 << 10)
+	case KeyDescribeClients: // The filters are compared with every connection.
+		return jsondoc.Request(16 << 10)
+	case KeyAlterBalancer: // The change is stored in the metadata log.
+		return jsondoc.Request(8 << 10)
+	}
+	return jsondoc.Request(256 << 10)
+}
+
+// Decode decodes the document within the limits of its API. It ignores unknown fields.
+func (r *DocumentRequest) Decode(into any) *errcode.Error {
+	if err := documentLimits(r.key).Decode(r.Document, into); err != nil {
+		return errcode.New(errcode.InvalidRequest, "invalid %s document: %v", r.key, err)
+	}
+	return nil
 }
 
 // Key implements kmsg.Request.

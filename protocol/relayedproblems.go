@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/problem"
 )
 
@@ -29,7 +30,7 @@ func SetRelayedProblems(req *kmsg.FetchRequest, problems []problem.Problem) {
 // RelayedProblems returns the problems that SetRelayedProblems has added.
 func RelayedProblems(req *kmsg.FetchRequest) (problems []problem.Problem) {
 	document, _ := Tagged(&req.UnknownTags, tagProblems)
-	if len(document) == 0 || len(document) > maxRelayedBytes || json.Unmarshal(document, &problems) != nil {
+	if len(document) == 0 || jsondoc.Request(maxRelayedBytes).Decode(document, &problems) != nil {
 		return nil
 	}
 	return problem.Report(problems)

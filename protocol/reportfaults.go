@@ -14,9 +14,6 @@ const FaultReportIntervalMs = 250
 // earlier releases ignore it.
 const TagDiskStalled = 20004
 
-// maxFaultReportBytes limits the document of a ReportFaults request. It is enough for about 4,000 unreachable brokers.
-const maxFaultReportBytes = 256 << 10
-
 // FaultReport is the document of a ReportFaults request. It lists all faults that a broker currently observes, and replaces the broker's previous report.
 type FaultReport struct {
 	Broker kafka.BrokerID    `json:"broker"`
@@ -63,11 +60,6 @@ func (r FaultReport) Request() *DocumentRequest {
 
 // ReadFaultReport decodes the document of a ReportFaults request.
 func ReadFaultReport(req *DocumentRequest) (r FaultReport, _ *errcode.Error) {
-	if len(req.Document) > maxFaultReportBytes {
-		return r, errcode.New(errcode.InvalidRequest, "the ReportFaults document has %d bytes, but the limit is %d", len(req.Document), maxFaultReportBytes)
-	}
-	if err := json.Unmarshal(req.Document, &r); err != nil {
-		return r, errcode.New(errcode.InvalidRequest, "invalid ReportFaults document: %v", err)
-	}
-	return r, nil
+	err := req.Decode(&r)
+	return r, err
 }

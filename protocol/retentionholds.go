@@ -5,9 +5,6 @@ import "kvorum/internal/kafka"
 // MaxRetentionHoldTopics limits the topics in a DescribeRetentionHolds or AlterRetentionHolds request, and in a response.
 const MaxRetentionHoldTopics = 1000
 
-// MaxRetentionHoldsDocument limits the document of either request, in bytes. It fits MaxRetentionHoldTopics topics with the longest names.
-const MaxRetentionHoldsDocument = 512 << 10
-
 // RetentionHoldsQuery is the document of a DescribeRetentionHolds request.
 type RetentionHoldsQuery struct {
 	// Topics selects topics by name. If it is empty, all held topics are selected.

@@ -18,9 +18,6 @@ import (
 	"kvorum/quorum/loads"
 )
 
-// maxBalancerQueryBytes limits the document of a DescribeBalancer request.
-const maxBalancerQueryBytes = 1 << 10
-
 // runBalancerTasks collects the loads for the balancer's tasks and runs them, until ctx is done.
 func (c *Controller) runBalancerTasks(ctx context.Context) {
 	collector := loads.New(loads.Config{
@@ -41,9 +38,9 @@ func (c *Controller) runBalancerTasks(ctx context.Context) {
 // describeBalancer handles DescribeBalancer. It builds the document from the published view, so a large plan does not delay the loop.
 func (c *Controller) describeBalancer(r *protocol.Request) kmsg.Response {
 	var q api.Query
-	document := r.Body.(*protocol.DocumentRequest).Document
-	if len(document) > maxBalancerQueryBytes || len(document) > 0 && json.Unmarshal(document, &q) != nil || q.PlanMoves < 0 {
-		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid DescribeBalancer document: %.100q", document))
+	req := r.Body.(*protocol.DocumentRequest)
+	if len(req.Document) > 0 && req.Decode(&q) != nil || q.PlanMoves < 0 {
+		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid DescribeBalancer document: %.100q", req.Document))
 	}
 	view := c.State().Balancer
 	if view == nil {

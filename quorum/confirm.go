@@ -3,7 +3,6 @@ package quorum
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -73,8 +72,8 @@ func (r *clockReports) read(now time.Time) (clocks []protocol.NodeClock, fetched
 // confirmMetadata handles ConfirmMetadata. It reads the clocks before the decision, because records that expire during a pause are not covered by it.
 func (c *Controller) confirmMetadata(ctx context.Context, from origin, r *protocol.Request) kmsg.Response {
 	var q protocol.ConfirmationQuery
-	if err := json.Unmarshal(r.Body.(*protocol.DocumentRequest).Document, &q); err != nil {
-		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid ConfirmMetadata document: %v", err))
+	if err := r.Body.(*protocol.DocumentRequest).Decode(&q); err != nil {
+		return protocol.Failure(r, err)
 	}
 	self, now, state := c.cfg.Core.Self, time.Now(), c.State()
 	clocks, fetched := c.clocks.read(now)

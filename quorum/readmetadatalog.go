@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,8 +13,8 @@ import (
 // the forwarding broker looks for the active one.
 func (c *Controller) readMetadataLog(ctx context.Context, r *protocol.Request) kmsg.Response {
 	var q protocol.MetadataLogQuery
-	if err := json.Unmarshal(r.Body.(*protocol.DocumentRequest).Document, &q); err != nil {
-		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid ReadMetadataLog document: %v", err))
+	if err := r.Body.(*protocol.DocumentRequest).Decode(&q); err != nil {
+		return protocol.Failure(r, err)
 	}
 	if !c.State().Active {
 		return protocol.Failure(r, errcode.NotController.Err())

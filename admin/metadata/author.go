@@ -3,12 +3,13 @@ package metadata
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // Author identifies the client that requested a change.
@@ -115,7 +116,7 @@ func parseAuditEvent(line []byte) (e auditEvent, ok bool, err error) {
 		requests = 6003 // OCSF class API Activity
 		reads    = 2    // OCSF activity Read
 	)
-	if err := json.Unmarshal(line, &event); err != nil {
+	if err := jsondoc.Decode(line, &event); err != nil {
 		return e, false, err
 	}
 	if event.Class != requests || event.Activity == reads || event.Outcome == "denied" {

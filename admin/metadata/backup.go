@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvorum/admin/internal/quorum"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -140,7 +141,7 @@ func hashOf(path string) (string, error) {
 
 // ReadBackup reads the backup in dir and verifies its checksum.
 func ReadBackup(dir string) (*Backup, *State, error) {
-	text, err := os.ReadFile(filepath.Join(dir, backupFile))
+	text, err := readall.File(filepath.Join(dir, backupFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("%s has no %s: it is not a backup, or the backup was interrupted", dir, backupFile)
 	}

@@ -1,9 +1,9 @@
 package metadata
 
 import (
-	"encoding/json"
 	"strings"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
@@ -45,13 +45,13 @@ func isMirrorBookkeeping(c *Change, r *record.ConfigRecord) bool {
 	switch mirrorstate.ResourceOf(r) {
 	case mirrorstate.Partitions.Resource():
 		var p mirror.Partition
-		return r.Value == nil || json.Unmarshal([]byte(*r.Value), &p) == nil && p.Stop != nil
+		return r.Value == nil || jsondoc.Decode([]byte(*r.Value), &p) == nil && p.Stop != nil
 	case mirrorstate.Resets.Resource():
 		return true
 	case mirrorstate.Topics.Resource():
 		var t mirror.Topic
 		reported := c.Author != nil && c.Author.Request == requestName(int16(protocol.KeyReportMirror))
-		return r.Value == nil || reported && json.Unmarshal([]byte(*r.Value), &t) == nil && t.SinceMs != c.TimeMs // The phase has not changed.
+		return r.Value == nil || reported && jsondoc.Decode([]byte(*r.Value), &t) == nil && t.SinceMs != c.TimeMs // The phase has not changed.
 	case mirrorstate.Groups.Resource():
 		return true
 	case mirrorstate.CredentialsResource:

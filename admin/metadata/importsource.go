@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"kvorum/admin/internal/localdir"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -137,7 +138,7 @@ func (s *source) readQuorumState() error {
 	if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(path)
+	text, err := readall.File(path)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -75,7 +76,7 @@ func queryRetainedLogs(ctx context.Context, a Access, p *RecoveryPlan) map[kafka
 		group.Go(func() error {
 			var logs []logdirs.RetainedLog
 			resp, err := a.QueryNode(ctx, "broker", b.address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, "", query))
-			if err != nil || json.Unmarshal(resp.(*protocol.DocumentResponse).Document, &logs) != nil {
+			if err != nil || jsondoc.Decode(resp.(*protocol.DocumentResponse).Document, &logs) != nil {
 				return nil // Without the list, findMissing refuses the recovery if a partition has no other log.
 			}
 			lock.Lock()

@@ -16,6 +16,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -56,7 +57,7 @@ func sendRecovery(ctx context.Context, a Access, address string, q quorumrecover
 	body := resp.(*protocol.DocumentResponse)
 	switch code := errcode.Code(body.ErrorCode); {
 	case code == errcode.None:
-		err = json.Unmarshal(body.Document, &response)
+		err = jsondoc.Decode(body.Document, &response)
 	case body.ErrorMessage != nil && code == errcode.ClusterAuthorizationFailed:
 		err = errcode.New(code, "%s", *body.ErrorMessage)
 	case body.ErrorMessage != nil:

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/admin/internal/advice"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
@@ -69,7 +70,7 @@ func readManifest(dir string) (*recoveryManifest, error) {
 
 // manifestIn returns nil if no recovery has written to dir.
 func manifestIn(dir string) (*recoveryManifest, error) {
-	text, err := os.ReadFile(filepath.Join(dir, manifestFile))
+	text, err := readall.File(filepath.Join(dir, manifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/clock"
 	"kvorum/migration/progress"
 	"kvorum/protocol"
@@ -70,7 +70,7 @@ func migrationAt(ctx context.Context, a Access, address string) (*progress.Progr
 		return nil, fmt.Errorf("controller %s: %w", address, err)
 	}
 	found := new(progress.Progress)
-	if err := json.Unmarshal(body.Progress, found); err != nil {
+	if err := jsondoc.Decode(body.Progress, found); err != nil {
 		return nil, fmt.Errorf("controller %s: decode the migration status: %w", address, err)
 	}
 	return found, nil

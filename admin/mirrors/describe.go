@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -87,7 +88,7 @@ func query(ctx context.Context, a conn.Access, address string, key protocol.Key,
 	case errcode.Code(resp.ErrorCode) != errcode.None:
 		return failure.FromBroker(kerr.TypedErrorForCode(resp.ErrorCode), conn.DocumentError(resp).Error(), errcode.Code(resp.ErrorCode).Err())
 	}
-	if err := json.Unmarshal(resp.Document, result); err != nil {
+	if err := jsondoc.Decode(resp.Document, result); err != nil {
 		return fmt.Errorf("invalid response from the broker at %s: %w", address, err)
 	}
 	return nil

@@ -23,10 +23,11 @@ import (
 // The list has each topic's configs, so it omits topics without DESCRIBE_CONFIGS. Omitting only the configs would let a restore lose them.
 func (h *Handlers) deletedTopics(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.DeletedTopicsQuery
-	err := json.Unmarshal(req.Document, &q)
+	if err := req.Decode(&q); err != nil {
+		return protocol.Failure(c.Request.Request, err)
+	}
+	var err error
 	switch {
-	case err != nil:
-		err = errcode.New(errcode.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Do == protocol.ListDeleted && req.Subject == "":
 		c.AuditOnlyIfDenied()
 	case q.Do == protocol.HoldDeleted && req.Subject == "":

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,15 +9,13 @@ import (
 	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/clients"
-	"kvorum/protocol/errcode"
 )
 
 // describeClients handles a kvorum-specific request. It reports the clients that are connected to this broker, apart from the requesting connection.
 func (h *Handlers) describeClients(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q clients.Query
-	if len(req.Document) > clients.MaxQueryBytes || json.Unmarshal(req.Document, &q) != nil {
-		return protocol.Failure(c.Request.Request,
-			errcode.New(errcode.InvalidRequest, "the request must be a JSON document with filters of at most %d bytes", clients.MaxQueryBytes))
+	if err := req.Decode(&q); err != nil {
+		return protocol.Failure(c.Request.Request, err)
 	}
 	source := clientreport.Source{
 		Broker: int32(h.cfg.Self), Now: h.cfg.Clock.Now(), Telemetry: h.cfg.Telemetry,

@@ -7,7 +7,6 @@ import (
 
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/clients"
 	"kvorum/protocol/errcode"
 )
 
@@ -15,7 +14,7 @@ func TestDescribeClientsRejectsInvalidDocuments(t *testing.T) {
 	w := newFixture(t, func(cfg *Config) { cfg.Connections = slices.Values([]*listener.Connection{}) })
 	for document, want := range map[string]errcode.Code{
 		`{"details":true}`: errcode.None, "": errcode.InvalidRequest, "{": errcode.InvalidRequest, `{"instance":"short"}`: errcode.InvalidRequest,
-		`{"host":"` + strings.Repeat("1", clients.MaxQueryBytes) + `"}`: errcode.InvalidRequest,
+		`{"host":"` + strings.Repeat("1", 16<<10) + `"}`: errcode.InvalidRequest,
 	} {
 		resp := send[*protocol.DocumentResponse](w, 0, protocol.NewDocumentRequest(protocol.KeyDescribeClients, "", []byte(document)))
 		if got := code(resp.ErrorCode); got != want {

@@ -13,13 +13,10 @@ import (
 	"kvorum/protocol/remotestatus"
 )
 
-// maxRemoteStorageQuery limits the size of the request's document in bytes, and thus the memory that decoding it takes.
-const maxRemoteStorageQuery = 64 << 10
-
 // describeRemoteStorage handles a kvorum-specific request. It reports the sizes and the upload lag of the tiered partitions that this broker leads.
 func (h *Handlers) describeRemoteStorage(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q remotestatus.Query
-	if len(req.Document) > maxRemoteStorageQuery || json.Unmarshal(req.Document, &q) != nil || len(q.Topics) > remotestatus.MaxTopics {
+	if req.Decode(&q) != nil || len(q.Topics) > remotestatus.MaxTopics {
 		return protocol.Failure(c.Request.Request,
 			errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", remotestatus.MaxTopics))
 	}

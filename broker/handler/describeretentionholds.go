@@ -13,7 +13,7 @@ import (
 // describeRetentionHolds handles a kvorum-specific request. It lists the held topics, and what their release would do to the partitions that this broker leads.
 func (h *Handlers) describeRetentionHolds(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.RetentionHoldsQuery
-	if len(req.Document) > protocol.MaxRetentionHoldsDocument || json.Unmarshal(req.Document, &q) != nil || len(q.Topics) > protocol.MaxRetentionHoldTopics {
+	if req.Decode(&q) != nil || len(q.Topics) > protocol.MaxRetentionHoldTopics {
 		return protocol.Failure(c.Request.Request,
 			errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", protocol.MaxRetentionHoldTopics))
 	}

@@ -2,12 +2,12 @@ package handler
 
 import (
 	"context"
-	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	txncore "kvorum/broker/coordinator/txn/core"
+	"kvorum/internal/bounded/regex"
 	"kvorum/protocol/errcode"
 )
 
@@ -15,16 +15,19 @@ import (
 // this broker coordinates and the client may describe. v1 adds a duration filter, and v2 adds a pattern for the transactional ID.
 func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.ListTransactionsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListTransactionsResponse)
-	f := txncore.Filter{States: req.StateFilters, Producers: req.ProducerIDFilters, LongerThanMs: -1}
+	f := txncore.Filter{States: slices.Clone(req.StateFilters), Producers: slices.Clone(req.ProducerIDFilters), LongerThanMs: -1}
+	slices.Sort(f.States)
+	slices.Sort(f.Producers)
 	if req.Version >= 1 {
 		f.LongerThanMs = req.DurationFilterMillis
 	}
-	if p := req.TransactionalIDPattern; req.Version >= 2 && p != nil && *p != "" {
-		var err error
-		if f.IDs, err = regexp.Compile("^(?:" + *p + ")$"); err != nil {
-			res.ErrorCode = int16(errcode.InvalidRegularExpression)
-			return res
-		}
+	var pattern string
+	if req.Version >= 2 && req.TransactionalIDPattern != nil {
+		pattern = *req.TransactionalIDPattern
+	}
+	if _, err := regex.Remote.Parse(pattern); err != nil {
+		res.ErrorCode = int16(errcode.InvalidRegularExpression)
+		return res
 	}
 	for _, name := range req.StateFilters {
 		if !txncore.IsStateName(name) {
@@ -32,9 +35,26 @@ func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.List
 		}
 	}
 	found, code := h.cfg.Transactions.List(ctx, f)
-	res.ErrorCode = int16(code)
-	res.TransactionStates = slices.DeleteFunc(found, func(s kmsg.ListTransactionsResponseTransactionState) bool {
-		return !c.mayTransaction(kmsg.ACLOperationDescribe, s.TransactionalID)
-	})
+	found = slices.DeleteFunc(found, func(s listedTransaction) bool { return !c.mayTransaction(kmsg.ACLOperationDescribe, s.TransactionalID) })
+	if pattern != "" && len(found) > 0 {
+		found, code = matchTransactions(ctx, found, pattern)
+	}
+	res.ErrorCode, res.TransactionStates = int16(code), found
 	return res
+}
+
+type listedTransaction = kmsg.ListTransactionsResponseTransactionState
+
+// matchTransactions returns the transactions whose IDs match a pattern. Matching can be slow, so it follows authorization, does not run in the
+// coordinator's loop, and stops when the request is canceled.
+func matchTransactions(ctx context.Context, all []listedTransaction, pattern string) ([]listedTransaction, errcode.Code) {
+	ids, err := regex.Remote.CompileWhole(pattern)
+	if err != nil {
+		return nil, errcode.InvalidRegularExpression
+	}
+	all = slices.DeleteFunc(all, func(s listedTransaction) bool { return ctx.Err() != nil || !ids.MatchString(s.TransactionalID) })
+	if ctx.Err() != nil {
+		return nil, errcode.CoordinatorNotAvailable
+	}
+	return all, errcode.None
 }

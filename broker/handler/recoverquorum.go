@@ -17,8 +17,11 @@ import (
 // the metadata, and obtains a recovery promise that the broker will not return to the old quorum.
 func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q quorumrecovery.Request
-	err := json.Unmarshal(req.Document, &q)
-	if err == nil && q.Do.Changes() != (req.Subject != "") {
+	if err := req.Decode(&q); err != nil {
+		return protocol.Failure(c.Request.Request, err)
+	}
+	var err error
+	if q.Do.Changes() != (req.Subject != "") {
 		err = errcode.New(errcode.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
 	switch {

@@ -21,9 +21,8 @@ type Scrubber interface {
 // serveScrubbing decodes a document of package scrubbing, and encodes the result of serve.
 func serveScrubbing[Q any](c *call, req *protocol.DocumentRequest, serve func(Q) (result any, data []byte, err error)) kmsg.Response {
 	var q Q
-	if len(req.Document) > scrubbing.MaxDocument || json.Unmarshal(req.Document, &q) != nil {
-		return protocol.Failure(c.Request.Request,
-			errcode.New(errcode.InvalidRequest, "the request must be a valid JSON document of at most %d bytes", scrubbing.MaxDocument))
+	if err := req.Decode(&q); err != nil {
+		return protocol.Failure(c.Request.Request, err)
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	result, data, err := serve(q)

@@ -16,7 +16,7 @@ func TestInvalidScrubRequestsAreRejected(t *testing.T) {
 		document string
 	}{
 		{protocol.KeyDescribeScrub, `{`},
-		{protocol.KeyDescribeScrub, `{}` + strings.Repeat(" ", scrubbing.MaxDocument)},
+		{protocol.KeyDescribeScrub, `{}` + strings.Repeat(" ", 256<<10)},
 		{protocol.KeyDescribeScrub, `{"topics":[` + strings.Repeat(`"a",`, scrubbing.MaxTopics) + `"a"]}`},
 		{protocol.KeyStartScrub, `{}`}, // The audit log needs a subject.
 		{protocol.KeyCompareReplica, `{"read":{"start_offset":-1,"end_offset":5}}`},

@@ -24,10 +24,11 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	var q protocol.SetAsideQuery
 	store := h.cfg.Replicas.TruncationGuard()
 	res := req.ResponseKind().(*protocol.DocumentResponse)
-	err := json.Unmarshal(req.Document, &q)
+	if err := req.Decode(&q); err != nil {
+		return protocol.Failure(c.Request.Request, err)
+	}
+	var err error
 	switch {
-	case err != nil:
-		err = errcode.New(errcode.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Action == protocol.ListSetAside && req.Subject == "":
 		res.Document, err = c.listSetAside(store.List())
 	case q.Action == protocol.ListStrays && req.Subject == "":

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/snapshot"
@@ -37,10 +39,10 @@ func readPromise(dir string) (*quorumrecovery.Promise, error) {
 	}
 	var text []byte
 	if err == nil {
-		text, err = os.ReadFile(path)
+		text, err = readall.File(path)
 	}
 	if err == nil {
-		err = json.Unmarshal(text, p)
+		err = jsondoc.Decode(text, p)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the quorum recovery promise in %s: %w; remove the file if this broker is not part of a quorum recovery", path, err)

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"kvorum/broker/remote/bucket"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 )
@@ -160,7 +160,7 @@ func (p *prober) read(ctx context.Context, id kafka.BrokerID) error {
 		return err
 	}
 	defer body.Close()
-	content, err := io.ReadAll(body)
+	content, err := readall.From(body, int64(len(probeContent)))
 	if err == nil && string(content) != probeContent {
 		return fmt.Errorf("object %s does not have the content that was written to it", p.key(id))
 	}

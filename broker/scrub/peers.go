@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/batcher"
 	"kvorum/broker/scrub/core"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -54,7 +55,7 @@ func (p *peers) compare(ctx context.Context, to kafka.BrokerID, q scrubbing.Comp
 	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
 		return r, err
 	}
-	if err := json.Unmarshal(resp.Document, &r.Summary); err != nil {
+	if err := jsondoc.Decode(resp.Document, &r.Summary); err != nil {
 		return r, fmt.Errorf("invalid CompareReplica response: %w", err)
 	}
 	r.Batches, err = core.DecodeBatches(resp.Data)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -90,7 +91,7 @@ func (c *Collector) query(ctx context.Context, to kafka.BrokerID, q protocol.Set
 	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
 		return err
 	}
-	return json.Unmarshal(resp.Document, result)
+	return jsondoc.Decode(resp.Document, result)
 }
 
 // request sends one request to a broker on a new connection.

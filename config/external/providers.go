@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/regex"
 	"kvorum/internal/filewait"
 	"kvorum/internal/textfile"
 )
@@ -38,13 +38,12 @@ func environment(params map[string]string) (config.Provider, error) {
 	if !set {
 		pattern = ".*"
 	}
-	allowed, err := regexp.Compile(pattern)
+	allowed, err := regex.Local.CompileWhole(pattern)
 	if err != nil {
 		return nil, err
 	}
-	allowed.Longest() // the pattern must match the whole name
 	return func(_, name string) (string, error) {
-		if allowed.FindString(name) != name {
+		if !allowed.MatchString(name) {
 			return "", errors.New("the variable does not match the provider's " + config.AllowlistPattern)
 		}
 		value, ok := os.LookupEnv(name)

@@ -9,7 +9,6 @@ package changetext
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -44,7 +44,7 @@ func (l location) last() string { return l[len(l)-1] }
 // decode reads the known fields of a JSON object into a copy of base. Package admin generates the text, so a mismatch can only be a field of an
 // unexpected type, and that field keeps its value from base.
 func decode[T any](text string, base T) T {
-	_ = json.Unmarshal([]byte(text), &base)
+	_ = jsondoc.Decode([]byte(text), &base)
 	return base
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/console/markup"
+	"kvorum/internal/bounded/jsondoc"
 )
 
 const (
@@ -93,7 +94,7 @@ func classOf(token string) string {
 // membersOf iterates over a valid JSON object or array. It yields the source text of each name and value. The names in an array are empty.
 func membersOf(text string) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
-		d := json.NewDecoder(strings.NewReader(text))
+		d := jsondoc.Large().NewDecoder([]byte(text))
 		_, err := d.Token()
 		for err == nil && d.More() {
 			name := ""

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"kvorum/internal/bounded/readall"
 )
 
 const (
@@ -34,8 +36,8 @@ func IsOutage(err error) bool {
 	return errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
 }
 
-// ReadFile is os.ReadFile with a timeout.
-func ReadFile(path string) ([]byte, error) { return Do(path, os.ReadFile) }
+// ReadFile is readall.File with a timeout.
+func ReadFile(path string) ([]byte, error) { return Do(path, readall.File) }
 
 // Stat is os.Stat with a timeout.
 func Stat(path string) (fs.FileInfo, error) { return Do(path, os.Stat) }

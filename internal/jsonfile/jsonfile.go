@@ -14,11 +14,13 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // Unmarshal is like json.Unmarshal.
 func Unmarshal(text []byte, into any) error {
-	err := json.Unmarshal(text, into)
+	err := jsondoc.Decode(text, into)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line, reason := explainSyntax(text, syntax)
 		return fmt.Errorf("line %d: %s", line, reason)
@@ -31,7 +33,7 @@ func Unmarshal(text []byte, into any) error {
 
 // UnmarshalValue is like Unmarshal for a part of a file. Its errors have no line, because only the caller knows where the part is.
 func UnmarshalValue(text []byte, into any) error {
-	err := json.Unmarshal(text, into)
+	err := jsondoc.Decode(text, into)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return explainType(wrong, "wrong type")
 	}
@@ -46,7 +48,7 @@ func explainType(err *json.UnmarshalTypeError, unnamed string) error {
 
 // SyntaxError returns the line and the cause of the first syntax error in text. The line is 0 if text is valid JSON.
 func SyntaxError(text []byte) (line int, reason string) {
-	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+	if syntax, ok := errors.AsType[*json.SyntaxError](jsondoc.Decode(text, new(json.RawMessage))); ok {
 		return explainSyntax(text, syntax)
 	}
 	return 0, ""
@@ -100,7 +102,7 @@ func UnmarshalList(text []byte, into any, list string, required ...string) (line
 	if err := Unmarshal(text, into); err != nil {
 		return nil, err
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
+	d := jsondoc.Large().NewDecoder(text)
 	if _, err := d.Token(); err != nil {
 		return nil, err
 	}
@@ -127,14 +129,14 @@ func UnmarshalList(text []byte, into any, list string, required ...string) (line
 // checkEntries checks the objects of an array that starts on the given line, and returns their lines.
 func checkEntries(array []byte, line int, required []string) (lines []int, _ error) {
 	var entries []json.RawMessage
-	if err := json.Unmarshal(array, &entries); err != nil {
+	if err := jsondoc.Decode(array, &entries); err != nil {
 		return nil, err
 	}
 	for _, entry := range entries {
 		gap, rest, _ := bytes.Cut(array, entry)
 		line += bytes.Count(gap, []byte("\n"))
 		var fields map[string]json.RawMessage
-		if err := json.Unmarshal(entry, &fields); err != nil {
+		if err := jsondoc.Decode(entry, &fields); err != nil {
 			return nil, err
 		}
 		missing := slices.Clone(required)

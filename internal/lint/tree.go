@@ -144,6 +144,7 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
 		found = append(found, t.checkOwnTerms(p)...)
+		found = append(found, t.checkBounds(p)...)
 		found = append(found, t.checkLogKeys(p)...)
 	}
 	sort.SliceStable(found, func(i, j int) bool {

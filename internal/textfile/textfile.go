@@ -9,13 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	encoding "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"kvorum/internal/bounded/readall"
 )
 
 // Read returns the contents of a file as UTF-8, without a byte order mark and with \n line endings. A file without a byte order mark must already be
@@ -34,7 +35,7 @@ func Read(path string) (string, error) {
 // ReadProperties is like Read, but returns a file without a byte order mark unchanged and does not convert line endings. It is for secrets and for
 // properties files, whose comments may be in any encoding, as in Java. config.Parse validates the keys and values.
 func ReadProperties(path string) (string, error) {
-	content, err := os.ReadFile(path)
+	content, err := readall.File(path)
 	if err != nil {
 		return "", err
 	}

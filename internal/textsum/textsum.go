@@ -12,6 +12,8 @@ import (
 	"encoding/json"
 	"errors"
 	"hash/crc32"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // ErrMismatch means that a text has changed since Seal returned it.
@@ -80,5 +82,5 @@ func Unmarshal(text []byte, into any) error {
 	if _, err := Check(text); err != nil {
 		return err
 	}
-	return json.Unmarshal(text, into)
+	return jsondoc.Decode(text, into)
 }

@@ -7,11 +7,13 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"kvorum/internal/bounded/readall"
 )
 
 // placeOf queries the kernel. Unique mount IDs require Linux 6.8; older kernels may reuse the ID of a mount that no longer exists.
 func placeOf(path string) (Place, error) {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := readall.File("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return Place{}, fmt.Errorf("%w: %w", ErrNoPlace, err)
 	}

@@ -52,9 +52,6 @@ func ReadChange(subject string, document []byte) (*Change, *errcode.Error) {
 }
 
 func readDocument(api string, document []byte, into any) *errcode.Error {
-	if len(document) > maxDocumentBytes {
-		return errcode.New(errcode.InvalidRequest, "The %s document has %d bytes, but the limit is %d.", api, len(document), maxDocumentBytes)
-	}
 	if err := decode(document, into); err != nil {
 		return errcode.New(errcode.InvalidRequest, "Invalid %s document: %s", api, shorten(err.Error()))
 	}

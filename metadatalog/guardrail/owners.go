@@ -1,10 +1,10 @@
 package guardrail
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -47,7 +47,7 @@ func Owner(im *image.Image, id kafka.TopicID) string {
 
 func decodeOwner(text string) string {
 	var entry ownerEntry
-	if json.Unmarshal([]byte(text), &entry) != nil {
+	if jsondoc.Decode([]byte(text), &entry) != nil {
 		return ""
 	}
 	return entry.Principal

@@ -3,16 +3,17 @@ package guardrail
 import (
 	"fmt"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"kvorum/internal/bounded/regex"
 )
 
 const (
 	// userPlaceholder stands for the name of the principal in an allowed name.
 	userPlaceholder = "{user}"
-	// maxInstructions limits the size of a compiled regular expression, to which the time of a match is proportional.
-	maxInstructions = 1000
+	// patternLimit is lower than for other requests, because the controller matches every allowed name against each new topic.
+	patternLimit regex.Limit = 3000
 )
 
 // glob is a pattern, split at each *.
@@ -117,28 +118,13 @@ func (c *compiled) compileNames() (err error) {
 		case name.hasUser:
 			return fmt.Errorf("pattern %q in allowed_names: a regular expression cannot contain %s", p, userPlaceholder)
 		default:
-			if name.regexp, err = compileRegexp(p[1 : len(p)-1]); err != nil {
+			if name.regexp, err = patternLimit.CompileWhole(p[1 : len(p)-1]); err != nil {
 				return fmt.Errorf("pattern %q in allowed_names: %w", p, err)
 			}
 		}
 		c.names = append(c.names, name)
 	}
 	return nil
-}
-
-func compileRegexp(text string) (*regexp.Regexp, error) {
-	parsed, err := syntax.Parse(text, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	program, err := syntax.Compile(parsed.Simplify())
-	if err != nil {
-		return nil, err
-	}
-	if len(program.Inst) > maxInstructions {
-		return nil, fmt.Errorf("the regular expression compiles to more than %d instructions: use smaller repeat counts", maxInstructions)
-	}
-	return regexp.Compile(`^(?:` + text + `)$`)
 }
 
 func (c *compiled) namesDependOnUser() bool {

@@ -1,13 +1,11 @@
 package guardrail
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
@@ -84,7 +82,7 @@ func decodeProtection(name, text string) (_ *compiled, protects bool) {
 		Rule
 		Configs json.RawMessage `json:"configs"` // A later release may have another form of config constraints.
 	}
-	if json.Unmarshal([]byte(text), &known) != nil {
+	if jsondoc.Decode([]byte(text), &known) != nil {
 		return &compiled{Rule: everything}, true
 	}
 	if !known.ProtectDeletion || known.Mode == Warn {
@@ -102,15 +100,7 @@ func (s *ruleSet) needsOwners() bool { return slices.ContainsFunc(s.rules, (*com
 
 // decode rejects unknown fields, because a rule that is applied without one of its fields would silently select or allow something else.
 func decode(data []byte, into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil {
-		return err
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("unexpected data after the JSON document")
-	}
-	return nil
+	return jsondoc.Request(maxDocumentBytes).DecodeStrict(data, into)
 }
 
 // encode returns the JSON form of one of this package's documents. It cannot fail, because their rules are normalized.

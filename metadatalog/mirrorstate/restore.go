@@ -1,8 +1,7 @@
 package mirrorstate
 
 import (
-	"encoding/json"
-
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/statetable"
@@ -31,7 +30,7 @@ func Running(im *image.Image) (names []string) {
 // metadata must not fetch until an operator resumes it, because the mirror may have been promoted since, and the two clusters may have swapped roles.
 func Paused(r *record.ConfigRecord) record.Record {
 	var m mirror.Mirror
-	if ResourceOf(r) != Mirrors.Resource() || r.Value == nil || json.Unmarshal([]byte(*r.Value), &m) != nil || !isRunning(m) {
+	if ResourceOf(r) != Mirrors.Resource() || r.Value == nil || jsondoc.Decode([]byte(*r.Value), &m) != nil || !isRunning(m) {
 		return r
 	}
 	m.Paused = true

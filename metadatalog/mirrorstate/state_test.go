@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/internal/bounded/regex"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
@@ -108,7 +109,7 @@ func TestPatterns(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 	for _, pattern := range []string{"*", "a)|(b", `\Qa`, "(?=a)", strings.Repeat("[a-z]{1000}", 100), strings.Repeat("a", 40_000)} {
-		if _, err := compile(pattern); err == nil {
+		if _, err := regex.Remote.CompileWhole(pattern); err == nil {
 			t.Errorf("%.20s was accepted", pattern)
 		}
 	}
@@ -120,7 +121,7 @@ func TestInvalidDocuments(t *testing.T) {
 		`{"credentials":{"a":§}}`:               "syntax error at byte",
 		`{"action":"pause","force":true}`:       `unknown field "force"`,
 		`{"action":"pause","mirror":"m"} {}`:    "unexpected data",
-		strings.Repeat(" ", maxDocumentBytes+1): "the limit is",
+		strings.Repeat(" ", maxDocumentBytes+1): "exceeds the limit",
 		`{"action":"pause","mirror":"m","topics":[` + strings.Repeat(`"a",`, mirror.MaxTopics) + `"a"]}`: "at most 10000 topics",
 	} {
 		if _, err := ReadChange("pause m", []byte(document)); err == nil || !strings.Contains(err.Message, want) {

@@ -1,18 +1,17 @@
 package mirrorstate
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/bounded/regex"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
@@ -30,8 +29,6 @@ const (
 	maxAddresses = 100
 	// maxClusterIDBytes allows for the IDs of other implementations.
 	maxClusterIDBytes = 255
-	// maxPatternSize limits a pattern after its counted repetitions are expanded, which determines the memory and the time that it needs.
-	maxPatternSize = 50_000
 )
 
 var (
@@ -45,20 +42,15 @@ func invalid(format string, args ...any) *errcode.Error {
 
 // decode rejects unknown fields, because ignoring an option of a later release could change the meaning of a request.
 func decode(api string, document []byte, into any) *errcode.Error {
-	if len(document) > maxDocumentBytes {
-		return invalid("The %s document has %d bytes, but the limit is %d. Specify fewer topics or partitions.", api, len(document), maxDocumentBytes)
+	err := jsondoc.Request(maxDocumentBytes).DecodeStrict(document, into)
+	if errors.As(err, new(*jsondoc.LimitError)) {
+		return invalid("Invalid %s request: %v. Specify fewer topics or partitions.", api, err)
 	}
-	d := json.NewDecoder(bytes.NewReader(document))
-	d.DisallowUnknownFields()
-	err := d.Decode(into)
 	if malformed := new(json.SyntaxError); errors.As(err, &malformed) { // Its text quotes a character, which could be part of a password.
 		return invalid("Invalid %s document: syntax error at byte %d.", api, malformed.Offset)
 	}
 	if err != nil {
 		return invalid("Invalid %s document: %.200s.", api, err)
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return invalid("Invalid %s document: unexpected data after the JSON object.", api)
 	}
 	return nil
 }
@@ -189,7 +181,7 @@ func CheckSettings(s mirror.Settings) *errcode.Error {
 	for _, p := range [][2]string{
 		{"topic", s.Topics}, {"excluded topic", s.ExcludeTopics}, {"group", s.Groups}, {"excluded group", s.ExcludeGroups}, {"log start", s.FollowLogStart},
 	} {
-		if _, err := compile(p[1]); err != nil {
+		if _, err := regex.Remote.CompileWhole(p[1]); err != nil {
 			return invalid("Invalid %s pattern %.100q: %.200s. A pattern is an RE2 expression that must match a whole name, such as orders.*", p[0], p[1], err)
 		}
 	}
@@ -208,36 +200,10 @@ func checkAddress(address string) *errcode.Error {
 	return invalid("Invalid source address %.300q. Specify HOST:PORT with a port from 1 to 65535, and put an IPv6 address in brackets.", address)
 }
 
-// compile returns the expression that matches whole names. The pattern is first parsed alone, so that it cannot close the group around it.
-func compile(pattern string) (*regexp.Regexp, error) {
-	if len(pattern) > maxEntryBytes {
-		return nil, errors.New("the pattern is too long")
-	}
-	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	if expandedSize(parsed) > maxPatternSize {
-		return nil, errors.New("the pattern has too many repetitions")
-	}
-	return regexp.Compile(`^(?:` + pattern + `)$`)
-}
-
-func expandedSize(r *syntax.Regexp) int {
-	size := 1
-	if r.Op == syntax.OpLiteral {
-		size = len(r.Rune)
-	}
-	for _, sub := range r.Sub {
-		size += expandedSize(sub)
-	}
-	return min(size*max(1, r.Min, r.Max), maxPatternSize+1)
-}
-
 // Selector returns the predicate for the names that match pattern and do not match excluded. Invalid patterns select nothing.
 func Selector(pattern, excluded string) func(name string) bool {
-	include, includeErr := compile(pattern)
-	exclude, excludeErr := compile(excluded)
+	include, includeErr := regex.Remote.CompileWhole(pattern)
+	exclude, excludeErr := regex.Remote.CompileWhole(excluded)
 	return func(name string) bool {
 		return includeErr == nil && excludeErr == nil && include.MatchString(name) && !exclude.MatchString(name)
 	}

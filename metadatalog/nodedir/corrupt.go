@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"syscall"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // ErrCorrupt matches the errors which mean that files in MetadataDir are corrupt, missing or outdated. A new copy of the metadata log repairs them.
@@ -50,7 +52,7 @@ func WriteJSON(path string, v any) error {
 
 // DecodeJSON decodes the text of the file at path, and verifies the checksum if there is one. Its errors match ErrCorrupt.
 func DecodeJSON(path string, text []byte, v any) error {
-	if err := json.Unmarshal(text, v); err != nil {
+	if err := jsondoc.Decode(text, v); err != nil {
 		return Corruptf("%s is corrupt: %w", path, err)
 	}
 	after, found := bytes.CutPrefix(text, []byte(checksumStart))

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -66,7 +67,7 @@ func (t Table[K, V]) Has(im *image.Image, key K) bool {
 // Get returns an entry. It returns false if there is none, or if it cannot be decoded.
 func (t Table[K, V]) Get(im *image.Image, key K) (value V, ok bool) {
 	text, found := im.ConfigValue(t.Resource(), t.formatKey(key))
-	return value, found && json.Unmarshal([]byte(text), &value) == nil
+	return value, found && jsondoc.Decode([]byte(text), &value) == nil
 }
 
 // Put returns the record that stores an entry.
@@ -178,7 +179,7 @@ func (t Table[K, V]) decode(name, text string) (e Entry[K, V], err error) {
 	if t.formatKey(e.Key) != name {
 		return e, errors.New("the key is not in canonical form")
 	}
-	if err := json.Unmarshal([]byte(text), &e.Value); err != nil {
+	if err := jsondoc.Decode([]byte(text), &e.Value); err != nil {
 		return e, err
 	}
 	if v, ok := any(e.Value).(interface{ Validate() error }); ok {

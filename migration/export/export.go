@@ -17,6 +17,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/migration/znode"
@@ -96,7 +97,7 @@ func Read(r io.Reader) (*Export, *znode.Tree, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLine)
 	var first header
-	if !lines.Scan() || json.Unmarshal(lines.Bytes(), &first) != nil || first.Format != format {
+	if !lines.Scan() || jsondoc.Decode(lines.Bytes(), &first) != nil || first.Format != format {
 		return nil, nil, errors.Join(fmt.Errorf("line 1 is not a %s header", format), lines.Err())
 	}
 	e, tree, digest := &Export{ClusterID: first.ClusterID, Offset: first.Offset}, znode.NewTree(), sha256.New()

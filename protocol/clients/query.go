@@ -15,8 +15,6 @@ import (
 
 // The limits of a request and its response. A broker counts what it omits, so a caller can always tell that a response is incomplete.
 const (
-	// MaxQueryBytes is the maximum size of the request's document.
-	MaxQueryBytes = 16 << 10
 	// MaxResponseBytes is the maximum size of the clients in the response's document. A client without details takes about 600 bytes.
 	MaxResponseBytes = 15 << 20
 	// MaxDetailedClients is the maximum number of clients in a response with details.

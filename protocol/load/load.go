@@ -5,10 +5,9 @@
 package load
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 )
 
@@ -45,10 +44,7 @@ type Query struct {
 
 // ParseQuery decodes the document of a request and checks its limits.
 func ParseQuery(document []byte) (q Query, err error) {
-	if len(document) > MaxQueryBytes {
-		return q, fmt.Errorf("the query has %d bytes, and the limit is %d", len(document), MaxQueryBytes)
-	}
-	if err := json.Unmarshal(document, &q); err != nil {
+	if err := jsondoc.Request(MaxQueryBytes).Decode(document, &q); err != nil {
 		return Query{}, err
 	}
 	if len(q.Partitions) > MaxQueryPartitions {
@@ -69,10 +65,9 @@ type Report struct {
 
 // ParseReport decodes the document of a response and checks that its figures are usable.
 func ParseReport(document []byte) (r Report, err error) {
-	if n := bytes.Count(document, []byte{','}); n > maxReportValues {
-		return r, fmt.Errorf("the report has %d values, and the limit is %d", n, maxReportValues)
-	}
-	if err := json.Unmarshal(document, &r); err != nil {
+	limits := jsondoc.Request(MaxReportBytes)
+	limits.Elements = maxReportValues
+	if err := limits.Decode(document, &r); err != nil {
 		return Report{}, err
 	}
 	for _, t := range r.Topics {

@@ -11,9 +11,8 @@ import (
 
 // The limits of requests and responses.
 const (
-	// MaxTopics limits the topics in a Query, and MaxDocument the size of any request, which has space for that many names.
-	MaxTopics   = 1000
-	MaxDocument = 256 << 10
+	// MaxTopics limits the topics in a Query.
+	MaxTopics = 1000
 	// MaxFindings limits the findings in a Status.
 	MaxFindings = 1000
 )

@@ -14,16 +14,10 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// maxChangeBytes limits the document of an AlterBalancer request. It allows for a reason in which every byte is escaped.
-const maxChangeBytes = 8 << 10
-
 // readChange decodes and validates the document of an AlterBalancer request.
 func readChange(req *protocol.DocumentRequest) (c api.Change, _ *errcode.Error) {
-	if len(req.Document) > maxChangeBytes {
-		return c, errcode.New(errcode.InvalidRequest, "The AlterBalancer document has %d bytes, and the limit is %d.", len(req.Document), maxChangeBytes)
-	}
-	if err := json.Unmarshal(req.Document, &c); err != nil {
-		return c, errcode.New(errcode.InvalidRequest, "Invalid AlterBalancer document: %v", err)
+	if err := req.Decode(&c); err != nil {
+		return c, err
 	}
 	switch c.Action {
 	case api.Pause, api.Resume:

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -22,7 +21,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var t protocol.RestoredTopic
 	err := errcode.New(errcode.InvalidRequest, "the request has no valid topic, or the topic does not match the requested name")
-	if json.Unmarshal(req.Document, &t) == nil && t.Name == req.Subject && !t.TopicID.IsZero() {
+	if req.Decode(&t) == nil && t.Name == req.Subject && !t.TopicID.IsZero() {
 		err = checkRestored(in, &t)
 	}
 	guard := in.guardrails()

@@ -19,12 +19,12 @@ import (
 func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var comparison protocol.CredentialComparison
-	if req.Subject == "" && json.Unmarshal(req.Document, &comparison) == nil {
+	if req.Subject == "" && req.Decode(&comparison) == nil {
 		res.Document, _ = json.Marshal(changedUsers(in.Image, comparison)) // A list of strings always encodes.
 		return Decision{}, res
 	}
 	var credentials []protocol.RestoredCredential
-	if err := json.Unmarshal(req.Document, &credentials); err != nil || len(credentials) == 0 {
+	if err := req.Decode(&credentials); err != nil || len(credentials) == 0 {
 		res.ErrorCode, res.ErrorMessage = report(errcode.New(errcode.InvalidRequest, "the request has no credentials"))
 		return Decision{}, res
 	}

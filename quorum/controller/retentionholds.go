@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"encoding/json"
-
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/retentionhold"
@@ -24,7 +22,7 @@ func alterRetentionHolds(in Input, req *protocol.DocumentRequest) (Decision, *er
 		return Decision{}, err
 	}
 	var change protocol.RetentionHoldsChange
-	if len(req.Document) > protocol.MaxRetentionHoldsDocument || json.Unmarshal(req.Document, &change) != nil ||
+	if req.Decode(&change) != nil ||
 		len(change.Release) > protocol.MaxRetentionHoldTopics || change.HoldAll == (len(change.Release) > 0) || change.Subject() != req.Subject {
 		return Decision{}, errcode.New(errcode.InvalidRequest,
 			"An AlterRetentionHolds request must either hold all topics or release at most %d, as its subject states.", protocol.MaxRetentionHoldTopics)

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -42,7 +42,7 @@ func (h *Host) inodeFile() string { return filepath.Join(h.cfg.Dir, InodeFile) }
 // isCopy reports whether the inode file was copied. A directory without the file is trusted, because earlier releases
 // did not write it, and because deleting it is how an operator accepts a copy.
 func (h *Host) isCopy() bool {
-	recorded, err := os.ReadFile(h.inodeFile())
+	recorded, err := readall.File(h.inodeFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false
 	}

@@ -1,7 +1,6 @@
 package jwt
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/security/sasl"
 )
 
@@ -18,7 +18,7 @@ type claims map[string]any
 // validateClaims validates the payload of a token whose signature has been verified.
 func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	var c claims
-	if err := json.Unmarshal(payload, &c); err != nil {
+	if err := jsondoc.Decode(payload, &c); err != nil {
 		return "", ends, fmt.Errorf("payload is not valid JSON: %w", err)
 	}
 	ends, err = c.expiry(rules.ClockSkew, now)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/jsonfile"
 )
 
@@ -33,7 +34,7 @@ func ParseKeys(text []byte) (keys Keys, skipped []error, err error) {
 	}
 	for i, raw := range set.Keys {
 		var members map[string]any
-		_ = json.Unmarshal(raw, &members) // A value that is not an object has no members, so signingKey rejects it.
+		_ = jsondoc.Decode(raw, &members) // A value that is not an object has no members, so signingKey rejects it.
 		if use, _ := members["use"].(string); use != "" && use != "sig" {
 			continue
 		}

@@ -1,7 +1,6 @@
 package login
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // Grant is the token response of an OAuth provider.
@@ -47,7 +48,7 @@ func (p *Provider) grant(ctx context.Context, address string, form url.Values, a
 		Error   string      `json:"error"`
 		Why     string      `json:"error_description"`
 	}
-	unread := json.NewDecoder(bytes.NewReader(body)).Decode(&response)
+	unread := jsondoc.Request(maxResponseBytes).NewDecoder(body).Decode(&response)
 	seconds, _ := strconv.ParseFloat(response.Expires.String(), 64)
 	if status != http.StatusOK && status != http.StatusCreated || unread != nil || response.Access == "" {
 		return nil, TokenError(req.URL, status, response.Error, response.Why)

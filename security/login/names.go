@@ -4,12 +4,12 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/security/principal"
 )
 
@@ -78,7 +78,7 @@ func (m bearerMechanism) names(ctx context.Context) []string {
 		Client  string `json:"client_id"`
 		Mail    string `json:"email"`
 	}
-	if json.Unmarshal(payload, &claims) != nil {
+	if jsondoc.Decode(payload, &claims) != nil {
 		return nil
 	}
 	return slices.DeleteFunc([]string{claims.Subject, claims.Name, claims.Client, claims.Mail}, func(name string) bool { return name == "" })

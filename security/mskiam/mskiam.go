@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // Name is the name of MSK's own SASL mechanism. MSK also accepts a presigned request as an OAUTHBEARER token.
@@ -121,7 +122,7 @@ type payloadSession struct{}
 // Challenge implements sasl.Session. A broker that accepts the request responds with the version of the protocol.
 func (payloadSession) Challenge(response []byte) (bool, []byte, error) {
 	var accepted struct{ Version string }
-	if json.Unmarshal(response, &accepted) != nil || accepted.Version != payloadVersion {
+	if jsondoc.Decode(response, &accepted) != nil || accepted.Version != payloadVersion {
 		return false, nil, rejection(response)
 	}
 	return true, nil, nil

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"kvorum/internal/bounded/regex"
 )
 
 // Rules holds ssl.principal.mapping.rules in order. Create it with ParseRules.
@@ -69,12 +71,12 @@ func parseRule(text string) (r rule, rest string, err error) {
 // compile returns a rule for a pattern and its replacement.
 func compile(pattern, replacement string) (r rule, err error) {
 	r = rule{replacement: replacement, change: func(s string) string { return s }}
-	if r.pattern, err = regexp.Compile(pattern); err != nil {
+	if r.pattern, err = regex.Local.Compile(pattern); err != nil {
 		return r, fmt.Errorf("%w; Java's lookaround and backreferences are not supported", err)
 	}
 	var endErr error
-	r.whole, err = regexp.Compile(`\A(?:` + pattern + `)\z`)
-	r.atEnd, endErr = regexp.Compile(`\A(?s:.)(?:` + pattern + `)\z`)
+	r.whole, err = regex.Local.Compile(`\A(?:` + pattern + `)\z`)
+	r.atEnd, endErr = regex.Local.Compile(`\A(?s:.)(?:` + pattern + `)\z`)
 	if err := errors.Join(err, endErr); err != nil { // a \Q without \E swallows the closing anchor
 		return r, fmt.Errorf("incomplete pattern %q: %w", pattern, err)
 	}

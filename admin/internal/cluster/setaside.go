@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/storage"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -27,7 +28,7 @@ func SetAsideOn(ctx context.Context, c *conn.Cluster, b *BrokerInfo, action prot
 	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(resp.Document, &copies); err != nil {
+	if err := jsondoc.Decode(resp.Document, &copies); err != nil {
 		return nil, err
 	}
 	return copies, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/security/link"
 )
@@ -54,7 +55,7 @@ func (api BrokerAPI) Query(ctx context.Context, a Access, address string, docume
 	if err := DocumentError(resp); err != nil {
 		return err
 	}
-	if err := json.Unmarshal(resp.Document, result); err != nil {
+	if err := jsondoc.Decode(resp.Document, result); err != nil {
 		return fmt.Errorf("invalid response from the broker at %s: %w", address, err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -53,7 +54,7 @@ func (c *ControllerClient) Query(ctx context.Context, subject string, document, 
 	if result == nil {
 		return nil
 	}
-	if err := json.Unmarshal(resp.Document, result); err != nil {
+	if err := jsondoc.Decode(resp.Document, result); err != nil {
 		return fmt.Errorf("invalid response from the active controller: %w", err)
 	}
 	return nil

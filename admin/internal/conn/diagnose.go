@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/disklimit"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/problem"
 	"kvorum/protocol"
 )
@@ -96,7 +97,7 @@ func (a Access) DescribeProblems(ctx context.Context, address string, q protocol
 	if err := DocumentError(resp); err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(resp.Document, &problems); err != nil {
+	if err := jsondoc.Decode(resp.Document, &problems); err != nil {
 		return nil, fmt.Errorf("invalid DescribeProblems response: %w", err)
 	}
 	return problems, nil

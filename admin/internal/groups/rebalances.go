@@ -2,13 +2,13 @@ package groups
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/protocol/rebalancelog"
 )
@@ -66,7 +66,7 @@ func addRebalances(ctx context.Context, c *conn.Cluster, groups []Group) {
 func rebalancesOf(tags *kmsg.Tags) []Rebalance {
 	text, ok := protocol.Tagged(tags, protocol.TagRebalances)
 	var reported []rebalancelog.Rebalance
-	if !ok || json.Unmarshal(text, &reported) != nil {
+	if !ok || jsondoc.Decode(text, &reported) != nil {
 		return nil
 	}
 	all := make([]Rebalance, len(reported))

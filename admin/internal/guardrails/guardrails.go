@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/protocol"
 )
@@ -119,7 +120,7 @@ func queryBroker(ctx context.Context, c *conn.Cluster, q guardrail.Query) (*guar
 		return nil, fmt.Errorf("list guardrails: %w", failure.WithMessage(err, conn.OrEmpty(resp.ErrorMessage)))
 	}
 	d := new(guardrail.Description)
-	if err := json.Unmarshal(resp.Document, d); err != nil {
+	if err := jsondoc.Decode(resp.Document, d); err != nil {
 		return nil, fmt.Errorf("decode the guardrails: %w", err)
 	}
 	return d, nil

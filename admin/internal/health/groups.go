@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/protocol/rebalancelog"
 )
@@ -35,7 +35,7 @@ func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerI
 			return
 		}
 		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, protocol.TagRebalances); ok {
-			_ = json.Unmarshal(text, &reported[i]) // an unreadable report is from a newer broker
+			_ = jsondoc.Decode(text, &reported[i]) // an unreadable report is from a newer broker
 		}
 	})
 	all := slices.Concat(reported...)

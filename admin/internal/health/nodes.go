@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 )
 
@@ -114,7 +114,7 @@ func fetchNodeState(ctx context.Context, client *http.Client, address string) (N
 				Offset kafka.Offset `json:"metadata_offset"`
 			} `json:"broker"`
 		}
-		if err := json.NewDecoder(io.LimitReader(r, maxHealthBytes)).Decode(&h); err != nil || h.Node == nil {
+		if err := jsondoc.Request(maxHealthBytes).Read(r, &h); err != nil || h.Node == nil {
 			return fmt.Errorf("the response is not from a kvorum node (/health: %v)", err)
 		}
 		n.ID, n.Roles, n.Alive, n.Ready, n.Reasons = *h.Node, h.Roles, h.Alive, h.Ready, h.Reasons

@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/declared"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/security"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
@@ -37,7 +38,7 @@ func markMirrorTopics(ctx context.Context, c *conn.Cluster, topics map[string]de
 	}
 	var described mirror.Description
 	if err == nil {
-		err = json.Unmarshal(resp.Document, &described)
+		err = jsondoc.Decode(resp.Document, &described)
 	}
 	if err != nil {
 		return fmt.Errorf("list the mirror topics, which must not be pruned: %w", err)

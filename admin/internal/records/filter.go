@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/bounded/regex"
 )
 
 // Filter selects the records that match all of its terms. The zero value matches every record.
@@ -57,7 +59,7 @@ func parseRecordTerm(text string) (term recordTerm, err error) {
 	switch {
 	case text[at] == '~':
 		part, term.not = strings.CutSuffix(part, "!")
-		pattern, err := regexp.Compile(wanted)
+		pattern, err := regex.Remote.Compile(wanted)
 		if err != nil {
 			return term, err
 		}
@@ -140,7 +142,7 @@ func (t *recordTerm) foundIn(b []byte) bool {
 	}
 	if len(t.path) > 0 && b[0] == '"' {
 		var text string
-		if json.Unmarshal(b, &text) != nil {
+		if jsondoc.Decode(b, &text) != nil {
 			return false
 		}
 		b = []byte(text)
@@ -155,12 +157,12 @@ func jsonStep(b []byte, step string) json.RawMessage {
 	case len(b) == 0:
 	case b[0] == '{':
 		var object map[string]json.RawMessage
-		if json.Unmarshal(b, &object) == nil {
+		if jsondoc.Decode(b, &object) == nil {
 			return object[step]
 		}
 	case b[0] == '[':
 		var array []json.RawMessage
-		if n, err := strconv.Atoi(step); err == nil && n >= 0 && json.Unmarshal(b, &array) == nil && n < len(array) {
+		if n, err := strconv.Atoi(step); err == nil && n >= 0 && jsondoc.Decode(b, &array) == nil && n < len(array) {
 			return array[n]
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kvorum/admin/internal/security"
 	"kvorum/admin/internal/topics"
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -61,7 +62,7 @@ func changedUsers(ctx context.Context, c *conn.Cluster, request protocol.Credent
 	if err := conn.DocumentError(result); err != nil {
 		return nil, err
 	}
-	err = json.Unmarshal(result.Document, &changed)
+	err = jsondoc.Decode(result.Document, &changed)
 	return changed, err
 }
 

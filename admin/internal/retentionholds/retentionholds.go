@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
@@ -69,7 +70,7 @@ func listOn(ctx context.Context, c *conn.Cluster, address string, names []string
 			return nil, err
 		}
 		var page protocol.RetentionHolds
-		if err := json.Unmarshal(resp.Document, &page); err != nil {
+		if err := jsondoc.Decode(resp.Document, &page); err != nil {
 			return nil, fmt.Errorf("invalid response: %w", err)
 		}
 		if topics = append(topics, page.Topics...); page.Next == "" {

@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
+	"kvorum/internal/bounded/regex"
 )
 
 // Names is a list of topic names and patterns.
@@ -24,24 +25,24 @@ type topicName struct {
 // anyOf holds the wildcards, which are invalid in a topic name: * matches any sequence and ? matches one character.
 const anyOf = "*?"
 
-// ParseNames parses topic names and glob patterns with * and ?. If regex is set, every word is a regular expression that must match a whole
+// ParseNames parses topic names and glob patterns with * and ?. If isRegex is set, every word is a regular expression that must match a whole
 // name.
-func ParseNames(words []string, regex bool) (Names, error) {
+func ParseNames(words []string, isRegex bool) (Names, error) {
 	names := make(Names, len(words))
 	for i, word := range words {
 		names[i].text = word
 		expression := word
 		switch {
-		case regex:
-			if _, err := regexp.Compile(word); err != nil {
-				return nil, fmt.Errorf("pattern %q: %w", word, err)
-			}
+		case isRegex:
 		case strings.ContainsAny(word, anyOf):
 			expression = strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(word))
 		default:
 			continue
 		}
-		names[i].pattern = regexp.MustCompile("^(?:" + expression + ")$")
+		var err error
+		if names[i].pattern, err = regex.Local.CompileWhole(expression); err != nil {
+			return nil, fmt.Errorf("pattern %q: %w", word, err)
+		}
 	}
 	return names, nil
 }

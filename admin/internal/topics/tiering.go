@@ -15,6 +15,7 @@ import (
 	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/remotestatus"
@@ -93,7 +94,7 @@ func (t *Client) describeRemoteStorage(ctx context.Context, address string, of l
 		document, _ := json.Marshal(remotestatus.Query{Topics: names}) // A list of strings always encodes.
 		resp, err := t.Cluster.Access.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDescribeRemoteStorage, "", document))
 		var status remotestatus.Response
-		if err != nil || json.Unmarshal(resp.(*protocol.DocumentResponse).Document, &status) != nil {
+		if err != nil || jsondoc.Decode(resp.(*protocol.DocumentResponse).Document, &status) != nil {
 			return
 		}
 		for _, s := range status.Partitions {

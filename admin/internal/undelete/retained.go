@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
@@ -64,7 +65,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 			if err == nil {
 				body := resp.(*protocol.DocumentResponse)
 				if err = conn.DocumentError(body); err == nil {
-					err = json.Unmarshal(body.Document, &retained[i])
+					err = jsondoc.Decode(body.Document, &retained[i])
 				}
 			}
 			if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // A broker closes the connection if it does not know a request.

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
@@ -223,7 +224,7 @@ func (p *pass) sendReport(ctx context.Context, r mirror.Report) (result mirror.R
 	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return result, err
 	}
-	err = json.Unmarshal(resp.Document, &result)
+	err = jsondoc.Decode(resp.Document, &result)
 	return result, err
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/bucket"
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // maxListed limits the number of objects that one listing returns.
@@ -72,7 +73,7 @@ func (o Objects) GetDocument(ctx context.Context, name string, d format.Document
 	if err != nil {
 		return err
 	}
-	if err = json.Unmarshal(text, d); err == nil {
+	if err = jsondoc.Decode(text, d); err == nil {
 		err = d.Validate()
 	}
 	if err != nil {

@@ -1,7 +1,6 @@
 package object
 
 import (
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -10,6 +9,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 )
 
@@ -132,7 +132,7 @@ func ParseManifest(data []byte) (*Manifest, error) {
 		return nil, corrupt("the manifest exceeds the limit of %d bytes", MaxManifestSize)
 	}
 	m := &Manifest{ownSize: int64(len(data))}
-	err := json.Unmarshal(data, &m.doc)
+	err := jsondoc.Decode(data, &m.doc)
 	if err != nil {
 		return nil, corrupt("parse the manifest: %.200s", err.Error())
 	}

@@ -74,7 +74,7 @@ func (r *Reader) readLastByte(ctx context.Context, objectKey string, size int64)
 		return err
 	}
 	defer body.Close()
-	last, err := io.ReadAll(body)
+	last, err := io.ReadAll(io.LimitReader(body, 1))
 	if err == nil && len(last) == 0 {
 		return corrupt(objectKey, fmt.Errorf("the object is truncated: it should have %d bytes", size))
 	}

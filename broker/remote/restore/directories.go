@@ -13,6 +13,8 @@ import (
 
 	"kvorum/broker/remote/backup/format"
 	"kvorum/config"
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -59,9 +61,9 @@ func inspect(node *config.Node) (*directories, error) {
 		}
 		ids[dir] = meta.DirectoryID
 	}
-	text, err := os.ReadFile(d.path(nodedir.RestoringFile))
+	text, err := readall.File(d.path(nodedir.RestoringFile))
 	if err == nil {
-		if err := json.Unmarshal(text, &d.progress); err != nil || !maps.Equal(ids, d.Directories) {
+		if err := jsondoc.Decode(text, &d.progress); err != nil || !maps.Equal(ids, d.Directories) {
 			return nil, fmt.Errorf("%s is corrupt, or the log directories have changed since the restore began: empty the directories and format them again",
 				d.path(nodedir.RestoringFile))
 		}
@@ -70,7 +72,7 @@ func inspect(node *config.Node) (*directories, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if digest, err := os.ReadFile(d.path(format.RestoredFile)); !errors.Is(err, fs.ErrNotExist) {
+	if digest, err := readall.File(d.path(format.RestoredFile)); !errors.Is(err, fs.ErrNotExist) {
 		d.Plan, d.done = string(digest), true
 		return d, err
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"kvorum/internal/bounded/jsondoc"
 )
 
 // file is the layout of the state file (docs/internals/formats/scrub-state.md).
@@ -30,7 +32,7 @@ func EncodeState(replicas []Replica) ([]byte, error) {
 // DecodeState reverses EncodeState.
 func DecodeState(data []byte) ([]Replica, error) {
 	var f file
-	switch err := json.Unmarshal(data, &f); {
+	switch err := jsondoc.Decode(data, &f); {
 	case err != nil:
 		return nil, err
 	case f.Version != fileVersion:
@@ -39,7 +41,7 @@ func DecodeState(data []byte) ([]Replica, error) {
 		return nil, errors.New("checksum mismatch")
 	}
 	var replicas []Replica
-	if err := json.Unmarshal(f.Replicas, &replicas); err != nil {
+	if err := jsondoc.Decode(f.Replicas, &replicas); err != nil {
 		return nil, err
 	}
 	return replicas, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	iofs "io/fs"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -32,7 +33,7 @@ func ReadCleanShutdown(fs vfs.FS, dir string) (epoch kafka.BrokerEpoch, clean bo
 
 func parseShutdown(data []byte) kafka.BrokerEpoch {
 	var s shutdown
-	if json.Unmarshal(data, &s) != nil || s.BrokerEpoch == nil {
+	if jsondoc.Decode(data, &s) != nil || s.BrokerEpoch == nil {
 		return kafka.NoBrokerEpoch
 	}
 	return kafka.BrokerEpoch(*s.BrokerEpoch)

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"kvorum/broker/telemetry/payload"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/printable"
 	"kvorum/protocol/batch"
 	"kvorum/security/stores"
@@ -36,7 +36,7 @@ const (
 func newClient(caFile string) (*http.Client, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: 90 * time.Second}
 	if caFile != "" {
-		content, err := os.ReadFile(caFile)
+		content, err := readall.File(caFile)
 		if err != nil {
 			return nil, fmt.Errorf("kvorum.telemetry.otlp.ca.file: %w", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"kvorum/admin/schemas/internal/jsonvalue"
+	"kvorum/internal/bounded/regex"
 )
 
 const (
@@ -126,7 +127,7 @@ type pattern struct {
 }
 
 func (s *Schema) compilePattern(text string) (jsonschema.Regexp, error) {
-	compiled, err := regexp.Compile(unicodeEscape.ReplaceAllString(text, `\x{$1}`))
+	compiled, err := regex.Remote.Compile(unicodeEscape.ReplaceAllString(text, `\x{$1}`))
 	if err != nil {
 		err = fmt.Errorf("unsupported pattern %q in the schema: %w", text, err)
 	}

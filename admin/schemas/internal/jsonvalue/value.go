@@ -15,6 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/jsonfile"
 )
 
@@ -41,7 +42,7 @@ func Parse(text []byte) (v any, err error) {
 	if bytes.ContainsRune(bytes.TrimSpace(text), '\n') && !json.Valid(text) {
 		return nil, fmt.Errorf("invalid JSON: %w", jsonfile.Unmarshal(text, &v))
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
+	d := jsondoc.Large().NewDecoder(text)
 	d.UseNumber()
 	if err := d.Decode(&v); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,14 +27,12 @@ func Describe(s logcore.State, id string) kmsg.DescribeTransactionsResponseTrans
 	return d
 }
 
-// Filter selects transactional IDs. A Filter with LongerThanMs set to -1 and no other field set matches all IDs.
+// Filter selects transactional IDs. A Filter with LongerThanMs set to -1 and no other field set matches all IDs. Its lists must be sorted.
 type Filter struct {
 	States    []string // state names accepted by IsStateName; other names match nothing
 	Producers []int64
 	// LongerThanMs matches transactions that started more than this many milliseconds ago.
 	LongerThanMs int64
-	// IDs must match the transactional ID. Nil matches every ID.
-	IDs *regexp.Regexp
 }
 
 // IsStateName reports whether name is a valid transaction state (TransactionState.fromName).
@@ -53,10 +50,10 @@ func (s *state) nameOf(e *entry) string {
 }
 
 func (f *Filter) matches(e *entry, state string, wallMs int64) bool {
-	return (len(f.States) == 0 || slices.Contains(f.States, state)) &&
-		(len(f.Producers) == 0 || slices.Contains(f.Producers, int64(e.current.ID))) &&
-		(f.LongerThanMs < 0 || wallMs-e.startMs > f.LongerThanMs) &&
-		(f.IDs == nil || f.IDs.MatchString(e.id))
+	_, hasState := slices.BinarySearch(f.States, state)
+	_, hasProducer := slices.BinarySearch(f.Producers, int64(e.current.ID))
+	return (len(f.States) == 0 || hasState) && (len(f.Producers) == 0 || hasProducer) &&
+		(f.LongerThanMs < 0 || wallMs-e.startMs > f.LongerThanMs)
 }
 
 // List returns the transactional IDs that match f, in sorted order. s must have been created by New.

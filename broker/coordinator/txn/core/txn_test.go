@@ -3,7 +3,6 @@ package core
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"testing"
 
@@ -496,9 +495,9 @@ func TestDescribeAndList(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 	for want, f := range map[string]Filter{
-		"[x y]": {LongerThanMs: -1}, "[x]": {LongerThanMs: -1, States: []string{"Ongoing", "Dead"}}, "[y]": {LongerThanMs: 100},
+		"[x y]": {LongerThanMs: -1}, "[x]": {LongerThanMs: -1, States: []string{"Dead", "Ongoing"}}, "[y]": {LongerThanMs: 100},
 		"[]": {LongerThanMs: -1, States: []string{"ongoing"}}, "[x y] ": {LongerThanMs: 99, Producers: []int64{8, 9}},
-		"[y] ": {LongerThanMs: -1, IDs: regexp.MustCompile("^[^x]$")}, "[] ": {LongerThanMs: -1, Producers: []int64{1}},
+		"[] ": {LongerThanMs: -1, Producers: []int64{1}},
 	} {
 		var ids []string
 		for _, found := range List(w.state, f, w.nowMs) {

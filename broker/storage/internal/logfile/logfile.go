@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -67,13 +68,16 @@ func Offsets(names []string, suffix string) []kafka.Offset {
 	return offsets
 }
 
+// maxFileBytes is the size of the largest segment. No other file of a log comes near it.
+const maxFileBytes = 1 << 31
+
 // Read reads an entire small file.
 func Read(fsys vfs.FS, path string) ([]byte, error) {
 	f, err := fsys.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(f)
+	data, err := readall.From(f, maxFileBytes)
 	return data, errors.Join(err, f.Close())
 }
 

@@ -71,7 +71,7 @@ func foldCommand(line string) string {
 	indent, comment := indentOf(line), ""
 	var units []string
 	afterFlag := false
-	for _, at := range regexp.MustCompile(shellWord).FindAllStringIndex(line, -1) {
+	for _, at := range shellWords.FindAllStringIndex(line, -1) {
 		word := line[at[0]:at[1]]
 		if word[0] == '#' {
 			comment = fill(indent+"# ", indent+"# ", strings.Fields(line[at[0]+1:])) + "\n"
@@ -89,3 +89,5 @@ func foldCommand(line string) string {
 	}
 	return comment + fillWith(indent, "    ", ` \`, units)
 }
+
+var shellWords = regexp.MustCompile(shellWord)

@@ -3,11 +3,11 @@ package configfile
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/readall"
 )
 
 // secretsDir is the directory in which the Apache Kafka container image expects mounted keystores and truststores.
@@ -48,7 +48,7 @@ func withStores(variables []string, dir string) ([]string, error) {
 			continue
 		}
 		text := filepath.Join(dir, file)
-		content, err := os.ReadFile(text)
+		content, err := readall.File(text)
 		if err != nil {
 			errs = append(errs, &config.NodeError{From: s.variable, Err: fmt.Errorf("%w: mount the directory that contains the file, or set %s", err, sets)})
 			continue

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config/external"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/security/login"
 )
@@ -84,8 +84,8 @@ func (o SecurityOptions) applyTo(cmd *cobra.Command, p map[string]string) error 
 		return exit.UsageError("-X tls.cert and -X tls.key must be used together")
 	}
 	if o["tls.cert"] != "" {
-		certificate, err := os.ReadFile(o["tls.cert"])
-		key, keyErr := os.ReadFile(o["tls.key"])
+		certificate, err := readall.File(o["tls.cert"])
+		key, keyErr := readall.File(o["tls.key"])
 		if err := errors.Join(err, keyErr); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"kvorum/cmd/kvorum/internal/env"
+	"kvorum/internal/bounded/readall"
 )
 
 // Variable is the environment variable that selects a profile.
@@ -115,7 +116,7 @@ func Read(vars env.Vars) (*File, error) {
 	if err != nil {
 		return p, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := readall.File(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
 	}

@@ -1,19 +1,20 @@
 package server
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
+
+	"kvorum/internal/bounded/readall"
 )
 
 // notMounted returns the mount point in /etc/fstab that contains dir, if nothing is mounted there. It returns "" if the mount point is mounted or if
 // that cannot be determined.
 func notMounted(dir string) string {
-	wanted, err := os.ReadFile("/etc/fstab")
+	wanted, err := readall.File("/etc/fstab")
 	if err != nil {
 		return ""
 	}
-	mounted, err := os.ReadFile("/proc/self/mounts")
+	mounted, err := readall.File("/proc/self/mounts")
 	if err != nil {
 		return ""
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
@@ -131,7 +132,7 @@ func Load(dir string) (m *File, path string, err error) {
 	}
 	var text []byte
 	if err == nil {
-		text, err = os.ReadFile(path)
+		text, err = readall.File(path)
 	}
 	if err != nil {
 		return nil, path, nodedir.AsCorrupt(fmt.Errorf("raft: read %s: %w", path, err))

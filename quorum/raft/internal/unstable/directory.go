@@ -12,6 +12,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
@@ -73,7 +74,7 @@ func holdsDeployment(dir string) bool {
 
 // forgetHostname clears the host name in dragonboat's flag file, which consists of 8 bytes of MD5 followed by a protocol buffer.
 func forgetHostname(path string) error {
-	content, err := os.ReadFile(path)
+	content, err := readall.File(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -8,16 +8,15 @@ import (
 	"slices"
 
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/internal/bounded/regex"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/rebalancelog"
 )
 
 const (
-	// maxExpression limits the length of a regular expression in bytes, and maxSteps limits its matching cost per character of a topic name. An
-	// alternation of 1,000 topic names is within both limits.
-	maxExpression = 32 << 10
-	maxSteps      = 32 << 10
+	// maxExpression is the length of the longest string in a record key, where the coordinator stores each regular expression.
+	maxExpression = 1<<15 - 1
 	// maxExpressions limits the number of distinct expressions in a group. Members nearly always share one expression.
 	maxExpressions = 100
 	// maxBytes limits the total size of the members' metadata, as in classic groups. 1,000 members that each subscribe to 1,000 topics use a tenth of
@@ -56,33 +55,17 @@ func CheckExpression(e string) error {
 // ExpressionProblem returns the reason why a regular expression cannot be used in a subscription, or "" if it is valid.
 func ExpressionProblem(e string) string {
 	if len(e) > maxExpression {
-		return "it is too long"
+		return regex.ErrTooLong.Error()
 	}
-	parsed, err := syntax.Parse(e, syntax.Perl)
+	_, err := regex.Remote.Parse(e)
 	syntaxErr := new(syntax.Error)
 	switch {
 	case errors.As(err, &syntaxErr):
 		return syntaxErr.Code.String() // Apache Kafka's wording, which does not repeat the expression
 	case err != nil:
 		return err.Error()
-	case steps(parsed) > maxSteps:
-		return "it would take too long to match"
 	}
 	return ""
-}
-
-// steps estimates the size of an expression's compiled program. It may stop early once the estimate exceeds maxSteps.
-func steps(e *syntax.Regexp) int {
-	n := 1 + len(e.Rune)
-	for _, part := range e.Sub {
-		if n += steps(part); n > maxSteps {
-			return n
-		}
-	}
-	if e.Op == syntax.OpRepeat {
-		n *= max(e.Min, e.Max, 1)
-	}
-	return n
 }
 
 // LookUp is a task that asks the shell to resolve regular expressions against the topics that the client is authorized to describe. The shell reports
@@ -106,7 +89,7 @@ func Match(lookup LookUp, topics *kind.Topics, stop func() bool) map[string][]st
 	compiled := map[string]*regexp.Regexp{}
 	for _, e := range lookup.Expressions {
 		found[e] = nil
-		if c, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil { // validated earlier, but possibly by Apache Kafka
+		if c, err := regex.Remote.CompileWhole(e); err == nil { // validated earlier, but possibly by Apache Kafka
 			compiled[e] = c
 		}
 	}

@@ -10,8 +10,8 @@ import (
 func TestCheckExpression(t *testing.T) {
 	for e, why := range map[string]string{
 		"orders-.*": "", "a|b|c": "", "(": "missing closing )", "[a": "missing closing ]", "*": "missing argument to repetition operator",
-		strings.Repeat("a", maxExpression+1): "it is too long", "(((a{100}){100}){100})": "invalid repeat count",
-		strings.Repeat("(a{1000})", 40): "it would take too long to match",
+		strings.Repeat("a", maxExpression+1): "the pattern is too long", "(((a{100}){100}){100})": "invalid repeat count",
+		strings.Repeat("(a{1000})", 70): "the pattern has too many repetitions",
 	} {
 		err := CheckExpression(e)
 		if why == "" {

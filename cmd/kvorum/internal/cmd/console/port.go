@@ -7,13 +7,13 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"sync"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/internal/bounded/readall"
 	"kvorum/security/login"
 	"kvorum/security/stores"
 )
@@ -67,13 +67,13 @@ func (p *portFlags) listen(ctx context.Context) (net.Listener, string, error) {
 }
 
 func (p *portFlags) read() (*tls.Certificate, error) {
-	chain, err := os.ReadFile(p.certificate)
+	chain, err := readall.File(p.certificate)
 	if err != nil {
 		return nil, err
 	}
 	content := chain
 	if p.key != "" {
-		key, err := os.ReadFile(p.key)
+		key, err := readall.File(p.key)
 		if err != nil {
 			return nil, err
 		}

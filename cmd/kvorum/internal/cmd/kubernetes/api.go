@@ -4,14 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -19,6 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/env"
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/bounded/readall"
 )
 
 const (
@@ -123,15 +122,15 @@ func (a *api) get(ctx context.Context, path string, object any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, maxObjectBytes))
+	limits := jsondoc.Request(maxObjectBytes)
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return body.Decode(object)
+		return limits.Read(resp.Body, object)
 	case http.StatusNotFound:
 		return errNotFound
 	}
 	var status struct{ Message string }
-	if body.Decode(&status) != nil {
+	if limits.Read(resp.Body, &status) != nil {
 		return errors.New(resp.Status)
 	}
 	return fmt.Errorf("%s: %s", resp.Status, status.Message) // Even 403 is retried, because a new role binding takes a moment to apply.
@@ -150,7 +149,7 @@ func (a *api) client() (*http.Client, error) {
 }
 
 func (a *api) read(file string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(a.credentials, file))
+	text, err := readall.File(filepath.Join(a.credentials, file))
 	if err != nil {
 		return "", permanentError{fmt.Errorf("read the service account's credentials: %w", err)}
 	}

@@ -17,6 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
+	"kvorum/internal/bounded/readall"
 	"kvorum/security/authority"
 )
 
@@ -165,7 +166,7 @@ func (f *configureFlags) files(p *podConfig) (map[string][]byte, error) {
 	if path == "" {
 		return nil, exit.UsageError(fmt.Sprintf("pod %s requires %s", f.pod, flag))
 	}
-	template, err := os.ReadFile(path)
+	template, err := readall.File(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
@@ -194,11 +195,11 @@ func (p *podConfig) properties(template string) string {
 
 // issue returns a PEM keystore for the hosts, signed by the CA in dir. Nothing renews the certificate while the pod runs, so it lasts as long as the CA.
 func issue(dir string, hosts []string) ([]byte, error) {
-	key, err := os.ReadFile(filepath.Join(dir, "tls.key"))
+	key, err := readall.File(filepath.Join(dir, "tls.key"))
 	if err != nil {
 		return nil, err
 	}
-	certificate, err := os.ReadFile(filepath.Join(dir, "tls.crt"))
+	certificate, err := readall.File(filepath.Join(dir, "tls.crt"))
 	if err != nil {
 		return nil, err
 	}

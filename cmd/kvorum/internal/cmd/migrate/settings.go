@@ -3,10 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +12,9 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
+	"kvorum/internal/textfile"
 	"kvorum/migration"
 	"kvorum/migration/kraft"
 	"kvorum/migration/settings"
@@ -23,18 +22,14 @@ import (
 
 const allowSettingsUsage = "comma-separated names of config checks to ignore, such as setting:num.partitions"
 
-// maxPlanBytes limits the work done if --plan names the wrong file.
-const maxPlanBytes = 16 << 20
-
 // readKRaftPlan reads the output of `kvorum migrate kraft plan -o json`.
 func readKRaftPlan(path string) (*kraft.Plan, error) {
-	file, err := os.Open(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
 	var plan kraft.Plan
-	if err := json.NewDecoder(io.LimitReader(file, maxPlanBytes)).Decode(&plan); err != nil {
+	if err := jsonfile.Unmarshal([]byte(text), &plan); err != nil {
 		return nil, fmt.Errorf("%s is not the output of `kvorum migrate kraft plan -o json`: %w", path, err)
 	}
 	return &plan, nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"kvorum/config"
 	"kvorum/config/external"
 	"kvorum/config/jaas"
+	"kvorum/internal/bounded/readall"
 	"kvorum/protocol/mirror"
 	"kvorum/security/login"
 	"kvorum/security/mskiam"
@@ -112,7 +112,7 @@ func inlineStores(p map[string]string) error {
 				return fmt.Errorf("%s and %s%s are both set; remove one of them", location, store.prefix, store.inline)
 			}
 			var parser stores.Parser
-			content, err := os.ReadFile(p[location])
+			content, err := readall.File(p[location])
 			if err == nil {
 				err = store.convert(p, &parser, content)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/internal/bounded/regex"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
@@ -68,7 +69,7 @@ func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Set
 		return s, exit.UsageError(err.Message)
 	}
 	for flag, pattern := range map[string]string{"topics": s.Topics, "exclude-topics": s.ExcludeTopics, "follow-log-start": s.FollowLogStart} {
-		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil && cmd.Flags().Changed(flag) && hasComma(parsed) {
+		if parsed, err := regex.Remote.Parse(pattern); err == nil && cmd.Flags().Changed(flag) && hasComma(parsed) {
 			return s, exit.UsageError("--" + flag + " is a regular expression, and no topic name has a comma: separate names with |, as in 'orders|payments'")
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
+	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -176,14 +177,14 @@ func (f *formatFlags) readSecure() (*secureCluster, error) {
 	if !slices.ContainsFunc(c.nodes, func(n secureNode) bool { return n.controller }) {
 		return nil, exit.UsageError("--secure: none of these nodes is a controller; create a controller's certificates with `kvorum tls issue --node`")
 	}
-	ca, err := os.ReadFile(filepath.Join(c.nodes[0].dir, tls.ListenerCA+".pem"))
+	ca, err := readall.File(filepath.Join(c.nodes[0].dir, tls.ListenerCA+".pem"))
 	c.ca = string(ca)
 	return c, err
 }
 
 func readSecureNode(dir string) (n secureNode, err error) {
 	file := filepath.Join(dir, tls.ListenerFile)
-	content, err := os.ReadFile(file)
+	content, err := readall.File(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return n, fmt.Errorf("--secure: %w: create the node directories with `kvorum tls issue`", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/bounded/readall"
 	"kvorum/security/authority"
 )
 
@@ -143,10 +144,10 @@ func (f *tlsFlags) show(cmd *cobra.Command, files []File) error {
 // readAuthority reads a CA that `kvorum tls init` created, or that the operator put in its place.
 func readAuthority(dir, name string) (*authority.Pair, error) {
 	path := filepath.Join(dir, authoritiesDir, name)
-	certificate, err := os.ReadFile(path + ".pem")
+	certificate, err := readall.File(path + ".pem")
 	var key []byte
 	if err == nil {
-		key, err = os.ReadFile(path + ".key")
+		key, err = readall.File(path + ".key")
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: create the CAs with `kvorum tls init`, or specify their directory with --dir", err)

@@ -2,7 +2,6 @@ package tls
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +9,7 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/bounded/readall"
 	"kvorum/security/login"
 	"kvorum/security/principal"
 	"kvorum/security/stores"
@@ -69,7 +69,7 @@ func principalCommand() *cobra.Command {
 
 // principalsInFile returns the principals of the leaf certificates in a file.
 func principalsInFile(file, password, keyPassword string, rules principal.Rules) (found []certificatePrincipal, err error) {
-	content, err := os.ReadFile(file)
+	content, err := readall.File(file)
 	if err != nil {
 		return nil, err
 	}

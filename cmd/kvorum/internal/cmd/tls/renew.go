@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvorum/internal/bounded/readall"
 	"kvorum/security/authority"
 )
 
@@ -52,7 +53,7 @@ func (f *tlsFlags) renew(directories []string, now time.Time) ([]File, error) {
 	for _, dir := range directories {
 		found := len(files)
 		for _, kind := range []pairKind{listenerPair, raftPair, clientPair} {
-			content, err := os.ReadFile(filepath.Join(dir, kind.file))
+			content, err := readall.File(filepath.Join(dir, kind.file))
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}

@@ -17,6 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/bounded/regex"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/textfile"
 )
@@ -111,7 +112,7 @@ func (t *offsetsTool) wanted() (func(string, int32) bool, error) {
 		if name == "" {
 			name = ".*"
 		}
-		pattern, err := regexp.Compile("^(?:" + name + ")$")
+		pattern, err := regex.Local.CompileWhole(name)
 		if err != nil {
 			return nil, err
 		}

@@ -20,6 +20,7 @@ import (
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/bounded/regex"
 	"kvorum/internal/kafka"
 )
 
@@ -171,7 +172,7 @@ func (t *topicsTool) matching(ctx context.Context) ([]string, error) {
 	}
 	pattern := regexp.MustCompile("")
 	if t.topic != "" {
-		if pattern, err = regexp.Compile("^(?:" + t.topic + ")$"); err != nil {
+		if pattern, err = regex.Local.CompileWhole(t.topic); err != nil {
 			return nil, err
 		}
 	}

@@ -1,0 +1,72 @@
+package regex
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func TestExpensivePatternsAreRejected(t *testing.T) {
+	for pattern, want := range map[string]error{
+		strings.Repeat("a", int(Remote)+1):                  ErrTooLong,
+		strings.Repeat("a{1000}", 3300):                     ErrTooManyRepeats,
+		"(?:" + strings.Repeat("ab", 100) + "){1000,}":      ErrTooManyRepeats,
+		strings.Repeat(`\pL`, 300):                          ErrTooManyClasses,
+		"(?i)" + strings.Repeat(`[B-\x{1E942}]`, 5):         ErrTooManyClasses,
+		"(?si:[" + strings.Repeat("B-\U0001E942", 5) + "])": ErrTooManyClasses,
+	} {
+		if _, err := Remote.CompileWhole(pattern); !errors.Is(err, want) {
+			t.Errorf("%.40q: got %v, want %v", pattern, err, want)
+		}
+	}
+}
+
+func TestAcceptedPatternsTakeBoundedMemory(t *testing.T) {
+	var names []string
+	for i := range 1000 {
+		names = append(names, fmt.Sprintf("%04d-%055d", i, i))
+	}
+	for _, pattern := range []string{
+		strings.Join(names, "|"), strings.Repeat("a{0,1000}", 32), strings.Repeat(`\pL`, 256), `\pL{990}`, "(?i)" + strings.Repeat("[а-я]", 100),
+		strings.Repeat("(a?)", 16000),
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		compiled, err := Remote.CompileWhole(pattern)
+		if err != nil {
+			t.Fatalf("%.40q: %v", pattern, err)
+		}
+		compiled.MatchString("aaaa")
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; used > 64<<20 {
+			t.Errorf("%.40q allocated %d bytes", pattern, used)
+		}
+	}
+}
+
+func TestCompileWhole(t *testing.T) {
+	for pattern, want := range map[string]bool{"a": false, "a|a.b": true, `\Qa.b`: true, `\Qa.`: false, "": false, "(?m)^a.b$": true} {
+		if compiled, err := Remote.CompileWhole(pattern); err != nil || compiled.MatchString("a.b") != want {
+			t.Errorf("%q: error %v, want a match: %t", pattern, err, want)
+		}
+	}
+	for _, pattern := range []string{"a)|(b", "(" + strings.Repeat("a", 5000)} {
+		if _, err := Remote.CompileWhole(pattern); err == nil || len(err.Error()) > 2*maxQuoted {
+			t.Errorf("%.40q: got %v, want a short error", pattern, err)
+		}
+	}
+}
+
+func TestManyGroupsKeepTheirMeaning(t *testing.T) {
+	compiled, err := Remote.CompileWhole(strings.Repeat(`(a)(?P<x>b)(?<y>c)(?i:d)\(\Q(\E[][:digit:](]`, maxCaptures))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for part, want := range map[string]bool{"abcD(((": true, "abcd((1": true, "abcd((?": false, "Abcd(((": false} {
+		if compiled.MatchString(strings.Repeat(part, maxCaptures)) != want {
+			t.Errorf("%s: want a match: %t", part, want)
+		}
+	}
+}
