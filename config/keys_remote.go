@@ -1,5 +1,8 @@
 package config
 
+// RemoteCatalogBytesKey is the config that limits the memory for the catalog of remote segments.
+const RemoteCatalogBytesKey = "kvorum.remote.metadata.max.bytes"
+
 // remoteKeys defines the tiered storage configs.
 var remoteKeys = table(ScopeNode, []Key{
 	{Name: remoteURLKey, Type: String, Default: is(""), Effect: OnController,
@@ -14,6 +17,9 @@ var remoteKeys = table(ScopeNode, []Key{
 		Doc: "Allows a restored cluster to delete expired segments under the prefix of its source cluster. Enable it only if the source cluster is gone."},
 	{Name: "kvorum.remote.metadata.accept.incomplete", Type: Boolean, Default: is("false"), Scopes: clusterWide, Effect: OnBroker,
 		Doc: "Lets brokers continue after records of __remote_log_metadata were lost or could not be read. Enable it only during a recovery."},
+	{Name: RemoteCatalogBytesKey, Type: Long, Default: is("2147483648"), Valid: atLeast(1 << 20), Effect: OnBroker,
+		Doc: "Limit on the memory for the catalog of all remote segments in the cluster. A segment needs about 175 bytes, or 250 bytes after a cluster " +
+			"restore. Brokers warn at 60 % of the limit, and stop copying segments at 90 %. Use the same value on every broker."},
 	{Name: "kvorum.remote.backup.interval.ms", Type: Long, Default: is("300000"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "Interval at which the metadata, group offsets and compacted topics are backed up to the remote store. 0 disables the backup."},
 	{Name: "kvorum.remote.backup.public.key.file", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,
