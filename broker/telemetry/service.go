@@ -151,7 +151,7 @@ func (s *Service) Push(ctx context.Context, p core.Push) errcode.Code {
 	var verbatim bool
 	var decompressedBytes int
 	var err error
-	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client), func(buffer *payload.Buffer) {
+	decoded := s.decoders.runFor(ctx, core.Owner(p.Key, &p.Client).String(), func(buffer *payload.Buffer) {
 		totals, verbatim, err = payload.DecodeTotals(p.Payload, s.cfg.MaxBytes, buffer)
 		decompressedBytes = buffer.Len()
 	})

@@ -1,12 +1,12 @@
 package core
 
 import (
-	"maps"
 	"regexp"
 	"strings"
 	"time"
 
 	"kvorum/broker/telemetry/payload"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/printable"
 	"kvorum/protocol/clients"
 )
@@ -84,20 +84,29 @@ type contribution struct {
 	count    int32
 }
 
-// aggregates holds the series. An existing series is never displaced: when labeled is full, new groups share one overflow series per metric, so the
-// total of a metric over all its series remains correct.
+// aggregates holds the series. If an owner has used its share of labeled, its new groups share one overflow series per metric, so the total of a
+// metric over all its series remains correct.
 type aggregates struct {
-	limits              Limits
-	labeled, overflow   map[SeriesKey]*series
+	labeled, overflow   seriesTable
 	overflowed, dropped int64
 }
 
+// seriesTable holds a limited number of series. Each is charged to the owner whose push created it.
+type seriesTable struct {
+	limit  int
+	byKey  map[SeriesKey]*series
+	shares fair.Ledger[*series]
+}
+
 func newAggregates(limits Limits) aggregates {
-	return aggregates{limits: limits, labeled: map[SeriesKey]*series{}, overflow: map[SeriesKey]*series{}}
+	return aggregates{
+		labeled:  seriesTable{limit: limits.Series, byKey: map[SeriesKey]*series{}},
+		overflow: seriesTable{limit: limits.OverflowSeries, byKey: map[SeriesKey]*series{}},
+	}
 }
 
 // add adds the counters of a push to their series, and returns the contributions that replace the previous contributions of the instance.
-func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, previous []contribution) []contribution {
+func (a *aggregates) add(now time.Time, owner fair.Owner, group Group, totals []payload.Total, previous []contribution) []contribution {
 	if excess := len(totals) - maxMetricsPerPush; excess > 0 {
 		totals, a.dropped = totals[:maxMetricsPerPush], a.dropped+int64(excess)
 	}
@@ -118,7 +127,7 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 	for _, t := range totals {
 		var s *series
 		if t.Kind != payload.Change { // The value that changed is unknown, so a change cannot be exported.
-			s = a.find(SeriesKey{group, t.Name, t.Kind != payload.Gauge})
+			s = a.find(owner, SeriesKey{group, t.Name, t.Kind != payload.Gauge})
 		}
 		if s == nil {
 			a.dropped++
@@ -138,43 +147,56 @@ func (a *aggregates) add(now time.Time, group Group, totals []payload.Total, pre
 	return next
 }
 
-// find returns the series for a key or the overflow series of its metric, and creates it if necessary. It returns nil if both tables are full.
-// The metric name in the key is the one that the client sent.
-func (a *aggregates) find(key SeriesKey) *series {
-	if s := a.labeled[key]; s != nil {
+// find returns the series for a key or the overflow series of its metric, and creates it if necessary. It returns nil if the owner has used its
+// share of both tables. The metric name in the key is the one that the client sent.
+func (a *aggregates) find(owner fair.Owner, key SeriesKey) *series {
+	if s := a.labeled.byKey[key]; s != nil {
 		return s // The name equals a label, so it needs no escaping.
 	}
-	if len(a.labeled) >= a.limits.Series {
-		if s := a.overflow[SeriesKey{otherGroup, key.Metric, key.Counter}]; s != nil {
+	if !a.labeled.admits(owner) {
+		if s := a.overflow.byKey[SeriesKey{otherGroup, key.Metric, key.Counter}]; s != nil {
 			a.overflowed++
 			return s // This name also equals a label.
 		}
 	}
 	key.Metric = truncate(printable.Escape(key.Metric), maxMetricLabel)
-	if s := findOrCreate(a.labeled, key, a.limits.Series); s != nil {
+	if s := a.labeled.findOrCreate(owner, key); s != nil {
 		return s
 	}
 	key.Group = otherGroup
-	s := findOrCreate(a.overflow, key, a.limits.OverflowSeries)
+	s := a.overflow.findOrCreate(owner, key)
 	if s != nil {
 		a.overflowed++
 	}
 	return s
 }
 
-func findOrCreate(table map[SeriesKey]*series, key SeriesKey, limit int) *series {
-	s := table[key]
-	if s == nil && len(table) < limit {
+func (t *seriesTable) admits(owner fair.Owner) bool { return t.shares.Admits(owner, 1, t.limit) }
+
+func (t *seriesTable) findOrCreate(owner fair.Owner, key SeriesKey) *series {
+	s := t.byKey[key]
+	if s == nil && t.admits(owner) {
 		s = &series{Series: Series{SeriesKey: key}}
-		table[key] = s
+		t.shares.Admit(s, owner, 1, t.limit, t.remove)
+		t.byKey[key] = s
 	}
 	return s
 }
 
+// remove stops exporting a series. A contribution can still refer to it until the next push of its instance.
+func (t *seriesTable) remove(s *series) {
+	t.shares.Release(s)
+	delete(t.byKey, s.SeriesKey)
+}
+
 func (a *aggregates) expire(now time.Time) {
-	stale := func(_ SeriesKey, s *series) bool { return now.Sub(s.updatedAt) > seriesRetention }
-	maps.DeleteFunc(a.labeled, stale)
-	maps.DeleteFunc(a.overflow, stale)
+	for _, t := range []*seriesTable{&a.labeled, &a.overflow} {
+		for _, s := range t.byKey {
+			if now.Sub(s.updatedAt) > seriesRetention {
+				t.remove(s)
+			}
+		}
+	}
 }
 
 // Series returns the aggregates in no particular order. A gauge is omitted if no running instance reports it. Gauges are recomputed from the
@@ -194,8 +216,8 @@ func (s *Store) Series(now time.Time) []Series {
 			}
 		}
 	}
-	all := make([]Series, 0, len(s.aggregates.labeled)+len(s.aggregates.overflow))
-	for _, table := range []map[SeriesKey]*series{s.aggregates.labeled, s.aggregates.overflow} {
+	all := make([]Series, 0, len(s.aggregates.labeled.byKey)+len(s.aggregates.overflow.byKey))
+	for _, table := range []map[SeriesKey]*series{s.aggregates.labeled.byKey, s.aggregates.overflow.byKey} {
 		for _, one := range table {
 			if one.Counter || one.Count > 0 {
 				all = append(all, one.Series)

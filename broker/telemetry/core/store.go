@@ -3,12 +3,12 @@
 package core
 
 import (
-	"container/list"
 	"net/netip"
 	"time"
 
 	"kvorum/broker/telemetry/payload"
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/clients"
 	"kvorum/protocol/errcode"
@@ -56,11 +56,6 @@ type instance struct {
 	contributions []contribution
 	// gaugesUntil is when the gauges of the retained push no longer count toward the aggregates.
 	gaugesUntil time.Time
-
-	owner  *owner
-	queue  *list.List // the list of owner that contains entry
-	entry  *list.Element
-	charge int // the bytes that are charged to owner
 }
 
 // Limits bounds the memory of a Store.
@@ -85,7 +80,7 @@ type Store struct {
 	subscriptions []config.ClientSubscription
 	version       uint64 // incremented when the subscriptions change
 	instances     map[Key]*instance
-	owners        owners
+	memory        fair.Ledger[*instance]
 	aggregates    aggregates
 	sweptAt       time.Time
 	evictions     int64
@@ -93,7 +88,7 @@ type Store struct {
 
 // NewStore returns an empty store without subscriptions.
 func NewStore(limits Limits) *Store {
-	return &Store{limits: limits, version: 1, instances: map[Key]*instance{}, owners: owners{byName: map[string]*owner{}}, aggregates: newAggregates(limits)}
+	return &Store{limits: limits, version: 1, instances: map[Key]*instance{}, aggregates: newAggregates(limits)}
 }
 
 // SetSubscriptions replaces the subscriptions. Each instance is matched against them on its next request.
@@ -172,7 +167,7 @@ func (s *Store) Record(now time.Time, p *Push, totals []payload.Total) bool {
 	}
 	in.Terminated = in.Terminated || p.Terminating
 	in.push, in.LastPush, in.Summary = p.Payload, now, in.Summary.Next(totals)
-	in.contributions = s.aggregates.add(now, groupOf(in), totals, in.contributions)
+	in.contributions = s.aggregates.add(now, Owner(in.Key, &in.Client), groupOf(in), totals, in.contributions)
 	in.gaugesUntil = now.Add(2*in.Interval + gaugeGrace)
 	return true
 }
@@ -240,7 +235,7 @@ func (s *Store) Stats(now time.Time) Stats {
 	s.expire(now)
 	a := &s.aggregates
 	return Stats{
-		Instances: len(s.instances), Bytes: s.owners.charged, Series: len(a.labeled) + len(a.overflow), Evictions: s.evictions,
+		Instances: len(s.instances), Bytes: s.memory.Used(), Series: len(a.labeled.byKey) + len(a.overflow.byKey), Evictions: s.evictions,
 		Overflowed: a.overflowed, Dropped: a.dropped,
 	}
 }

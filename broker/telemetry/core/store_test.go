@@ -192,7 +192,7 @@ func TestInstancesExpire(t *testing.T) {
 	if f.wait(minRetention); !f.retains(p) {
 		t.Error("the instance expired early")
 	}
-	if f.wait(seriesRetention); f.Stats(f.now) != (Stats{}) || len(f.owners.byName) > 0 {
+	if f.wait(seriesRetention); f.Stats(f.now) != (Stats{}) || f.aggregates.labeled.shares.Used() > 0 {
 		t.Errorf("the store is not empty: %+v", f.Stats(f.now))
 	}
 }
@@ -296,6 +296,24 @@ func TestSeriesOverflow(t *testing.T) {
 	if s := f.Stats(f.now); s.Overflowed != 2 || s.Dropped != 2 {
 		t.Errorf("got %+v, want 2 overflowed and 2 dropped metrics", s)
 	}
+}
+
+func TestPrincipalsShareTheSeries(t *testing.T) {
+	limits := DefaultLimits(100)
+	limits.Series, limits.OverflowSeries = 2, 2
+	f := newFixture(t, limits)
+	push := func(principal string, n int, names string) {
+		var totals []payload.Total
+		for name := range strings.FieldsSeq(names) {
+			totals = append(totals, counter(name, payload.Delta, 1))
+		}
+		f.push(f.client(principal, n), errcode.None, totals...)
+	}
+	push("mallory", 1, "a b c d e")
+	f.expect("(other) (other) c 1", "(other) (other) d 1", "User:mallory app-* a 1", "User:mallory app-* b 1")
+	push("alice", 1, "c x")
+	push("mallory", 2, "a b c d e")
+	f.expect("(other) (other) c 2", "(other) (other) x 1", "User:alice app-* c 1", "User:mallory app-* a 2")
 }
 
 // Prometheus rejects a series that appears twice, so texts that have the same label must share a series.

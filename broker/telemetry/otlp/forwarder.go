@@ -3,6 +3,7 @@
 package otlp
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/payload"
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -21,9 +23,6 @@ import (
 const (
 	// maxQueueBytes limits the queued pushes, which are still compressed. It holds about 8,000 pushes of Java clients.
 	maxQueueBytes = 32 << 20
-	// ownerShare limits the queued bytes of one owner to this multiple of the free space. An owner can therefore fill at most 7/8 of the space that
-	// the other owners leave, and the rest remains for owners that have queued less.
-	ownerShare = 7
 	// maxCompressionRatio sets the minimum that a push counts toward the queue, as a fraction of its decompressed size. The time to forward a push
 	// depends on that size, so without a minimum, one owner could queue gigabytes ahead of the others. Pushes of Java consumers have a ratio of 18.
 	maxCompressionRatio = 32
@@ -80,8 +79,8 @@ type Forwarder struct {
 	queued chan struct{} // signals that the queue is not empty
 
 	mu       sync.Mutex
-	queue    []*Push
-	owned    map[string]int // the queued bytes of each core.Owner that has any
+	queue    list.List // of *Push, oldest first
+	shares   fair.Ledger[*list.Element]
 	stats    Stats
 	failure  error // the error of the latest request; nil if it succeeded
 	failedAt time.Time
@@ -93,7 +92,7 @@ func New(cfg Config) (*Forwarder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1), owned: map[string]int{}}, nil
+	return &Forwarder{cfg: cfg, client: client, queued: make(chan struct{}, 1)}, nil
 }
 
 // queueBytes returns how much a push counts toward maxQueueBytes.
@@ -101,17 +100,20 @@ func queueBytes(p *Push) int {
 	return pushOverhead + len(p.Client.ClientID) + max(cap(p.Payload.Data), p.DecompressedBytes/maxCompressionRatio)
 }
 
-// Enqueue queues a push, or drops it if its owner's share of the queue is full. It does not block. The push must not be modified afterwards.
+// Enqueue queues a push. If the queue is full, it drops the latest pushes of the owner that has queued the most. It does not block.
+// The push must not be modified afterwards.
 func (f *Forwarder) Enqueue(p *Push) {
 	owner, size := core.Owner(p.Key, &p.Client), queueBytes(p)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if free := maxQueueBytes - f.stats.QueueBytes - size; f.owned[owner]+size > ownerShare*free {
+	drop := func(e *list.Element) {
+		f.queue.Remove(e)
 		f.stats.QueueFull++
+	}
+	if e := f.queue.PushBack(p); !f.shares.Admit(e, owner, size, maxQueueBytes, drop) {
+		drop(e)
 		return
 	}
-	f.queue, f.stats.QueueBytes = append(f.queue, p), f.stats.QueueBytes+size
-	f.owned[owner] += size
 	select {
 	case f.queued <- struct{}{}:
 	default:
@@ -122,16 +124,12 @@ func (f *Forwarder) Enqueue(p *Push) {
 func (f *Forwarder) dequeue() *Push {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.queue) == 0 {
+	e := f.queue.Front()
+	if e == nil {
 		return nil
 	}
-	p := f.queue[0]
-	owner, size := core.Owner(p.Key, &p.Client), queueBytes(p)
-	f.queue[0], f.queue, f.stats.QueueBytes = nil, f.queue[1:], f.stats.QueueBytes-size
-	if f.owned[owner] -= size; f.owned[owner] == 0 {
-		delete(f.owned, owner)
-	}
-	return p
+	f.shares.Release(e)
+	return f.queue.Remove(e).(*Push)
 }
 
 // Run sends the queued pushes until ctx is canceled, and then briefly tries to send the remaining ones.
@@ -237,7 +235,9 @@ func (f *Forwarder) drop(pushes int64, err error) {
 func (f *Forwarder) Stats() Stats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.stats
+	stats := f.stats
+	stats.QueueBytes = f.shares.Used()
+	return stats
 }
 
 // Problems reports whether the latest request failed.

@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -207,7 +206,7 @@ func TestAStalledReceiverBlocksNeitherClientsNorShutdown(t *testing.T) {
 		f.Enqueue(push())
 		f.after(2*linger, Stats{}, 0)
 		large := push(strings.Repeat("k", 100_000))
-		fitting := maxQueueBytes * 7 / 8 / queueBytes(large)
+		fitting := maxQueueBytes / queueBytes(large)
 		for range fitting + 5 {
 			f.Enqueue(large)
 		}
@@ -219,35 +218,23 @@ func TestAStalledReceiverBlocksNeitherClientsNorShutdown(t *testing.T) {
 	})
 }
 
-func TestOnePrincipalCannotFillTheQueue(t *testing.T) {
+func TestPrincipalsShareTheQueue(t *testing.T) {
 	f, err := New(Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	data := make([]byte, 64<<10)
-	// fill queues pushes of a principal until one is dropped, and returns how many were queued.
-	fill := func(principal string) (queued int) {
-		for dropped := f.Stats().QueueFull; ; queued++ {
+	data := make([]byte, maxQueueBytes/100-pushOverhead)
+	for _, principal := range []string{"User:mallory", "User:alice", "User:mallory"} {
+		for range 100 {
 			f.Enqueue(&Push{Push: core.Push{Key: core.Key{Principal: principal}, Payload: payload.Encoded{Data: data}}})
-			if f.Stats().QueueFull > dropped {
-				return queued
-			}
 		}
 	}
-	first, second := fill("User:mallory"), fill("User:alice")
-	if again := fill("User:mallory"); second < first/10 || again != 0 {
-		t.Errorf("mallory queued %d pushes, then alice %d, then mallory %d", first, second, again)
+	queued := map[string]int{}
+	for p := f.dequeue(); p != nil; p = f.dequeue() {
+		queued[p.Key.Principal]++
 	}
-	for n := range 100 {
-		fill("User:" + strconv.Itoa(n))
-	}
-	if got := f.Stats().QueueBytes; got > maxQueueBytes {
-		t.Errorf("the queue holds %d bytes, more than its limit", got)
-	}
-	for f.dequeue() != nil {
-	}
-	if len(f.owned) != 0 || f.Stats().QueueBytes != 0 {
-		t.Errorf("the empty queue has %d bytes, and charges %v", f.Stats().QueueBytes, f.owned)
+	if !maps.Equal(queued, map[string]int{"User:mallory": 50, "User:alice": 50}) || f.Stats() != (Stats{QueueFull: 200}) {
+		t.Errorf("the queue held %v, and now reports %+v", queued, f.Stats())
 	}
 }
 
