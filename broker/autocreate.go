@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/handler"
 	"kvorum/broker/metadata"
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -23,8 +24,8 @@ import (
 )
 
 const (
-	// maxCreating limits the number of topics that are auto-created concurrently. A client that requests a further topic is told that the topic does not
-	// exist.
+	// maxCreating limits the number of topics that are auto-created concurrently. A client that requests a topic beyond its share is told that the
+	// topic does not exist.
 	maxCreating = 1024
 	// createTimeout limits the duration of an auto-creation, whichever request waits for it.
 	createTimeout = 30 * time.Second
@@ -45,11 +46,12 @@ type autoCreate struct {
 	node        *config.Node
 	wait        func(context.Context, func(*image.Image) bool) error
 	logger      *slog.Logger
-	// queue never blocks, because each creation in it has at least one of the maxCreating topics.
+	// queue never blocks, because each creation in it has at least one of the topics in creating.
 	queue chan *creation
 
 	mu       sync.Mutex
 	creating map[string]*creation
+	shares   fair.Ledger[string] // the topics in creating
 	// cooldowns maps the names of recently deleted topics to their deletion time.
 	cooldowns map[string]time.Time
 }
@@ -71,7 +73,7 @@ type creation struct {
 func newAutoCreate(controllers topicControllers, node *config.Node, visible *metadata.Visible, logger *slog.Logger) *autoCreate {
 	return &autoCreate{
 		controllers: controllers, node: node, wait: visible.Wait, logger: logger,
-		queue: make(chan *creation, maxCreating), creating: map[string]*creation{}, cooldowns: map[string]time.Time{},
+		queue: make(chan *creation, fair.MaxOvercommit*maxCreating), creating: map[string]*creation{}, cooldowns: map[string]time.Time{},
 	}
 }
 
@@ -121,11 +123,13 @@ func (a *autoCreate) CreateWithSettings(ctx context.Context, by *listener.Reques
 }
 
 // start queues one request for the topics that are not being created yet, and returns the creation of each topic. It skips topics in cooldown and
-// topics beyond maxCreating.
+// topics beyond the principal's share of maxCreating.
 func (a *autoCreate) start(by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, failed func(string, string), now time.Time) map[string]*creation {
 	next := &creation{done: make(chan struct{}), failed: failed}
-	if by != nil { // The listener reuses the request when its handler returns.
+	var owner fair.Owner // The zero Owner is the broker itself.
+	if by != nil {       // The listener reuses the request when its handler returns.
 		next.by = &listener.Request{Request: &protocol.Request{Header: by.Header}, Principal: by.Principal, Client: by.Client}
+		owner = fair.OwnerOf(by.Principal.Name, by.Client.Addr())
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -135,7 +139,7 @@ func (a *autoCreate) start(by *listener.Request, topics []kmsg.CreateTopicsReque
 		if _, cooling := a.cooldowns[t.Topic]; cooling {
 			continue
 		}
-		if a.creating[t.Topic] == nil && len(a.creating) < maxCreating {
+		if a.creating[t.Topic] == nil && a.shares.Overcommit(t.Topic, owner, 1, maxCreating) {
 			a.creating[t.Topic] = next
 			next.topics = append(next.topics, t)
 		}
@@ -187,6 +191,7 @@ func (a *autoCreate) finish(c *creation) {
 	defer a.mu.Unlock()
 	for _, t := range c.topics {
 		delete(a.creating, t.Topic)
+		a.shares.Release(t.Topic)
 	}
 	close(c.done)
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,8 +16,10 @@ import (
 	"kvorum/broker/handler"
 	"kvorum/broker/metadata"
 	"kvorum/internal/kafka"
+	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -51,6 +54,25 @@ func TestDeletedTopicCooldown(t *testing.T) {
 		if got := slices.Sorted(maps.Keys(a.start(nil, topicsNamed("gone", "other"), nil, now.Add(c.after)))); !slices.Equal(got, c.made) {
 			t.Errorf("%s: got topics to create %v, want %v", c.name, got, c.made)
 		}
+	}
+}
+
+func TestOneClientCannotBlockAutoCreation(t *testing.T) {
+	a := newAutoCreate(nil, nil, metadata.NewVisible(), nil)
+	starts := func(by *listener.Request, name string) bool {
+		return len(a.start(by, topicsNamed(name), nil, time.Now())) == 1
+	}
+	client := &listener.Request{Request: &protocol.Request{}, Principal: protocol.Principal{Type: "User", Name: "mallory"}}
+	for i := range maxCreating + 1 {
+		if got := starts(client, strconv.Itoa(i)); got != (i < maxCreating) {
+			t.Fatalf("creation %d started: %v", i, got)
+		}
+	}
+	if a.finish(<-a.queue); !starts(client, "next") {
+		t.Error("a finished creation still counts toward the limit")
+	}
+	if !starts(nil, "__consumer_offsets") {
+		t.Error("the broker cannot create an internal topic")
 	}
 }
 

@@ -36,7 +36,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 		return listener.Reply(h.cfg.Replicas.ServeRangeRead(req)), nil
 	}
 	replicates := (follower(req) >= 0 || isRepairCopy(req)) && c.mayReplicate()
-	plan, code := h.sessions.begin(req, replicates, h.steady.Ms(h.cfg.Clock.Now()))
+	plan, code := h.sessions.begin(req, c.owner(), replicates, h.steady.Ms(h.cfg.Clock.Now()))
 	offer, parks := protocol.OfferedParking(req)
 	c.ReleaseFrame() // Only the values of tagged fields reference the frame, and the request may wait a long time.
 	if code != errcode.None {

@@ -3,6 +3,7 @@ package handler
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -25,7 +27,7 @@ const (
 	// Kafka).
 	sessionStaleMs = 120_000
 	// maxSessionPartitions limits the total number of partitions in consumer sessions. Each takes about 200 bytes. The limit allows 500 partitions per
-	// session at the default max.incremental.fetch.session.cache.slots. A fetch that would exceed the limit is served without a session. Follower
+	// session at the default max.incremental.fetch.session.cache.slots. A fetch beyond its owner's share is served without a session. Follower
 	// sessions are exempt, so consumers cannot crowd them out. Their size is bounded by the partitions in the metadata.
 	maxSessionPartitions = 500_000
 )
@@ -49,10 +51,14 @@ type cachedPartition struct {
 	idle                    bool
 }
 
+// oversized reports whether the topic name is too long to be valid. A name in a request can have 32 KiB, which a session must not retain.
+func (e *cachedPartition) oversized() bool { return len(e.key.topic) > kafka.MaxTopicName }
+
 // session is a fetch session (KIP-227). It stores the partitions that a client fetches repeatedly, so that requests and responses can omit unchanged
 // partitions.
 type session struct {
 	id         int32
+	owner      fair.Owner
 	privileged bool // belongs to a follower
 	byID       bool
 	createdMs  int64
@@ -60,11 +66,15 @@ type session struct {
 	// Guarded by sessions.mu.
 	lastUsedMs int64
 	size       int // number of partitions
+	charged    int // the part of peak that is recorded in sessions.partitions
 
 	mu    sync.Mutex
 	epoch int32 // the epoch that the next request must have
 	parts map[partitionKey]*cachedPartition
 	order cachedPartition // sentinel of the active ring, which is in read order
+	peak  int             // the largest size of parts, which counts toward maxSessionPartitions because a map never frees memory
+	// oversized is true if the session must close, because its client has added an overlong topic name.
+	oversized bool
 
 	// These fields are used only by follower sessions (see fetchidle.go) and are guarded by mu.
 	idleSet       *replica.IdlePartitions // nil in a consumer's session
@@ -77,10 +87,14 @@ type sessions struct {
 	limit     int   // max.incremental.fetch.session.cache.slots
 	refreshMs int64 // every idle partition is read once per interval
 
-	mu         sync.Mutex
-	byID       map[int32]*session
-	partitions int // total in all consumer sessions
+	mu   sync.Mutex
+	byID map[int32]*session
+	// slots and partitions divide the cache among the owners of consumer sessions. Creating a session needs no ACL.
+	slots, partitions fair.Ledger[*session]
 }
+
+// owner returns the party that is charged for the entries that a request adds to a shared table.
+func (c *call) owner() fair.Owner { return fair.OwnerOf(c.Principal.Name, c.Client.Addr()) }
 
 func newSessions(limit int, lagMax time.Duration) *sessions {
 	return &sessions{limit: limit, refreshMs: refreshIntervalOf(lagMax), byID: map[int32]*session{}}
@@ -99,15 +113,15 @@ type fetchContext struct {
 
 // begin creates, continues or closes the session of a request and returns the partitions to read (FetchManager.newContext). privileged is true for a
 // follower. The error code is set if the session cannot be used.
-func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (fetchContext, errcode.Code) {
+func (s *sessions) begin(req *kmsg.FetchRequest, owner fair.Owner, privileged bool, nowMs int64) (fetchContext, errcode.Code) {
 	byID := req.Version >= 13
 	if req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7 {
 		if req.SessionID != 0 {
 			s.remove(req.SessionID)
 		}
 		ctx := fetchContext{parts: requestedPartitions(req, privileged)}
-		if req.SessionEpoch == initialEpoch && req.Version >= 7 {
-			ctx.session = s.create(ctx.parts, privileged, byID, nowMs)
+		if req.SessionEpoch == initialEpoch && req.Version >= 7 && !slices.ContainsFunc(ctx.parts, (*cachedPartition).oversized) {
+			ctx.session = s.create(ctx.parts, owner, privileged, byID, nowMs)
 		}
 		return ctx, errcode.None
 	}
@@ -129,7 +143,7 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 
 // proceed advances a session and returns the partitions that its next fetch reads. The caller must hold e.mu.
 func (s *sessions) proceed(e *session, nowMs int64) fetchContext {
-	if len(e.parts) == 0 || !s.touch(e, len(e.parts), nowMs) {
+	if len(e.parts) == 0 || e.oversized || !s.touch(e, nowMs) {
 		s.remove(e.id)
 		e.activateOldest(int64(len(e.parts)))
 		return fetchContext{parts: e.active(), closed: true}
@@ -224,6 +238,7 @@ func (s *session) update(req *kmsg.FetchRequest, privileged bool) {
 
 func (s *session) add(f *cachedPartition) {
 	s.parts[f.key] = f
+	s.peak, s.oversized = max(s.peak, len(s.parts)), s.oversized || f.oversized()
 	s.order.before(f)
 }
 
@@ -273,18 +288,18 @@ func (s *session) upToDate(f *cachedPartition, r *replica.FetchResult) bool {
 
 func sameNote(a, b *deletion.Note) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// create creates a session. It returns nil if the cache is full.
-func (s *sessions) create(parts []*cachedPartition, privileged, byID bool, nowMs int64) *session {
+// create creates a session. It returns nil if the cache is full and the owner has used its share.
+func (s *sessions) create(parts []*cachedPartition, owner fair.Owner, privileged, byID bool, nowMs int64) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !privileged && s.partitions+len(parts) > maxSessionPartitions {
+	if !privileged && !s.admitsPartitions(owner, len(parts), nowMs) {
 		return nil
 	}
-	if len(s.byID) >= s.limit && !s.evict(privileged, len(parts), nowMs) {
+	if len(s.byID) >= s.limit && !s.evict(owner, privileged, len(parts), nowMs) && (privileged || !s.slots.Admits(owner, 1, s.consumerSlots())) {
 		return nil
 	}
 	n := &session{
-		id: s.newID(), privileged: privileged, byID: byID, createdMs: nowMs, lastUsedMs: nowMs,
+		id: s.newID(), owner: owner, privileged: privileged, byID: byID, createdMs: nowMs, lastUsedMs: nowMs,
 		size: len(parts), epoch: nextEpoch(initialEpoch), parts: make(map[partitionKey]*cachedPartition, len(parts)),
 	}
 	n.order.prev, n.order.next = &n.order, &n.order
@@ -295,9 +310,34 @@ func (s *sessions) create(parts []*cachedPartition, privileged, byID bool, nowMs
 	for _, f := range parts {
 		n.add(f)
 	}
+	if !privileged { // Both calls succeed, because sessions have only been removed since the checks above.
+		s.chargePartitions(n)
+		s.slots.Admit(n, owner, 1, s.consumerSlots(), s.drop)
+	}
 	s.byID[n.id] = n
-	s.partitions += n.counted()
 	return n
+}
+
+// consumerSlots returns the number of slots that followers do not use.
+func (s *sessions) consumerSlots() int { return s.limit - (len(s.byID) - s.slots.Used()) }
+
+// admitsPartitions reports whether an owner may add partitions. At the limit, it first removes the stale sessions of consumers.
+func (s *sessions) admitsPartitions(owner fair.Owner, count int, nowMs int64) bool {
+	if s.partitions.Used()+count > maxSessionPartitions {
+		for _, e := range s.byID {
+			if !e.privileged && nowMs-e.lastUsedMs > sessionStaleMs {
+				s.drop(e)
+			}
+		}
+	}
+	return s.partitions.Admits(owner, count, maxSessionPartitions)
+}
+
+// chargePartitions charges the growth of a consumer's session, and reports whether it is within the owner's share.
+func (s *sessions) chargePartitions(e *session) bool {
+	growth := e.peak - e.charged
+	e.charged = e.peak
+	return growth == 0 || s.partitions.Admit(e, e.owner, growth, maxSessionPartitions, s.drop)
 }
 
 func (s *sessions) newID() int32 {
@@ -310,21 +350,25 @@ func (s *sessions) newID() int32 {
 
 // evict tries to free a slot for a new session. It evicts a stale session if one exists. Otherwise it evicts the lowest-priority session, provided
 // that the new session has a higher priority (FetchSessionCache.tryEvict). It scans all sessions, of which there are at most 1,000 by default.
-func (s *sessions) evict(privileged bool, size int, nowMs int64) bool {
+//
+// A client chooses the size of its session, so a consumer can outrank only the sessions of its own owner and of owners with more sessions.
+func (s *sessions) evict(owner fair.Owner, privileged bool, size int, nowMs int64) bool {
 	var stale, minimum *session
+	held := s.slots.Held(owner)
 	for _, e := range s.byID {
 		if nowMs-e.lastUsedMs > sessionStaleMs && (stale == nil || e.lastUsedMs < stale.lastUsedMs) {
 			stale = e
 		}
 		old := nowMs-e.createdMs > sessionStaleMs
-		if (old || privileged && !e.privileged) && (privileged || !e.privileged) && (minimum == nil || e.lessThan(minimum.privileged, minimum.size)) {
+		outranked := (old || privileged && !e.privileged) && e.lessThan(privileged, size)
+		if outranked && (minimum == nil || e.lessThan(minimum.privileged, minimum.size)) && (privileged || e.owner == owner || s.slots.Held(e.owner) > held) {
 			minimum = e
 		}
 	}
 	switch {
 	case stale != nil:
 		s.drop(stale)
-	case minimum != nil && minimum.lessThan(privileged, size):
+	case minimum != nil:
 		s.drop(minimum)
 	default:
 		return false
@@ -341,18 +385,11 @@ func (s *session) lessThan(privileged bool, size int) bool {
 	return s.size < size
 }
 
-// counted returns how many of the session's partitions count toward maxSessionPartitions.
-func (s *session) counted() int {
-	if s.privileged {
-		return 0
-	}
-	return s.size
-}
-
 // drop removes a session. The caller must hold s.mu.
 func (s *sessions) drop(e *session) {
 	delete(s.byID, e.id)
-	s.partitions -= e.counted()
+	s.slots.Release(e)
+	s.partitions.Release(e)
 }
 
 func (s *sessions) remove(id int32) {
@@ -369,15 +406,14 @@ func (s *sessions) find(id int32) *session {
 	return s.byID[id]
 }
 
-// touch records the use and the new size of a session. It returns false if the session would exceed the partition limit or has been evicted.
-func (s *sessions) touch(e *session, size int, nowMs int64) bool {
+// touch records the use and the new size of a session. It returns false if the session would exceed its owner's share of the partitions or has been
+// evicted. The caller must hold e.mu.
+func (s *sessions) touch(e *session, nowMs int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byID[e.id] != e || !e.privileged && s.partitions+size-e.size > maxSessionPartitions {
+	if s.byID[e.id] != e || !e.privileged && !s.chargePartitions(e) {
 		return false
 	}
-	s.partitions -= e.counted()
-	e.size, e.lastUsedMs = size, nowMs
-	s.partitions += e.counted()
+	e.size, e.lastUsedMs = len(e.parts), nowMs
 	return true
 }

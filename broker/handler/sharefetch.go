@@ -106,7 +106,7 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 func (f *shareFetchOp) beginSession(ctx context.Context, add, forget share.PartitionKeys) (share.PartitionKeys, error) {
 	r := f.req
 	begin := func() (share.PartitionKeys, error) {
-		return f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
+		return f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), f.owner(), add, forget)
 	}
 	read, err := begin()
 	if errcode.CodeOf(err) != errcode.ShareSessionLimitReached {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"kvorum/broker/share/core"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -17,6 +18,8 @@ const (
 
 // Sessions is the share session cache. It tracks the partitions that each member fetches from this broker, so that requests need not repeat them. A
 // session ends when its connection closes. It is safe for concurrent use.
+//
+// A session is never evicted for another principal, because its acquired records would lose one of their delivery attempts.
 type Sessions struct {
 	limit int // group.share.max.share.sessions
 
@@ -26,6 +29,8 @@ type Sessions struct {
 	groups     map[string]int // number of sessions per group
 	partitions int
 	lost       int64
+	// slots divides limit among the principals, and memory divides maxPartitions.
+	slots, memory fair.Ledger[*session]
 }
 
 // maxPartitions limits the total number of partitions in all sessions. Each takes about 100 bytes. The limit allows 500 partitions per session at the
@@ -40,6 +45,8 @@ type sessionKey struct {
 type session struct {
 	epoch int32 // expected epoch of the next request
 	conn  uint64
+	owner fair.Owner
+	peak  int // the partitions that are charged to owner; parts and has never free memory
 	parts []partitionKey
 	has   map[partitionKey]*cachedPartition
 }
@@ -74,7 +81,7 @@ func (p partitionKey) Number() kafka.PartitionID { return p.partition }
 
 // Begin updates the session for a ShareFetch request and returns the partitions to fetch. Epoch 0 opens a new session. Epoch -1 means that the
 // current session is about to close, so nothing is fetched (SharePartitionManager.newContext).
-func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn uint64, add, forget PartitionKeys) (PartitionKeys, error) {
+func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn uint64, owner fair.Owner, add, forget PartitionKeys) (PartitionKeys, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := sessionKey{group, member}
@@ -82,10 +89,10 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 	switch {
 	case epoch == InitialEpoch:
 		s.end(k)
-		if len(s.open) >= s.limit {
+		sess = &session{epoch: 1, conn: conn, owner: owner, has: map[partitionKey]*cachedPartition{}}
+		if !s.slots.Overcommit(sess, owner, 1, s.limit) {
 			return nil, errcode.ShareSessionLimitReached.Err()
 		}
-		sess = &session{epoch: 1, conn: conn, has: map[partitionKey]*cachedPartition{}}
 		s.open[k] = sess
 		s.groups[group]++
 		s.byConn[conn] = append(s.byConn[conn], k)
@@ -98,8 +105,12 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 	default:
 		sess.next()
 	}
-	if s.partitions+len(add) > maxPartitions {
-		return nil, errcode.New(errcode.InvalidRequest, "too many partitions in share sessions: this broker already has %d", s.partitions)
+	add = sess.missing(add)
+	if growth := len(sess.parts) + len(add) - sess.peak; growth > 0 {
+		if !s.memory.Overcommit(sess, sess.owner, growth, maxPartitions) {
+			return nil, errcode.New(errcode.InvalidRequest, "too many partitions in share sessions: this broker already has %d", s.memory.Used())
+		}
+		sess.peak += growth
 	}
 	s.partitions += sess.change(add, forget)
 	return slices.Clone(sess.parts), nil
@@ -129,6 +140,16 @@ func (s *session) next() {
 	if s.epoch++; s.epoch < 0 {
 		s.epoch = 1
 	}
+}
+
+// missing returns the given partitions that are not in the session.
+func (s *session) missing(keys PartitionKeys) (missing PartitionKeys) {
+	for _, p := range keys {
+		if s.has[p] == nil {
+			missing = append(missing, p)
+		}
+	}
+	return missing
 }
 
 // change adds and removes partitions and returns the net change in their number.
@@ -177,6 +198,8 @@ func (s *Sessions) end(k sessionKey) (read PartitionKeys, last bool) {
 		return nil, false
 	}
 	delete(s.open, k)
+	s.slots.Release(sess)
+	s.memory.Release(sess)
 	s.partitions -= len(sess.parts)
 	if s.byConn[sess.conn] = slices.DeleteFunc(s.byConn[sess.conn], func(o sessionKey) bool { return o == k }); len(s.byConn[sess.conn]) == 0 {
 		delete(s.byConn, sess.conn)

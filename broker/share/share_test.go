@@ -3,12 +3,14 @@ package share
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"kvorum/broker/replica"
 	"kvorum/broker/share/core"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -142,7 +144,7 @@ func TestPrefetchDoesNotBlockOwnAcknowledgements(t *testing.T) {
 func TestOldConnectionCloseKeepsNewSession(t *testing.T) {
 	s := NewSessions(10)
 	for conn := range uint64(2) {
-		if _, err := s.Begin("g", core.MemberID("m"), InitialEpoch, conn, PartitionKeys{NewPartitionKey(kafka.TopicID{1}, 0)}, nil); err != nil {
+		if _, err := s.Begin("g", core.MemberID("m"), InitialEpoch, conn, fair.Owner{}, PartitionKeys{NewPartitionKey(kafka.TopicID{1}, 0)}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -151,5 +153,26 @@ func TestOldConnectionCloseKeepsNewSession(t *testing.T) {
 	}
 	if lost := s.Disconnected(1); len(lost) != 1 || !lost[0].Last || len(lost[0].Read) != 1 {
 		t.Errorf("closing the second connection ended sessions %+v, want the group's last session", lost)
+	}
+}
+
+func TestPrincipalsShareTheSessions(t *testing.T) {
+	s := NewSessions(2)
+	begin := func(user string, member core.MemberID, epoch int32, partitions int, want errcode.Code) {
+		t.Helper()
+		_, err := s.Begin("g", member, epoch, 0, fair.OwnerOf(user, netip.Addr{}), make(PartitionKeys, partitions), nil)
+		if errcode.CodeOf(err) != want {
+			t.Fatalf("member %s got %v, want %v", member, err, want)
+		}
+	}
+	begin("mallory", "m1", InitialEpoch, maxPartitions, errcode.None)
+	begin("mallory", "m2", InitialEpoch, 0, errcode.None)
+	begin("mallory", "m2", 1, 1, errcode.InvalidRequest)
+	begin("mallory", "m3", InitialEpoch, 0, errcode.ShareSessionLimitReached)
+	begin("alice", "a1", InitialEpoch, 1, errcode.None)
+	begin("alice", "a2", InitialEpoch, 1, errcode.ShareSessionLimitReached)
+	begin("mallory", "m1", 1, 1, errcode.None) // An existing session can still acknowledge its records.
+	if s.Disconnected(0); s.slots.Used()+s.memory.Used() != 0 {
+		t.Errorf("%d sessions and %d partitions remain charged", s.slots.Used(), s.memory.Used())
 	}
 }
