@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
@@ -31,13 +32,14 @@ const stallTimeout = 5 * time.Second
 var errStalled = fmt.Errorf("a write has not completed within %v", stallTimeout)
 
 // eventClass is a token bucket that limits the distinct events of one class. No class can then crowd out the others, either within an interval or,
-// through rotation, across all retained files.
+// through rotation, across all retained files. Within a class, principals share the tokens of each interval.
 type eventClass struct {
 	burst  int // maximum number of tokens
 	refill int // tokens added per interval
-	tokens int // tokens available
+	tokens int // tokens available at the start of the interval
 
 	events map[listener.AuditEvent]*occurrences
+	shares fair.Ledger[listener.AuditEvent]
 }
 
 // occurrences records how often and when an event occurred.
@@ -170,16 +172,27 @@ func (t *Trail) Record(e listener.AuditEvent) {
 		known.last = now
 		return
 	}
-	if l.tokens == 0 {
-		if t.failure.Load() != nil {
-			t.lost.Add(1)
-		} else {
-			t.flood.Add(1)
-		}
+	dropped := &t.flood
+	if t.failure.Load() != nil {
+		dropped = &t.lost
+	}
+	evict := func(victim listener.AuditEvent) {
+		dropped.Add(uint64(l.events[victim].count))
+		delete(l.events, victim)
+	}
+	if !l.shares.Admit(e, ownerOf(&e), 1, l.tokens, evict) {
+		dropped.Add(1)
 		return
 	}
-	l.tokens--
 	l.events[e] = &occurrences{count: 1, first: now, last: now}
+}
+
+// ownerOf returns the party that is charged for an event. A failed authentication is charged to its address, because the client chooses the name.
+func ownerOf(e *listener.AuditEvent) fair.Owner {
+	if e.Kind == listener.AuditLogins && e.Refused() {
+		return fair.OwnerOf("", e.Client)
+	}
+	return fair.OwnerOf(e.Principal.Name, e.Client)
 }
 
 func classOf(e *listener.AuditEvent) int {
@@ -269,8 +282,9 @@ func (t *Trail) collect() (lines []byte) {
 		for e, at := range l.events {
 			all = append(all, event{e, at})
 		}
+		l.tokens = min(l.burst, l.tokens-len(l.events)+l.refill)
 		clear(l.events)
-		l.tokens = min(l.burst, l.tokens+l.refill)
+		l.shares = fair.Ledger[listener.AuditEvent]{}
 	}
 	t.mu.Unlock()
 	slices.SortFunc(all, func(a, b event) int { return a.first.Compare(b.first) })

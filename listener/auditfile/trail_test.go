@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -96,6 +97,33 @@ func TestFloods(t *testing.T) {
 	last := all[len(all)-1]["api"].(map[string]any)["operation"]
 	if left := int(trail.flood.Load()); len(all)+left != flood+1 || len(all) > flood/10 || last != "DeleteTopics" {
 		t.Errorf("got %d lines and %d dropped events, last operation %v", len(all), left, last)
+	}
+}
+
+func TestAFloodDoesNotHideOtherPrincipals(t *testing.T) {
+	for name, vary := range map[string]func(*listener.AuditEvent, string){
+		"client IDs": func(e *listener.AuditEvent, s string) { e.ClientID = s },
+		"claimed names": func(e *listener.AuditEvent, s string) {
+			e.Kind, e.Outcome, e.Principal.Name = listener.AuditLogins, "failed", s
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := settings(t)
+			trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
+			for i := range 3000 {
+				e := denied("mallory")
+				if vary(&e, fmt.Sprint(i)); i == 2000 {
+					e = denied("alice")
+				}
+				trail.Record(e)
+				trail.Record(e)
+			}
+			trail.Close()
+			content, err := os.ReadFile(cfg.File)
+			if found := bytes.Contains(content, []byte("alice")); !found || trail.written.Load() != 2000 || trail.flood.Load() != 4000 {
+				t.Errorf("%s: found alice: %v, %d events written, %d dropped, error %v", name, found, trail.written.Load(), trail.flood.Load(), err)
+			}
+		})
 	}
 }
 
