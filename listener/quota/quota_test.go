@@ -250,6 +250,21 @@ func TestOwnersAreBounded(t *testing.T) {
 	}
 }
 
+func TestLongClientIDsAreThrottledButNotRetained(t *testing.T) {
+	q := New(DefaultWindow)
+	q.Publish(limits(t, "client-id=: producer_byte_rate 100"))
+	long := strings.Repeat("c", 32_000)
+	q.Record(Produce, "u", long+"1", 1e6, start)
+	if same, other := q.Record(Produce, "u", long+"1", 1, start), q.Record(Produce, "u", long+"2", 1, start); same == 0 || other != 0 {
+		t.Errorf("the client is throttled for %v, and another client for %v", same, other)
+	}
+	for o := range q.owners {
+		if len(o.client) > maxClientBytes {
+			t.Errorf("an entry retains a client ID of %d bytes", len(o.client))
+		}
+	}
+}
+
 func BenchmarkRecord(b *testing.B) {
 	for name, l := range map[string]*Limits{"none": limits(b), "user": limits(b, "user=u: producer_byte_rate 1e12"),
 		"default client": limits(b, "client-id=: producer_byte_rate 1e12")} {

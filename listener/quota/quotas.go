@@ -8,6 +8,7 @@
 package quota
 
 import (
+	"crypto/sha256"
 	"net/netip"
 	"time"
 
@@ -35,6 +36,9 @@ type usage struct {
 // use 6 MiB. Owners that have been idle for a whole window are evicted first, which has no effect on throttling. After that, arbitrary owners are
 // evicted and their usage restarts from zero.
 const maxOwners = 16 << 10
+
+// maxClientBytes is the longest client ID that an entry retains. A client ID can have 32 KiB, so a longer one is replaced with its hash.
+const maxClientBytes = 512
 
 // New returns a Quotas with no limits.
 func New(w Window) *Quotas {
@@ -118,6 +122,10 @@ func (q *Quotas) Connect(ip netip.Addr, now time.Time) time.Duration {
 
 // usage returns the entry for an owner, and creates it if necessary.
 func (q *Quotas) usage(o owner, nowMs int64) *usage {
+	if len(o.client) > maxClientBytes {
+		sum := sha256.Sum256([]byte(o.client))
+		o.client = string(sum[:])
+	}
 	if u, ok := q.owners[o]; ok {
 		return u
 	}
