@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
@@ -28,8 +29,9 @@ type Memo struct {
 	mirrors    mirrorstate.Cache
 }
 
-// maxPasswords is the maximum number of cached token passwords, which take about 200 bytes each. The cache is cleared when it is full.
-const maxPasswords = 100_000
+// maxPasswords is the maximum number of cached token passwords, which take about 200 bytes each. The cache is cleared when it is full, so
+// it must be larger than the number of tokens.
+const maxPasswords = (fair.MaxOvercommit + 1) * maxTokens
 
 // tokenHMAC returns image.TokenHMAC for the secret in the settings. A nil Memo always recomputes it.
 func (m *Memo) tokenHMAC(secret []byte, tokenID string) []byte {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/bounded/fair"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -16,6 +17,39 @@ import (
 
 // noTokenTime is the timestamp in the response to a rejected request.
 const noTokenTime = -1
+
+const (
+	// maxTokens limits the delegation tokens of a cluster, because every node holds them in memory and creating one needs no ACL.
+	maxTokens = 100_000
+	// tokenUnitBytes is the size of the principals in a token for which it counts as one more token.
+	tokenUnitBytes = 1 << 10
+)
+
+// tokenUnits returns how much a token counts toward maxTokens.
+func tokenUnits(owner string, renewers []string) int {
+	const renewerOverhead = 32
+	size := len(owner)
+	for _, r := range renewers {
+		size += renewerOverhead + len(r)
+	}
+	return 1 + size/tokenUnitBytes
+}
+
+// tokenFits reports whether a new token is within its requester's share of maxTokens.
+func tokenFits(im *image.Image, token *record.DelegationTokenRecord) bool {
+	var usage fair.Usage
+	others := map[string]struct{}{}
+	for t := range im.DelegationTokens() {
+		units := tokenUnits(t.Owner, t.Renewers)
+		if usage.Total += units; t.Requester == token.Requester {
+			usage.Held += units
+		} else {
+			others[t.Requester] = struct{}{}
+		}
+	}
+	usage.Others = len(others)
+	return usage.Allows(tokenUnits(token.Owner, token.Renewers), maxTokens)
+}
 
 // tokensEnabled applies the checks that every delegation token request must pass first (DelegationTokenControlManager).
 func tokensEnabled(in Input) *errcode.Error {
@@ -73,6 +107,9 @@ func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*
 	principals := append([]string{token.Owner, token.Requester}, token.Renewers...)
 	if err := in.untilFinalized(errcode.InvalidRequest, "create this token", zkmode.CheckToken(principals)); err != nil {
 		return nil, err
+	}
+	if !tokenFits(in.Image, token) {
+		return nil, codeOnlyError(errcode.PolicyViolation)
 	}
 	life := in.Settings.DelegationTokenMaxMs
 	if req.MaxLifetimeMillis > 0 {

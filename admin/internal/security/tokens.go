@@ -123,6 +123,9 @@ func tokenError(what string, err error) error {
 	case errors.Is(err, kerr.DelegationTokenRequestNotAllowed):
 		err = failure.FromBroker(kerr.DelegationTokenRequestNotAllowed,
 			"this request requires authentication with a password or a certificate, not with a token", err)
+	case errors.Is(err, kerr.PolicyViolation):
+		err = failure.FromBroker(kerr.PolicyViolation,
+			"the cluster has reached its limit of delegation tokens: expire the tokens that are no longer in use", err)
 	case errors.Is(err, kerr.DelegationTokenOwnerMismatch):
 		err = failure.FromBroker(kerr.DelegationTokenOwnerMismatch,
 			"only the token's owner and renewers may do this, not even super users: authenticate as the owner or a renewer", err)
