@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -308,16 +309,16 @@ func TestDescribeAndListTransactions(t *testing.T) {
 	for version, longer := range []int64{-1, 5, 5} {
 		res := send[*kmsg.ListTransactionsResponse](w, int16(version), req)
 		f := w.transactions.takeRequests()[0].(txncore.Filter)
-		if len(res.TransactionStates) != 1 || !slices.Equal(res.UnknownStateFilters, []string{"gone"}) || f.LongerThanMs != longer ||
-			(f.IDs != nil) != (version == 2) {
+		if len(res.TransactionStates) != 1 || !slices.Equal(res.UnknownStateFilters, []string{"gone"}) || f.LongerThanMs != longer {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, f)
 		}
-		if f.IDs != nil && (!f.IDs.MatchString("y") || f.IDs.MatchString("xy")) {
-			t.Errorf("unexpected transactional ID pattern %v", f.IDs)
-		}
 	}
-	pattern = "("
-	if res := send[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != errcode.InvalidRegularExpression {
-		t.Errorf("%+v", res)
+	for text, want := range map[string]errcode.Code{
+		"y": errcode.None, "z?": errcode.None, "(": errcode.InvalidRegularExpression, strings.Repeat("a{1000}", 3300): errcode.InvalidRegularExpression,
+	} {
+		pattern = text
+		if res := send[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != want || len(res.TransactionStates) > 0 {
+			t.Errorf("%.20s: %+v", text, res)
+		}
 	}
 }

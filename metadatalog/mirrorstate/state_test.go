@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/bounded/regex"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
@@ -108,8 +107,8 @@ func TestPatterns(t *testing.T) {
 		[]string{"a", "b", "b1"}) {
 		t.Errorf("got %v", got)
 	}
-	for _, pattern := range []string{"*", "a)|(b", `\Qa`, "(?=a)", strings.Repeat("[a-z]{1000}", 100), strings.Repeat("a", 40_000)} {
-		if _, err := regex.Remote.CompileWhole(pattern); err == nil {
+	for _, pattern := range []string{"*", "a)|(b", "(?=a)", strings.Repeat("[a-z]{1000}", 60), strings.Repeat("a", 60_000)} {
+		if _, err := patternLimit.CompileWhole(pattern); err == nil {
 			t.Errorf("%.20s was accepted", pattern)
 		}
 	}

@@ -27,6 +27,8 @@ const (
 	entryReserve = 256
 	maxNameBytes = 64
 	maxAddresses = 100
+	// patternLimit is that of release 0.9.0, whose brokers must be able to compile a stored pattern.
+	patternLimit regex.Limit = 50_000
 	// maxClusterIDBytes allows for the IDs of other implementations.
 	maxClusterIDBytes = 255
 )
@@ -181,7 +183,7 @@ func CheckSettings(s mirror.Settings) *errcode.Error {
 	for _, p := range [][2]string{
 		{"topic", s.Topics}, {"excluded topic", s.ExcludeTopics}, {"group", s.Groups}, {"excluded group", s.ExcludeGroups}, {"log start", s.FollowLogStart},
 	} {
-		if _, err := regex.Remote.CompileWhole(p[1]); err != nil {
+		if _, err := patternLimit.CompileWhole(p[1]); err != nil {
 			return invalid("Invalid %s pattern %.100q: %.200s. A pattern is an RE2 expression that must match a whole name, such as orders.*", p[0], p[1], err)
 		}
 	}
@@ -202,8 +204,8 @@ func checkAddress(address string) *errcode.Error {
 
 // Selector returns the predicate for the names that match pattern and do not match excluded. Invalid patterns select nothing.
 func Selector(pattern, excluded string) func(name string) bool {
-	include, includeErr := regex.Remote.CompileWhole(pattern)
-	exclude, excludeErr := regex.Remote.CompileWhole(excluded)
+	include, includeErr := patternLimit.CompileWhole(pattern)
+	exclude, excludeErr := patternLimit.CompileWhole(excluded)
 	return func(name string) bool {
 		return includeErr == nil && excludeErr == nil && include.MatchString(name) && !exclude.MatchString(name)
 	}

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"kvorum/internal/printable"
 )
 
 // Limit is the maximum size of a pattern, both in bytes and in steps. A step is a character, class or operator, counted once for each repetition. The
@@ -29,13 +27,14 @@ const (
 // The errors for patterns that exceed a Limit.
 var (
 	ErrTooLong        = errors.New("the pattern is too long")
-	ErrTooManyRepeats = errors.New("the pattern has too many repetitions")
+	ErrTooManyRepeats = errors.New("the pattern has too many repetitions; use smaller repeat counts")
 	ErrTooManyGroups  = errors.New("the pattern has too many capturing groups")
 	ErrTooManyClasses = errors.New("the pattern has too many Unicode classes")
 )
 
-// maxQuoted limits the part of a pattern that a syntax error repeats, in bytes.
-const maxQuoted = 256
+// noOnePass precedes every pattern. If a program starts with an anchor, package regexp tries to build a one-pass matcher, which copies the character
+// classes for each pair of steps and can take gigabytes.
+const noOnePass = `(?:)`
 
 // Parse validates a pattern without compiling it. It returns one of this package's errors or a *syntax.Error.
 func (l Limit) Parse(pattern string) (*syntax.Regexp, error) {
@@ -46,9 +45,6 @@ func (l Limit) Parse(pattern string) (*syntax.Regexp, error) {
 		return nil, ErrTooManyClasses
 	}
 	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
-		invalid.Expr = printable.Shorten(invalid.Expr, maxQuoted)
-	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -64,7 +60,7 @@ func (l Limit) Compile(pattern string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, err
 	}
-	return regexp.Compile(pattern)
+	return regexp.Compile(noOnePass + pattern)
 }
 
 // CompileWhole returns an expression that matches only a whole text, like Java's Matcher.matches. The pattern is first parsed alone, so that it cannot
@@ -74,9 +70,9 @@ func (l Limit) CompileWhole(pattern string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, err
 	}
-	compiled, err := regexp.Compile(`\A(?:` + pattern + `)\z`)
+	compiled, err := regexp.Compile(noOnePass + `\A(?:` + pattern + `)\z`)
 	if invalid, ok := errors.AsType[*syntax.Error](err); ok && invalid.Code == syntax.ErrMissingParen { // A \Q without \E has quoted the parenthesis.
-		return regexp.Compile(`\A(?:` + pattern + `\E)\z`)
+		return regexp.Compile(noOnePass + `\A(?:` + pattern + `\E)\z`)
 	}
 	return compiled, err
 }
@@ -130,7 +126,7 @@ var ignoresCase = regexp.MustCompile(`\(\?[msU]*i`)
 // of a range if case is ignored.
 func classCost(pattern string) int {
 	cost := namedClassCost * (strings.Count(pattern, `\p`) + strings.Count(pattern, `\P`))
-	if _, classes, found := strings.Cut(pattern, "["); found && ignoresCase.MatchString(pattern) {
+	if _, classes, found := strings.Cut(pattern[:strings.LastIndex(pattern, "]")+1], "["); found && ignoresCase.MatchString(pattern) {
 		for rest := range strings.SplitSeq(classes, "-") {
 			if end := firstCodePoint(rest); end >= utf8.RuneSelf {
 				cost += min(end, maxRangeCost)
@@ -140,12 +136,15 @@ func classCost(pattern string) int {
 	return cost
 }
 
-// firstCodePoint returns the code point at the start of a part of a pattern, or 0 if there is none.
+// firstCodePoint returns an upper bound of the code point at the start of a part of a pattern, or 0 if there is none.
 func firstCodePoint(text string) int {
 	if escaped, ok := strings.CutPrefix(text, `\x{`); ok {
 		digits, _, _ := strings.Cut(escaped, "}")
 		n, _ := strconv.ParseInt(digits, 16, 32) // The parser reports an invalid escape.
 		return int(n)
+	}
+	if strings.HasPrefix(text, `\`) {
+		return 0o777 // the highest value of any other escape
 	}
 	for _, r := range text {
 		return int(r)

@@ -28,9 +28,13 @@ func TestAcceptedPatternsTakeBoundedMemory(t *testing.T) {
 	for i := range 1000 {
 		names = append(names, fmt.Sprintf("%04d-%055d", i, i))
 	}
+	var class []rune
+	for i := range rune(20_000) {
+		class = append(class, 0x1000+2*i)
+	}
 	for _, pattern := range []string{
 		strings.Join(names, "|"), strings.Repeat("a{0,1000}", 32), strings.Repeat(`\pL`, 256), `\pL{990}`, "(?i)" + strings.Repeat("[а-я]", 100),
-		strings.Repeat("(a?)", 16000),
+		strings.Repeat("(a?)", 16000), "^[" + string(class) + "]{990}$", "(?i)[ab]" + strings.Repeat("|app-订单", 100),
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -52,10 +56,8 @@ func TestCompileWhole(t *testing.T) {
 			t.Errorf("%q: error %v, want a match: %t", pattern, err, want)
 		}
 	}
-	for _, pattern := range []string{"a)|(b", "(" + strings.Repeat("a", 5000)} {
-		if _, err := Remote.CompileWhole(pattern); err == nil || len(err.Error()) > 2*maxQuoted {
-			t.Errorf("%.40q: got %v, want a short error", pattern, err)
-		}
+	if _, err := Remote.CompileWhole("a)|(b"); err == nil {
+		t.Error("the pattern closed the group around it")
 	}
 }
 

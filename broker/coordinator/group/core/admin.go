@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -100,9 +99,9 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 	if foreign := s.isModern(id); !ok || foreign {
 		if version >= 6 {
 			a.ErrorCode = int16(errcode.GroupIDNotFound)
-			message := fmt.Sprintf("Group %s not found.", id)
+			message := errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
 			if foreign {
-				message = fmt.Sprintf("Group %s is not a classic group.", id)
+				message = errcode.New(errcode.GroupIDNotFound, "Group %s is not a classic group.", id).Message
 			}
 			a.ErrorMessage = &message
 		}

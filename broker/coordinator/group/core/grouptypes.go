@@ -262,9 +262,9 @@ func (s *State) DescribeConsumers(c *Config, id string) kmsg.ConsumerGroupDescri
 		return o.Group.(*consumer.Group).Describe(c.Topics, c.Consumer.Assignors)
 	}
 	a := kmsg.NewConsumerGroupDescribeResponseGroup()
-	message := fmt.Sprintf("Group %s is not a consumer group.", id)
+	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a consumer group.", id).Message
 	if _, ok := s.groups.Get(id); !ok {
-		message = fmt.Sprintf("Group %s not found.", id)
+		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
 	}
 	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a

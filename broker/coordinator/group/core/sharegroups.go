@@ -1,8 +1,6 @@
 package core
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -84,9 +82,9 @@ func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeRespo
 		return g.Describe(c.Topics)
 	}
 	a := kmsg.NewShareGroupDescribeResponseGroup()
-	message := fmt.Sprintf("Group %s is not a share group.", id)
+	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a share group.", id).Message
 	if _, ok := s.groups.Get(id); !ok {
-		message = fmt.Sprintf("Group %s not found.", id)
+		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
 	}
 	a.GroupID, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -63,9 +61,9 @@ func (s *State) DescribeStreams(id string, description bool) kmsg.StreamsGroupDe
 		return o.Group.(*streams.Group).Describe(description)
 	}
 	a := kmsg.NewStreamsGroupDescribeResponseGroup()
-	message := fmt.Sprintf("Group %s is not a streams group.", id)
+	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a streams group.", id).Message
 	if _, ok := s.groups.Get(id); !ok {
-		message = fmt.Sprintf("Group %s not found.", id)
+		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
 	}
 	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a

@@ -28,7 +28,7 @@ func Named(pattern string, selects func(string) bool) []string {
 // name shows whether a wildcard or prefixed ACL covers those groups.
 func ProbeGroup(pattern string) string {
 	var prefix string
-	if compiled, err := regex.Remote.Compile(pattern); err == nil {
+	if compiled, err := regex.Remote.Compile(strings.TrimPrefix(pattern, "^")); err == nil {
 		prefix, _ = compiled.LiteralPrefix()
 	}
 	return prefix + "kvorum-mirror-preflight"
