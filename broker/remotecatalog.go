@@ -23,7 +23,8 @@ func (b *Broker) newCatalogs() *catalog.Catalogs {
 		Images: b.visible, Dial: b.toBrokersAs("remote-catalog"), NewTopic: topic, Create: b.createOwnTopic,
 		LogConfig:        func() storage.LogConfig { return b.replicas.TopicConfig(catalog.Topic) },
 		AcceptIncomplete: func() bool { return config.RemoteTuningOf(b.layers.Load().Running()).AcceptIncompleteCatalog },
-		FS:               vfs.Default, Dir: b.cfg.Node.MetadataLogDir, MaxBytes: catalog.DefaultMaxBytes, Logger: b.logger.With("component", "remote-catalog"),
+		MaxBytes:         catalog.MaxBytesOf(b.cfg.Node),
+		FS:               vfs.Default, Dir: b.cfg.Node.MetadataLogDir, Logger: b.logger.With("component", "remote-catalog"),
 	})
 }
 

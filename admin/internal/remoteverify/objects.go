@@ -18,11 +18,31 @@ import (
 // concurrentSegments limits the number of segments that are inspected concurrently.
 const concurrentSegments = 8
 
-// list records the sizes of the objects under the prefix, and of the segments that custom metadata places elsewhere. It returns only the segment objects
-// under the prefix, because another cluster may own the other ones.
+// objectSizes holds the sizes of a segment's objects, in the order of kinds. The size of an object that is not listed is -1.
+type objectSizes [3]int64
+
+var kinds = [...]object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject}
+
+// recordSize records the size of an object, and reports whether the object belongs to a finished segment.
+func (v *verification) recordSize(o bucket.Object) bool {
+	for i, kind := range kinds {
+		if location, ok := strings.CutSuffix(o.Key, string(kind)); ok && v.sizes[location] != nil {
+			v.sizes[location][i] = o.Size
+			return true
+		}
+	}
+	return false
+}
+
+// list records the sizes of the objects of finished segments, which custom metadata can place outside the prefix. It returns the other segment objects
+// under the prefix, which may be orphans. Another cluster may own the other objects outside the prefix.
 func (v *verification) list(ctx context.Context) (objects []core.Object, err error) {
-	prefixes := map[string]bool{v.Prefix: true}
+	prefixes, listed := map[string]bool{v.Prefix: true}, 0
+	v.sizes = make(map[string]*objectSizes, len(v.segments))
 	for _, s := range v.segments {
+		if s.State == remote.CopyFinished {
+			v.sizes[s.Location] = &objectSizes{-1, -1, -1}
+		}
 		if !strings.HasPrefix(s.Location, v.Prefix) {
 			prefixes[s.Location[:strings.LastIndexByte(s.Location, '/')+1]] = true
 		}
@@ -32,8 +52,11 @@ func (v *verification) list(ctx context.Context) (objects []core.Object, err err
 			if err != nil {
 				return nil, fmt.Errorf("list the objects under %q: %w", prefix, err)
 			}
-			if v.sizes[o.Key] = o.Size; len(v.sizes)%1000 == 0 {
-				v.Progress(fmt.Sprintf("listing the bucket: %d objects", len(v.sizes)))
+			if listed++; listed%1000 == 0 {
+				v.Progress(fmt.Sprintf("listing the bucket: %d objects", listed))
+			}
+			if v.recordSize(o) {
+				continue
 			}
 			if name, _, ok := object.ParseKey(v.Prefix, o.Key); ok && prefix == v.Prefix {
 				objects = append(objects, core.Object{Partition: name.Partition, Key: o.Key, Location: string(name.Location(v.Prefix)), Size: o.Size})
@@ -72,10 +95,10 @@ func (v *verification) inspectAll(ctx context.Context) error {
 }
 
 func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Finding, error) {
-	at := object.Location(s.Location)
-	for _, kind := range []object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject} {
+	at, sizes := object.Location(s.Location), v.sizes[s.Location]
+	for i, kind := range kinds {
 		optional := kind == object.LogObject && s.Size == 0 // The plugin's S3 backend writes no log object for an empty segment.
-		if _, listed := v.sizes[at.Key(kind)]; !listed && !optional {
+		if sizes[i] < 0 && !optional {
 			return &core.Finding{Kind: core.Missing, Key: at.Key(kind), Detail: bucket.ErrNotFound.Error()}, nil
 		}
 	}
@@ -87,12 +110,9 @@ func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Find
 		detail := fmt.Sprintf("the manifest describes %d bytes, but the catalog describes %d", m.Size(), s.Size)
 		return &core.Finding{Kind: core.Corrupt, Key: at.Key(object.ManifestObject), Detail: detail}, nil
 	}
-	for _, want := range []struct {
-		key  string
-		size int64
-	}{{at.Key(object.LogObject), m.StoredSize()}, {at.Key(object.IndexesObject), m.StoredIndexesSize()}} {
-		if got := v.sizes[want.key]; got < want.size {
-			return &core.Finding{Kind: core.Truncated, Key: want.key, Detail: fmt.Sprintf("the object has %d of %d bytes", got, want.size)}, nil
+	for i, want := range []int64{m.StoredSize(), m.StoredIndexesSize()} {
+		if got := max(0, sizes[i]); got < want {
+			return &core.Finding{Kind: core.Truncated, Key: at.Key(kinds[i]), Detail: fmt.Sprintf("the object has %d of %d bytes", got, want)}, nil
 		}
 	}
 	if !v.Checksums {

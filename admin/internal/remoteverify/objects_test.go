@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/remote/bucket"
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/kafka"
 )
 
 // emptyManifest describes a segment that compaction has emptied, in the format of Aiven's plugin.
@@ -23,13 +24,13 @@ func TestOnlyAnEmptySegmentNeedsNoLogObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	const location object.Location = "events/0/segment"
-	v := &verification{Options: Options{Store: store, Checksums: true}, sizes: map[string]int64{}}
+	v := &verification{Options: Options{Store: store, Checksums: true}, sizes: map[string]*objectSizes{string(location): {-1, -1, -1}}}
 	for kind, content := range map[object.Kind]string{object.ManifestObject: emptyManifest, object.IndexesObject: "0\n1\n0 0\n"} {
 		key, size := location.Key(kind), int64(len(content))
 		if err := store.Put(t.Context(), key, strings.NewReader(content), size); err != nil {
 			t.Fatal(err)
 		}
-		v.sizes[key] = size
+		v.recordSize(bucket.Object{Key: key, Size: size})
 	}
 	if finding, err := v.inspect(t.Context(), &core.Segment{Location: string(location)}); finding != nil || err != nil {
 		t.Errorf("empty segment: got %+v, %v; want no finding", finding, err)
@@ -37,5 +38,21 @@ func TestOnlyAnEmptySegmentNeedsNoLogObject(t *testing.T) {
 	finding, err := v.inspect(t.Context(), &core.Segment{Location: string(location), Segment: remote.Segment{Size: 1}})
 	if err != nil || finding == nil || finding.Kind != core.Missing || finding.Key != location.Key(object.LogObject) {
 		t.Errorf("segment with records: got %+v, %v; want a missing log object", finding, err)
+	}
+}
+
+func TestOnlyDeletionsSinceTheListingAreRetained(t *testing.T) {
+	for want, sizes := range []map[string]*objectSizes{nil, {}} {
+		v := &verification{catalogs: map[remote.Partition]*remote.Catalog{}, segments: map[remote.SegmentID]*core.Segment{}, sizes: sizes}
+		r := remote.Record{Type: remote.SegmentAdded, Segment: remote.Segment{Epochs: []kafka.EpochStart{{}}}}
+		for ; r.Segment.State <= remote.DeleteFinished; r.Segment.State++ {
+			if err := v.apply(r.Append(nil)); err != nil {
+				t.Fatal(err)
+			}
+			r.Type = remote.SegmentUpdated
+		}
+		if len(v.segments) != want {
+			t.Errorf("got %d segments, want %d", len(v.segments), want)
+		}
 	}
 }

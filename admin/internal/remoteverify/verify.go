@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -43,8 +42,8 @@ type verification struct {
 	// next holds the next offset to apply from each partition of the metadata topic.
 	next     map[int32]int64
 	segments map[remote.SegmentID]*core.Segment
-	// sizes holds the size of each listed object, by key.
-	sizes     map[string]int64
+	// sizes holds the listed sizes for each segment that was finished before the listing. It is nil until the listing starts.
+	sizes     map[string]*objectSizes
 	unchecked []string
 }
 
@@ -52,7 +51,7 @@ type verification struct {
 func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) {
 	v := &verification{
 		Options: o, cluster: c, catalogs: map[remote.Partition]*remote.Catalog{}, next: map[int32]int64{},
-		segments: map[remote.SegmentID]*core.Segment{}, sizes: map[string]int64{},
+		segments: map[remote.SegmentID]*core.Segment{},
 	}
 	seen := core.Observation{StartedMs: time.Now().UnixMilli(), Existing: map[kafka.TopicID]bool{}, Restorable: map[kafka.TopicID]bool{}}
 	client := topics.NewClient(c)
@@ -77,7 +76,6 @@ func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) 
 	if err := v.readCatalog(ctx); err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(v.segments, func(_ remote.SegmentID, s *core.Segment) bool { return s.State == remote.DeleteFinished })
 	if seen.Objects, err = v.list(ctx); err != nil {
 		return nil, err
 	}
@@ -97,6 +95,7 @@ func Run(ctx context.Context, c *conn.Cluster, o Options) (*core.Report, error) 
 	for _, t := range after.Topics {
 		seen.Existing[kafka.TopicID(t.ID)] = true
 	}
+	seen.Segments = make([]core.Segment, 0, len(v.segments))
 	for _, s := range v.segments {
 		seen.Segments = append(seen.Segments, *s)
 	}
@@ -175,7 +174,10 @@ func (v *verification) apply(value []byte) error {
 	}
 	current, live := catalog.Segment(r.Segment.ID)
 	if !live {
-		s.State = remote.DeleteFinished
+		// The topic retains the records of every segment that ever existed. Only a deletion since the start of the listing can explain an object.
+		if s.State = remote.DeleteFinished; v.sizes == nil {
+			delete(v.segments, r.Segment.ID)
+		}
 		return nil
 	}
 	location, err := object.Locate(v.Prefix, r.Partition, current)

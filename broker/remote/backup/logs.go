@@ -99,15 +99,12 @@ func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error 
 
 // prune deletes the obsolete objects, and reports whether the latest generation is complete in the bucket.
 func (b *logBackup) prune(ctx context.Context, p format.Position) (complete bool, err error) {
-	listing, err := b.objects.List(ctx, p.Dir())
+	listed, err := b.objects.ListLog(ctx, p.Key)
 	if err != nil {
 		return false, err
 	}
-	var listed []format.LogObject
-	for _, o := range listing {
-		if parsed, ok := format.ParseLogObject(o.Key); ok {
-			listed, b.serial = append(listed, parsed), max(b.serial, parsed.Serial)
-		}
+	for _, o := range listed {
+		b.serial = max(b.serial, o.Serial)
 	}
 	if len(b.generations) > 0 && !b.generations[0].CompleteIn(listed) {
 		b.generations = nil

@@ -98,6 +98,17 @@ func (o Objects) List(ctx context.Context, dir string) ([]bucket.Object, error) 
 	return all, nil
 }
 
+// ListLog returns the objects in the backup of a compacted partition.
+func (o Objects) ListLog(ctx context.Context, k format.Key) (listed []format.LogObject, _ error) {
+	listing, err := o.List(ctx, k.Dir())
+	for _, object := range listing {
+		if parsed, ok := format.ParseLogObject(object.Key); ok {
+			listed = append(listed, parsed)
+		}
+	}
+	return listed, err
+}
+
 // Delete deletes an object. A missing object is not an error.
 func (o Objects) Delete(ctx context.Context, name string) error {
 	return o.Store.Delete(ctx, o.Root+name)

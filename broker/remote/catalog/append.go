@@ -55,7 +55,7 @@ func (c *Catalogs) encode(records []core.Record) (writes [][][]byte, err error) 
 		case r.Partition != records[0].Partition:
 			return nil, fmt.Errorf("segment %s belongs to another partition, %s", r.Segment.ID, r.Partition.TopicPartition)
 		case r.Type == core.SegmentAdded && c.totals.nearlyFull():
-			return nil, fmt.Errorf("the catalog is close to its size limit of %d MiB; reduce the retention of tiered topics", c.totals.maxBytes>>20)
+			return nil, fmt.Errorf("the catalog is close to its size limit of %d MiB; %s", c.totals.maxBytes>>20, remedyLimit)
 		case size >= maxWriteBytes:
 			writes, size = append(writes, nil), 0
 		}

@@ -31,6 +31,7 @@ import (
 	"kvorum/broker/batcher"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/storage"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -39,8 +40,10 @@ import (
 // Topic is the name of the topic that holds the catalog.
 const Topic = kafka.RemoteMetadataTopic
 
-// DefaultMaxBytes is the limit on the catalog's memory in a broker. It is enough for about 12 million segments without custom metadata.
-const DefaultMaxBytes = 2 << 30
+// MaxBytesOf returns the limit on the catalog's memory in a broker.
+func MaxBytesOf(node *config.Node) int64 {
+	return config.Layers{Static: node.Static}.Number(config.RemoteCatalogBytesKey)
+}
 
 // requestTimeout limits a request, in addition to the time for which a Fetch request waits for records.
 const requestTimeout = 15 * time.Second

@@ -307,8 +307,12 @@ func TestTopicProblems(t *testing.T) {
 func TestSizeLimit(t *testing.T) {
 	w := newWorld(t, 1)
 	small, large := w.join(func(c *catalog.Config) { c.MaxBytes = 2000 }), w.join()
-	n := 0
+	n, warned := 0, false
 	for ; small.Append(w.ctx, copied(first, n)...) == nil; n++ {
+		warned = warned || small.reports("more than 60 %")
+	}
+	if !warned || len(large.Problems()) > 0 {
+		t.Errorf("got an early warning from the small catalog: %t, and from the large one: %v", warned, large.Problems())
 	}
 	if small.wantComplete(first, n); !small.reports("close to its size limit") {
 		t.Errorf("got problems %v", small.Problems())

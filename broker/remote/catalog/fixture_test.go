@@ -174,7 +174,7 @@ func (w *world) join(options ...func(*catalog.Config)) *member {
 	m := &member{w: w, cfg: catalog.Config{
 		Images: w.images, Dial: w.dial, Create: w.create, NewTopic: catalog.TopicSettings{Partitions: metadataPartitions, ReplicationFactor: 1, RetentionMs: -1},
 		LogConfig:        func() storage.LogConfig { return storage.LogConfig{Delete: true, RetentionMs: -1, RetentionBytes: -1} },
-		AcceptIncomplete: w.accept.Load, FS: vfs.Default, Dir: w.TempDir(), MaxBytes: catalog.DefaultMaxBytes, Logger: slog.New(slog.DiscardHandler),
+		AcceptIncomplete: w.accept.Load, FS: vfs.Default, Dir: w.TempDir(), MaxBytes: 1 << 30, Logger: slog.New(slog.DiscardHandler),
 	}}
 	for _, option := range options {
 		option(&m.cfg)

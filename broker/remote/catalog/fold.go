@@ -25,8 +25,18 @@ type totals struct {
 	versions atomic.Uint64
 }
 
-// nearlyFull reports whether brokers should stop adding segments. The remaining tenth is for the records that other brokers write in the meantime.
-func (t *totals) nearlyFull() bool { return t.bytes.Load() >= t.maxBytes/10*9 }
+// NearlyFull reports whether brokers stop adding segments to catalogs of a total size. The remaining tenth of the limit is for the records that other
+// brokers write in the meantime.
+func NearlyFull(bytes, limit int64) bool { return bytes >= limit/10*9 }
+
+func (t *totals) nearlyFull() bool { return NearlyFull(t.bytes.Load(), t.maxBytes) }
+
+// filling reports whether the operator should raise the limit. It is true early, because a restored cluster needs about 40 % more memory for the same
+// segments.
+func (t *totals) filling() bool { return t.bytes.Load() >= t.maxBytes/10*6 }
+
+// Overhead returns the memory that a broker counts for a partition in addition to its catalog.
+func Overhead(p core.Partition) int64 { return partitionBytes + int64(len(p.Topic)) }
 
 // versioned is the catalog of one partition.
 type versioned struct {
@@ -80,7 +90,7 @@ func (f *fold) remove(p core.Partition) {
 }
 
 func memoryBytes(p core.Partition, c *core.Catalog) int64 {
-	return partitionBytes + int64(len(p.Topic)) + c.MemoryBytes()
+	return Overhead(p) + c.MemoryBytes()
 }
 
 func (f *fold) nextVersion() uint64 { return emptyCatalog.version + f.totals.versions.Add(1) }
@@ -158,7 +168,7 @@ func (f *fold) applyRecords(b batch.View, misplaced func(home kafka.PartitionID)
 			f.skip("the record at offset %d belongs in partition %d; the topic's partition count may have changed", offset, home)
 			misplaced(home)
 		} else if !f.apply(r) {
-			f.skip("the record at offset %d exceeds the catalog's size limit of %d MiB", offset, f.totals.maxBytes>>20)
+			f.skip("the record at offset %d exceeds the catalog's size limit of %d MiB; %s", offset, f.totals.maxBytes>>20, remedyLimit)
 		}
 	}
 	return records.Err()

@@ -22,7 +22,7 @@ import (
 // offline returns catalogs that have shards but do not run.
 func offline(t testing.TB, dir string, partitions int32) *Catalogs {
 	c := New(Config{
-		Images: metadata.NewVisible(), AcceptIncomplete: func() bool { return false }, FS: vfs.Default, Dir: dir, MaxBytes: DefaultMaxBytes,
+		Images: metadata.NewVisible(), AcceptIncomplete: func() bool { return false }, FS: vfs.Default, Dir: dir, MaxBytes: 2 << 30,
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	t.Cleanup(c.ends.Close)
@@ -176,7 +176,7 @@ func FuzzDecodeCheckpoint(f *testing.F) {
 	seed := c.allShards()[0].appendCheckpoint(nil)
 	f.Add(seed[:len(seed)-crc32.Size])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		sums := &totals{maxBytes: DefaultMaxBytes}
+		sums := &totals{maxBytes: 2 << 30}
 		got, err := decodeCheckpoint(binary.BigEndian.AppendUint32(slices.Clone(data), crc32.Checksum(data, castagnoli)), 0, sums)
 		if err != nil {
 			if sums.bytes.Load() != 0 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -14,6 +15,8 @@ const stallTime = 30 * time.Second
 
 const (
 	impactStopped = "the affected tiered partitions do not copy or delete remote segments, so local disks fill up; some remote records may be unreadable"
+	remedyLimit   = "increase " + config.RemoteCatalogBytesKey + " on every broker with a rolling restart"
+	remedyFull    = remedyLimit + ", or reduce the retention of tiered topics; a higher segment.bytes and kvorum.remote.copy.max.age.ms slow the growth"
 	remedyAccept  = "set the cluster config kvorum.remote.metadata.accept.incomplete=true until this problem disappears, " +
 		"and then run `kvorum storage remote verify`"
 )
@@ -28,7 +31,13 @@ func (c *Catalogs) Problems() []problem.Problem {
 	if c.totals.nearlyFull() {
 		problems = append(problems, problem.Problem{
 			Kind: problem.RemoteCatalogUnavailable, Summary: fmt.Sprintf("the catalog of remote segments is close to its size limit of %d MiB", c.cfg.MaxBytes>>20),
-			Impact: "brokers do not copy new segments, so local disks fill up", Remedy: "reduce the retention of tiered topics, and increase their segment.bytes",
+			Impact: "brokers do not copy new segments, so local disks fill up", Remedy: remedyFull,
+		})
+	} else if c.totals.filling() {
+		problems = append(problems, problem.Problem{
+			Kind: problem.RemoteCatalogAtRisk, Warning: true,
+			Summary: fmt.Sprintf("the catalog of remote segments uses more than 60 %% of its size limit of %d MiB", c.cfg.MaxBytes>>20),
+			Impact:  "brokers stop copying segments at 90 %, and a restored cluster may already need a higher limit", Remedy: remedyFull,
 		})
 	}
 	if c.cfg.AcceptIncomplete() {

@@ -77,7 +77,7 @@ func (k Keyring) generate(id string) (*encryption, cipher.AEAD, error) {
 }
 
 // unwrap decrypts the data key of an existing segment.
-func (k Keyring) unwrap(e *encryption) (cipher.AEAD, error) {
+func (k Keyring) unwrap(e *encryption, unnamed []*rsa.PrivateKey) (cipher.AEAD, error) {
 	colon := strings.LastIndexByte(e.DataKey, ':')
 	wrapped, err := base64.StdEncoding.DecodeString(e.DataKey[colon+1:])
 	if colon < 0 || err != nil {
@@ -86,6 +86,11 @@ func (k Keyring) unwrap(e *encryption) (cipher.AEAD, error) {
 	id := e.DataKey[:colon]
 	pair := k[id]
 	if pair == nil {
+		for _, candidate := range unnamed {
+			if aead, err := (Keyring{id: candidate}).unwrap(e, nil); !errors.Is(err, ErrKey) {
+				return aead, err
+			}
+		}
 		return nil, fmt.Errorf("%w: the segment needs key pair %.100q, which is not configured", ErrKey, id)
 	}
 	key, err := rsa.DecryptOAEP(sha3.New512(), nil, pair, wrapped, nil)

@@ -78,7 +78,7 @@ func FuzzParseManifest(f *testing.F) {
 			t.Fatal("the chunk index is inconsistent")
 		}
 		if m.Encrypted() {
-			if _, err := (Keyring{}).unwrap(m.doc.Encryption); err == nil {
+			if _, err := (Keyring{}).unwrap(m.doc.Encryption, nil); err == nil {
 				t.Fatal("an empty keyring decrypted the data key")
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/cipher"
+	"crypto/rsa"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -46,15 +47,16 @@ type Reader struct {
 	aead     cipher.AEAD
 }
 
-// Open loads the manifest of a segment and decrypts its data key. keys may be nil if the segment is not encrypted.
-func Open(ctx context.Context, store bucket.Store, location Location, keys Keyring) (*Reader, error) {
+// Open loads the manifest of a segment and decrypts its data key. keys may be nil if the segment is not encrypted. The unnamed keys are
+// tried if keys lacks the segment's key pair.
+func Open(ctx context.Context, store bucket.Store, location Location, keys Keyring, unnamed ...*rsa.PrivateKey) (*Reader, error) {
 	m, err := LoadManifest(ctx, store, location)
 	if err != nil {
 		return nil, err
 	}
 	r := &Reader{Manifest: m, store: store, location: location}
 	if m.Encrypted() {
-		if r.aead, err = keys.unwrap(m.doc.Encryption); err != nil {
+		if r.aead, err = keys.unwrap(m.doc.Encryption, unnamed); err != nil {
 			return nil, fmt.Errorf("read %s: %w", location.Key(ManifestObject), err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
@@ -29,6 +28,9 @@ func (o *openRecords) add(data []byte) (rest []byte, err error) {
 	complete := 0
 	for len(data)-complete >= lengthEnd {
 		size := lengthEnd + int(binary.BigEndian.Uint32(data[complete+8:]))
+		if size > format.MaxObjectBytes { // The caller would otherwise retain the rest of the segment.
+			return nil, fmt.Errorf("%w: a batch has %d bytes", object.ErrCorrupt, size)
+		}
 		if size > len(data)-complete {
 			break
 		}
@@ -51,40 +53,32 @@ func (o *openRecords) add(data []byte) (rest []byte, err error) {
 	return data[complete:], nil
 }
 
-// countAborted adds the records that the restore aborts to the losses of a plan. It downloads records only for partitions with an open transaction.
-func (v *survey) countAborted(ctx context.Context, p *plan.Plan) error {
-	type open struct {
-		id core.Partition
-		*plan.Partition
+// countAborted adds the records that the restore aborts to the losses of a partition. scan counts the partition's batches from offset first on.
+func countAborted(p *plan.Partition, first kafka.Offset, scan func(*openRecords) error) error {
+	counter := &openRecords{byProducer: map[kafka.ProducerID]int64{}, next: first, end: p.End}
+	err := scan(counter)
+	for _, n := range counter.byProducer {
+		p.AbortedRecords += n
 	}
-	var all []open
-	for i := range p.Topics {
-		t := &p.Topics[i]
-		for id := range t.Partitions {
-			if t.Partitions[id].OpenTransactions {
-				all = append(all, open{t.Partition(id), &t.Partitions[id]})
+	if backup.Unusable(err) || errors.Is(err, object.ErrCorrupt) {
+		p.AbortedRecords, err = int64(p.End-first), nil // Any of these records may belong to an open transaction.
+	}
+	p.LostOffsets += p.AbortedRecords
+	return err
+}
+
+// countAbortedInGenerations calls countAborted for the partitions that are restored from a generation with an open transaction.
+func (v *survey) countAbortedInGenerations(ctx context.Context, p *plan.Plan) error {
+	var open []*plan.Partition
+	for _, t := range p.Topics {
+		for id, part := range t.Partitions {
+			if part.OpenTransactions && part.Generation != nil {
+				open = append(open, &t.Partitions[id])
 			}
 		}
 	}
-	return each(ctx, concurrentIndexes, all, func(ctx context.Context, p open) (err error) {
-		counter := &openRecords{byProducer: map[kafka.ProducerID]int64{}, next: p.Start, end: p.End}
-		if p.Generation == nil {
-			counter.next = max(p.Start, v.Histories[keyOf(p.id)].FirstUnstable)
-		}
-		first := counter.next
-		if p.Generation != nil {
-			err = v.scanGeneration(ctx, p.Generation, counter)
-		} else {
-			err = v.scanSegments(ctx, p.id, p.Segments, counter)
-		}
-		for _, n := range counter.byProducer {
-			p.AbortedRecords += n
-		}
-		if backup.Unusable(err) || errors.Is(err, object.ErrCorrupt) {
-			p.AbortedRecords, err = int64(p.End-first), nil // Any of these records may belong to an open transaction.
-		}
-		p.LostOffsets += p.AbortedRecords
-		return err
+	return each(ctx, concurrentPartitions, open, func(ctx context.Context, p *plan.Partition) error {
+		return countAborted(p, p.Start, func(counter *openRecords) error { return v.scanGeneration(ctx, p.Generation, counter) })
 	})
 }
 
@@ -101,7 +95,7 @@ func (v *survey) scanGeneration(ctx context.Context, g *format.Generation, count
 	return nil
 }
 
-func (v *survey) scanSegments(ctx context.Context, id core.Partition, segments [][]byte, counter *openRecords) error {
+func (v *survey) scanSegments(ctx context.Context, id core.Partition, h plan.History, segments [][]byte, counter *openRecords) error {
 	for _, encoded := range segments {
 		s := plan.SegmentOf(encoded)
 		if s.Last < counter.next {
@@ -111,16 +105,16 @@ func (v *survey) scanSegments(ctx context.Context, id core.Partition, segments [
 		if err != nil {
 			return err
 		}
-		r, err := object.Open(ctx, v.source.Store, location, v.source.SegmentKeys)
+		r, err := v.source.openSegment(ctx, location)
 		if err != nil {
 			return err
 		}
-		counter.end = v.Histories[keyOf(id)].EndOf(s)
+		counter.end = h.EndOf(s)
 		var pending []byte // Batches can span chunks.
 		for i := range r.Chunks() {
 			chunk, err := r.Chunk(ctx, i)
 			if err == nil {
-				pending, err = counter.add(slices.Concat(pending, chunk))
+				pending, err = counter.add(append(pending, chunk...))
 			}
 			if err != nil {
 				return err

@@ -1,10 +1,12 @@
 package restore
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"testing"
 
+	"kvorum/broker/remote/object"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -40,5 +42,11 @@ func TestOnlyRecordsOfOpenTransactionsAreCounted(t *testing.T) {
 	}
 	if want := map[kafka.ProducerID]int64{1: 4, 2: 10}; !maps.Equal(counter.byProducer, want) {
 		t.Errorf("got %v, want %v", counter.byProducer, want)
+	}
+}
+
+func TestCorruptBatchLengthDoesNotRetainTheSegment(t *testing.T) {
+	if _, err := new(openRecords).add(slices.Repeat([]byte{0x70}, 100)); !errors.Is(err, object.ErrCorrupt) {
+		t.Errorf("got error %v", err)
 	}
 }

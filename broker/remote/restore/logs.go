@@ -41,12 +41,13 @@ const (
 
 // logWriter writes the replicas of one broker. All replicas of a partition get identical records, because nothing depends on the node or the clock.
 type logWriter struct {
-	source  *Source
-	objects backup.Objects
-	plan    *plan.Plan
-	image   *image.Image
-	static  config.Layers
-	files   *storage.Files
+	source *Source
+	// objects holds the backup of the source, and lists holds the segment lists of the plan.
+	objects, lists backup.Objects
+	plan           *plan.Plan
+	image          *image.Image
+	static         config.Layers
+	files          *storage.Files
 	// topics indexes the topics of the plan.
 	topics map[kafka.TopicID]*plan.Topic
 
@@ -80,10 +81,15 @@ func (w *logWriter) write(ctx context.Context, self kafka.BrokerID, logDirs []st
 			}
 		}
 	}
+	written := 0
 	err := each(ctx, concurrentLogs, replicas, func(ctx context.Context, r replica) error {
 		if err := w.writeLog(ctx, r); err != nil {
 			return fmt.Errorf("restore %s: %w", r.topic.Partition(r.id).TopicPartition, err)
 		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		written++
+		w.source.report("writing logs: %d of %d", written, len(replicas))
 		return nil
 	})
 	if err != nil {
@@ -137,7 +143,7 @@ func (w *logWriter) writeLog(ctx context.Context, r replica) error {
 func (w *logWriter) fill(ctx context.Context, l *storage.Log, r replica) error {
 	switch p := &r.topic.Partitions[r.id]; {
 	case r.topic.Origin == plan.FromManifests:
-		return w.fillCatalog(l, r)
+		return w.fillCatalog(ctx, l, r)
 	case p.Tip != nil:
 		t, err := w.source.readTip(ctx, r.topic.Partition(r.id), plan.SegmentOf(p.Tip))
 		if err != nil {
@@ -156,15 +162,19 @@ func (w *logWriter) fill(ctx context.Context, l *storage.Log, r replica) error {
 }
 
 // fillCatalog writes the records of all restored segments that belong to one partition of the catalog topic.
-func (w *logWriter) fillCatalog(l *storage.Log, r replica) error {
+func (w *logWriter) fillCatalog(ctx context.Context, l *storage.Log, r replica) error {
 	for _, t := range w.plan.Topics {
 		for id, p := range t.Partitions {
 			partition := t.Partition(id)
-			if len(p.Segments) == 0 || partition.MetadataPartition(int32(len(r.topic.Partitions))) != kafka.PartitionID(r.id) {
+			if p.Tip == nil || partition.MetadataPartition(int32(len(r.topic.Partitions))) != kafka.PartitionID(r.id) {
 				continue
 			}
+			segments, err := loadSegments(ctx, w.lists, partition, &p)
+			if err != nil {
+				return fmt.Errorf("read the segment list of %s: %w", partition.TopicPartition, err)
+			}
 			var records []logcore.Record
-			for _, encoded := range p.Segments {
+			for _, encoded := range segments {
 				for _, record := range plan.CatalogRecords(partition, plan.SegmentOf(encoded)) {
 					records = append(records, logcore.Record{Value: record.Append(nil)})
 				}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/config"
 	"kvorum/internal/kafka"
@@ -40,6 +42,16 @@ type Result struct {
 	AlreadyRestored bool
 }
 
+// BelongsToSource reports whether the configuration belongs to a broker of the source cluster. A newly formatted node that has the source's prefix is
+// a misconfigured new node instead.
+func (n *Node) BelongsToSource() bool {
+	if n.Config.Broker == nil || n.Prefix != n.Source.Prefix {
+		return false
+	}
+	d, err := inspect(n.Config)
+	return err != nil || d.done
+}
+
 // Plan returns what Run would do, after the same checks. It writes nothing.
 func (n *Node) Plan(ctx context.Context) (Result, error) {
 	d, err := inspect(n.Config)
@@ -49,9 +61,10 @@ func (n *Node) Plan(ctx context.Context) (Result, error) {
 	if err := n.checkPrefix(ctx, d); err != nil {
 		return Result{}, err
 	}
-	p, err := n.plan(ctx, d)
+	p, err := n.plan(ctx, d, nil)
 	if err == nil && !d.done {
 		_, err = n.image(ctx, d, p)
+		err = errors.Join(err, n.checkCatalog(p))
 	}
 	return Result{p, d.done}, err
 }
@@ -82,7 +95,7 @@ func (n *Node) Run(ctx context.Context) (Result, error) {
 			return Result{}, err
 		}
 	}
-	p, err := n.plan(ctx, d)
+	p, err := n.plan(ctx, d, new(n.target(d)))
 	if err != nil {
 		return Result{}, err
 	}
@@ -93,8 +106,9 @@ func (n *Node) target(d *directories) backup.Objects {
 	return n.Source.objects(plan.Cluster{ID: d.clusterID, Prefix: n.Prefix})
 }
 
-// plan returns the plan that the node or another node has begun with, or a new plan.
-func (n *Node) plan(ctx context.Context, d *directories) (p *plan.Plan, err error) {
+// plan returns the plan that the node or another node has begun with, or a new plan. It stores the segment lists of a new plan in lists, unless
+// that is nil.
+func (n *Node) plan(ctx context.Context, d *directories, lists *backup.Objects) (p *plan.Plan, err error) {
 	if d.Plan != "" {
 		p, err = loadPlan(ctx, n.target(d), d.Plan)
 	} else {
@@ -104,28 +118,48 @@ func (n *Node) plan(ctx context.Context, d *directories) (p *plan.Plan, err erro
 		return nil, fmt.Errorf("read the plan with which the restore of cluster %s began: %w", d.clusterID, err)
 	}
 	target := plan.Target{Cluster: plan.Cluster{ID: d.clusterID, Prefix: n.Prefix}, Brokers: slices.Sorted(slices.Values(n.Brokers))}
-	if p == nil {
-		if p, err = n.Source.Plan(ctx, target); err != nil {
-			return nil, err
-		}
-		if err := n.checkDefaultBrokers(d, p); err != nil {
-			return nil, err
-		}
+	if p != nil {
+		return p, n.checkPlan(d, p, target)
 	}
+	v, err := n.Source.readBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Reading the segments can take hours and writes to the bucket, so the settings are first checked against a plan without segments.
+	if p, err = v.build(target); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(n.checkDefaultBrokers(d, p), n.checkPlan(d, p, target)); err != nil {
+		return nil, err
+	}
+	return v.complete(ctx, target, lists)
+}
+
+// checkPlan verifies that a plan agrees with the node's settings.
+func (n *Node) checkPlan(d *directories, p *plan.Plan, target plan.Target) error {
 	switch {
 	case p.Source.ID == d.clusterID:
-		return nil, fmt.Errorf("the node has the source's cluster ID %s: format the new cluster with a new ID", d.clusterID)
+		return fmt.Errorf("the node has the source's cluster ID %s: format the new cluster with a new ID", d.clusterID)
 	case p.Target.Cluster != target.Cluster || p.Source.Prefix != n.Source.Prefix || n.Source.ClusterID != "" && p.Source.ID != n.Source.ClusterID ||
 		len(n.Brokers) > 0 && !slices.Equal(target.Brokers, p.Target.Brokers):
-		return nil, fmt.Errorf("the restore of cluster %s began from cluster %s with the prefix %q, for brokers %v: use the same settings on every node, or "+
+		return fmt.Errorf("the restore of cluster %s began from cluster %s with the prefix %q, for brokers %v: use the same settings on every node, or "+
 			"format all nodes with a new cluster ID", d.clusterID, p.Source.ID, p.Source.Prefix, p.Target.Brokers)
 	case p.Decryptable && len(n.Source.Keys) > 0 && !d.done:
-		return nil, fmt.Errorf("the restore of cluster %s began without the private key, so its plan omits the secrets: continue without the key, or format all "+
+		return fmt.Errorf("the restore of cluster %s began without the private key, so its plan omits the secrets: continue without the key, or format all "+
 			"nodes with a new cluster ID and provide the key on the first node", d.clusterID)
 	case n.Config.Broker != nil && !slices.Contains(p.Target.Brokers, kafka.BrokerID(n.Config.ID)):
-		return nil, fmt.Errorf("%w: node %d is not one of the brokers %v", ErrBrokers, n.Config.ID, p.Target.Brokers)
+		return fmt.Errorf("%w: node %d is not one of the brokers %v", ErrBrokers, n.Config.ID, p.Target.Brokers)
 	}
-	return p, nil
+	return nil
+}
+
+// checkCatalog verifies that a broker can load the restored segments, and can add segments of its own.
+func (n *Node) checkCatalog(p *plan.Plan) error {
+	if needed := p.CatalogBytes(); n.Config.Broker != nil && catalog.NearlyFull(needed, catalog.MaxBytesOf(n.Config)) {
+		return fmt.Errorf("the catalog of the restored segments needs %d bytes of memory, which is more than 90 %% of the broker's limit: set %s=%d on "+
+			"every new broker, and run the restore again", needed, config.RemoteCatalogBytesKey, 2*needed)
+	}
+	return nil
 }
 
 // checkPrefix verifies that no other cluster uses the new prefix, and that the new cluster has not run without this controller.
@@ -213,6 +247,9 @@ func (n *Node) write(ctx context.Context, d *directories, p *plan.Plan) error {
 	if err := d.begin(digest); err != nil {
 		return err
 	}
+	if err := n.checkCatalog(p); err != nil { // The next run continues with the stored plan, and does not read the segments again.
+		return err
+	}
 	switch {
 	case initial:
 		err = n.WriteMetadata(n.Config.MetadataLogDir, im, d.Identity.Voters)
@@ -220,7 +257,9 @@ func (n *Node) write(ctx context.Context, d *directories, p *plan.Plan) error {
 		err = nodedir.WriteIdentity(d.path(nodedir.MetadataDir), d.Identity)
 	}
 	if err == nil && n.Config.Broker != nil {
-		w := &logWriter{source: n.Source, objects: n.Source.objects(p.Source), plan: p, image: im, static: config.Layers{Static: n.Config.Static}}
+		w := &logWriter{
+			source: n.Source, objects: n.Source.objects(p.Source), lists: n.target(d), plan: p, image: im, static: config.Layers{Static: n.Config.Static},
+		}
 		err = w.write(ctx, kafka.BrokerID(n.Config.ID), n.Config.LogDirs)
 	}
 	if err != nil {

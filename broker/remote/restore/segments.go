@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 
+	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/restore/plan"
@@ -18,12 +22,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-const (
-	// maxSegments limits the number of remote segments that a survey holds in memory.
-	maxSegments = 5_000_000
-	// concurrentIndexes is the number of segments whose indexes are downloaded at a time.
-	concurrentIndexes = 8
-)
+// concurrentPartitions is the number of partitions whose segments a survey holds in memory at a time.
+const concurrentPartitions = 8
 
 // listedSegment records which objects of a segment exist.
 type listedSegment struct {
@@ -32,47 +32,137 @@ type listedSegment struct {
 	indexes, manifest bool
 }
 
-// readSegments finds the remote segments of the tiered partitions, and the tip of each.
-func (v *survey) readSegments(ctx context.Context) error {
+// readSegments decides what each tiered partition restores. A listing has no particular order, so it first finds the partitions, and then lists each
+// one by itself. It stores the segment lists in lists, unless that is nil.
+func (v *survey) readSegments(ctx context.Context, lists *backup.Objects) error {
 	inherited, err := storedPlan(ctx, v.objects)
 	if err != nil {
 		return fmt.Errorf("the source was itself restored, and the list of the segments that it inherited is unreadable: %w", err)
 	}
-	prefixes := []string{v.Source.Prefix}
+	prefixes, earlier := []string{v.Source.Prefix}, map[format.Key]*plan.Partition{}
 	if inherited != nil {
 		prefixes = append(prefixes, inherited.Prefixes...)
+		for _, t := range inherited.Topics {
+			for id := range t.Partitions {
+				earlier[keyOf(t.Partition(id))] = &t.Partitions[id]
+			}
+		}
 	}
 	slices.Sort(prefixes)
 	v.Prefixes = slices.Compact(prefixes)
-	listed := map[object.Location]*listedSegment{}
+	found := map[core.Partition][]string{}
 	for _, prefix := range v.Prefixes {
-		if err := v.list(ctx, prefix, listed); err != nil {
+		if err := v.findPartitions(ctx, prefix, found); err != nil {
 			return err
 		}
 	}
-	var own []*listedSegment
-	for location, s := range listed {
-		if s.manifest && location == s.name.Location(v.Source.Prefix) {
-			own = append(own, s)
+	segments := 0
+	return each(ctx, concurrentPartitions, slices.Collect(maps.Keys(found)), func(ctx context.Context, id core.Partition) error {
+		r := &historyReader{survey: v, id: id, listed: map[object.Location]*listedSegment{}}
+		if err := r.read(ctx, found[id], earlier[keyOf(id)]); err != nil {
+			return err
 		}
-	}
-	if err := each(ctx, concurrentReads, own, v.readManifest); err != nil {
-		return err
-	}
-	if inherited != nil {
-		v.inherit(inherited, listed)
-	}
-	return each(ctx, concurrentIndexes, slices.Collect(maps.Keys(v.Histories)), v.readTip)
+		p, err := v.decide(ctx, id, r.History, lists)
+		if err != nil {
+			return err
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.Tiered[keyOf(id)], v.SegmentEpoch, segments = p, max(v.SegmentEpoch, r.HighestEpoch()), segments+len(r.Segments)
+		v.source.report("reading remote segments: %d of %d partitions, %d segments", len(v.Tiered), len(found), segments)
+		return nil
+	})
 }
 
 func keyOf(p core.Partition) format.Key {
 	return format.Key{TopicID: p.TopicID, Partition: p.Partition}
 }
 
-// list adds the segments of tiered partitions under a prefix to listed.
-func (v *survey) list(ctx context.Context, prefix string, listed map[object.Location]*listedSegment) error {
-	unknown := map[string]bool{}
+// findPartitions adds a prefix to the entries in found of all tiered partitions that have objects under it.
+func (v *survey) findPartitions(ctx context.Context, prefix string, found map[core.Partition][]string) error {
+	listed, previous := 0, ""
 	for o, err := range v.source.Store.List(ctx, prefix) {
+		if err != nil {
+			return err
+		}
+		if listed++; listed%1000 == 0 {
+			v.source.report("listing the bucket: %d objects", listed)
+		}
+		if previous != "" && strings.HasPrefix(o.Key, previous) {
+			continue
+		}
+		name, _, ok := object.ParseKey(prefix, o.Key)
+		if !ok {
+			continue
+		}
+		id, origin := name.Partition, v.origin(keyOf(name.Partition))
+		previous = object.PartitionPrefix(prefix, id)
+		if origin == "" && prefix == v.Source.Prefix {
+			v.UnknownTopics = addName(v.UnknownTopics, id.Topic)
+		}
+		// A longer prefix without a slash makes the segments of another cluster appear under other topic names.
+		if origin == plan.FromSegments && v.Image.Topic(id.TopicID).Name == id.Topic && !slices.Contains(found[id], prefix) {
+			found[id] = append(found[id], prefix)
+		}
+	}
+	return nil
+}
+
+// decide returns the plan for a tiered partition, which refers to its segments only by the digests of their lists.
+func (v *survey) decide(ctx context.Context, id core.Partition, h plan.History, lists *backup.Objects) (plan.Partition, error) {
+	p := v.Partition(plan.FromSegments, id, h)
+	if p.Tip == nil {
+		return p, nil
+	}
+	if p.OpenTransactions {
+		scan := func(counter *openRecords) error { return v.scanSegments(ctx, id, h, p.Segments, counter) }
+		if err := countAborted(&p, max(p.Start, h.FirstUnstable), scan); err != nil {
+			return p, err
+		}
+	}
+	p.CatalogBytes += catalog.Overhead(id)
+	err := storeSegments(ctx, lists, &p)
+	return p, err
+}
+
+// historyReader reads the remote segments of one partition.
+type historyReader struct {
+	survey *survey
+	id     core.Partition
+	listed map[object.Location]*listedSegment
+
+	// mu guards the history while manifests are read concurrently.
+	mu sync.Mutex
+	plan.History
+}
+
+// read fills the history from the objects under the prefixes. earlier is the partition in the plan from which the source was restored, or nil.
+func (r *historyReader) read(ctx context.Context, prefixes []string, earlier *plan.Partition) error {
+	for _, prefix := range prefixes {
+		if err := r.list(ctx, prefix); err != nil {
+			return err
+		}
+	}
+	var own []object.Location
+	dir := object.PartitionPrefix(r.survey.Source.Prefix, r.id)
+	for location, s := range r.listed {
+		if s.manifest && strings.HasPrefix(string(location), dir) {
+			own = append(own, location)
+		}
+	}
+	if err := each(ctx, concurrentReads, own, r.readManifest); err != nil {
+		return err
+	}
+	if earlier != nil {
+		if err := r.inherit(ctx, earlier); err != nil {
+			return fmt.Errorf("the source was itself restored, and the list of the segments that %s inherited is unreadable: %w", r.id.TopicPartition, err)
+		}
+	}
+	return r.readTip(ctx)
+}
+
+func (r *historyReader) list(ctx context.Context, prefix string) error {
+	for o, err := range r.survey.source.Store.List(ctx, object.PartitionPrefix(prefix, r.id)) {
 		if err != nil {
 			return err
 		}
@@ -80,21 +170,11 @@ func (v *survey) list(ctx context.Context, prefix string, listed map[object.Loca
 		if !ok {
 			continue
 		}
-		origin := v.origin(keyOf(name.Partition))
-		if origin == "" && len(unknown) < maxSkipped {
-			unknown[name.Partition.Topic] = true
-		}
-		// A longer prefix without a slash makes the segments of another cluster appear under other topic names.
-		if origin != plan.FromSegments || v.Image.Topic(name.Partition.TopicID).Name != name.Partition.Topic {
-			continue
-		}
-		s := listed[name.Location(prefix)]
+		location := object.Location(strings.TrimSuffix(o.Key, string(kind)))
+		s := r.listed[location]
 		if s == nil {
-			if len(listed) == maxSegments {
-				return fmt.Errorf("the bucket has more than %d remote segments", maxSegments)
-			}
 			s = &listedSegment{name: name}
-			listed[name.Location(prefix)] = s
+			r.listed[location] = s
 		}
 		switch kind {
 		case object.LogObject:
@@ -105,9 +185,6 @@ func (v *survey) list(ctx context.Context, prefix string, listed map[object.Loca
 			s.manifest = true
 		}
 	}
-	if prefix == v.Source.Prefix {
-		v.UnknownTopics = slices.Sorted(maps.Keys(unknown))
-	}
 	return nil
 }
 
@@ -116,8 +193,10 @@ func unusableSegment(err error) bool {
 }
 
 // readManifest adds a segment under the source's own prefix, if it is intact.
-func (v *survey) readManifest(ctx context.Context, listed *listedSegment) error {
-	location := listed.name.Location(v.Source.Prefix)
+func (r *historyReader) readManifest(ctx context.Context, location object.Location) error {
+	v, listed := r.survey, r.listed[location]
+	v.downloads <- struct{}{}
+	defer func() { <-v.downloads }()
 	m, err := object.LoadManifest(ctx, v.source.Store, location)
 	if err != nil && !unusableSegment(err) {
 		return err
@@ -129,66 +208,64 @@ func (v *survey) readManifest(ctx context.Context, listed *listedSegment) error 
 		_, invalid := core.DecodeRecord(plan.CatalogRecords(id, s)[0].Append(nil))
 		if invalid == nil && format.ValidateRange(s.Start, s.Last+1) == nil && listed.name == (object.Name{Partition: id, Start: s.Start, ID: s.ID}) {
 			if listed.indexes && listed.logBytes == m.StoredSize() {
-				v.add(keyOf(id), s)
+				r.add(s)
 				return nil
 			}
-			v.observe(keyOf(id), plan.LastEpoch(s), s.Last+1)
+			r.observe(s)
 		}
 	}
 	v.skip(location.Key(object.ManifestObject))
 	return nil
 }
 
-func (v *survey) add(k format.Key, s core.Segment) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.Histories[k] = plan.History{Segments: append(v.Histories[k].Segments, s)}
+func (r *historyReader) add(s core.Segment) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Segments = append(r.Segments, s)
+}
+
+// observe records that the partition had the offsets of a segment that the restore cannot use.
+func (r *historyReader) observe(s core.Segment) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Unusable = append(r.Unusable, format.Position{Epoch: plan.LastEpoch(s), End: s.Last + 1})
 }
 
 // inherit adds the segments that the source took over when it was restored, unless they have been deleted since. Other segments under those prefixes
 // never belonged to the source, even if they have the same offsets.
-func (v *survey) inherit(from *plan.Plan, listed map[object.Location]*listedSegment) {
-	for _, t := range from.Topics {
-		for id, p := range t.Partitions {
-			for _, encoded := range p.Segments {
-				s := plan.SegmentOf(encoded)
-				location, err := object.Locate(from.Source.Prefix, t.Partition(id), s)
-				if found := listed[location]; err == nil && found != nil && found.manifest && found.indexes && (found.logBytes > 0 || s.Size == 0) {
-					v.add(keyOf(t.Partition(id)), s)
-				}
-			}
+func (r *historyReader) inherit(ctx context.Context, earlier *plan.Partition) error {
+	segments, err := loadSegments(ctx, r.survey.objects, r.id, earlier)
+	for _, encoded := range segments {
+		s := plan.SegmentOf(encoded)
+		location, err := object.Locate(r.survey.Source.Prefix, r.id, s) // Every segment in a plan specifies its own prefix.
+		if found := r.listed[location]; err == nil && found != nil && found.manifest && found.indexes && (found.logBytes > 0 || s.Size == 0) {
+			r.add(s)
 		}
 	}
+	return err
 }
 
-// readTip finds the latest segment of a partition from which a log can start.
-func (v *survey) readTip(ctx context.Context, k format.Key) error {
-	v.mu.Lock()
-	h := v.Histories[k]
-	v.mu.Unlock()
-	id := core.Partition{TopicPartition: kafka.TopicPartition{Topic: v.Image.Topic(k.TopicID).Name, Partition: k.Partition}, TopicID: k.TopicID}
-	plan.SortSegments(h.Segments)
-	for _, s := range h.Segments {
-		t, err := v.source.readTip(ctx, id, s)
+// readTip finds the latest segment from which a log can start.
+func (r *historyReader) readTip(ctx context.Context) error {
+	plan.SortSegments(r.Segments)
+	for _, s := range r.Segments {
+		t, err := r.survey.source.readTip(ctx, r.id, s)
 		if unusableSegment(err) {
-			v.skip(t.location.Key(object.IndexesObject))
-			v.observe(k, plan.LastEpoch(s), s.Last+1)
+			r.survey.skip(t.location.Key(object.IndexesObject))
+			r.observe(s)
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		h.Tip, h.Epochs = s, t.epochs
+		r.Tip, r.Epochs = s, t.epochs
 		for _, e := range t.producers {
-			if e.TransactionFirst != kafka.NoOffset && (!h.OpenTransactions || e.TransactionFirst < h.FirstUnstable) {
-				h.OpenTransactions, h.FirstUnstable = true, e.TransactionFirst
+			if e.TransactionFirst != kafka.NoOffset && (!r.OpenTransactions || e.TransactionFirst < r.FirstUnstable) {
+				r.OpenTransactions, r.FirstUnstable = true, e.TransactionFirst
 			}
 		}
 		break
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.Histories[k] = h
 	return nil
 }
 
@@ -205,7 +282,7 @@ func (s *Source) readTip(ctx context.Context, id core.Partition, segment core.Se
 	if t.location, err = object.Locate(s.Prefix, id, segment); err != nil {
 		return t, err
 	}
-	r, err := object.Open(ctx, s.Store, t.location, s.SegmentKeys)
+	r, err := s.openSegment(ctx, t.location)
 	if err != nil {
 		return t, err
 	}

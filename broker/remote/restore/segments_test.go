@@ -57,29 +57,24 @@ func TestEmptySegmentOfApacheKafka(t *testing.T) {
 			check(t, store.Put(t.Context(), name.Location("first/").Key(kind), strings.NewReader(content), int64(len(content))))
 		}
 		newSurvey := func(prefix string) *survey {
-			source, cluster := &Source{Store: store, Prefix: prefix}, plan.Cluster{ID: "cluster", Prefix: prefix}
-			return &survey{source: source, objects: source.objects(cluster), Survey: plan.Survey{
-				Source: cluster, Image: im, Metadata: new(format.Metadata), Histories: map[format.Key]plan.History{},
-			}}
+			v := (&Source{Store: store, Prefix: prefix}).newSurvey(plan.Cluster{ID: "cluster", Prefix: prefix})
+			v.Image, v.Metadata = im, new(format.Metadata)
+			return v
 		}
 
 		first := newSurvey("first/")
-		check(t, first.readSegments(t.Context()))
-		tip := first.Histories[keyOf(events)].Tip
+		check(t, first.readSegments(t.Context(), nil))
+		tip := plan.SegmentOf(first.Tiered[keyOf(events)].Tip)
 		if tip.ID != name.ID {
 			t.Fatalf("with log object %t: the first restore lacks the segment, and skips %v", withLogObject, first.Skipped)
 		}
 
-		second, listed := newSurvey("second/"), map[object.Location]*listedSegment{}
-		check(t, second.list(t.Context(), "first/", listed))
 		for size, want := range []int{1, 0} { // A segment that is not empty needs its records.
-			clear(second.Histories)
+			second := &historyReader{survey: newSurvey("second/"), id: events, listed: map[object.Location]*listedSegment{}}
 			tip.Size = int32(size)
 			restored := plan.Partition{Segments: [][]byte{plan.CatalogRecords(events, tip)[0].Append(nil)}}
-			second.inherit(&plan.Plan{
-				Source: first.Source, Topics: []plan.Topic{{Name: events.Topic, ID: events.TopicID, Partitions: []plan.Partition{restored}}},
-			}, listed)
-			if got := len(second.Histories[keyOf(events)].Segments); got != want {
+			check(t, second.read(t.Context(), []string{"first/"}, &restored))
+			if got := len(second.Segments); got != want {
 				t.Errorf("with log object %t and size %d: the second restore has %d segments, want %d", withLogObject, size, got, want)
 			}
 		}

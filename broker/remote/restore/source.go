@@ -26,6 +26,10 @@ type Source struct {
 	// SegmentKeys decrypts remote segments. Keys holds additional private keys. Both are tried on the objects of the backup.
 	SegmentKeys object.Keyring
 	Keys        []*rsa.PrivateKey
+	// OnlySegmentKeys keeps Keys from being tried on remote segments. It is set for a new broker, which will have only SegmentKeys when it runs.
+	OnlySegmentKeys bool
+	// Progress is called, never concurrently, with a description of the work done so far. It may be nil.
+	Progress func(format string, args ...any)
 }
 
 // ErrSeveralClusters means that Source.ClusterID is needed.
@@ -38,6 +42,19 @@ func (s *Source) objects(c plan.Cluster) backup.Objects {
 		keys = append(keys, key)
 	}
 	return backup.Objects{Store: s.Store, Root: format.Root(c.Prefix, c.ID), DecryptWith: keys}
+}
+
+func (s *Source) openSegment(ctx context.Context, at object.Location) (*object.Reader, error) {
+	if s.OnlySegmentKeys {
+		return object.Open(ctx, s.Store, at, s.SegmentKeys)
+	}
+	return object.Open(ctx, s.Store, at, s.SegmentKeys, s.Keys...)
+}
+
+func (s *Source) report(format string, args ...any) {
+	if s.Progress != nil {
+		s.Progress(format, args...)
+	}
 }
 
 // cluster identifies the source cluster.

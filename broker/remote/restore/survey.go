@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -19,7 +20,7 @@ import (
 const (
 	// concurrentReads is the number of small objects that are downloaded at a time.
 	concurrentReads = 32
-	// maxSkipped limits the number of skipped objects that a plan lists.
+	// maxSkipped limits the number of skipped objects and of unknown topics that a plan lists.
 	maxSkipped = 1000
 )
 
@@ -28,6 +29,8 @@ const (
 type survey struct {
 	source  *Source
 	objects backup.Objects
+	// downloads holds one element for each manifest that is being downloaded.
+	downloads chan struct{}
 
 	// mu guards the collections of the result while objects are read concurrently.
 	mu sync.Mutex
@@ -36,33 +39,66 @@ type survey struct {
 
 // Plan reads the bucket and returns the plan for restoring it as target. If target has no brokers, it gets the source's brokers. Plan writes nothing.
 func (s *Source) Plan(ctx context.Context, target plan.Target) (*plan.Plan, error) {
+	v, err := s.readBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.complete(ctx, target, nil)
+}
+
+func (s *Source) newSurvey(cluster plan.Cluster) *survey {
+	return &survey{source: s, objects: s.objects(cluster), downloads: make(chan struct{}, concurrentReads), Survey: plan.Survey{
+		Source: cluster, Unusable: map[format.Key][]format.Position{}, Generations: map[format.Key]*format.Generation{}, Tiered: map[format.Key]plan.Partition{},
+	}}
+}
+
+// readBackup returns a survey of everything but the remote segments.
+func (s *Source) readBackup(ctx context.Context) (*survey, error) {
 	cluster, err := s.cluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v := &survey{source: s, objects: s.objects(cluster)}
-	v.Source, v.Generations, v.Histories = cluster, map[format.Key]*format.Generation{}, map[format.Key]plan.History{}
-	for _, step := range []func(context.Context) error{v.readMetadata, v.readReports, v.readGenerations, v.readSegments} {
+	v := s.newSurvey(cluster)
+	for _, step := range []func(context.Context) error{v.readMetadata, v.readReports, v.readGenerations} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
-	slices.Sort(v.Skipped)
-	v.Skipped = v.Skipped[:min(len(v.Skipped), maxSkipped)]
+	return v, nil
+}
+
+// build returns the plan for what the survey has read so far.
+func (v *survey) build(target plan.Target) (*plan.Plan, error) {
 	if len(target.Brokers) == 0 {
 		target.Brokers = v.Metadata.Brokers
 	}
-	p, err := plan.Build(&v.Survey, target)
+	return plan.Build(&v.Survey, target)
+}
+
+// complete reads the remote segments and returns the plan. It stores the plan's segment lists in lists, unless that is nil.
+func (v *survey) complete(ctx context.Context, target plan.Target, lists *backup.Objects) (*plan.Plan, error) {
+	if err := v.readSegments(ctx, lists); err != nil {
+		return nil, err
+	}
+	p, err := v.build(target)
 	if err != nil {
 		return nil, err
 	}
-	return p, v.countAborted(ctx, p)
+	return p, v.countAbortedInGenerations(ctx, p)
 }
 
 func (v *survey) skip(key string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.Skipped = append(v.Skipped, key)
+	v.Skipped = addName(v.Skipped, key)
+}
+
+// addName adds a name to a sorted set, and retains the first maxSkipped names. The result does not depend on the order of the calls.
+func addName(sorted []string, name string) []string {
+	if i, found := slices.BinarySearch(sorted, name); !found {
+		sorted = slices.Insert(sorted, i, name)
+	}
+	return sorted[:min(len(sorted), maxSkipped)]
 }
 
 // each calls f for all items, several at a time, until one call fails.
@@ -124,6 +160,7 @@ func (v *survey) readReports(ctx context.Context) error {
 		names = append(names, o.Key)
 	}
 	slices.Sort(names)
+	v.Positions = map[format.Key]format.Position{}
 	for _, name := range names {
 		var r format.Report
 		if err := v.objects.GetDocument(ctx, name, &r); backup.Unusable(err) {
@@ -131,7 +168,7 @@ func (v *survey) readReports(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		} else {
-			v.Positions = append(v.Positions, r.Positions...)
+			format.MergePositions(v.Positions, r.Positions)
 		}
 	}
 	return nil
@@ -147,20 +184,23 @@ func (v *survey) origin(k format.Key) plan.Origin {
 
 // readGenerations finds the latest complete generation of each partition that has one. The partition's topic may no longer be compacted.
 func (v *survey) readGenerations(ctx context.Context) error {
-	listing, err := v.objects.List(ctx, format.LogDir)
+	found := map[format.Key]bool{}
+	for o, err := range v.source.Store.List(ctx, v.objects.Root+format.LogDir) {
+		if err != nil {
+			return err
+		}
+		if parsed, ok := format.ParseLogObject(strings.TrimPrefix(o.Key, v.objects.Root)); ok && v.origin(parsed.Key) != "" {
+			found[parsed.Key] = true
+		}
+	}
+	return each(ctx, concurrentReads, slices.Collect(maps.Keys(found)), v.readGeneration)
+}
+
+func (v *survey) readGeneration(ctx context.Context, k format.Key) error {
+	listed, err := v.objects.ListLog(ctx, k)
 	if err != nil {
 		return err
 	}
-	byPartition := map[format.Key][]format.LogObject{}
-	for _, o := range listing {
-		if parsed, ok := format.ParseLogObject(o.Key); ok && v.origin(parsed.Key) != "" {
-			byPartition[parsed.Key] = append(byPartition[parsed.Key], parsed)
-		}
-	}
-	return each(ctx, concurrentReads, slices.Collect(maps.Values(byPartition)), v.readGeneration)
-}
-
-func (v *survey) readGeneration(ctx context.Context, listed []format.LogObject) error {
 	g, skipped, err := backup.LatestGeneration(ctx, v.objects, listed)
 	for _, o := range skipped {
 		v.skip(v.objects.Root + o.Name())
@@ -177,9 +217,9 @@ func (v *survey) readGeneration(ctx context.Context, listed []format.LogObject) 
 	return err
 }
 
-// observe records that a partition had the offsets up to end, in an object that the restore cannot use.
+// observe records that a partition had the offsets up to end, in a generation that the restore cannot use.
 func (v *survey) observe(k format.Key, epoch kafka.LeaderEpoch, end kafka.Offset) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.Unusable = append(v.Unusable, format.Position{Key: k, Epoch: epoch, End: end})
+	v.Unusable[k] = append(v.Unusable[k], format.Position{Key: k, Epoch: epoch, End: end})
 }

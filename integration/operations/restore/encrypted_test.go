@@ -49,6 +49,9 @@ func TestEncryptedClusterOntoSeparateNodes(t *testing.T) {
 		return topic(p, events).Partitions[0].End >= 14 && topic(p, settings).TimeMs > written &&
 			topic(p, kafka.OffsetsTopic).TimeMs > written && topic(p, kafka.ShareStateTopic).TimeMs > written
 	})
+	for _, flag := range []string{"--key backup-private.pem", "--config " + source.PropertiesFile()} {
+		o.awaitPlan(from+" --dry-run "+flag, func(p plan.Summary) bool { return topic(p, events).Partitions[0].End >= 14 })
+	}
 	destroy(t, source)
 	rejects(t, o.Shell, from+" --dry-run", "--key")
 

@@ -88,7 +88,7 @@ func (o *operator) format(prefix string) *cluster.Deployment {
 func summary(ctx context.Context, sh *cluster.Shell, line string) (s plan.Summary, err error) {
 	out, err := sh.Run(ctx, line+" -o json")
 	if err == nil {
-		err = json.Unmarshal([]byte(out), &s)
+		err = json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &s) // Progress lines can precede the plan.
 	}
 	return s, err
 }

@@ -14,11 +14,11 @@ import (
 
 // Limits on the content of an object, in bytes before compression.
 const (
-	// MaxPlanBytes applies to restore plans, which need about 200 bytes for each remote segment.
+	// MaxPlanBytes applies to restore plans. A plan of release 0.9.0 needs about 200 bytes for each remote segment.
 	MaxPlanBytes = 2_000_000_000
 	// MaxObjectBytes applies to metadata backups and chunks.
 	MaxObjectBytes = 256 << 20
-	// MaxIndexBytes applies to reports and generations.
+	// MaxIndexBytes applies to reports, generations and segment lists.
 	MaxIndexBytes = 32 << 20
 )
 
@@ -118,12 +118,17 @@ type Position struct {
 // LatestPositions returns the position of each partition from its latest leader. An unclean election can lower the offsets, so the epoch decides.
 func LatestPositions(all []Position) map[Key]Position {
 	latest := map[Key]Position{}
+	MergePositions(latest, all)
+	return latest
+}
+
+// MergePositions adds positions to a result of [LatestPositions].
+func MergePositions(latest map[Key]Position, all []Position) {
 	for _, p := range all {
 		if old, ok := latest[p.Key]; !ok || cmp.Or(cmp.Compare(p.Epoch, old.Epoch), cmp.Compare(p.AtMs, old.AtMs)) > 0 {
 			latest[p.Key] = p
 		}
 	}
-	return latest
 }
 
 // Limit implements Document.

@@ -12,6 +12,8 @@ import (
 const (
 	// PlanDir holds plans, named by their digest.
 	PlanDir = "restore/plans/"
+	// SegmentListDir holds the lists of remote segments that plans refer to, named by their digest.
+	SegmentListDir = "restore/segments/"
 	// PlanVoteDir records which plan each node uses, in empty objects named NODE-DIGEST.
 	PlanVoteDir = "restore/nodes/"
 	// FinalizedName is an empty object that exists once every source of the cluster has a SuccessorName object.

@@ -34,14 +34,16 @@ type Survey struct {
 	Metadata     *format.Metadata
 	Image        *image.Image
 	WithSecrets  bool
-	// Positions holds the entries of all reports.
-	Positions []format.Position
-	// Unusable holds the leader epoch and the end offset of each segment and generation that is incomplete or corrupt, as far as they are known.
-	Unusable []format.Position
+	// Positions holds the latest report of each partition.
+	Positions map[format.Key]format.Position
+	// Unusable holds the leader epoch and the end offset of each generation that is incomplete, as far as they are known.
+	Unusable map[format.Key][]format.Position
 	// Generations holds the latest complete backup of each partition that is or was compacted.
 	Generations map[format.Key]*format.Generation
-	// Histories holds the remote segments of each tiered partition.
-	Histories map[format.Key]History
+	// Tiered holds the result of [Survey.Partition] for each partition that has segment objects. The segments of a whole cluster may not fit in memory,
+	// so they are read and decided partition by partition. SegmentEpoch is their highest leader epoch.
+	Tiered       map[format.Key]Partition
+	SegmentEpoch kafka.LeaderEpoch
 	// The remaining fields are copied to the plan.
 	Prefixes, UnknownTopics, Skipped []string
 }
@@ -63,23 +65,21 @@ func Build(s *Survey, target Target) (*Plan, error) {
 		return nil, fmt.Errorf("leader epoch %d in the backup is too close to the maximum epoch", highest)
 	}
 	p.LeaderEpoch = highest + jump
-	positions, unusable := format.LatestPositions(s.Positions), map[format.Key][]format.Position{}
-	for _, at := range positions {
+	for _, at := range s.Positions {
 		if s.Image.Partition(at.TopicID, at.Partition) != nil {
 			p.LastBackupMs = max(p.LastBackupMs, at.AtMs)
 		} else if at.AtMs >= s.Metadata.AtMs { // An earlier report is of a topic that has been deleted.
 			p.UnknownOffsets += int64(at.End - at.Start)
 		}
 	}
-	for _, at := range s.Unusable {
-		unusable[at.Key] = append(unusable[at.Key], at)
-	}
 	placer := placer{brokers: target.Brokers, load: map[kafka.BrokerID]int{}}
 	for old := range s.Image.TopicsByName("") {
 		t := Topic{Name: old.Name, ID: old.ID, Origin: OriginOf(s.Image, s.Metadata, old.Name)}
 		for id, state := range old.Partitions() {
-			key := format.Key{TopicID: old.ID, Partition: id}
-			part := s.partition(t.Origin, t.Partition(int(id)), positions[key], unusable[key])
+			part, decided := s.Tiered[format.Key{TopicID: old.ID, Partition: id}]
+			if !decided {
+				part = s.Partition(t.Origin, t.Partition(int(id)), History{})
+			}
 			part.Replicas = placer.place(slices.DeleteFunc(slices.Clone(state.Replicas), func(b kafka.BrokerID) bool { return slices.Contains(state.Removing, b) }))
 			t.Partitions = append(t.Partitions, part)
 		}
@@ -89,7 +89,7 @@ func Build(s *Survey, target Target) (*Plan, error) {
 		}
 		p.Topics = append(p.Topics, t)
 	}
-	if s.Image.TopicByName(kafka.RemoteMetadataTopic) == nil && len(s.Histories) > 0 {
+	if s.Image.TopicByName(kafka.RemoteMetadataTopic) == nil && len(s.Tiered) > 0 {
 		p.addCatalog(&placer)
 	}
 	return p, p.Validate()
@@ -126,19 +126,13 @@ func (s *Survey) highestEpoch() (highest kafka.LeaderEpoch) {
 	for _, g := range s.Generations {
 		highest = max(highest, g.Epoch)
 	}
-	for _, h := range s.Histories {
-		for _, segment := range h.Segments {
-			highest = max(highest, segment.Epochs[len(segment.Epochs)-1].Epoch)
-		}
-	}
-	return highest
+	return max(highest, s.SegmentEpoch)
 }
 
-// partition returns the plan for one partition, without its replicas. reported is the zero value if no leader has reported the partition. unusable
-// holds the ends of its objects that cannot be restored.
-func (s *Survey) partition(origin Origin, id core.Partition, reported format.Position, unusable []format.Position) Partition {
+// Partition returns the plan for one partition, without its replicas. Of the survey, it reads only Positions, Unusable and Generations.
+func (s *Survey) Partition(origin Origin, id core.Partition, history History) Partition {
 	key := format.Key{TopicID: id.TopicID, Partition: id.Partition}
-	p, history := Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}}, s.Histories[key]
+	p, reported := Partition{RecoveryPoint: RecoveryPoint{TimeMs: -1}}, s.Positions[key] // reported is zero if no leader has reported the partition.
 	if origin == FromManifests || id.Topic == kafka.TransactionsTopic {
 		return p
 	}
@@ -160,7 +154,7 @@ func (s *Survey) partition(origin Origin, id core.Partition, reported format.Pos
 		}
 	}
 	end := reported.End
-	for _, u := range unusable {
+	for _, u := range slices.Concat(s.Unusable[key], history.Unusable) {
 		if u.Epoch >= epoch { // An unclean election may have truncated the records of an earlier leader.
 			end = max(end, u.End)
 		}

@@ -20,6 +20,16 @@ type History struct {
 	// OpenTransactions is true if the tip's producer snapshot has an open transaction. FirstUnstable is then the first offset of the earliest one.
 	OpenTransactions bool
 	FirstUnstable    kafka.Offset
+	// Unusable holds the leader epoch and the end offset of each segment that is incomplete or corrupt, as far as they are known.
+	Unusable []format.Position
+}
+
+// HighestEpoch returns the highest leader epoch of any segment.
+func (h History) HighestEpoch() (highest kafka.LeaderEpoch) {
+	for _, s := range h.Segments {
+		highest = max(highest, s.Epochs[len(s.Epochs)-1].Epoch)
+	}
+	return highest
 }
 
 // LastEpoch returns the leader epoch of the segment's last record.
@@ -36,7 +46,8 @@ func LastEpoch(s core.Segment) kafka.LeaderEpoch {
 // election that compares logs.
 func SortSegments(segments []core.Segment) {
 	slices.SortFunc(segments, func(a, b core.Segment) int {
-		return cmp.Or(cmp.Compare(LastEpoch(b), LastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]))
+		return cmp.Or(cmp.Compare(LastEpoch(b), LastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]),
+			bytes.Compare(a.Custom, b.Custom))
 	})
 }
 
@@ -79,7 +90,7 @@ func (h History) restore(id core.Partition, logStart kafka.Offset) Partition {
 	var catalog core.Catalog
 	// A segment can join the history only where it starts or where an epoch starts.
 	entries := []kafka.Offset{logStart}
-	for _, s := range h.Segments {
+	for _, s := range slices.Backward(h.Segments) { // In descending order, each insertion would shift all earlier ones.
 		for _, r := range CatalogRecords(id, s) {
 			_ = catalog.Apply(r) // A finish always follows its start.
 		}
@@ -92,7 +103,7 @@ func (h History) restore(id core.Partition, logStart kafka.Offset) Partition {
 	log := core.Log{Start: logStart, LastStable: end, End: end, Epochs: h.Epochs}
 	// Producers choose the timestamps, so one may be later than the upload.
 	p := Partition{RecoveryPoint: RecoveryPoint{End: end, TimeMs: min(h.Tip.MaxTimestampMs, h.Tip.EventMs), OpenTransactions: h.OpenTransactions}}
-	p.Tip = CatalogRecords(id, h.Tip)[0].Append(nil)
+	p.Tip, p.CatalogBytes = CatalogRecords(id, h.Tip)[0].Append(nil), catalog.MemoryBytes()
 	next := logStart
 	for _, from := range entries {
 		if from < next {

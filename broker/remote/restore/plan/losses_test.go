@@ -36,11 +36,14 @@ func TestSourceOfRecordsAndLosses(t *testing.T) {
 		},
 	} {
 		s := survey(t)
-		s.Histories, s.Generations, s.Unusable = map[format.Key]History{key: c.history}, map[format.Key]*format.Generation{}, c.unusable
+		s.Generations, c.history.Unusable = map[format.Key]*format.Generation{}, c.unusable
 		if c.generation != nil {
 			s.Generations[key] = c.generation
 		}
-		s.Positions = []format.Position{{Key: key, Epoch: 1, Start: c.start, End: 40, AtMs: 1}, {Key: format.Key{TopicID: kafka.TopicID{9}}, End: 7, AtMs: 1}}
+		s.Positions = format.LatestPositions([]format.Position{
+			{Key: key, Epoch: 1, Start: c.start, End: 40, AtMs: 1}, {Key: format.Key{TopicID: kafka.TopicID{9}}, End: 7, AtMs: 1},
+		})
+		decide(s, c.history)
 		p, err := Build(s, Target{Brokers: []kafka.BrokerID{1}})
 		check(t, err)
 		summary := p.Summary()

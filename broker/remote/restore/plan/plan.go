@@ -82,8 +82,13 @@ type Topic struct {
 type Partition struct {
 	RecoveryPoint
 	Replicas []kafka.BrokerID `json:"replicas"`
-	// Segments holds a SegmentAdded record for each remote segment, in offset order. Its custom metadata locates the objects.
+	// Segments holds a SegmentAdded record for each remote segment, in offset order. Its custom metadata locates the objects. Only release 0.9.0 stores
+	// this field in a plan.
 	Segments [][]byte `json:"segments,omitempty"`
+	// SegmentLists replaces Segments, so that a plan stays small. It holds the digests of the objects with those records, in offset order.
+	SegmentLists []string `json:"segment_lists,omitempty"`
+	// CatalogBytes is an upper estimate of the memory that each broker needs for the segments.
+	CatalogBytes int64 `json:"catalog_bytes,omitempty"`
 	// Tip is the record of the segment whose leader epochs and producer state the log starts with.
 	Tip []byte `json:"tip,omitempty"`
 	// Generation is the backup of a compacted partition.
@@ -119,6 +124,16 @@ func (t *Topic) Partition(id int) core.Partition {
 	return core.Partition{TopicPartition: kafka.TopicPartition{Topic: t.Name, Partition: kafka.PartitionID(id)}, TopicID: t.ID}
 }
 
+// CatalogBytes returns an upper estimate of the memory that each new broker needs for the catalog. It is 0 for a plan of release 0.9.0.
+func (p *Plan) CatalogBytes() (sum int64) {
+	for _, t := range p.Topics {
+		for _, part := range t.Partitions {
+			sum += part.CatalogBytes
+		}
+	}
+	return sum
+}
+
 // Limit implements format.Document.
 func (*Plan) Limit() int { return format.MaxPlanBytes }
 
@@ -145,7 +160,7 @@ func (p *Plan) Validate() error {
 }
 
 func (p *Partition) validate(id core.Partition) error {
-	if len(p.Replicas) == 0 || (len(p.Segments) == 0) != (p.Tip == nil) || p.Tip != nil && p.Generation != nil {
+	if len(p.Replicas) == 0 || (len(p.Segments)+len(p.SegmentLists) == 0) != (p.Tip == nil) || p.Tip != nil && p.Generation != nil {
 		return errors.New("it has no replicas, or an inconsistent source of records")
 	}
 	if g := p.Generation; g != nil {
@@ -154,9 +169,9 @@ func (p *Partition) validate(id core.Partition) error {
 		}
 		return g.Validate()
 	}
-	for _, encoded := range append([][]byte{p.Tip}, p.Segments...) {
-		if r, err := core.DecodeRecord(encoded); p.Tip != nil && (err != nil || r.Type != core.SegmentAdded || r.Partition != id) {
-			return errors.Join(errors.New("it has an invalid segment"), err)
+	if p.Tip != nil {
+		if err := validateSegments(id, append([][]byte{p.Tip}, p.Segments...)); err != nil {
+			return err
 		}
 	}
 	return format.ValidateRange(p.Start, p.End)

@@ -115,11 +115,17 @@ func survey(t testing.TB) *Survey {
 	im, err := Fold(m.Records)
 	check(t, err)
 	key := format.Key{TopicID: eventsID}
-	return &Survey{
+	s := &Survey{
 		MetadataName: format.MetadataName(9), Metadata: m, Image: im,
-		Positions: []format.Position{{Key: key, Epoch: 7, Start: 2, End: 25, AtMs: 100}, {Key: key, Epoch: 6, Start: 9, End: 90, AtMs: 200}},
-		Histories: map[format.Key]History{key: history(epochs(8, 0), segment(1, 20, 8, 0))},
+		Positions: format.LatestPositions([]format.Position{{Key: key, Epoch: 7, Start: 2, End: 25, AtMs: 100}, {Key: key, Epoch: 6, Start: 9, End: 90, AtMs: 200}}),
 	}
+	decide(s, history(epochs(8, 0), segment(1, 20, 8, 0)))
+	return s
+}
+
+// decide gives the partition events a history.
+func decide(s *Survey, h History) {
+	s.Tiered, s.SegmentEpoch = map[format.Key]Partition{{TopicID: eventsID}: s.Partition(FromSegments, events, h)}, h.HighestEpoch()
 }
 
 func TestPlanAndImage(t *testing.T) {
@@ -173,7 +179,7 @@ func FuzzPlan(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, text, records []byte) {
 		m := &format.Metadata{Records: records}
 		if im, err := Fold(records); err == nil {
-			_, _ = Build(&Survey{MetadataName: s.MetadataName, Metadata: m, Image: im, Histories: s.Histories}, p.Target)
+			_, _ = Build(&Survey{MetadataName: s.MetadataName, Metadata: m, Image: im, Tiered: s.Tiered}, p.Target)
 		}
 		var p Plan
 		if json.Unmarshal(text, &p) == nil && p.Validate() == nil {
@@ -196,7 +202,7 @@ func withTopic(t *testing.T, name, policy string) (*Survey, format.Key) {
 func TestShareStateIsRestoredWithItsSnapshots(t *testing.T) {
 	s, key := withTopic(t, kafka.ShareStateTopic, "delete")
 	s.Generations = map[format.Key]*format.Generation{key: {Position: format.Position{Key: key, End: 10}, Chunks: []format.Chunk{{End: 10, Bytes: 1}}}}
-	s.Positions = append(s.Positions, format.Position{Key: key, Start: 12, End: 15})
+	s.Positions[key] = format.Position{Key: key, Start: 12, End: 15}
 	p, err := Build(s, Target{Brokers: []kafka.BrokerID{1}})
 	check(t, err)
 	if got := p.Topics[1]; got.Origin != FromBackup || got.Partitions[0].Start != 0 || got.Partitions[0].End != 10 {

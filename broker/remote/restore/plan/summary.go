@@ -21,6 +21,8 @@ type Summary struct {
 	MissingSecrets format.SecretNames `json:"missing_secrets"`
 	// UnknownOffsets is the number of offsets that are lost with partitions that were created after the metadata backup.
 	UnknownOffsets int64 `json:"unknown_offsets,omitempty"`
+	// CatalogBytes is an upper estimate of the memory that each new broker needs for the catalog of remote segments.
+	CatalogBytes int64 `json:"catalog_bytes,omitempty"`
 	// Warnings describes what the restore loses.
 	Warnings []string `json:"warnings"`
 }
@@ -42,6 +44,7 @@ type TopicSummary struct {
 func (p *Plan) Summary() Summary {
 	s := Summary{Source: p.Source, Target: p.Target, MetadataAtMs: p.MetadataAtMs, LastBackupMs: p.LastBackupMs, MissingSecrets: p.Missing}
 	s.Topics, s.UnknownOffsets = make([]TopicSummary, 0, len(p.Topics)), p.UnknownOffsets
+	s.CatalogBytes = p.CatalogBytes()
 	var empty, unsaved, holes, open []string
 	for _, t := range p.Topics {
 		sum := TopicSummary{Name: t.Name, ID: t.ID, Origin: t.Origin, TimeMs: t.Partitions[0].TimeMs}

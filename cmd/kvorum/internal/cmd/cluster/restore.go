@@ -50,7 +50,7 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Tiered records stay in the bucket, and compacted topics are downloaded. Other topics are restored\n" +
 			"empty. The source's objects are not changed.\n\n" +
 			"With --dry-run and without --config, the command needs only access to the bucket. If the segments\n" +
-			"are encrypted, it also needs --config, which specifies their key pairs.",
+			"are encrypted, it also needs their private key (--key) or a source broker's configuration (--config).",
 		Example: "  kvorum cluster restore --from s3://bucket/prod --dry-run\n" +
 			"  kvorum cluster restore --from s3://bucket/prod --config server.properties --key backup-private.pem\n" +
 			"  kvorum cluster restore --from s3://bucket/prod --config server.properties --broker-ids 4,5,6",
@@ -59,7 +59,7 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	set := cmd.Flags()
 	set.StringVar(&f.from, "from", "", "the source cluster's bucket and prefix, as in kvorum.remote.storage.url")
 	set.StringVarP(&f.configFile, "config", "c", "", "the new node's server.properties; optional if the node is configured by environment variables")
-	set.StringArrayVar(&f.keys, "key", nil, "PEM file with the private key that decrypts the secrets (repeatable)")
+	set.StringArrayVar(&f.keys, "key", nil, "PEM file with a private key that decrypts the secrets or the segments (repeatable)")
 	set.Int32SliceVar(&f.brokers, "broker-ids", nil, "comma-separated IDs of all brokers of the new cluster (default: the IDs of the source's brokers)")
 	set.StringVar(&f.to, "to", "", "the new cluster's bucket and prefix, for a controller-only node")
 	set.StringVar(&f.sourceCluster, "source-cluster", "", "ID of the source cluster, if several clusters have used its prefix")
@@ -82,7 +82,8 @@ func explainRestore(err error) error {
 	case errors.Is(err, backup.ErrKey):
 		return fmt.Errorf("%w; specify the private key with --key", err)
 	case errors.Is(err, object.ErrKey):
-		return fmt.Errorf("%w; use --config with a broker's configuration that has the source's key pairs", err)
+		return fmt.Errorf("%w; add the source's key pairs to the configuration of every new broker; to print the plan or restore a controller, "+
+			"--key with the private key is enough", err)
 	}
 	return err
 }
@@ -109,12 +110,20 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 		if location, err = f.configure(cmd, n, from); err != nil {
 			return err
 		}
+		if f.dryRun && n.BelongsToSource() { // The configuration then provides only the credentials and the keys.
+			output.Fprintf(cmd.ErrOrStderr(), "The configuration has the source's prefix, so it is not checked as the configuration of a new node.\n")
+			n.Config = nil
+		}
 	}
+	source.OnlySegmentKeys = n.Config != nil && n.Config.Broker != nil
 	if source.Store, err = bucket.Open(location); err != nil {
 		return err
 	}
 	defer func() { _ = source.Store.Close() }() // Every write is durable when it returns.
+	progress := output.NewProgress(cmd)
+	source.Progress = progress.Update
 	result, err := f.restore(cmd.Context(), n)
+	progress.End()
 	if err != nil {
 		return err
 	}
@@ -186,6 +195,9 @@ func (f *restoreFlags) show(cmd *cobra.Command, node *config.Node, result restor
 	facts := [][]string{
 		{"source cluster", s.Source.ID}, {"last backup", output.UnixMillis(s.LastBackupMs)}, {"last metadata change", output.UnixMillis(s.MetadataAtMs)},
 		{"new cluster", output.OrDash(s.Target.ID)}, {"new brokers", strings.Trim(fmt.Sprint(s.Target.Brokers), "[]")},
+	}
+	if s.CatalogBytes > 0 {
+		facts = append(facts, []string{"catalog memory per broker", output.Bytes(s.CatalogBytes)})
 	}
 	if err := f.out.PrintTables(cmd, s, topics, facts); err != nil || !f.out.IsTable() {
 		return err
