@@ -19,6 +19,9 @@ import (
 // maxListed limits the number of objects that one listing returns.
 const maxListed = 10_000_000
 
+// maxElements and maxDepth limit a document. They are enough for a plan with maxListed chunks.
+const maxElements, maxDepth = 6 * maxListed, 16
+
 // Objects reads and writes the backup objects below a root. Names are relative to the root.
 type Objects struct {
 	Store bucket.Store
@@ -73,7 +76,9 @@ func (o Objects) GetDocument(ctx context.Context, name string, d format.Document
 	if err != nil {
 		return err
 	}
-	if err = jsondoc.Decode(text, d); err == nil {
+	// The entries of reports and generations take more than 8 bytes for each element, so they reach the size limit first.
+	limits := jsondoc.Limits{Bytes: d.Limit(), Elements: min(d.Limit()/8, maxElements), Depth: maxDepth}
+	if err = limits.Decode(text, d); err == nil {
 		err = d.Validate()
 	}
 	if err != nil {

@@ -132,7 +132,7 @@ func ParseManifest(data []byte) (*Manifest, error) {
 		return nil, corrupt("the manifest exceeds the limit of %d bytes", MaxManifestSize)
 	}
 	m := &Manifest{ownSize: int64(len(data))}
-	err := jsondoc.Decode(data, &m.doc)
+	err := jsondoc.Request(MaxManifestSize).Decode(data, &m.doc)
 	if err != nil {
 		return nil, corrupt("parse the manifest: %.200s", err.Error())
 	}
@@ -176,6 +176,16 @@ func (m *Manifest) totalSize() int64 {
 		}
 	}
 	return size
+}
+
+// MemoryBytes estimates the memory of the parts whose size the manifest determines.
+func (m *Manifest) MemoryBytes() int64 {
+	// A chunk has a position and a checksum.
+	size := 16*(m.Chunks()+len(m.doc.Metadata.Epochs)) + len(m.doc.Chunks.StoredSizes) + len(m.doc.Metadata.Segment.Partition.Name.Topic)
+	if e := m.doc.Encryption; e != nil {
+		size += len(e.DataKey) + len(e.AAD)
+	}
+	return int64(size)
 }
 
 // ChunkSize returns the original size of every chunk but the last. Chunk i starts at position i*ChunkSize of the segment.

@@ -85,8 +85,7 @@ func (it item) load(ctx context.Context, c Config) (value any, size int64, err e
 			return nil, 0, corrupt(location.Key(object.ManifestObject), fmt.Errorf("the segment has %d bytes, but the catalog specifies %d",
 				objects.Size(), it.segment.Size))
 		}
-		// The manifest holds a position, a checksum and an encoded size for each chunk.
-		return &manifest{Reader: objects, location: location}, int64(unsafe.Sizeof(manifest{})) + 16*int64(objects.Chunks()+len(it.segment.Epochs)), nil
+		return &manifest{Reader: objects, location: location}, int64(unsafe.Sizeof(manifest{})) + objects.MemoryBytes(), nil
 	case chunkPart:
 		data, err := it.objects.Chunk(ctx, int(it.n))
 		return data, int64(len(data)), err

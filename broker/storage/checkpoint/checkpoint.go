@@ -56,7 +56,9 @@ const version = 0
 // entries parses a checkpoint file (CheckpointFile), which consists of a version, a count and that number of entries. It calls each with the fields
 // of every entry. A file that ends before the count has no entries, because Apache Kafka creates the files empty.
 func entries(path string, data []byte, each func(line int, fields []string) error) error {
-	lines := strings.Split(string(bytes.TrimSuffix(data, []byte("\n"))), "\n")
+	// The data can come from a bucket, and a list of all its lines or fields would take up to 16 times its size.
+	text := string(bytes.TrimSuffix(data, []byte("\n")))
+	lines, total := strings.SplitN(text, "\n", 3), strings.Count(text, "\n")+1
 	if len(data) == 0 {
 		return nil
 	}
@@ -70,19 +72,26 @@ func entries(path string, data []byte, each func(line int, fields []string) erro
 	if err != nil || count < 0 {
 		return corruptf(path, 2, "invalid entry count %.40q", lines[1])
 	}
-	if have := int64(len(lines) - 2); have != count {
+	if have := int64(total - 2); have != count {
 		return corruptf(path, 2, "expected %d entries, found %d", count, have)
 	}
-	for i, line := range lines[2:] {
-		if err := each(i+3, strings.Fields(line)); err != nil {
+	for i := 3; i <= total; i++ {
+		var line string
+		if line, lines[2], _ = strings.Cut(lines[2], "\n"); len(line) > maxLineBytes {
+			return corruptf(path, i, "the line has more than %d bytes", maxLineBytes)
+		}
+		if err := each(i, strings.Fields(line)); err != nil {
 			return err
 		}
 	}
 	if _, err := textsum.Check(data); err != nil {
-		return corruptf(path, len(lines), "%v", err)
+		return corruptf(path, total, "%v", err)
 	}
 	return nil
 }
+
+// maxLineBytes is far above the length of an entry with a topic name.
+const maxLineBytes = 64 << 10
 
 // header appends the header of a checkpoint file with count entries.
 func header(dst []byte, count int) []byte {
