@@ -2,7 +2,7 @@ package core
 
 import (
 	"bytes"
-	"slices"
+	"iter"
 
 	"kvorum/protocol/batch"
 )
@@ -50,7 +50,7 @@ func compareRecords(local, source batch.View) comparison {
 			more = a.Next()
 		case a.Offset() > b.Offset():
 			more = b.Next()
-		case timestampOf(local, a.Record()) != timestampOf(source, b.Record()) || !slices.EqualFunc(fieldsOf(a.Record()), fieldsOf(b.Record()), bytes.Equal):
+		case timestampOf(local, a.Record()) != timestampOf(source, b.Record()) || !sameFields(a.Record(), b.Record()):
 			return different
 		default:
 			result, more = same, a.Next() && b.Next()
@@ -66,11 +66,20 @@ func timestampOf(v batch.View, r batch.Record) int64 {
 	return v.BaseTimestamp() + r.TimestampDelta
 }
 
-// fieldsOf returns the key, the value, and the keys and values of the headers.
-func fieldsOf(r batch.Record) [][]byte {
-	fields := [][]byte{r.Key, r.Value}
-	for key, value := range r.Headers() {
-		fields = append(fields, key, value)
+// sameFields compares the keys, values and headers of two records. It does not collect the headers, because a small compressed batch can have millions.
+func sameFields(a, b batch.Record) bool {
+	if !bytes.Equal(a.Key, b.Key) || !bytes.Equal(a.Value, b.Value) || a.HeaderCount != b.HeaderCount {
+		return false
 	}
-	return fields
+	if a.HeaderCount == 0 {
+		return true
+	}
+	next, stop := iter.Pull2(b.Headers())
+	defer stop()
+	for key, value := range a.Headers() {
+		if otherKey, otherValue, ok := next(); !ok || !bytes.Equal(key, otherKey) || !bytes.Equal(value, otherValue) {
+			return false
+		}
+	}
+	return true
 }

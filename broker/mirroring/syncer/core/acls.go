@@ -17,6 +17,10 @@ import (
 // MaxACLs limits the ACLs that a mirror maintains at the destination.
 const MaxACLs = 50_000
 
+// maxACLBytes limits the names, principals and hosts in those ACLs. A wildcard ACL is copied to every resource, so a small response with long principals
+// could otherwise add gigabytes to the metadata.
+const maxACLBytes = 64 << 20
+
 // wildcard is the literal name that matches every resource, and the host that matches every client.
 const wildcard = "*"
 
@@ -61,8 +65,12 @@ type aclIndex struct{ literal, prefixed map[Resource][]Rule }
 
 func indexACLs(acls []ACL) aclIndex {
 	x := aclIndex{map[Resource][]Rule{}, map[Resource][]Rule{}}
+	seen := map[ACL]bool{} // A repeated wildcard ACL would cost time for every resource, without counting toward MaxACLs.
 	for _, a := range acls {
-		if a.Prefixed {
+		if seen[a] {
+			continue
+		}
+		if seen[a] = true; a.Prefixed {
 			x.prefixed[a.Resource] = append(x.prefixed[a.Resource], a.Rule)
 		} else {
 			x.literal[a.Resource] = append(x.literal[a.Resource], a.Rule)
@@ -96,7 +104,7 @@ func PlanACLs(resources []Resource, source, destination []ACL, findings *Finding
 	from, to := indexACLs(slices.DeleteFunc(slices.Clone(source), ACL.isPromotionDenial)), indexACLs(destination)
 	var create []ACL
 	var fenced []string
-	total := 0
+	total, size := 0, 0
 	for i, r := range resources {
 		if r.Name == wildcard { // A group can have this name, but an ACL for it would apply to all groups.
 			continue
@@ -107,9 +115,12 @@ func PlanACLs(resources []Resource, source, destination []ACL, findings *Finding
 				fenced = append(fenced, r.Name)
 			}
 		}
-		if total += len(wanted); total > MaxACLs {
-			findings.Add(mirror.ACLNotCopied, "", "The ACLs of %d topics and groups are not copied, because a mirror copies at most %d ACLs. "+
-				"Create prefixed ACLs in this cluster instead.", len(resources)-i, MaxACLs)
+		for rule := range wanted {
+			size += len(r.Name) + len(rule.Principal) + len(rule.Host)
+		}
+		if total += len(wanted); total > MaxACLs || size > maxACLBytes {
+			findings.Add(mirror.ACLNotCopied, "", "The ACLs of %d topics and groups are not copied, because a mirror copies at most %d ACLs and %d MiB. "+
+				"Create prefixed ACLs in this cluster instead.", len(resources)-i, MaxACLs, maxACLBytes>>20)
 			break
 		}
 		for _, rule := range slices.SortedFunc(maps.Keys(wanted), compareRules) {

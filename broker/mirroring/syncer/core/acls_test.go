@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,4 +46,20 @@ func TestPlanACLsCopiesAllOrNoneOfAResource(t *testing.T) {
 	planned := PlanACLs([]Resource{{kmsg.ACLResourceTypeTopic, "a"}, {kmsg.ACLResourceTypeTopic, "b"}}, source, nil, findings)
 	equal(t, "ACLs", len(planned), fmt.Sprint(len(source)))
 	equal(t, "findings", kinds(findings), "[acl-not-copied]")
+}
+
+func TestWildcardACLsAreNotAmplified(t *testing.T) {
+	rule := Rule{strings.Repeat("u", 32_000), "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow}
+	all := ACL{Resource{kmsg.ACLResourceTypeTopic, "*"}, false, rule}
+	if got := len(indexACLs([]ACL{all, all, all}).literal[all.Resource]); got != 1 {
+		t.Errorf("the index has %d copies of one rule", got)
+	}
+	var topics []Resource
+	for i := range 3000 {
+		topics = append(topics, Resource{kmsg.ACLResourceTypeTopic, fmt.Sprint(i)})
+	}
+	var findings Findings
+	if got := len(PlanACLs(topics, []ACL{all}, nil, &findings)); got < 2000 || got*len(rule.Principal) > maxACLBytes || len(findings.List()) != 1 {
+		t.Errorf("got %d ACLs and the findings %v", got, findings.List())
+	}
 }
