@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -112,32 +111,4 @@ func credentials(properties map[string]string) ([]sr.ClientOpt, error) {
 		return []sr.ClientOpt{sr.BasicAuth(user, password)}, nil
 	}
 	return nil, nil
-}
-
-// transport holds one HTTP transport per host and port, and limits the size of responses.
-type transport map[string]*http.Transport
-
-// RoundTrip implements http.RoundTripper.
-func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := t[req.URL.Host].RoundTrip(req)
-	if err == nil {
-		resp.Body = &limitedBody{resp.Body, maxResponseBytes}
-	}
-	return resp, err
-}
-
-// limitedBody is a response body that fails after a limited number of bytes.
-type limitedBody struct {
-	io.ReadCloser
-	left int
-}
-
-// Read implements io.Reader.
-func (b *limitedBody) Read(to []byte) (int, error) {
-	if b.left <= 0 {
-		return 0, fmt.Errorf("the schema registry response exceeds the limit of %d MiB", maxResponseBytes>>20)
-	}
-	n, err := b.ReadCloser.Read(to[:min(len(to), b.left)])
-	b.left -= n
-	return n, err
 }

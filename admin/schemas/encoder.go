@@ -41,7 +41,7 @@ func (r *Registry) Encoder(ctx context.Context, c *Choice, topic string, key boo
 	if r.unsupported != nil {
 		return nil, r.unsupported
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	ctx, cancel := r.operation(ctx)
 	defer cancel()
 	e := &Encoder{ID: c.ID}
 	found, err := r.choose(ctx, c, e, c.subject(topic, key))
@@ -152,7 +152,7 @@ func (r *Registry) Register(ctx context.Context, e *Encoder) error {
 	if e.ID != 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	ctx, cancel := r.operation(ctx)
 	defer cancel()
 	created, err := r.client.CreateSchema(ctx, e.Subject, e.source)
 	if err != nil {

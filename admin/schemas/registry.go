@@ -22,8 +22,8 @@ const (
 	maxResponseBytes, requestTimeout = 4 << 20, 5 * time.Second
 	// maxReferences limits the direct and transitive references of a schema.
 	maxReferences = 200
-	// maxSchemas is the size of the schema cache.
-	maxSchemas = 1000
+	// maxSchemas and maxCachedBytes limit the schema cache. A schema counts with the size of its responses.
+	maxSchemas, maxCachedBytes = 1000, 2 * maxOperationBytes
 	// After maxFailures failed lookups, no further IDs are looked up until failureTTL has passed since the first failure. Arbitrary data that starts
 	// with a zero byte looks like a schema ID.
 	maxFailures, failureTTL = 100, 10 * time.Second
@@ -38,6 +38,7 @@ type Registry struct {
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by ID
+	bytes   int64              // size of the cached schemas
 	failed  map[string]error
 	since   time.Time // time of the first failure
 	down    error     // set if the registry is unavailable
@@ -58,7 +59,7 @@ func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 	if s, err := r.cached(name); s != nil || err != nil {
 		return s, err
 	}
-	fetchCtx, cancel := context.WithTimeout(ctx, r.timeout)
+	fetchCtx, cancel := r.operation(ctx)
 	defer cancel()
 	s, err := r.fetch(fetchCtx, id)
 	if err != nil {
@@ -70,8 +71,10 @@ func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err == nil {
-		if len(r.schemas) >= maxSchemas {
+		size := received(fetchCtx).Load()
+		if r.bytes += size; len(r.schemas) >= maxSchemas || r.bytes > maxCachedBytes {
 			clear(r.schemas)
+			r.bytes = size
 		}
 		r.schemas[name] = s
 		return s, nil

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"regexp/syntax"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
@@ -126,12 +127,43 @@ type pattern struct {
 	run      *validation
 }
 
+// maxPatternSteps limits all distinct patterns of a schema to about 200 MiB. It is enough for 20,000 patterns with 100 characters each.
+const maxPatternSteps = 1 << 21
+
 func (s *Schema) compilePattern(text string) (jsonschema.Regexp, error) {
-	compiled, err := regex.Remote.Compile(unicodeEscape.ReplaceAllString(text, `\x{$1}`))
-	if err != nil {
-		err = fmt.Errorf("unsupported pattern %q in the schema: %w", text, err)
+	p := s.patterns[text]
+	if p == nil {
+		p = &pattern{text: text, run: &s.run}
+		if p.compiled, p.err = s.compileWithinLimit(unicodeEscape.ReplaceAllString(text, `\x{$1}`)); p.err != nil {
+			p.err = fmt.Errorf("unsupported pattern %.200q in the schema: %w", text, p.err)
+		}
+		s.patterns[text] = p
 	}
-	return &pattern{text, compiled, err, &s.run}, nil
+	return p, nil
+}
+
+func (s *Schema) compileWithinLimit(text string) (*regexp.Regexp, error) {
+	if s.patternSteps >= maxPatternSteps {
+		return nil, fmt.Errorf("the patterns of the schema exceed the limit of %d steps in total", maxPatternSteps)
+	}
+	parsed, err := regex.Remote.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	s.patternSteps += stepsOf(parsed, 1)
+	return regex.Remote.Compile(text)
+}
+
+// stepsOf returns the size of a pattern that is repeated a number of times. The repetitions of a class share its table.
+func stepsOf(r *syntax.Regexp, repeats int) int {
+	if r.Op == syntax.OpLiteral {
+		return repeats * len(r.Rune)
+	}
+	n := repeats + len(r.Rune)/8
+	for _, sub := range r.Sub {
+		n += stepsOf(sub, repeats*max(1, r.Min, r.Max))
+	}
+	return n
 }
 
 // String returns the pattern as the schema specifies it.

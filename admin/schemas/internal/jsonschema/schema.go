@@ -25,6 +25,9 @@ type Schema struct {
 	// mu serializes validations, because subschemas are compiled on first use and the library passes no state to its extensions.
 	mu  sync.Mutex
 	run validation
+	// patterns holds the compiled patterns by their text, and patternSteps is their total size.
+	patterns     map[string]*pattern
+	patternSteps int
 }
 
 // subschema is one JSON object of a schema.
@@ -41,7 +44,7 @@ type subschema struct {
 
 // Parse parses a schema. references holds the schemas that it refers to, by reference name.
 func Parse(text string, references map[string]string) (_ *Schema, err error) {
-	s := &Schema{resources: map[string]*resource{}, subschemas: map[uintptr]*subschema{}}
+	s := &Schema{resources: map[string]*resource{}, subschemas: map[uintptr]*subschema{}, patterns: map[string]*pattern{}}
 	if s.root, err = s.addDocument(text, defaultBase, ""); err != nil {
 		return nil, fmt.Errorf("parse the JSON schema: %w", err)
 	}
