@@ -18,7 +18,7 @@ type claims map[string]any
 // validateClaims validates the payload of a token whose signature has been verified.
 func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	var c claims
-	if err := jsondoc.Decode(payload, &c); err != nil {
+	if err := jsondoc.Request(maxDocumentBytes).Decode(payload, &c); err != nil {
 		return "", ends, fmt.Errorf("payload is not valid JSON: %w", err)
 	}
 	ends, err = c.expiry(rules.ClockSkew, now)

@@ -18,6 +18,9 @@ import (
 // maxKeys limits the size of a JWKS, because a token without a key ID is tried against every key. Providers typically have only a few.
 const maxKeys = 100
 
+// maxDocumentBytes limits one key of a JWKS, and the claims of a token.
+const maxDocumentBytes = 1 << 20
+
 // minRSABits is the minimum size of an RSA key (RFC 7518, 3.3).
 const minRSABits = 2048
 
@@ -34,7 +37,7 @@ func ParseKeys(text []byte) (keys Keys, skipped []error, err error) {
 	}
 	for i, raw := range set.Keys {
 		var members map[string]any
-		_ = jsondoc.Decode(raw, &members) // A value that is not an object has no members, so signingKey rejects it.
+		_ = jsondoc.Request(maxDocumentBytes).Decode(raw, &members) // A value that is not an object has no members, so signingKey rejects it.
 		if use, _ := members["use"].(string); use != "" && use != "sig" {
 			continue
 		}

@@ -78,7 +78,7 @@ func (m bearerMechanism) names(ctx context.Context) []string {
 		Client  string `json:"client_id"`
 		Mail    string `json:"email"`
 	}
-	if jsondoc.Decode(payload, &claims) != nil {
+	if jsondoc.Request(maxResponseBytes).Decode(payload, &claims) != nil {
 		return nil
 	}
 	return slices.DeleteFunc([]string{claims.Subject, claims.Name, claims.Client, claims.Mail}, func(name string) bool { return name == "" })

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,8 @@ import (
 const (
 	// maxResponseBytes limits the size of an OAuth provider's response. The JWKS of a large provider is about 10 KiB.
 	maxResponseBytes = 1 << 20
+	// maxErrorBytes limits what an error quotes of a response.
+	maxErrorBytes = 1000
 	// requestTimeout limits one request to the provider.
 	requestTimeout = 10 * time.Second
 )
@@ -52,6 +55,9 @@ func NewProvider(address string, options map[string]string) (*Provider, error) {
 func (p *Provider) Do(req *http.Request) (status int, body []byte, err error) {
 	req.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(req)
+	if err != nil && len(err.Error()) > maxErrorBytes { // The error can quote a redirect or a malformed header.
+		err = fmt.Errorf("request to %s failed: %.*s (truncated)", req.URL.Redacted(), maxErrorBytes, cmp.Or(errors.Unwrap(err), err))
+	}
 	if err != nil {
 		return 0, nil, err
 	}

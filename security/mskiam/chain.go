@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 )
 
 const (
@@ -72,6 +73,7 @@ func (o options) loadOptions(brokerRegion string) []func(*awsconfig.LoadOptions)
 		awsconfig.WithDefaultRegion(cmp.Or(brokerRegion, globalRegion)),
 		awsconfig.WithLogger(logging.Nop{}),
 		awsconfig.WithHTTPClient(client),
+		awsconfig.WithAPIOptions([]func(*middleware.Stack) error{limitResponses}),
 		awsconfig.WithEndpointCredentialOptions(func(e *endpointcreds.Options) { e.HTTPClient = client }),
 		// The cache of this package needs the real expiry time.
 		awsconfig.WithCredentialsCacheOptions(func(c *aws.CredentialsCacheOptions) { c.ExpiryWindow = 0 }),

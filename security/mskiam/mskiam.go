@@ -122,7 +122,7 @@ type payloadSession struct{}
 // Challenge implements sasl.Session. A broker that accepts the request responds with the version of the protocol.
 func (payloadSession) Challenge(response []byte) (bool, []byte, error) {
 	var accepted struct{ Version string }
-	if jsondoc.Decode(response, &accepted) != nil || accepted.Version != payloadVersion {
+	if jsondoc.Request(maxResponseBytes).Decode(response, &accepted) != nil || accepted.Version != payloadVersion {
 		return false, nil, rejection(response)
 	}
 	return true, nil, nil

@@ -58,6 +58,8 @@ type metadata struct {
 const (
 	// metadataTTL is how long the metadata is cached. An unknown signing key triggers an immediate refresh.
 	metadataTTL = time.Hour
+	// maxURLBytes limits the URLs in the metadata, which errors quote. Common web servers accept no longer ones.
+	maxURLBytes = 8 << 10
 	// retryBackoff is the time before a failed refresh is retried. Without it, every login would wait for the unavailable provider.
 	retryBackoff = time.Minute
 )
@@ -86,6 +88,9 @@ func (p *Provider) Name() string {
 
 // checkURL rejects URLs to which tokens and secrets would be sent unencrypted.
 func checkURL(address string) error {
+	if len(address) > maxURLBytes {
+		return fmt.Errorf("provider URL has more than %d bytes", maxURLBytes)
+	}
 	at, err := url.Parse(address)
 	if err != nil || at.Host == "" || at.Scheme != "https" && at.Scheme != "http" {
 		return errors.New("provider URL is not a valid https URL")
