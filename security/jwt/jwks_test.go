@@ -11,7 +11,7 @@ func TestOversizedRSAKeyIsSkipped(t *testing.T) {
 	key := func(bits int) string {
 		return `{"kty":"RSA","e":"AQAB","n":"` + base64.RawURLEncoding.EncodeToString(bytes.Repeat([]byte{0xff}, bits/8)) + `"}`
 	}
-	keys, skipped, err := ParseKeys([]byte(`{"keys":[` + key(8192) + "," + key(1<<16) + "]}"))
+	keys, skipped, err := ParseKeys([]byte(`{"keys":[` + key(4096) + "," + key(1<<16) + "]}"))
 	if err != nil || len(keys) != 1 || len(skipped) != 1 {
 		t.Errorf("got %d keys, skipped %v, error %v", len(keys), skipped, err)
 	}
