@@ -267,3 +267,11 @@ func TestChartRejectsBadValues(t *testing.T) {
 		})
 	}
 }
+
+// A pod does not start if it refers to a key that its Secret lacks.
+func TestAzureNeedsNoAWSKeys(t *testing.T) {
+	out, err := helm(t, `tieredStorage: {url: "azblob://container?account=a", credentialsSecret: azure}`, "template", "kvorum", chart)
+	if err != nil || !strings.Contains(out, "key: AZURE_STORAGE_KEY") || strings.Contains(out, "AWS_") {
+		t.Errorf("got %s (%v), want only the Azure key", out, err)
+	}
+}

@@ -103,9 +103,9 @@ external:
       nginx.ingress.kubernetes.io/ssl-passthrough: "true"
 
 tieredStorage:
-  # The value of kvorum.remote.storage.url, such as s3://BUCKET/PREFIX?region=eu-west-1.
+  # The value of kvorum.remote.storage.url, such as s3://BUCKET/PREFIX?region=eu-west-1 or azblob://CONTAINER/PREFIX?account=NAME.
   url: ""
-  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For an IAM role, use serviceAccount.annotations instead.
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AZURE_STORAGE_KEY. For an IAM role, use serviceAccount.annotations instead.
   credentialsSecret: ""
 
 console:

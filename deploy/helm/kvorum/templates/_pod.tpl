@@ -131,7 +131,7 @@ env:
   - {name: GOMEMLIMIT, value: {{ . }}}
   {{- end }}
   {{- if and (eq (last .) "broker") $v.tieredStorage.credentialsSecret }}
-  {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+  {{- range ternary (list "AZURE_STORAGE_KEY") (list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY") (hasPrefix "azblob://" $v.tieredStorage.url) }}
   - name: {{ . }}
     valueFrom:
       secretKeyRef: {name: {{ quote $v.tieredStorage.credentialsSecret }}, key: {{ . }}}
