@@ -38,6 +38,8 @@ type BrokerFlags struct {
 	CommandConfig string
 	// Registry points to --registry for commands that decode records, and is nil for other commands.
 	Registry *string
+	// UsersLogIn specifies that the command authenticates with the credentials of its users, so the client properties need none.
+	UsersLogIn bool
 }
 
 // Add adds the flags to cmd and its subcommands.
@@ -160,7 +162,7 @@ func (f *BrokerFlags) resolveAccess(cmd *cobra.Command) (admin.Access, error) {
 		return admin.Access{}, err
 	}
 	access := admin.Access{Brokers: strings.Split(cmp.Or(a.Brokers, DefaultBrokers), ","), Timeout: a.timeout}
-	if access.Security, err = a.Security.fromProperties(cmd, properties, file); err == nil && f.Registry != nil {
+	if access.Security, err = f.allowNoCredentials(a.Security.fromProperties(cmd, properties, file)); err == nil && f.Registry != nil {
 		access.Schemas, err = registry(*f.Registry, properties)
 	}
 	return access, err

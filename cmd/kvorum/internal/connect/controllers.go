@@ -218,7 +218,7 @@ func (f *BrokerFlags) ControllerSecurity(cmd *cobra.Command, brokers *admin.Acce
 	if file == "" {
 		return brokers.Security, nil
 	}
-	return SecurityOptions{}.Settings(cmd, file)
+	return f.allowNoCredentials(SecurityOptions{}.Settings(cmd, file))
 }
 
 // ControllerTimeout is the timeout for one request to a controller.

@@ -50,15 +50,42 @@ func (o SecurityOptions) fromProperties(cmd *cobra.Command, properties map[strin
 
 // Security converts client properties to security settings. from names their source in errors.
 func Security(vars env.Vars, properties map[string]string, from string) (*login.Settings, error) {
-	properties, err := external.WithClientJAAS(properties, configfile.JavaOptions(vars))
+	complete, err := external.WithClientJAAS(properties, configfile.JavaOptions(vars))
 	if err != nil {
-		return nil, err
+		return nil, &propertiesError{err, properties}
 	}
-	settings, err := login.FromProperties(properties)
+	settings, err := login.FromProperties(complete)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, err)
+		return nil, &propertiesError{fmt.Errorf("%s: %w", from, err), complete}
 	}
 	return settings, nil
+}
+
+// propertiesError is the error for client properties that are invalid or incomplete.
+type propertiesError struct {
+	error
+	properties map[string]string
+}
+
+// Unwrap returns the cause.
+func (e *propertiesError) Unwrap() error { return e.error }
+
+// allowNoCredentials passes on the results of Security. If users log in and the properties lack SASL credentials, it returns only their TLS settings.
+func (f *BrokerFlags) allowNoCredentials(settings *login.Settings, err error) (*login.Settings, error) {
+	failed, ok := errors.AsType[*propertiesError](err)
+	if !ok || !f.UsersLogIn || strings.TrimSpace(failed.properties["sasl.jaas.config"]) != "" {
+		return settings, err
+	}
+	transport := maps.Clone(failed.properties)
+	switch protocol, _ := login.Protocol(transport); protocol {
+	case kafka.SASLSSL:
+		transport["security.protocol"] = "SSL"
+	case kafka.SASLPlaintext:
+		transport["security.protocol"] = "PLAINTEXT"
+	default:
+		return nil, err
+	}
+	return login.FromProperties(transport)
 }
 
 // applyTo writes the options to p as Apache Kafka client properties.
