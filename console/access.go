@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"kvorum/console/web"
 )
 
 // serveUsers serves logged-in users, and shows the login page to all others.
@@ -23,8 +25,10 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	sess := cmp.Or(c.byPassword(r), c.byToken(r))
+	hasCookie := false
 	if cookie, err := r.Cookie(c.cookie); sess == nil && err == nil && r.Header.Get("Authorization") == "" {
 		sess = c.sessions.find(cookie.Value, r.Header.Get("HX-Request") != "", time.Now())
+		hasCookie = sess != nil
 	}
 	if sess == nil {
 		sess = c.apiSessionByCertificate(r)
@@ -37,11 +41,11 @@ func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
 		c.handleLogin(w, r, sess)
 		return
 	}
-	c.serveRenewed(w, r, sess)
+	c.serveRenewed(w, r, sess, hasCookie)
 }
 
 // serveRenewed serves a session whose credential is valid or can be renewed. Logout is always allowed.
-func (c *Console) serveRenewed(w http.ResponseWriter, r *http.Request, sess *session) {
+func (c *Console) serveRenewed(w http.ResponseWriter, r *http.Request, sess *session, hasCookie bool) {
 	if r.URL.Path == logoutPath {
 		c.serve(w, r, sess)
 		return
@@ -52,7 +56,14 @@ func (c *Console) serveRenewed(w http.ResponseWriter, r *http.Request, sess *ses
 		c.showLogin(w, r, http.StatusForbidden, err.Error())
 	case err != nil:
 		c.fail(w, r, http.StatusBadGateway, err.Error())
+	case hasCookie:
+		c.serve(w, r, sess)
 	default:
+		// Each API request is a login. It must succeed before the console reads the body or uses the share of the user that the request names.
+		if err := c.verifyAccess(r, sess); err != nil {
+			c.fail(w, r, web.StatusOf(err), err.Error())
+			return
+		}
 		c.serve(w, r, sess)
 	}
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -56,8 +55,6 @@ func (c *Console) act(a *web.Action) http.HandlerFunc {
 			return
 		}
 		r.PostForm = fields
-		// A client disconnect must not leave the change half applied.
-		r = r.WithContext(context.WithoutCancel(r.Context()))
 		var p *web.Plan
 		v, err := c.withCluster(r, func(v *web.Request) (err error) {
 			if p, err = a.Plan(v); err != nil {

@@ -52,7 +52,7 @@ func errCertExpired(at time.Time) error {
 }
 
 // certificateForm returns the login button for a browser that presents a client certificate.
-func (c *Console) certificateForm(r *http.Request) markup.Part {
+func (c *Console) certificateForm(r *http.Request, page string) markup.Part {
 	principal, err := c.certPrincipal(r)
 	switch {
 	case err != nil:
@@ -60,7 +60,7 @@ func (c *Console) certificateForm(r *http.Request) markup.Part {
 	case principal == "":
 		return markup.Parts{}
 	}
-	return markup.El("form", markup.A("method", "post"), markup.Local("action", certificatePath),
+	return markup.El("form", markup.A("method", "post"), markup.Local("action", withReturnPage(certificatePath, page)),
 		markup.El("button", markup.Text("Log in as "+principal+" with your certificate")))
 }
 
@@ -77,7 +77,7 @@ func (c *Console) byCertificate(r *http.Request) (session, error) {
 	if err := s.renew(r.Context()); err != nil {
 		return session{}, err
 	}
-	if err := c.verifyAccess(r, s.access); err != nil {
+	if err := c.verifyAccess(r, &s); err != nil {
 		s.credential.end(r.Context())
 		return session{}, err
 	}

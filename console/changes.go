@@ -22,20 +22,16 @@ const maxLogReaders = 2
 
 // readHistory calls do with the metadata log, as far back as the controllers retain it. The brokers supply the controllers' addresses.
 func readHistory(v *web.Request, do func(*admin.Metadata) error) error {
-	select {
-	case consoleOf(v).logReadSlots <- struct{}{}:
-		defer func() { <-consoleOf(v).logReadSlots }()
-	case <-v.Ctx.Done():
-		return v.Ctx.Err()
-	}
-	controllers, withheld, err := throughControllers(v)
-	if err != nil {
-		return err
-	}
-	if withheld {
-		return kerr.ClusterAuthorizationFailed
-	}
-	return controllers.History(v.Ctx, do)
+	return consoleOf(v).logReadSlots.Do(v.Ctx, ownerOf(v.Request), func() error {
+		controllers, withheld, err := throughControllers(v)
+		if err != nil {
+			return err
+		}
+		if withheld {
+			return kerr.ClusterAuthorizationFailed
+		}
+		return controllers.History(v.Ctx, do)
+	})
 }
 
 // loadTimeline loads the metadata changes at or below the path ?node=, up to the position ?until=. It filters by the author ?who= and the text ?q=.

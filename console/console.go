@@ -7,25 +7,23 @@ import (
 	"crypto/subtle"
 	"embed"
 	"encoding/hex"
-	"errors"
 	"net/http"
 	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/console/laghistory"
 	"kvorum/console/web"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
 
 const (
 	// maxConcurrentLoads limits how many pages load concurrently. Each load holds broker connections, and an open browser tab triggers one every few
-	// seconds.
-	maxConcurrentLoads = 16
+	// seconds. One user can run maxUserLoads of them. Logins have separate slots with the same limits, counted by address.
+	maxConcurrentLoads, maxUserLoads = 16, 12
 	// pageTimeout limits the time to load one page. Requests to a hung broker time out sooner (admin.Access.Timeout).
 	pageTimeout = 20 * time.Second
 	// cookieSeconds is the lifetime of the session cookie, about a working day.
@@ -83,11 +81,13 @@ type Console struct {
 	sessions     sessions
 	identity     clusterIdentity
 	livePages    *livePages
-	loadSlots    chan struct{}
+	followers    *httplimit.Table
+	loadSlots    *httplimit.Semaphore
+	loginSlots   *httplimit.Semaphore
 	chartHistory chartHistory
 	lagHistory   *laghistory.History
-	viewed       chan struct{} // capacity 1; signals a page view to Watch
-	logReadSlots chan struct{} // semaphore for reads of the metadata log
+	viewed       chan struct{}        // capacity 1; signals a page view to Watch
+	logReadSlots *httplimit.Semaphore // for reads of the metadata log
 	mux          *http.ServeMux
 
 	recordStreams streamSlots // the running record searches, live tails and downloads
@@ -98,7 +98,12 @@ var assets embed.FS
 
 // New returns a console with a new random access token.
 func New(o Options) *Console {
-	c := &Console{options: o, token: rand.Text(), loadSlots: make(chan struct{}, maxConcurrentLoads), logReadSlots: make(chan struct{}, maxLogReaders),
+	userLoads, userLogReaders := maxUserLoads, 1
+	if len(o.Login) == 0 && !o.AllowAnonymous { // The holder of the token is the only user.
+		userLoads, userLogReaders = maxConcurrentLoads, maxLogReaders
+	}
+	c := &Console{options: o, token: rand.Text(), followers: httplimit.NewTable(maxFollowers), loadSlots: httplimit.NewSemaphore(maxConcurrentLoads, userLoads),
+		loginSlots: httplimit.NewSemaphore(maxConcurrentLoads, maxUserLoads), logReadSlots: httplimit.NewSemaphore(maxLogReaders, userLogReaders),
 		mux: http.NewServeMux(), lagHistory: laghistory.New(lagHistoryLimits),
 		viewed: make(chan struct{}, 1), sessions: sessions{byName: map[string]*session{}}, livePages: newLivePages()}
 	sum := sha256.Sum256([]byte(c.token))
@@ -123,7 +128,7 @@ func New(o Options) *Console {
 	}
 	c.mux.HandleFunc("POST "+logoutPath, c.logout)
 	for _, path := range []string{loginPath, certificatePath} { // Reached by a tab that reloads after submitting a login form.
-		c.mux.Handle("GET "+path, http.RedirectHandler(c.publicPath("/"), http.StatusSeeOther))
+		c.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { c.redirect(w, r, returnPage(r)) })
 	}
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		c.fail(w, r, http.StatusNotFound, "Page not found.")
@@ -172,10 +177,12 @@ func (c *Console) authenticateAndServe(w http.ResponseWriter, r *http.Request) {
 
 // serve handles a request for a session. sess is nil only for requests for assets.
 func (c *Console) serve(w http.ResponseWriter, r *http.Request, sess *session) {
+	r = r.WithContext(sess.in(r.Context()))
 	if sess != nil {
 		c.markViewed()
+		httplimit.Charge(r.Context(), ownerOf(r))
 	}
-	c.mux.ServeHTTP(w, r.WithContext(sess.in(r.Context())))
+	c.mux.ServeHTTP(w, r)
 }
 
 // markViewed notifies Watch that the console is in use.
@@ -238,23 +245,31 @@ type consoleKey struct{}
 func consoleOf(v *web.Request) *Console { return v.Ctx.Value(consoleKey{}).(*Console) }
 
 // withCluster connects to the cluster with the credentials of the request's session and calls do.
-func (c *Console) withCluster(r *http.Request, do func(*web.Request) error) (*web.Request, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
+func (c *Console) withCluster(r *http.Request, do func(*web.Request) error) (v *web.Request, err error) {
+	deadline := time.Now().Add(pageTimeout)
+	waiting, cancel := context.WithDeadline(r.Context(), deadline)
 	defer cancel()
-	select {
-	case c.loadSlots <- struct{}{}:
-		defer func() { <-c.loadSlots }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	// A client disconnect must not leave a change half applied. It does end the wait for a slot, which frees the form's memory.
+	if r.Method == http.MethodPost {
+		r = r.WithContext(context.WithoutCancel(r.Context()))
 	}
+	err = c.loadSlots.Do(waiting, ownerOf(r), func() (err error) {
+		v, err = c.connect(r, deadline, do)
+		return err
+	})
+	return v, err
+}
+
+// connect is the part of withCluster that holds a slot.
+func (c *Console) connect(r *http.Request, deadline time.Time, do func(*web.Request) error) (*web.Request, error) {
+	ctx, cancel := context.WithDeadline(r.Context(), deadline)
+	defer cancel()
 	sess := sessionOf(ctx)
 	v := &web.Request{Request: r, Ctx: context.WithValue(ctx, consoleKey{}, c), Access: c.withCurrentBrokers(sess.access), Principal: sess.principal(),
 		AllowChanges: c.options.AllowChanges, FormToken: sess.formToken()}
 	var err error
 	if v.Cluster, err = admin.Connect(ctx, v.Access); err != nil {
-		if t := sess.credential; t != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
-			t.rejected(time.Now())
-		}
+		sess.connectFailed(err)
 		return v, err
 	}
 	defer v.Cluster.Close()

@@ -40,12 +40,17 @@ type follower struct {
 // follow streams the content of a page each time it changes. A reconnecting browser sends the ID of its content. A browser that just loaded the page
 // is assumed to be up to date.
 func (c *Console) follow(w http.ResponseWriter, r *http.Request, p *web.Page) {
-	lastEventID, returning := r.Header["Last-Event-Id"]
-	shared, last := c.livePages.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), refreshDelay(p.LoadTime()))
-	if shared == nil {
+	ctx, evict := context.WithCancel(r.Context())
+	defer evict()
+	slot := c.followers.Admit(ownerOf(r), evict)
+	if slot == nil {
 		http.Error(w, "too many pages are open", http.StatusServiceUnavailable)
 		return
 	}
+	defer slot.Release()
+	r = r.WithContext(ctx)
+	lastEventID, returning := r.Header["Last-Event-Id"]
+	shared, last := c.livePages.join(sessionOf(r.Context()).secret+" "+r.URL.RequestURI(), returning, time.Now(), refreshDelay(p.LoadTime()))
 	defer c.livePages.leave(shared)
 	f := &follower{c: c, p: p, r: r, w: w, shared: shared, last: last}
 	if returning {

@@ -3,6 +3,7 @@ package console
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"kvorum/admin"
 	"kvorum/console/markup"
 	"kvorum/console/web"
+	"kvorum/internal/bounded/httplimit"
 )
 
 // events reads the events of a stream.
@@ -158,16 +160,29 @@ func TestOpenPagesAreBounded(t *testing.T) {
 	last, _ := all.join("last", false, now, time.Minute)
 	for i := range maxFollowers - 1 {
 		s, _ := all.join(fmt.Sprint(i), false, now, time.Minute)
-		if s == nil {
-			t.Fatalf("only %d followers were accepted", i)
-		}
 		defer all.leave(s)
-	}
-	if s, _ := all.join("one more", true, now, time.Minute); s != nil {
-		t.Error("a follower beyond maxFollowers was accepted")
 	}
 	all.leave(last)
 	if again, _ := all.join("one more", true, now, time.Minute); again == nil || len(all.byPage) != maxFollowers {
 		t.Errorf("got %d retained pages", len(all.byPage))
+	}
+}
+
+func TestOpenPagesYieldToAnotherUser(t *testing.T) {
+	c := New(Options{})
+	s := served(t, c, web.PageOf(web.Page{Live: web.Always, Title: web.Named("")}, func(*web.Request) (int, error) { return 0, nil },
+		func(*web.Request, int) markup.Part { return nil }))
+	var last events
+	for range maxFollowers {
+		last = follow(t, s, "")
+	}
+	if status, text := request(t, s, "/", func(r *http.Request) { r.Header.Set("Accept", eventStream) }); status != http.StatusServiceUnavailable {
+		t.Errorf("one page too many: %d %s", status, text)
+	}
+	if c.followers.Admit(httplimit.OwnerOf("bert", ""), func() {}) == nil {
+		t.Fatal("another user's page was rejected")
+	}
+	if _, err := io.Copy(io.Discard, last.from); err != nil {
+		t.Errorf("the evicted stream did not end cleanly: %v", err)
 	}
 }

@@ -38,9 +38,8 @@ type livePages struct {
 	over chan struct{} // closed when the console shuts down
 	end  func()
 
-	mu        sync.Mutex
-	byPage    map[string]*livePage
-	followers int
+	mu     sync.Mutex
+	byPage map[string]*livePage
 }
 
 func newLivePages() *livePages {
@@ -48,14 +47,11 @@ func newLivePages() *livePages {
 	return &livePages{over: over, end: sync.OnceFunc(func() { close(over) }), byPage: map[string]*livePage{}}
 }
 
-// join adds a follower to a page until leave is called. It returns the page and the version that the follower already has, or nil if there are too
-// many followers. For a reconnecting follower, it schedules an immediate refresh if the page has no snapshot yet.
+// join adds a follower to a page until leave is called. It returns the page and the version that the follower already has.
+// For a reconnecting follower, it schedules an immediate refresh if the page has no snapshot yet.
 func (all *livePages) join(page string, returning bool, now time.Time, refreshDelay time.Duration) (s *livePage, from int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.followers >= maxFollowers {
-		return nil, 0
-	}
 	for name, other := range all.byPage { // Retain pages without followers until they are stale, because browsers reconnect soon.
 		if other.followers == 0 && (now.After(other.pageState.due) || len(all.byPage) >= maxFollowers) {
 			delete(all.byPage, name)
@@ -69,7 +65,6 @@ func (all *livePages) join(page string, returning bool, now time.Time, refreshDe
 	if returning && s.pageState.version == 0 {
 		s.pageState.due = now
 	}
-	all.followers++
 	s.followers++
 	if returning {
 		return s, 0
@@ -80,7 +75,6 @@ func (all *livePages) join(page string, returning bool, now time.Time, refreshDe
 func (all *livePages) leave(s *livePage) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.followers--
 	s.followers--
 }
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/console/markup"
 	"kvorum/console/web"
+	"kvorum/internal/bounded/httplimit"
 )
 
 const (
@@ -73,7 +73,7 @@ func (c *Console) handleLogin(w http.ResponseWriter, r *http.Request, before *se
 		c.end(r.Context(), before)
 	}
 	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
-	c.redirect(w, r, "/")
+	c.redirect(w, r, returnPage(r))
 }
 
 // authenticateForm returns a session for a submitted login form, if the cluster accepts the credentials.
@@ -85,29 +85,30 @@ func (c *Console) authenticateForm(r *http.Request) (session, error) {
 	}
 	sess, err := c.passwordSession(r.PostFormValue("mechanism"), r.PostFormValue("user"), r.PostFormValue("password"))
 	if err == nil {
-		err = c.verifyAccess(r, sess.access)
+		err = c.verifyAccess(r, &sess)
 	}
 	return sess, err
 }
 
-// verifyAccess checks credentials by connecting to the cluster once.
-func (c *Console) verifyAccess(r *http.Request, access admin.Access) error {
+// verifyAccess checks the credentials of a session by connecting to the cluster once. The broker audits that connection as the login.
+func (c *Console) verifyAccess(r *http.Request, sess *session) error {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	select {
-	case c.loadSlots <- struct{}{}:
-		defer func() { <-c.loadSlots }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	cluster, err := admin.Connect(ctx, c.withCurrentBrokers(access))
-	if err == nil {
-		cluster.Close()
+	err := c.loginSlots.Do(ctx, httplimit.OwnerOf("", r.RemoteAddr), func() error {
+		return c.withCurrentBrokers(sess.access).Authenticate(ctx, c.loginClientID(r))
+	})
+	if err != nil {
+		sess.connectFailed(err)
 	}
 	return err
 }
 
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, why string) {
+	c.showLoginFor(w, r, returnPage(r), status, why)
+}
+
+// showLoginFor shows the login forms, which lead to page.
+func (c *Console) showLoginFor(w http.ResponseWriter, r *http.Request, page string, status int, why string) {
 	if web.IsAPIRequest(r) {
 		c.fail(w, r, status, cmp.Or(why, c.apiAuthHint()))
 		return
@@ -118,7 +119,7 @@ func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, 
 	}
 	c.write(w, status, c.layout(r, "Log in", "", markup.Parts{
 		markup.El("p", markup.Class("quiet"), markup.Text("Log in as a cluster user. The console applies that user's permissions.")), alert,
-		c.certificateForm(r), c.providerLink(), c.passwordForm(),
+		c.certificateForm(r, page), c.providerLink(page), c.passwordForm(page),
 	}))
 }
 
@@ -134,7 +135,7 @@ func (c *Console) apiAuthHint() string {
 		"as Authorization: Bearer TOKEN"
 }
 
-func (c *Console) passwordForm() markup.Part {
+func (c *Console) passwordForm(page string) markup.Part {
 	var mechanisms markup.Parts
 	for _, m := range c.passwords() {
 		mechanisms = append(mechanisms, markup.El("option", markup.Text(m)))
@@ -142,7 +143,7 @@ func (c *Console) passwordForm() markup.Part {
 	if len(mechanisms) == 0 {
 		return markup.Parts{}
 	}
-	return markup.El("form", markup.A("method", "post"), markup.Local("action", loginPath),
+	return markup.El("form", markup.A("method", "post"), markup.Local("action", withReturnPage(loginPath, page)),
 		markup.El("label", markup.Text("Username"), markup.El("input", markup.A("name", "user"), markup.A("autocomplete", "username"), markup.A("required", ""))),
 		markup.El("label", markup.Text("Password"), markup.El("input", markup.A("type", "password"), markup.A("name", "password"),
 			markup.A("autocomplete", "current-password"), markup.A("required", ""))),
@@ -180,7 +181,7 @@ func userMenu(s *session) markup.Part {
 		markup.El("input", markup.A("type", "hidden"), markup.A("name", "form"), markup.A("value", s.formToken())), markup.El("button", markup.Text("Log out")))
 }
 
-// byPassword returns a session for an API request with basic authentication. The cluster checks the credentials when the console connects.
+// byPassword returns a session for an API request with basic authentication. It does not check the credentials.
 func (c *Console) byPassword(r *http.Request) *session {
 	user, password, ok := r.BasicAuth()
 	if !ok || !web.IsAPIRequest(r) {

@@ -16,16 +16,16 @@ import (
 )
 
 // startSecured starts a cluster in which boss is a super user and anna has no permissions, and a console that requires login.
-func startSecured(t *testing.T) *httptest.Server {
+func startSecured(t *testing.T, more ...kvorumtest.Option) *httptest.Server {
 	t.Helper()
 	const users = `PlainLoginModule required username="node" password="n" user_node="n" user_boss="b" user_anna="a";`
-	brokers := kvorumtest.Start(t, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
+	brokers := kvorumtest.Start(t, append(more, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
 		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"), kvorumtest.Property("sasl.mechanism.inter.broker.protocol", "PLAIN"),
 		kvorumtest.Property("sasl.mechanism.controller.protocol", "PLAIN"),
 		kvorumtest.Property("listener.name.plaintext.plain.sasl.jaas.config", users),
 		kvorumtest.Property("listener.name.controller.plain.sasl.jaas.config", users),
 		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-		kvorumtest.Property("super.users", "User:node;User:boss"))
+		kvorumtest.Property("super.users", "User:node;User:boss"))...)
 	s := httptest.NewServer(New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Login: []string{"PLAIN"},
 		AllowChanges: true}))
 	t.Cleanup(s.Close)

@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"kvorum/config"
 	"kvorum/console/markup"
 	"kvorum/console/web"
+	"kvorum/security/jwt"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
@@ -31,25 +33,47 @@ const (
 	flowCookieSeconds = 15 * 60
 	// maxFlows limits the pending login flows of a browser, across tabs. The latest ones are retained.
 	maxFlows = 5
+	// maxFlowCookieBytes limits the cookie with those flows. By default, nginx accepts 4 KiB for all headers of a response.
+	maxFlowCookieBytes = 2 << 10
 )
 
 // flowCookie returns the name of the cookie that holds a browser's pending login flows.
 func (c *Console) flowCookie() string { return c.cookie + "-way" }
 
-// pendingFlows returns the IDs of a browser's pending login flows, oldest first.
-func (c *Console) pendingFlows(r *http.Request) []string {
+// loginFlow is a login that is pending at the provider.
+type loginFlow struct {
+	id   string
+	page string // the route to show after the login
+}
+
+// encodeFlows returns the value of the flow cookie.
+func encodeFlows(flows []loginFlow) string {
+	var parts []string
+	for _, flow := range flows {
+		parts = append(parts, flow.id+"~"+base64.RawURLEncoding.EncodeToString([]byte(flow.page)))
+	}
+	return strings.Join(parts, ".")
+}
+
+// pendingFlows returns a browser's pending login flows, oldest first.
+func (c *Console) pendingFlows(r *http.Request) (flows []loginFlow) {
 	cookie, err := r.Cookie(c.flowCookie())
-	if err != nil {
+	if err != nil || len(cookie.Value) > maxFlowCookieBytes {
 		return nil
 	}
-	return strings.Split(cookie.Value, ".")
+	for _, part := range strings.SplitN(cookie.Value, ".", maxFlows) {
+		id, encoded, _ := strings.Cut(part, "~")
+		page, _ := base64.RawURLEncoding.DecodeString(encoded) // localPage validates the result.
+		flows = append(flows, loginFlow{id, localPage(string(page))})
+	}
+	return flows
 }
 
 // secretsOf derives the secrets of a login flow from its ID, which the browser holds, so that the console stores no state for pending logins.
-func (c *Console) secretsOf(flow string) oidc.Secrets {
+func (c *Console) secretsOf(flow loginFlow) oidc.Secrets {
 	of := func(what string) string {
 		mac := hmac.New(sha256.New, []byte(c.token))
-		mac.Write([]byte(what + flow))
+		mac.Write([]byte(what + flow.id))
 		return hex.EncodeToString(mac.Sum(nil))
 	}
 	return oidc.Secrets{State: of("state"), Nonce: of("nonce"), Verifier: of("verifier")}
@@ -80,7 +104,7 @@ func (c *Console) handleOAuth(w http.ResponseWriter, r *http.Request) bool {
 }
 
 func (c *Console) redirectToProvider(w http.ResponseWriter, r *http.Request) {
-	flow := rand.Text()
+	flow := loginFlow{rand.Text(), returnPage(r)}
 	address, err := c.options.OAuth.AuthorizationURL(r.Context(), c.callbackURL(r), c.secretsOf(flow))
 	if err != nil {
 		c.showLogin(w, r, http.StatusBadGateway, err.Error())
@@ -97,40 +121,43 @@ func (c *Console) handleCallback(w http.ResponseWriter, r *http.Request) {
 		c.showLogin(w, r, http.StatusForbidden, err.Error())
 		return
 	}
-	c.setFlows(w, r, slices.DeleteFunc(c.pendingFlows(r), func(other string) bool { return other == flow }))
+	c.setFlows(w, r, slices.DeleteFunc(c.pendingFlows(r), func(other loginFlow) bool { return other == flow }))
 	sess, err := c.fromProvider(r, c.secretsOf(flow))
 	if err != nil {
-		c.showLogin(w, r, http.StatusForbidden, err.Error())
+		c.showLoginFor(w, r, flow.page, http.StatusForbidden, err.Error())
 		return
 	}
 	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
 	// A redirect would still count as a cross-site request, for which browsers withhold the session cookie.
-	w.Header().Set("Refresh", "0; url="+c.publicPath("/"))
-	c.write(w, http.StatusOK, c.layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
+	w.Header().Set("Refresh", "0; url="+c.publicPath(flow.page))
+	c.write(w, http.StatusOK, c.layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", flow.page), markup.Text("Continue")))))
 }
 
-func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []string) {
+func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []loginFlow) {
+	for i := 0; i < len(flows) && len(encodeFlows(flows)) > maxFlowCookieBytes; i++ {
+		flows[i].page = "/" // The oldest logins lose their page, but can still complete.
+	}
 	seconds := flowCookieSeconds
 	if len(flows) == 0 {
 		seconds = -1
 	}
 	http.SetCookie(w, &http.Cookie{
-		Name: c.flowCookie(), Value: strings.Join(flows, "."), Path: c.publicPath("/login/"), MaxAge: seconds,
+		Name: c.flowCookie(), Value: encodeFlows(flows), Path: c.publicPath("/login/"), MaxAge: seconds,
 		HttpOnly: true, Secure: c.browserUsesTLS(r), SameSite: http.SameSiteLaxMode,
 	})
 }
 
 // callbackFlow returns the pending login flow that matches the callback's state parameter.
-func (c *Console) callbackFlow(r *http.Request) (string, error) {
+func (c *Console) callbackFlow(r *http.Request) (loginFlow, error) {
 	flows, state := c.pendingFlows(r), []byte(r.URL.Query().Get("state"))
-	i := slices.IndexFunc(flows, func(flow string) bool { return hmac.Equal(state, []byte(c.secretsOf(flow).State)) })
+	i := slices.IndexFunc(flows, func(flow loginFlow) bool { return hmac.Equal(state, []byte(c.secretsOf(flow).State)) })
 	switch {
 	case i >= 0:
 		return flows[i], nil
 	case len(flows) == 0:
-		return "", errors.New("this login was started in another browser, has expired or is already complete: log in again")
+		return loginFlow{}, errors.New("this login was started in another browser, has expired or is already complete: log in again")
 	}
-	return "", errors.New("this response belongs to another login attempt: log in again")
+	return loginFlow{}, errors.New("this response belongs to another login attempt: log in again")
 }
 
 // fromProvider returns a session for a user returning from the provider, if the cluster accepts the user's token.
@@ -145,7 +172,7 @@ func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, 
 	}
 	s := c.bearerSession(newTokens(c.options.OAuth, grant, time.Now()))
 	s.user = user
-	switch err = c.verifyAccess(r, s.access); {
+	switch err = c.verifyAccess(r, &s); {
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		err = fmt.Errorf("the OAuth login succeeded, but the brokers do not accept OAuth tokens: add OAUTHBEARER to sasl.enabled.mechanisms of the listener that "+
 			"this console connects to (%w)", err)
@@ -158,7 +185,7 @@ func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, 
 
 // bearerSession returns a session that authenticates with an OAuth token.
 func (c *Console) bearerSession(t *tokens) session {
-	s := session{credential: t, access: c.options.Access}
+	s := session{subject: jwt.UnverifiedSubject(t.access()), credential: t, access: c.options.Access}
 	s.access.Security = s.access.Security.Bearer(t.access)
 	if !c.options.AsNode {
 		s.controllers = c.options.ControllerSecurity.Bearer(t.access)
@@ -166,13 +193,14 @@ func (c *Console) bearerSession(t *tokens) session {
 	return s
 }
 
-// byToken returns a session for an API request with an OAuth bearer token. The cluster checks the token when the console connects.
+// byToken returns a session for an API request with an OAuth bearer token. It does not check the token.
 func (c *Console) byToken(r *http.Request) *session {
 	token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !ok || !web.IsAPIRequest(r) || !c.acceptsMechanism(config.OAuthBearer) {
 		return nil
 	}
 	s := c.bearerSession(newTokens(nil, &login.Grant{Access: token}, time.Now()))
+	s.subject = cmp.Or(s.subject, token) // An opaque token does not name its user.
 	return &s
 }
 
@@ -234,7 +262,7 @@ func (t *tokens) next(ctx context.Context) (life time.Duration, err error) {
 func (t *tokens) end(context.Context) {}
 
 // providerLink renders the link to the OAuth provider, if one is configured.
-func (c *Console) providerLink() markup.Part {
+func (c *Console) providerLink(page string) markup.Part {
 	if c.options.OAuth == nil {
 		return markup.Parts{}
 	}
@@ -242,6 +270,6 @@ func (c *Console) providerLink() markup.Part {
 	if origin := c.options.PublicURL.Origin; origin != "" { // The flow cookie must belong to the host that receives the callback.
 		start = origin + c.publicPath(providerPath)
 	}
-	return markup.El("p", markup.El("a", markup.Class("button primary"), markup.Local("href", start),
+	return markup.El("p", markup.El("a", markup.Class("button primary"), markup.Local("href", withReturnPage(start, page)),
 		markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
 }

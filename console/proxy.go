@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -76,7 +77,40 @@ func forwarded(r *http.Request, name string) string {
 	return strings.ToLower(strings.TrimSpace(first))
 }
 
-func fromLoopback(r *http.Request) bool {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return err == nil && from.Addr().Unmap().IsLoopback()
+// maxClientIDBytes is the length at which a broker truncates a client ID in its audit log.
+const maxClientIDBytes = 128
+
+// loginClientID returns the Kafka client ID for a login, which reports the browser's address to the audit log. Brokers treat it as text, so ACLs and limits
+// still apply to the address of the console's own connection. The HTTP peer always comes first, because a client can forge X-Forwarded-For. Each proxy
+// appends to that header, so its last addresses are the most reliable, and the first ones are omitted if they do not fit.
+func (c *Console) loginClientID(r *http.Request) string {
+	const label = " forwarded-for="
+	id := "kvorum-console peer=" + addressOf(r.RemoteAddr).String()
+	if !fromLoopback(r) && c.options.PublicURL.Origin == "" {
+		return id
+	}
+	chain := ""
+	for _, hop := range slices.Backward(strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")) {
+		address := addressOf(strings.TrimSpace(hop))
+		if !address.IsValid() || len(id+label+address.String()+chain) > maxClientIDBytes {
+			break
+		}
+		chain = "," + address.String() + chain
+	}
+	if chain == "" {
+		return id
+	}
+	return id + label + chain[1:]
 }
+
+// addressOf parses an IP address with an optional port, and returns the zero address for other text. It drops the zone, which can be any text.
+func addressOf(text string) netip.Addr {
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		withPort, _ := netip.ParseAddrPort(text)
+		address = withPort.Addr()
+	}
+	return address.Unmap().WithZone("")
+}
+
+func fromLoopback(r *http.Request) bool { return addressOf(r.RemoteAddr).IsLoopback() }

@@ -283,8 +283,8 @@ func (c *recordConsole) streamLimits() {
 	for range maxRecordTails {
 		tails = append(tails, c.open(tail))
 	}
-	if status, text := c.get(tail); status != http.StatusServiceUnavailable || len(c.console.loadSlots) != 0 {
-		c.Errorf("one tail too many: %d %s, with %d load slots in use", status, text, len(c.console.loadSlots))
+	if status, text := c.get(tail); status != http.StatusServiceUnavailable || c.console.loadSlots.Running() != 0 {
+		c.Errorf("one tail too many: %d %s, with %d load slots in use", status, text, c.console.loadSlots.Running())
 	}
 	c.search() // Tails cannot block searches.
 

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"kvorum/admin"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
@@ -77,7 +75,7 @@ func (c *Console) failRead(w http.ResponseWriter, r *http.Request, err error) {
 
 func (c *Console) runStream(ctx context.Context, s *recordStream, limit int, do func(context.Context, *recordStream) error) (err error) {
 	sess := sessionOf(ctx)
-	owner := sess.streamOwner()
+	owner := sess.owner()
 	if err := c.recordStreams.acquire(owner, limit); err != nil {
 		return err
 	}
@@ -96,8 +94,8 @@ func (c *Console) runStream(ctx context.Context, s *recordStream, limit int, do 
 	if s.cluster, err = admin.Connect(ctx, c.withCurrentBrokers(sess.access)); err == nil {
 		defer s.cluster.Close()
 		err = do(ctx, s)
-	} else if sess.credential != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
-		sess.credential.rejected(time.Now())
+	} else {
+		sess.connectFailed(err)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

@@ -1,13 +1,20 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
+	"net/http"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"kvorum/admin"
+	"kvorum/internal/bounded/fair"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/security/login"
 )
 
@@ -15,6 +22,7 @@ import (
 type session struct {
 	secret      string // shared only with the browser
 	user        string // "" for holders of the console's token, and for API requests with an OAuth token
+	subject     string // identifies the user of an OAuth token, in both the browser and the API
 	access      admin.Access
 	controllers *login.Settings
 	credential  credential // nil for password logins
@@ -51,13 +59,19 @@ func (s *session) principal() string {
 	return ""
 }
 
-// streamOwner returns the name under which the session's record streams are counted, or "" for holders of the console's token. The console does not know the
-// user of an API request with an OAuth token, so the token takes the place of the name.
-func (s *session) streamOwner() string {
-	if t, oauth := s.credential.(*tokens); oauth && s.user == "" {
-		return t.access()
+// connectFailed tells the credential if err means that the cluster has rejected it.
+func (s *session) connectFailed(err error) {
+	if s.credential != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
+		s.credential.rejected(time.Now())
 	}
-	return s.user
+}
+
+// owner returns the name under which the session's use of shared resources is counted, or "" if the console has no login.
+func (s *session) owner() string { return cmp.Or(s.subject, s.user) }
+
+// ownerOf returns the user of a request that has a session, or the peer's address if the console has no login.
+func ownerOf(r *http.Request) fair.Owner {
+	return httplimit.OwnerOf(sessionOf(r.Context()).owner(), r.RemoteAddr)
 }
 
 type sessionKey struct{}

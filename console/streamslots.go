@@ -23,7 +23,7 @@ type streamSlots struct {
 	byUser map[string]int
 }
 
-// acquire takes a slot if fewer than limit streams are running. user is the result of session.streamOwner, and has no limit of its own if it is empty.
+// acquire takes a slot if fewer than limit streams are running. user is the result of session.owner, and has no limit of its own if it is empty.
 func (s *streamSlots) acquire(user string, limit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -3,13 +3,11 @@ package console
 import (
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
-	"kvorum/admin"
-	"kvorum/config"
+	"kvorum/internal/testoauth"
 )
 
 func (s *streamSlots) running() int {
@@ -39,16 +37,19 @@ func TestOneUserCannotTakeAllStreams(t *testing.T) {
 }
 
 func TestAPIClientsHaveTheLimitOfAUser(t *testing.T) {
-	c := New(Options{Access: admin.Access{Brokers: []string{"127.0.0.1:27001"}, Timeout: time.Second}, Login: []string{config.OAuthBearer}})
-	s := httptest.NewServer(c)
-	defer s.Close()
-	const token = "an.oauth.token"
+	t.Parallel()
+	p := testoauth.New(t, time.Hour)
+	s := startOAuth(t, p)
+	c, token := s.Config.Handler.(*Console), p.Sign("anna", map[string]any{"iss": p.URL})
 	for range maxUserStreams {
-		if err := c.recordStreams.acquire(token, maxRecordStreams); err != nil {
+		if err := c.recordStreams.acquire("anna", maxRecordStreams); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if status, text := get(t, s, "/api/v1/topics/orders/records/export", token); status != http.StatusServiceUnavailable || !strings.Contains(text, "your user") {
 		t.Errorf("one stream too many: %d %s", status, text)
+	}
+	if status, text := get(t, s, "/api/v1/topics/orders/records/export", token+"x"); status != http.StatusForbidden {
+		t.Errorf("an invalid token must fail before it counts against its user: %d %s", status, text)
 	}
 }

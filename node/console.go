@@ -9,9 +9,13 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/listener/secure"
 	"kvorum/metadatalog/image"
 )
+
+// consoleConnections limits the HTTP connections that have requested a console page. A browser keeps up to six open.
+const consoleConnections = 96
 
 // Console is the web console for the cluster (kvorum.console.enable).
 type Console interface {
@@ -30,6 +34,8 @@ type consolePort struct {
 	served   func() RequestStats
 	keys     *secure.Server // TLS of the HTTP listener; nil for plaintext
 	logger   *slog.Logger
+	// connections is separate from the listener's table, so that browsers cannot block probes.
+	connections *httplimit.Table
 
 	mu     sync.Mutex
 	access ConsoleAccess // what pages was created with
@@ -41,7 +47,8 @@ func newConsolePort(cfg *config.Node, o *Options, keys *secure.Server, served fu
 	if !cfg.Console || o.Console == nil {
 		return nil
 	}
-	return &consolePort{cfg: cfg, open: o.Console, opened: make(chan Console, 1), served: served, keys: keys, logger: o.Logger}
+	return &consolePort{cfg: cfg, open: o.Console, opened: make(chan Console, 1), served: served, keys: keys, logger: o.Logger,
+		connections: httplimit.NewTable(consoleConnections)}
 }
 
 // clientPrincipal returns the principal of the request's client certificate, according to the HTTP listener's ssl.principal.mapping.rules. It returns
@@ -68,7 +75,7 @@ func (p *consolePort) follow(c *controllerRole, b *brokerRole) {
 
 // ServeHTTP implements http.Handler.
 func (p *consolePort) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !acquireConsoleSlot(r.Context()) {
+	if !httplimit.Move(r.Context(), p.connections) {
 		w.Header().Set("Connection", "close")
 		http.Error(w, "Too many browser connections to this node. Close some console tabs, or use another node.", http.StatusServiceUnavailable)
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"kvorum/broker"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/loglimit"
@@ -29,7 +30,8 @@ const (
 	responseTimeout = 30 * time.Second
 	// healthTimeout is how long an event loop may take to respond to a liveness check.
 	healthTimeout = 3 * time.Second
-	// maxScrapes limits concurrent scrapes, because each one iterates over all partitions.
+	// maxScrapes limits concurrent scrapes, because each one iterates over all partitions. An address gets only one slot, so that a client that
+	// reads slowly cannot block Prometheus.
 	maxScrapes = 2
 )
 
@@ -69,15 +71,24 @@ func (o *statusSources) handler() *http.ServeMux {
 		registry.MustRegister(o.broker.Collector())
 	}
 	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{
-		DisableCompression: true, MaxRequestsInFlight: maxScrapes,
+		DisableCompression: true,
 		// A failing collector loses only its own metrics. promhttp_metric_handler_errors_total counts the failures.
 		ErrorHandling: promhttp.ContinueOnError, Registry: registry, ErrorLog: loglimit.ForLibrary(o.logger, "metrics are missing from a scrape"),
 	})
 	mux := http.NewServeMux()
+	scrapes := httplimit.NewSemaphore(maxScrapes, 1)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
-		scrape.ServeHTTP(w, r)
-		if o.raft != nil {
-			o.raft(w)
+		ctx, cancel := context.WithTimeout(r.Context(), responseTimeout/2) // The rest remains for the response.
+		defer cancel()
+		err := scrapes.Do(ctx, httplimit.OwnerOf("", r.RemoteAddr), func() error {
+			scrape.ServeHTTP(w, r)
+			if o.raft != nil {
+				o.raft(w)
+			}
+			return nil
+		})
+		if err != nil {
+			http.Error(w, "Too many concurrent scrapes. Try again later.", http.StatusServiceUnavailable)
 		}
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })

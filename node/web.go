@@ -16,8 +16,12 @@ import (
 
 	"kvorum/broker"
 	"kvorum/config"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/listener/secure"
 )
+
+// httpConnections limits the HTTP connections that have not requested a console page, such as health probes and Prometheus scrapes.
+const httpConnections = 64
 
 // web is a node's HTTP listener. It serves for the whole life of the node. That includes startup, which may wait for other controllers or for disk
 // space.
@@ -56,7 +60,7 @@ func serveHTTP(port net.Listener, keys *secure.Server, always statusSources, pag
 		Handler:           http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { (*w.page.Load()).ServeHTTP(out, r) }),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: responseTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: headerBytes, ErrorLog: slog.NewLogLogger(always.logger.Handler(), slog.LevelDebug),
-		ConnContext: withSlot,
+		ConnContext: httplimit.ConnContext,
 	}
 	w.put(nil, nil, "the node is starting")
 	ctx, stop := context.WithCancel(context.Background())
@@ -64,7 +68,7 @@ func serveHTTP(port net.Listener, keys *secure.Server, always statusSources, pag
 	if pages != nil {
 		w.ended.Go(func() { pages.watch(ctx) })
 	}
-	accepting := net.Listener(&limitedListener{Listener: port, slots: make(chan struct{}, httpConnections), consoleSlots: make(chan struct{}, consoleConnections)})
+	accepting := httplimit.Listener(port, httpConnections)
 	if keys != nil {
 		w.ended.Go(func() { keys.Watch(ctx) })
 		accepting = tls.NewListener(accepting, &tls.Config{

@@ -21,11 +21,21 @@ import (
 	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
 	"kvorum/console"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/internal/loglimit"
 )
 
 // consoleShutdown is the grace period for in-flight requests when the console shuts down.
 const consoleShutdown = 2 * time.Second
+
+const (
+	// maxConnections limits the HTTP connections. A browser keeps up to six open.
+	maxConnections = 512
+	// maxHeaderBytes limits the URL and headers of a request. Browsers also send the cookies of all other applications on 127.0.0.1.
+	maxHeaderBytes = 128 << 10
+	// requestTimeout limits the time to receive a request. Streaming responses replace the server's deadlines with their own.
+	requestTimeout = time.Minute
+)
 
 // Command returns the `kvorum console` command.
 func Command() *cobra.Command {
@@ -58,16 +68,16 @@ func Command() *cobra.Command {
 			if err != nil {
 				return exit.UsageError("--public-url: " + err.Error())
 			}
-			flags.Registry = &schemaRegistry
+			provider, err := entry.resolve(cmd)
+			if err != nil {
+				return err
+			}
+			flags.Registry, flags.UsersLogIn = &schemaRegistry, len(entry.mechanisms) > 0
 			access, err := flags.Access(cmd)
 			if err != nil {
 				return err
 			}
 			controllers, err := flags.ControllerSecurity(cmd, &access, controllerConfig)
-			if err != nil {
-				return err
-			}
-			provider, err := entry.resolve(cmd)
 			if err != nil {
 				return err
 			}
@@ -134,6 +144,7 @@ func serve(cmd *cobra.Command, options console.Options, port *portFlags) error {
 	}
 	pages := console.New(options)
 	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, MaxHeaderBytes: maxHeaderBytes, ConnContext: httplimit.ConnContext,
 		ErrorLog: loglimit.ForLibrary(loglimit.New(slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))), "HTTP connection failed")}
 	if len(options.Login) == 0 {
 		address += "?token=" + pages.Token()

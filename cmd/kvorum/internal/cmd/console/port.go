@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/internal/bounded/httplimit"
 	"kvorum/internal/bounded/readall"
 	"kvorum/security/login"
 	"kvorum/security/stores"
@@ -58,6 +59,7 @@ func (p *portFlags) listen(ctx context.Context) (net.Listener, string, error) {
 	if err != nil {
 		return nil, "", fmt.Errorf("%w; choose another port with --port", err)
 	}
+	l = httplimit.Listener(l, maxConnections)
 	if p.certificate == "" {
 		return l, "http://" + l.Addr().String() + "/", nil
 	}
