@@ -36,8 +36,14 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	if err := b.reloadListenerSecurity(layers); err != nil {
 		b.logger.Error("cannot apply listener security configs, keeping the previous settings", "error", err)
 	}
-	b.logger.Info("applied dynamic broker configs", "broker_keys", slices.Sorted(maps.Keys(layers.Broker)), "cluster_keys",
-		slices.Sorted(maps.Keys(layers.Cluster)))
+	ineffective := layers.WithoutEffect()
+	applied := func(configs map[string]string) []string {
+		return slices.DeleteFunc(slices.Sorted(maps.Keys(configs)), func(name string) bool {
+			_, found := slices.BinarySearch(ineffective, name)
+			return found
+		})
+	}
+	b.logger.Info("applied dynamic broker configs", "broker_keys", applied(layers.Broker), "cluster_keys", applied(layers.Cluster))
 }
 
 // onlyThrottleChanged reports whether applyDynamicConfigs has nothing to do, because only the replication throttle's rates differ. The balancer changes

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ const MaxRemoteChunkSize = 256 << 20
 // pluginKeys defines the configs of Aiven's plugin and of Apache Kafka's topic-based metadata manager that kvorum applies. They are not in the registry,
 // because their prefixes are configurable. As in Apache Kafka, DescribeConfigs therefore hides all of their values.
 var pluginKeys = table(ScopeNode, []Key{
-	{Name: rsm + "storage.backend.class", Type: String, Effect: OnBroker, Doc: "`" + s3Backend + "` or `" + directoryBackend + "`."},
+	{Name: rsm + "storage.backend.class", Type: String, Effect: OnBroker, Doc: "`" + s3Backend + "`, `" + azureBackend + "` or `" + directoryBackend + "`."},
 	{Name: rsm + "storage.root", Type: String, Effect: OnBroker, Doc: "Root directory of the file system backend."},
 	{Name: rsm + "storage.s3.bucket.name", Type: String, Effect: OnBroker, Doc: "Name of the S3 bucket."},
 	{Name: rsm + "storage.s3.region", Type: String, Effect: OnBroker, Doc: "Region of the bucket. If it is not set, the broker requests it from the service."},
@@ -43,6 +44,15 @@ var pluginKeys = table(ScopeNode, []Key{
 		Doc: "The AWS SDK's default, environment variable, profile, web identity, container or instance profile credentials provider."},
 	{Name: rsm + "storage.aws.certificate.check.enabled", Type: Boolean, Default: is("true"), Effect: OnBroker,
 		Doc: "Verifies the TLS certificate of the service. To trust a private CA, set the environment variable SSL_CERT_FILE instead of disabling this check."},
+	{Name: rsm + "storage.azure.container.name", Type: String, Effect: OnBroker, Doc: "Name of the Azure container."},
+	{Name: rsm + "storage.azure.account.name", Type: String, Effect: OnBroker, Doc: "Name of the Azure storage account."},
+	{Name: rsm + "storage.azure.endpoint.url", Type: String, Effect: OnBroker, Doc: "URL of the account's blob service. The default is in Azure's public cloud."},
+	{Name: rsm + "storage.azure.account.key", Type: Password, Effect: OnBroker, Doc: "Access key of the account. It takes precedence over a SAS token."},
+	{Name: rsm + "storage.azure.sas.token", Type: Password, Effect: OnBroker, Doc: "Shared access signature that allows read, write, delete and list."},
+	{Name: rsm + "storage.azure.connection.string", Type: Password, Effect: OnBroker,
+		Doc: "Connection string, which replaces the account name, the endpoint, the key and the SAS token."},
+	{Name: rsm + "storage.azure.upload.block.size", Type: Int, Default: is("26214400"), Valid: between(100<<10, math.MaxInt32), Effect: OnBroker,
+		Doc: "Size of each block of an upload. Each running upload buffers one block in memory."},
 	{Name: rsm + "key.prefix", Type: String, Default: is(""), Effect: OnBroker, Doc: "Prefix of all object keys. No slash is added to it."},
 	{Name: rsm + "chunk.size", Type: Int, Default: is("4194304"), Valid: between(1, MaxRemoteChunkSize), Effect: OnBroker,
 		Doc: "Size of the unit of compression, encryption and download. A change applies only to new segments. A segment can have at most 1,048,576 chunks."},
@@ -100,6 +110,23 @@ func PluginName(static map[string]string, name string) (standard string, ok bool
 
 func isAppliedPluginName(standard string) bool {
 	return pluginIndex[standard] != nil || strings.HasPrefix(standard, keyPairsKey+".") && strings.HasSuffix(standard, ".key.file")
+}
+
+// checkPluginUpdate rejects a dynamic update that changes a plugin's config, because a broker reads those configs only from server.properties. A value
+// that is already stored does not block other updates.
+func checkPluginUpdate(static, now, next map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		standard, ok := PluginName(static, name)
+		if !ok || next[name] == now[name] || next[name] == static[name] {
+			continue
+		}
+		var advice string
+		if strings.HasPrefix(standard, rsm+"storage.aws.") && isPluginSecret(standard) {
+			advice = "; to rotate credentials without a restart, use " + pluginPrefix(static, rsm) + "storage.aws.credentials.file"
+		}
+		return invalid("%s cannot be updated dynamically on a kvorum broker; change it in server.properties and restart the broker%s", name, advice)
+	}
+	return nil
 }
 
 // metadataClients lists the infixes of the configs that Apache Kafka's topic-based metadata manager passes to its clients.

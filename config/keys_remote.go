@@ -6,7 +6,8 @@ const RemoteCatalogBytesKey = "kvorum.remote.metadata.max.bytes"
 // remoteKeys defines the tiered storage configs.
 var remoteKeys = table(ScopeNode, []Key{
 	{Name: remoteURLKey, Type: String, Default: is(""), Effect: OnController,
-		Doc: "Location of remote storage: `s3://bucket/prefix`, with the optional parameters `endpoint`, `region` and `path-style`, or `file:///path`, with " +
+		Doc: "Location of remote storage: `s3://bucket/prefix`, with the optional parameters `endpoint`, `region` and `path-style`; " +
+			"`azblob://container/prefix`, with the parameter `account` or `endpoint`; or `file:///path`, with " +
 			"the optional parameter `prefix`. A slash is appended to the prefix; the parameter `raw-prefix` sets a prefix without one. Setting the URL " +
 			"enables tiered storage, unless remote.log.storage.system.enable is explicitly false."},
 	{Name: "kvorum.remote.storage.cache.bytes", Type: Long, Default: is("268435456"), Valid: atLeast(1 << 20), Effect: OnBroker,

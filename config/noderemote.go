@@ -15,6 +15,7 @@ const (
 	topicMetadataClass = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
 	backendPackage     = "io.aiven.kafka.tieredstorage.storage."
 	s3Backend          = backendPackage + "s3.S3Storage"
+	azureBackend       = backendPackage + "azure.AzureBlobStorage"
 	directoryBackend   = backendPackage + "filesystem.FileSystemStorage"
 )
 
@@ -168,20 +169,21 @@ func (p pluginParser) store() (s RemoteStore) {
 	switch class := p.get(backend).Text; class {
 	case "":
 		if p.set(p.written(backend)) {
-			p.refuse(backend, " is empty; use %s or %s", s3Backend, directoryBackend)
+			p.refuse(backend, " is empty; use %s, %s or %s", s3Backend, azureBackend, directoryBackend)
 			break
 		}
-		p.fail(remoteEnableKey, "%s=true needs a store; set %s to s3://bucket/prefix or file:///path, or set %s", remoteEnableKey, remoteURLKey, p.written(backend))
+		p.fail(remoteEnableKey, "%s=true needs a store; set %s to %s, or set %s", remoteEnableKey, remoteURLKey, objectstore.Forms, p.written(backend))
 	case directoryBackend:
 		s.Directory = p.require(rsm+"storage.root", "the file system backend needs a directory")
 	case s3Backend:
 		s.S3, blame = p.s3(S3Store{Bucket: p.require(rsm+"storage.s3.bucket.name", "the S3 backend needs a bucket")}), rsm+"storage.s3.endpoint.url"
 	case backendPackage + "gcs.GcsStorage":
 		p.refuse(backend, ": the GCS backend is not supported; %s in %s. The existing objects remain readable", objectstore.GCSAdvice, remoteURLKey)
-	case backendPackage + "azure.AzureBlobStorage":
-		p.refuse(backend, ": Azure Blob Storage is not supported, because it has no S3 API; kvorum supports S3-compatible services and directories")
+	case azureBackend:
+		s.Azure = p.azure(objectstore.Azure{Container: p.require(rsm+"storage.azure.container.name", "the Azure backend needs a container")}, p.written(backend))
+		return s
 	default:
-		p.refuse(backend, "=%s: kvorum cannot load Java classes; use %s or %s", class, s3Backend, directoryBackend)
+		p.refuse(backend, "=%s: kvorum cannot load Java classes; use %s, %s or %s", class, s3Backend, azureBackend, directoryBackend)
 	}
 	if err := s.Validate(); err != nil {
 		p.refuse(blame, ": %w", err)
@@ -191,13 +193,15 @@ func (p pluginParser) store() (s RemoteStore) {
 
 // storeFromURL reads the short form. The plugin's configs may add to the URL, but must not specify a second location.
 func (p pluginParser) storeFromURL(text string) RemoteStore {
-	for _, name := range []string{"storage.backend.class", "storage.root", "storage.s3.bucket.name", "key.prefix"} {
+	for _, name := range []string{"storage.backend.class", "storage.root", "storage.s3.bucket.name", "storage.azure.container.name", "key.prefix"} {
 		if p.set(p.written(rsm + name)) {
 			p.refuse(rsm+name, " conflicts with %s, which also specifies the location of the objects; remove one of them", remoteURLKey)
 		}
 	}
 	s, err := ParseRemoteStoreURL(text)
-	if err == nil && s.Directory == "" {
+	if s.Azure.Container != "" {
+		s.Azure = p.azure(s.Azure, remoteURLKey)
+	} else if s.S3.Bucket != "" {
 		s.S3 = p.s3(s.S3)
 		err = s.Validate()
 	}
@@ -207,17 +211,18 @@ func (p pluginParser) storeFromURL(text string) RemoteStore {
 	return s
 }
 
+// either returns a value that the URL or the named config can specify.
+func (p pluginParser) either(fromURL, name, text string) string {
+	if fromURL != "" && text != "" && text != fromURL {
+		p.refuse(name, " differs from the value in %s; remove one of them", remoteURLKey)
+	}
+	return cmp.Or(fromURL, text)
+}
+
 // s3 adds the options of the S3 client to s.
 func (p pluginParser) s3(s S3Store) S3Store {
 	const s3, aws = rsm + "storage.s3.", rsm + "storage.aws."
-	either := func(fromURL, name string) string {
-		text := p.get(name).Text
-		if fromURL != "" && text != "" && text != fromURL {
-			p.refuse(name, " differs from the value in %s; remove one of them", remoteURLKey)
-		}
-		return cmp.Or(fromURL, text)
-	}
-	s.Region, s.Endpoint = either(s.Region, s3+"region"), either(s.Endpoint, s3+"endpoint.url")
+	s.Region, s.Endpoint = p.either(s.Region, s3+"region", p.get(s3+"region").Text), p.either(s.Endpoint, s3+"endpoint.url", p.get(s3+"endpoint.url").Text)
 	s.PathStyle = p.get(s3+"path.style.access.enabled").Bool || s.PathStyle
 	s.PartSize, s.StorageClass = p.get(s3+"multipart.upload.part.size").Int, p.get(s3+"storage.class").Text
 	s.CallTimeout, s.AttemptTimeout = milliseconds(p.get(s3+"api.call.timeout").Int), milliseconds(p.get(s3+"api.call.attempt.timeout").Int)

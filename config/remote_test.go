@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvorum/config/objectstore"
 )
 
 const pluginProperties = `remote.log.storage.system.enable=true
@@ -86,7 +88,7 @@ func TestUnsupportedPluginConfigsAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"remote.log.storage.manager.class.name=a.B":                                "cannot load Java classes",
 		"remote.log.metadata.manager.class.name=a.B":                               "cannot load Java classes",
-		rsm + "storage.backend.class=" + backendPackage + "azure.AzureBlobStorage": "Azure Blob Storage is not supported",
+		rsm + "storage.backend.class=" + backendPackage + "azure.AzureBlobStorage": "azure.container.name is not set",
 		rsm + "storage.backend.class=" + backendPackage + "gcs.GcsStorage":         "HMAC key",
 		rsm + "storage.backend.class=" + directoryBackend:                          "storage.root is not set",
 		rsm + "segment.format=iceberg":                                             "only the kafka format",
@@ -163,5 +165,60 @@ func TestAnyNegativeRetentionSizeAllowsLocalRetention(t *testing.T) {
 	topic := map[string]string{"remote.storage.enable": "true", "retention.bytes": "-2", "local.retention.bytes": "6"}
 	if err := ValidateTopic(topic, Layers{Static: map[string]string{remoteEnableKey: "true"}}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAzureConfigs(t *testing.T) {
+	for _, location := range []string{
+		remoteURLKey + "=azblob://box", remoteEnableKey + "=true\n" + rsm + "storage.backend.class=" + azureBackend + " container.name=box",
+	} {
+		file := func(lines string) string {
+			return both + strings.ReplaceAll(location+" "+lines, " ", "\n"+rsm+"storage.azure.") + "\n"
+		}
+		for lines, want := range map[string]objectstore.Azure{
+			"account.name=acc":                                                      {Account: "acc"},
+			"account.name=acc account.key=a2V5":                                     {Account: "acc", AccountKey: "a2V5"},
+			"endpoint.url=https://h/ sas.token=?sig=s":                              {Endpoint: "https://h", SASToken: "?sig=s"},
+			"connection.string=BlobEndpoint=https://h;SharedAccessSignature=sig=s;": {Endpoint: "https://h", SASToken: "sig=s"},
+			"connection.string=accountName=acc;AccountKey=aw==;EndpointSuffix=test": {Account: "acc", AccountKey: "aw==", Endpoint: "https://acc.blob.test"},
+		} {
+			want.Container, want.BlockSize = "box", 25<<20
+			if got := mustNode(t, file(lines)).Broker.Remote.Store.Azure; got != want {
+				t.Errorf("%s: got %#v", lines, got)
+			}
+		}
+		for lines, want := range map[string]string{
+			"sas.token=sig=hunter2": "account is not set", "account.name=acc account.key=hunter2": "base64", "account.name=acc account.key=": "is empty",
+			"account.name=acc sas.token=https://h/box?sv=1&sig=hunter2": "invalid SAS token", "connection.string=hunter2": "NAME=VALUE",
+			"account.name=acc connection.string=AccountName=acc;AccountKey=hunter2=": "conflicts with",
+		} {
+			if _, err := parseNode(t, file(lines)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("%s: got %v", lines, err)
+			}
+		}
+	}
+}
+
+func TestPluginConfigsAreNotDynamic(t *testing.T) {
+	for _, k := range pluginIndex {
+		stored := map[string]string{k.Name: "hunter2"}
+		for _, next := range []Layers{{Broker: stored}, {Cluster: stored}} {
+			if err := ValidateRunning(Layers{}, next); err == nil || !strings.Contains(err.Error(), "restart") || strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("%s: got %v", k.Name, err)
+			}
+			if ValidateRunning(next, next) != nil || ValidateRunning(next, Layers{}) != nil || len(next.WithoutEffect()) != 1 {
+				t.Errorf("a stored %s blocks updates, or is reported as applied", k.Name)
+			}
+		}
+		if k.Type == Password && !IsSecret(k.Name) {
+			t.Errorf("%s is not redacted", k.Name)
+		}
+	}
+	for name, ignored := range map[string]bool{
+		"log.retention.msec": true, "listener.name.a.log.retention.ms": true, "log.retention.ms": false, "listener.name.a.max.connections": false,
+	} {
+		if got := (Layers{Broker: map[string]string{name: "5"}}).WithoutEffect(); (got != nil) != ignored {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -146,14 +147,26 @@ func parseHostLimits(text string) (map[string]int, []error) {
 func (l Layers) WithoutEffect() []string {
 	var names []string
 	for _, layer := range []map[string]string{l.Broker, l.Cluster} {
-		for name := range layer {
-			if k := listenerKey(baseName(name)); k != nil && k.Effect == Ignored {
+		for name, text := range layer {
+			if !l.applies(name, text) {
 				names = append(names, name)
 			}
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// applies reports whether a broker uses a dynamic config that it has accepted.
+func (l Layers) applies(name, text string) bool {
+	base := baseName(name)
+	switch k := listenerKey(base); {
+	case k == nil: // The name is misspelled, or belongs to a plugin.
+		return isProviderConfig(name)
+	case k.Effect == Ignored, base != name && !isListenerKey(base):
+		return false
+	}
+	return Layers{Static: l.Static}.Follows(name, text) == nil
 }
 
 // threadPoolKeys lists, in sorted order, the configs whose updates Apache Kafka limits relative to the current value
@@ -199,7 +212,7 @@ func ValidateRunning(now, next Layers) error {
 			}
 		}
 	}
-	return nil
+	return cmp.Or(checkPluginUpdate(now.Static, now.Broker, next.Broker), checkPluginUpdate(now.Static, now.Cluster, next.Cluster))
 }
 
 // rejectedChange returns the error for an update that the broker rejects. It uses the wording of DynamicBrokerConfig.processReconfiguration.

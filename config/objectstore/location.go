@@ -2,6 +2,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,11 +15,12 @@ import (
 	"time"
 )
 
-// Location is a directory or an S3 bucket, and a prefix in it.
+// Location is a directory, an S3 bucket or an Azure container, and a prefix in it.
 type Location struct {
-	// Directory is the root of a store in a file system. It is empty if the store is an S3 bucket.
+	// Directory is the root of a store in a file system. It is empty for any other store.
 	Directory string
 	S3        S3
+	Azure     Azure
 	// Prefix is prepended to every key. No slash is added to it.
 	Prefix string
 }
@@ -56,7 +58,7 @@ const (
 	DefaultChain CredentialSource = iota
 	// Environment is AWS_ACCESS_KEY_ID and the related variables.
 	Environment
-	// Profile is the shared credentials file, by default ~/.aws/credentials.
+	// Profile is a profile in the shared files, by default ~/.aws/credentials and ~/.aws/config.
 	Profile
 	// Role is the IAM role of the web identity, the container or the instance.
 	Role
@@ -64,26 +66,34 @@ const (
 
 // parameters lists the query parameters of each URL scheme.
 var parameters = map[string][]string{
-	"s3":   {"endpoint", "region", "path-style", "raw-prefix"},
-	"file": {"prefix", "raw-prefix"},
+	"s3":     {"endpoint", "region", "path-style", "raw-prefix"},
+	"azblob": {"account", "endpoint", "raw-prefix"},
+	"file":   {"prefix", "raw-prefix"},
 }
 
-// ParseURL parses s3://bucket/prefix?endpoint=URL&region=NAME&path-style=true or file:///path?prefix=PREFIX. A non-empty prefix gets a trailing slash.
+// Forms lists the forms of a URL, for messages.
+const Forms = "s3://bucket/prefix, azblob://container/prefix?account=NAME or file:///path"
+
+// ParseURL parses s3://bucket/prefix?endpoint=URL&region=NAME&path-style=true, azblob://container/prefix?account=NAME&endpoint=URL or
+// file:///path?prefix=PREFIX. A non-empty prefix gets a trailing slash.
 // The parameter raw-prefix takes the place of the prefix and gets no slash, for a store that Aiven's plugin wrote with such a prefix. An error never
 // quotes the URL, which may contain a password by mistake.
 func ParseURL(text string) (Location, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil {
-		return Location{}, errors.New("the URL is malformed; use s3://bucket/prefix or file:///path")
+		return Location{}, errors.New("the URL is malformed; use " + Forms)
 	}
 	if err := checkForm(u); err != nil {
 		return Location{}, err
 	}
 	query := u.Query()
 	var l Location
-	if u.Scheme == "file" {
+	switch u.Scheme {
+	case "file":
 		l.Directory, l.Prefix = filepath.Clean(u.Path), query.Get("prefix")
-	} else {
+	case "azblob":
+		l.Azure, l.Prefix = Azure{Container: u.Host, Account: query.Get("account"), Endpoint: query.Get("endpoint")}, strings.TrimPrefix(u.Path, "/")
+	default:
 		l.S3, l.Prefix = S3{Bucket: u.Host, Region: query.Get("region"), Endpoint: query.Get("endpoint")}, strings.TrimPrefix(u.Path, "/")
 	}
 	if query.Has("path-style") {
@@ -115,7 +125,11 @@ func checkForm(u *url.URL) error {
 	case u.Scheme == "gs":
 		return errors.New("gs:// is not supported; " + GCSAdvice)
 	case allowed == nil || u.Opaque != "":
-		return errors.New("the URL must have the form s3://bucket/prefix or file:///path")
+		return errors.New("the URL must have the form " + Forms)
+	case u.Scheme == "azblob" && (u.User != nil || query.Has("sig")):
+		return errors.New("the URL must not contain credentials; set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN, or the rsm.config.storage.azure.* configs")
+	case u.Scheme == "azblob" && (u.Host == "" || strings.ContainsAny(u.Host, ".:")):
+		return errors.New("an Azure URL starts with the container's name, as in azblob://container/prefix?account=NAME")
 	case u.User != nil:
 		return errors.New("the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the rsm.config.storage.aws.* configs")
 	case err != nil || u.Fragment != "":
@@ -142,8 +156,21 @@ func (l Location) Validate() error {
 	if l.Directory != "" && !fs.ValidPath(l.Prefix+"x") {
 		return fmt.Errorf(`invalid prefix %q: in a directory, it must be a relative path without empty, "." or ".." elements`, l.Prefix)
 	}
+	if l.Azure.Container != "" {
+		return l.Azure.checkNames()
+	}
 	_, err := l.S3.EndpointURL()
 	return err
+}
+
+// SameStore reports whether l names the directory, bucket or container of other, with any prefix. l may omit the endpoint and the account.
+func (l Location) SameStore(other Location) bool {
+	same := func(own, others string) bool {
+		return own == "" || strings.TrimRight(own, "/") == strings.TrimRight(others, "/")
+	}
+	return filepath.Clean(l.Directory) == filepath.Clean(other.Directory) && l.S3.Bucket == other.S3.Bucket && same(l.S3.Endpoint, other.S3.Endpoint) &&
+		l.Azure.Container == other.Azure.Container && same(l.Azure.Endpoint, other.Azure.ServiceURL()) &&
+		(same(l.Azure.Account, other.Azure.Account) || l.Azure.ServiceURL() == other.Azure.ServiceURL())
 }
 
 // EndpointURL returns the URL of the service.
@@ -181,7 +208,11 @@ func (l Location) String() string {
 		if strings.HasPrefix(prefix, "/") {
 			u.Path = "/" + prefix
 		}
-		set("endpoint", l.S3.Endpoint)
+		if l.Azure.Container != "" {
+			u.Scheme, u.Host = "azblob", l.Azure.Container
+		}
+		set("account", l.Azure.Account)
+		set("endpoint", cmp.Or(l.S3.Endpoint, l.Azure.Endpoint))
 		set("region", l.S3.Region)
 		if l.S3.PathStyle {
 			set("path-style", "true")

@@ -32,7 +32,11 @@ func TestConversionReportsWhatWouldStopTheBroker(t *testing.T) {
 		{line: "group.consumer.assignors=range,a.B", note: "assignor a.B", refused: true},
 		{line: "group.streams.assignors=a.B", note: "assignor a.B", refused: true},
 		{line: tiered + "filesystem.FileSystemStorage\naiven.storage.root=/remote\naiven.chunk.size=${env:CONVERT_NUMBER}"},
-		{line: tiered + "azure.AzureBlobStorage", note: "Azure Blob Storage is not supported", refused: true},
+		{line: tiered + "azure.AzureBlobStorage", note: "needs a container", refused: true},
+		{line: tiered + "azure.AzureBlobStorage\naiven.storage.azure.container.name=box\naiven.storage.azure.account.name=acc\n" +
+			"aiven.storage.azure.account.key=${env:CONVERT_UNSET}", note: "not checked"},
+		{line: tiered + "azure.AzureBlobStorage\naiven.storage.azure.container.name=box\naiven.storage.azure.connection.string=${env:CONVERT_UNSET}",
+			note: "not checked"},
 		{files: fs.ErrNotExist, note: "not checked"},
 		{files: errors.New("unsupported key"), note: "unsupported key", refused: true},
 	} {
