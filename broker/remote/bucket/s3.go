@@ -2,7 +2,6 @@ package bucket
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -10,310 +9,202 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"math"
 	"net/http"
 	"net/http/httptrace"
-	"strings"
+	"net/url"
 	"sync/atomic"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
-
-	"kvorum/config"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
-
-const (
-	defaultPartSize     = 25 << 20
-	minPartSize         = 5 << 20
-	maxPartSize         = math.MaxInt32
-	defaultStallTimeout = time.Minute
-	// requestAttempts limits how often a request is sent after temporary errors, such as status 503.
-	requestAttempts = 5
-)
-
-// S3Config configures an S3 store. Only Bucket is required.
-type S3Config struct {
-	config.S3Store
-	// StallTimeout is how long a call waits for the service to make progress. The default is one minute.
-	StallTimeout time.Duration
-}
 
 // S3 is a Store in a bucket of Amazon S3 or a compatible service.
 type S3 struct {
+	cloud
 	config      S3Config
-	core        *minio.Core
-	transport   *http.Transport
-	credentials *credentialChain
+	endpoint    s3Endpoint
+	client      *s3.Client
+	credentials *s3Credentials
+	// region is nil until the bucket's region is known.
+	region atomic.Pointer[string]
 }
 
 var _ Store = (*S3)(nil)
 
-// OpenS3 validates the configuration and returns the store. It sends no request, so a broker can start while the service is down.
-func OpenS3(config S3Config) (*S3, error) {
-	store, err := openS3(config)
-	if err != nil {
-		return nil, fmt.Errorf("open S3 bucket %q: %w", config.Bucket, err)
-	}
-	return store, nil
-}
+// unsignedPayload saves a second pass over an upload, which Content-MD5 already protects.
+var unsignedPayload = s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 
-func openS3(config S3Config) (*S3, error) {
-	config.PartSize = cmp.Or(config.PartSize, defaultPartSize)
-	config.StallTimeout = cmp.Or(config.StallTimeout, defaultStallTimeout)
-	endpoint, err := config.EndpointURL()
-	switch {
-	case err != nil:
-		return nil, err
-	case config.PartSize < minPartSize || config.PartSize > maxPartSize:
-		return nil, fmt.Errorf("invalid part size %d: must be between %d and %d bytes", config.PartSize, minPartSize, maxPartSize)
-	case config.StallTimeout < 0:
-		return nil, fmt.Errorf("invalid stall timeout %v: must be positive", config.StallTimeout)
-	case (config.AccessKeyID == "") != (config.SecretAccessKey == "") || config.SessionToken != "" && config.AccessKeyID == "":
-		return nil, errors.New("incomplete static credentials: set both the access key ID and the secret access key")
+func expectS3(r *http.Request) expectation {
+	switch query := r.URL.Query(); {
+	case r.Method == http.MethodPut:
+		return expectation{header: "ETag"}
+	case r.Method == http.MethodPost:
+		return expectation{root: "MultipartUpload"}
+	case r.Method != http.MethodGet:
+		return expectation{}
+	case query.Has("list-type"):
+		return expectation{root: objectsRoot}
+	case query.Has("uploads"):
+		return expectation{root: uploadsRoot}
+	case query.Has("location"):
+		return expectation{root: "Location"}
 	}
-	if err := s3utils.CheckValidBucketName(config.Bucket); err != nil {
-		return nil, err
-	}
-	options := &minio.Options{Secure: endpoint.Scheme == "https", Region: config.Region, MaxRetries: requestAttempts}
-	transport, err := minio.DefaultTransport(options.Secure)
-	if err != nil {
-		return nil, err
-	}
-	transport.ResponseHeaderTimeout = 0 // The stall timeout replaces it.
-	options.Transport = errorBodyTransport{proxyPageTransport{stallTransport{transport, config.StallTimeout, config.CallTimeout, config.AttemptTimeout}}}
-	if options.Secure {
-		transport.TLSClientConfig.InsecureSkipVerify = config.SkipCertificateCheck
-	}
-	source := &credentialChain{providers: config.providers(endpoint.Hostname()), now: time.Now}
-	options.Creds = credentials.New(source)
-	if config.PathStyle {
-		options.BucketLookup = minio.BucketLookupPath
-	}
-	core, err := minio.NewCore(endpoint.Host, options)
-	if err != nil {
-		return nil, err
-	}
-	// A dual-stack host name would bypass the interface endpoints of a VPC.
-	core.SetS3EnableDualstack(false)
-	return &S3{config: config, core: core, transport: transport, credentials: source}, nil
-}
-
-// Close implements Store.
-func (s *S3) Close() error {
-	s.transport.CloseIdleConnections()
-	return nil
+	return expectation{content: true, header: "Last-Modified"}
 }
 
 func errorCode(err error) string {
-	response, _ := errors.AsType[minio.ErrorResponse](err)
-	return response.Code
-}
-
-// describe classifies an error, and adds the operation and the key. It returns nil if err is nil.
-func (s *S3) describe(ctx context.Context, operation, key string, err error) error {
-	if err == nil {
-		return nil
+	if response, ok := errors.AsType[smithy.APIError](err); ok {
+		return response.ErrorCode()
 	}
-	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		// A service may quote the rejected credentials in its message.
-		message := s.credentials.redact(response.Error())
-		err = fmt.Errorf("%s (status %d): %s", response.Code, response.StatusCode, message)
-		switch code := response.Code; {
-		case code == "NoSuchKey":
-			err = ErrNotFound
-		case code == "NoSuchBucket":
-			err = fmt.Errorf("%w: %w", ErrNoBucket, err)
-		case code == "ExpiredToken", code == "InvalidToken", code == "InvalidTokenId", code == "TokenRefreshRequired",
-			response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
-			err = fmt.Errorf("%w: %w", ErrDenied, err)
-		}
-	} else if cause := context.Cause(ctx); errors.Is(cause, errStalled) || errors.Is(cause, errTimeout) {
-		err = cause
-	}
-	return fmt.Errorf("%s %q in S3 bucket %s: %w", operation, key, s.config.Bucket, err)
+	return ""
 }
 
-// Put implements Store. It buffers one part at a time. Time spent reading body does not count as a stall.
-func (s *S3) Put(ctx context.Context, key string, body io.Reader, sizeHint int64) error {
-	ctx, done := stallable(ctx)
-	defer done()
-	return s.describe(ctx, "put", key, s.put(ctx, key, contextReader{ctx, body}, sizeHint))
-}
-
-func (s *S3) put(ctx context.Context, key string, body io.Reader, sizeHint int64) (err error) {
-	// The extra byte detects the end of the body without growing the buffer.
-	part, err := s.readPart(body, make([]byte, 0, min(max(sizeHint, 0), s.config.PartSize-1)+1))
-	if err != nil {
+// classify omits the request ID, so that the health check can combine the equal errors of several brokers.
+func (s *S3) classify(err error) error {
+	document, ok := errors.AsType[smithy.APIError](err)
+	response, responded := errors.AsType[*smithyhttp.ResponseError](err)
+	if !ok || !responded {
 		return err
 	}
-	// Content-MD5 protects the payload. Not every service supports the chunked signatures that the client would otherwise use.
-	options := minio.PutObjectOptions{StorageClass: s.config.StorageClass, DisableContentSha256: true}
-	if int64(len(part)) < s.config.PartSize {
-		_, err := s.core.PutObject(ctx, s.config.Bucket, key, bytes.NewReader(part), int64(len(part)), contentMD5(part), "", options)
-		return err
+	code, status, current := document.ErrorCode(), response.HTTPStatusCode(), s.credentials.cache.Current()
+	text := fmt.Sprintf("%s (status %d): %s", code, status, document.ErrorMessage())
+	if region := response.Response.Header.Get(regionHeader); region != "" && region != valueOf(s.region.Load()) {
+		text += " (the bucket is in the region " + region + ")"
 	}
+	switch err = errors.New(sanitize(text, current.SecretAccessKey, current.SessionToken)); {
+	case code == "NoSuchKey":
+		return ErrNotFound
+	case code == "InvalidRange":
+		return errPastEnd
+	case code == "NoSuchBucket":
+		return fmt.Errorf("%w: %w", ErrNoBucket, err)
+	case code == "ExpiredToken", code == "InvalidToken", code == "InvalidTokenId", code == "TokenRefreshRequired",
+		status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return fmt.Errorf("%w: %w", ErrDenied, err)
+	}
+	return err
+}
+
+func contentMD5(data []byte) *string {
+	sum := md5.Sum(data)
+	return new(base64.StdEncoding.EncodeToString(sum[:]))
+}
+
+func (s *S3) put(ctx context.Context, key string, data []byte) error {
+	_, err := send(ctx, s, s.client.PutObject, &s3.PutObjectInput{
+		Bucket: &s.config.Bucket, Key: &key, Body: bytes.NewReader(data), ContentMD5: contentMD5(data), StorageClass: types.StorageClass(s.config.StorageClass),
+	}, unsignedPayload)
+	return err
+}
+
+func (s *S3) putParts(ctx context.Context, key string, parts iter.Seq2[[]byte, error]) (err error) {
 	var attempts atomic.Int32
 	counted := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { attempts.Add(1) }})
-	id, err := s.core.NewMultipartUpload(counted, s.config.Bucket, key, options)
+	created, err := send(counted, s, s.client.CreateMultipartUpload, &s3.CreateMultipartUploadInput{
+		Bucket: &s.config.Bucket, Key: &key, ContentType: new("application/octet-stream"), StorageClass: types.StorageClass(s.config.StorageClass),
+	})
 	if err != nil {
 		return err
+	}
+	id := valueOf(created.UploadId)
+	if id == "" {
+		return errNoUploadID
 	}
 	defer func() {
 		if err != nil {
 			// The service bills for the parts until the upload is aborted. If this attempt fails, AbortUploads removes them later.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.config.StallTimeout, 5*time.Second))
 			defer cancel()
-			_ = s.core.AbortMultipartUpload(ctx, s.config.Bucket, key, id)
+			_ = s.abort(ctx, key, id)
 		}
 	}()
 	if attempts.Load() > 1 {
 		// An attempt whose response was lost has created another upload, which nothing would abort once this upload succeeds. Credentials that may not
 		// list uploads must not prevent the copy.
-		err := s.abortUploads(ctx, key, func(upload minio.ObjectMultipartInfo) bool { return upload.Key == key && upload.UploadID != id })
+		err := s.abortUploads(ctx, key, func(u types.MultipartUpload) bool { return valueOf(u.Key) == key && valueOf(u.UploadId) != id })
 		if err != nil && !errors.Is(err, ErrDenied) {
 			return err
 		}
 	}
-	var parts []minio.CompletePart
-	for len(part) > 0 {
-		number := len(parts) + 1
-		stored, err := s.core.PutObjectPart(ctx, s.config.Bucket, key, id, number, bytes.NewReader(part), int64(len(part)),
-			minio.PutObjectPartOptions{Md5Base64: contentMD5(part), DisableContentSha256: true})
+	var all types.CompletedMultipartUpload
+	for part, err := range parts {
 		if err != nil {
 			return err
 		}
-		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: stored.ETag})
-		if int64(len(part)) < s.config.PartSize {
-			break
-		}
-		if part, err = s.readPart(body, part[:0]); err != nil {
+		number := int32(len(all.Parts) + 1)
+		stored, err := send(ctx, s, s.client.UploadPart, &s3.UploadPartInput{
+			Bucket: &s.config.Bucket, Key: &key, UploadId: &id, PartNumber: &number, Body: bytes.NewReader(part), ContentMD5: contentMD5(part),
+		}, unsignedPayload)
+		if err != nil {
 			return err
 		}
+		all.Parts = append(all.Parts, types.CompletedPart{PartNumber: &number, ETag: stored.ETag})
 	}
-	_, err = s.core.CompleteMultipartUpload(ctx, s.config.Bucket, key, id, parts, minio.PutObjectOptions{})
+	_, err = send(ctx, s, s.client.CompleteMultipartUpload, &s3.CompleteMultipartUploadInput{
+		Bucket: &s.config.Bucket, Key: &key, UploadId: &id, MultipartUpload: &all,
+	})
 	return err
 }
 
-// readPart fills part up to the part size or the end of the body. Unlike io.ReadFull, it distinguishes the end of the body from a body that fails with
-// io.ErrUnexpectedEOF.
-func (s *S3) readPart(body io.Reader, part []byte) ([]byte, error) {
-	for int64(len(part)) < s.config.PartSize {
-		if len(part) == cap(part) {
-			part = append(make([]byte, 0, s.config.PartSize), part...)
-		}
-		n, err := body.Read(part[len(part):cap(part)])
-		part = part[:len(part)+n]
-		if err == io.EOF {
-			break
-		} else if err != nil {
-			return nil, err
-		}
+func (s *S3) get(ctx context.Context, key string, position, count int64) (io.ReadCloser, string, error) {
+	request := &s3.GetObjectInput{Bucket: &s.config.Bucket, Key: &key}
+	if count > 0 {
+		request.Range = new(fmt.Sprintf("bytes=%d-%d", position, position+count-1))
+	} else if position > 0 {
+		request.Range = new(fmt.Sprintf("bytes=%d-", position))
 	}
-	return part, nil
-}
-
-func contentMD5(data []byte) string {
-	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
-}
-
-// Get implements Store.
-func (s *S3) Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
-	if position < 0 {
-		return nil, s.describe(ctx, "get", key, fmt.Errorf("invalid position %d", position))
-	}
-	var options minio.GetObjectOptions
-	if length >= 0 && length < math.MaxInt64-position {
-		// HTTP has no empty range, so an empty read requests one byte to find out whether the object exists.
-		options.Set("Range", fmt.Sprintf("bytes=%d-%d", position, position+max(length, 1)-1))
-	} else if length = math.MaxInt64; position > 0 {
-		options.Set("Range", fmt.Sprintf("bytes=%d-", position))
-	}
-	ctx, done := stallable(ctx)
-	body, _, header, err := s.core.GetObject(ctx, s.config.Bucket, key, options)
-	if err == nil && position > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", position)) {
-		body.Close()
-		err = errors.New("the service ignored the requested range")
-	}
+	response, err := send(ctx, s, s.client.GetObject, request)
 	if err != nil {
-		defer done()
-		if errorCode(err) == "InvalidRange" {
-			return http.NoBody, nil
-		}
-		return nil, s.describe(ctx, "get", key, err)
+		return nil, "", err
 	}
-	return &download{io.LimitReader(body, length), body, done, func(err error) error { return s.describe(ctx, "get", key, err) }}, nil
+	return response.Body, valueOf(response.ContentRange), nil
 }
 
-// download is the body of an object.
-type download struct {
-	reader   io.Reader
-	body     io.Closer
-	done     func()
-	describe func(error) error
-}
-
-func (d *download) Read(p []byte) (int, error) {
-	n, err := d.reader.Read(p)
-	if err != io.EOF {
-		err = d.describe(err)
+func (s *S3) list(ctx context.Context, prefix, token string) (objects []Object, next string, err error) {
+	// Without URL encoding, one key with a control character would make the page invalid XML.
+	request := &s3.ListObjectsV2Input{Bucket: &s.config.Bucket, Prefix: &prefix, EncodingType: types.EncodingTypeUrl}
+	if token != "" {
+		request.ContinuationToken = &token
 	}
-	return n, err
-}
-
-func (d *download) Close() error {
-	defer d.done()
-	return d.body.Close()
-}
-
-// List implements Store.
-func (s *S3) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		ctx, done := stallable(ctx)
-		defer done()
-		var err error
-		for object := range s.core.ListObjectsIter(ctx, s.config.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-			if err = object.Err; err != nil {
-				break
-			}
-			if !yield(Object{Key: object.Key, Size: object.Size, Modified: object.LastModified}, nil) {
-				return
+	page, err := send(ctx, s, s.client.ListObjectsV2, request)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, entry := range page.Contents {
+		key := valueOf(entry.Key)
+		if page.EncodingType == types.EncodingTypeUrl {
+			if key, err = url.QueryUnescape(key); err != nil {
+				return nil, "", err
 			}
 		}
-		// The client's iterator can end without an error when the context is canceled.
-		if err == nil {
-			err = ctx.Err()
-		}
-		if err != nil {
-			yield(Object{}, s.describe(ctx, "list", prefix, err))
-		}
+		objects = append(objects, Object{Key: key, Size: valueOf(entry.Size), Modified: valueOf(entry.LastModified)})
 	}
+	if valueOf(page.IsTruncated) {
+		next = valueOf(page.NextContinuationToken)
+	}
+	return objects, next, nil
 }
 
-// Delete implements Store.
-func (s *S3) Delete(ctx context.Context, key string) error {
-	ctx, done := stallable(ctx)
-	defer done()
-	err := s.core.RemoveObject(ctx, s.config.Bucket, key, minio.RemoveObjectOptions{})
-	if errorCode(err) == "NoSuchKey" {
-		return nil
-	}
-	return s.describe(ctx, "delete", key, err)
+func (s *S3) delete(ctx context.Context, key string) error {
+	_, err := send(ctx, s, s.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &s.config.Bucket, Key: &key})
+	return err
 }
 
 // AbortUploads implements Store. MinIO lists uploads only if prefix is a complete key, and expires other stale uploads itself.
 func (s *S3) AbortUploads(ctx context.Context, prefix string, before time.Time) error {
 	ctx, done := stallable(ctx)
 	defer done()
-	return s.abortUploads(ctx, prefix, func(upload minio.ObjectMultipartInfo) bool { return upload.Initiated.Before(before) })
+	return s.abortUploads(ctx, prefix, func(u types.MultipartUpload) bool { return valueOf(u.Initiated).Before(before) })
 }
 
-func (s *S3) abortUploads(ctx context.Context, prefix string, selected func(minio.ObjectMultipartInfo) bool) error {
-	var keyMarker, idMarker string
+func (s *S3) abortUploads(ctx context.Context, prefix string, selected func(types.MultipartUpload) bool) error {
+	request := &s3.ListMultipartUploadsInput{Bucket: &s.config.Bucket, Prefix: &prefix, MaxUploads: new(int32(pageSize))}
 	for {
-		page, err := s.core.ListMultipartUploads(ctx, s.config.Bucket, prefix, keyMarker, idMarker, "", 1000)
+		page, err := send(ctx, s, s.client.ListMultipartUploads, request)
 		if err != nil {
 			return s.describe(ctx, "abort uploads below", prefix, err)
 		}
@@ -321,16 +212,27 @@ func (s *S3) abortUploads(ctx context.Context, prefix string, selected func(mini
 			if !selected(upload) {
 				continue
 			}
-			if err := s.core.AbortMultipartUpload(ctx, s.config.Bucket, upload.Key, upload.UploadID); err != nil && errorCode(err) != "NoSuchUpload" {
-				return s.describe(ctx, "abort the upload of", upload.Key, err)
+			if err := s.abort(ctx, valueOf(upload.Key), valueOf(upload.UploadId)); err != nil && errorCode(err) != "NoSuchUpload" {
+				return s.describe(ctx, "abort the upload of", valueOf(upload.Key), err)
 			}
 		}
-		if !page.IsTruncated {
+		if !valueOf(page.IsTruncated) {
 			return nil
 		}
-		if page.NextKeyMarker == keyMarker && page.NextUploadIDMarker == idMarker {
-			return s.describe(ctx, "abort uploads below", prefix, errors.New("the service returned the same page twice"))
+		if valueOf(page.NextKeyMarker) == valueOf(request.KeyMarker) && valueOf(page.NextUploadIdMarker) == valueOf(request.UploadIdMarker) {
+			return s.describe(ctx, "abort uploads below", prefix, errRepeatedPage)
 		}
-		keyMarker, idMarker = page.NextKeyMarker, page.NextUploadIDMarker
+		request.KeyMarker, request.UploadIdMarker = page.NextKeyMarker, page.NextUploadIdMarker
 	}
+}
+
+// errNoUploadID prevents a request without an upload ID, which a service could apply to the object itself.
+var errNoUploadID = errors.New("the service returned no upload ID")
+
+func (s *S3) abort(ctx context.Context, key, id string) error {
+	if id == "" {
+		return errNoUploadID
+	}
+	_, err := send(ctx, s, s.client.AbortMultipartUpload, &s3.AbortMultipartUploadInput{Bucket: &s.config.Bucket, Key: &key, UploadId: &id})
+	return err
 }

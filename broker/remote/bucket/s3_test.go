@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"kvorum/config/objectstore"
 	"kvorum/internal/testminio"
@@ -49,14 +49,14 @@ func TestS3WithMinIO(t *testing.T) {
 	config := testConfig(testminio.Start(t))
 	direct := newS3(t, config)
 	uploads := func(key string) int {
-		page, err := direct.core.ListMultipartUploads(t.Context(), config.Bucket, key, "", "", "", 1000)
+		page, err := direct.client.ListMultipartUploads(t.Context(), &s3.ListMultipartUploadsInput{Bucket: &config.Bucket, Prefix: &key})
 		if err != nil {
 			t.Error(err)
 		}
-		return len(page.Uploads)
+		return len(valueOf(page).Uploads)
 	}
 	conformance(t, direct, func(key string) {
-		if _, err := direct.core.NewMultipartUpload(t.Context(), config.Bucket, key, minio.PutObjectOptions{}); err != nil {
+		if _, err := direct.client.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: &config.Bucket, Key: &key}); err != nil {
 			t.Error(err)
 		}
 	}, uploads)
@@ -136,20 +136,19 @@ func TestS3WithMinIO(t *testing.T) {
 		user, secret, token := config, config, config
 		user.AccessKeyID, secret.SecretAccessKey, token.SessionToken = "unknown", "wrong-secret", "token-secret"
 		for _, config := range []S3Config{user, secret, token} {
-			for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
-				if !errors.Is(err, ErrDenied) || strings.Contains(err.Error(), "-secret") {
-					t.Errorf("%s: got %v", operation, err)
-				}
-			}
+			wantFailures(t, newS3(t, config), ErrDenied)
 		}
+	})
+	t.Run("no region", func(t *testing.T) {
+		config := config
+		config.Region, config.PathStyle = "", false
+		put(t, newS3(t, config), "no-region", nil)
 	})
 	t.Run("missing bucket", func(t *testing.T) {
 		config := config
 		config.Bucket = "absent"
-		for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
-			if !errors.Is(err, ErrNoBucket) || errors.Is(err, ErrNotFound) {
-				t.Errorf("%s: got %v", operation, err)
-			}
+		for _, config.Region = range []string{"", testminio.Region} {
+			wantFailures(t, newS3(t, config), ErrNoBucket)
 		}
 	})
 }
@@ -165,17 +164,6 @@ func (w truncatingWriter) Write(p []byte) (int, error) {
 	http.NewResponseController(w.ResponseWriter).Flush()
 	<-w.released
 	return 0, io.ErrClosedPipe
-}
-
-func TestEveryS3OperationDetectsStall(t *testing.T) {
-	t.Parallel()
-	config := testConfig(serve(t, func(_ http.ResponseWriter, _ *http.Request, released <-chan struct{}) { <-released }))
-	config.StallTimeout = 20 * time.Millisecond
-	for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
-		if !errors.Is(err, errStalled) {
-			t.Errorf("%s: got %v", operation, err)
-		}
-	}
 }
 
 func TestCallTimeoutSpansAttempts(t *testing.T) {
@@ -198,24 +186,6 @@ func TestAttemptTimeoutRetriesTheRequest(t *testing.T) {
 	}))
 	config.AttemptTimeout = 500 * time.Millisecond
 	check(t, newS3(t, config).Delete(t.Context(), "a"))
-}
-
-func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
-	t.Parallel()
-	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
-		t.Run(http.StatusText(status), func(t *testing.T) {
-			t.Parallel()
-			config := testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
-				w.WriteHeader(status)
-				io.WriteString(w, "<html><body>Maintenance</body></html>")
-			}))
-			for operation, err := range everyOperation(t.Context(), newS3(t, config), "a") {
-				if err == nil || !strings.Contains(err.Error(), "not from an S3 service") {
-					t.Errorf("%s: got %v", operation, err)
-				}
-			}
-		})
-	}
 }
 
 func TestExpiredTokenIsDeniedAndHidden(t *testing.T) {
@@ -244,6 +214,92 @@ func TestInvalidS3ConfigIsRejected(t *testing.T) {
 		change(&config)
 		if _, err := OpenS3(config); err == nil || strings.Contains(err.Error(), "-secret") {
 			t.Errorf("case %d: got %v", i, err)
+		}
+	}
+}
+
+// The server behaves like Google's XML API, which labels XML as HTML and supports none of the SDK's additions.
+func TestRequestsSuitCompatibleServices(t *testing.T) {
+	t.Parallel()
+	config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
+		request := strings.ToLower(fmt.Sprint(r.URL, r.Header, r.TransferEncoding))
+		for _, word := range []string{"x-id", "accept-encoding", "amz-sdk-", "checksum", "trailer", "chunked", "expect"} {
+			if strings.Contains(request, word) || !strings.Contains(request, "/zone_1/s3/") || r.URL.Path != "/tiered//a" && r.URL.Path != "/tiered/" {
+				t.Errorf("unsupported request %s", request)
+			}
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "text/html; charset=UTF-8")
+		w.Header().Set("ETag", `"e"`)
+		switch query := r.URL.Query(); {
+		case query.Has("uploads"):
+			fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>")
+		case r.Method == http.MethodPost:
+			fmt.Fprint(w, "<CompleteMultipartUploadResult><ETag>e</ETag></CompleteMultipartUploadResult>")
+		case query.Has("list-type"):
+			fmt.Fprint(w, lastPage)
+		case r.Method == http.MethodGet:
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprint(w, "<Error><Code>NoSuchKey</Code></Error>")
+		}
+	}))
+	config.Region = "zone_1"
+	store := newS3(t, config)
+	put(t, store, "/a", nil)
+	put(t, store, "/a", content(minPartSize+1))
+	wantKeys(t, store, "", "b")
+	if _, err := get(t.Context(), store, "/a", 0, 1); !errors.Is(err, ErrNotFound) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Presigning reveals the URL of a request without sending it.
+func TestS3Endpoints(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ endpoint, region, want string }{
+		{"", "ap-southeast-9", "https://tiered.s3.ap-southeast-9.amazonaws.com/a"},
+		{"", "cn-north-1", "https://tiered.s3.cn-north-1.amazonaws.com.cn/a"},
+		{"https://s3.amazonaws.com/", "eu-west-1", "https://tiered.s3.eu-west-1.amazonaws.com/a"},
+		{"https://s3.dualstack.eu-west-1.amazonaws.com", "", "https://tiered.s3.dualstack.eu-west-1.amazonaws.com/a"},
+		{"https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com", "", "https://tiered.bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com/a"},
+		{"https://s3-lb.eu-west-1.elb.amazonaws.com", "r", "https://s3-lb.eu-west-1.elb.amazonaws.com/tiered/a"},
+		{"https://storage.googleapis.com", "auto", "https://tiered.storage.googleapis.com/a"},
+		{"http://minio.example:9000", "r", "http://minio.example:9000/tiered/a"},
+	} {
+		config := testConfig(c.endpoint)
+		config.Region, config.PathStyle = c.region, false
+		store := newS3(t, config)
+		offline := s3.WithPresignClientFromClientOptions(store.inRegion(valueOf(store.region.Load())), func(o *s3.Options) { o.APIOptions = nil })
+		signed, err := s3.NewPresignClient(store.client, offline).PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &config.Bucket, Key: new("a")})
+		if got := valueOf(signed).URL; !strings.HasPrefix(got, c.want+"?") {
+			t.Errorf("%+v: got %s, %v", c, got, err)
+		}
+	}
+}
+
+func TestRegionIsDiscovered(t *testing.T) {
+	t.Parallel()
+	for document, status := range map[string]int{
+		"<LocationConstraint>eu-west-1</LocationConstraint>":                                 http.StatusOK,
+		"<LocationConstraint>EU</LocationConstraint>":                                        http.StatusOK,
+		"<Error><Code>AccessDenied</Code></Error>":                                           http.StatusForbidden,
+		"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>": http.StatusBadRequest,
+	} {
+		config := testConfig(serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) {
+			if r.URL.Query().Has("location") {
+				w.WriteHeader(status)
+				fmt.Fprint(w, document)
+			} else if !strings.Contains(r.Header.Get("Authorization"), "/eu-west-1/") {
+				w.Header().Set(regionHeader, "eu-west-1")
+				w.WriteHeader(http.StatusMovedPermanently)
+			}
+		}))
+		if err := newS3(t, config).Delete(t.Context(), "a"); err == nil || !strings.Contains(err.Error(), "region eu-west-1") {
+			t.Errorf("a wrong region gives %v", err)
+		}
+		config.Region = ""
+		if err := newS3(t, config).Delete(t.Context(), "a"); err != nil {
+			t.Errorf("%s: %v", document, err)
 		}
 	}
 }

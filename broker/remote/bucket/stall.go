@@ -24,7 +24,7 @@ type operation struct {
 	began   time.Time
 }
 
-// stallable returns a context that stallTransport cancels if a request stalls. Canceling the whole call keeps the S3 client from retrying the request.
+// stallable returns a context that stallTransport cancels if a request stalls. Canceling the whole call keeps the SDK from retrying the request.
 func stallable(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	return context.WithValue(ctx, operationKey{}, &operation{cancel: cancel}), func() { cancel(nil) }

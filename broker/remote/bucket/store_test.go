@@ -61,7 +61,7 @@ func wantKeys(t *testing.T, store Store, prefix string, want ...string) {
 	}
 }
 
-// everyOperation returns the error of each method for one key. The calls are concurrent, because the S3 client backs off for seconds before a call fails.
+// everyOperation returns the error of each method for one key. The calls are concurrent, because the SDKs back off for seconds before a call fails.
 func everyOperation(ctx context.Context, store Store, key string) map[string]error {
 	var putErr, getErr, listErr, deleteErr, abortErr error
 	var calls sync.WaitGroup
@@ -75,11 +75,21 @@ func everyOperation(ctx context.Context, store Store, key string) map[string]err
 	calls.Go(func() { deleteErr = store.Delete(ctx, key) })
 	calls.Go(func() { abortErr = store.AbortUploads(ctx, key, time.Now()) })
 	calls.Wait()
-	return map[string]error{"put": putErr, "get": getErr, "list": listErr, "delete": deleteErr, "abort": abortErr}
+	all := map[string]error{"put": putErr, "get": getErr, "list": listErr, "delete": deleteErr, "abort": abortErr}
+	if _, ok := store.(*Azure); ok {
+		delete(all, "abort") // It sends no request.
+	}
+	return all
 }
 
-// conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key.
+// conformance tests the contract of Store. interrupt leaves the remains of an upload, and uploads counts the remains for a key. uploads is nil
+// if only the service can remove them.
 func conformance(t *testing.T, store Store, interrupt func(key string), uploads func(key string) int) {
+	conformingReads(t, store)
+	conformingWrites(t, store, interrupt, uploads)
+}
+
+func conformingReads(t *testing.T, store Store) {
 	ctx := t.Context()
 	t.Run("ranges", func(t *testing.T) {
 		put(t, store, "range/a b+c", []byte("0123456789"))
@@ -130,12 +140,25 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 			break
 		}
 	})
+}
+
+func conformingWrites(t *testing.T, store Store, interrupt func(key string), uploads func(key string) int) {
+	ctx := t.Context()
+	t.Run("special characters", func(t *testing.T) {
+		const key = "special/ä%2F?#&=<a>"
+		put(t, store, key, []byte("<Error/>"))
+		wantKeys(t, store, "special/ä%", key)
+		wantContent(t, store, key, []byte("<Error/>"))
+	})
 	t.Run("failed put changes nothing", func(t *testing.T) {
 		put(t, store, "failed/a", []byte("old"))
 		for _, size := range []int{10, 6 << 20} {
 			body := io.MultiReader(bytes.NewReader(content(size)), iotest.ErrReader(io.ErrUnexpectedEOF))
-			if err := store.Put(ctx, "failed/a", body, int64(size)); !errors.Is(err, io.ErrUnexpectedEOF) || uploads("failed/a") != 0 {
-				t.Errorf("got %v and %d uploads", err, uploads("failed/a"))
+			if err := store.Put(ctx, "failed/a", body, int64(size)); !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("got %v", err)
+			}
+			if uploads != nil && uploads("failed/a") != 0 {
+				t.Error("an upload remains")
 			}
 			wantContent(t, store, "failed/a", []byte("old"))
 		}
@@ -146,9 +169,11 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 		wantKeys(t, store, "abort/")
 		check(t, store.AbortUploads(ctx, "abort/b", time.Now().Add(-time.Hour)))
 		check(t, store.AbortUploads(ctx, "abort/a", time.Now().Add(time.Hour)))
-		if a, b := uploads("abort/a"), uploads("abort/b"); a != 0 || b != 1 {
-			t.Errorf("%d and %d uploads remain, want 0 and 1", a, b)
+		if uploads != nil && (uploads("abort/a") != 0 || uploads("abort/b") != 1) {
+			t.Errorf("%d and %d uploads remain, want 0 and 1", uploads("abort/a"), uploads("abort/b"))
 		}
+		put(t, store, "abort/b", content(6<<20))
+		wantContent(t, store, "abort/b", content(6<<20))
 	})
 	t.Run("canceled", func(t *testing.T) {
 		canceled, cancel := context.WithCancel(ctx)
@@ -159,4 +184,14 @@ func conformance(t *testing.T, store Store, interrupt func(key string), uploads 
 			}
 		}
 	})
+}
+
+// wantFailures checks that every operation fails with the given error, and reveals no secret.
+func wantFailures(t *testing.T, store Store, want error) {
+	t.Helper()
+	for operation, err := range everyOperation(t.Context(), store, "a") {
+		if !errors.Is(err, want) || errors.Is(err, ErrNotFound) || strings.Contains(err.Error(), "-secret") {
+			t.Errorf("%s: got %v, want %v", operation, err, want)
+		}
+	}
 }

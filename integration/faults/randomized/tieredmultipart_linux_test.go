@@ -3,10 +3,10 @@ package randomized
 import (
 	"context"
 	"fmt"
-	"strings"
+	"net/http"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/testminio"
@@ -29,19 +29,17 @@ func (s *tieredTestbed) awaitBulkCopied() {
 
 // incompleteUploads returns the key of each multipart upload that is neither completed nor aborted. MinIO lists uploads only by their complete key.
 func (s *tieredTestbed) incompleteUploads(ctx context.Context) (keys []string, err error) {
-	client, err := minio.NewCore(strings.TrimPrefix(s.store.URL, "http://"), &minio.Options{
-		Region: testminio.Region, Creds: credentials.NewStaticV4(testminio.AccessKeyID, testminio.SecretAccessKey, ""), Transport: s.transport,
+	client := s3.New(s3.Options{
+		BaseEndpoint: &s.store.URL, UsePathStyle: true, Region: testminio.Region, HTTPClient: &http.Client{Transport: s.transport},
+		Credentials: credentials.NewStaticCredentialsProvider(testminio.AccessKeyID, testminio.SecretAccessKey, ""),
 	})
-	if err != nil {
-		return nil, err
-	}
 	for _, key := range s.proxy.MultipartKeys() {
-		page, err := client.ListMultipartUploads(ctx, testminio.Bucket, key, "", "", "", 1000)
+		page, err := client.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: new(testminio.Bucket), Prefix: &key})
 		if err != nil {
 			return nil, err
 		}
 		for _, upload := range page.Uploads {
-			keys = append(keys, upload.Key)
+			keys = append(keys, *upload.Key)
 		}
 	}
 	return keys, nil

@@ -1,64 +1,23 @@
 package peer
 
 import (
-	"errors"
-	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
+	"kvorum/internal/testinstall"
 	"kvorum/internal/testtier"
 )
 
 // confluentKafka is the pip requirement for the Python package that bundles librdkafka.
 const confluentKafka = "confluent-kafka==2.16.1"
 
-// Installed returns a directory in the user's cache. On first use, it calls make to populate the directory while holding an inter-process lock. A
-// marker file records that the installation is complete.
+// Installed returns a directory in the user's cache, which make populates on first use. See [testinstall.Cached].
 func Installed(name string, tools []string, make func(dir string) error) (string, error) {
-	for _, tool := range tools {
-		if _, err := exec.LookPath(tool); err != nil {
-			return "", fmt.Errorf("%s is not installed", tool)
-		}
-	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	home := filepath.Join(cache, "kvorum-clients")
-	if err := os.MkdirAll(home, 0o755); err != nil {
-		return "", err
-	}
-	lock, err := os.OpenFile(filepath.Join(home, "lock"), os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
-		return "", err
-	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
-	}
-	dir, complete := filepath.Join(home, name), filepath.Join(home, name+".complete")
-	if _, err := os.Stat(complete); err == nil {
-		return dir, nil
-	}
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
-		return "", err
-	}
-	if err := make(dir); err != nil {
-		return "", err
-	}
-	return dir, os.WriteFile(complete, nil, 0o644)
+	return testinstall.Cached(name, tools, make)
 }
 
 // Install runs an installation command.
-func Install(name string, args ...string) error {
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", name, err, out)
-	}
-	return nil
-}
+func Install(name string, args ...string) error { return testinstall.Run(name, args...) }
 
 // Python returns the path of a Python interpreter with confluent-kafka (librdkafka) installed.
 func Python(t testing.TB) string {

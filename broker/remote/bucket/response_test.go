@@ -1,6 +1,8 @@
 package bucket
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -8,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 const (
@@ -88,4 +91,73 @@ func TestListingDoesNotOmitSymbolicLinks(t *testing.T) {
 	if last == nil {
 		t.Error("a dangling link was skipped")
 	}
+}
+
+// eachService runs a test with the store of each cloud service, against a server with the given handler.
+func eachService(t *testing.T, name string, stallTimeout time.Duration, handle http.HandlerFunc, test func(*testing.T, Store)) {
+	endpoint := serve(t, func(w http.ResponseWriter, r *http.Request, _ <-chan struct{}) { handle(w, r) })
+	s3, azure := testConfig(endpoint), azureConfig(endpoint)
+	s3.StallTimeout, azure.AccountKey, azure.SASToken = stallTimeout, "", "sv=1&sig=sas-secret"
+	for service, store := range map[string]Store{"S3": newS3(t, s3), "Azure": newAzure(t, azure, stallTimeout)} {
+		t.Run(name+" on "+service, func(t *testing.T) {
+			t.Parallel()
+			test(t, store)
+		})
+	}
+}
+
+func TestEveryOperationDetectsStall(t *testing.T) {
+	t.Parallel()
+	eachService(t, "hang", 20*time.Millisecond, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() },
+		func(t *testing.T, store Store) { wantFailures(t, store, errStalled) })
+}
+
+func TestProxyPageIsNeitherSuccessNorMissingObject(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{http.StatusOK, http.StatusAccepted, http.StatusFound, http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable} {
+		for kind, page := range map[string]string{"HTML": "<html><body>Maintenance</body></html>", "text": "down", "XML": `<?xml version="1.0"?><Down/>`} {
+			eachService(t, fmt.Sprint(kind, status), time.Minute, func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("ETag", `"e"`)
+				w.WriteHeader(status)
+				fmt.Fprint(w, page)
+			}, func(t *testing.T, store Store) {
+				for operation, err := range everyOperation(t.Context(), store, "a") {
+					if text := fmt.Sprint(err); errors.Is(err, ErrNotFound) || !strings.Contains(text, fmt.Sprint("status ", status)) || strings.Contains(text, "-secret") {
+						t.Errorf("%s: got %v", operation, err)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestEndlessResponseFails(t *testing.T) {
+	t.Parallel()
+	eachService(t, "error", time.Minute, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		for filler, err := make([]byte, 1<<16), error(nil); err == nil; {
+			_, err = w.Write(filler)
+		}
+	}, func(t *testing.T, store Store) {
+		for operation, err := range everyOperation(t.Context(), store, "a") {
+			if !strings.Contains(fmt.Sprint(err), "exceeds the limit") {
+				t.Errorf("%s: got %v", operation, err)
+			}
+		}
+	})
+	eachService(t, "listing", time.Minute, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Ms-Request-Id", "1")
+		page := "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>%t</NextContinuationToken></ListBucketResult>"
+		if r.FormValue("comp") == "list" {
+			page = "<EnumerationResults><Blobs/><NextMarker>%t</NextMarker></EnumerationResults>"
+		}
+		fmt.Fprintf(w, page, r.FormValue("marker")+r.FormValue("continuation-token") != "true")
+	}, func(t *testing.T, store Store) {
+		var last error
+		for _, last = range store.List(t.Context(), "") {
+		}
+		if !errors.Is(last, errRepeatedPage) {
+			t.Errorf("the listing ended with %v", last)
+		}
+	})
 }
