@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func chartType(k *Key) string {
 func TestChartHasTheTypeOfEveryConfig(t *testing.T) {
 	const path = "../deploy/helm/kvorum/config-types.yaml"
 	var lines []string
-	for _, k := range Keys(ScopeNode) {
+	for _, k := range slices.AppendSeq(Keys(ScopeNode), maps.Values(pluginIndex)) {
 		lines = append(lines, k.Name+": "+chartType(k)+"\n")
 	}
 	slices.Sort(lines)
