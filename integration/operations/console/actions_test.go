@@ -97,7 +97,7 @@ func (s *shop) oauthLogin(t *testing.T, b *chromium) {
 		"--public-url="+startNginx(t, backend))
 	p := b.tab(t)
 	p.acceptTestCertificates()
-	p.visit(host)
+	p.visit(host + "groups?q=a%26b")
 	p.auditPage("/login with OAuth")
 	p.follow("main a")
 	if at := p.text("location.href"); !strings.Contains(at, "audience=kafka") {
@@ -105,7 +105,7 @@ func (s *shop) oauthLogin(t *testing.T, b *chromium) {
 	}
 	p.fill("[name=user]", anna)
 	p.follow("button")
-	p.awaitURL(host) // The browser must send the console's cookies although the redirect came from another site.
+	p.awaitURL(host + "groups?q=a%26b") // The browser must send the console's cookies although the redirect came from another site.
 	p.checkProxiedCookies()
 	p.visit(host + "topics")
 	p.shows("orders")
