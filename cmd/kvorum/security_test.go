@@ -51,7 +51,7 @@ func TestCommandsOverTLS(t *testing.T) {
 		{[]string{"profile", "create", "closed", "-b", broker, "--command-config", config}, "is now the current profile", ""},
 		{[]string{"topic", "list"}, "orders", ""},
 		{[]string{"topic", "list", "-b", broker}, "", "no broker is reachable"}, // a profile's credentials apply only to its own brokers
-		{[]string{"topic", "list", "-b", broker, "-X", "tls.ca=" + trusted}, "", "no broker is reachable"},
+		{[]string{"topic", "list", "-b", broker, "-X", "tls.ca=" + trusted}, "", "check the client certificate"},
 		{[]string{"topic", "list", "-b", broker, "-X", "tls.enabled=true"}, "", "the certificate of 127.0.0.1 is not trusted"},
 	} {
 		r := sh.kvorum(t, c.words...)

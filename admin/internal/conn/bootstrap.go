@@ -32,6 +32,8 @@ type bootstrapAttempt struct {
 	address  string
 	number   int
 	received *atomic.Bool // whether any attempt has received a byte
+	// credentialsPending is set while the SASL mechanism of this attempt has no credentials yet.
+	credentialsPending *atomic.Bool
 }
 
 // target returns the address to dial. Retries rotate through the IP addresses of a name, because net.Dialer stops at one that accepts the connection.
@@ -55,11 +57,17 @@ func bootstrap[T any](ctx context.Context, a Access, send func(ctx context.Conte
 		var received atomic.Bool
 		return Hedge[T]{
 			Attempts: bootstrapAttempts, progressing: received.Load, drop: drop,
-			Retriable: func(err error) bool { return closedByPeer(err) || dialFailed(err) && !silent(err) },
+			Retriable: func(err error) bool {
+				return !isCredentialError(err) && (closedByPeer(err) || dialFailed(err) && !silent(err))
+			},
 			Send: func(ctx context.Context, number int) (T, error) {
 				one := a
-				one.attempt = bootstrapAttempt{kafka.BootstrapAddress(address), number, &received}
-				return send(ctx, one, address)
+				one.attempt = bootstrapAttempt{kafka.BootstrapAddress(address), number, &received, new(atomic.Bool)}
+				got, err := send(ctx, one, address)
+				if timedOut(err) && !isCredentialError(err) && one.attempt.credentialsPending.Load() {
+					err = &credentialError{a.Security.SASL(), errCredentialsPending}
+				}
+				return got, err
 			},
 		}.Run(ctx)
 	}, drop)

@@ -127,7 +127,7 @@ func (a Access) Options(more ...kgo.Opt) []kgo.Opt {
 func (a Access) ConnectOptions() []kgo.Opt {
 	options := []kgo.Opt{kgo.Dialer(a.WithDialer().Dial)}
 	if mechanism := a.Security.SASL(); mechanism != nil {
-		options = append(options, kgo.SASL(mechanism))
+		options = append(options, kgo.SASL(trackedMechanism{mechanism, a.attempt.credentialsPending}))
 	}
 	return options
 }

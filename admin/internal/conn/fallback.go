@@ -28,6 +28,9 @@ func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []stri
 	}
 	want, failed := probe.ClusterID(ctx, false)
 	if failed != nil && (key == protocol.KeyAlterMigration || slices.ContainsFunc(a.addresses(), remote)) {
+		if err := credentialsFailure(a.Brokers, failed); err != nil {
+			return a, "", err
+		}
 		return a, "", advice.Errorf(advice.ConfigureControllers, "the brokers are unavailable, so the controllers cannot be reached through them")
 	}
 	direct := Access{Brokers: addresses, Timeout: a.Timeout, Security: a.ControllerSecurity}

@@ -77,7 +77,7 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	addresses := a.Brokers
 	all := Reasons(addresses, failed)
 	var none *NoController
-	switch {
+	switch credentials := credentialsFailure(addresses, failed); {
 	case errors.Is(errors.Join(failed...), ErrOnZooKeeper):
 		return ErrOnZooKeeper
 	case !controllers && errors.As(errors.Join(failed...), &none):
@@ -90,6 +90,8 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space and valid certificates: "+
 			"repair the listed causes, and start any controllers that are down. Brokers that were already serving clients continue to do so",
 			Reasons(addresses, a.withCauses(ctx, failed)))
+	case credentials != nil:
+		return credentials
 	case slices.ContainsFunc(failed, isAuthenticationError):
 		return fmt.Errorf("authentication with the controllers failed at %s: check the username, password and SASL mechanism", all)
 	case slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.UnsupportedVersion }):

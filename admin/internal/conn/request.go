@@ -3,7 +3,6 @@ package conn
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -20,7 +19,6 @@ import (
 	"kvorum/admin/internal/failure"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
-	"kvorum/security/mskiam"
 )
 
 // ResponseTimeout is the timeout for requests that a healthy node handles immediately. A node that exceeds it counts as unresponsive. A hung process still
@@ -116,10 +114,8 @@ func Reasons(addresses []string, failed []error) string {
 
 // UnreachableError returns the error for brokers that all failed to serve this client. It adds a hint if the individual errors do not show the cause.
 func UnreachableError(addresses []string, failed []error) error {
-	for _, err := range failed {
-		if errors.Is(err, mskiam.ErrSigning) { // The broker is reachable, and the cause is the same for every address.
-			return err
-		}
+	if err := credentialsFailure(addresses, failed); err != nil {
+		return err
 	}
 	all := Reasons(addresses, failed)
 	switch {
@@ -147,9 +143,7 @@ func silent(err error) bool {
 
 // unexplained reports whether err leaves open that no broker is running at the address.
 func unexplained(err error) bool {
-	untrusted := errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.HostnameError)) ||
-		errors.As(err, new(x509.CertificateInvalidError))
-	return !untrusted && !errors.Is(err, errController) && !errors.Is(err, kerr.IllegalSaslState)
+	return !errors.Is(err, errController) && !errors.Is(err, kerr.IllegalSaslState)
 }
 
 // Reason returns a short explanation of a failed request to one node.
@@ -158,6 +152,8 @@ func Reason(err error) string {
 	var none *NoController
 	var closed *kgo.ErrFirstReadEOF
 	switch {
+	case isCredentialError(err):
+		return err.Error()
 	case errors.As(err, &none) && none.Said != "":
 		return none.Said
 	case none != nil:

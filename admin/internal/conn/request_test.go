@@ -28,7 +28,8 @@ func TestUnreachableErrorHints(t *testing.T) {
 		{[]error{errController}, "no broker is reachable at a:1 (this is a controller listener: use the port of a broker listener)"},
 		{[]error{kerr.IllegalSaslState}, "no broker is reachable at a:1 (this listener does not use SASL: check security.protocol)"},
 		{[]error{fmt.Errorf("not trusted: %w", x509.UnknownAuthorityError{})},
-			"no broker is reachable at a:1 (not trusted: x509: certificate signed by unknown authority)"},
+			"the TLS handshake failed at a:1 (not trusted: x509: certificate signed by unknown authority): " +
+				"check the truststore, and the names and expiry of the node's certificate"},
 	} {
 		if got := UnreachableError([]string{"a:1", "b:2"}[:len(c.failed)], c.failed).Error(); got != c.want {
 			t.Errorf("got  %s\nwant %s", got, c.want)

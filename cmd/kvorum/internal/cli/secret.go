@@ -11,15 +11,15 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/bounded/readall"
+	"kvorum/internal/textfile"
 )
 
 // ReadSecret resolves the value of a sensitive option from file:PATH or env:NAME, or prompts for it if the value is empty. It accepts a literal value
 // with a warning, because every user of the machine can see it in the process list.
 func ReadSecret(vars env.Vars, stderr io.Writer, option, value string) (string, error) {
 	if path, ok := strings.CutPrefix(value, "file:"); ok {
-		content, err := readall.File(path)
-		return strings.TrimRight(string(content), "\r\n"), err
+		content, err := textfile.ReadProperties(path)
+		return strings.TrimRight(content, "\r\n"), err
 	}
 	if variable, ok := strings.CutPrefix(value, "env:"); ok {
 		content, set := vars.Lookup(variable)
