@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 
 	"kvorum/admin/internal/offsets"
 	"kvorum/internal/kafka"
+	"kvorum/internal/unixtime"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/snapshot"
@@ -29,7 +31,9 @@ func (m *Log) When(text string, now time.Time) ([]kafka.Offset, error) {
 		return []kafka.Offset{kafka.Offset(offset)}, nil
 	}
 	ms, err := offsets.ParseTimestamp(strings.TrimPrefix(text, "@"), now)
-	if err != nil {
+	if errors.Is(err, unixtime.ErrInvalid) {
+		return nil, err
+	} else if err != nil {
 		return nil, fmt.Errorf("invalid offset or time %q: use an offset, now, @2006-01-02T15:04:05Z or @-1h", text)
 	}
 	var found []kafka.Offset

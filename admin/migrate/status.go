@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -106,7 +107,7 @@ func alterMigration(ctx context.Context, a Access, action protocol.MigrationActi
 	if !p.Active {
 		return true, errors.New("none of the reachable controllers is active: specify all controllers")
 	}
-	req := &protocol.AlterMigrationRequest{Action: action, TimeoutMillis: int32(a.Timeout.Milliseconds())}
+	req := &protocol.AlterMigrationRequest{Action: action, TimeoutMillis: int32(min(a.Timeout.Milliseconds(), math.MaxInt32))}
 	a.Timeout += responseSlack
 	resp, err := sendToController(ctx, a, address, req)
 	if err != nil {

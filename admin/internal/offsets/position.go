@@ -1,6 +1,8 @@
 package offsets
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -8,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/unixtime"
 )
 
 // Position is a position in a partition: absolute, relative to either end, or by timestamp.
@@ -62,16 +66,19 @@ var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05.999", "2006-01
 // ParseTimestamp converts a date, a time, a number or a negative duration from now to Unix milliseconds.
 func ParseTimestamp(text string, now time.Time) (int64, error) {
 	if rest, ok := strings.CutPrefix(text, "-"); ok {
-		if d, err := parseDuration(rest); err == nil {
+		if d, err := parseDuration(rest); err == nil && d >= 0 {
 			return max(now.Add(-d).UnixMilli(), 0), nil // ListOffsets gives negative timestamps special meanings.
 		}
 	}
 	if ms, err := strconv.ParseUint(text, 10, 63); err == nil {
-		return int64(ms), nil
+		if day, err := time.Parse("20060102", text); err == nil && day.Year()/100 == 20 {
+			return 0, fmt.Errorf("%w %s: a number is in Unix milliseconds: write a date as %s", unixtime.ErrInvalid, text, day.Format(time.DateOnly))
+		}
+		return int64(ms), unixtime.CheckMillis(int64(ms))
 	}
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, text); err == nil {
-			return t.UnixMilli(), nil
+			return max(t.UnixMilli(), 0), nil
 		}
 	}
 	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z, -1h or -7d", text)
@@ -121,6 +128,12 @@ func ParseSpan(text string, now time.Time) (Span, error) {
 		if errA == nil && errB == nil {
 			return Span{a, &b}, nil
 		}
+		if invalid := cmp.Or(errA, errB); errors.Is(invalid, unixtime.ErrInvalid) {
+			err = invalid
+		}
+	}
+	if errors.Is(err, unixtime.ErrInvalid) {
+		return Span{}, err
 	}
 	return Span{}, fmt.Errorf("%w, or a range A:B", err)
 }
@@ -132,14 +145,14 @@ func BeforeEnd(n int64) Position { return Position{from: fromEnd, n: n} }
 func AtOffset(offset int64) Position { return Position{fromZero, offset} }
 
 // AtTime returns the position of the first record at or after t.
-func AtTime(t time.Time) Position { return Position{fromTime, t.UnixMilli()} }
+func AtTime(t time.Time) Position { return Position{fromTime, max(t.UnixMilli(), 0)} }
 
 // offset returns the position's offset, clamped to a partition's start and end offsets. timed is the result of ListAt if the position is a timestamp.
 func (at Position) offset(start, end, timed int64) int64 {
 	offset := at.n
 	switch at.from {
 	case fromStart:
-		offset = start + at.n
+		offset = start + min(at.n, end-start)
 	case fromEnd:
 		offset = end - at.n
 	case fromTime:

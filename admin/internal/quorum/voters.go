@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -302,7 +303,7 @@ func requestVoter(ctx context.Context, a conn.Access, node string, plan *VoterCh
 		return errcode.Code(resp.ErrorCode), resp.ErrorMessage, nil
 	}
 	req := kmsg.NewPtrAddRaftVoterRequest()
-	req.ClusterID, req.TimeoutMillis = plan.cluster(), int32(timeout.Milliseconds())
+	req.ClusterID, req.TimeoutMillis = plan.cluster(), int32(min(timeout.Milliseconds(), math.MaxInt32))
 	req.VoterID, req.VoterDirectoryID = int32(plan.NodeID), plan.DirectoryID
 	for _, e := range plan.Endpoints {
 		l := kmsg.NewAddRaftVoterRequestListener()

@@ -22,7 +22,7 @@ func CheckWrite(ctx context.Context, c *conn.Cluster, p *Produce, next func() (*
 	}
 	known := map[string]bool{}
 	for {
-		r, err := next()
+		r, err := nextEncodable(next)
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"kvorum/admin/schemas/internal/jsonvalue"
+	"kvorum/internal/unixtime"
 )
 
 const (
@@ -204,6 +205,11 @@ func (e *encoder) number(s *Schema, v any) error {
 	switch v := v.(type) {
 	case json.Number:
 		if n, ok := jsonvalue.Int(v, bits); ok {
+			if strings.Contains(s.logical, "timestamp-") && !e.inDefault {
+				if err := unixtime.CheckUnit(n, units[s.logical].unit); err != nil {
+					return jsonvalue.Errorf("%v", err)
+				}
+			}
 			e.long(n)
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -69,12 +70,15 @@ func Named(noun string, names []string) string {
 	return output.Count(len(names), noun) + " (" + strings.Join(names, ", ") + ")"
 }
 
+// maxAnswerBytes ends an answer that has no newline.
+const maxAnswerBytes = 4096
+
 // Confirm prompts the user and returns an error unless the answer is yes. Without a terminal, it reads the answer from standard input.
 func Confirm(cmd *cobra.Command, question string) error {
 	output.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answered := make(chan string, 1)
 	go func() { // keeps blocking on input if the command is interrupted
-		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+		line, _ := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), maxAnswerBytes)).ReadString('\n')
 		answered <- line
 	}()
 	select {

@@ -99,14 +99,14 @@ func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 	case given("to-datetime"):
 		position = "@" + strings.TrimPrefix(f.datetime, "@") // The other commands require the prefix.
 		if at, ok := ParseDatetime(f.datetime); ok {
-			position = "@" + output.Decimal(max(at.UnixMilli(), 0))
+			position = "@" + at.Format(time.RFC3339Nano)
 		}
 	case given("by-duration"):
 		at, ok := TimeBefore(time.Now(), f.duration)
 		if !ok {
 			return admin.SeekTo{}, exit.UsageError(fmt.Sprintf("invalid --by-duration %q: use PnDTnHnMnS, such as PT1H30M", f.duration))
 		}
-		position = "@" + output.Decimal(at.UnixMilli())
+		position = "@" + at.UTC().Format(time.RFC3339Nano)
 	default:
 		return admin.SeekTo{}, exit.UsageError("specify the new offsets, for example with --to-earliest")
 	}

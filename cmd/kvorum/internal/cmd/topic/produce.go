@@ -1,11 +1,14 @@
 package topic
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,6 +31,8 @@ type produceFlags struct {
 	tombstone bool
 	dryRun    bool
 	schemas   produceSchemas
+	// joined is the number of the first record whose key spans lines, or 0. The goroutine that reads the input sets it.
+	joined atomic.Int64
 }
 
 func produceCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -98,6 +103,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if err != nil {
 		return err
 	}
+	defer f.warnOfJoinedLines(cmd)
 	if f.dryRun {
 		return f.printDryRun(ctx, cmd, c, next, format)
 	}
@@ -125,17 +131,21 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 	if err != nil {
 		return nil, err
 	}
-	in, err := newRecordInput(from, f.format)
+	in, err := newRecordInput(from, f.format, inputLimit(f.produce.MaxBytes))
 	if err != nil {
 		return nil, exit.UsageError("--format: " + err.Error())
 	}
 	if f.produce.Topic == "" && !strings.Contains(f.format, "%t") {
 		return nil, exit.UsageError("specify a topic, or read it from the input with %t in --format")
 	}
+	keyInLine := keyedLine.MatchString(f.format)
 	return func() (*kgo.Record, error) {
 		r, err := in.next()
 		if err != nil {
 			return nil, err
+		}
+		if keyInLine && bytes.ContainsRune(r.Key, '\n') {
+			f.joined.CompareAndSwap(0, int64(in.count))
 		}
 		if f.key != "" && len(r.Key) == 0 {
 			r.Key = []byte(f.key)
@@ -151,6 +161,16 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		r.Headers = append(r.Headers, headers...)
 		return r, nil
 	}, nil
+}
+
+// keyedLine matches the formats that read a plain key and a value from one line.
+var keyedLine = regexp.MustCompile(`^%k[^{%]+%v[^%]*\\n$`)
+
+// warnOfJoinedLines reports a line without a separator, which becomes part of the next key. It is not an error, because a key may contain a newline.
+func (f *produceFlags) warnOfJoinedLines(cmd *cobra.Command) {
+	if n := f.joined.Load(); n > 0 {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: the key of record %d contains a newline: check the input for a blank line or a missing separator\n", n)
+	}
 }
 
 func recordHeaders(items []string) ([]kgo.RecordHeader, error) {

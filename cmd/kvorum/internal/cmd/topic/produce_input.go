@@ -11,7 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/textfile"
+	"kvorum/internal/unixtime"
 )
 
 var (
@@ -21,8 +23,12 @@ var (
 	endsWithJSON   = regexp.MustCompile(`^%.*\{json\}$`)
 )
 
+// noTimestamp is what `kvorum topic consume` prints for a record without a timestamp.
+const noTimestamp = -1
+
 // recordInput reads the records of `kvorum topic produce`.
 type recordInput struct {
+	source  recordLimiter
 	records *kgo.RecordReader
 	// buffer is shared with records, because bufio.NewReader does not wrap a bufio.Reader again.
 	buffer *bufio.Reader
@@ -30,10 +36,15 @@ type recordInput struct {
 	counter *lineCounter
 	// between lists the characters to skip before a record. A JSON value ends at its last token, so the newline after it belongs to no record.
 	between string
+	// timed is set if the format has a timestamp. count is the number of the current record.
+	timed bool
+	count int
 }
 
-func newRecordInput(from io.Reader, format string) (in *recordInput, err error) {
-	in = new(recordInput)
+func newRecordInput(from io.Reader, format string, limit int64) (in *recordInput, err error) {
+	in = &recordInput{timed: strings.Contains(strings.ReplaceAll(format, "%%", ""), "%d")}
+	in.source = recordLimiter{from: from, limit: limit}
+	from = &in.source
 	isText := !sized.MatchString(format)
 	if isText && (strings.HasSuffix(format, `\n`) || strings.HasSuffix(format, "\n") || endsWithJSON.MatchString(format)) {
 		from = textfile.Lines(from)
@@ -54,6 +65,7 @@ func newRecordInput(from io.Reader, format string) (in *recordInput, err error) 
 
 // next returns the next record, or io.EOF at the end of the input.
 func (in *recordInput) next() (*kgo.Record, error) {
+	in.source.read = 0
 	for in.between != "" {
 		ahead, err := in.buffer.Peek(1)
 		if err != nil {
@@ -65,6 +77,15 @@ func (in *recordInput) next() (*kgo.Record, error) {
 		_, _ = in.buffer.Discard(1) // Discarding a buffered byte cannot fail.
 	}
 	r, err := in.records.ReadRecord()
+	if in.count++; in.timed && err == nil && r.Timestamp.UnixMilli() != noTimestamp {
+		if err := unixtime.CheckMillis(r.Timestamp.UnixMilli()); err != nil {
+			return nil, fmt.Errorf("record %d: %w", in.count, err)
+		}
+	} else if in.timed && err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("record %d does not match --format, in which %%d is an integer of Unix milliseconds: %w", in.count, err)
+	} else if errors.Is(err, io.ErrUnexpectedEOF) && in.counter == nil {
+		err = fmt.Errorf("record %d does not match --format: check for a blank line or a missing separator: %w", in.count, err)
+	}
 	if err != nil && !errors.Is(err, io.EOF) && in.counter != nil {
 		unread, _ := in.buffer.Peek(in.buffer.Buffered())
 		return nil, fmt.Errorf("line %d: %w", 1+in.counter.newlines-bytes.Count(unread, []byte("\n")), err)
@@ -78,4 +99,22 @@ type lineCounter struct{ newlines int }
 func (c *lineCounter) Write(p []byte) (int, error) {
 	c.newlines += bytes.Count(p, []byte("\n"))
 	return len(p), nil
+}
+
+// inputLimit returns the limit on the input for one record. Hexadecimal and JSON input is larger than the record that it encodes.
+func inputLimit(maxRecordBytes int64) int64 { return 32<<20 + 8*maxRecordBytes }
+
+// recordLimiter fails if one record takes more than limit bytes of input, because the record reader buffers until it finds a delimiter.
+type recordLimiter struct {
+	from        io.Reader
+	read, limit int64
+}
+
+func (l *recordLimiter) Read(p []byte) (int, error) {
+	if l.read > l.limit {
+		return 0, fmt.Errorf("no record ends within %s of input: check --format, or raise --max-message-bytes", output.Bytes(l.limit))
+	}
+	n, err := l.from.Read(p)
+	l.read += int64(n)
+	return n, err
 }

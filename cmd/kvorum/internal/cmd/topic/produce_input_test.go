@@ -17,7 +17,7 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 		{`%v{json}`, "{}\n{", `={} line 3: unexpected end of JSON input`},
 		{`%v\n`, " a\n\n", `= a = EOF`},
 	} {
-		in, err := newRecordInput(strings.NewReader(c.input), c.format)
+		in, err := newRecordInput(strings.NewReader(c.input), c.format, inputLimit(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,5 +29,17 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 		if got += err.Error(); got != c.want {
 			t.Errorf("%s of %q: got %q, want %q", c.format, c.input, got, c.want)
 		}
+	}
+}
+
+func TestInputIsLimitedForEachRecord(t *testing.T) {
+	const records = 10_000
+	in, err := newRecordInput(strings.NewReader(strings.Repeat("short\n", records)+strings.Repeat("x", 1<<20)), `%v\n`, 16<<10)
+	read := -1
+	for ; err == nil; read++ {
+		_, err = in.next()
+	}
+	if read != records || !strings.Contains(err.Error(), "no record ends within") {
+		t.Errorf("got %v after %d records", err, read)
 	}
 }

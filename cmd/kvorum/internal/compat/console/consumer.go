@@ -146,7 +146,7 @@ func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func
 func (t *consumerTool) poll(ctx context.Context, consumer *kgo.Client, last time.Time) (fetches kgo.Fetches, over bool) {
 	if t.timeoutMs >= 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, last.Add(time.Duration(t.timeoutMs)*time.Millisecond))
+		ctx, cancel = context.WithDeadline(ctx, last.Add(java.Millis(t.timeoutMs)))
 		defer cancel()
 	}
 	n := 500 // the Java consumer's default max.poll.records

@@ -70,7 +70,7 @@ func (t *producerTool) run(ctx context.Context, cmd *cobra.Command) error {
 
 // write produces one record per input line and waits for the acknowledgments.
 func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *kgo.Client, reader *lineReader) error {
-	in := lines(textfile.Lines(cmd.InOrStdin()))
+	in := lines(textfile.Lines(cmd.InOrStdin()), max(maxLineBytes, int(producer.OptValue(kgo.BrokerMaxWriteBytes).(int32))))
 	prompt := output.IsTerminal(cmd.InOrStdin()) && output.IsTerminal(t.Out)
 	for {
 		if prompt {
@@ -96,6 +96,9 @@ func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *
 					r.Topic, sizeOf(r.Key), sizeOf(r.Value), err)
 			}
 		})
+	}
+	if errors.Is(in.Err(), bufio.ErrTooLong) {
+		return errors.Join(errors.New("a line of the input exceeds max.request.size: check that the input is text"), producer.Flush(ctx))
 	}
 	return errors.Join(in.Err(), producer.Flush(ctx))
 }
@@ -142,15 +145,21 @@ func (t *producerTool) options(cmd *cobra.Command, client map[string]string) ([]
 	return options, nil
 }
 
-// maxLineBytes limits the length of an input line. No broker accepts a record this large.
-const maxLineBytes = 1 << 30
+// maxLineBytes limits the length of an input line, unless max.request.size is higher. It exceeds the default of socket.request.max.bytes.
+const maxLineBytes = 128 << 20
 
 // lines returns a scanner for lines that end with \n, \r\n or \r, as in Java.
-func lines(from io.Reader) *bufio.Scanner {
+func lines(from io.Reader, limit int) *bufio.Scanner {
 	s := bufio.NewScanner(from)
-	s.Buffer(make([]byte, 64<<10), maxLineBytes)
+	s.Buffer(make([]byte, 64<<10), limit)
+	searched := 0 // The scanner passes a long line again after each read.
 	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		i := bytes.IndexAny(data, "\r\n")
+		i := bytes.IndexAny(data[min(searched, len(data)):], "\r\n")
+		if i >= 0 {
+			i, searched = i+searched, 0
+		} else {
+			searched = len(data)
+		}
 		switch {
 		case i >= 0 && data[i] == '\n':
 			return i + 1, data[:i], nil

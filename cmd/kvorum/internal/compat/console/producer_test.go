@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/iotest"
 )
 
 // TestLineReader checks that lines are parsed into records as in Apache Kafka's LineMessageReader.
@@ -48,7 +49,7 @@ func TestLineReader(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
-	in := lines(strings.NewReader("a\r\nb\rc\n\nd"))
+	in := lines(iotest.OneByteReader(strings.NewReader("a\r\nb\rc\n\nd")), maxLineBytes)
 	var found []string
 	for in.Scan() {
 		found = append(found, in.Text())

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -94,7 +93,7 @@ func validateExpression(cmd *cobra.Command, e string) error {
 }
 
 func (t *groupsTool) run(ctx context.Context, cmd *cobra.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.timeout)*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, java.Millis(t.timeout))
 	defer cancel()
 	if t.list {
 		return t.runList(ctx)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -71,7 +70,7 @@ func ShareCommand() *cobra.Command {
 var shareScenarios = []string{"to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "from-file"}
 
 func (t *shareGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.timeout)*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, java.Millis(t.timeout))
 	defer cancel()
 	if t.list {
 		return t.listOneType(ctx, []string{"Stable", "Dead", "Empty"}, t.listed)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -65,7 +64,7 @@ func StreamsCommand() *cobra.Command {
 }
 
 func (t *streamsGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.timeout)*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, java.Millis(t.timeout))
 	defer cancel()
 	if t.list {
 		return t.listOneType(ctx, []string{"NotReady", "Reconciling", "Empty", "Assigning", "Stable", "Dead"}, t.listed)

@@ -175,7 +175,7 @@ func (t *reassignTool) dirsToCancel(ctx context.Context, wanted map[replicaOn]st
 // retries until --timeout.
 func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string) error {
 	left := maps.Clone(wanted)
-	for deadline := time.Now().Add(time.Duration(t.timeout) * time.Millisecond); len(left) > 0; {
+	for deadline := time.Now().Add(java.Millis(t.timeout)); len(left) > 0; {
 		for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
 			err := t.moveDir(ctx, r, left[r])
 			if errors.Is(err, kerr.ReplicaNotAvailable) {

@@ -113,7 +113,7 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 		return err
 	}
 	output.Fprintf(t.Out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", principalList(renewers), t.life)
-	req := admin.NewToken{Renewers: renewers, Life: time.Duration(t.life) * time.Millisecond}
+	req := admin.NewToken{Renewers: renewers, Life: java.Millis(t.life)}
 	if len(owners) > 0 {
 		req.Owner = owners[0]
 	}
@@ -142,7 +142,7 @@ func (t *tokensTool) runChange(ctx context.Context, cmd *cobra.Command) error {
 	}
 	period := map[string]string{"renew": "renew-time-period", "expire": "expiry-time-period"}[verb]
 	output.Fprintf(t.Out, "Calling %s token operation with hmac :%s , %s :%d\n", verb, hmac, period, by)
-	until, err := change(ctx, raw, time.Duration(by)*time.Millisecond)
+	until, err := change(ctx, raw, java.Millis(by))
 	if err == nil {
 		output.Fprintf(t.Out, "Completed %s operation. New expiry date : %s", verb, javaMinute(until))
 	}
