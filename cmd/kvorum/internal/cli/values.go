@@ -41,3 +41,13 @@ func CutLast(s, sep string) (before, after string, ok bool) {
 	}
 	return s[:i], s[i+len(sep):], true
 }
+
+// SelectNamed returns the items with the given names, or all items if there are no names. It fails if no item has one of the names.
+func SelectNamed[T any](noun string, items []T, names []string, nameOf func(T) string) ([]T, error) {
+	for _, name := range names {
+		if !slices.ContainsFunc(items, func(item T) bool { return nameOf(item) == name }) {
+			return nil, fmt.Errorf("%s %s not found: omit the argument to list all %[1]ss", noun, name)
+		}
+	}
+	return slices.DeleteFunc(items, func(item T) bool { return len(names) > 0 && !slices.Contains(names, nameOf(item)) }), nil
+}

@@ -33,18 +33,22 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var all bool
 	var out output.Printer
 	cmd := &cobra.Command{
-		Use: "describe", Short: "Show broker configs with their source and default value", Args: cobra.NoArgs,
-		Example: "  kvorum cluster config describe\n  kvorum cluster config describe --broker 1\n  kvorum cluster config describe --broker 1 --all -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use: "describe [KEY]...", Short: "Show broker configs with their source and default value",
+		Long: "Show the dynamic configs that are set for all brokers or, with --broker, the configs of one broker.\n\n" +
+			"A KEY is shown even if it has its default value. If it is not set for all brokers, the command shows\n" +
+			"the value of the first broker. It warns if a broker has another value than the one shown.",
+		Example: "  kvorum cluster config describe\n  kvorum cluster config describe num.partitions\n" +
+			"  kvorum cluster config describe --broker 1\n  kvorum cluster config describe --broker 1 --all -o json",
+		RunE: func(cmd *cobra.Command, keys []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				described, err := c.BrokerConfigs(ctx, broker)
+				described, err := describeConfigs(ctx, cmd, c, broker, keys)
 				if err != nil {
 					return err
 				}
 				shown := []admin.BrokerConfig{}
 				rows := [][]string{{"KEY", "VALUE", "SOURCE", "DEFAULT"}}
 				for _, f := range described {
-					if !all && f.Source == "DEFAULT_CONFIG" {
+					if !all && len(keys) == 0 && f.Source == "DEFAULT_CONFIG" {
 						continue
 					}
 					shown = append(shown, f)

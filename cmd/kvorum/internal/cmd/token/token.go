@@ -116,11 +116,14 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var owners []string
 	var out output.Printer
 	cmd := &cobra.Command{
-		Use: "list", Short: "List delegation tokens, without their passwords", Args: cobra.NoArgs,
+		Use: "list [TOKEN]...", Short: "List delegation tokens, without their passwords",
 		Example: "  kvorum token list\n  kvorum token list --owner User:orders -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				tokens, err := c.Tokens(ctx, owners...)
+				if err == nil {
+					tokens, err = cli.SelectNamed("token", tokens, ids, func(t admin.Token) string { return t.ID })
+				}
 				if err != nil {
 					return err
 				}
