@@ -69,6 +69,8 @@ type Preflight struct {
 	// BytesPerSecond is the rate of a short test fetch, or 0 if there was too little data to measure.
 	BytesPerSecond int64     `json:"bytes_per_second,omitempty"`
 	Findings       []Finding `json:"findings,omitempty"`
+	// Matched describes what each pattern selects, except for the topics that Topics lists.
+	Matched []string `json:"matched,omitempty"`
 	// Unmatched describes the patterns, and the names in them, that select nothing.
 	Unmatched []string `json:"unmatched,omitempty"`
 	// NotCopied describes what the destination will lack even if the mirror has no finding.

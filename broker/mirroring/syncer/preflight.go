@@ -50,7 +50,7 @@ func (s *Syncer) preflight(ctx context.Context, v view, name string, req mirror.
 	if c.scope.LocalGroups, err = s.localNamesakes(ctx, v, name, c.copied); err != nil {
 		return nil, errcode.New(errcode.InvalidRequest, "Broker %d cannot complete the preflight: %v", s.cfg.Self, err)
 	}
-	result.Unmatched, result.NotCopied = c.scope.Unmatched(), c.scope.NotCopied()
+	result.Matched, result.Unmatched, result.NotCopied = c.scope.Matched(), c.scope.Unmatched(), c.scope.NotCopied()
 	return result, nil
 }
 

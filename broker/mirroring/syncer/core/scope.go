@@ -38,6 +38,20 @@ func matching(names []string, selects func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !selects(name) })
 }
 
+// Matched describes what each pattern other than Topics selects, if it selects anything.
+func (s *Scope) Matched() (all []string) {
+	add := func(flag, pattern, excluded string, names []string) {
+		if found := matching(names, mirrorstate.Selector(pattern, excluded)); pattern != "" && len(found) > 0 {
+			all = append(all, fmt.Sprintf("--%s %s selects %s", flag, quote(pattern), QuoteAll(found)))
+		}
+	}
+	add("exclude-topics", s.ExcludeTopics, "", s.SourceTopics)
+	add("follow-log-start", s.FollowLogStart, "", matching(s.SourceTopics, mirrorstate.Selector(s.Topics, s.ExcludeTopics)))
+	add("groups", s.Groups, s.ExcludeGroups, s.SourceGroups)
+	add("exclude-groups", s.ExcludeGroups, "", s.SourceGroups)
+	return all
+}
+
 // Unmatched describes each pattern that selects nothing, and each name in a pattern that the source does not have. The client reports a mirror without
 // any topic itself.
 func (s *Scope) Unmatched() (all []string) {

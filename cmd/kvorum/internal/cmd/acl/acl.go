@@ -12,6 +12,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // Command returns the `kvorum acl` command.
@@ -64,6 +65,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 	if err != nil {
 		return err
 	}
+	ReportPatterns(ctx, cmd, c, entries, patterns.Topics(ctx, c, true))
 	var names []string
 	toCreate := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return slices.Contains(before, a) })
 	for _, a := range entries {
@@ -139,6 +141,9 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 					}
 					found = append(found, slices.DeleteFunc(entries, func(a admin.ACL) bool { return slices.Contains(found, a) })...)
 				}
+				if len(found) == 0 {
+					reportPatterns(cmd, like, nil)
+				}
 				return out.PrintOr(cmd, "no matching ACLs found", found, aclRows(found))
 			})
 		},
@@ -198,6 +203,7 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 		toDelete = append(toDelete, found...)
 	}
 	if len(toDelete) == 0 {
+		reportPatterns(cmd, like, nil)
 		return errors.New("no matching ACLs found: list the ACLs with `kvorum acl list`")
 	}
 	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(toDelete, a) })

@@ -146,6 +146,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if err != nil {
 		return nil, err
 	}
+	reportPatterns(ctx, cmd, c, want, plan)
 	d.executor = admin.Declaring{Cluster: c, Plan: plan}
 	if passwords {
 		d.executor.Password = func(u declared.UserChange) (string, error) { return declaredPassword(env.Of(cmd), u) }

@@ -14,6 +14,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // exportParts lists the valid values of --only.
@@ -44,6 +45,7 @@ func ExportCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				patterns.Input{Name: "pattern", Syntax: patterns.Prefix, Among: patterns.Topics(ctx, c, false), Detail: patterns.Warnings}.Report(cmd, topics...)
 				if len(topics) > 0 && len(state.Topics) == 0 {
 					return fmt.Errorf("topic %s not found: list the topics with `kvorum topic list`", strings.Join(topics, " or "))
 				}

@@ -29,6 +29,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum client describe orders-producer\n  kvorum client describe rdkafka --host 10.0.0.7\n" +
 			"  kvorum client describe xVhSAnuJTFmOaWmhcTWeDw -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			checkFilterSyntax(cmd, selection.Filter)
 			if err := checkSelection(&selection); err != nil {
 				return err
 			}

@@ -40,6 +40,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if !slices.Contains(orders, order) {
 				return exit.UsageError(fmt.Sprintf("invalid --sort %q: must be one of %s", order, strings.Join(orders, ", ")))
 			}
+			checkFilterSyntax(cmd, selection.Filter)
 			if err := checkSelection(&selection); err != nil {
 				return err
 			}

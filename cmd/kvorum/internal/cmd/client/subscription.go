@@ -41,11 +41,14 @@ func subscriptionCommand(flags *connect.BrokerFlags) *cobra.Command {
 func listSubscriptionsCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
-		Use: "list", Short: "List client metrics subscriptions", Args: cobra.NoArgs,
+		Use: "list [SUBSCRIPTION]...", Short: "List client metrics subscriptions",
 		Example: "  kvorum client subscription list\n  kvorum client subscription list -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				all, err := clients.Subscriptions(ctx, c)
+				if err == nil {
+					all, err = cli.SelectNamed("subscription", all, names, func(s clients.Subscription) string { return s.Name })
+				}
 				if err != nil {
 					return err
 				}
@@ -151,6 +154,7 @@ func setSubscriptionCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				s := f.apply(args[0], existing, cmd.Flags().Changed)
+				reportPatterns(ctx, cmd, c, s)
 				if err := clients.SetSubscription(ctx, c, s, dryRun); err != nil {
 					return err
 				}

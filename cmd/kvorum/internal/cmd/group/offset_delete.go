@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // offsetDeleteCommand creates `kvorum group offset-delete`, which has the same name and flags as in rpk.
@@ -37,6 +39,10 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				plan, missing := c.PlanForget(ctx, args[0], wanted)
+				if missing != nil {
+					in := patterns.Input{Name: "--topic", Syntax: patterns.Glob, Among: patterns.Topics(ctx, c, false), Detail: patterns.SyntaxOnly}
+					in.Report(cmd, slices.Sorted(maps.Keys(wanted))...)
+				}
 				if len(plan) == 0 {
 					return missing
 				}

@@ -12,6 +12,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 	"kvorum/metadatalog/guardrail"
 )
 
@@ -38,6 +39,10 @@ func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				warnOfInvalid(cmd, d.Invalid)
+				topics := patterns.Topics(ctx, c, true)
+				for _, rule := range d.Rules {
+					ReportPatterns(cmd, rule, topics, patterns.Candidates{}, patterns.Warnings)
+				}
 				if len(d.Rules) == 0 {
 					err = out.PrintOr(cmd, "no guardrails found", checked{d.Report, d.Invalid}, summaryRows(d.Report))
 				} else {

@@ -17,6 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 	"kvorum/metadatalog/guardrail"
 )
 
@@ -27,12 +28,12 @@ func setCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "set GUARDRAIL", Short: "Create a guardrail, or change some of its fields", Args: cobra.ExactArgs(1),
 		Long: "Create a guardrail, or change the fields that the flags specify. Its other fields are unchanged. To\n" +
 			"clear a field, set it to 0, false or ''. A guardrail applies to all topics and principals unless\n" +
-			"it selects some. In a pattern, * matches any characters.\n\n" +
+			"it selects some. A pattern is a glob: * matches any characters, and a dot is literal.\n\n" +
 			"--allow-name also accepts {user} for the name of the principal, or a /regular expression/.\n\n" +
 			"--allow-config takes KEY=MIN..MAX, where either bound may be omitted, or KEY=VALUE|VALUE. KEY= removes\n" +
 			"the constraint. For retention, -1 means unlimited, which exceeds every other value.\n\n" +
 			"Existing topics are never changed. --dry-run lists the topics that would violate the guardrail.",
-		Example: "  kvorum guardrail set production --topics 'prod.*' --min-replication-factor 3 --dry-run\n" +
+		Example: "  kvorum guardrail set production --topics 'prod-*' --min-replication-factor 3 --dry-run\n" +
 			"  kvorum guardrail set retention --mode warn --allow-config retention.ms=3600000..2592000000\n" +
 			"  kvorum guardrail set retention --mode enforce\n" +
 			"  kvorum guardrail set teams --except-principal User:ops --allow-name '{user}.*'",
@@ -77,6 +78,7 @@ func set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, name string,
 	if err != nil {
 		return err
 	}
+	ReportPatterns(cmd, rule, patterns.Topics(ctx, c, true), patterns.Principals(ctx, c), patterns.Selection)
 	if err := guardrails.Set(ctx, c, rule, dryRun); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 	"kvorum/config/external"
 	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
@@ -101,6 +102,8 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output.Printer, name st
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	keys := patterns.Of("config", result.Notes, func(n brokerconfig.Note) string { return n.Key })
+	patterns.Input{Name: "--allow", Syntax: patterns.Prefix, Among: keys, PlainNames: true}.Report(cmd, f.Allow...)
 	stdout := cmd.OutOrStdout()
 	if f.out == "-" { // keep the notes out of the converted file
 		cmd.SetOut(cmd.ErrOrStderr())

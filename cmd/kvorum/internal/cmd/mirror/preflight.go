@@ -42,6 +42,9 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 		warnf(cmd, "no topic matches %q: the pattern must match the whole name, and the source lists only the topics that the principal may describe",
 			change.Settings.Topics)
 	}
+	for _, text := range p.Matched {
+		output.Fprintln(cmd.ErrOrStderr(), "note:", text)
+	}
 	for _, text := range p.Unmatched {
 		warnf(cmd, "%s", text)
 	}

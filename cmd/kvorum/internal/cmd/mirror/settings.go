@@ -8,6 +8,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/patterns"
 	"kvorum/internal/bounded/regex"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
@@ -64,6 +65,10 @@ func (f *settingsFlags) apply(cmd *cobra.Command, s mirror.Settings) (mirror.Set
 		if cmd.Flags().Changed(name) {
 			set()
 		}
+	}
+	// The preflight shows what the patterns select, because only the brokers connect to the source.
+	for _, name := range []string{"topics", "exclude-topics", "groups", "exclude-groups", "follow-log-start"} {
+		patterns.Check(cmd, "--"+name, patterns.Regex, cmd.Flag(name).Value.String())
 	}
 	if err := mirrorstate.CheckSettings(s); err != nil {
 		return s, exit.UsageError(err.Message)

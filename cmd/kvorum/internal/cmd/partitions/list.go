@@ -14,6 +14,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // listFlags holds the flags of `kvorum partitions list`.
@@ -50,7 +51,8 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"describe are omitted.",
 		Example: "  kvorum partitions list orders\n  kvorum partitions list --under-replicated\n  kvorum partitions list --broker 3 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			names, err := admin.ParseTopicNames(slices.Concat(args, f.topics), false)
+			f.topics = slices.Concat(args, f.topics)
+			names, err := admin.ParseTopicNames(f.topics, false)
 			if err != nil {
 				return exit.UsageError(err.Error())
 			}
@@ -76,6 +78,7 @@ func (f *listFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	}
 	var missing error
 	if len(names) > 0 {
+		patterns.Input{Name: "pattern", Syntax: patterns.Glob, Among: patterns.OfTopics(topics, internal), Detail: patterns.SyntaxOnly}.Report(cmd, f.topics...)
 		if topics, missing = names.Select(topics, internal); len(topics) == 0 {
 			return missing
 		}

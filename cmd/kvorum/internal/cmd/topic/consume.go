@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // consumeFlags holds the flags of `kvorum topic consume`, which have the same names as in rpk.
@@ -117,6 +119,7 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if err != nil {
 		return err
 	}
+	reportPatterns(cmd, f.consume.Topics, f.consume.Regex, patterns.Topics(ctx, c, false), patterns.Selection)
 	p := output.NewProgress(cmd)
 	defer p.End()
 	if f.showsProgress(cmd, p) {
@@ -126,7 +129,9 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	f.consume.Decode, f.warned = true, map[string]bool{}
 	out := bufio.NewWriterSize(p.Clearing(cmd.OutOrStdout()), 64<<10)
 	var line []byte
+	matched := false
 	err = c.Consume(ctx, &f.consume, func(p *kgo.FetchPartition, r *kgo.Record) error {
+		matched = true
 		f.warn(cmd, r)
 		if line, err = format(line[:0], p, r); err != nil {
 			return err
@@ -134,6 +139,9 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		_, err := out.Write(line)
 		return err
 	}, out.Flush)
+	if err == nil && !matched && len(f.filter) > 0 {
+		output.Fprintln(p.Clearing(cmd.ErrOrStderr()), "warning: --filter selected no record")
+	}
 	return errors.Join(err, out.Flush())
 }
 
@@ -170,6 +178,11 @@ func (f *consumeFlags) parse(cmd *cobra.Command) (err error) {
 	}
 	if f.consume.Span.To != nil && f.consume.Group != "" && !f.consume.DryRun {
 		return exit.UsageError("--offset: a range cannot be used with --group, because the group's committed offsets determine its position")
+	}
+	for _, condition := range f.filter {
+		if at := strings.IndexAny(condition, "=~"); at >= 0 && condition[at] == '~' {
+			patterns.Check(cmd, "--filter", patterns.Regex, condition[at+1:])
+		}
 	}
 	if f.consume.Filter, err = admin.ParseRecordFilter(f.filter); err != nil {
 		return exit.UsageError("--filter " + err.Error())

@@ -14,6 +14,7 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 )
 
 // patternHelp describes topic name patterns. The flag name is the same as in rpk.
@@ -25,17 +26,43 @@ func addRegex(cmd *cobra.Command, regex *bool) {
 	cmd.Flags().BoolVarP(regex, "regex", "r", false, "treat topic names as regular expressions that must match the whole name")
 }
 
+// reportPatterns reports the patterns among the TOPIC arguments.
+func reportPatterns(cmd *cobra.Command, args []string, regex bool, among patterns.Candidates, detail patterns.Detail) {
+	in := patterns.Input{Name: "pattern", Syntax: patterns.Glob, Among: among, Detail: detail}
+	if regex {
+		in.Syntax = patterns.Regex
+	}
+	in.Report(cmd, args...)
+}
+
+// parseNames parses the TOPIC arguments. If they are invalid or have no pattern, no topics are listed, so it checks their syntax immediately.
+func parseNames(cmd *cobra.Command, args []string, regex bool) (admin.TopicNames, error) {
+	names, err := admin.ParseTopicNames(args, regex)
+	if !names.Patterns() {
+		reportPatterns(cmd, args, regex, patterns.Candidates{}, patterns.SyntaxOnly)
+	}
+	if err != nil {
+		return nil, exit.UsageError(err.Error())
+	}
+	return names, nil
+}
+
 // expandTopics expands the arguments to topic names, and returns Failures for those that match no topic. If no argument is a pattern, it returns them
 // unchecked, because the request that uses them reports unknown topics. several is true if there was a pattern.
-func expandTopics(ctx context.Context, t *admin.Topics, args []string, regex bool) (names []string, several bool, failed error) {
-	parsed, err := admin.ParseTopicNames(args, regex)
+func expandTopics(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args []string, regex bool) (names []string, several bool, failed error) {
+	parsed, err := parseNames(cmd, args, regex)
 	if err != nil {
-		return nil, false, exit.UsageError(err.Error())
+		return nil, false, err
 	}
 	if !parsed.Patterns() {
 		return args, false, nil
 	}
-	topics, failed := t.Find(ctx, parsed)
+	all, err := t.List(ctx, true)
+	if err != nil {
+		return nil, true, err
+	}
+	reportPatterns(cmd, args, regex, patterns.OfTopics(all, false), patterns.SyntaxOnly)
+	topics, failed := parsed.Select(all, false)
 	for i := range topics {
 		names = append(names, topics[i].Name)
 	}
@@ -44,7 +71,7 @@ func expandTopics(ctx context.Context, t *admin.Topics, args []string, regex boo
 
 // expandExisting is like expandTopics. If ifExists is set, it skips the names and patterns that match no topic.
 func expandExisting(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args []string, regex, ifExists bool) (names []string, several bool, err error) {
-	names, several, err = expandTopics(ctx, t, args, regex)
+	names, several, err = expandTopics(ctx, cmd, t, args, regex)
 	if unmatched, ok := errors.AsType[admin.Failures](err); ok && ifExists {
 		for _, name := range slices.Sorted(maps.Keys(unmatched)) {
 			output.ReportSkipped(cmd, name, "does not exist")

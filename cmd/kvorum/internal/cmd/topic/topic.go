@@ -17,8 +17,8 @@ import (
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
-	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/patterns"
 	"kvorum/config"
 )
 
@@ -81,14 +81,17 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "list [TOPIC]...", Short: "List topics", Long: "List all topics, or the given topics.\n\n" + patternHelp + "\nUse --internal to include them.",
 		Example: "  kvorum topic list\n  kvorum topic list 'orders-*'\n  kvorum topic list --regex 'orders-[0-9]+'\n  kvorum topic list --internal -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			names, err := admin.ParseTopicNames(args, regex)
+			names, err := parseNames(cmd, args, regex)
 			if err != nil {
-				return exit.UsageError(err.Error())
+				return err
 			}
 			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
 				topics, err := t.List(ctx, internal || len(names) > 0)
 				if err != nil {
 					return err
+				}
+				if names.Patterns() {
+					reportPatterns(cmd, args, regex, patterns.OfTopics(topics, internal), patterns.Warnings)
 				}
 				if len(names) > 0 {
 					topics, _ = names.Select(topics, internal) // no match is not an error for a list
