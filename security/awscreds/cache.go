@@ -23,6 +23,7 @@ const (
 
 // Cache shares credentials between requests. Unlike the SDK's cache, it refreshes credentials early and still uses them if that fails.
 type Cache struct {
+	staticLifetime time.Duration
 	// refreshing is held during a refresh. Unlike with a mutex, a caller can stop waiting.
 	refreshing chan struct{}
 	state      atomic.Pointer[cacheState]
@@ -34,9 +35,9 @@ type cacheState struct {
 	refreshAt   time.Time
 }
 
-// NewCache returns an empty cache.
-func NewCache() *Cache {
-	c := &Cache{refreshing: make(chan struct{}, 1)}
+// NewCache returns an empty cache. staticLifetime limits the use of credentials without an expiry time since they were last read. 0 is no limit.
+func NewCache(staticLifetime time.Duration) *Cache {
+	c := &Cache{staticLifetime: staticLifetime, refreshing: make(chan struct{}, 1)}
 	c.state.Store(new(cacheState))
 	return c
 }
@@ -63,7 +64,7 @@ func (c *Cache) Get(ctx context.Context, resolve aws.CredentialsProviderFunc) (a
 	defer func() { <-c.refreshing }()
 	s := c.state.Load()
 	if !time.Now().Before(s.refreshAt) {
-		s = s.refreshed(ctx, resolve)
+		s = s.refreshed(ctx, resolve, c.staticLifetime)
 		c.state.Store(s)
 	}
 	if s.err != nil && !s.valid() {
@@ -82,7 +83,7 @@ func (s *cacheState) valid() bool {
 
 // refreshed returns the state after a refresh. The next refresh is due after half of the lifetime, so a session that expires with its credentials
 // reauthenticates with newer ones.
-func (s *cacheState) refreshed(ctx context.Context, resolve aws.CredentialsProviderFunc) *cacheState {
+func (s *cacheState) refreshed(ctx context.Context, resolve aws.CredentialsProviderFunc, staticLifetime time.Duration) *cacheState {
 	limited := ctx
 	if s.valid() {
 		timeout := refreshTimeout
@@ -98,6 +99,7 @@ func (s *cacheState) refreshed(ctx context.Context, resolve aws.CredentialsProvi
 	case err == nil && next.CanExpire:
 		return &cacheState{next, nil, time.Now().Add(max(time.Until(next.Expires)/2, minRefreshInterval))}
 	case err == nil:
+		next.CanExpire, next.Expires = staticLifetime > 0, time.Now().Add(staticLifetime)
 		return &cacheState{next, nil, time.Now().Add(RereadInterval)}
 	case ctx.Err() != nil && !s.valid(): // A caller that gave up must not fail the next caller.
 		return &cacheState{s.credentials, err, s.refreshAt}

@@ -18,7 +18,7 @@ func issue(id string) aws.Credentials {
 
 func TestCredentialsAreRefreshedEarlyAndBridgeAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, calls := NewCache(), 0
+		c, calls := NewCache(0), 0
 		for i, step := range []struct {
 			minutes int
 			down    bool
@@ -44,7 +44,7 @@ func TestCredentialsAreRefreshedEarlyAndBridgeAnOutage(t *testing.T) {
 
 func TestHungSourceFailsNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, instance := NewCache(), issue("first")
+		c, instance := NewCache(0), issue("first")
 		instance.Source = ec2rolecreds.ProviderName
 		c.state.Store(&cacheState{credentials: instance})
 		get := func(timeout time.Duration) {

@@ -1,83 +1,47 @@
 package mskiam
 
 import (
-	"cmp"
 	"context"
-	"fmt"
+	"sync/atomic"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"kvorum/security/awscreds"
 )
 
-const (
-	// rereadInterval applies to credentials without an expiry time, which another program may rotate in a file.
-	rereadInterval = time.Minute
-	// staticLifetime limits the use of such credentials after their source has failed or has been removed.
-	staticLifetime = 5 * time.Minute
-	// minRefreshInterval keeps reconnecting clients from flooding a credential source that fails.
-	minRefreshInterval = 5 * time.Second
-	// refreshTimeout limits the wait for new credentials while the previous ones are valid.
-	refreshTimeout = 3 * time.Second
-)
+// staticLifetime limits the use of credentials without an expiry time after their source has failed or has been removed.
+const staticLifetime = 5 * time.Minute
 
-// cache shares an identity between connections. Unlike the SDK's cache, it refreshes credentials early and still uses them if that fails.
+// cache shares an identity between connections.
 type cache struct {
-	resolve func(ctx context.Context, brokerRegion string) (identity, error)
-
-	// lock guards the fields below. Unlike with a mutex, a caller can stop waiting.
-	lock      chan struct{}
-	current   identity
-	err       error // the result of the latest refresh
-	refreshAt time.Time
+	options     options
+	credentials *awscreds.Cache
+	// region is nil while it is unknown.
+	region atomic.Pointer[string]
 }
 
-func newCache(resolve func(context.Context, string) (identity, error)) *cache {
-	return &cache{resolve: resolve, lock: make(chan struct{}, 1)}
+func newCache(o options) *cache {
+	return &cache{options: o, credentials: awscreds.NewCache(staticLifetime)}
 }
 
 // get returns the identity for the next authentication.
-func (c *cache) get(ctx context.Context, brokerRegion string) (identity, error) {
-	select {
-	case c.lock <- struct{}{}:
-		defer func() { <-c.lock }()
-	case <-ctx.Done():
-		return identity{}, fmt.Errorf("wait for AWS credentials: %w", context.Cause(ctx))
-	}
-	if !time.Now().Before(c.refreshAt) {
-		c.refresh(ctx, brokerRegion)
-	}
-	if c.err != nil && !c.valid() {
-		return identity{}, c.err
-	}
-	return c.current, nil
-}
-
-func (c *cache) valid() bool {
-	return c.current.credentials.HasKeys() && !c.current.credentials.Expired()
-}
-
-// refresh replaces the identity. The next refresh is due after half of its lifetime, so a session that expires with its credentials reauthenticates with
-// newer ones.
-func (c *cache) refresh(ctx context.Context, brokerRegion string) {
-	limited := ctx
-	if c.valid() {
-		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, refreshTimeout)
-		defer cancel()
-	}
-	var next identity
-	if next, c.err = c.resolve(limited, brokerRegion); c.err != nil {
-		if ctx.Err() == nil || c.valid() { // A caller that gave up must not fail the next caller.
-			c.refreshAt = time.Now().Add(minRefreshInterval)
+func (c *cache) get(ctx context.Context, brokerRegion string) (id identity, err error) {
+	refreshed := false
+	id.credentials, err = c.credentials.Get(ctx, func(ctx context.Context) (found aws.Credentials, err error) {
+		refreshed = true
+		id, err = c.options.resolve(ctx, brokerRegion)
+		return id.credentials, err
+	})
+	if err == nil && !refreshed && brokerRegion == "" && c.region.Load() == nil { // The lookup of the instance's region may have failed only briefly.
+		if cfg, err := awscreds.Load(ctx, "", c.options.loadOptions()...); err == nil {
+			id.region = regionOf(ctx, cfg)
 		}
-		return
 	}
-	interval := rereadInterval
-	if next.credentials.CanExpire {
-		interval = time.Until(next.credentials.Expires) / 2
-	} else {
-		next.credentials.CanExpire, next.credentials.Expires = true, time.Now().Add(staticLifetime)
+	if id.region != "" {
+		c.region.Store(new(id.region))
+	} else if known := c.region.Load(); known != nil {
+		id.region = *known
 	}
-	if next.region = cmp.Or(next.region, c.current.region); next.region == "" {
-		interval = 0 // The lookup of the instance's region may have failed only briefly.
-	}
-	c.current, c.refreshAt = next, time.Now().Add(max(interval, minRefreshInterval))
+	return id, err
 }

@@ -24,6 +24,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/bounded/jsondoc"
+	"kvorum/security/awscreds"
 )
 
 // Name is the name of MSK's own SASL mechanism. MSK also accepts a presigned request as an OAUTHBEARER token.
@@ -34,8 +35,10 @@ const (
 	signingService = "kafka-cluster"
 	// signatureSeconds is the validity of a signature. It matches AWS's libraries.
 	signatureSeconds = "900"
-	// clientName is the user agent, and the default name of a role session.
+	// clientName is the user agent.
 	clientName = "kvorum"
+	// maxResponseBytes limits the response of a broker.
+	maxResponseBytes = 256 << 10
 )
 
 // ErrSigning means that the client could not sign a request, because it has no AWS credentials or no region.
@@ -53,7 +56,7 @@ func New(properties map[string]string) (*Mechanism, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
 	}
-	return &Mechanism{name: properties["sasl.mechanism"], cache: newCache(o.resolve)}, nil
+	return &Mechanism{name: properties["sasl.mechanism"], cache: newCache(o)}, nil
 }
 
 // Name implements sasl.Mechanism.
@@ -82,11 +85,8 @@ func (m *Mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 	return payloadSession{}, message, err
 }
 
-// regionPattern matches the name of an AWS region.
-const regionPattern = `[a-z]{2,4}(?:-[a-z]+){1,2}-\d+`
-
 // brokerName matches the host names of provisioned and serverless clusters, such as b-1.orders.abc123.c2.kafka.eu-west-1.amazonaws.com.
-var brokerName = regexp.MustCompile(`\.kafka[a-z-]*\.(` + regionPattern + `)\.`)
+var brokerName = regexp.MustCompile(`\.kafka[a-z-]*\.(` + awscreds.RegionPattern + `)\.`)
 
 // presign returns the signed URL that authenticates this client to a broker.
 func (m *Mechanism) presign(ctx context.Context, host string) (*url.URL, error) {

@@ -1,7 +1,6 @@
 package mskiam
 
 import (
-	"context"
 	"crypto/sha1"
 	"errors"
 	"fmt"
@@ -11,10 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-
 	"kvorum/config"
 	"kvorum/internal/testaws"
+	"kvorum/security/awscreds"
 )
 
 const (
@@ -158,42 +156,13 @@ func TestRotatedFileIsReadAgain(t *testing.T) {
 			if got := sign(t, m, broker).KeyID; got != keyID {
 				t.Errorf("signed with %s, want %s", got, keyID)
 			}
-			time.Sleep(rereadInterval)
+			time.Sleep(awscreds.RereadInterval)
 		}
 		a.Write("credentials", "")
 		sign(t, m, broker)
 		time.Sleep(staticLifetime)
 		if _, _, err := m.Authenticate(t.Context(), broker); !errors.Is(err, ErrSigning) {
 			t.Errorf("got %v after the profile was removed", err)
-		}
-	})
-}
-
-func TestCredentialsAreRefreshedEarlyAndBridgeAnOutage(t *testing.T) {
-	testaws.Isolate(t)
-	synctest.Test(t, func(t *testing.T) {
-		calls, down := 0, false
-		c := newCache(func(context.Context, string) (identity, error) {
-			if calls++; down {
-				return identity{}, errors.New("outage")
-			}
-			issued := aws.Credentials{AccessKeyID: fmt.Sprint(calls), SecretAccessKey: "s", CanExpire: true, Expires: time.Now().Add(time.Hour)}
-			return identity{issued, testaws.Region}, nil
-		})
-		for i, step := range []struct {
-			minutes int
-			down    bool
-			keyID   string
-			calls   int
-		}{
-			{0, false, "1", 1}, {29, false, "1", 1}, {2, false, "2", 2}, {59, true, "2", 3}, {0, true, "2", 3},
-			{2, true, "", 4}, {0, true, "", 4}, {1, false, "5", 5},
-		} {
-			time.Sleep(time.Duration(step.minutes) * time.Minute)
-			down = step.down
-			if id, err := c.get(t.Context(), ""); id.credentials.AccessKeyID != step.keyID || calls != step.calls || (err != nil) != (step.keyID == "") {
-				t.Errorf("step %d: got key %q and error %v after %d calls, want %+v", i, id.credentials.AccessKeyID, err, calls, step)
-			}
 		}
 	})
 }

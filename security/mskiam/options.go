@@ -10,6 +10,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
+	"kvorum/security/awscreds"
 )
 
 // The callback handlers of AWS's Java library, without their package, which applications often relocate.
@@ -42,7 +43,7 @@ type options struct {
 var ignoredOptions = []string{"awsDebugCreds", "awsMaxRetries", "awsMaxBackOffTimeMs", "awsAddDefaultProviders"}
 
 // validSTSRegion is strict, because the region becomes a part of the host name that receives a signed request.
-var validSTSRegion = regexp.MustCompile(`^(|` + globalRegion + `|` + regionPattern + `)$`)
+var validSTSRegion = regexp.MustCompile(`^(|` + awscreds.GlobalRegion + `|` + awscreds.RegionPattern + `)$`)
 
 // parseOptions parses a JAAS entry, which may be empty. An unknown option is an error, because a misspelled one would select another identity.
 func parseOptions(entry string) (o options, err error) {

@@ -59,7 +59,8 @@ func TestAzureWithAzurite(t *testing.T) {
 			}
 			proxy.ServeHTTP(w, r)
 		})
-		store := newAzure(t, objectstore.Azure{Container: config.Container, Endpoint: endpoint, SASToken: "?" + signed.RawQuery, BlockSize: minBlockSize}, time.Minute)
+		config := objectstore.Azure{Container: config.Container, Endpoint: endpoint, SASToken: "?" + signed.RawQuery, BlockSize: minBlockSize}
+		store := newAzure(t, config, time.Minute)
 		put(t, store, "sas/a", content(minBlockSize+1))
 		put(t, store, "sas/b", content(1))
 		wantContent(t, store, "sas/a", content(minBlockSize+1))

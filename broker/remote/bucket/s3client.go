@@ -88,7 +88,7 @@ func OpenS3(config S3Config) (*S3, error) {
 	} else {
 		transport.onError = s.learnRegion
 	}
-	s.credentials = &s3Credentials{config: config.S3Store, amazon: s.endpoint.amazon, cache: awscreds.NewCache()}
+	s.credentials = &s3Credentials{config: config.S3Store, amazon: s.endpoint.amazon, cache: awscreds.NewCache(0)}
 	// The options do not come from the environment, because a variable such as AWS_ENDPOINT_URL must not move a cluster's objects.
 	s.client = s3.New(s3.Options{
 		Region: defaultRegion, BaseEndpoint: s.endpoint.base, UsePathStyle: config.PathStyle || !s.endpoint.virtualHosts,

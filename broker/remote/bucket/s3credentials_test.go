@@ -90,7 +90,7 @@ func TestCredentialFilesAreReloaded(t *testing.T) {
 		"plugin":                   "rsm.config.storage.aws.access.key.id=ID\naws.secret.access.key=secret\n",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			source := s3Credentials{amazon: true, cache: awscreds.NewCache()}
+			source := s3Credentials{amazon: true, cache: awscreds.NewCache(0)}
 			if name != "credentials" {
 				source.config.CredentialsFile = a.Write(name, "")
 			}
