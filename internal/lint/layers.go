@@ -74,6 +74,9 @@ var unreachable = []struct {
 		[]string{"admin/internal/conn", "admin/storage", "broker/storage", "internal/diskspace"},
 		"github.com/prometheus/client_golang", "return plain statistics, and let package broker or node export them",
 	},
+	// admin does depend on the credential providers of AWS's SDK, because its clients authenticate to Amazon MSK.
+	{[]string{"admin"}, "github.com/aws/aws-sdk-go-v2/service/s3", "import broker/remote/blobstore, and let the caller open the bucket"},
+	{[]string{"admin"}, "github.com/Azure", "import broker/remote/blobstore, and let the caller open the bucket"},
 }
 
 // layerOf returns the entry of layers that contains a package, and the index of its layer. The index is -1 if there is no such entry.

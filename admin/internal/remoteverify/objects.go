@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin/internal/remoteverify/core"
-	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/blobstore"
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 )
@@ -24,7 +24,7 @@ type objectSizes [3]int64
 var kinds = [...]object.Kind{object.LogObject, object.IndexesObject, object.ManifestObject}
 
 // recordSize records the size of an object, and reports whether the object belongs to a finished segment.
-func (v *verification) recordSize(o bucket.Object) bool {
+func (v *verification) recordSize(o blobstore.Object) bool {
 	for i, kind := range kinds {
 		if location, ok := strings.CutSuffix(o.Key, string(kind)); ok && v.sizes[location] != nil {
 			v.sizes[location][i] = o.Size
@@ -99,7 +99,7 @@ func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Find
 	for i, kind := range kinds {
 		optional := kind == object.LogObject && s.Size == 0 // The plugin's S3 backend writes no log object for an empty segment.
 		if sizes[i] < 0 && !optional {
-			return &core.Finding{Kind: core.Missing, Key: at.Key(kind), Detail: bucket.ErrNotFound.Error()}, nil
+			return &core.Finding{Kind: core.Missing, Key: at.Key(kind), Detail: blobstore.ErrNotFound.Error()}, nil
 		}
 	}
 	m, err := object.LoadManifest(ctx, v.Store, at)
@@ -128,7 +128,7 @@ func (v *verification) inspect(ctx context.Context, s *core.Segment) (*core.Find
 // defect converts an error that is caused by a segment's objects to a finding. It returns any other error.
 func defect(key string, err error) (*core.Finding, error) {
 	switch {
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, blobstore.ErrNotFound):
 		return &core.Finding{Kind: core.Missing, Key: key, Detail: err.Error()}, nil
 	case errors.Is(err, object.ErrCorrupt):
 		return &core.Finding{Kind: core.Corrupt, Key: key, Detail: err.Error()}, nil

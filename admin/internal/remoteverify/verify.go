@@ -17,7 +17,7 @@ import (
 	"kvorum/admin/internal/remoteverify/core"
 	"kvorum/admin/internal/topics"
 	"kvorum/admin/internal/undelete"
-	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/blobstore"
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/internal/kafka"
@@ -25,7 +25,7 @@ import (
 
 // Options selects the bucket and the depth of a verification.
 type Options struct {
-	Store  bucket.Store
+	Store  blobstore.Store
 	Prefix string
 	// Checksums downloads every segment and verifies its checksums. Keys decrypts the encrypted segments.
 	Checksums bool

@@ -10,14 +10,14 @@ import (
 	"hash/crc32"
 	"io"
 
-	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/blobstore"
 )
 
 // maxPreallocation limits the memory that a download allocates before the data arrives.
 const maxPreallocation = 8 << 20
 
 // LoadManifest downloads and validates the manifest of a segment. It needs no encryption key.
-func LoadManifest(ctx context.Context, store bucket.Store, location Location) (m *Manifest, err error) {
+func LoadManifest(ctx context.Context, store blobstore.Store, location Location) (m *Manifest, err error) {
 	key := location.Key(ManifestObject)
 	var data bytes.Buffer
 	if err = download(ctx, store, key, 0, -1, MaxManifestSize+1, &data); err == nil {
@@ -29,7 +29,7 @@ func LoadManifest(ctx context.Context, store bucket.Store, location Location) (m
 	return m, nil
 }
 
-func download(ctx context.Context, store bucket.Store, key string, position, length, limit int64, into *bytes.Buffer) error {
+func download(ctx context.Context, store blobstore.Store, key string, position, length, limit int64, into *bytes.Buffer) error {
 	body, err := store.Get(ctx, key, position, length)
 	if err != nil {
 		return err
@@ -42,14 +42,14 @@ func download(ctx context.Context, store bucket.Store, key string, position, len
 // Reader reads the chunks and indexes of one segment. It is safe for concurrent use, and holds no connection, so a caller may cache it.
 type Reader struct {
 	*Manifest
-	store    bucket.Store
+	store    blobstore.Store
 	location Location
 	aead     cipher.AEAD
 }
 
 // Open loads the manifest of a segment and decrypts its data key. keys may be nil if the segment is not encrypted. The unnamed keys are
 // tried if keys lacks the segment's key pair.
-func Open(ctx context.Context, store bucket.Store, location Location, keys Keyring, unnamed ...*rsa.PrivateKey) (*Reader, error) {
+func Open(ctx context.Context, store blobstore.Store, location Location, keys Keyring, unnamed ...*rsa.PrivateKey) (*Reader, error) {
 	m, err := LoadManifest(ctx, store, location)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/blobstore"
 	"kvorum/broker/remote/core"
 	"kvorum/protocol/batch"
 )
@@ -27,7 +27,7 @@ type Source struct {
 
 // Upload writes the log, the indexes and finally the manifest. It holds one chunk of the log in memory at a time. If a record batch is corrupt, the error
 // matches ErrCorrupt and no manifest is written. After any error, the caller removes the remaining objects with Delete.
-func Upload(ctx context.Context, store bucket.Store, source Source, options Options) (*Manifest, error) {
+func Upload(ctx context.Context, store blobstore.Store, source Source, options Options) (*Manifest, error) {
 	location := Name{Partition: source.Partition, Start: source.Segment.Start, ID: source.Segment.ID}.Location(options.Prefix)
 	u := &upload{store: store, source: source}
 	if err := u.prepare(options); err != nil {
@@ -46,7 +46,7 @@ func Upload(ctx context.Context, store bucket.Store, source Source, options Opti
 
 // upload is the state of one call of Upload.
 type upload struct {
-	store    bucket.Store
+	store    blobstore.Store
 	source   Source
 	doc      document
 	aead     cipher.AEAD
