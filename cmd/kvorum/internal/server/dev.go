@@ -91,7 +91,7 @@ func DevCommand() *cobra.Command {
 	cmd.Flags().StringVarP(&f.release, "release-version", "r", "", "Kafka release or metadata.version for a new cluster (default: the latest)")
 	f.logs.add(cmd, "warn")
 	cmd.Flags().StringVar(&f.tiered, "tiered-storage", "",
-		"enable tiered storage in the data directory, or with --tiered-storage=URL in s3://bucket/prefix or file:///path")
+		"enable tiered storage in the data directory, or with --tiered-storage=URL at an s3://, azblob:// or file:// URL")
 	cmd.Flags().Lookup("tiered-storage").NoOptDefVal = localStore
 	cmd.MarkFlagsMutuallyExclusive("dir", "ephemeral")
 	cmd.MarkFlagsMutuallyExclusive("console-port", "no-console")

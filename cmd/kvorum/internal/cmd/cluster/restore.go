@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -153,8 +152,7 @@ func (f *restoreFlags) configure(cmd *cobra.Command, n *restore.Node, from confi
 		}
 		to, n.Source.SegmentKeys = broker.Remote.Store, options.Keys
 	}
-	sameEndpoint := from.S3.Endpoint == "" || strings.TrimSuffix(from.S3.Endpoint, "/") == strings.TrimSuffix(to.S3.Endpoint, "/")
-	if filepath.Clean(from.Directory) != filepath.Clean(to.Directory) || from.S3.Bucket != to.S3.Bucket || !sameEndpoint {
+	if !from.SameStore(to) {
 		return to, fmt.Errorf("the new cluster uses %s, but it can read the source's segments only from the same bucket or directory as %s: "+
 			"change only the prefix, which is the parameter ?prefix= of a file URL", to, from)
 	}
