@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -104,12 +105,14 @@ func addName(sorted []string, name string) []string {
 // each calls f for all items, several at a time, until one call fails.
 func each[T any](ctx context.Context, limit int, items []T, f func(context.Context, T) error) error {
 	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(limit)
-	for _, item := range items {
-		if running.Err() != nil {
-			break
-		}
-		group.Go(func() error { return f(running, item) })
+	var next atomic.Int64
+	for range min(limit, len(items)) { // A new goroutine for each of millions of manifests would have to grow its stack each time.
+		group.Go(func() (err error) {
+			for i := next.Add(1) - 1; i < int64(len(items)) && err == nil && running.Err() == nil; i = next.Add(1) - 1 {
+				err = f(running, items[i])
+			}
+			return err
+		})
 	}
 	if err := group.Wait(); err != nil {
 		return err
