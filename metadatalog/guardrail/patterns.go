@@ -3,6 +3,7 @@ package guardrail
 import (
 	"fmt"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strings"
 
@@ -12,8 +13,9 @@ import (
 const (
 	// userPlaceholder stands for the name of the principal in an allowed name.
 	userPlaceholder = "{user}"
-	// patternLimit is lower than for other requests, because the controller matches every allowed name against each new topic.
-	patternLimit regex.Limit = 3000
+	// maxInstructions limits a compiled regular expression further, because the controller matches every allowed name against each new topic. It
+	// cannot be raised: a controller of release 0.9.0 would not enforce a rule that exceeds it.
+	maxInstructions = 1000
 )
 
 // glob is a pattern, split at each *.
@@ -118,13 +120,24 @@ func (c *compiled) compileNames() (err error) {
 		case name.hasUser:
 			return fmt.Errorf("pattern %q in allowed_names: a regular expression cannot contain %s", p, userPlaceholder)
 		default:
-			if name.regexp, err = patternLimit.CompileWhole(p[1 : len(p)-1]); err != nil {
+			if name.regexp, err = compileRegexp(p[1 : len(p)-1]); err != nil {
 				return fmt.Errorf("pattern %q in allowed_names: %w", p, err)
 			}
 		}
 		c.names = append(c.names, name)
 	}
 	return nil
+}
+
+func compileRegexp(text string) (*regexp.Regexp, error) {
+	parsed, err := regex.Remote.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if program, err := syntax.Compile(parsed.Simplify()); err != nil || len(program.Inst) > maxInstructions {
+		return nil, regex.ErrTooManyRepeats
+	}
+	return regex.Remote.CompileWhole(text)
 }
 
 func (c *compiled) namesDependOnUser() bool {

@@ -28,7 +28,7 @@ func TestInvalidRulesAreRejectedWithTheCause(t *testing.T) {
 		`{"allowed_names":["^a.+$"]}`:            "or a /regular expression/",
 		`{"allowed_names":["/a)(b/"]}`:           "unexpected )",
 		`{"allowed_names":["/{user}.+/"]}`:       "cannot contain {user}",
-		`{"allowed_names":["/(abc){900}/"]}`:     "smaller repeat counts",
+		`{"allowed_names":["/[ab]{1,600}/"]}`:    "smaller repeat counts",
 		`{"configs":{"retention.m":{"max":1}}}`:  "did you mean retention.ms?",
 		`{"configs":{"retention.ms":{}}}`:        "either a range",
 		`{"configs":{"segment.ms":{"max":1.5}}}`: "not a valid number",
