@@ -33,10 +33,12 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	for i, l := range b.listeners {
 		l.SetLimits(b.limits(layers, b.cfg.Node.Broker.Listeners[i].Name))
 	}
+	ineffective := layers.WithoutEffect()
 	if err := b.reloadListenerSecurity(layers); err != nil {
+		ineffective = append(ineffective, layers.EntranceKeys()...)
+		slices.Sort(ineffective)
 		b.logger.Error("cannot apply listener security configs, keeping the previous settings", "error", err)
 	}
-	ineffective := layers.WithoutEffect()
 	applied := func(configs map[string]string) []string {
 		return slices.DeleteFunc(slices.Sorted(maps.Keys(configs)), func(name string) bool {
 			_, found := slices.BinarySearch(ineffective, name)
