@@ -9,6 +9,7 @@ package protocol
 import (
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -47,6 +48,15 @@ type Rule struct {
 	Resource  kmsg.ACLResourceType
 	Operation kmsg.ACLOperation
 	Reason    string
+
+	// The following fields apply only to brokers.
+
+	// Alternative is another operation that is sufficient, if any.
+	Alternative kmsg.ACLOperation
+	// Explicit requires the permission of a replica. On a client listener, only an ACL or super.users grants it.
+	Explicit bool
+	// OpenDocumentBytes is for a handler that must decode its document to authorize the request. A larger document requires ALTER on the cluster.
+	OpenDocumentBytes int
 }
 
 // API is an entry in the API table.
@@ -113,6 +123,11 @@ func (a *API) Rule(kind ListenerSet) Rule {
 		return a.OnController
 	}
 	return a.OnBroker
+}
+
+// IsQuery reports whether the API only looks up the resources that its request names.
+func (a *API) IsQuery() bool {
+	return strings.Contains(a.Name, "Describe") || strings.HasPrefix(a.Name, "List") || strings.HasPrefix(a.Name, "Get") || a.Key == Key(kmsg.OffsetFetch)
 }
 
 // flexible reports whether a version has tagged fields (KIP-482).

@@ -8,6 +8,7 @@ var (
 	alter         = rule(kmsg.ACLOperationAlter)
 	alterConfigs  = rule(kmsg.ACLOperationAlterConfigs)
 	describe      = rule(kmsg.ACLOperationDescribe)
+	replica       = Rule{Resource: kmsg.ACLResourceTypeCluster, Operation: kmsg.ACLOperationClusterAction, Explicit: true}
 	anyone        = byHandler("open to all, because it precedes authentication")
 )
 
@@ -17,6 +18,11 @@ func rule(op kmsg.ACLOperation) Rule {
 
 // byHandler returns a rule that leaves authorization to the handler. reason describes what the handler checks.
 func byHandler(reason string) Rule { return Rule{Reason: reason} }
+
+// byDocument is like byHandler for an API whose resources are in its document. Any client can make the handler decode openBytes.
+func byDocument(openBytes int, reason string) Rule {
+	return Rule{Reason: reason, OpenDocumentBytes: openBytes}
+}
 
 // The sets of listeners on which Apache Kafka serves an API.
 const (
@@ -76,7 +82,7 @@ var table = [...]API{
 		OnBroker: byHandler("WRITE on TRANSACTIONAL_ID, READ on GROUP")},
 	{Key: 26, Name: "EndTxn", Min: 0, Max: 5, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials, OnBroker: byHandler("WRITE on TRANSACTIONAL_ID")},
 	{Key: 27, Name: "WriteTxnMarkers", Min: 1, Max: 2, AnnouncedMin: 1, Listeners: brokers, Audit: AuditChange,
-		OnBroker: byHandler("CLUSTER_ACTION or ALTER on CLUSTER")},
+		OnBroker: Rule{Resource: kmsg.ACLResourceTypeCluster, Operation: kmsg.ACLOperationAlter, Alternative: kmsg.ACLOperationClusterAction}},
 	{Key: 28, Name: "TxnOffsetCommit", Min: 0, Max: 6, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
 		OnBroker: byHandler("WRITE on TRANSACTIONAL_ID, READ on GROUP and each TOPIC")},
 	{Key: 29, Name: "DescribeAcls", Min: 1, Max: 3, AnnouncedMin: 1, Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe},

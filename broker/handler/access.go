@@ -59,6 +59,18 @@ func (c *call) may(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, n
 	return a.allowed
 }
 
+// satisfies reports whether a rule of the API table lets the request reach its handler.
+func (c *call) satisfies(rule protocol.Rule) bool {
+	switch {
+	case rule.Explicit:
+		return c.mayReplicate()
+	case rule.Reason == "":
+		return c.mayCluster(rule.Operation) || rule.Alternative != 0 && c.mayCluster(rule.Alternative)
+	}
+	r, ok := c.Body.(*protocol.DocumentRequest)
+	return !ok || len(r.Document) <= rule.OpenDocumentBytes || c.mayCluster(kmsg.ACLOperationAlter)
+}
+
 func (c *call) mayAny(operation kmsg.ACLOperation, resource kmsg.ACLResourceType) bool {
 	return c.requester == nil || c.cfg.Authorizer.AllowedSome(c.image, c.requester.action(operation, resource, ""))
 }

@@ -15,9 +15,6 @@ import (
 // replicas, so that it can elect the longest log if no remaining replica is known to have all committed records. The sender needs permission to
 // replicate.
 func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.GetReplicaLogInfoRequest) kmsg.Response {
-	if !c.mayReplicate() {
-		return protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())
-	}
 	// Read the broker epoch first, so that all offsets read afterwards belong to this process.
 	res := &protocol.GetReplicaLogInfoResponse{BrokerEpoch: int64(h.cfg.BrokerEpoch())}
 	res.Topics = make([]protocol.GetReplicaLogInfoResponseTopic, len(req.Topics))

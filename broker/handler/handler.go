@@ -216,7 +216,7 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyCompareReplica, h.guard(kind, reply(h.compareReplica)))
 	out.Bind(protocol.KeySkipCorruptRecords, h.guard(kind, reply(h.skipCorruptRecords)))
 	out.Bind(protocol.KeyAlterRetentionHolds, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.readMetadataLog))
+	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
@@ -297,15 +297,13 @@ func reply[Q kmsg.Request](handle func(context.Context, *call, Q) kmsg.Response)
 	}
 }
 
-// guard wraps next. It captures the image for the request, and checks the authorization rule from the API table if that rule does not depend on the
-// request body.
+// guard wraps next. It captures the image for the request, and checks the authorization rule from the API table.
 func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler {
 	return func(ctx context.Context, r *listener.Request) (listener.Response, error) {
 		c := &call{
 			Request: r, image: h.cfg.Image(), cfg: &h.cfg, topics: h.topics, interBroker: kind&protocol.InterBroker != 0, requester: h.requester(r),
 		}
-		rule := r.API.Rule(protocol.Broker)
-		if rule.Reason == "" && !c.may(rule.Operation, rule.Resource, kafka.ClusterResource) {
+		if !c.satisfies(r.API.Rule(protocol.Broker)) {
 			return listener.Reply(protocol.Failure(r.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 		}
 		return c.serveOrRedirect(ctx, next)

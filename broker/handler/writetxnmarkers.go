@@ -18,7 +18,6 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
-	"kvorum/protocol"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -41,9 +40,6 @@ var coordinatorClientID = regexp.MustCompile(`^broker-\d+-(transactions|txn-mark
 // whose state the partition has lost.
 func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.WriteTxnMarkersRequest)
-	if !c.mayCluster(kmsg.ACLOperationAlter) && !c.mayCluster(kmsg.ACLOperationClusterAction) {
-		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
-	}
 	c.Exempt() // sent by coordinators
 	fromCoordinator := c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction)
 	if fromCoordinator {
