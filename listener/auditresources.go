@@ -3,6 +3,7 @@ package listener
 import (
 	"fmt"
 	"reflect"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,6 +17,31 @@ import (
 var nameFields = []struct{ field, kind string }{
 	{"Topic", "topic"}, {"TopicID", "topic"}, {"Group", "group"}, {"GroupID", "group"}, {"TransactionalID", "transactional-id"},
 	{"ResourceName", "resource"}, {"CoordinatorKey", "coordinator"}, {"Key", "coordinator"},
+}
+
+// auditLayout holds the indexes of the audited fields of a struct, which are nil for the fields that it lacks.
+type auditLayout struct {
+	names                   [][]int // parallel to nameFields
+	errorCode, resourceType []int
+}
+
+// auditLayouts maps a reflect.Type to its *auditLayout. Looking up the fields for each element would take most of the CPU time of a denied request.
+var auditLayouts sync.Map
+
+func layoutOf(t reflect.Type) *auditLayout {
+	if l, ok := auditLayouts.Load(t); ok {
+		return l.(*auditLayout)
+	}
+	index := func(name string) []int {
+		field, _ := t.FieldByName(name)
+		return field.Index
+	}
+	l := &auditLayout{errorCode: index("ErrorCode"), resourceType: index("ResourceType")}
+	for _, named := range nameFields {
+		l.names = append(l.names, index(named.field))
+	}
+	auditLayouts.Store(t, l)
+	return l
 }
 
 // resources returns the resources of an event. A denied request that is not a change lists only the denied resources, if the response identifies
@@ -93,36 +119,32 @@ func (t *resourceCollector) selects(v reflect.Value) bool {
 	if t.selection == outerNames || t.selection == nestedNames {
 		return true
 	}
-	field := v.FieldByName("ErrorCode")
-	if !field.IsValid() {
+	field := layoutOf(v.Type()).errorCode
+	if field == nil {
 		return false
 	}
-	code := errcode.Code(field.Int())
+	code := errcode.Code(v.FieldByIndex(field).Int())
 	return t.selection == deniedNames && denials[code] || t.selection == allowedNames && code == errcode.None
 }
 
 // name returns the resource that the struct v names, or the zero value if it names none.
 func (t *resourceCollector) name(v reflect.Value) (r AuditResource) {
-	for _, named := range nameFields {
-		f := v.FieldByName(named.field)
-		if !f.IsValid() {
+	layout := layoutOf(v.Type())
+	for i, field := range layout.names {
+		if field == nil {
 			continue
 		}
-		r.Type = named.kind
-		switch name := f.Interface().(type) {
-		case string:
-			r.Name = name
-		case *string:
-			if name != nil {
-				r.Name = *name
-			}
-		case [16]byte:
-			if id := kafka.UUID(name); !id.IsZero() {
+		r.Type = nameFields[i].kind
+		switch name := reflect.Indirect(v.FieldByIndex(field)); {
+		case name.Kind() == reflect.String:
+			r.Name = name.String()
+		case name.Kind() == reflect.Array && name.Type() == reflect.TypeFor[[16]byte]():
+			if id := kafka.UUID(name.Bytes()); !id.IsZero() {
 				r.Name = t.audit.topic(id)
 			}
 		}
-		if kind := v.FieldByName("ResourceType"); kind.IsValid() {
-			r.Type = fmt.Sprint(kind)
+		if layout.resourceType != nil {
+			r.Type = fmt.Sprint(v.FieldByIndex(layout.resourceType))
 		}
 		if r.Name != "" {
 			return r

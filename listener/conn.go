@@ -169,10 +169,12 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 	}
 	decoded := &c.l.cfg.Budget.decoded
 	cost := int64(checked.Cost)
-	if cost > decoded.max {
-		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest, "decoding %s would take %d bytes, the budget has %d", checked.Key, cost, decoded.max))
+	if cost > decoded.max+protocol.Overhead(checked.Key) {
+		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest,
+			"decoding %s would take %d bytes, the budget has %d; send smaller requests or raise queued.max.request.bytes", checked.Key, cost, decoded.max))
 		return 0
 	}
+	cost += int64(checked.DocumentCost())
 	var free bool
 	if f.decoded, free = decoded.try(cost); !free {
 		x.handOffRead()
@@ -228,7 +230,7 @@ func (c *conn) handle(x *exchange, f *frame, checked *protocol.Checked, handler 
 	r.began = time.Now()
 	queued := r.began.Sub(later(f.at, before.unmuted)) - x.held
 	c.inFlight.add(r)
-	resp, err := c.call(x, r, handler)
+	resp, err := c.callWithoutRepeats(x, r, handler, checked.Elements)
 	ended := time.Now()
 	if waitsByDesign[r.Key] {
 		r.Parked(ended.Sub(r.began))

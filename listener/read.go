@@ -249,7 +249,7 @@ func (c *conn) incompleteFrame(err error) (*frame, Reason, error) {
 func (c *conn) frameLimit(header []byte) int64 {
 	key, version := binary.BigEndian.Uint16(header), binary.BigEndian.Uint16(header[2:])
 	if c.principal.Load() != nil && c.l.cfg.Handlers.Serves(protocol.Key(key), int16(version)) {
-		return c.l.cfg.MaxRequestBytes
+		return c.l.cfg.MaxRequestBytes + protocol.Overhead(protocol.Key(key))
 	}
 	return c.l.cfg.MaxLoginBytes
 }

@@ -17,6 +17,9 @@ const (
 	maxStringLen = math.MaxInt16
 )
 
+// ordinaryName is the length up to which a name is not charged again for each element that it applies to. It fits every valid topic name.
+const ordinaryName = 255
+
 // The limits that Apache Kafka's nodes and clients enforce since 4.4 (MessageUtil) on requests, responses and records. Real workloads stay far below
 // them.
 const (
@@ -42,25 +45,36 @@ type checker struct {
 	src        []byte
 	at         int
 	cost       int
+	elements   int // array elements that can name a resource, which excludes numbers of one or two bytes
+	longNames  int // bytes beyond ordinaryName in the strings of the enclosing structs
+	repeated   int // sum of longNames over all elements
 	structSize int // size of the request's largest Go struct that an array can hold
 }
 
 // check validates body and returns an upper bound on the bytes that kmsg will allocate to decode it. Like Apache Kafka, it ignores bytes after the
 // last field.
 func check(s shape, structSize int, body []byte) (cost int, err error) {
+	c, err := scan(s, structSize, body)
+	return c.cost, err
+}
+
+// scan is like check, but returns all counts.
+func scan(s shape, structSize int, body []byte) (checker, error) {
 	c := checker{src: body, structSize: structSize, cost: costArray}
 	if err := c.walk(s); err != nil {
-		return 0, fmt.Errorf("byte %d of the body: %w", c.at, err)
+		return checker{}, fmt.Errorf("byte %d of the body: %w", c.at, err)
 	}
-	return c.cost, nil
+	return c, nil
 }
 
 func (c *checker) walk(s shape) error {
+	outer := c.longNames
 	for i := range s {
 		if err := c.field(&s[i]); err != nil {
 			return err
 		}
 	}
+	c.longNames = outer
 	return nil
 }
 
@@ -117,6 +131,7 @@ func (c *checker) text(f *field) (err error) {
 	case n > maxStringLen:
 		return errLongText
 	}
+	c.longNames += max(0, n-ordinaryName)
 	c.cost += n + n/4 + costString
 	if f.nullable {
 		c.cost += costPointer
@@ -139,6 +154,10 @@ func (c *checker) array(f *field) error {
 	}
 	elem := c.elementSize(f.inner)
 	c.cost += n*elem + n*elem/4 + costArray
+	if elem >= 4 {
+		c.elements += n
+		c.repeated += n * c.longNames
+	}
 	if fixed := f.inner.fixedBytes(); fixed > 0 {
 		return c.skip(n * fixed)
 	}

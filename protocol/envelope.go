@@ -29,6 +29,15 @@ type ForwardID [16]byte
 // TagForwardID is the tagged field of an Envelope request that holds a ForwardID. Apache Kafka and earlier releases ignore it.
 const TagForwardID = 20010
 
+// Overhead returns the bytes by which the size and the cost of a request may exceed a listener's limits. A controller must accept the Envelope around
+// any request that a broker with the same limits accepts, because the broker would otherwise send it again until it times out.
+func Overhead(k Key) int64 {
+	if k == keyEnvelope {
+		return 128 << 10 // three strings of the maximum size: the client ID, and the type and name of the principal
+	}
+	return 0
+}
+
 // Enveloped is the content of an Envelope request: a client's request, and the principal and address of the client that sent it to the forwarding
 // broker.
 type Enveloped struct {
@@ -102,6 +111,7 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 		resp.ErrorCode = int16(errcode.NotController)
 		return resp
 	}
+	DropRepeatedMessages(body)
 	body.SetVersion(inner.Version)
 	resp.ResponseData = appendResponse(nil, inner.CorrelationID, body)
 	return resp

@@ -1,7 +1,9 @@
 package protocol
 
 import (
+	"cmp"
 	"reflect"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,7 +31,8 @@ func Failure(r *Request, err error) kmsg.Response {
 	case *kmsg.FetchRequest:
 		failFetch(req, resp.(*kmsg.FetchResponse), int16(code))
 	default:
-		failItems(reflect.ValueOf(r.Body).Elem(), reflect.ValueOf(resp).Elem(), code, message)
+		from, to := reflect.ValueOf(r.Body).Elem(), reflect.ValueOf(resp).Elem()
+		failItems(from, to, failedLists(from.Type(), to.Type(), code, message))
 	}
 	return resp
 }
@@ -62,38 +65,69 @@ var unknownOnError = map[string]bool{
 // requestListNames maps the name of a response array to the name of the corresponding request array, if the names differ.
 var requestListNames = map[string]string{"Coordinators": "CoordinatorKeys", "TransactionStates": "TransactionalIDs"}
 
-// failItems fails every item of a request. For each response array that corresponds to a request array, it adds one element per request item, with
-// the item's identity and the error, recursively. Other arrays, such as a group's members, stay empty.
-func failItems(req, resp reflect.Value, code errcode.Code, message *string) {
+// failedList describes how to build a response array from the corresponding request array. Fields are looked up by name only once, because a denied
+// request can have a million items.
+type failedList struct {
+	fieldPair
+	result   reflect.Value // an element with its defaults and the error
+	identity []fieldPair
+	inner    []failedList
+}
+
+// fieldPair holds the indexes of a request field and a response field. from is wholeItem for a scalar item, such as a name or a partition.
+type fieldPair struct{ from, to int }
+
+const wholeItem = -1
+
+// failedLists returns the response arrays that correspond to a request array. Other arrays, such as a group's members, stay empty.
+func failedLists(req, resp reflect.Type, code errcode.Code, message *string) (lists []failedList) {
 	for i := range resp.NumField() {
-		field := resp.Type().Field(i)
+		field := resp.Field(i)
 		if field.Type.Kind() != reflect.Slice || field.Type.Elem().Kind() != reflect.Struct {
 			continue
 		}
-		name := field.Name
-		if other, ok := requestListNames[name]; ok {
-			name = other
+		items, found := req.FieldByName(cmp.Or(requestListNames[field.Name], field.Name))
+		if !found && field.Name == "Groups" {
+			items, found = req.FieldByName("GroupIDs") // share group requests
 		}
-		items := req.FieldByName(name)
-		if !items.IsValid() && name == "Groups" {
-			items = req.FieldByName("GroupIDs") // share group requests
-		}
-		if !items.IsValid() || items.Kind() != reflect.Slice {
+		if !found || items.Type.Kind() != reflect.Slice {
 			continue
 		}
-		results := reflect.MakeSlice(field.Type, items.Len(), items.Len())
-		for j := range items.Len() {
-			result := results.Index(j)
-			result.Addr().MethodByName("Default").Call(nil)
-			setError(result, code, message)
-			if item := items.Index(j); item.Kind() == reflect.Struct {
-				copyIdentity(item, result)
-				failItems(item, result, code, message)
-			} else {
-				identify(result, item)
-			}
+		item, result := items.Type.Elem(), field.Type.Elem()
+		l := failedList{fieldPair: fieldPair{items.Index[0], i}, result: reflect.New(result).Elem(), identity: identityOf(item, result)}
+		if r, ok := l.result.Addr().Interface().(interface{ Default() }); ok {
+			r.Default()
 		}
-		resp.Field(i).Set(results)
+		setError(l.result, code, message)
+		if item.Kind() == reflect.Struct {
+			l.inner = failedLists(item, result, code, message)
+		}
+		lists = append(lists, l)
+	}
+	return lists
+}
+
+// failItems adds one element per request item to each of the lists, with the item's identity and the error, recursively.
+func failItems(req, resp reflect.Value, lists []failedList) {
+	for i := range lists {
+		l := &lists[i]
+		items, results := req.Field(l.from), resp.Field(l.to)
+		results.Set(reflect.MakeSlice(results.Type(), items.Len(), items.Len()))
+		for j := range items.Len() {
+			item, result := items.Index(j), results.Index(j)
+			result.Set(l.result)
+			for _, pair := range l.identity {
+				from, to := item, result.Field(pair.to)
+				if pair.from != wholeItem {
+					from = item.Field(pair.from)
+				}
+				if from.Kind() != to.Kind() {
+					from = from.Addr()
+				}
+				to.Set(from)
+			}
+			failItems(item, result, l.inner)
+		}
 	}
 }
 
@@ -101,28 +135,22 @@ func failItems(req, resp reflect.Value, code errcode.Code, message *string) {
 var identity = []string{"Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "InstanceID", "TransactionalID", "ProducerID",
 	"ResourceType", "ResourceName", "Type", "Name"}
 
-// copyIdentity copies the identifying fields from a request item to a response item.
-func copyIdentity(item, result reflect.Value) {
-	for _, name := range identity {
-		from, to := item.FieldByName(name), result.FieldByName(name)
-		switch {
-		case !from.IsValid() || !to.IsValid():
-		case to.Type() == from.Type():
-			to.Set(from)
-		case to.Kind() == reflect.Pointer && to.Type().Elem() == from.Type():
-			to.Set(from.Addr())
-		}
-	}
-}
-
-// identify stores a scalar request item, such as a name or a partition, in the first field of the same type.
-func identify(result, item reflect.Value) {
+// identityOf returns the identifying fields to copy from a request item to its result. A scalar item is stored in the first field of the same type.
+func identityOf(item, result reflect.Type) (pairs []fieldPair) {
 	for i := range result.NumField() {
-		if f := result.Field(i); f.Type() == item.Type() && result.Type().Field(i).Name != "ErrorMessage" {
-			f.Set(item)
-			return
+		to := result.Field(i)
+		if item.Kind() != reflect.Struct {
+			if to.Type == item && to.Name != "ErrorMessage" {
+				return []fieldPair{{wholeItem, i}}
+			}
+			continue
+		}
+		from, found := item.FieldByName(to.Name)
+		if found && slices.Contains(identity, to.Name) && (to.Type == from.Type || to.Type == reflect.PointerTo(from.Type)) {
+			pairs = append(pairs, fieldPair{from.Index[0], i})
 		}
 	}
+	return pairs
 }
 
 // failDeleteTopics fails each topic. Before version 6, the request has only topic names.

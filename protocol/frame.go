@@ -33,8 +33,31 @@ type Checked struct {
 	Header
 	API *API
 	// Cost is an upper bound on the bytes that Decode and a subsequent OpenEnvelope allocate. Charge it to the memory budget before decoding.
+	// It is at least costElement for each of the Elements, and includes RepeatedNames.
 	Cost int
-	body []byte
+	// Elements counts the array elements that can name a resource.
+	Elements int
+	// RepeatedNames counts the bytes of unusually long names once for each element that they apply to. Handlers copy a group ID or a topic name into
+	// the key, the record or the error message of each partition.
+	RepeatedNames int
+	body          []byte
+}
+
+const (
+	// costElement accounts for the result that each element gets. A partition number takes only four bytes when it is decoded, so without this minimum
+	// the default budget would admit a request with 23 million results.
+	costElement = 56
+	// costDocumentByte is about what one byte of a JSON list of empty objects takes when it is decoded.
+	costDocumentByte = 32
+)
+
+// DocumentCost estimates the memory that a handler or the audit needs to decode the document of a kvorum-specific request. It is not part of Cost,
+// because most documents need much less, and must not be rejected for it.
+func (c *Checked) DocumentCost() int {
+	if c.Key < FirstOwnKey {
+		return 0
+	}
+	return costDocumentByte * min(len(c.body), documentLimits(c.Key).Bytes)
 }
 
 // FixedHeader parses the first MinFrame bytes, which are common to all requests.
@@ -69,15 +92,16 @@ func Check(frame []byte) (Checked, error) {
 	if err != nil {
 		return Checked{Header: h, API: api}, err
 	}
-	cost, err := check(api.shapes[h.Version], api.structSize, body)
+	counted, err := scan(api.shapes[h.Version], api.structSize, body)
 	if err != nil {
 		return Checked{Header: h, API: api}, errcode.New(errcode.InvalidRequest,
 			"%s version %d: %v", api.Name, h.Version, err)
 	}
+	cost := max(counted.cost, counted.elements*costElement) + counted.repeated
 	if h.Key == keyEnvelope {
 		cost += innerCost(body)
 	}
-	return Checked{Header: h, API: api, Cost: cost, body: body}, nil
+	return Checked{Header: h, API: api, Cost: cost, Elements: counted.elements, RepeatedNames: counted.repeated, body: body}, nil
 }
 
 // headerTags is the shape of the end of a flexible header, which has no known tags.

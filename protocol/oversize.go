@@ -15,9 +15,10 @@ import (
 
 // list describes a field that is an array of structs, including the arrays nested in its elements.
 type list struct {
-	field int
-	name  string
-	inner []list
+	field    int
+	name     string
+	inner    []list
+	messages []int // the error messages of an element
 }
 
 // listsOf returns the arrays of structs in t. It skips arrays of numbers, which hold only brokers or the partitions of one topic.
@@ -25,7 +26,7 @@ func listsOf(t reflect.Type) (lists []list) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if f.IsExported() && f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct {
-			lists = append(lists, list{i, f.Name, listsOf(f.Type.Elem())})
+			lists = append(lists, list{i, f.Name, listsOf(f.Type.Elem()), messagesOf(f.Type.Elem())})
 		}
 	}
 	return lists
