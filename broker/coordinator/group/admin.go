@@ -102,9 +102,10 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 	a := kmsg.NewPtrListGroupsResponse()
 	a.Version = q.Version
 	a.Groups = []kmsg.ListGroupsResponseGroup{}
+	states, types := core.NewListFilter(q.StatesFilter), core.NewListFilter(q.TypesFilter)
 	for _, p := range g.Led() {
 		var found []kmsg.ListGroupsResponseGroup
-		code := g.read(ctx, p, func(s *core.State) { found = s.List(q.StatesFilter, q.TypesFilter) })
+		code := g.read(ctx, p, func(s *core.State) { found = s.List(states, types) })
 		switch code {
 		case errcode.None:
 			a.Groups = append(a.Groups, found...)

@@ -50,21 +50,28 @@ func NewClient(dial batcher.Dial, find func(ctx context.Context, id string) (kaf
 func (c *Client) Close() { c.batches.Close() }
 
 // Ask runs operations of one type for one share group and returns their results in the same order. If a share-partition has no coordinator, it
-// retries for up to retryTimeout.
+// retries for up to retryTimeout. Only the first operation for each share-partition runs, and the others get its result.
 func (c *Client) Ask(ctx context.Context, ops []core.Op) []core.Result {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	results, left := make([]core.Result, len(ops)), make([]int, len(ops))
-	for i := range left {
-		left[i] = i
-		results[i].Err = errcode.CoordinatorNotAvailable.Err()
+	results, left := make([]core.Result, len(ops)), make([]int, 0, len(ops))
+	first := map[core.Part]int{}
+	for i := range ops {
+		if _, repeated := first[ops[i].Part]; !repeated {
+			first[ops[i].Part], left = i, append(left, i)
+			results[i].Err = errcode.CoordinatorNotAvailable.Err()
+		}
 	}
 	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		left = c.try(ctx, ops, results, left)
 		if len(left) == 0 || !clock.Sleep(ctx, backoff) {
-			return results
+			break
 		}
 	}
+	for i := range ops {
+		results[i] = results[first[ops[i].Part]]
+	}
+	return results
 }
 
 // try makes one attempt at the operations with the given indexes and returns the indexes to retry.

@@ -14,10 +14,10 @@ import (
 
 // List returns the groups that are in one of the given states and have one of the given types. An empty filter matches all groups. Matching is
 // case-insensitive.
-func (s *State) List(states, types []string) []kmsg.ListGroupsResponseGroup {
+func (s *State) List(states, types ListFilter) []kmsg.ListGroupsResponseGroup {
 	found := []kmsg.ListGroupsResponseGroup{}
 	take := func(id, protocolType, state, kind string) {
-		if matches(states, state) && matches(types, kind) {
+		if states.matches(state) && types.matches(kind) {
 			found = append(found, kmsg.ListGroupsResponseGroup{Group: id, ProtocolType: protocolType, GroupState: state, GroupType: kind})
 		}
 	}
@@ -86,8 +86,25 @@ func (s *State) Count(to *Counts) {
 	to.Offsets += s.offsets.Len()
 }
 
-func matches(filter []string, s string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(strings.TrimSpace(f), s) })
+// ListFilter is a sorted list of lower-case states or types, so that its length hardly affects the cost per group. An empty filter matches everything.
+type ListFilter []string
+
+// NewListFilter returns the filter for the names in a request, ignoring case and surrounding whitespace.
+func NewListFilter(names []string) ListFilter {
+	f := make(ListFilter, len(names))
+	for i, name := range names {
+		f[i] = strings.ToLower(strings.TrimSpace(name))
+	}
+	slices.Sort(f)
+	return f
+}
+
+func (f ListFilter) matches(name string) bool {
+	if len(f) == 0 {
+		return true
+	}
+	_, found := slices.BinarySearch(f, strings.ToLower(name))
+	return found
 }
 
 // Describe describes one group. The group ID may be empty, because consumers without a group commit offsets under that ID. A group that does not

@@ -143,7 +143,7 @@ func play(w *harness, d *datadriven.TestData) string {
 	case "reasons":
 		return short(w.reasons(group))
 	case "list":
-		return showListed(w.state.List(splitArg(d, "states"), splitArg(d, "types")))
+		return showListed(w.state.List(NewListFilter(splitArg(d, "states")), NewListFilter(splitArg(d, "types"))))
 	case "expire":
 		all = append(all, w.step(Expire{Limit: 1000}))
 	case "failover":

@@ -98,8 +98,11 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 		g.deleteAllState(t, a)
 		return a
 	}
-	next := *g.progress
+	next, deleted := *g.progress, map[string]bool{}
 	for _, topic := range q.Topics {
+		if deleted[topic.Topic] {
+			continue
+		}
 		meta := t.Topics.Named(topic.Topic)
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		switch r.Topic = topic.Topic; {
@@ -113,6 +116,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 			continue
 		case topicsOf(next.deleting)(meta.ID):
 			a.Partitions = append(a.Partitions, everyPartition(meta.ID, meta.Name, meta.PartitionCount())) // the previous attempt had no result
+			deleted[topic.Topic] = true
 			continue
 		default:
 			why := "There is no offset information to delete."

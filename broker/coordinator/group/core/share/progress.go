@@ -89,8 +89,9 @@ func (l Parts) with(more ...Part) Parts {
 	list := all[:0]
 	for _, t := range all {
 		if n := len(list); n > 0 && list[n-1].ID == t.ID {
-			list[n-1] = Part{t.ID, t.Name, slices.Concat(list[n-1].Partitions, t.Partitions)}
+			list[n-1] = Part{t.ID, t.Name, append(list[n-1].Partitions, t.Partitions...)}
 		} else {
+			t.Partitions = slices.Clip(t.Partitions) // Appending must not write to the caller's array.
 			list = append(list, t)
 		}
 	}
