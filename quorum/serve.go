@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -130,6 +131,9 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 			c.watched.Store(from.conn, struct{}{}) // must happen before the loop sees the connection
 		}
 	}
+	if n := resourcesIn(r); n > maxResources {
+		return protocol.Failure(r, errcode.New(errcode.PolicyViolation, "The request lists %d resources, but the limit is %d. Split it.", n, maxResources))
+	}
 	response := c.submit(ctx, from, r, timeoutOf(r.Body))
 	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		core.ToWallClock(described, c.wallAheadMs(time.Now()))
@@ -140,6 +144,22 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(served))
 	}
 	return response
+}
+
+// maxResources limits the time for which a client without ACLs can occupy the loop. It is ten times the number of records that a request can write.
+const maxResources = 100_000
+
+// resourcesIn returns the number of resources that the loop would authorize individually.
+func resourcesIn(r *protocol.Request) (n int) {
+	if r.API.Rule(protocol.Controller).Reason == "" {
+		return 0
+	}
+	for _, field := range reflect.ValueOf(r.Body).Elem().Fields() {
+		if field.Kind() == reflect.Slice && field.Type().Elem().Kind() != reflect.Uint8 {
+			n += field.Len()
+		}
+	}
+	return n
 }
 
 // timeoutOf returns the client's timeout for a request, or 0 if the request has none.

@@ -274,6 +274,16 @@ func TestAdvertisedAPIsAreBound(t *testing.T) {
 	}
 }
 
+func TestTooManyResourcesDoNotReachTheLoop(t *testing.T) {
+	w := newTestController(t, func(*ControllerConfig) {})
+	for n, want := range map[int]errcode.Code{maxResources: errcode.InvalidRequest, maxResources + 1: errcode.PolicyViolation} {
+		resp := w.send(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 60_000, TopicNames: make([]string, n)})
+		if code := firstError(reflect.ValueOf(resp)); code != want {
+			t.Errorf("%d topics: got %s, want %s", n, code, want)
+		}
+	}
+}
+
 // TestAuthorization checks that an authorizer that denies everything blocks every API that requires a cluster permission.
 func TestAuthorization(t *testing.T) {
 	w := newTestController(t, func(cfg *ControllerConfig) {

@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -29,7 +30,16 @@ type Node struct {
 
 	// topicDefaults caches the entries that all topics without config overrides share.
 	topicDefaults []config.Entry
+	// unconfigured counts the described groups and subscriptions without config overrides.
+	unconfigured int
 }
+
+// maxUnconfigured limits the groups and subscriptions without config overrides in one request. Any name has default configs, so the size of the
+// cluster does not limit their descriptions.
+const maxUnconfigured = 50_000
+
+var errManyUnconfigured = errcode.New(errcode.InvalidRequest,
+	"A request can describe at most %d groups and subscriptions that have only default configs. Send several requests.", maxUnconfigured)
 
 // Configs handles DescribeConfigs (key 32, versions 1 to 4). It describes topics, client metrics and groups from the image. For nodes, it describes
 // only the responding node and the cluster-wide defaults (ConfigHelper.describeConfigs).
@@ -46,7 +56,7 @@ func Configs(im *image.Image, node Node, req *kmsg.DescribeConfigsRequest) *kmsg
 		if err == nil {
 			entries, err = node.describe(im, r)
 		}
-		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, 0, min(len(requested.ConfigNames), len(entries)))
+		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, 0, min(cmp.Or(len(requested.ConfigNames), len(entries)), len(entries)))
 		for j := range entries {
 			if len(requested.ConfigNames) == 0 || slices.Contains(requested.ConfigNames, entries[j].Name) {
 				out.Configs = append(out.Configs, describedConfig(req, &entries[j]))
@@ -85,6 +95,10 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 	var values map[string]string
 	if c := im.Config(r); c != nil {
 		values = c.Values()
+	} else if r.Type == image.ResourceGroup || r.Type == image.ResourceClientMetrics {
+		if n.unconfigured++; n.unconfigured > maxUnconfigured {
+			return nil, errManyUnconfigured
+		}
 	}
 	switch r.Type {
 	case image.ResourceTopic:

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
@@ -16,6 +18,7 @@ import (
 // authorized to see.
 func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.DeleteTopicsResponse) {
 	d := topicDeletion{in: in, guard: in.guardrails(), res: req.ResponseKind().(*kmsg.DeleteTopicsResponse)}
+	d.res.Topics = slices.Grow(d.res.Topics, len(req.TopicNames)+len(req.Topics))
 	if !in.Settings.DeleteTopicEnable {
 		d.rejectAll(req)
 		return Decision{}, d.res
