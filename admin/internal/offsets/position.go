@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -73,6 +74,9 @@ func ParseTimestamp(text string, now time.Time) (int64, error) {
 	if ms, err := strconv.ParseUint(text, 10, 63); err == nil {
 		if day, err := time.Parse("20060102", text); err == nil && day.Year()/100 == 20 {
 			return 0, fmt.Errorf("%w %s: a number is in Unix milliseconds: write a date as %s", unixtime.ErrInvalid, text, day.Format(time.DateOnly))
+		}
+		if ms == math.MaxInt64 || strings.Trim(text, "9") == "" { // Scripts use these numbers to mean forever.
+			return int64(ms), nil
 		}
 		return int64(ms), unixtime.CheckMillis(int64(ms))
 	}

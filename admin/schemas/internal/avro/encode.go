@@ -205,7 +205,8 @@ func (e *encoder) number(s *Schema, v any) error {
 	switch v := v.(type) {
 	case json.Number:
 		if n, ok := jsonvalue.Int(v, bits); ok {
-			if strings.Contains(s.logical, "timestamp-") && !e.inDefault {
+			// A number in a coarser unit is a valid time in 1970, such as a date of birth, so only numbers in a finer unit are rejected.
+			if strings.Contains(s.logical, "timestamp-") && !e.inDefault && n > math.MaxInt64/int64(units[s.logical].unit) {
 				if err := unixtime.CheckUnit(n, units[s.logical].unit); err != nil {
 					return jsonvalue.Errorf("%v", err)
 				}

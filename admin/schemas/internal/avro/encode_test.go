@@ -137,7 +137,7 @@ func TestEncodeErrors(t *testing.T) {
 		{`{"type":"fixed","name":"D","size":1,"logicalType":"decimal"}`, `128`, "does not fit in 1 bytes"},
 		{`{"type":"int","logicalType":"date"}`, `"31.1.2026"`, "a date such as 2026-01-31"},
 		{`{"type":"long","logicalType":"timestamp-millis"}`, `"2026-01-31T12:00:00.0001Z"`, "finer than 1ms"},
-		{`{"type":"long","logicalType":"timestamp-micros"}`, `1700000000000`, "the unit is Unix microseconds: use 1700000000000000"},
+		{`{"type":"long","logicalType":"timestamp-millis"}`, `1700000000000000`, "the unit is Unix milliseconds: use 1700000000000"},
 		{`{"type":"long","logicalType":"timestamp-nanos"}`, `"2600-01-31T12:00:00Z"`, ": out of range"},
 	} {
 		s, err := Parse(c.schema)
@@ -197,7 +197,7 @@ func drawSchema(t *rapid.T, depth int, records *int) (schema, value any) {
 	case 8:
 		logical := rapid.SampledFrom([]string{"timestamp-millis", "timestamp-micros", "local-timestamp-millis"}).Draw(t, "logical")
 		return map[string]any{"type": "long", "logicalType": logical}, rapid.Int64Range(-1<<50, 1<<50).Filter(func(n int64) bool {
-			return unixtime.CheckUnit(n, units[logical].unit) == nil
+			return n < 1e12 || unixtime.CheckUnit(n, units[logical].unit) == nil
 		}).Draw(t, "time")
 	case 9:
 		of, value := drawSchema(t, depth-1, records)

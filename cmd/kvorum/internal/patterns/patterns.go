@@ -82,6 +82,9 @@ func (in Input) describe(text string) (lines []string) {
 		case slices.Equal(selected, []string{text}): // It is a name, whatever it looks like.
 			mistake = ""
 		default:
+			if in.Syntax == Regex && !strings.Contains(text+"|", "*|") { // A repetition within a name that selects something is intended.
+				mistake = ""
+			}
 			add(Selection, "note", "selects "+output.Count(len(selected), in.Among.Noun)+": "+output.AbbreviateList(selected))
 		}
 	}

@@ -37,6 +37,8 @@ func TestReportShowsTheSelectionAndTheMistake(t *testing.T) {
 		{Prefix, "*-a", "selects no topic", "only a * at the end"},
 		{Literal, "prod-*", "selects no topic", "matched literally"},
 		{Regex, `prod-\w*|x[a-z]*`, "selects 2 topics", ""},
+		{Regex, "shop*ing", "selects 1 topic", ""},
+		{Regex, "[x*]+", "selects no topic", ""},
 		{Regex, "orders*", "selects 1 topic: orders", "did you mean 'orders.*'?"},
 		{Regex, "*-a", "selects no topic", "did you mean '.*-a'?"},
 		{Regex, "prod-?", "selects no topic", "looks like a glob"},

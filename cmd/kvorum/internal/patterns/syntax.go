@@ -62,7 +62,7 @@ func (s Syntax) other() Syntax {
 // only in the other syntax, which decides the cases that its shape leaves open.
 func (s Syntax) mistake(text string, otherSelects bool) string {
 	switch {
-	case s == Regex && (otherSelects || globStar.MatchString(text)):
+	case s == Regex && (otherSelects || globStar.MatchString(text) && !strings.Contains(text, "[")):
 		meant := globStar.ReplaceAllString(text, "${1}.*")
 		return "looks like a glob, but is read as a regular expression, in which .* matches any characters" + suggestion(meant, meant != text)
 	case s == Regex || text == "*":

@@ -19,14 +19,15 @@ type offsetRow struct {
 	offset       int64
 }
 
-// parseOffsets parses the lines of [GROUP,]TOPIC,PARTITION,OFFSET, as Apache Kafka's tools write them and as spreadsheets save them.
-func parseOffsets(text string) (rows []offsetRow, _ error) {
+// parseOffsets parses the lines of [GROUP,]TOPIC,PARTITION,OFFSET, as Apache Kafka's tools write them and as spreadsheets save them. It does not
+// validate the numbers of groups other than group.
+func parseOffsets(text, group string) (rows []offsetRow, _ error) {
 	lines := csvReader(separatorOf(text))
 	var header []string
 	for {
 		fields, err := nextFields(lines)
 		if errors.Is(err, io.EOF) {
-			return rows, nil
+			return rows, checkExtraFields(rows)
 		} else if err != nil {
 			return nil, err
 		}
@@ -34,13 +35,29 @@ func parseOffsets(text string) (rows []offsetRow, _ error) {
 		row.line, _ = lines.FieldPos(0)
 		if isHeader(fields) {
 			header, err = parseHeader(fields)
-		} else if err = row.parse(fields, header); err == nil {
-			rows = append(rows, row)
+		} else if err = row.parse(fields, header); err == nil || row.group != "" && row.group != group && !isNumber(row.topic) {
+			rows, err = append(rows, row), nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", row.line, err)
 		}
 	}
+}
+
+func isNumber(text string) bool { return strings.Trim(text, "0123456789") == "" }
+
+// checkExtraFields rejects a line such as orders,1,1,234 if another line shows that its first field is a topic and not a group.
+func checkExtraFields(rows []offsetRow) error {
+	topics := map[string]bool{}
+	for _, row := range rows {
+		topics[row.topic] = topics[row.topic] || row.group == ""
+	}
+	for _, row := range rows {
+		if topics[row.group] && isNumber(row.topic) {
+			return fmt.Errorf("line %d: too many fields for topic %s: remove thousands separators and additional columns", row.line, row.group)
+		}
+	}
+	return nil
 }
 
 var (
@@ -134,11 +151,12 @@ func (r *offsetRow) parse(fields, header []string) error {
 		}
 		values[name] = fields[i]
 	}
+	r.group, r.topic = values["GROUP"], values["TOPIC"]
 	partition, err := parseCell("partition", values["PARTITION"], 32)
 	if err != nil {
 		return err
 	}
-	r.group, r.topic, r.partition = values["GROUP"], values["TOPIC"], int32(partition)
+	r.partition = int32(partition)
 	r.offset, err = parseCell("offset", values["OFFSET"], 64)
 	return err
 }
@@ -147,7 +165,7 @@ func (r *offsetRow) parse(fields, header []string) error {
 var rounded = regexp.MustCompile(`^[\d.,]+[eE]\+?\d+$|^[1-9]\d{14}0+$`)
 
 func parseCell(name, text string, bits int) (int64, error) {
-	if rounded.MatchString(text) {
+	if rounded.MatchString(text) && strings.TrimRight(text, "0") != "1" { // A power of ten was typed to mean the end of the log.
 		return 0, fmt.Errorf("%s %s appears to be rounded by a spreadsheet: import the original file again, with the column formatted as text", name, text)
 	}
 	n, err := strconv.ParseInt(text, 10, bits)

@@ -28,7 +28,7 @@ func TestOffsetsAreReadAsSpreadsheetsSaveThem(t *testing.T) {
 		"\"sep=;\"\r\n\"Topic\";\"Partition\";\"Offset\"\r\n\"orders\";\"0\";\"1234\"\r\n\"orders\";\"1\";\"7\"",
 		"\"# a, b\",,\n,offset,topic,partition\n,1234,orders,0\n,7,orders,1",
 		"GROUP;TOPIC;PARTITION;NEW-OFFSET\ng;orders;0;1234\ng;orders;1;7\nother;orders;1;9",
-		"a;1;c,orders,0,9\ng,orders,0,1234,\norders,1,7",
+		"a;1;c,orders,0,9\nother,orders,0,-1\ng,orders,0,1234,\norders,1,7",
 	} {
 		if got, err := readText(t, text, "g"); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %v, %v", text, got, err)
@@ -45,6 +45,7 @@ func TestAmbiguousOffsetsAreRejected(t *testing.T) {
 		"orders;0;1,234,567":                     "thousands separators",
 		`orders,0,"1,234"`:                       "thousands separators",
 		"orders,0,5,checked":                     `invalid offset "checked"`,
+		"orders,0,5\norders,1,1,234":             "line 2: too many fields",
 		"orders,0,":                              "expected TOPIC,PARTITION,OFFSET",
 		"topic,partition,offset\norders,0,1,234": "line 2: expected TOPIC,PARTITION,OFFSET",
 		"topic,partition,lag\norders,0,5":        `column "lag"`,

@@ -40,7 +40,7 @@ func readOffsets(path, group string) (_ map[string]map[int32]int64, others []str
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err := parseOffsets(text)
+	rows, err := parseOffsets(text, group)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}

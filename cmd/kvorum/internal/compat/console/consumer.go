@@ -21,6 +21,7 @@ import (
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/bounded/regex"
 )
 
 // consumerTool implements kafka-console-consumer.sh (ConsoleConsumer).
@@ -219,6 +220,9 @@ func (t *consumerTool) options(client map[string]string) ([]kgo.Opt, error) {
 		options = append(options, kgo.ConsumerGroup(t.group), kgo.AutoCommitMarks(), kgo.Balancers(kgo.RangeBalancer()))
 	}
 	if t.include != "" {
+		if _, err := regex.Local.Parse(t.include); err != nil {
+			return nil, fmt.Errorf("invalid --include: %w", err)
+		}
 		return append(options, kgo.ConsumeTopics("^(?:"+t.include+")$"), kgo.ConsumeRegex()), nil
 	}
 	return append(options, kgo.ConsumeTopics(t.topic)), nil
