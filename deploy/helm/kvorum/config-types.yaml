@@ -366,6 +366,13 @@ rsm.config.storage.aws.credentials.file: text
 rsm.config.storage.aws.credentials.provider.class: text
 rsm.config.storage.aws.secret.access.key: text
 rsm.config.storage.aws.session.token: text
+rsm.config.storage.azure.account.key: text
+rsm.config.storage.azure.account.name: text
+rsm.config.storage.azure.connection.string: text
+rsm.config.storage.azure.container.name: text
+rsm.config.storage.azure.endpoint.url: text
+rsm.config.storage.azure.sas.token: text
+rsm.config.storage.azure.upload.block.size: integer
 rsm.config.storage.backend.class: text
 rsm.config.storage.root: text
 rsm.config.storage.s3.api.call.attempt.timeout: integer

@@ -3,11 +3,16 @@ Helm parses values as YAML 1.1 and passes them through JSON. A template therefor
 float64. These templates restore the meaning if it is certain, and otherwise reject the value.
 */}}
 
+{{/* The name of a config without its listener and SASL mechanism. */}}
+{{- define "kvorum.baseConfig" -}}
+{{ regexReplaceAll "^listener\\.name\\.[^.]+\\.((plain|gssapi|oauthbearer|scram-sha-[0-9]+)\\.)?" . "" }}
+{{- end }}
+
 {{/* The entries of .Values.config that cannot become a property as the user wrote them, one per line. */}}
 {{- define "kvorum.configErrors" -}}
 {{- $types := .Files.Get "config-types.yaml" | fromYaml }}
 {{- range $key, $value := .Values.config }}
-{{- $type := get $types (regexReplaceAll "^listener\\.name\\.[^.]+\\.((plain|gssapi|oauthbearer|scram-sha-[0-9]+)\\.)?" $key "") }}
+{{- $type := get $types (include "kvorum.baseConfig" $key) }}
 {{- $text := ternary (toString $value | trim) (toJson $value) (kindIs "string" $value) }}
 {{- $error := "" }}
 {{- if kindIs "invalid" $value }}
@@ -27,7 +32,7 @@ float64. These templates restore the meaning if it is certain, and otherwise rej
 {{- $error = printf "YAML reads the value as %s, but the config is a number" $text }}
 {{- else if and (eq $type "text-or-off") (eq $text "false") (kindIs "bool" $value) }}{{/* kvorum.properties restores the word. */}}
 {{- else if and (hasPrefix "text" $type) (not (kindIs "string" $value)) (not (regexMatch "^-?[0-9]+$" $text)) }}
-{{- $error = printf "YAML reads the value as %s, but the config is text: put the value in quotes, or use --set-string" $text }}
+{{- $error = "YAML reads a boolean or a number, but the config is text: put the value in quotes, or use --set-string" }}
 {{- end }}
 {{- with $error }}
 - at '/config/{{ $key }}': {{ . }}
