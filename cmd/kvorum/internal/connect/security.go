@@ -52,11 +52,11 @@ func (o SecurityOptions) fromProperties(cmd *cobra.Command, properties map[strin
 func Security(vars env.Vars, properties map[string]string, from string) (*login.Settings, error) {
 	complete, err := external.WithClientJAAS(properties, configfile.JavaOptions(vars))
 	if err != nil {
-		return nil, &propertiesError{err, properties}
+		return nil, &propertiesError{err, properties, from}
 	}
 	settings, err := login.FromProperties(complete)
 	if err != nil {
-		return nil, &propertiesError{fmt.Errorf("%s: %w", from, err), complete}
+		return nil, &propertiesError{fmt.Errorf("%s: %w", from, err), complete, from}
 	}
 	return settings, nil
 }
@@ -65,6 +65,7 @@ func Security(vars env.Vars, properties map[string]string, from string) (*login.
 type propertiesError struct {
 	error
 	properties map[string]string
+	from       string
 }
 
 // Unwrap returns the cause.
@@ -85,7 +86,10 @@ func (f *BrokerFlags) allowNoCredentials(settings *login.Settings, err error) (*
 	default:
 		return nil, err
 	}
-	return login.FromProperties(transport)
+	if settings, err = login.FromProperties(transport); err != nil {
+		return nil, fmt.Errorf("%s: %w", failed.from, err)
+	}
+	return settings, nil
 }
 
 // applyTo writes the options to p as Apache Kafka client properties.
