@@ -172,9 +172,9 @@ func TestOpenPagesYieldToAnotherUser(t *testing.T) {
 	c := New(Options{})
 	s := served(t, c, web.PageOf(web.Page{Live: web.Always, Title: web.Named("")}, func(*web.Request) (int, error) { return 0, nil },
 		func(*web.Request, int) markup.Part { return nil }))
-	var last events
-	for range maxFollowers {
-		last = follow(t, s, "")
+	oldest := follow(t, s, "")
+	for range maxFollowers - 1 {
+		follow(t, s, "")
 	}
 	if status, text := request(t, s, "/", func(r *http.Request) { r.Header.Set("Accept", eventStream) }); status != http.StatusServiceUnavailable {
 		t.Errorf("one page too many: %d %s", status, text)
@@ -182,7 +182,7 @@ func TestOpenPagesYieldToAnotherUser(t *testing.T) {
 	if c.followers.Admit(httplimit.OwnerOf("bert", ""), func() {}) == nil {
 		t.Fatal("another user's page was rejected")
 	}
-	if _, err := io.Copy(io.Discard, last.from); err != nil {
+	if _, err := io.Copy(io.Discard, oldest.from); err != nil {
 		t.Errorf("the evicted stream did not end cleanly: %v", err)
 	}
 }

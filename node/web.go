@@ -60,7 +60,7 @@ func serveHTTP(port net.Listener, keys *secure.Server, always statusSources, pag
 		Handler:           http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { (*w.page.Load()).ServeHTTP(out, r) }),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: responseTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: headerBytes, ErrorLog: slog.NewLogLogger(always.logger.Handler(), slog.LevelDebug),
-		ConnContext: httplimit.ConnContext,
+		ConnContext: httplimit.ConnContext, ConnState: httplimit.ConnState,
 	}
 	w.put(nil, nil, "the node is starting")
 	ctx, stop := context.WithCancel(context.Background())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -76,6 +77,19 @@ func TestOneUserCannotHoldAllConnectionsOfAProxy(t *testing.T) {
 	}
 	if next, _ := connect("192.0.2.1"); next.closed {
 		t.Error("the proxy's next connection was rejected")
+	}
+}
+
+func TestIdleConnectionsAreEvictedFirst(t *testing.T) {
+	connect := listen(3)
+	var peers []*peer
+	for _, state := range []http.ConnState{http.StateActive, http.StateIdle, http.StateActive} {
+		p, c := connect("192.0.2.1")
+		ConnState(c, state)
+		peers = append(peers, p)
+	}
+	if connect("192.0.2.2"); peers[0].closed || !peers[1].closed || peers[2].closed {
+		t.Error("the idle connection must be the only one that is closed")
 	}
 }
 

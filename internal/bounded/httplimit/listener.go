@@ -4,12 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/http"
 	"sync"
 
 	"kvorum/internal/bounded/fair"
 )
 
-// Listener returns a listener that shares limit connections among the peers' addresses. The HTTP server must use ConnContext.
+// Listener returns a listener that shares limit connections among the peers' addresses. The HTTP server must use ConnContext and ConnState.
 func Listener(l net.Listener, limit int) net.Listener { return &listener{l, NewTable(limit)} }
 
 type listener struct {
@@ -44,6 +45,12 @@ func (c *conn) admit(t *Table) *Slot {
 	return t.Admit(OwnerOf("", c.RemoteAddr().String()), func() { _ = c.Conn.Close() }) // The server's next read fails, which cancels the request.
 }
 
+func (c *conn) touch(owner fair.Owner, idle bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slot.touch(owner, idle)
+}
+
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	c.mu.Lock()
@@ -65,10 +72,21 @@ type connKey struct{}
 
 // ConnContext stores the connection in the context of its requests. It is the value for http.Server.ConnContext.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
-	if secured, ok := c.(*tls.Conn); ok {
-		c = secured.NetConn()
+	return context.WithValue(ctx, connKey{}, withoutTLS(c))
+}
+
+// ConnState makes idle connections the first to be evicted. It is the value for http.Server.ConnState.
+func ConnState(c net.Conn, state http.ConnState) {
+	if c, ok := withoutTLS(c).(*conn); ok {
+		c.touch(fair.Owner{}, state == http.StateIdle)
 	}
-	return context.WithValue(ctx, connKey{}, c)
+}
+
+func withoutTLS(c net.Conn) net.Conn {
+	if secured, ok := c.(*tls.Conn); ok {
+		return secured.NetConn()
+	}
+	return c
 }
 
 // Move exchanges the slot of a request's connection for a slot in another table. It returns false if that table has none for the peer.
@@ -94,8 +112,6 @@ func Move(ctx context.Context, to *Table) bool {
 // Charge counts a request's connection against an authenticated user instead of the peer's address, which all users behind a proxy share.
 func Charge(ctx context.Context, owner fair.Owner) {
 	if c, ok := ctx.Value(connKey{}).(*conn); ok {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.slot.transfer(owner)
+		c.touch(owner, false)
 	}
 }

@@ -3,6 +3,7 @@
 package httplimit
 
 import (
+	"cmp"
 	"net/netip"
 	"sync"
 
@@ -16,7 +17,8 @@ func OwnerOf(user, remoteAddr string) fair.Owner {
 	return fair.OwnerOf(user, peer.Addr().Unmap())
 }
 
-// Table limits long-lived entries, such as connections. One owner can use all slots until another owner needs one.
+// Table limits long-lived entries, such as connections. One owner can use all slots until another owner needs one. The owner with the most
+// slots then loses an idle one, or else the least recently used one.
 type Table struct {
 	limit  int
 	mu     sync.Mutex
@@ -30,15 +32,19 @@ func NewTable(limit int) *Table { return &Table{limit: limit} }
 type Slot struct {
 	table    *Table
 	evict    func()
-	released bool // guarded by table.mu
+	owner    fair.Owner // guarded by table.mu, as is released
+	released bool
 }
 
 // Admit returns a slot, or nil if the table is full and the owner already has its share. The table calls evict if it gives the slot to another owner.
 func (t *Table) Admit(owner fair.Owner, evict func()) *Slot {
-	slot := &Slot{table: t, evict: evict}
+	slot := &Slot{table: t, evict: evict, owner: owner}
 	var victim *Slot
 	t.mu.Lock()
-	admitted := t.ledger.Admit(slot, owner, 1, t.limit, func(s *Slot) { victim, s.released = s, true })
+	admitted := t.ledger.Admits(owner, 1, t.limit)
+	if admitted {
+		t.ledger.Cache(slot, owner, 1, t.limit, false, func(s *Slot) { victim, s.released = s, true })
+	}
 	t.mu.Unlock()
 	if !admitted {
 		return nil
@@ -57,12 +63,13 @@ func (s *Slot) Release() {
 	s.released = true
 }
 
-func (s *Slot) transfer(owner fair.Owner) {
+// touch marks the slot as recently used. It also changes the owner, unless owner is zero.
+func (s *Slot) touch(owner fair.Owner, idle bool) {
 	t := s.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !s.released {
-		t.ledger.Release(s)
-		t.ledger.Admit(s, owner, 1, t.limit, nil) // A slot is free, so nothing is evicted.
+		s.owner = cmp.Or(owner, s.owner)
+		t.ledger.Cache(s, s.owner, 1, t.limit, idle, nil) // The table does not grow, so nothing is evicted.
 	}
 }

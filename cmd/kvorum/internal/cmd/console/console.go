@@ -144,7 +144,8 @@ func serve(cmd *cobra.Command, options console.Options, port *portFlags) error {
 	}
 	pages := console.New(options)
 	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, MaxHeaderBytes: maxHeaderBytes, ConnContext: httplimit.ConnContext,
+		ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ConnContext: httplimit.ConnContext, ConnState: httplimit.ConnState,
 		ErrorLog: loglimit.ForLibrary(loglimit.New(slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))), "HTTP connection failed")}
 	if len(options.Login) == 0 {
 		address += "?token=" + pages.Token()
