@@ -38,17 +38,21 @@ func tokenUnits(owner string, renewers []string) int {
 // tokenFits reports whether a new token is within its requester's share of maxTokens.
 func tokenFits(im *image.Image, token *record.DelegationTokenRecord) bool {
 	var usage fair.Usage
-	others := map[string]struct{}{}
 	for t := range im.DelegationTokens() {
 		units := tokenUnits(t.Owner, t.Renewers)
 		if usage.Total += units; t.Requester == token.Requester {
 			usage.Held += units
-		} else {
-			others[t.Requester] = struct{}{}
 		}
 	}
-	usage.Others = len(others)
-	return usage.Allows(tokenUnits(token.Owner, token.Renewers), maxTokens)
+	size := tokenUnits(token.Owner, token.Renewers)
+	if usage.Total+size > maxTokens && usage.Allows(size, maxTokens) { // Only now does the result depend on the number of requesters.
+		requesters := map[string]bool{token.Requester: true}
+		for t := range im.DelegationTokens() {
+			requesters[t.Requester] = true
+		}
+		usage.Others = len(requesters) - 1
+	}
+	return usage.Allows(size, maxTokens)
 }
 
 // tokensEnabled applies the checks that every delegation token request must pass first (DelegationTokenControlManager).

@@ -84,8 +84,8 @@ type contribution struct {
 	count    int32
 }
 
-// aggregates holds the series. If an owner has used its share of labeled, its new groups share one overflow series per metric, so the total of a
-// metric over all its series remains correct.
+// aggregates holds the series. If an owner has used its share of labeled, its new groups share one overflow series per metric, so the rate of a
+// metric over all its series remains correct. An evicted counter loses only its increase since the last scrape, and restarts from zero.
 type aggregates struct {
 	labeled, overflow   seriesTable
 	overflowed, dropped int64

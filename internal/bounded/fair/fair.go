@@ -116,10 +116,11 @@ type Usage struct {
 	Others int
 }
 
-// Allows reports whether the owner may add size. Beyond the limit, an owner may grow only to an equal share of the limit. The table therefore
-// returns to its limit as the entries of larger owners end.
+// Allows reports whether the owner may add size. Beyond the limit, an owner may hold at most an equal share of the limit, so the table returns to its
+// limit as the entries of larger owners end. It may also hold at most a quarter of the unused reserve, so that a few owners cannot exhaust it.
 func (u Usage) Allows(size, limit int) bool {
-	return u.Total+size <= limit || u.Held+size <= limit/(u.Others+1) && u.Total+size <= MaxOvercommit*limit
+	reserve := MaxOvercommit*limit - u.Total
+	return u.Total+size <= limit || u.Held+size <= min(limit/(u.Others+1), (reserve+3)/4)
 }
 
 // Release removes an entry, if it exists. An evict function may call it.

@@ -75,7 +75,12 @@ func TestOvercommitIsBounded(t *testing.T) {
 		}
 		got = append(got, l.Held(owner))
 	}
-	if want := []int{60, 30, 20, 10, 0}; !slices.Equal(got, want) {
+	if want := []int{60, 12, 10, 8, 6}; !slices.Equal(got, want) {
 		t.Errorf("the owners hold %v, want %v", got, want)
+	}
+	for _, u := range []Usage{{Total: MaxOvercommit * 60, Others: 1}, {Total: 60, Held: 2, Others: 29}} {
+		if u.Allows(1, 60) {
+			t.Errorf("%+v allows another entry", u)
+		}
 	}
 }
