@@ -42,7 +42,7 @@ const (
 // Load reads the environment and the shared files. Call it for each refresh, because the SDK never reads a rotated credentials file again.
 // defaultRegion may be empty.
 func Load(ctx context.Context, defaultRegion string, more ...func(*awsconfig.LoadOptions) error) (aws.Config, error) {
-	client := awshttp.NewBuildableClient().WithTimeout(requestTimeout).WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
+	client := newClient()
 	cfg, err := awsconfig.LoadDefaultConfig(ctx, append([]func(*awsconfig.LoadOptions) error{
 		awsconfig.WithDefaultRegion(cmp.Or(defaultRegion, GlobalRegion)),
 		awsconfig.WithLogger(logging.Nop{}),
@@ -58,6 +58,22 @@ func Load(ctx context.Context, defaultRegion string, more ...func(*awsconfig.Loa
 		return cfg, fmt.Errorf("load the AWS configuration: %w", err)
 	}
 	return cfg, nil
+}
+
+// WithoutFiles is like Load, but reads no shared files and selects no credentials.
+func WithoutFiles(env awsconfig.EnvConfig, defaultRegion string) aws.Config {
+	cfg := aws.Config{
+		Region: cmp.Or(env.Region, defaultRegion, GlobalRegion), ConfigSources: []any{env}, Logger: logging.Nop{},
+		HTTPClient: newClient(), APIOptions: []func(*middleware.Stack) error{limitResponse},
+	}
+	if env.BaseEndpoint != "" {
+		cfg.BaseEndpoint = &env.BaseEndpoint
+	}
+	return cfg
+}
+
+func newClient() aws.HTTPClient {
+	return awshttp.NewBuildableClient().WithTimeout(requestTimeout).WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
 }
 
 // limitResponse is a middleware, because the SDK applies AWS_CA_BUNDLE only to its own type of HTTP client.

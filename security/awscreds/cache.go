@@ -17,6 +17,8 @@ const (
 	minRefreshInterval = 5 * time.Second
 	// refreshTimeout limits the wait for new credentials while the previous ones are valid.
 	refreshTimeout = 3 * time.Second
+	// urgentLifetime is the remaining lifetime at which a refresh may take a quarter of it, so that a slow source also succeeds in time.
+	urgentLifetime = 2 * time.Minute
 	// instanceGrace extends the credentials of an instance's role while they cannot be refreshed. They last about six hours, but the SDK reports at most one.
 	instanceGrace = 5 * time.Hour
 )
@@ -87,6 +89,9 @@ func (s *cacheState) refreshed(ctx context.Context, resolve aws.CredentialsProvi
 	limited := ctx
 	if s.valid() {
 		timeout := refreshTimeout
+		if left := time.Until(s.credentials.Expires); left < urgentLifetime {
+			timeout = max(timeout, left/4)
+		}
 		if deadline, ok := ctx.Deadline(); ok {
 			timeout = min(timeout, time.Until(deadline)/2) // The caller needs the remaining time for its request.
 		}

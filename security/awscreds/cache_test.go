@@ -65,3 +65,19 @@ func TestHungSourceFailsNoRequest(t *testing.T) {
 		get(time.Second)
 	})
 }
+
+func TestSlowSourceSucceedsBeforeTheExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCache(0)
+		for range 500 {
+			got, err := c.Get(t.Context(), func(ctx context.Context) (aws.Credentials, error) {
+				time.Sleep(10 * time.Second)
+				return issue("slow"), ctx.Err()
+			})
+			if left := time.Until(got.Expires); err != nil || left < time.Minute {
+				t.Fatalf("got %v and a lifetime of %v", err, left)
+			}
+			time.Sleep(10 * time.Second)
+		}
+	})
+}

@@ -109,6 +109,9 @@ func TestAzureCredentialSources(t *testing.T) {
 	wantRequest(open(), "sig=a%2Bb")
 	t.Setenv("AZURE_STORAGE_KEY", testazure.AccountKey)
 	wantRequest(open(), "SharedKey "+testazure.Account)
+	t.Setenv("AZURE_STORAGE_ACCOUNT", "other")
+	identity.Denied.Store(false)
+	wantRequest(open(), "Bearer ")
 }
 
 func TestAzureListingOmitsDirectories(t *testing.T) {

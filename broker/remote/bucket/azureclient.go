@@ -20,13 +20,16 @@ import (
 
 const (
 	minBlockSize = 100 << 10
+	// maxRetryAfter is the longest delay that a throttling response can request. The SDK does not retry after a longer one.
+	maxRetryAfter = 10 * time.Second
 	// tokenTimeout limits the wait for a token of Microsoft Entra ID.
 	tokenTimeout = 20 * time.Second
 )
 
 // openAzure validates the configuration and returns the store. It sends no request.
 func openAzure(config objectstore.Azure, stallTimeout time.Duration) (*Azure, error) {
-	if config.AccountKey == "" && config.SASToken == "" {
+	// The variables may be meant for the Azure CLI and another account.
+	if config.AccountKey == "" && config.SASToken == "" && cmp.Or(os.Getenv("AZURE_STORAGE_ACCOUNT"), config.Account) == config.Account {
 		config.AccountKey, config.SASToken = strings.TrimSpace(os.Getenv("AZURE_STORAGE_KEY")), strings.TrimSpace(os.Getenv("AZURE_STORAGE_SAS_TOKEN"))
 	}
 	a := &Azure{signature: config.SAS().Get("sig")}
@@ -47,7 +50,7 @@ func openAzure(config objectstore.Azure, stallTimeout time.Duration) (*Azure, er
 func (a *Azure) newContainerClient(config objectstore.Azure, stallTimeout time.Duration) (*container.Client, error) {
 	address := config.ServiceURL() + "/" + config.Container
 	transport := checkingTransport{next: stallTransport{next: a.transport, timeout: stallTimeout}, expect: expectAzure}
-	retries := policy.RetryOptions{MaxRetries: requestAttempts - 1, RetryDelay: firstRetryDelay / 2, MaxRetryDelay: maxRetryDelay}
+	retries := policy.RetryOptions{MaxRetries: requestAttempts - 1, RetryDelay: firstRetryDelay / 2, MaxRetryDelay: maxRetryAfter}
 	options := &container.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: newClient(transport), Retry: retries}}
 	switch {
 	case config.AccountKey != "":

@@ -32,6 +32,8 @@ type expectation struct {
 	content bool
 	// root is a part of the name of the document's root element. It is empty if the response needs no body.
 	root string
+	// otherRoot is the name that some services use instead, or "".
+	otherRoot string
 	// header is a header that the response must have, or "".
 	header string
 }
@@ -105,7 +107,7 @@ func (e expectation) matches(header http.Header, root string, body []byte) bool 
 	case e.content:
 		return root == "" && !strings.HasPrefix(header.Get("Content-Type"), "text/html")
 	case e.root != "":
-		return strings.Contains(root, e.root)
+		return strings.Contains(root, e.root) || root != "" && root == e.otherRoot
 	}
 	// Some services add a document, such as PutObjectResponse.
 	return len(bytes.TrimSpace(body)) == 0 || strings.HasSuffix(root, "Result") || strings.HasSuffix(root, "Response")

@@ -51,7 +51,7 @@ func expectS3(r *http.Request) expectation {
 	case query.Has("uploads"):
 		return expectation{root: uploadsRoot}
 	case query.Has("location"):
-		return expectation{root: "Location"}
+		return expectation{root: "Location", otherRoot: "CreateBucketConfiguration"} // SeaweedFS sends the latter.
 	}
 	return expectation{content: true, header: "Last-Modified"}
 }

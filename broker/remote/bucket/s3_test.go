@@ -263,6 +263,7 @@ func TestS3Endpoints(t *testing.T) {
 		{"https://s3.dualstack.eu-west-1.amazonaws.com", "", "https://tiered.s3.dualstack.eu-west-1.amazonaws.com/a"},
 		{"https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com", "", "https://tiered.bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com/a"},
 		{"https://s3-lb.eu-west-1.elb.amazonaws.com", "r", "https://s3-lb.eu-west-1.elb.amazonaws.com/tiered/a"},
+		{"https://s3-accelerate.amazonaws.com", "eu-west-1", "https://tiered.s3-accelerate.amazonaws.com/a"},
 		{"https://storage.googleapis.com", "auto", "https://tiered.storage.googleapis.com/a"},
 		{"http://minio.example:9000", "r", "http://minio.example:9000/tiered/a"},
 	} {
@@ -281,6 +282,7 @@ func TestRegionIsDiscovered(t *testing.T) {
 	t.Parallel()
 	for document, status := range map[string]int{
 		"<LocationConstraint>eu-west-1</LocationConstraint>":                                 http.StatusOK,
+		"<CreateBucketConfiguration><LocationConstraint/></CreateBucketConfiguration>":       http.StatusOK,
 		"<LocationConstraint>EU</LocationConstraint>":                                        http.StatusOK,
 		"<Error><Code>AccessDenied</Code></Error>":                                           http.StatusForbidden,
 		"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>": http.StatusBadRequest,
@@ -292,13 +294,15 @@ func TestRegionIsDiscovered(t *testing.T) {
 			} else if !strings.Contains(r.Header.Get("Authorization"), "/eu-west-1/") {
 				w.Header().Set(regionHeader, "eu-west-1")
 				w.WriteHeader(http.StatusMovedPermanently)
+			} else if r.ContentLength == 1 {
+				w.Header().Set("ETag", `"e"`)
 			}
 		}))
 		if err := newS3(t, config).Delete(t.Context(), "a"); err == nil || !strings.Contains(err.Error(), "region eu-west-1") {
 			t.Errorf("a wrong region gives %v", err)
 		}
 		config.Region = ""
-		if err := newS3(t, config).Delete(t.Context(), "a"); err != nil {
+		if err := newS3(t, config).Put(t.Context(), "a", strings.NewReader("x"), 1); err != nil {
 			t.Errorf("%s: %v", document, err)
 		}
 	}

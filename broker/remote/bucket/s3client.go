@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
@@ -37,7 +38,7 @@ var (
 	// standardHost matches the global and the plain regional endpoints of Amazon S3.
 	standardHost = regexp.MustCompile(`^s3(-external-1|[.-]` + awscreds.RegionPattern + `)?\.amazonaws\.com(\.cn)?$`)
 	// regionalHost matches the endpoints of Amazon S3 that contain a region, including dual-stack, FIPS and interface endpoints.
-	regionalHost = regexp.MustCompile(`^(?:\w+\.vpce-[^.]+\.)?s3(?:-fips|express-[^.]+)?(?:\.dualstack)?[.-](` + awscreds.RegionPattern +
+	regionalHost = regexp.MustCompile(`^(?:\w+\.vpce-[^.]+\.)?s3(?:-fips)?(?:\.dualstack)?[.-](` + awscreds.RegionPattern +
 		`)(?:\.vpce)?\.amazonaws\.com(?:\.cn)?$`)
 )
 
@@ -67,7 +68,8 @@ func endpointOf(u *url.URL) s3Endpoint {
 	if match := regionalHost.FindStringSubmatch(host); match != nil {
 		e.region = match[1]
 	}
-	e.virtualHosts = e.base == nil || e.region != "" || host == "storage.googleapis.com" || strings.HasSuffix(host, ".aliyuncs.com")
+	e.virtualHosts = e.base == nil || e.region != "" || host == "storage.googleapis.com" || strings.HasSuffix(host, ".aliyuncs.com") ||
+		e.amazon && strings.HasPrefix(host, "s3-accelerate.")
 	return e
 }
 
@@ -123,7 +125,7 @@ func s3Retries(o *retry.StandardOptions) {
 	})
 	// nginx sends 499, and Cloudflare 520.
 	codes := map[int]struct{}{http.StatusRequestTimeout: {}, http.StatusTooManyRequests: {}, 499: {}, 520: {}}
-	o.Retryables = append(o.Retryables, retry.RetryableHTTPStatusCode{Codes: codes})
+	o.Retryables = append(o.Retryables, retry.RetryableHTTPStatusCode{Codes: codes}, retry.RetryableErrorCode{Codes: map[string]struct{}{"ExpiredToken": {}}})
 }
 
 // plainRequests removes the SDK's own additions from a request before it is signed. Google Cloud Storage and proxies change Accept-Encoding, which
@@ -146,12 +148,29 @@ func (s *S3) plainRequests(stack *middleware.Stack) error {
 	return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("PlainRequest", strip), "Signing", middleware.Before)
 }
 
-// send calls an operation of the SDK in the bucket's region.
+// send calls an operation of the SDK in the bucket's region. It repeats the operation if the error has corrected the region.
 func send[In, Out any](ctx context.Context, s *S3, operation func(context.Context, *In, ...func(*s3.Options)) (*Out, error), in *In,
 	options ...func(*s3.Options),
 ) (*Out, error) {
 	if s.region.Load() == nil {
 		if err := s.findRegion(ctx); err != nil {
+			return nil, err
+		}
+	}
+	region := *s.region.Load()
+	out, err := operation(ctx, in, append(options, s.inRegion(region))...)
+	if err == nil || region == *s.region.Load() {
+		return out, err
+	}
+	var body io.Reader
+	switch in := any(in).(type) {
+	case *s3.PutObjectInput:
+		body = in.Body
+	case *s3.UploadPartInput:
+		body = in.Body
+	}
+	if body, ok := body.(io.Seeker); ok {
+		if _, err := body.Seek(0, io.SeekStart); err != nil {
 			return nil, err
 		}
 	}
@@ -178,7 +197,7 @@ func (s *S3) findRegion(ctx context.Context) error {
 	case err == nil:
 		region = cmp.Or(strings.TrimSpace(string(location.LocationConstraint)), region)
 	case s.region.Load() != nil: // The error named the region.
-	case code == "AccessDenied", code == "Forbidden", code == "NotImplemented":
+	case code == "AccessDenied", code == "Forbidden", code == "NotImplemented", code == "AuthorizationHeaderMalformed", code == "InvalidRegion":
 		// Amazon S3 names the region even if it denies this request. If the default turns out to be wrong, learnRegion corrects it.
 		if head, err := s.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &s.config.Bucket}, anywhere); err == nil {
 			region = cmp.Or(valueOf(head.BucketRegion), region)
@@ -193,6 +212,9 @@ func (s *S3) findRegion(ctx context.Context) error {
 // learnRegion adopts the region that an error response names.
 func (s *S3) learnRegion(header http.Header, document []byte) {
 	var response struct{ Region string }
+	if header.Get("Server") == "AmazonSnowball" {
+		response.Region = "snowball"
+	}
 	_ = xml.Unmarshal(document, &response) // The response may have only the header.
 	if region := cmp.Or(header.Get(regionHeader), response.Region); region != "" {
 		s.region.Store(&region)

@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -84,6 +87,8 @@ func (c *s3Credentials) provider(ctx context.Context, env awsconfig.EnvConfig) (
 	case !c.amazon:
 		// Another service would not accept the role's credentials, and must not receive its session token.
 		return nil, fmt.Errorf("found no credentials in the environment or the AWS profile %q; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", profile)
+	case err != nil && env.SharedConfigProfile == awsconfig.DefaultSharedConfigProfile: // The SDK's chain requires any profile that AWS_PROFILE names.
+		return roleProvider(ctx, region, env)
 	}
 	cfg, err = awscreds.Load(ctx, region)
 	return cfg.Credentials, err
@@ -92,7 +97,9 @@ func (c *s3Credentials) provider(ctx context.Context, env awsconfig.EnvConfig) (
 // roleProvider serves the provider classes that select a role. The SDK's chain has no option to skip the keys in the environment and the profile.
 func roleProvider(ctx context.Context, region string, env awsconfig.EnvConfig) (aws.CredentialsProvider, error) {
 	cfg, err := awscreds.Load(ctx, region, awsconfig.WithCredentialsProvider(aws.AnonymousCredentials{}))
-	if err != nil {
+	if errors.As(err, new(awsconfig.SharedConfigProfileNotExistError)) {
+		cfg = awscreds.WithoutFiles(env, region)
+	} else if err != nil {
 		return nil, err
 	}
 	endpoint, token := env.ContainerCredentialsEndpoint, env.ContainerAuthorizationToken
@@ -106,6 +113,8 @@ func roleProvider(ctx context.Context, region string, env awsconfig.EnvConfig) (
 		endpoint = "http://169.254.170.2" + env.ContainerCredentialsRelativePath // This is the address of the ECS agent.
 	case endpoint == "":
 		return ec2rolecreds.New(func(o *ec2rolecreds.Options) { o.Client = imds.NewFromConfig(cfg) }), nil
+	case !mayReceiveToken(endpoint):
+		return nil, errors.New("AWS_CONTAINER_CREDENTIALS_FULL_URI must use HTTPS, a loopback address or the address of the ECS or EKS agent")
 	}
 	if path := os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"); path != "" {
 		text, err := readall.File(path)
@@ -117,6 +126,13 @@ func roleProvider(ctx context.Context, region string, env awsconfig.EnvConfig) (
 	return endpointcreds.New(endpoint, func(o *endpointcreds.Options) {
 		o.HTTPClient, o.APIOptions, o.AuthorizationToken = cfg.HTTPClient, cfg.APIOptions, token
 	}), nil
+}
+
+// mayReceiveToken applies the rule of the SDK's chain to a container's endpoint, so that its token never crosses the network without TLS.
+func mayReceiveToken(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	return err == nil && (u.Scheme == "https" || net.ParseIP(u.Hostname()).IsLoopback() ||
+		slices.Contains([]string{"localhost", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"}, u.Hostname()))
 }
 
 // readCredentialsFile reads the file that the plugin's aws.credentials.file names.

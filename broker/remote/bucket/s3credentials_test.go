@@ -53,6 +53,8 @@ func TestS3CredentialSources(t *testing.T) {
 		{env: "AWS_PROFILE=broken", want: "credential_process"},
 		{env: "AWS_PROFILE=misspelled", want: "misspelled"},
 		{env: "AWS_PROFILE=empty", want: "=container/", requests: true},
+		{env: "AWS_PROFILE=default", want: "=container/", requests: true},
+		{env: "AWS_PROFILE=misspelled", source: objectstore.Role, want: "=container/", requests: true},
 		{env: pod, want: "=pod-as-kvorum/", requests: true},
 		{env: instance, want: "=instance/", requests: true},
 		{env: instance + "AWS_EC2_METADATA_DISABLED=true", want: "disabled"},
@@ -163,5 +165,14 @@ func TestOpenToleratesMissingRoot(t *testing.T) {
 	wantContent(t, store, "a", content(10))
 	if store, err := Open(objectstore.Location{}); err == nil || store != nil {
 		t.Errorf("an empty location gives %v, %v", store, err)
+	}
+}
+
+func TestContainerTokenNeedsTLSOrALocalEndpoint(t *testing.T) {
+	t.Parallel()
+	for endpoint, want := range map[string]bool{"http://[::1]:80/a": true, "https://agent.example": true, "http://agent.example": false, ":": false} {
+		if mayReceiveToken(endpoint) != want {
+			t.Errorf("%s: want %v", endpoint, want)
+		}
 	}
 }
