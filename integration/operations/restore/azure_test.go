@@ -47,7 +47,9 @@ func TestAzure(t *testing.T) {
 	})
 	expect(t, plaintext(t, source.Client)(kgo.ConsumeTopics(events)), records)
 	o.Must(ctx, "kvorum storage remote verify --checksums -b "+source.Client+" "+source.PropertiesFile())
-	rejects(t, o.Shell, "kvorum cluster config set --any-key -b "+source.Client+" "+azure+"account.key=a2V5", "server.properties")
+	for _, flag := range []string{"", " --any-key"} {
+		rejects(t, o.Shell, "kvorum cluster config set -b "+source.Client+" "+azure+"account.key=a2V5"+flag, "server.properties")
+	}
 
 	target := format(map[string]string{
 		"kvorum.remote.storage.url": "azblob://" + testazure.Container + "/prod-2?account=" + testazure.Account + "&endpoint=" + endpoint,

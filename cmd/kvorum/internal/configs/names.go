@@ -96,6 +96,9 @@ func CheckBrokerNames(ctx context.Context, c *admin.Cluster, broker int32, set, 
 	for _, key := range set {
 		known := func(f admin.BrokerConfig) bool { return f.Key == key && !strings.HasPrefix(f.Source, "DYNAMIC_") }
 		if !slices.ContainsFunc(here, known) {
+			if _, plugin := config.PluginName(nil, key); plugin {
+				return fmt.Errorf("%s cannot be updated dynamically; change it in server.properties and restart the broker", key)
+			}
 			return fmt.Errorf("%w (use --any-key to set it anyway)", unknownConfigError(config.ScopeBroker, "broker", key, " and would have no effect"))
 		}
 	}
