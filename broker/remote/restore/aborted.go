@@ -78,7 +78,9 @@ func (v *survey) countAbortedInGenerations(ctx context.Context, p *plan.Plan) er
 		}
 	}
 	return each(ctx, concurrentPartitions, open, func(ctx context.Context, p *plan.Partition) error {
-		return countAborted(p, p.Start, func(counter *openRecords) error { return v.scanGeneration(ctx, p.Generation, counter) })
+		return countAborted(p, p.Start, func(counter *openRecords) error {
+			return v.retry(ctx, func() error { return v.scanGeneration(ctx, p.Generation, counter) }) // The counter skips repeated batches.
+		})
 	})
 }
 

@@ -23,6 +23,9 @@ import (
 // ErrBrokers means that the operator must specify the IDs of the new cluster's brokers.
 var ErrBrokers = errors.New("the IDs of the new brokers are needed")
 
+// ErrCatalogLimit means that the plan is complete, but that the broker could not load its segments.
+var ErrCatalogLimit = errors.New("the broker's limit for the catalog of remote segments is too low")
+
 // Node restores one node of a new cluster. The node must be formatted, and must never have run.
 type Node struct {
 	Source *Source
@@ -119,7 +122,7 @@ func (n *Node) plan(ctx context.Context, d *directories, lists *backup.Objects) 
 	}
 	target := plan.Target{Cluster: plan.Cluster{ID: d.clusterID, Prefix: n.Prefix}, Brokers: slices.Sorted(slices.Values(n.Brokers))}
 	if p != nil {
-		return p, n.checkPlan(d, p, target)
+		return p, n.checkPlan(ctx, d, p, target)
 	}
 	v, err := n.Source.readBackup(ctx)
 	if err != nil {
@@ -129,14 +132,17 @@ func (n *Node) plan(ctx context.Context, d *directories, lists *backup.Objects) 
 	if p, err = v.build(target); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(n.checkDefaultBrokers(d, p), n.checkPlan(d, p, target)); err != nil {
+	if err := cmp.Or(n.checkDefaultBrokers(d, p), n.checkPlan(ctx, d, p, target)); err != nil {
+		return nil, err
+	}
+	if _, err := n.image(ctx, d, p); err != nil {
 		return nil, err
 	}
 	return v.complete(ctx, target, lists)
 }
 
 // checkPlan verifies that a plan agrees with the node's settings.
-func (n *Node) checkPlan(d *directories, p *plan.Plan, target plan.Target) error {
+func (n *Node) checkPlan(ctx context.Context, d *directories, p *plan.Plan, target plan.Target) error {
 	switch {
 	case p.Source.ID == d.clusterID:
 		return fmt.Errorf("the node has the source's cluster ID %s: format the new cluster with a new ID", d.clusterID)
@@ -144,7 +150,7 @@ func (n *Node) checkPlan(d *directories, p *plan.Plan, target plan.Target) error
 		len(n.Brokers) > 0 && !slices.Equal(target.Brokers, p.Target.Brokers):
 		return fmt.Errorf("the restore of cluster %s began from cluster %s with the prefix %q, for brokers %v: use the same settings on every node, or "+
 			"format all nodes with a new cluster ID", d.clusterID, p.Source.ID, p.Source.Prefix, p.Target.Brokers)
-	case p.Decryptable && len(n.Source.Keys) > 0 && !d.done:
+	case p.Decryptable && !d.done && n.Source.hasKeyForSecrets(ctx, p.Source, p.Metadata):
 		return fmt.Errorf("the restore of cluster %s began without the private key, so its plan omits the secrets: continue without the key, or format all "+
 			"nodes with a new cluster ID and provide the key on the first node", d.clusterID)
 	case n.Config.Broker != nil && !slices.Contains(p.Target.Brokers, kafka.BrokerID(n.Config.ID)):
@@ -156,8 +162,8 @@ func (n *Node) checkPlan(d *directories, p *plan.Plan, target plan.Target) error
 // checkCatalog verifies that a broker can load the restored segments, and can add segments of its own.
 func (n *Node) checkCatalog(p *plan.Plan) error {
 	if needed := p.CatalogBytes(); n.Config.Broker != nil && catalog.NearlyFull(needed, catalog.MaxBytesOf(n.Config)) {
-		return fmt.Errorf("the catalog of the restored segments needs %d bytes of memory, which is more than 90 %% of the broker's limit: set %s=%d on "+
-			"every new broker, and run the restore again", needed, config.RemoteCatalogBytesKey, 2*needed)
+		return fmt.Errorf("%w: the restored segments need %d bytes of memory, which is more than 90 %% of the limit: set %s=%d on "+
+			"every new broker, and run the restore again", ErrCatalogLimit, needed, config.RemoteCatalogBytesKey, 2*needed)
 	}
 	return nil
 }

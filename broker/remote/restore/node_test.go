@@ -131,7 +131,7 @@ func TestBrokerThatCannotLoadTheCatalogIsRejected(t *testing.T) {
 	n := b.node(t, 1, "old", "new")
 	n.Config.Static = map[string]string{config.RemoteCatalogBytesKey: "1048576"}
 	_, err := n.Run(t.Context())
-	if err == nil || nodedir.CheckNotRestoring(n.Config.MetadataLogDir) == nil {
+	if !errors.Is(err, ErrCatalogLimit) || nodedir.CheckNotRestoring(n.Config.MetadataLogDir) == nil {
 		t.Fatalf("got error %v, want a node that does not start", err)
 	}
 	_, advice, _ := strings.Cut(err.Error(), config.RemoteCatalogBytesKey+"=")

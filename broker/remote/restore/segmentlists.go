@@ -40,6 +40,8 @@ func loadSegments(ctx context.Context, objects backup.Objects, id core.Partition
 		segments, err := plan.DecodeSegments(id, list)
 		if digestOf(list) != digest || seen[digest] {
 			err = errors.New("it does not match the plan")
+		} else if len(all)+len(segments) > maxPartitionSegments {
+			err = errTooManySegments
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read %s%s: %w: %w", objects.Root, name, backup.ErrCorrupt, err)

@@ -25,6 +25,11 @@ import (
 // concurrentPartitions is the number of partitions whose segments a survey holds in memory at a time.
 const concurrentPartitions = 8
 
+// maxPartitionSegments limits the segments of one partition. It is more than the catalog of a whole cluster holds by default.
+const maxPartitionSegments = 20_000_000
+
+var errTooManySegments = fmt.Errorf("the partition has more than %d remote segments", maxPartitionSegments)
+
 // listedSegment records which objects of a segment exist.
 type listedSegment struct {
 	name              object.Name
@@ -52,17 +57,21 @@ func (v *survey) readSegments(ctx context.Context, lists *backup.Objects) error 
 	v.Prefixes = slices.Compact(prefixes)
 	found := map[core.Partition][]string{}
 	for _, prefix := range v.Prefixes {
-		if err := v.findPartitions(ctx, prefix, found); err != nil {
+		if err := v.retry(ctx, func() error { return v.findPartitions(ctx, prefix, found) }); err != nil {
 			return err
 		}
 	}
 	segments := 0
 	return each(ctx, concurrentPartitions, slices.Collect(maps.Keys(found)), func(ctx context.Context, id core.Partition) error {
-		r := &historyReader{survey: v, id: id, listed: map[object.Location]*listedSegment{}}
-		if err := r.read(ctx, found[id], earlier[keyOf(id)]); err != nil {
+		var r *historyReader
+		var p plan.Partition
+		err := v.retry(ctx, func() (err error) {
+			r = &historyReader{survey: v, id: id, listed: map[object.Location]*listedSegment{}}
+			if err = r.read(ctx, found[id], earlier[keyOf(id)]); err == nil {
+				p, err = v.decide(ctx, id, r.History, lists)
+			}
 			return err
-		}
-		p, err := v.decide(ctx, id, r.History, lists)
+		})
 		if err != nil {
 			return err
 		}
@@ -173,6 +182,9 @@ func (r *historyReader) list(ctx context.Context, prefix string) error {
 		location := object.Location(strings.TrimSuffix(o.Key, string(kind)))
 		s := r.listed[location]
 		if s == nil {
+			if len(r.listed) == maxPartitionSegments {
+				return fmt.Errorf("list %s: %w; move the oldest ones out of the prefix", object.PartitionPrefix(prefix, r.id), errTooManySegments)
+			}
 			s = &listedSegment{name: name}
 			r.listed[location] = s
 		}

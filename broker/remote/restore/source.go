@@ -74,6 +74,18 @@ func (s *Source) cluster(ctx context.Context) (plan.Cluster, error) {
 	return plan.Cluster{ID: ids[0], Prefix: s.Prefix}, nil
 }
 
+// hasKeyForSecrets reports whether one of Keys seems to be meant for the secrets of a metadata backup. The key of the segments, which decrypts the
+// backup itself, is needed in any case, so it does not count. If that key cannot be identified, every key counts.
+func (s *Source) hasKeyForSecrets(ctx context.Context, c plan.Cluster, metadata string) bool {
+	read := func(keys ...*rsa.PrivateKey) error {
+		objects := s.objects(c)
+		objects.DecryptWith = keys
+		_, err := objects.Get(ctx, metadata, format.MaxObjectBytes)
+		return err
+	}
+	return slices.ContainsFunc(s.Keys, func(key *rsa.PrivateKey) bool { return !errors.Is(read(), backup.ErrKey) || read(key) != nil })
+}
+
 // secrets decrypts the secrets of a metadata backup.
 func secrets(objects backup.Objects, m *format.Metadata) (format.Records, error) {
 	return backup.Open(backup.SecretsName, m.Secrets, format.MaxObjectBytes, objects.DecryptWith)

@@ -142,7 +142,7 @@ func (v *survey) readMetadata(ctx context.Context) error {
 			return nil
 		}
 		_, err := secrets(v.objects, m)
-		if v.WithSecrets = err == nil; errors.Is(err, backup.ErrKey) && len(v.source.Keys) == 0 {
+		if v.WithSecrets = err == nil; errors.Is(err, backup.ErrKey) && !v.source.hasKeyForSecrets(ctx, v.Source, name) {
 			return nil // The plan lists what is missing. A wrong key, in contrast, is a mistake that the operator can correct.
 		}
 		if err != nil {

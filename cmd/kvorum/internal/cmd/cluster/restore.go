@@ -123,6 +123,9 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 	source.Progress = progress.Update
 	result, err := f.restore(cmd.Context(), n)
 	progress.End()
+	if f.dryRun && errors.Is(err, restore.ErrCatalogLimit) {
+		return errors.Join(f.show(cmd, n.Config, result), err)
+	}
 	if err != nil {
 		return err
 	}
