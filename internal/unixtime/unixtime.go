@@ -24,10 +24,16 @@ var unitNames = map[time.Duration]string{
 	time.Second: "seconds", time.Millisecond: "milliseconds", time.Microsecond: "microseconds", time.Nanosecond: "nanoseconds",
 }
 
+// IsPresentDay reports whether n is a present-day Unix time in the given unit.
+func IsPresentDay(n int64, unit time.Duration) bool {
+	seconds := n / int64(time.Second/unit)
+	return seconds >= presentFrom && seconds < presentTo
+}
+
 // CheckUnit returns an error if n is a present-day Unix time in another unit than want, which is a second, millisecond, microsecond or nanosecond.
 func CheckUnit(n int64, want time.Duration) error {
 	for unit := time.Second; unit > 0; unit /= 1000 {
-		if seconds := n / int64(time.Second/unit); unit != want && seconds >= presentFrom && seconds < presentTo {
+		if seconds := n / int64(time.Second/unit); unit != want && IsPresentDay(n, unit) {
 			return fmt.Errorf("%w %d: it appears to be in %s (%s), but the unit is Unix %s: use %d",
 				ErrInvalid, n, unitNames[unit], time.Unix(seconds, 0).UTC().Format(time.RFC3339), unitNames[want], n*int64(unit)/int64(want))
 		}

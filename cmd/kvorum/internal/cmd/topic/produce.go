@@ -31,8 +31,8 @@ type produceFlags struct {
 	tombstone bool
 	dryRun    bool
 	schemas   produceSchemas
-	// joined is the number of the first record whose key spans lines, or 0. The goroutine that reads the input sets it.
-	joined atomic.Int64
+	// warning describes the first record that is valid but probably not what the user meant. The goroutine that reads the input sets it.
+	warning atomic.Pointer[string]
 }
 
 func produceCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -103,7 +103,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if err != nil {
 		return err
 	}
-	defer f.warnOfJoinedLines(cmd)
+	defer f.printWarning(cmd)
 	if f.dryRun {
 		return f.printDryRun(ctx, cmd, c, next, format)
 	}
@@ -144,8 +144,13 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		if err != nil {
 			return nil, err
 		}
-		if keyInLine && bytes.ContainsRune(r.Key, '\n') {
-			f.joined.CompareAndSwap(0, int64(in.count))
+		switch {
+		case f.warning.Load() != nil:
+		case in.inSeconds:
+			f.warning.Store(new(fmt.Sprintf("the timestamp of record %d appears to be in seconds, but the unit is Unix milliseconds: it means January 1970",
+				in.count)))
+		case keyInLine && bytes.ContainsRune(r.Key, '\n'): // A line without a separator becomes part of the next key.
+			f.warning.Store(new(fmt.Sprintf("the key of record %d contains a newline: check the input for a blank line or a missing separator", in.count)))
 		}
 		if f.key != "" && len(r.Key) == 0 {
 			r.Key = []byte(f.key)
@@ -166,10 +171,9 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 // keyedLine matches the formats that read a plain key and a value from one line.
 var keyedLine = regexp.MustCompile(`^%k[^{%]+%v[^%]*\\n$`)
 
-// warnOfJoinedLines reports a line without a separator, which becomes part of the next key. It is not an error, because a key may contain a newline.
-func (f *produceFlags) warnOfJoinedLines(cmd *cobra.Command) {
-	if n := f.joined.Load(); n > 0 {
-		output.Fprintf(cmd.ErrOrStderr(), "warning: the key of record %d contains a newline: check the input for a blank line or a missing separator\n", n)
+func (f *produceFlags) printWarning(cmd *cobra.Command) {
+	if text := f.warning.Load(); text != nil {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", *text)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -39,6 +40,8 @@ type recordInput struct {
 	// timed is set if the format has a timestamp. count is the number of the current record.
 	timed bool
 	count int
+	// inSeconds is set once a timestamp appears to be in seconds. It is stored unchanged, so that such records can be copied with a pipe.
+	inSeconds bool
 }
 
 func newRecordInput(from io.Reader, format string, limit int64) (in *recordInput, err error) {
@@ -78,7 +81,9 @@ func (in *recordInput) next() (*kgo.Record, error) {
 	}
 	r, err := in.records.ReadRecord()
 	if in.count++; in.timed && err == nil && r.Timestamp.UnixMilli() != noTimestamp {
-		if err := unixtime.CheckMillis(r.Timestamp.UnixMilli()); err != nil {
+		if ms := r.Timestamp.UnixMilli(); unixtime.IsPresentDay(ms, time.Second) {
+			in.inSeconds = true
+		} else if err := unixtime.CheckMillis(ms); err != nil {
 			return nil, fmt.Errorf("record %d: %w", in.count, err)
 		}
 	} else if in.timed && err != nil && !errors.Is(err, io.EOF) {

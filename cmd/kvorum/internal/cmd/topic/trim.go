@@ -16,6 +16,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/unixtime"
 )
 
 func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -39,6 +40,9 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 			}
 			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
 				plan, err := c.PlanTrim(ctx, names[0], partitions, at)
+				if err == nil {
+					err = checkNotTimestamp(before, plan)
+				}
 				if err == nil && (dryRun || cli.Prompts(cmd)) {
 					err = checkTrimmable(ctx, t, names[0])
 				}
@@ -67,6 +71,16 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 	out.Add(cmd)
 	cli.AddYes(cmd, nil)
 	return cmd
+}
+
+// checkNotTimestamp rejects a timestamp whose @ was forgotten. As an offset it is beyond the end, so it would delete all records. A power of ten is
+// more likely to mean exactly that.
+func checkNotTimestamp(offset string, plan []admin.Trimmed) error {
+	n, err := strconv.ParseInt(offset, 10, 64)
+	if err != nil || !unixtime.IsPresentDay(n, time.Millisecond) || n == 1e12 || slices.ContainsFunc(plan, func(t admin.Trimmed) bool { return n <= t.End }) {
+		return nil
+	}
+	return exit.UsageError(fmt.Sprintf("--offset %d is beyond the end and appears to be a timestamp: use @%d for that time, or end to delete all records", n, n))
 }
 
 // checkTrimmable returns an error if the brokers would reject trimming a topic. DeleteRecords has no validate-only mode.
