@@ -62,6 +62,7 @@ var (
 // testedElsewhere lists the configs that TestEveryKeyHasAnEffect cannot vary on their own, each with the reason or the test that covers it.
 var testedElsewhere = map[string]string{
 	"kvorum.remote.copy.max.age.ms":           "broker/storage reads it by name",
+	RemoteCatalogBytesKey:                     "TestBrokerThatCannotLoadTheCatalogIsRejected",
 	"kvorum.mirror.aws.hosts":                 "broker/mirroring/source reads it by name",
 	"remote.log.storage.system.enable":        "TestRemoteStorageRoles",
 	"remote.log.storage.manager.class.name":   "only one value is valid",

@@ -94,7 +94,7 @@ func (c *cloud) describe(ctx context.Context, operation, key string, err error) 
 	if cause := context.Cause(ctx); errors.Is(cause, errStalled) || errors.Is(cause, errTimeout) {
 		err = cause
 	} else if missing, ok := errors.AsType[credentialsError](err); ok {
-		err = fmt.Errorf("%w: %w", ErrDenied, missing)
+		err = fmt.Errorf("%w: %w", ErrNoCredentials, missing)
 	} else if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed // The SDK's wrappers add only empty fields.
 	} else {

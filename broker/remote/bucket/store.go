@@ -3,6 +3,8 @@
 package bucket
 
 import (
+	"fmt"
+
 	"kvorum/broker/remote/blobstore"
 	"kvorum/config"
 )
@@ -13,6 +15,9 @@ var (
 	ErrNoBucket = blobstore.ErrNoBucket
 	ErrDenied   = blobstore.ErrDenied
 )
+
+// ErrNoCredentials is an ErrDenied for a request that was not sent, because the credential source failed. That source may recover.
+var ErrNoCredentials = fmt.Errorf("%w", ErrDenied)
 
 // OwnerError is the error of a write or deletion that was not attempted, because the object belongs to another cluster.
 type OwnerError struct{ Reason, Remedy string }

@@ -150,11 +150,14 @@ func (n *Node) checkPlan(ctx context.Context, d *directories, p *plan.Plan, targ
 		len(n.Brokers) > 0 && !slices.Equal(target.Brokers, p.Target.Brokers):
 		return fmt.Errorf("the restore of cluster %s began from cluster %s with the prefix %q, for brokers %v: use the same settings on every node, or "+
 			"format all nodes with a new cluster ID", d.clusterID, p.Source.ID, p.Source.Prefix, p.Target.Brokers)
-	case p.Decryptable && !d.done && n.Source.hasKeyForSecrets(ctx, p.Source, p.Metadata):
-		return fmt.Errorf("the restore of cluster %s began without the private key, so its plan omits the secrets: continue without the key, or format all "+
-			"nodes with a new cluster ID and provide the key on the first node", d.clusterID)
 	case n.Config.Broker != nil && !slices.Contains(p.Target.Brokers, kafka.BrokerID(n.Config.ID)):
 		return fmt.Errorf("%w: node %d is not one of the brokers %v", ErrBrokers, n.Config.ID, p.Target.Brokers)
+	case p.Decryptable && !d.done:
+		if has, err := n.Source.hasKeyForSecrets(ctx, p.Source, p.Metadata); !has {
+			return err
+		}
+		return fmt.Errorf("the restore of cluster %s began without the private key, so its plan omits the secrets: continue without the key, or format all "+
+			"nodes with a new cluster ID and provide the key on the first node", d.clusterID)
 	}
 	return nil
 }
@@ -245,7 +248,7 @@ func (n *Node) write(ctx context.Context, d *directories, p *plan.Plan) error {
 		}
 	}
 	initial := d.Identity != nil && !d.Identity.Joins
-	if initial && d.Plan == "" {
+	if initial {
 		if err := n.agreeOnMetadata(ctx, d, im); err != nil {
 			return err
 		}
@@ -284,6 +287,14 @@ func (n *Node) agreeOnMetadata(ctx context.Context, d *directories, im *image.Im
 		if encoded, err = m.Append(encoded); err != nil {
 			return err
 		}
+	}
+	if d.Plan != "" { // This node has acted on its vote, so it must not withdraw it.
+		agreed, err := voted(ctx, n.target(d), metadataVotes)
+		if err == nil && agreed != digestOf(encoded) {
+			return fmt.Errorf("the metadata is not what the controllers agreed on when the restore began: finish the restore with the kvorum release that "+
+				"began it, or format all nodes with a new cluster ID: %w", errDisagreement)
+		}
+		return err
 	}
 	err = vote(ctx, n.target(d), metadataVotes, n.Config.ID, digestOf(encoded))
 	if errors.Is(err, errDisagreement) {

@@ -21,6 +21,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
+	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol/batch"
 )
@@ -105,6 +106,23 @@ func TestPlanOfAnEarlierReleaseIsContinuedAndInherited(t *testing.T) {
 	}
 	b.backUp(t, "earlier")
 	b.restore(t, b.node(t, 1, "earlier", "third"))
+}
+
+func TestResumedControllerMustWriteTheAgreedMetadata(t *testing.T) {
+	n := newGeneratedBucket(t, 1, 1).node(t, 1, "old", "new")
+	d, err := inspect(n.Config)
+	check(t, err)
+	planned, err := n.Plan(t.Context())
+	check(t, err)
+	agreed, err := n.image(t.Context(), d, planned.Plan)
+	check(t, err)
+	d.Identity = new(nodedir.Identity)
+	check(t, n.agreeOnMetadata(t.Context(), d, agreed))
+	d.Plan = "begun"
+	if err := n.agreeOnMetadata(t.Context(), d, image.Empty()); !errors.Is(err, errDisagreement) {
+		t.Errorf("other metadata: got error %v", err)
+	}
+	check(t, n.agreeOnMetadata(t.Context(), d, agreed))
 }
 
 func TestUnusableSegmentListFailsTheRestore(t *testing.T) {

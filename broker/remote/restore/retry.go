@@ -20,11 +20,15 @@ var permanent = []error{
 	bucket.ErrDenied, bucket.ErrNoBucket, bucket.ErrNotFound, backup.ErrKey, backup.ErrCorrupt, object.ErrKey, object.ErrCorrupt, errTooManySegments,
 }
 
+func isPermanent(err error) bool {
+	return !errors.Is(err, bucket.ErrNoCredentials) && slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) })
+}
+
 // retry repeats an idempotent step after a temporary error. A large survey sends millions of requests over hours, and a failure discards all of its work.
 func (v *survey) retry(ctx context.Context, step func() error) error {
 	for pause := time.Second; ; pause *= 2 {
 		err := step()
-		if err == nil || pause > maxPause || ctx.Err() != nil || slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) }) {
+		if err == nil || pause > maxPause || ctx.Err() != nil || isPermanent(err) {
 			return err
 		}
 		v.mu.Lock()

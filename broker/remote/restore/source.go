@@ -76,14 +76,28 @@ func (s *Source) cluster(ctx context.Context) (plan.Cluster, error) {
 
 // hasKeyForSecrets reports whether one of Keys seems to be meant for the secrets of a metadata backup. The key of the segments, which decrypts the
 // backup itself, is needed in any case, so it does not count. If that key cannot be identified, every key counts.
-func (s *Source) hasKeyForSecrets(ctx context.Context, c plan.Cluster, metadata string) bool {
+func (s *Source) hasKeyForSecrets(ctx context.Context, c plan.Cluster, metadata string) (bool, error) {
 	read := func(keys ...*rsa.PrivateKey) error {
 		objects := s.objects(c)
 		objects.DecryptWith = keys
 		_, err := objects.Get(ctx, metadata, format.MaxObjectBytes)
 		return err
 	}
-	return slices.ContainsFunc(s.Keys, func(key *rsa.PrivateKey) bool { return !errors.Is(read(), backup.ErrKey) || read(key) != nil })
+	for _, key := range s.Keys {
+		err := read()
+		if err == nil {
+			return true, nil
+		}
+		if errors.Is(err, backup.ErrKey) {
+			err = read(key)
+		}
+		if errors.Is(err, backup.ErrKey) {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return false, nil
 }
 
 // secrets decrypts the secrets of a metadata backup.

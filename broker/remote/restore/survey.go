@@ -142,8 +142,10 @@ func (v *survey) readMetadata(ctx context.Context) error {
 			return nil
 		}
 		_, err := secrets(v.objects, m)
-		if v.WithSecrets = err == nil; errors.Is(err, backup.ErrKey) && !v.source.hasKeyForSecrets(ctx, v.Source, name) {
-			return nil // The plan lists what is missing. A wrong key, in contrast, is a mistake that the operator can correct.
+		if v.WithSecrets = err == nil; errors.Is(err, backup.ErrKey) {
+			if has, err := v.source.hasKeyForSecrets(ctx, v.Source, name); !has {
+				return err // Without a key, the plan lists what is missing. A wrong key, in contrast, is a mistake that the operator can correct.
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("read the secrets in %s%s: %w", v.objects.Root, name, err)

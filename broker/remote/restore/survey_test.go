@@ -43,7 +43,10 @@ func TestSurveyOutlastsOnlyTemporaryErrors(t *testing.T) {
 		for _, c := range []struct {
 			failures  int32
 			err, want error
-		}{{3, io.ErrUnexpectedEOF, nil}, {1000, io.ErrUnexpectedEOF, io.ErrUnexpectedEOF}, {1, bucket.ErrDenied, bucket.ErrDenied}} {
+		}{
+			{3, io.ErrUnexpectedEOF, nil}, {1000, io.ErrUnexpectedEOF, io.ErrUnexpectedEOF},
+			{1, bucket.ErrDenied, bucket.ErrDenied}, {3, bucket.ErrNoCredentials, nil},
+		} {
 			store.err = c.err
 			store.left.Store(c.failures)
 			if got, err := source.Plan(t.Context(), plan.Target{}); !errors.Is(err, c.want) || err == nil && !reflect.DeepEqual(got, want) {
