@@ -20,7 +20,9 @@ func TestTimestampsInOtherUnitsChangeNoRecords(t *testing.T) {
 	if r := kvorumReads(t, "1700000000,a\n", at(`topic produce events -f %d,%v\n`)...); r.code != exit.OK || !strings.Contains(r.stderr, "to be in seconds") {
 		t.Errorf("a timestamp in seconds: got %+v", r)
 	}
-	prints(t, exit.Failure, "use @1700000000000", at("topic trim events --offset 1700000000000")...)
+	for _, offset := range []string{"1700000000", "1700000000000", "1700000000000000", "1700000000000000000"} {
+		prints(t, exit.Failure, "use @1700000000000 for", at("topic trim events --offset "+offset)...)
+	}
 	prints(t, exit.OK, "1700000000,a", at("topic consume events -o start:end -f %d,%v")...)
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))

@@ -1,5 +1,7 @@
 // Package unixtime checks the unit of the numeric timestamps that users specify. A timestamp in the wrong unit is a valid number, but it selects all
 // records or none, or makes retention delete a record immediately.
+//
+//kvorum:pure
 package unixtime
 
 import (

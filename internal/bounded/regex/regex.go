@@ -77,7 +77,7 @@ func (l Limit) CompileWhole(pattern string) (*regexp.Regexp, error) {
 	return compiled, err
 }
 
-// maxCaptures limits the capturing groups of a compiled pattern. A match keeps the positions of all groups for each step, even if nobody reads them.
+// maxCaptures limits the capturing groups of a compiled pattern. A match keeps the positions of all groups for each step, even if they are not read.
 const maxCaptures = 8
 
 // groupStart matches the start of a group, and the constructs in which a parenthesis is literal: a quotation, an escape and a class.

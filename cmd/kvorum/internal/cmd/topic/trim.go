@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,14 +74,21 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-// checkNotTimestamp rejects a timestamp whose @ was forgotten. As an offset it is beyond the end, so it would delete all records. A power of ten is
-// more likely to mean exactly that.
+// checkNotTimestamp rejects a timestamp whose @ was forgotten. As an offset it is beyond the end, so it would delete all records. A round number or
+// the largest 32-bit integer is more likely to mean exactly that.
 func checkNotTimestamp(offset string, plan []admin.Trimmed) error {
 	n, err := strconv.ParseInt(offset, 10, 64)
-	if err != nil || !unixtime.IsPresentDay(n, time.Millisecond) || n == 1e12 || slices.ContainsFunc(plan, func(t admin.Trimmed) bool { return n <= t.End }) {
+	if err != nil || len(strings.TrimRight(offset, "0")) == 1 || n == math.MaxInt32 ||
+		slices.ContainsFunc(plan, func(t admin.Trimmed) bool { return n <= t.End }) {
 		return nil
 	}
-	return exit.UsageError(fmt.Sprintf("--offset %d is beyond the end and appears to be a timestamp: use @%d for that time, or end to delete all records", n, n))
+	for unit := time.Second; unit > 0; unit /= 1000 {
+		if unixtime.IsPresentDay(n, unit) {
+			return exit.UsageError(fmt.Sprintf("--offset %d is beyond the end and appears to be a timestamp: use @%d for that time, or end to delete all records",
+				n, (time.Duration(n) * unit).Milliseconds()))
+		}
+	}
+	return nil
 }
 
 // checkTrimmable returns an error if the brokers would reject trimming a topic. DeleteRecords has no validate-only mode.
