@@ -91,7 +91,7 @@ func (k Keyring) unwrap(e *encryption, unnamed []*rsa.PrivateKey) (cipher.AEAD, 
 				return aead, err
 			}
 		}
-		return nil, fmt.Errorf("%w: the segment needs key pair %.100q, which is not configured", ErrKey, id)
+		return nil, fmt.Errorf("%w: the segment needs key pair %.100q, which is not configured; use a server.properties that has it", ErrKey, id)
 	}
 	key, err := rsa.DecryptOAEP(sha3.New512(), nil, pair, wrapped, nil)
 	if err != nil {

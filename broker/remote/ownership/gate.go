@@ -204,6 +204,6 @@ func successorOf(ctx context.Context, objects backup.Objects) (_ successor, foun
 	case errors.Is(err, backup.ErrCorrupt):
 		return successor{}, true, nil
 	default:
-		return successor{}, false, fmt.Errorf("check whether a restored cluster has taken over: %w", err)
+		return successor{}, false, fmt.Errorf("read the ownership marker: %w", err)
 	}
 }
