@@ -201,10 +201,23 @@ func (c *Controller) handleForwarded(ctx context.Context, client origin, r *prot
 	return resp
 }
 
+// maxLocalEnvelope is the size of the largest request that a broker sends in an Envelope to the active controller in its own process. Both share one
+// memory budget, so the Envelope of a large request could wait for the memory that the request itself holds.
+const maxLocalEnvelope = 8 << 10
+
+// skipsEnvelope reports whether Forwarded handles a request.
+func (c *Controller) skipsEnvelope(r *protocol.Request) bool {
+	if core.Decides(int16(r.Key)) {
+		return true
+	}
+	served := slices.Contains(directAPIs, kmsg.Key(r.Key)) || slices.Contains(c.ownKeys(), r.Key)
+	return served && len(r.Body.AppendTo(nil)) > maxLocalEnvelope
+}
+
 // Forwarded handles a request from a client of the broker in the same process, as if it had arrived in an Envelope from the address at. It returns
 // nil, without side effects, if this controller cannot handle the request.
 func (c *Controller) Forwarded(ctx context.Context, user protocol.Principal, from, at netip.Addr, r *protocol.Request) kmsg.Response {
-	if !core.Decides(int16(r.Key)) || !c.State().Active {
+	if !c.State().Active || !c.skipsEnvelope(r) {
 		return nil
 	}
 	client := origin{principal: user, client: from, listener: c.cfg.Core.Endpoints[0].Name, forwarded: true, forwarder: at}

@@ -85,14 +85,11 @@ type entityPart struct {
 
 // quotaEntityParts returns the sorted components of an entity. If a type is repeated, the last one wins.
 func quotaEntityParts(from []kmsg.AlterClientQuotasRequestEntryEntity) []entityPart {
-	parts := make([]entityPart, 0, min(len(from), 3))
-	for _, f := range from {
-		at := slices.IndexFunc(parts, func(p entityPart) bool { return p.kind == f.Type })
-		if at < 0 {
-			parts = append(parts, entityPart{kind: f.Type})
-			at = len(parts) - 1
+	parts, seen := make([]entityPart, 0, min(len(from), 3)), map[string]bool{}
+	for _, f := range slices.Backward(from) {
+		if !seen[f.Type] {
+			seen[f.Type], parts = true, append(parts, entityPart{f.Type, f.Name})
 		}
-		parts[at].name = f.Name
 	}
 	slices.SortFunc(parts, func(a, b entityPart) int {
 		return cmp.Or(cmp.Compare(entityOrder(a.kind), entityOrder(b.kind)), cmp.Compare(a.kind, b.kind))
