@@ -13,7 +13,7 @@ import (
 
 // Budget limits the memory, in bytes, held by all requests of a process. All listeners share one Budget. It has two pools of equal size. A request
 // first acquires the size of its frame, before the body is read, and then the memory that decoding may allocate (protocol.Checked.Cost), before it is
-// decoded. Waiting cannot deadlock, because every request acquires in this order and a request that holds both waits for no more memory. Both are
+// decoded. Waiting cannot deadlock, because every request acquires in this order and a request that holds both waits for neither again. Both are
 // released when the response has been written. A handler that no longer needs the frame can release it earlier, so that a Produce request that waits
 // for an unavailable replica does not block other requests.
 //
@@ -25,8 +25,10 @@ import (
 // it.
 type Budget struct {
 	frames, decoded pool
-	preAuth         authPool
-	idle            largeFrames
+	// documents limits the large JSON documents that are handled concurrently. It is acquired last, and is separate so that they delay no other request.
+	documents pool
+	preAuth   authPool
+	idle      largeFrames
 }
 
 // These sizes are in bytes.
@@ -55,7 +57,8 @@ func NewBudget(bytes int64) *Budget {
 	}
 	return &Budget{
 		frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}},
-		idle: largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
+		documents: newPool(bytes/2, smallCost),
+		idle:      largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
 	}
 }
 

@@ -174,7 +174,6 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 			"decoding %s would take %d bytes, the budget has %d; send smaller requests or raise queued.max.request.bytes", checked.Key, cost, decoded.max))
 		return 0
 	}
-	cost += int64(checked.DocumentCost())
 	var free bool
 	if f.decoded, free = decoded.try(cost); !free {
 		x.handOffRead()
@@ -183,6 +182,14 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 		}
 	}
 	defer f.decoded.release()
+	if documents, n := &c.l.cfg.Budget.documents, int64(checked.DocumentCost()); n > smallCost {
+		x.handOffRead()
+		charge, err := documents.acquire(x.Context, min(n, documents.max/2)) // A handler may send a document to its own node.
+		if err != nil {
+			return 0
+		}
+		defer charge.release()
+	}
 	return c.handle(x, f, &checked, handler)
 }
 

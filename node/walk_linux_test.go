@@ -58,7 +58,7 @@ func TestLargestFieldsInLargeFrames(t *testing.T) {
 }
 
 // TestLargestFieldsInDefaultFrames finds the request of each API that allocates the most for its share of the limits. A user without ACLs then sends
-// it at full size on several connections, to a node with the default limits. The node must fit in the memory that the Helm chart requests.
+// it at full size on several connections, to a node with the default limits. The node must fit in 2 GiB.
 func TestLargestFieldsInDefaultFrames(t *testing.T) {
 	testtier.Soak(t)
 	walkAPIs(t, protocol.DefaultMaxFrame, func(f *walkFixture) {
@@ -87,6 +87,23 @@ func TestLargestFieldsInDefaultFrames(t *testing.T) {
 		clients.Wait()
 		f.t.Logf("%s: 3 requests of %d MiB, peak RSS %d MiB, CPU time %v", worst.name, len(frame)>>20, f.peakRSS()>>20, f.usage().CPU-before.CPU)
 	})
+}
+
+func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
+	testtier.Processes(t)
+	testtier.WithoutRace(t, "it does not fit in the memory cap")
+	n := startWalkedNode(t, 1<<20, 2<<30)
+	api, _ := protocol.Lookup(protocol.KeySetAsideRecords)
+	for _, c := range []struct {
+		user   walkUser
+		excess int
+		want   errcode.Code
+	}{{unprivileged, 0, errcode.InvalidRequest}, {unprivileged, 1, errcode.ClusterAuthorizationFailed}, {privileged, 1, errcode.InvalidRequest}} {
+		req := protocol.NewDocumentRequest(api.Key, "", make([]byte, api.OnBroker.OpenDocumentBytes+c.excess))
+		if got := firstErrorIn(n.call(n.connect(protocol.Broker, c.user), req)); got != c.want {
+			t.Errorf("%s with %d bytes: got %s, want %s", c.user, len(req.Document), got, c.want)
+		}
+	}
 }
 
 // walkAPIs runs check for each API on a new node, which crashes if it exceeds its memory cap.
@@ -230,11 +247,24 @@ func (f *walkFixture) measure(kind protocol.ListenerSet, user walkUser, frame []
 	before := f.usage()
 	open := f.deliver(c, frame, func() { f.call(f.bystander, &kmsg.DescribeClusterRequest{}) })
 	after := f.usage()
+	if !open && user != anonymous && f.mustRespond(kind, frame) {
+		f.t.Errorf("%s: the node closed the connection", f.sending)
+	}
 	if !open || user == anonymous || f.concerns("Sasl") {
 		c.Close()
 		delete(f.sessions, session)
 	}
 	return usage{Allocated: after.Allocated - before.Allocated, Logged: after.Logged - before.Logged, CPU: after.CPU - before.CPU}
+}
+
+// mustRespond reports whether a frame is well-formed and within the memory budget, and its API is served on the listener.
+func (f *walkFixture) mustRespond(kind protocol.ListenerSet, frame []byte) bool {
+	if checked, err := protocol.Check(frame[4:]); err != nil || checked.Cost > largestCost || f.concerns("Sasl") {
+		return false
+	}
+	c := f.connect(kind, unprivileged)
+	defer c.Close()
+	return f.deliver(c, f.samples(kind, f.api.Max)[0].frame(), func() {})
 }
 
 // deliver sends a frame, discards the response and reports whether the connection is still open. A second request follows, because the node audits a

@@ -229,7 +229,8 @@ func fillRatio(frame []byte, limit int) float64 {
 // largest returns the largest frame that the node admits, or nil if the sample's version does not have the field.
 func (e *enlargement) largest(f *walkFixture, valid func() *sample) []byte {
 	base := fillRatio(e.apply(f, valid(), 1).frame(), f.frame)
-	unit := (fillRatio(e.apply(f, valid(), 17).frame(), f.frame) - base) / 16
+	step := max(16, f.frame>>15) // In a large frame, a few units disappear behind the fixed cost of the request.
+	unit := (fillRatio(e.apply(f, valid(), 1+step).frame(), f.frame) - base) / float64(step)
 	if unit <= 0 {
 		return nil
 	}

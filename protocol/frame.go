@@ -97,6 +97,9 @@ func Check(frame []byte) (Checked, error) {
 		return Checked{Header: h, API: api}, errcode.New(errcode.InvalidRequest,
 			"%s version %d: %v", api.Name, h.Version, err)
 	}
+	if h.Key == Key(kmsg.ConsumerGroupHeartbeat) {
+		counted.repeated = 0 // Its pattern can be long, and is stored once per member.
+	}
 	cost := max(counted.cost, counted.elements*costElement) + counted.repeated
 	if h.Key == keyEnvelope {
 		cost += innerCost(body)

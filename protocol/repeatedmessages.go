@@ -10,7 +10,6 @@ import (
 // maxRepeatedMessages limits the total size of the error messages in a response that repeat the previous message, in bytes.
 const maxRepeatedMessages = 256 << 10
 
-
 // DropRepeatedMessages removes the repeated error messages beyond maxRepeatedMessages, and retains their error codes. A partition takes four bytes in a
 // request, but its result can repeat a message that quotes the name of its topic or group.
 func DropRepeatedMessages(resp kmsg.Response) {

@@ -32,6 +32,8 @@ type Node struct {
 	topicDefaults []config.Entry
 	// unconfigured counts the described groups and subscriptions without config overrides.
 	unconfigured int
+	// described caches up to maxCached resources, because a request can list a resource again with other config names.
+	described map[image.Resource][]config.Entry
 }
 
 // maxUnconfigured limits the groups and subscriptions without config overrides in one request. Any name has default configs, so the size of the
@@ -54,7 +56,7 @@ func Configs(im *image.Image, node Node, req *kmsg.DescribeConfigsRequest) *kmsg
 		err := node.authorize(r)
 		var entries []config.Entry
 		if err == nil {
-			entries, err = node.describe(im, r)
+			entries, err = node.describeCached(im, r)
 		}
 		out.Configs = make([]kmsg.DescribeConfigsResponseResourceConfig, 0, min(cmp.Or(len(requested.ConfigNames), len(entries)), len(entries)))
 		for j := range entries {
@@ -89,6 +91,22 @@ func (n *Node) authorize(r image.Resource) *errcode.Error {
 		return errcode.New(errcode.InvalidRequest, "Unexpected resource type %d for resource %s", r.Type, r.Name)
 	}
 	return nil
+}
+
+const maxCached = 256
+
+func (n *Node) describeCached(im *image.Image, r image.Resource) ([]config.Entry, *errcode.Error) {
+	if entries, found := n.described[r]; found {
+		return entries, nil
+	}
+	if n.described == nil || len(n.described) == maxCached {
+		n.described = map[image.Resource][]config.Entry{}
+	}
+	entries, err := n.describe(im, r)
+	if err == nil {
+		n.described[r] = entries
+	}
+	return entries, err
 }
 
 func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *errcode.Error) {
