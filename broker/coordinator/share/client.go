@@ -50,15 +50,18 @@ func NewClient(dial batcher.Dial, find func(ctx context.Context, id string) (kaf
 func (c *Client) Close() { c.batches.Close() }
 
 // Ask runs operations of one type for one share group and returns their results in the same order. If a share-partition has no coordinator, it
-// retries for up to retryTimeout. Only the first operation for each share-partition runs, and the others get its result.
+// retries for up to retryTimeout. Only the last operation for each share-partition runs, and the others get its result.
 func (c *Client) Ask(ctx context.Context, ops []core.Op) []core.Result {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	results, left := make([]core.Result, len(ops)), make([]int, 0, len(ops))
-	first := map[core.Part]int{}
+	last := make(map[core.Part]int, len(ops))
 	for i := range ops {
-		if _, repeated := first[ops[i].Part]; !repeated {
-			first[ops[i].Part], left = i, append(left, i)
+		last[ops[i].Part] = i
+	}
+	for i := range ops {
+		if last[ops[i].Part] == i {
+			left = append(left, i)
 			results[i].Err = errcode.CoordinatorNotAvailable.Err()
 		}
 	}
@@ -69,7 +72,7 @@ func (c *Client) Ask(ctx context.Context, ops []core.Op) []core.Result {
 		}
 	}
 	for i := range ops {
-		results[i] = results[first[ops[i].Part]]
+		results[i] = results[last[ops[i].Part]]
 	}
 	return results
 }
