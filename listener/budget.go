@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol"
 )
 
-// Budget limits the memory, in bytes, held by all requests of a process. All listeners share one Budget. It has two pools of equal size. A request
+// Budget limits the memory, in bytes, held by all requests of a process. All listeners share one Budget. It is split into two equal pools. A request
 // first acquires the size of its frame, before the body is read, and then the memory that decoding may allocate (protocol.Checked.Cost), before it is
 // decoded. Waiting cannot deadlock, because every request acquires in this order and a request that holds both waits for neither again. Both are
 // released when the response has been written. A handler that no longer needs the frame can release it earlier, so that a Produce request that waits
@@ -25,7 +25,7 @@ import (
 // it.
 type Budget struct {
 	frames, decoded pool
-	// documents limits the large JSON documents that are handled concurrently. It is acquired last, and is separate so that they delay no other request.
+	// documents limits the large JSON documents that are handled concurrently. It is acquired last, and is additional so that they delay no other request.
 	documents pool
 	preAuth   authPool
 	idle      largeFrames

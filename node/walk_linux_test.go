@@ -269,12 +269,12 @@ func (f *walkFixture) mustRespond(kind protocol.ListenerSet, frame []byte) bool 
 
 // deliver sends a frame, discards the response and reports whether the connection is still open. A second request follows, because the node audits a
 // request after it has responded.
-func (f *walkFixture) deliver(c net.Conn, frame []byte, meanwhile func()) (open bool) {
+func (f *walkFixture) deliver(c net.Conn, frame []byte, concurrently func()) (open bool) {
 	err := c.SetDeadline(time.Now().Add(testTimeout))
 	if err == nil {
 		_, err = (&net.Buffers{frame, protocol.AppendRequest(nil, 0, nil, &kmsg.ApiVersionsRequest{})}).WriteTo(c)
 	}
-	meanwhile()
+	concurrently()
 	for range 2 {
 		var size uint32
 		if err = cmp.Or(err, binary.Read(c, binary.BigEndian, &size)); err == nil {

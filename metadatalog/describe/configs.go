@@ -96,6 +96,11 @@ func (n *Node) authorize(r image.Resource) *errcode.Error {
 const maxCached = 256
 
 func (n *Node) describeCached(im *image.Image, r image.Resource) ([]config.Entry, *errcode.Error) {
+	if (r.Type == image.ResourceGroup || r.Type == image.ResourceClientMetrics) && im.Config(r) == nil {
+		if n.unconfigured++; n.unconfigured > maxUnconfigured {
+			return nil, errManyUnconfigured
+		}
+	}
 	if entries, found := n.described[r]; found {
 		return entries, nil
 	}
@@ -113,10 +118,6 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 	var values map[string]string
 	if c := im.Config(r); c != nil {
 		values = c.Values()
-	} else if r.Type == image.ResourceGroup || r.Type == image.ResourceClientMetrics {
-		if n.unconfigured++; n.unconfigured > maxUnconfigured {
-			return nil, errManyUnconfigured
-		}
 	}
 	switch r.Type {
 	case image.ResourceTopic:
