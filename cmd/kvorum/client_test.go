@@ -205,9 +205,9 @@ func checkSubscriptions(t *testing.T, broker string) {
 	want(t, kvorum(t, "client", "subscription", "set", "java", "--match", "client_id=(?!test).*", "--dry-run", "-b", broker).stderr, "matches no client")
 	want(t, kvorum(t, "client", "subscription", "set", "slow", "--interval", "1h", "--dry-run", "-b", broker).stderr, "at least every 5 minutes")
 	want(t, mustRun(t, broker, "client subscription list"), "no subscriptions")
-	mustRun(t, broker, "client subscription set apps --match client_id=push.*")
+	prints(t, exit.OK, "selects no connected client", "client", "subscription", "set", "apps", "--match", "client_id=push.*", "-b", broker)
 	awaitOutput(list, "apps org.apache.kafka. 5m0s client_id=push.*")
-	mustRun(t, broker, "client subscription set apps --interval 100ms")
+	prints(t, exit.OK, "apps: set", "client", "subscription", "set", "apps", "--interval", "100ms", "-b", broker)
 	awaitOutput(list, "apps org.apache.kafka. 100ms client_id=push.*")
 
 	producer := connectedClient(t, broker, "pusher")

@@ -187,7 +187,7 @@ func TestGuardrailsLetShareGroupsCreateTheirTopics(t *testing.T) {
 	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs", Records: []*kgo.Record{{Value: []byte("poison")}}}),
 		kvorumtest.Property("errors.deadletterqueue.auto.create.topics.enable", "true"))
-	mustRun(t, broker, "guardrail set strict --except-topics jobs --allow-name app.* --min-replication-factor 3")
+	prints(t, exit.OK, "strict: created", strings.Fields("guardrail set strict --except-topics jobs --allow-name app.* --min-replication-factor 3 -b "+broker)...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	reader, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics("dlq.jobs"), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Second))

@@ -62,7 +62,7 @@ func TestAPIErrorsNameTheObjectAndTheCause(t *testing.T) {
 	for name, want := range map[string]string{
 		"private": "read Node private from the Kubernetes API: 403 Forbidden: the service account cannot get this resource",
 		"missing": "read Node missing from the Kubernetes API: not found",
-		"cut":     "read Node cut from the Kubernetes API: unexpected EOF",
+		"cut":     "read Node cut from the Kubernetes API: unexpected end of JSON input",
 	} {
 		if _, err := a.node(pod, name); err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
