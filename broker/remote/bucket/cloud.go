@@ -206,7 +206,7 @@ type download struct {
 
 func (d *download) Read(p []byte) (int, error) {
 	n, err := d.reader.Read(p)
-	if err != io.EOF {
+	if err != io.EOF { //nolint:errorlint // A wrapped EOF is a broken connection, not the end of the object.
 		err = d.describe(err)
 	}
 	return n, err

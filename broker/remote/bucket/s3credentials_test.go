@@ -133,7 +133,7 @@ func TestRoleIsUsedOnlyForAWS(t *testing.T) {
 func TestS3OverTLS(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body)
+		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("ETag", `"a"`)
 	}))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
