@@ -95,7 +95,7 @@
     - ConfigCommandIntegrationTest/testBrokerLoggerConfigUpdate
 
 - difference: The tests use Apache Kafka's LocalTieredStorage plugin.
-  documented: other plugins are not supported
+  documented: Other plugins are not supported
   failure: 'kvorum cannot load Java classes'
   cases:
     - GetOffsetShellTest/testGetOffsetsByEarliestLocalSpec
