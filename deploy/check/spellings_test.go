@@ -117,7 +117,7 @@ var (
 	rejection = regexp.MustCompile(`at '([^']*)': (?:missing propert(?:y|ies) '(.*)')?`)
 )
 
-// checkSpelling applies a spelling to all values at once, because a run of Helm for each would take minutes. It then restores the values that Helm's error
+// checkSpelling applies a spelling to all values together, because a run of Helm for each would take minutes. It then restores the values that Helm's error
 // names. The remaining values must render the objects that the user means. It returns the paths of the remaining values.
 func checkSpelling(t *testing.T, values map[string]any, spell spelling) []string {
 	t.Helper()

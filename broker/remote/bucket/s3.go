@@ -35,7 +35,7 @@ type S3 struct {
 
 var _ Store = (*S3)(nil)
 
-// unsignedPayload saves a second pass over an upload, which Content-MD5 already protects.
+// unsignedPayload avoids a second hash of an upload, which Content-MD5 already protects.
 var unsignedPayload = s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 
 func expectS3(r *http.Request) expectation {
