@@ -43,7 +43,6 @@ func TestLargestFields(t *testing.T) {
 	if limits := os.Getenv(walkedNodeVariable); limits != "" {
 		serveWalkedNode(t, limits)
 	}
-	testtier.Processes(t)
 	walkAPIs(t, 16<<10, func(f *walkFixture) {
 		for version := f.api.Max; version >= f.api.Min; version-- {
 			f.checkVersion(version)
@@ -90,8 +89,8 @@ func TestLargestFieldsInDefaultFrames(t *testing.T) {
 }
 
 func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
-	testtier.Processes(t)
 	testtier.WithoutRace(t, "it does not fit in the memory cap")
+	testtier.Processes(t)
 	n := startWalkedNode(t, 1<<20, 2<<30)
 	api, _ := protocol.Lookup(protocol.KeySetAsideRecords)
 	for _, c := range []struct {
@@ -109,6 +108,7 @@ func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
 // walkAPIs runs check for each API on a new node, which crashes if it exceeds its memory cap.
 func walkAPIs(t *testing.T, frame int, check func(*walkFixture)) {
 	testtier.WithoutRace(t, "it changes allocations and CPU time")
+	testtier.Processes(t)
 	percent := debug.SetGCPercent(400) // Generating the requests creates only garbage.
 	t.Cleanup(func() { debug.SetGCPercent(percent) })
 	slots := make(chan struct{}, 3)
