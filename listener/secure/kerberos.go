@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/bounded/fair"
 	"kvorum/internal/filewait"
 	"kvorum/security/kerberos"
 	client "kvorum/security/login"
@@ -89,7 +91,8 @@ func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, 
 		return nil, nil, err
 	}
 	now := time.Now()
-	a := kerberos.Acceptor{Keys: keys, Random: rand.Reader, First: func(proof []byte) bool { return replays.first(proof, now) }}
+	a := kerberos.Acceptor{Keys: keys, Random: rand.Reader}
+	a.First = func(client kerberos.Name, proof []byte) bool { return replays.first(client, proof, now) }
 	a.Undecryptable = func(service kerberos.Name, version int64) {
 		if service.Equal(s.name) && version > int64(keys[0].Version) {
 			s.newerTicket.Store(&ticketVersion{version, now})
@@ -101,34 +104,33 @@ func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, 
 // user maps a Kerberos principal to a user name.
 func (s *service) user(of kerberos.Name) (string, error) { return s.rules.Name(of.Parts, of.Realm) }
 
-// replayCache holds recent authenticators, so that an eavesdropper cannot replay them. New entries go into the first map, and the second is the
-// previous generation.
+// replayCache holds recent authenticators, so that an eavesdropper cannot replay them.
 type replayCache struct {
-	mu    sync.Mutex
-	lists [2]map[[sha256.Size]byte]struct{}
-	since time.Time // when the first map was created
+	mu                sync.Mutex
+	current, previous fair.Ledger[authenticatorHash]
+	since             time.Time // when current was started
+	// limit is the size of each generation. Beyond it, the principal with the most authenticators loses its oldest, even if that is still valid.
+	limit int
 }
 
-// replays is shared by all listeners of the process, because their services may have the same keys.
-var replays replayCache
+type authenticatorHash [16]byte
 
-// maxReplayEntries limits each map to about 20 MB. Above about 400 authentications per second, the oldest authenticators are evicted while they are
-// still valid.
-const maxReplayEntries = 250_000
+// replays is shared by all listeners of the process, because their services may have the same keys. A full generation takes about 40 MB, and needs 400
+// authentications per second.
+var replays = replayCache{limit: 250_000}
 
 // first records an authenticator and reports whether it is new within its validity period.
-func (p *replayCache) first(proof []byte, now time.Time) bool {
+func (p *replayCache) first(client kerberos.Name, proof []byte, now time.Time) bool {
 	sum := sha256.Sum256(proof)
+	hash := authenticatorHash(sum[:])
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lists[0] == nil || len(p.lists[0]) >= maxReplayEntries || now.Sub(p.since) > 2*kerberos.Skew {
-		p.lists[0], p.lists[1], p.since = map[[sha256.Size]byte]struct{}{}, p.lists[0], now
+	if now.Sub(p.since) > 2*kerberos.Skew {
+		p.current, p.previous, p.since = fair.Ledger[authenticatorHash]{}, p.current, now
 	}
-	for _, list := range p.lists {
-		if _, known := list[sum]; known {
-			return false
-		}
+	if p.current.Has(hash) || p.previous.Has(hash) {
+		return false
 	}
-	p.lists[0][sum] = struct{}{}
+	p.current.Cache(hash, fair.OwnerOf(client.String(), netip.Addr{}), 1, p.limit, false, func(authenticatorHash) {})
 	return true
 }

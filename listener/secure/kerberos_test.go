@@ -147,7 +147,7 @@ func TestServiceHostMismatchWarns(t *testing.T) {
 
 // TestReplayCache checks that an authenticator is accepted only once while it is valid.
 func TestReplayCache(t *testing.T) {
-	var p replayCache
+	p := replayCache{limit: 10}
 	now := time.Now()
 	for _, c := range []struct {
 		after time.Duration
@@ -157,9 +157,26 @@ func TestReplayCache(t *testing.T) {
 		{0, "a", true}, {0, "a", false}, {kerberos.Skew, "b", true}, {2*kerberos.Skew + 1, "c", true}, {3 * kerberos.Skew, "b", false},
 		{3 * kerberos.Skew, "c", false}, {5 * kerberos.Skew, "d", true}, {5 * kerberos.Skew, "b", true},
 	} {
-		if got := p.first([]byte(c.proof), now.Add(c.after)); got != c.first {
+		if got := p.first(kerberos.Name{}, []byte(c.proof), now.Add(c.after)); got != c.first {
 			t.Errorf("%s after %v: first = %t, want %t", c.proof, c.after, got, c.first)
 		}
+	}
+}
+
+func TestReplayCacheEvictsOnlyThePrincipalThatFillsIt(t *testing.T) {
+	p, now := replayCache{limit: 10}, time.Now()
+	quiet, busy := kerberos.Name{Parts: []string{"quiet"}}, kerberos.Name{Parts: []string{"busy"}}
+	p.first(quiet, []byte("proof"), now)
+	for i := range byte(100) {
+		if !p.first(busy, []byte{i}, now) {
+			t.Fatalf("new authenticator %d was rejected", i)
+		}
+	}
+	if p.first(quiet, []byte("proof"), now) || p.first(busy, []byte{99}, now) {
+		t.Error("a replay was accepted")
+	}
+	if got := p.current.Used(); got != p.limit {
+		t.Errorf("got %d entries, want %d", got, p.limit)
 	}
 }
 

@@ -26,7 +26,7 @@ type Acceptor struct {
 	// Keys holds only the keys of the service.
 	Keys Keytab
 	// First is the replay check. It reports whether an authenticator is being used for the first time, and must remember authenticators for 2*Skew.
-	First  func(authenticator []byte) bool
+	First  func(client Name, authenticator []byte) bool
 	Random io.Reader
 	// Undecryptable, if set, receives the service and key version of a ticket that no key decrypts. Neither is authenticated.
 	Undecryptable func(service Name, version int64)
@@ -111,7 +111,7 @@ func (a *Acceptor) Accept(token []byte, now time.Time) (response []byte, c *Cont
 		return nil, nil, fmt.Errorf("the ticket belongs to %s, but the authenticator names another principal", t.client)
 	case apart > Skew:
 		return nil, nil, fmt.Errorf("clock skew between this machine and %s is %s; synchronize both clocks with NTP", t.client, apart.Round(time.Second))
-	case !mutual && !a.First(shown):
+	case !mutual && !a.First(t.client, shown):
 		return nil, nil, fmt.Errorf("replay detected: the authenticator of %s has already been used", t.client)
 	}
 	c = &Context{Client: t.client, Expires: t.ends, key: p.key, accepted: true, next: p.SeqNumber}

@@ -61,7 +61,7 @@ func (o *gokrb5Peer) keys(service string) Keytab {
 
 // acceptor returns an Acceptor for service that has no replay cache.
 func (o *gokrb5Peer) acceptor(service string) *Acceptor {
-	return &Acceptor{Keys: o.keys(service), First: func([]byte) bool { return true }, Random: rand.Reader}
+	return &Acceptor{Keys: o.keys(service), First: func(Name, []byte) bool { return true }, Random: rand.Reader}
 }
 
 // login returns the client's initial token.
@@ -193,7 +193,7 @@ func TestAcceptRejects(t *testing.T) {
 		}
 	}
 	once := o.acceptor("kafka/broker1")
-	once.First = func([]byte) bool { return false }
+	once.First = func(Name, []byte) bool { return false }
 	if _, _, err := once.Accept(of(nil), time.Now()); err == nil || !strings.Contains(err.Error(), "replay detected") {
 		t.Errorf("replayed authenticator: got %v", err)
 	}
@@ -208,7 +208,7 @@ func FuzzAccept(f *testing.F) {
 	mine := &Ticket{Client: Name{[]string{"a"}, realm}, key: key, text: must(given.Marshal())}
 	token, _ := mine.Open(time.Now(), rand.Reader)
 	f.Add(token)
-	a := &Acceptor{Keys: Keytab{{EType: 18, Key: key}}, First: func([]byte) bool { return true }, Random: rand.Reader}
+	a := &Acceptor{Keys: Keytab{{EType: 18, Key: key}}, First: func(Name, []byte) bool { return true }, Random: rand.Reader}
 	f.Fuzz(func(t *testing.T, token []byte) {
 		if _, _, err := a.Accept(token, time.Now()); err == nil {
 			t.Error("an invalid token was accepted")

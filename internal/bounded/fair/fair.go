@@ -58,6 +58,12 @@ type entry struct {
 // Used returns the total size of the entries.
 func (l *Ledger[K]) Used() int { return l.used }
 
+// Has reports whether an entry exists.
+func (l *Ledger[K]) Has(key K) bool {
+	_, ok := l.entries[key]
+	return ok
+}
+
 // Held returns the total size of an owner's entries.
 func (l *Ledger[K]) Held(owner Owner) int {
 	if a := l.accounts[owner]; a != nil {
