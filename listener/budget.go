@@ -4,10 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"sync/atomic"
+	"sync"
 
-	"golang.org/x/sync/semaphore"
-
+	"kvorum/internal/bounded/fair"
 	"kvorum/protocol"
 )
 
@@ -21,14 +20,35 @@ import (
 // frame that is larger than its pool waits until it is the only large frame. Any request within Kafka's limits is therefore admitted, however small
 // the budget is.
 //
-// Unauthenticated connections use a separate small pool, so they cannot starve authenticated clients. Most SASL frames are small enough not to need
-// it.
+// One principal can use the whole budget. Each pool has an eighth more for the other principals, so that a client that stalls in the middle of its
+// frames, or does not read its responses, does not stop them.
+//
+// The frames of unauthenticated connections use a separate small pool, so they cannot starve authenticated clients. Most SASL frames are small enough
+// not to need it.
 type Budget struct {
+	pools
+	unauthenticated pools // the share of all connections that have no principal yet
+	preAuth         authPool
+	idle            largeFrames
+
+	mu     sync.Mutex
+	shares map[fair.Owner]*share
+}
+
+// pools has the pools in the order in which a request acquires them.
+type pools struct {
 	frames, decoded pool
-	// documents limits the large JSON documents that are handled concurrently. It is acquired last, and is additional so that they delay no other request.
+	// documents limits the large JSON documents that are handled concurrently. It is additional, so that they delay no other request.
 	documents pool
-	preAuth   authPool
-	idle      largeFrames
+}
+
+func (p *pools) share() pools { return pools{p.frames.share(), p.decoded.share(), p.documents.share()} }
+
+// share is the part of a Budget that one owner can use. It exists while the owner has connections.
+type share struct {
+	pools
+	owner fair.Owner
+	conns int // guarded by Budget.mu
 }
 
 // These sizes are in bytes.
@@ -55,10 +75,10 @@ func NewBudget(bytes int64) *Budget {
 	if bytes < MinBudget {
 		panic(fmt.Sprintf("listener: budget of %d bytes is below the minimum of %d", bytes, MinBudget))
 	}
+	all := pools{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), documents: newPool(bytes/2, smallCost)}
 	return &Budget{
-		frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}},
-		documents: newPool(bytes/2, smallCost),
-		idle:      largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
+		pools: all, unauthenticated: all.share(), shares: map[fair.Owner]*share{}, preAuth: authPool{from: map[netip.Addr]int64{}},
+		idle: largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
 	}
 }
 
@@ -66,95 +86,40 @@ func NewBudget(bytes int64) *Budget {
 func (b *Budget) acquire(ctx context.Context, c *conn, bytes int64) (lease, error) {
 	switch {
 	case c.principal.Load() != nil:
-		return b.frames.acquire(ctx, bytes)
+		return c.pools().frames.acquire(ctx, bytes)
 	case bytes <= unchargedAuthFrame:
 		return lease{}, nil
 	}
 	return b.preAuth.acquire(ctx, c.addr.Addr(), bytes, func() { c.endLogged(TooMany, errSlowAuthFrame) })
 }
 
-// pool is one half of a Budget.
-type pool struct {
-	limit        int64 // largest request that counts as small
-	max          int64 // capacity shared by large requests
-	small, large *semaphore.Weighted
-	used         atomic.Int64
-}
-
-func newPool(size, small int64) pool {
-	large := size - size/8
-	return pool{limit: small, max: large, small: semaphore.NewWeighted(size / 8), large: semaphore.NewWeighted(large)}
-}
-
-// lease is the memory that one request holds in a pool or in the authPool. The zero value holds nothing.
-type lease struct {
-	pool      *pool
-	sem       *semaphore.Weighted
-	n         int64
-	authFrame *authFrame
-}
-
-// acquire blocks until n bytes are available, in FIFO order. If n exceeds max, it acquires max. A small request uses whichever semaphore has
-// capacity, and queues only behind other small requests.
-func (p *pool) acquire(ctx context.Context, n int64) (lease, error) {
-	if l, ok := p.try(n); ok {
-		return l, nil
+// join returns the share of an owner for one of its connections, which must call leave after it has released its memory.
+func (b *Budget) join(owner fair.Owner) *share {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.shares[owner]
+	if s == nil {
+		s = &share{pools: b.share(), owner: owner}
+		b.shares[owner] = s
 	}
-	sem := p.large
-	if n = min(n, p.max); n <= p.limit {
-		sem = p.small
-	}
-	if err := sem.Acquire(ctx, n); err != nil {
-		return lease{}, err
-	}
-	return p.lease(sem, n), nil
+	s.conns++
+	return s
 }
 
-// try is like acquire but does not block.
-func (p *pool) try(n int64) (lease, bool) {
-	n = min(n, p.max)
-	if n <= p.limit && p.small.TryAcquire(n) {
-		return p.lease(p.small, n), true
-	}
-	if p.large.TryAcquire(n) {
-		return p.lease(p.large, n), true
-	}
-	return lease{}, false
-}
-
-// tryOptional acquires n bytes only if at most half of the pool is in use. It is for callers that can proceed without the memory.
-func (p *pool) tryOptional(n int64) (lease, bool) {
-	if p.underPressure() || !p.large.TryAcquire(n) {
-		return lease{}, false
-	}
-	return p.lease(p.large, n), true
-}
-
-// underPressure reports whether more than half of the pool is in use.
-func (p *pool) underPressure() bool { return p.used.Load() > p.max/2 }
-
-func (p *pool) lease(sem *semaphore.Weighted, n int64) lease {
-	p.used.Add(n)
-	return lease{pool: p, sem: sem, n: n}
-}
-
-// markReceived records that the whole frame has arrived.
-func (l *lease) markReceived() {
-	if l.authFrame != nil {
-		l.authFrame.markReceived()
+func (b *Budget) leave(s *share) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s.conns--; s.conns == 0 {
+		delete(b.shares, s.owner)
 	}
 }
 
-// release returns the bytes to their pool. It is idempotent.
-func (l *lease) release() {
-	if l.authFrame != nil {
-		l.authFrame.release()
-		l.authFrame = nil
+// pools returns the pools that the connection's requests are charged to. A re-authentication cannot change the principal.
+func (c *conn) pools() *pools {
+	principal := c.principal.Load()
+	if principal == nil {
+		return &c.l.cfg.Budget.unauthenticated
 	}
-	if l.pool == nil {
-		return
-	}
-	l.pool.used.Add(-l.n)
-	l.sem.Release(l.n)
-	l.pool = nil
+	c.joined.Do(func() { c.share = c.l.cfg.Budget.join(fair.OwnerOf(principal.Name, c.addr.Addr())) })
+	return &c.share.pools
 }

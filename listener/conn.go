@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,9 @@ type conn struct {
 	// that other connections need.
 	limited atomic.Bool
 
+	joined sync.Once
+	share  *share // nil until the first request after authentication
+
 	stats statistics
 }
 
@@ -90,6 +94,9 @@ func (c *conn) serve(ctx context.Context) {
 		c.dispatcher.workers.Wait()
 	}
 	c.end(Closed) // if no reason is set yet, the listener is draining
+	if c.share != nil {
+		c.l.cfg.Budget.leave(c.share)
+	}
 	if c.l.cfg.Events.Closed != nil {
 		c.l.cfg.Events.Closed(c.peer(), Reason(c.reason.Load()))
 	}
@@ -167,7 +174,7 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 		x.closeAfterPending(BadRequest, err)
 		return 0
 	}
-	decoded := &c.l.cfg.Budget.decoded
+	decoded := &c.pools().decoded
 	cost := int64(checked.Cost)
 	if cost > decoded.max+protocol.Overhead(checked.Key) {
 		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest,
@@ -182,13 +189,13 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 		}
 	}
 	defer f.decoded.release()
-	if documents, n := &c.l.cfg.Budget.documents, int64(checked.DocumentCost()); n > smallCost {
+	if documents, n := &c.pools().documents, int64(checked.DocumentCost()); n > smallCost {
 		x.handOffRead()
-		charge, err := documents.acquire(x.Context, min(n, documents.max/2)) // A handler may send a document to its own node.
+		f.document, err = documents.acquire(x.Context, min(n, documents.max/2)) // A handler may send a document to its own node.
 		if err != nil {
 			return 0
 		}
-		defer charge.release()
+		defer f.document.release()
 	}
 	return c.handle(x, f, &checked, handler)
 }

@@ -240,7 +240,7 @@ func (x *exchange) letNext(which func(next *Request) bool) {
 		return
 	}
 	var free bool
-	if x.pipelineLease, free = c.l.cfg.Budget.decoded.tryOptional(pipelinedRequestCost); !free {
+	if x.pipelineLease, free = c.pools().decoded.tryOptional(pipelinedRequestCost); !free {
 		return
 	}
 	x.handOffRead()

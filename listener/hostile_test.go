@@ -174,7 +174,7 @@ func TestSlowReader(t *testing.T) {
 	ends.want(t, SlowReader)
 }
 
-// password is an Authenticator that accepts only the user alice.
+// password is an Authenticator that accepts only the users alice and carol.
 type password struct{ handshakeDone bool }
 
 func (p *password) Step(_ context.Context, r *Request) (Response, *Login, error) {
@@ -183,8 +183,8 @@ func (p *password) Step(_ context.Context, r *Request) (Response, *Login, error)
 		p.handshakeDone = req.Mechanism == "PLAIN" || req.Mechanism == "GSSAPI"
 		return Reply(r.Response()), nil, nil
 	case *kmsg.SASLAuthenticateRequest:
-		if p.handshakeDone && strings.TrimSpace(string(req.SASLAuthBytes)) == "alice" {
-			return Reply(r.Response()), &Login{Principal: protocol.Principal{Type: "User", Name: "alice"}}, nil
+		if name := strings.TrimSpace(string(req.SASLAuthBytes)); p.handshakeDone && (name == "alice" || name == "carol") {
+			return Reply(r.Response()), &Login{Principal: protocol.Principal{Type: "User", Name: name}}, nil
 		}
 		return Reply(r.Response()), nil, errors.New("wrong password")
 	}

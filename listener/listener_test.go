@@ -54,6 +54,9 @@ func start(t testing.TB, change func(*Config), bind func(*protocol.Handlers[Hand
 		if frames, decoded := cfg.Budget.InUse(); frames != 0 || decoded != 0 {
 			t.Errorf("after Close, %d frame bytes and %d decoded bytes are still in use", frames, decoded)
 		}
+		if n := len(cfg.Budget.shares); n != 0 {
+			t.Errorf("after Close, the budget still has %d shares", n)
+		}
 		if n := l.Connections(); n != 0 {
 			t.Errorf("after Close, %d connections are still open", n)
 		}

@@ -18,10 +18,10 @@ type frame struct {
 	at     time.Time     // when the last byte arrived
 	unread time.Duration // how long the frame waited before it was read
 	charge lease
-	// decoded is the charge for the memory that decoding may allocate. The goroutine that handles the request acquires it.
-	decoded lease
-	reuse   *Budget // takes bytes back for reuse; nil except for Produce requests
-	bare    bool    // bytes is a raw SASL token without a request header
+	// decoded and document are the charges for the memory that decoding may allocate. The goroutine that handles the request acquires them.
+	decoded, document lease
+	reuse             *Budget // takes bytes back for reuse; nil except for Produce requests
+	bare              bool    // bytes is a raw SASL token without a request header
 }
 
 // release frees the frame's buffer and budget. It is called after the response is written, or earlier at the handler's request.

@@ -60,6 +60,14 @@ func (r *Request) ReleaseFrame() {
 	}
 }
 
+// ReleaseDocument frees the memory that was reserved for decoding the request's JSON document. A handler that sends documents to other nodes calls it
+// first, on its own goroutine, because concurrent requests could otherwise hold all the memory that those documents wait for.
+func (r *Request) ReleaseDocument() {
+	if r.frame != nil {
+		r.frame.document.release()
+	}
+}
+
 // AllowPipelining allows later requests on the connection to start while this request waits. The caller's effects must already be ordered before theirs, as
 // they are for records that are appended to the log but not yet replicated. The which function reports whether a given request may start. Responses
 // are still written in order.

@@ -22,6 +22,7 @@ func (h *Handlers) syncMirror(ctx context.Context, c *call, req *protocol.Docume
 	if invalid != nil {
 		return protocol.Failure(c.Request.Request, invalid)
 	}
+	c.ReleaseDocument()
 	endWait := c.beginWait()
 	result, err := h.cfg.MirrorSync.Sync(ctx, q)
 	endWait()
