@@ -9,6 +9,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os/exec"
+	"runtime"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -57,7 +60,26 @@ func Load(ctx context.Context, defaultRegion string, more ...func(*awsconfig.Loa
 	if err != nil {
 		return cfg, fmt.Errorf("load the AWS configuration: %w", err)
 	}
+	if aws.IsCredentialsProvider(cfg.Credentials, (*processcreds.Provider)(nil)) {
+		cfg.Credentials = processProvider(cfg)
+	}
 	return cfg, nil
+}
+
+// processProvider returns the provider for the credential_process of a profile. The SDK's provider needs a shell, which the container image lacks.
+func processProvider(cfg aws.Config) aws.CredentialsProvider {
+	if _, err := exec.LookPath("sh"); err == nil || runtime.GOOS == "windows" {
+		return cfg.Credentials
+	}
+	for _, source := range cfg.ConfigSources {
+		profile, _ := source.(awsconfig.SharedConfig)
+		if args := strings.Fields(profile.CredentialProcess); len(args) > 0 {
+			return processcreds.NewProviderCommand(processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
+				return exec.CommandContext(ctx, args[0], args[1:]...), nil
+			}))
+		}
+	}
+	return cfg.Credentials
 }
 
 // WithoutFiles is like Load, but reads no shared files and selects no credentials.

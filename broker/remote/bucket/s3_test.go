@@ -278,6 +278,18 @@ func TestS3Endpoints(t *testing.T) {
 	}
 }
 
+func TestOutpostsRequestsAreSignedForTheirService(t *testing.T) {
+	t.Parallel()
+	config := testConfig("https://a.op-1.s3-outposts.eu-west-1.amazonaws.com")
+	config.Region = ""
+	store := newS3(t, config)
+	offline := s3.WithPresignClientFromClientOptions(func(o *s3.Options) { o.APIOptions = nil }, store.inRegion(valueOf(store.region.Load())))
+	signed, err := s3.NewPresignClient(store.client, offline).PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &config.Bucket, Key: new("a")})
+	if got := valueOf(signed).URL; !strings.Contains(got, "%2Feu-west-1%2Fs3-outposts%2F") {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
+
 func TestRegionIsDiscovered(t *testing.T) {
 	t.Parallel()
 	for document, status := range map[string]int{

@@ -40,6 +40,7 @@ var (
 	// regionalHost matches the endpoints of Amazon S3 that contain a region, including dual-stack, FIPS and interface endpoints.
 	regionalHost = regexp.MustCompile(`^(?:\w+\.vpce-[^.]+\.)?s3(?:-fips)?(?:\.dualstack)?[.-](` + awscreds.RegionPattern +
 		`)(?:\.vpce)?\.amazonaws\.com(?:\.cn)?$`)
+	outpostsHost = regexp.MustCompile(`\.s3-outposts\.(` + awscreds.RegionPattern + `)\.amazonaws\.com$`)
 )
 
 // S3Config configures an S3 store. Only Bucket is required.
@@ -57,6 +58,8 @@ type s3Endpoint struct {
 	amazon bool
 	// virtualHosts is true if the service is known to accept the bucket in the host name.
 	virtualHosts bool
+	// outposts is true for S3 on Outposts, whose signatures have another service name.
+	outposts bool
 }
 
 func endpointOf(u *url.URL) s3Endpoint {
@@ -70,6 +73,9 @@ func endpointOf(u *url.URL) s3Endpoint {
 	}
 	e.virtualHosts = e.base == nil || e.region != "" || host == "storage.googleapis.com" || strings.HasSuffix(host, ".aliyuncs.com") ||
 		e.amazon && strings.HasPrefix(host, "s3-accelerate.")
+	if match := outpostsHost.FindStringSubmatch(host); match != nil {
+		e.region, e.outposts = match[1], true
+	}
 	return e
 }
 
@@ -181,7 +187,11 @@ func (s *S3) inRegion(region string) func(*s3.Options) {
 	if !s.endpoint.amazon {
 		return s3.WithSigV4SigningRegion(region) // Other services allow names that the SDK rejects.
 	}
-	return func(o *s3.Options) { o.Region = region }
+	return func(o *s3.Options) {
+		if o.Region = region; s.endpoint.outposts {
+			s3.WithSigV4SigningName("s3-outposts")(o)
+		}
+	}
 }
 
 // findRegion requests the region of a bucket that is configured without one.

@@ -87,7 +87,7 @@ func (c *s3Credentials) provider(ctx context.Context, env awsconfig.EnvConfig) (
 	case !c.amazon:
 		// Another service would not accept the role's credentials, and must not receive its session token.
 		return nil, fmt.Errorf("found no credentials in the environment or the AWS profile %q; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", profile)
-	case err != nil && env.SharedConfigProfile == awsconfig.DefaultSharedConfigProfile: // The SDK's chain requires any profile that AWS_PROFILE names.
+	case err != nil && env.SharedConfigProfile != "": // The SDK's chain requires any profile that AWS_PROFILE names.
 		return roleProvider(ctx, region, env)
 	}
 	cfg, err = awscreds.Load(ctx, region)

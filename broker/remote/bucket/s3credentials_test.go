@@ -51,7 +51,11 @@ func TestS3CredentialSources(t *testing.T) {
 		{env: "AWS_PROFILE=chained", want: "=chained-as-kvorum/", requests: true},
 		{env: "AWS_PROFILE=denied", want: "AccessDenied", requests: true},
 		{env: "AWS_PROFILE=broken", want: "credential_process"},
-		{env: "AWS_PROFILE=misspelled", want: "misspelled"},
+		{env: "AWS_PROFILE=missing", want: "=container/", requests: true},
+		{env: "AWS_PROFILE=missing", source: objectstore.Profile, want: "missing"},
+		{env: "AWS_PROFILE=missing", otherService: true, want: "missing"},
+		{env: "AWS_PROFILE=process", want: "=process/"},
+		{env: "AWS_PROFILE=process PATH=", want: "=process/"},
 		{env: "AWS_PROFILE=empty", want: "=container/", requests: true},
 		{env: "AWS_PROFILE=default", want: "=container/", requests: true},
 		{env: "AWS_PROFILE=misspelled", source: objectstore.Role, want: "=container/", requests: true},
@@ -71,6 +75,7 @@ func TestS3CredentialSources(t *testing.T) {
 			a := testaws.Isolate(t)
 			a.Write("credentials", "[static]\naws_access_key_id=file\naws_secret_access_key=file-secret\n")
 			a.Write("config", "[profile chained]\nsource_profile=static\nrole_arn="+roles+"chained\n[profile empty]\nregion=eu-west-1\n"+
+				"[profile process]\ncredential_process=/bin/cat "+a.Write("output", `{"Version":1,"AccessKeyId":"process","SecretAccessKey":"a"}`)+"\n"+
 				"[profile denied]\nsource_profile=static\nrole_arn="+roles+"forbidden\n[profile broken]\ncredential_process=echo top-secret\n")
 			for variable := range strings.FieldsSeq(c.env) {
 				name, value, _ := strings.Cut(variable, "=")
