@@ -43,10 +43,10 @@ func CheckUnit(n int64, want time.Duration) error {
 	return nil
 }
 
-// CheckMillis is like CheckUnit for milliseconds, and also rejects negative numbers and numbers with more than 13 digits.
+// CheckMillis is like CheckUnit for milliseconds, and also rejects numbers with more than 13 digits.
 func CheckMillis(n int64) error {
 	err := CheckUnit(n, time.Millisecond)
-	if err == nil && (n < 0 || n > maxMillis) {
+	if err == nil && (n < -maxMillis || n > maxMillis) {
 		err = fmt.Errorf("%w %d: it is out of range: use Unix milliseconds, such as 1700000000000", ErrInvalid, n)
 	}
 	return err

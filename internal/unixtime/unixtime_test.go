@@ -14,7 +14,7 @@ func TestCheckMillisNamesTheUnit(t *testing.T) {
 		1700000000:          "in seconds" + rest + "1700000000000",
 		1700000000123456:    "in microseconds" + rest + "1700000000123",
 		1700000000123456789: "in nanoseconds" + rest + "1700000000123",
-		-2:                  "out of range", 20260131120000: "out of range", math.MaxInt64: "out of range",
+		-86400000:           "", math.MinInt64: "out of range", 20260131120000: "out of range", math.MaxInt64: "out of range",
 	} {
 		if err := CheckMillis(n); errors.Is(err, ErrInvalid) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: got %v, want %q", n, err, want)

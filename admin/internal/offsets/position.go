@@ -75,7 +75,7 @@ func ParseTimestamp(text string, now time.Time) (int64, error) {
 		if day, err := time.Parse("20060102", text); err == nil && day.Year()/100 == 20 {
 			return 0, fmt.Errorf("%w %s: a number is in Unix milliseconds: write a date as %s", unixtime.ErrInvalid, text, day.Format(time.DateOnly))
 		}
-		if ms == math.MaxInt64 || strings.Trim(text, "9") == "" { // Scripts use these numbers to mean forever.
+		if ms == math.MaxInt64 || strings.Trim(text, "9") == "" || isTurnOfMillennium(time.UnixMilli(int64(ms)).UTC()) { // Scripts use these numbers to mean forever.
 			return int64(ms), nil
 		}
 		return int64(ms), unixtime.CheckMillis(int64(ms))
@@ -86,6 +86,12 @@ func ParseTimestamp(text string, now time.Time) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z, -1h or -7d", text)
+}
+
+// isTurnOfMillennium reports whether t is a date such as 2999-12-31, 3000-01-01 or 9999-12-31.
+func isTurnOfMillennium(t time.Time) bool {
+	next := t.AddDate(0, 0, 1)
+	return t.Year() <= 9999 && next.Year()%1000 == 0 && next.YearDay() <= 2
 }
 
 // daysOrWeeks matches the parts of a duration that time.ParseDuration does not support.
