@@ -183,7 +183,7 @@ func TestEverySpellingMeansTheSameOrIsRejected(t *testing.T) {
 	}{
 		"off":      {unquoted("on", "off", "%d.0", "off"), []string{"/config/kvorum.balancer.mode", "/config/delete.topic.enable", "/rack/enabled"}},
 		"yes":      {unquoted("yes", "no", "%de0", "yes"), []string{"/config/log.retention.ms", "/brokers/replicas"}},
-		"fraction": {unquoted("True", "FALSE", "%#x", "1.10"), nil},
+		"fraction": {unquoted("True", "FALSE", "%#x", "2025.1"), []string{"/config/kvorum.console.cluster.name"}},
 		"digits":   {unquoted("y", "n", "%+d", "20270101"), []string{"/config/kvorum.console.cluster.name"}},
 		"quoted":   {wrapped(`"%v"`), []string{"/config/log.retention.ms", "/config/delete.topic.enable"}},
 		"list":     {wrapped(`["%v"]`), nil},
@@ -205,6 +205,16 @@ func TestEverySpellingMeansTheSameOrIsRejected(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLargeRoundIntegerNeedsNoQuotes(t *testing.T) {
+	t.Parallel()
+	for number, accepted := range map[string]bool{"9000000000000000000": true, "10000000000000000000": false, "9223372036854775807": false} {
+		out, err := helm(t, "config: {log.retention.ms: "+number+"}", "template", "kvorum", chart)
+		if (err == nil) != accepted || accepted && !strings.Contains(out, "log.retention.ms="+number) {
+			t.Errorf("%s: got %.300q (%v), want accepted = %t", number, out, err, accepted)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 {{/*
 Helm parses values as YAML 1.1 and passes them through JSON. A template therefore sees off and no as false, 1.10 as 1.1, and every number in a file as a
-float64. These templates restore the meaning if it is certain, and otherwise reject the value.
+float64. These templates restore the meaning if it is certain, and otherwise reject the value. NOTES.txt only warns about a number for a
+text config, because most such numbers keep their spelling.
 */}}
 
 {{/* The name of a config without its listener and SASL mechanism. */}}
@@ -14,6 +15,8 @@ float64. These templates restore the meaning if it is certain, and otherwise rej
 {{- range $key, $value := .Values.config }}
 {{- $type := get $types (include "kvorum.baseConfig" $key) }}
 {{- $text := ternary (toString $value | trim) (toJson $value) (kindIs "string" $value) }}
+{{- $size := trimPrefix "-" $text | float64 }}
+{{- $round := and (regexMatch "^-?[0-9]{1,6}0+$" $text) (lt $size 0x1p63) }}
 {{- $error := "" }}
 {{- if kindIs "invalid" $value }}
 {{- $error = `the value is null: remove the entry, or write "" for an empty value` }}
@@ -21,7 +24,7 @@ float64. These templates restore the meaning if it is certain, and otherwise rej
 {{- $error = `the value is a map: write each config name in full, as in num.partitions: 6 or --set 'config.num\.partitions=6'` }}
 {{- else if kindIs "slice" $value }}
 {{- $error = `the value is a list: separate the elements with commas, as in "a,b" or --set 'NAME=a\,b'` }}
-{{- else if and (kindIs "float64" $value) (ne $type "number") (ge (trimPrefix "-" $text | float64) 9007199254740992.0) }}
+{{- else if and (kindIs "float64" $value) (ne $type "number") (ge $size 0x1p53) (not $round) }}
 {{- $error = "Helm rounds integers of this size: put the value in quotes, or use --set-string" }}
 {{- else if contains "${" $text }}{{/* A config provider supplies the value. */}}
 {{- else if and (eq $type "boolean") (not (has (lower $text) (list "true" "false"))) }}
@@ -31,7 +34,7 @@ float64. These templates restore the meaning if it is certain, and otherwise rej
 {{- else if and (eq $type "number") (kindIs "bool" $value) }}
 {{- $error = printf "YAML reads the value as %s, but the config is a number" $text }}
 {{- else if and (eq $type "text-or-off") (eq $text "false") (kindIs "bool" $value) }}{{/* kvorum.properties restores the word. */}}
-{{- else if and (hasPrefix "text" $type) (not (kindIs "string" $value)) (not (regexMatch "^-?[0-9]+$" $text)) }}
+{{- else if and (hasPrefix "text" $type) (not (kindIs "string" $value)) (not (regexMatch "^-?[0-9.]+$" $text)) }}
 {{- $error = "YAML reads a boolean or a number, but the config is text: put the value in quotes, or use --set-string" }}
 {{- end }}
 {{- with $error }}
