@@ -146,6 +146,17 @@ func TestFetchSessionPartitionsAreReclaimed(t *testing.T) {
 	}
 }
 
+func TestGrowingFetchSessionReplacesAStaleOne(t *testing.T) {
+	s := newSessions(10, time.Minute)
+	stale, _ := s.begin(initialFetch(maxSessionPartitions-1, -1), firstOwner, false, 0)
+	live, _ := s.begin(initialFetch(1, -1), firstOwner, false, 0)
+	grow := initialFetch(2, -1)
+	grow.SessionID, grow.SessionEpoch = live.session.id, 1
+	if grown, code := s.begin(grow, firstOwner, false, sessionStaleMs+1); code != errcode.None || grown.session == nil || s.find(stale.session.id) != nil {
+		t.Errorf("the growing session did not replace the stale one: %v", code)
+	}
+}
+
 func TestFetchSessionsRetainNoUnchargedMemory(t *testing.T) {
 	s := newSessions(10, time.Minute)
 	ctx, _ := s.begin(initialFetch(1, -1), firstOwner, false, 0)
