@@ -36,7 +36,8 @@ var networkKeys = table(ScopeNode, []Key{
 	{Name: "queued.max.requests", Type: Int, Default: is("500"), Valid: atLeast(1), Effect: Ignored,
 		Doc: "Number of queued requests at which network reads pause. kvorum limits the queue with queued.max.request.bytes instead."},
 	{Name: "queued.max.request.bytes", Type: Long, Default: is("-1"), Effect: OnController,
-		Doc: "Maximum total size of the requests in memory. Several principals together can use one eighth more. With -1 or any value below 64 MiB, kvorum uses its built-in memory budget."},
+		Doc: "Maximum total size of the requests in memory. Several principals together can use one eighth more. " +
+			"With -1 or any value below 64 MiB, kvorum uses its built-in memory budget."},
 	{Name: "socket.request.max.bytes", Type: Int, Default: is("104857600"), Valid: atLeast(1), Effect: OnController,
 		Doc: "Maximum size of a request. Before authentication, sasl.server.max.receive.size applies instead."},
 	{Name: "socket.send.buffer.bytes", Type: Int, Default: is("102400"), Effect: Ignored,

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/internal/bounded/fair"
 	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 )
 
 // Budget limits the memory, in bytes, held by all requests of a process. All listeners share one Budget. It is split into two equal pools. A request
@@ -27,9 +28,8 @@ import (
 // not to need it.
 type Budget struct {
 	pools
-	unauthenticated pools // the share of all connections that have no principal yet
-	preAuth         authPool
-	idle            largeFrames
+	preAuth authPool
+	idle    largeFrames
 
 	mu     sync.Mutex
 	shares map[fair.Owner]*share
@@ -77,7 +77,7 @@ func NewBudget(bytes int64) *Budget {
 	}
 	all := pools{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), documents: newPool(bytes/2, smallCost)}
 	return &Budget{
-		pools: all, unauthenticated: all.share(), shares: map[fair.Owner]*share{}, preAuth: authPool{from: map[netip.Addr]int64{}},
+		pools: all, shares: map[fair.Owner]*share{}, preAuth: authPool{from: map[netip.Addr]int64{}},
 		idle: largeFrames{limit: bytes}, // the frames that fit their pool together, in buffers of up to twice their size
 	}
 }
@@ -114,12 +114,38 @@ func (b *Budget) leave(s *share) {
 	}
 }
 
-// pools returns the pools that the connection's requests are charged to. A re-authentication cannot change the principal.
+// pools returns the pools that the requests of an authenticated connection are charged to. A re-authentication cannot change the principal.
 func (c *conn) pools() *pools {
-	principal := c.principal.Load()
-	if principal == nil {
-		return &c.l.cfg.Budget.unauthenticated
-	}
-	c.joined.Do(func() { c.share = c.l.cfg.Budget.join(fair.OwnerOf(principal.Name, c.addr.Addr())) })
+	c.joined.Do(func() { c.share = c.l.cfg.Budget.join(fair.OwnerOf(c.principal.Load().Name, c.addr.Addr())) })
 	return &c.share.pools
+}
+
+// reserveDecoding waits for the memory that decoding a request may allocate, and adds the charges to f. It returns false if the connection is closed
+// instead. Before authentication, nothing is charged, so the cost must be proportional to the frame.
+func (c *conn) reserveDecoding(x *exchange, f *frame, checked *protocol.Checked) bool {
+	cost := int64(checked.Cost)
+	if c.principal.Load() == nil {
+		limit := int64(unchargedAuthFrame + 2*len(f.bytes))
+		if cost > limit {
+			x.closeAfterPending(BadRequest, fmt.Errorf("decoding %s would take %d bytes, but the limit before authentication is %d", checked.Key, cost, limit))
+		}
+		return cost <= limit
+	}
+	own := c.pools()
+	if cost > own.decoded.max+protocol.Overhead(checked.Key) {
+		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest,
+			"decoding %s would take %d bytes, the budget has %d; send smaller requests or raise queued.max.request.bytes", checked.Key, cost, own.decoded.max))
+		return false
+	}
+	var free bool
+	var err error
+	if f.decoded, free = own.decoded.try(cost); !free {
+		x.handOffRead()
+		f.decoded, err = own.decoded.acquire(x.Context, cost)
+	}
+	if n := int64(checked.DocumentCost()); err == nil && n > smallCost {
+		x.handOffRead()
+		f.document, err = own.documents.acquire(x.Context, min(n, own.documents.max/2)) // A handler may send a document to its own node.
+	}
+	return err == nil
 }

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -104,6 +106,23 @@ func TestStalledFramesDelayNoOtherPrincipal(t *testing.T) {
 			t.Errorf("the second user waited for %v", waited)
 		}
 	})
+}
+
+func TestCostlyRequestIsRejectedBeforeAuthentication(t *testing.T) {
+	var ends *closes
+	c := dial(t, start(t, func(c *Config) {
+		ends, c.Authenticate = watch(c), func() Authenticator { return new(password) }
+	}, nil))
+	req := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "a", ClientSoftwareVersion: "1"}
+	for tag := range uint32(1000) {
+		if req.UnknownTags.Set(tag, nil); tag == 10 {
+			c.send(req)
+			c.receive(req.ResponseKind())
+		}
+	}
+	c.send(req)
+	c.ended()
+	ends.want(t, BadRequest)
 }
 
 func TestCanceledWaitReturnsTheShare(t *testing.T) {

@@ -174,28 +174,10 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 		x.closeAfterPending(BadRequest, err)
 		return 0
 	}
-	decoded := &c.pools().decoded
-	cost := int64(checked.Cost)
-	if cost > decoded.max+protocol.Overhead(checked.Key) {
-		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest,
-			"decoding %s would take %d bytes, the budget has %d; send smaller requests or raise queued.max.request.bytes", checked.Key, cost, decoded.max))
-		return 0
-	}
-	var free bool
-	if f.decoded, free = decoded.try(cost); !free {
-		x.handOffRead()
-		if f.decoded, err = decoded.acquire(x.Context, cost); err != nil {
-			return 0 // the connection was closed while waiting
-		}
-	}
 	defer f.decoded.release()
-	if documents, n := &c.pools().documents, int64(checked.DocumentCost()); n > smallCost {
-		x.handOffRead()
-		f.document, err = documents.acquire(x.Context, min(n, documents.max/2)) // A handler may send a document to its own node.
-		if err != nil {
-			return 0
-		}
-		defer f.document.release()
+	defer f.document.release()
+	if !c.reserveDecoding(x, f, &checked) {
+		return 0
 	}
 	return c.handle(x, f, &checked, handler)
 }

@@ -32,7 +32,7 @@ func (c *conn) callWithoutRepeats(x *exchange, r *Request, handler Handler, elem
 }
 
 // dropRepeats removes the elements of a query that name a resource more than maxRepeats times. A name takes a few bytes, but its description can take
-// megabytes. Clients look up results by name, so they lose nothing.
+// megabytes. The response still describes every resource. Each requested config counts as a resource, because its value can be large too.
 func dropRepeats(query kmsg.Request) {
 	r := repeats{seed: maphash.MakeSeed(), counts: map[uint64]uint8{}}
 	r.filterArrays(reflect.ValueOf(query).Elem(), 0)

@@ -88,6 +88,17 @@ func TestLargestFieldsInDefaultFrames(t *testing.T) {
 	})
 }
 
+func TestCombinedNodeForwardsALargeRequestToItself(t *testing.T) {
+	testtier.WithoutRace(t, "it does not fit in the memory cap")
+	testtier.Processes(t)
+	n := startWalkedNode(t, protocol.DefaultMaxFrame, 2<<30)
+	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: 30_000}
+	req.UnknownTags.Set(1000, make([]byte, 70<<20)) // Two such frames exceed the budget.
+	if got := firstErrorIn(n.call(n.connect(protocol.Broker, privileged), req)); got != errcode.None {
+		t.Errorf("got %s, want no error", got)
+	}
+}
+
 func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
 	testtier.WithoutRace(t, "it does not fit in the memory cap")
 	testtier.Processes(t)

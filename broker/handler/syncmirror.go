@@ -22,7 +22,9 @@ func (h *Handlers) syncMirror(ctx context.Context, c *call, req *protocol.Docume
 	if invalid != nil {
 		return protocol.Failure(c.Request.Request, invalid)
 	}
-	c.ReleaseDocument()
+	if q.Preflight == nil && len(q.LogStarts) == 0 { // Only this kind of request sends documents, and its decoded form is small.
+		c.ReleaseDocument()
+	}
 	endWait := c.beginWait()
 	result, err := h.cfg.MirrorSync.Sync(ctx, q)
 	endWait()
